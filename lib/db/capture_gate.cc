@@ -86,6 +86,11 @@ void CaptureGate::unlinked(FileKind kind) {
   if (kind == FileKind::kJournal) journal_.unlinked();
 }
 
+Status CaptureGate::before_playback() {
+  CaptureLock lock(state_.mutex);
+  return journal_.before_playback();
+}
+
 Status CaptureGate::before_journal_write(uint64_t offset_bytes, ByteView data) {
   if (JournalCapture::finalizes(offset_bytes, data)) {
     journal_.finalized_by_zeros();

@@ -43,6 +43,9 @@ class CaptureGate {
   // `sync`: when the record of a transaction that ends so reaches the device.
   Status before_unlink(FileKind kind, SyncLog sync = SyncLog::kNow);
   void unlinked(FileKind kind);
+  // A connection has the database locked, and is about to play back a dead writer's journal. The journal is gone
+  // afterwards where its transaction counts as committed.
+  Status before_playback();
 
   // ---- the same by themselves ----
 

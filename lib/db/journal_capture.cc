@@ -80,6 +80,7 @@ void JournalCapture::note_written(uint64_t offset_bytes, uint64_t size_bytes) {
 }
 
 Status JournalCapture::finalize(SyncLog sync) {
+  inherited_ = false;  // a commit that is refused here is to be played back
   recorder_.begin();
   Status captured = recorder_.forget_failed(capture());
   if (captured.ok()) return end_transaction(sync);
@@ -215,8 +216,36 @@ Status JournalCapture::take_over() {
   transaction_synced_ = true;  // as far as we know
   if (state_.control().journal_stamp != 0 || state_.control().file_suspect) compare_all_ = true;
   note_stamp(0);
-  journal_active_ = TRY(files_.journal_is_hot_now());
+  journal_active_ = inherited_ = TRY(files_.journal_is_hot_now());
   return capture_at_rest();
+}
+
+Status JournalCapture::before_playback() {
+  if (!inherited_) return {};
+  TRY(state_.usable());
+  if (TRY(transaction_recorded())) {
+    files_.note_at_rest(false);
+    TRY(end_transaction());
+    TRY(env_.files.remove_if_there(paths_.journal()));
+    journal_active_ = false;
+    env_.log.info("interrupted transaction completed: the change log has it").kv("database", paths_.name());
+  }
+  inherited_ = false;
+  return {};
+}
+
+// Whether the journal's transaction has written the file, and has left it as it was captured last. A transaction over
+// several databases is decided by its super-journal (Store::settle_groups).
+Result<bool> JournalCapture::transaction_recorded() {
+  if (files_.in_wal_mode() || TRY(transaction_decided())) return false;
+  // Pages may have been spilled before the first one.
+  const Result<std::optional<DatabaseHeader>> header = files_.read_file_header();
+  if (!header.ok() && header.error().code() == ErrorCode::kInvalid) return false;
+  recorder_.begin();
+  const std::unique_ptr<FileChanges> found = TRY(changes());
+  if (!found) return false;
+  FilePages source = found->source(files_);
+  return !TRY(recorder_.differs(found->pages, source));
 }
 
 // By the promise there is nothing to capture now. A file that is not as it was noted shows that somebody has not kept

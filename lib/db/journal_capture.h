@@ -107,11 +107,15 @@ class JournalCapture {
 
   // At a start while other processes go on using the files.
   Status take_over() REQUIRES(capture_mutex);
+  // Removes the journal that take_over() has found, if the log has its transaction: replicas may show that already. The
+  // journal's writer is dead. The caller has the database locked, and would play the journal back.
+  Status before_playback() REQUIRES(capture_mutex);
   void release() REQUIRES(capture_mutex) { unseen_journal_.reset(); }
 
  private:
   void note_written(uint64_t offset_bytes, uint64_t size_bytes) REQUIRES(capture_mutex);
   Result<bool> transaction_decided() REQUIRES(capture_mutex);
+  Result<bool> transaction_recorded() REQUIRES(capture_mutex);
   Status capture() REQUIRES(capture_mutex);
   bool missed_transaction(const DatabaseHeader& header) REQUIRES(capture_mutex);
   Status note_unseen_super() REQUIRES(capture_mutex);
@@ -133,6 +137,7 @@ class JournalCapture {
   std::atomic<bool> were_writes_unseen_{false};         // and it is not known whether there were any
   PageSet written_ GUARDED_BY(capture_mutex);           // in a rollback mode, and not captured yet
   bool compare_all_ GUARDED_BY(capture_mutex) = false;  // what changed is not known
+  bool inherited_ GUARDED_BY(capture_mutex) = false;    // the journal was hot when its owner died, and has not ended
   bool warned_of_leaves_ GUARDED_BY(capture_mutex) = false;
 };
 

@@ -44,7 +44,7 @@ class FileGate {
   virtual void checkpoint_ended() = 0;
 
   // A connection is about to play back a journal whose writer is dead. Waits for an owner that is still ending that
-  // journal's transaction.
+  // journal's transaction. The journal may be gone afterwards.
   virtual Status before_playback() = 0;
 
   // These answer whether SQLite's call has been done.

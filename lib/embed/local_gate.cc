@@ -138,8 +138,9 @@ void LocalGate::commit_frame_written() {
 Status LocalGate::before_playback() {
   if (!is_primary()) return {};
   Result<std::shared_ptr<Database>> database = this->database();
-  if (database.ok()) MutexLock ended(database.value()->client_end());
-  return {};
+  if (!database.ok()) return {};
+  MutexLock ended(database.value()->client_end());
+  return database.value()->gate().before_playback();
 }
 
 Result<bool> LocalGate::before_write(FileKind kind, uint64_t offset_bytes, ByteView data) {

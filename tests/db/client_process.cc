@@ -134,6 +134,7 @@ Status serve_client(Database& database, const std::string& what) {
     database.wal().note_application_sync();
     return database.gate().finalize_transaction();
   }
+  if (what == "playback") return database.gate().before_playback();
   if (what == "wal-unlink") return database.gate().before_wal_unlink();
   if (what == "wal-open") return database.wal().wal_opened();
   if (what == "index-map") return database.wal_index().used();
@@ -180,6 +181,7 @@ struct GuestFile {
   Kind kind;
   std::string* database;  // its path
   bool mapped;
+  int level;  // of its lock
 };
 
 sqlite3_vfs* g_real = nullptr;
@@ -227,8 +229,19 @@ int x_sync(sqlite3_file* f, int) {  // not passed on: no power cut is simulated
   return step("sync", of(f)->kind) ? SQLITE_OK : SQLITE_IOERR_FSYNC;
 }
 int x_size(sqlite3_file* f, sqlite3_int64* size) { return real(f).xFileSize(of(f)->real, size); }
-int x_lock(sqlite3_file* f, int level) { return real(f).xLock(of(f)->real, level); }
-int x_unlock(sqlite3_file* f, int level) { return real(f).xUnlock(of(f)->real, level); }
+int x_lock(sqlite3_file* f, int level) {
+  GuestFile* file = of(f);
+  const int code = real(f).xLock(file->real, level);
+  if (code != SQLITE_OK) return code;
+  const bool plays_back = level == SQLITE_LOCK_EXCLUSIVE && file->level == SQLITE_LOCK_SHARED &&
+                          std::filesystem::exists(*file->database + "-journal");
+  file->level = std::max(file->level, level);
+  return plays_back && !ask("playback", *file->database) ? SQLITE_IOERR_LOCK : code;
+}
+int x_unlock(sqlite3_file* f, int level) {
+  of(f)->level = std::min(of(f)->level, level);
+  return real(f).xUnlock(of(f)->real, level);
+}
 int x_reserved(sqlite3_file* f, int* out) { return real(f).xCheckReservedLock(of(f)->real, out); }
 int x_control(sqlite3_file* f, int op, void* argument) { return real(f).xFileControl(of(f)->real, op, argument); }
 int x_sector(sqlite3_file* f) { return real(f).xSectorSize(of(f)->real); }
@@ -273,6 +286,7 @@ int v_open(sqlite3_vfs*, const char* path, sqlite3_file* f, int flags, int* out)
   file->kind = kind;
   file->database = new std::string(database_of(name, kind));
   file->mapped = false;
+  file->level = SQLITE_LOCK_NONE;
   file->base.pMethods = &kMethods;
   if (kind == Kind::kWal) {
     ++g_wals;
@@ -288,7 +302,8 @@ int v_delete(sqlite3_vfs*, const char* path, int sync) {
   g_real->xAccess(g_real, path, SQLITE_ACCESS_EXISTS, &there);
   if (there && (!ask(what, kind == Kind::kSuper ? path : database) || !step("unlink", kind)))
     return SQLITE_IOERR_DELETE;
-  const int code = g_real->xDelete(g_real, path, sync);
+  int code = g_real->xDelete(g_real, path, sync);
+  if (there && code == SQLITE_IOERR_DELETE_NOENT) code = SQLITE_OK;  // the next owner has done it
   if (there && code == SQLITE_OK && kind == Kind::kJournal) ask("journal-unlinked", database);
   if (there && code == SQLITE_OK && kind == Kind::kWal) ask("wal-unlinked", database);
   return code;

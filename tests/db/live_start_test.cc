@@ -156,8 +156,8 @@ TEST_CASE("a writer in a rollback mode goes on over a change of the owner at eac
   }
 }
 
-TEST_CASE(
-    "a writer that is killed at any of its steps is rolled back by the next reader, behind a change of the owner") {
+// What the log has, a replica may have shown: to roll that back would let its readers go back in time.
+TEST_CASE("a writer is killed with the owner at any of its steps: its transaction stays if the log has it") {
   for (const std::string mode : {"delete", "truncate", "persist"}) {
     for (int step = first_step();; step += test_share()) {
       CAPTURE(mode);
@@ -173,7 +173,7 @@ TEST_CASE(
       const bool asks = a->waits_with().rfind("ask journal ", 0) == 0;
       if (asks) REQUIRE(serve_client(*story.db, "journal").ok());
       const uint64_t captured = story.txid();
-      const bool final = captured != before && !story.journal_is_hot();
+      const bool final = captured != before;
       story.owner_dies();
       a->kill_now();
       story.take_over();
@@ -183,10 +183,8 @@ TEST_CASE(
       CHECK((!unjournaled.ok() || !unjournaled.value()));
       CHECK(b->run("SELECT n FROM n") == (final ? "1" : "0"));
       story.check(*b);
-      if (asks) {
-        CHECK(captured == before + 1);
-        if (!final) CHECK(story.txid() == captured + 1);
-      }
+      if (asks) CHECK(captured == before + 1);
+      if (final) CHECK(story.txid() == captured);
       if (!final) CHECK((story.db->position().checksum == content || story.txid() > captured));
       CHECK(b->run("UPDATE n SET n = 7") == "");
       story.check(*b);
