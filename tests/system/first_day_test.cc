@@ -202,6 +202,9 @@ TEST_CASE("while the primary is away its replica's applications start with what 
 
 TEST_CASE("a new replica whose primary is not there waits, and says so") {
   Web web;
+  // A primary that has no tables yet when its replica connects has nothing for which the replica could wait.
+  const Seen primary = web.start_and_wait(0);
+  web.stop(0);
   web.start(1);
   for (Deadline deadline(wait_max()); !deadline.passed() && !web.cluster.log_contains(1, "applications wait");) {
     usleep(10000);
@@ -214,7 +217,7 @@ TEST_CASE("a new replica whose primary is not there waits, and says so") {
   CHECK(asked->read_all().find("not ready: it waits for the primary") != std::string::npos);
   CHECK(asked->join().code == 3);
   web.start_and_wait(0);
-  check_whole(web.wait_for_applications(1), {});
+  check_whole(web.wait_for_applications(1), primary);
 }
 
 TEST_CASE("a replica keeps its databases when the primary comes back empty, and becomes the primary by the advice") {
