@@ -17,6 +17,9 @@ CASES = re.compile(
 FILTER = re.compile(r"^--?(dt-)?(tc|ts|sf|test-case|test-suite|source-file|tce|tse|sfe)")
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 SLOWEST = 10
+# The lines in which doctest, a sanitizer or SQLite's suite say what went wrong.
+REASON = re.compile(r"^TEST CASE:|ERROR: |^  values: |^SUMMARY: |runtime error: |^FAILED")
+REASONS_MAX = 4
 
 
 def count(test):
@@ -35,6 +38,13 @@ def count(test):
     return (passed, failed, skipped) if found else (1, 0, 0)
 
 
+def in_short(test, build):
+    """A failure in a few lines, for the end of the output, which is what people read and what a cut log keeps."""
+    output = COLOUR.sub("", (test.get("stdout") or "") + (test.get("stderr") or "")).splitlines()
+    reasons = [line for line in output if REASON.search(line)][:REASONS_MAX] or output[-REASONS_MAX:]
+    return "\n".join([f"failed: {test['name']} ({build})"] + ["  " + line[:200] for line in reasons])
+
+
 def name_slowest(durations):
     print("the slowest tests:")
     for seconds, name, build in sorted(durations, reverse=True)[:SLOWEST]:
@@ -44,6 +54,7 @@ def name_slowest(durations):
 def main(logs):
     total = [0, 0, 0]
     durations = []
+    failures = []
     broken = False
     for log in logs:
         try:
@@ -62,6 +73,7 @@ def main(logs):
             counts = count(test)
             total = [a + b for a, b in zip(total, counts)]
             if counts[1]:
+                failures.append(in_short(test, build))
                 print(f"FAILED: {test['name']} ({test['result']})")
                 print("\n".join((test.get("stdout") or "").splitlines()[-60:]))
                 print("\n".join((test.get("stderr") or "").splitlines()[-60:]))
@@ -70,6 +82,8 @@ def main(logs):
                     if line.startswith("skipped: "):
                         print(f"{test['name']}: {line}")
     name_slowest(durations)
+    for failure in failures:
+        print(failure)
     if broken:
         total[1] += 1
     line = f"{total[0]} passed, {total[1]} failed"
