@@ -19,6 +19,7 @@ struct Options {
   int64_t databases = 2000;  // how many the benchmark of many makes
   bool quick = false;        // fewer rounds, smaller databases: to see that it works, not for figures
   std::string litefs;
+  std::string baseline;  // another litefs, to compare with; empty: none
   std::string passthrough;
   std::string directory;  // where everything is made; empty: the system's temporary directory
 

@@ -4,9 +4,13 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <filesystem>
+#include <fstream>
 #include <iostream>
+#include <limits>
 #include <map>
+#include <numeric>
 #include <stdexcept>
 
 #include "bench/bench.h"
@@ -56,6 +60,13 @@ struct Target {
   std::string directory;
 };
 
+// Round by round.
+std::vector<double> ratios(const std::vector<double>& rates, const std::vector<double>& to) {
+  std::vector<double> paired;
+  for (size_t i = 0; i < rates.size(); i++) paired.push_back(rates[i] / to[i]);
+  return paired;
+}
+
 // The bare pass-through: its process and its directories.
 class Passthrough {
  public:
@@ -87,11 +98,12 @@ class LocalRun {
       passthrough_ = std::make_unique<Passthrough>(options.passthrough, directory);
       targets_.push_back({"passthrough", directory + "/mount"});
     }
-    if (!options.litefs.empty()) {
-      cluster_.start_primary();
-      if (with_replica) cluster_.start_replica(1);
-      targets_.push_back({"mount", cluster_.node(0).mount()});
+    if (!options.baseline.empty()) {
+      test::ClusterOptions baseline = options.cluster(with_replica ? 2 : 1);
+      baseline.litefs = options.baseline;
+      add_target("baseline", baseline_.emplace(baseline));
     }
+    if (!options.litefs.empty()) add_target("mount", cluster_);
   }
 
   void run(const LocalBench& bench) {
@@ -111,10 +123,12 @@ class LocalRun {
       }
     }
     std::map<std::string, std::vector<double>> rates;
+    std::vector<size_t> order(targets_.size());
+    std::iota(order.begin(), order.end(), 0);
     for (int round = -1; round < options_.rounds; round++) {
-      // Each round begins with another target, so that none always follows the same.
-      for (size_t i = 0; i < targets_.size(); i++) {
-        size_t t = (i + static_cast<size_t>(round + 1)) % targets_.size();
+      // Each round has another order, so that no target always follows the same, whose writes the disk still has to do.
+      std::next_permutation(order.begin(), order.end());
+      for (size_t t : order) {
         double rate = slice(workers[t]);
         settle();
         // The first round warms caches.
@@ -145,11 +159,19 @@ class LocalRun {
   }
 
  private:
+  void add_target(const std::string& name, test::Cluster& cluster) {
+    cluster.start_primary();
+    if (with_replica_) cluster.start_replica(1);
+    targets_.push_back({name, cluster.node(0).mount()});
+  }
+
   void build(const std::string& database) {
     for (const Target& target : targets_) {
       std::string path = target.directory + "/" + database;
       if (!built_[path]) {
         run_builder("build_" + database, path, options_.big_bytes());
+        // The native file is in the kernel's cache now. A mount's is not, where it was passed through for its maker.
+        std::ifstream(path, std::ios::binary).ignore(std::numeric_limits<std::streamsize>::max());
         built_[path] = true;
       }
     }
@@ -158,7 +180,9 @@ class LocalRun {
 
   // A replica that still applies would take CPU from the next target's slice.
   void settle() {
-    if (with_replica_) cluster_.wait_for_equal(kSettle);
+    if (!with_replica_) return;
+    cluster_.wait_for_equal(kSettle);
+    if (baseline_) baseline_->wait_for_equal(kSettle);
   }
 
   double slice(std::vector<Worker>& workers) {
@@ -172,8 +196,7 @@ class LocalRun {
     const std::vector<double>& native = rates.at("native");
     for (const Target& target : targets_) {
       const std::vector<double>& own = rates.at(target.name);
-      std::vector<double> paired;
-      for (size_t i = 0; i < own.size(); i++) paired.push_back(own[i] / native[i]);
+      const std::vector<double> paired = ratios(own, native);
       double ratio = median(own) / median(native);
       char summary[160];
       snprintf(summary, sizeof summary, "%-20s %-12s %10s/s  ratio %.2f  (paired %.2f, %.2f to %.2f)%s", name.c_str(),
@@ -189,11 +212,25 @@ class LocalRun {
           .numbers("rounds", own)
           .print(summary);
     }
+    if (baseline_ && rates.contains("mount")) report_change(name, ratios(rates.at("mount"), rates.at("baseline")));
+  }
+
+  void report_change(const std::string& name, const std::vector<double>& paired) {
+    char summary[160];
+    snprintf(summary, sizeof summary, "%-20s mount to baseline %.2f  (half of the rounds: %.2f to %.2f)", name.c_str(),
+             median(paired), percentile(paired, 0.25), percentile(paired, 0.75));
+    Record(name)
+        .number("replica", with_replica_)
+        .text("target", "mount_to_baseline")
+        .number("ratio_paired", median(paired))
+        .numbers("rounds", paired)
+        .print(summary);
   }
 
   Options options_;
   bool with_replica_;
   test::Cluster cluster_;
+  std::optional<test::Cluster> baseline_;
   std::unique_ptr<Passthrough> passthrough_;
   std::vector<Target> targets_;
   std::map<std::string, bool> built_;  // by path

@@ -36,8 +36,9 @@ void usage() {
   std::cerr << "usage: litefs-bench [--only NAME[,NAME]…] [--replica no|yes|both] [--rounds N] "
                "[--slice-ms N]\n"
                "                    [--quick] [--databases N] [--litefs PATH] [--passthrough PATH]\n"
-               "                    [--directory DIR]\n"
+               "                    [--baseline PATH] [--directory DIR]\n"
                "Without --litefs and --passthrough the programs of the same build are taken.\n"
+               "--baseline: the litefs of another build, which takes turns with this one in each round.\n"
                "names: "
             << joined(all_names()) << "\n";
 }
@@ -85,6 +86,8 @@ Options parse(const std::vector<std::string>& words) {
       options.databases = std::stoll(value);
     else if (word == "--litefs")
       options.litefs = value;
+    else if (word == "--baseline")
+      options.baseline = value;
     else if (word == "--passthrough")
       options.passthrough = value;
     else if (word == "--directory")
