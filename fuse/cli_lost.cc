@@ -18,7 +18,8 @@ std::string utc(int64_t wall_ms) {
 
 std::string transactions_text(const LostState& state) {
   if (!state.transactions) return "how many transactions is not known";
-  return std::to_string(*state.transactions) + (*state.transactions == 1 ? " transaction" : " transactions");
+  // The node's own log cannot tell which of them had reached the others.
+  return "up to " + std::to_string(*state.transactions) + (*state.transactions == 1 ? " transaction" : " transactions");
 }
 
 }  // namespace
@@ -33,8 +34,9 @@ std::string lost_as_text(const LostStates& lost) {
     out += "  kept          " + utc(s.kept_wall_ms) + ", because " + s.why + "\n";
     out += "  position      " + position_text(s.position) + ", epoch " + std::to_string(s.position.epoch.value) + "\n";
     out += "  diverged at   " +
-           (s.diverged_at ? position_text(*s.diverged_at) + ", epoch " + std::to_string(s.diverged_at->epoch.value)
-                          : std::string("not known")) +
+           (s.diverged_at
+                ? position_text(*s.diverged_at) + ", epoch " + std::to_string(s.diverged_at->epoch.value) + ", or later"
+                : std::string("not known")) +
            "; " + transactions_text(s) + "\n";
     out += "  size          " + size_text(s.size_bytes()) + "\n";
   }

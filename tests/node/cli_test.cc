@@ -402,7 +402,7 @@ TEST_CASE("lost lists what a node kept, and exports it") {
   shell.write("data/meta/app.db/lost/" + state.id() + ".db", std::string(page.begin(), page.end()));
   CHECK(shell.litefs({"lost", "-data", "data"}) == 0);
   CHECK(contains(shell.out, "app.db  " + state.id() + "\n  kept          2023-11-14T22:13:20Z, because it diverged\n"));
-  CHECK(contains(shell.out, "2 transactions"));
+  CHECK(contains(shell.out, "or later; up to 2 transactions"));
   CHECK(shell.litefs({"lost", "-data", "data", "--json"}) == 0);
   CHECK(contains(shell.out, "\"id\": \"" + state.id() + "\""));
   CHECK(contains(shell.out, "\"transactions\": 2"));
