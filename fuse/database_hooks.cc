@@ -343,6 +343,11 @@ void DatabaseHooks::after_resize(const FileName& file, uint64_t size_bytes) {
   }
 }
 
+void DatabaseHooks::after_chmod(const FileName& file) {
+  if (file.kind != FileKind::kDatabase) return;
+  if (std::shared_ptr<Database> database = node_.store().find(file.database)) database->files().permissions.refresh();
+}
+
 // On a replica a checkpoint syncs the WAL, which nobody else does there.
 Status DatabaseHooks::before_sync(const FileName& file) {
   if (!node_.is_primary() && file.kind != FileKind::kWal) return {};

@@ -40,6 +40,7 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   Status may_write(const FileName& file, const Writer& writer) override;
   Status before_resize(const FileName& file, uint64_t size_bytes) override;
   void after_resize(const FileName& file, uint64_t size_bytes) override;
+  void after_chmod(const FileName& file) override;
   Status before_emptying(const FileName& file, uint32_t pid) override;
   Status before_sync(const FileName& file) override;
   void after_sync(const FileName& file, const Status& synced) override;

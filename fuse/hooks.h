@@ -78,6 +78,8 @@ class MountHooks {
   virtual Status before_resize(const FileName& file, uint64_t size_bytes) = 0;
   // The real file has this size now.
   virtual void after_resize(const FileName&, uint64_t /*size_bytes*/) {}
+  // The real file has been given an owner, a group or a mode.
+  virtual void after_chmod(const FileName&) {}
   // Instead of before_resize(), where a database's file is cut to nothing; `pid` as in Opening.
   virtual Status before_emptying(const FileName& file, uint32_t /*pid*/) { return before_resize(file, 0); }
   virtual Status before_sync(const FileName& file) = 0;

@@ -20,6 +20,7 @@ namespace {
 
 // By far more than a database's name may have.
 constexpr size_t kPathBytesMax = 4000;
+constexpr int kSetsPermissions = FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID | FUSE_SET_ATTR_MODE;
 
 }  // namespace
 
@@ -256,7 +257,9 @@ int Operations::change_attributes(const NodeView& view, const struct stat& wante
     if (ftruncate(fd, wanted.st_size) != 0) return errno;
     if (!is_void) parts_.hooks.after_resize(view.node.name->file, static_cast<uint64_t>(wanted.st_size));
   }
-  return set_attributes(fd, wanted, which);
+  const int error = set_attributes(fd, wanted, which);
+  if (which & kSetsPermissions) parts_.hooks.after_chmod(view.node.name->file);
+  return error;
 }
 
 void Operations::setattr(Request request, uint64_t id, const struct stat& wanted, int which) {
@@ -268,8 +271,7 @@ void Operations::setattr(Request request, uint64_t id, const struct stat& wanted
     error = ESTALE;
   } else if (view->node.is_virtual) {
     // It has what it has; but `chown -R` on the mount shall not fail for it.
-    const int harmless = FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID | FUSE_SET_ATTR_MODE;
-    error = (which & harmless) && !(which & FUSE_SET_ATTR_SIZE) ? 0 : EACCES;
+    error = (which & kSetsPermissions) && !(which & FUSE_SET_ATTR_SIZE) ? 0 : EACCES;
   } else if (view->node.is_local || (view->node.is_directory && parts_.local)) {
     error = change_local(*view, wanted, which);
   } else {

@@ -60,6 +60,17 @@ struct Position {
   bool before(const Position& other) const { return epoch != other.epoch ? epoch < other.epoch : txid < other.txid; }
 };
 
+// Who may use a database's file.
+struct Permissions {
+  static constexpr uint32_t kModeBits = 0777;
+
+  uint32_t uid = 0;
+  uint32_t gid = 0;
+  uint32_t mode = 0;  // of kModeBits
+
+  bool operator==(const Permissions&) const = default;
+};
+
 // 16 lower-case hex digits.
 std::string hex16(uint64_t value);
 // Reads exactly 16 hex digits.

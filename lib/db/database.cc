@@ -19,6 +19,7 @@ Result<std::shared_ptr<Database>> Database::open(const DatabaseEnvironment& envi
     return opened.error();
   }
   if (!opened.ok()) static_cast<void>(database->state_.stop_with(opened.error()));  // shown, and refuses work
+  database->files_.permissions.refresh();
   return database;
 }
 
@@ -198,6 +199,11 @@ Status Database::attach() {
   TRY(applier_.attach());
   if (!snapshot_.is_loading()) state_.status.set_state(DatabaseState::kReady, "");
   return {};
+}
+
+void Database::take_permissions(const Permissions& permissions) {
+  CaptureLock lock(state_.mutex);
+  files_.permissions.take(permissions);
 }
 
 Status Database::mark_diverged(const std::string& why) {

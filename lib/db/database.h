@@ -107,6 +107,9 @@ class Database {
   bool readable() const { return attached() && shown(); }
   Status show() { return replica_.show(); }
 
+  // On a replica: the primary's file has these (db/file_permissions.h).
+  void take_permissions(const Permissions& permissions);
+
   // The content turned out to be another than log and page sums say: kept under lost/, and put at a position of its
   // own, so that the primary compares.
   Status mark_diverged(const std::string& why);

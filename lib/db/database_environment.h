@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -28,6 +29,8 @@ class DatabaseObserver {
   virtual void changed(const std::string& name) = 0;
   // The position moved (capture mutex held).
   virtual void moved(const std::string&) {}
+  // DatabaseInfo::permissions changed. Those of a new file are told before its first commit.
+  virtual void permissions_changed(const std::string&) {}
   // The node changed files behind the kernel's back, or found that somebody has. file_resized waits until the kernel
   // knows, with a deadline: whoever opens the file from then on gets its pages of now. The others only post.
   virtual Status file_resized(const std::string& file_name) = 0;
@@ -68,6 +71,9 @@ struct DatabaseEnvironment {
   std::function<void()> make_room{};
   // Applications lock other files than the real ones, as on a mount: the node keeps everybody from these.
   bool locked_elsewhere = false;
+  // Whose a replica's files are there; nothing: as on the primary.
+  std::optional<uint32_t> replica_uid{};
+  std::optional<uint32_t> replica_gid{};
   // Testing only: leaves out the drains that lib/README.md section 5 asks for, to show that tests notice.
   bool skip_drains = false;
   uint64_t segment_bytes = 16u << 20;

@@ -1,6 +1,6 @@
 db_lib = static_library('litefs-db', files(
     'adoption.cc', 'adoption_former.cc', 'applier.cc', 'capture_gate.cc', 'committed_state.cc', 'control.cc',
-    'database.cc', 'directories.cc', 'divergence.cc', 'fence.cc', 'foreign_writes.cc', 'frames_ahead.cc',
+    'database.cc', 'directories.cc', 'divergence.cc', 'fence.cc', 'file_permissions.cc', 'foreign_writes.cc', 'frames_ahead.cc',
     'group_commit.cc',
     'history.cc', 'hot_journal.cc', 'incoming_records.cc', 'journal_capture.cc', 'litefs_layout.cc', 'log_repair.cc',
     'lost_state.cc', 'on_disk.cc', 'open_databases.cc', 'open_files.cc', 'page_copier.cc', 'page_difference.cc',

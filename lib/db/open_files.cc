@@ -26,6 +26,7 @@ Result<FileInfo> OpenFiles::open() {
   file_at_open_ = TRY(opened->info());
   file = std::move(opened);
   guard();
+  permissions.refresh();
   return file_at_open_;
 }
 

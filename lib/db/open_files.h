@@ -12,6 +12,7 @@
 
 #include "db/committed_state.h"
 #include "db/directories.h"
+#include "db/file_permissions.h"
 #include "db/wal_tail.h"
 #include "sqlite/header.h"
 #include "sqlite/journal.h"
@@ -22,11 +23,16 @@ namespace litefs {
 class OpenFiles {
  public:
   explicit OpenFiles(CommittedState& state)
-      : tail(state.env.files, state.env.clock, state.paths), state_(state), env_(state.env), paths_(state.paths) {}
+      : tail(state.env.files, state.env.clock, state.paths),
+        permissions(state),
+        state_(state),
+        env_(state.env),
+        paths_(state.paths) {}
 
   std::shared_ptr<File> file GUARDED_BY(capture_mutex);  // null: not opened yet, or there is none
   WalTail tail GUARDED_BY(capture_mutex);
   std::unique_ptr<WalWriter> writer GUARDED_BY(capture_mutex);
+  FilePermissions permissions;
 
   // Opens `file` where the name leads to another one than before. Answers what is there under the name now.
   Result<FileInfo> open() REQUIRES(capture_mutex);

@@ -20,6 +20,7 @@ Status Promotion::begin_capture(Epoch epoch) {
     return {};
   }
   TRY(files_.open());
+  files_.permissions.refresh();
   // It opens what the writer has open.
   TRY(files_.tail.refresh());
   become_primary(epoch, !TRY(files_.writer->is_alone()));

@@ -24,10 +24,7 @@ Result<std::unique_ptr<WalWriter>> ReplicaFiles::open_writer(uint32_t page_size)
   files.database = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
   files.wal = TRY(env_.files.open(paths_.wal(), OpenMode::kCreate));
   files.shm = TRY(env_.files.open(paths_.shm(), OpenMode::kCreate));
-  FileInfo like = TRY(files.database->info());
-  TRY(env_.files.set_owner(paths_.wal(), like.uid, like.gid, like.mode));
-  // Readers lock in it: a process that may read the database must be able to write it.
-  TRY(env_.files.set_owner(paths_.shm(), like.uid, like.gid, like.mode | (like.mode & 0444) >> 1));
+  TRY(files_.permissions.give_to_companions(TRY(files.database->info()).permissions()));
   env_.observer.file_created(paths_.name() + "-wal");
   env_.observer.file_created(paths_.name() + "-shm");
   WalWriterOptions options;
@@ -110,8 +107,7 @@ Status ReplicaFiles::put_file_in_place(const FileInfo* like) {
 Status ReplicaFiles::try_put_file_in_place(const FileInfo* like) {
   TRY(make_parents(files_.directories(), paths_.name()));
   const FileInfo above = TRY(env_.files.info(directory_of(paths_.database())));
-  const FileInfo& owner = like ? *like : above;
-  TRY(env_.files.set_owner(paths_.load(), owner.uid, owner.gid, like ? like->mode : 0664));
+  TRY(files_.permissions.give_to(paths_.load(), like ? like->permissions() : Permissions{above.uid, above.gid, 0664}));
   return env_.files.rename(paths_.load(), paths_.database());
 }
 

@@ -47,8 +47,8 @@ class ReplicaFiles {
   Status check_beginners();
   // Makes the copy the database's file. Connections on an older file get an error at their next statement.
   Status rename_into_place(SnapshotLoad& copy) REQUIRES(capture_mutex);
-  // Renames the loaded file to the database's name. A database that was there keeps its owner (`like`); a new one gets
-  // that of the directory, so that whoever runs the applications decides by one chown who may use them.
+  // Renames the loaded file to the database's name. Where its owner does not follow from the primary's, it is that
+  // of the database that was there (`like`), else that of the directory.
   Status put_file_in_place(const FileInfo* like) REQUIRES(capture_mutex);
   // Poisons and removes -wal and -shm, and lets go of them.
   Status remove_companions() REQUIRES(capture_mutex);

@@ -1,5 +1,7 @@
 #include "db/status_board.h"
 
+#include <utility>
+
 namespace litefs {
 
 const char* database_state_name(DatabaseState state) {
@@ -68,6 +70,11 @@ void StatusBoard::set_progress(uint64_t bytes, uint64_t total_bytes) {
   if (info_.progress_total_bytes == 0) info_.progress_started_ns = env_.clock.monotonic_ns();
   info_.progress_bytes = bytes;
   info_.progress_total_bytes = total_bytes;
+}
+
+bool StatusBoard::set_permissions(const Permissions& permissions) {
+  MutexLock lock(mutex_);
+  return std::exchange(info_.permissions, permissions) != permissions;
 }
 
 void StatusBoard::publish(const ControlState& control, const Position& received, uint64_t log_bytes) {

@@ -4,6 +4,7 @@
 // Thread rule: any thread. Its mutex is a leaf: nothing is called under it.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "base/mutex.h"
@@ -23,6 +24,7 @@ struct DatabaseInfo {
   DatabaseState state = DatabaseState::kOpening;
   std::string detail;
   uint64_t log_bytes = 0;
+  std::optional<Permissions> permissions;  // of its file, on a primary; nothing: it has had none
   // Of a load, or of a hashing of the whole file; total 0: none is going on.
   uint64_t progress_bytes = 0;
   uint64_t progress_total_bytes = 0;
@@ -44,6 +46,8 @@ class StatusBoard {
   // Is shown beside the state, which stays: empty, or until the next change of state.
   void show_trouble(const std::string& text);
   void set_progress(uint64_t bytes, uint64_t total_bytes);
+  // Whether they were others.
+  bool set_permissions(const Permissions& permissions);
   void publish(const ControlState& control, const Position& received, uint64_t log_bytes);
 
  private:

@@ -50,6 +50,7 @@ Status LocalGate::open(bool create) {
   if (is_primary()) {
     TRY(may_open_on_primary(create));
     database = node_.node().store().find(name_);
+    database->files().permissions.refresh();  // without a mount nothing tells of a chmod
   } else {
     Result<std::shared_ptr<Database>> readable = node_.wait_readable(name_, kReadableMax);
     if (!readable.ok()) {

@@ -14,6 +14,7 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "base/types.h"
 
 namespace litefs {
 
@@ -28,6 +29,7 @@ struct FileInfo {
   uint32_t gid = 0;
   uint32_t links = 0;
 
+  Permissions permissions() const { return {.uid = uid, .gid = gid, .mode = mode & Permissions::kModeBits}; }
   bool is_same_file(const FileInfo& other) const { return inode == other.inode && device == other.device; }
 };
 

@@ -41,6 +41,10 @@ void DatabaseRelay::moved(const std::string& name) {
   if (FrontEnd* front_end = front_end_) front_end->position_moved(name);
 }
 
+void DatabaseRelay::permissions_changed(const std::string& name) {
+  if (peers_->has_peers()) loop_->post([&peers = *peers_, name] { peers.permissions_changed(name); });
+}
+
 Status DatabaseRelay::file_resized(const std::string& file_name) {
   FrontEnd* front_end = front_end_;
   return front_end ? front_end->file_resized(file_name) : Status();

@@ -33,6 +33,7 @@ class DatabaseRelay final : public DatabaseObserver, public LockProvider {
   void committed(const std::string& name, CommitBatch batch) override;
   void changed(const std::string& name) override;
   void moved(const std::string& name) override;
+  void permissions_changed(const std::string& name) override;
   Status file_resized(const std::string& file_name) override;
   void file_created(const std::string& file_name) override;
   void file_removed(const std::string& file_name) override;

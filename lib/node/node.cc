@@ -49,6 +49,8 @@ DatabaseEnvironment Node::database_environment(Node& node) {
   environment.dead_mounts = node.dead_mounts_.get();
   environment.run_later = [&jobs = node.deferred_jobs_](std::function<void()> job) { jobs.post(std::move(job)); };
   environment.locked_elsewhere = !node.options_.fuse_dir.empty();
+  environment.replica_uid = node.options_.fuse_uid;
+  environment.replica_gid = node.options_.fuse_gid;
   environment.attended = [&node] { return node.live_.load(); };
   const char* skip = std::getenv("LITEFS_TEST_NO_DRAINS");
   environment.skip_drains = skip && std::string(skip) == "1";

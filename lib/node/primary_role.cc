@@ -22,7 +22,11 @@ class DatabaseLogHold final : public LogHold {
 std::optional<PrimaryDatabase> describe(const DatabaseInfo& info) {
   const bool readable = info.state == DatabaseState::kReady;
   if (readable && (info.id.value == 0 || info.position.txid.value == 0)) return std::nullopt;
-  return PrimaryDatabase{.name = info.name, .id = info.id, .position = info.position, .readable = readable};
+  return PrimaryDatabase{.name = info.name,
+                         .id = info.id,
+                         .position = info.position,
+                         .readable = readable,
+                         .permissions = info.permissions};
 }
 
 }  // namespace

@@ -297,6 +297,14 @@ void ReplicaRole::database_started(const DatabaseStart& start) {
   }
 }
 
+void ReplicaRole::permissions(const std::string& name, const Permissions& permissions) {
+  ApplyQueue& queue = incoming(name).queue;
+  if (!queue.database()) return;
+  queue.flush();
+  // Not by run(): that this has worked does not say that the database can take what comes.
+  queue.strand()->post([database = queue.database(), permissions] { database->take_permissions(permissions); });
+}
+
 void ReplicaRole::log_piece(const std::string& name, const IncomingPiece& piece) {
   ApplyQueue* queue = taking(name);
   if (queue && queue->add(piece)) to_flush_.push_back(queue);

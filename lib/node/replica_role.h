@@ -88,6 +88,7 @@ class ReplicaRole final : public ReplicaSink, private ApplyQueue::Listener {
   Status session_welcomed(ReplicaSession& session, const wire::Welcome& welcome) override;
   Status primary_has(const wire::DatabasesHeld& page) override;
   void database_started(const DatabaseStart& start) override;
+  void permissions(const std::string& name, const Permissions& permissions) override;
   void log_piece(const std::string& name, const IncomingPiece& piece) override;
   void snapshot_begin(const std::string& name, const IncomingSnapshot& snapshot) override;
   void sums_wanted(const std::string& name, const ChecksumRequest& question) override;

@@ -199,6 +199,16 @@ void DatabaseSender::announce(DatabaseHow how) {
       .stream_id = stream_id_, .name = name_, .id = id_, .how = how, .from = sent_, .reason = snapshot_reason_}
       .append_to(scratch_);
   context_.stream().write(ByteView(scratch_));
+  if (how != DatabaseHow::kUnknown) send_permissions();
+}
+
+void DatabaseSender::send_permissions() {
+  if (stream_id_ == 0) return;
+  const std::optional<PrimaryDatabase> database = context_.source().database(name_);
+  if (!database || !database->permissions) return;
+  scratch_.clear();
+  wire::DatabasePermissions{.stream_id = stream_id_, .permissions = *database->permissions}.append_to(scratch_);
+  context_.stream().write(ByteView(scratch_));
 }
 
 void DatabaseSender::end(EndReason reason, const std::string& text) {

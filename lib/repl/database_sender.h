@@ -83,6 +83,8 @@ class DatabaseSender {
   // Begins the next asynchronous step; the session hears of its end by turn_done().
   void take_turn();
   void committed(const std::shared_ptr<const CommitBatch>& batch);
+  // As the source has them now. Where no stream is open, its beginning will.
+  void send_permissions();
   // kCorrupt when the replica claims what it was not sent.
   Status acked(TxId received, TxId durable);
   // kCorrupt when this is no answer to what was asked.

@@ -134,6 +134,10 @@ void PeerServer::committed(const std::string& name, const std::shared_ptr<const 
   for (const auto& session : sessions_) session->committed(name, batch);
 }
 
+void PeerServer::permissions_changed(const std::string& name) {
+  for (const auto& session : sessions_) session->permissions_changed(name);
+}
+
 void PeerServer::goodbye(wire::GoodbyeReason reason, const std::string& text, const std::string& new_primary_url) {
   for (const auto& session : sessions_) session->goodbye(reason, text, new_primary_url);
 }

@@ -36,6 +36,7 @@ class PeerServer final : private PrimarySession::Owner {
   bool has_peers() const { return has_peers_; }
   // See PrimarySession::committed.
   void committed(const std::string& name, const std::shared_ptr<const CommitBatch>& batch);
+  void permissions_changed(const std::string& name);
   // Whether something of a log is still to be sent to a replica, and will be.
   bool is_sending_logs() const;
   // Accepts no more connections.

@@ -247,6 +247,11 @@ void PrimarySession::committed(const std::string& name, const std::shared_ptr<co
   add_sender(PrimaryDatabase{.name = name, .id = batch->id, .position = batch->after}, nullptr);
 }
 
+void PrimarySession::permissions_changed(const std::string& name) {
+  auto found = senders_.find(name);
+  if (phase_ == Phase::kStreaming && found != senders_.end()) found->second->send_permissions();
+}
+
 bool PrimarySession::has_room(size_t bytes) const {
   return stream_->queued_bytes() + bytes <= options_.queue_bytes_max;
 }

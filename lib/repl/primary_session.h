@@ -79,6 +79,8 @@ class PrimarySession final : private SenderContext {
   // Records were appended to the log of database `name` (told in order, and only once they can be
   // read from it). A name or id that is new begins a new database.
   void committed(const std::string& name, const std::shared_ptr<const CommitBatch>& batch);
+  // The source has others for this database now.
+  void permissions_changed(const std::string& name);
   // The replica hears of the others with the next heartbeat.
   void tell_replicas(std::vector<std::string> urls) { replicas_ = std::move(urls); }
   // Whether nothing of any database is still to be sent.

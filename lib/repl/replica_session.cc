@@ -93,6 +93,7 @@ Status ReplicaSession::dispatch(const wire::Frame& frame) {
   switch (frame.type) {
     case FrameType::kLog: return on_log(TRY(wire::LogPiece::parse(payload)));
     case FrameType::kDatabase: return on_database(TRY(wire::Database::parse(payload)));
+    case FrameType::kPermissions: return on_permissions(TRY(wire::DatabasePermissions::parse(payload)));
     case FrameType::kSnapshotBegin: return on_snapshot_begin(TRY(wire::SnapshotBegin::parse(payload)));
     case FrameType::kSumsWanted: return on_sums_wanted(TRY(wire::SumsWanted::parse(payload)));
     case FrameType::kSnapshotData: return on_snapshot_data(TRY(wire::SnapshotData::parse(payload)));
@@ -188,6 +189,13 @@ Status ReplicaSession::on_database(const wire::Database& database) {
                                        .from = database.from,
                                        .reason = database.reason,
                                        .stream_id = database.stream_id});
+  return {};
+}
+
+Status ReplicaSession::on_permissions(const wire::DatabasePermissions& said) {
+  auto found = by_stream_id_.find(said.stream_id);
+  if (found == by_stream_id_.end()) return protocol_error("PERMISSIONS for an unknown stream id");
+  sink_.permissions(found->second->name, said.permissions);
   return {};
 }
 

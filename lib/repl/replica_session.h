@@ -104,6 +104,7 @@ class ReplicaSession {
   Status on_welcome(const wire::Welcome& welcome);
   Status on_refuse(const wire::Refuse& refuse);
   Status on_database(const wire::Database& database);
+  Status on_permissions(const wire::DatabasePermissions& said);
   Status on_log(const wire::LogPiece& piece);
   Status on_snapshot_begin(const wire::SnapshotBegin& begin);
   Status on_sums_wanted(wire::SumsWanted wanted);

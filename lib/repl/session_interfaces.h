@@ -57,6 +57,7 @@ struct PrimaryDatabase {
   // False: it is here, but cannot be read now (it is being opened, fenced, stopped). Replicas keep what
   // they have of it, and nothing else is said: id and position may not be known.
   bool readable = true;
+  std::optional<Permissions> permissions{};  // of its file; nothing: not known
 };
 
 // A part of one record in a feed. A record comes in one piece or in several, in order.
@@ -222,6 +223,8 @@ class ReplicaSink {
   // A page of what the primary had when it welcomed us; before any database_started. Id zero: it cannot be read now.
   virtual Status primary_has(const wire::DatabasesHeld&) { return {}; }
   virtual void database_started(const DatabaseStart& start) = 0;
+  // Of the primary's file: behind database_started, and when they change.
+  virtual void permissions(const std::string& /*name*/, const Permissions&) {}
   virtual void log_piece(const std::string& name, const IncomingPiece& piece) = 0;
   virtual void snapshot_begin(const std::string& name, const IncomingSnapshot& snapshot) = 0;
   // Within a copy that compares: the answer goes to ReplicaSession::answer_sums; where there will be

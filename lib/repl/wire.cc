@@ -8,7 +8,8 @@
 namespace litefs::wire {
 namespace {
 
-constexpr uint8_t kSkippable = 0x80;
+// Types from 0x80 on may be skipped; from this one on they are, as this version does not know them.
+constexpr uint8_t kFirstSkipped = static_cast<uint8_t>(FrameType::kPermissions) + 1;
 constexpr uint8_t kLastPage = 1;
 constexpr size_t kSmallFrameMax = 8192;  // names, texts, urls and numbers
 
@@ -25,6 +26,7 @@ Result<size_t> frame_payload_max(uint8_t type) {
     case FrameType::kDatabaseEnd:
     case FrameType::kDatabaseRefused:
     case FrameType::kDatabaseWanted:
+    case FrameType::kPermissions:
     case FrameType::kGoodbye: return kSmallFrameMax;
     case FrameType::kDatabasesHeld: return kPageBytesMax + kSmallFrameMax;
     case FrameType::kLog: return kLogPieceMax + 32;
@@ -35,7 +37,7 @@ Result<size_t> frame_payload_max(uint8_t type) {
     case FrameType::kSumsWanted: return kRangeSumsMax * 4 + 16;
     case FrameType::kSums: return kPageSumRangesMax * kRangePages * 8 + 16;
   }
-  if (type & kSkippable) return kFramePayloadMax;
+  if (type >= kFirstSkipped) return kFramePayloadMax;
   return Error(ErrorCode::kCorrupt, "the peer sent a frame of unknown type " + std::to_string(type));
 }
 
@@ -262,7 +264,7 @@ Result<std::optional<Frame>> FrameReader::next() {
     }
     if (rest.size() < kFrameHeaderBytes + length) return std::optional<Frame>();
     start_ += kFrameHeaderBytes + length;
-    if (type & kSkippable) continue;
+    if (type >= kFirstSkipped) continue;
     return std::optional<Frame>(
         Frame{.type = static_cast<FrameType>(type), .payload = rest.subspan(kFrameHeaderBytes, length)});
   }

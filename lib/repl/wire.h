@@ -64,6 +64,8 @@
 //        v stream id, str text
 //   11 DATABASE_WANTED r→p
 //        str name, u64 database id, pos
+//   80 PERMISSIONS (+) p→r
+//        v stream id, u32 uid, u32 gid, u32 mode (to 0777) of the primary's file; behind DATABASE, and when they change
 //
 // COURSE. The replica sends preface, HELLO and all its databases at once. The primary answers its
 // preface and WELCOME, or REFUSE and closes. (Kind 2 is answered by every node with WELCOME, whose epoch is 0 where it
@@ -166,6 +168,7 @@ enum class FrameType : uint8_t {
   kSums = 0x0f,
   kDatabaseRefused = 0x10,
   kDatabaseWanted = 0x11,
+  kPermissions = 0x80,
 };
 
 // The longest payload of a type; kFramePayloadMax for one that is to be skipped; kCorrupt for one
@@ -280,6 +283,14 @@ struct Database {
 
   void append_to(Bytes& out) const;
   static Result<Database> parse(ByteView payload);
+};
+
+struct DatabasePermissions {
+  uint32_t stream_id = 0;
+  Permissions permissions;
+
+  void append_to(Bytes& out) const;
+  static Result<DatabasePermissions> parse(ByteView payload);
 };
 
 struct LogPiece {

@@ -239,6 +239,27 @@ Result<DatabaseEnd> DatabaseEnd::parse(ByteView payload) {
   return e;
 }
 
+void DatabasePermissions::append_to(Bytes& out) const {
+  FrameBuilder frame(out, FrameType::kPermissions);
+  ByteWriter w(out);
+  w.varint(stream_id);
+  w.le32(permissions.uid);
+  w.le32(permissions.gid);
+  w.le32(permissions.mode);
+  frame.finish();
+}
+
+Result<DatabasePermissions> DatabasePermissions::parse(ByteView payload) {
+  ByteReader r(payload, "PERMISSIONS");
+  DatabasePermissions d;
+  d.stream_id = TRY(get_stream_id(r, "PERMISSIONS"));
+  d.permissions.uid = TRY(r.le32());
+  d.permissions.gid = TRY(r.le32());
+  d.permissions.mode = TRY(r.le32());
+  if (d.permissions.mode & ~Permissions::kModeBits) return bad("PERMISSIONS", "the mode has more than permissions");
+  return d;
+}
+
 void DatabaseRefused::append_to(Bytes& out) const {
   FrameBuilder frame(out, FrameType::kDatabaseRefused);
   ByteWriter w(out);

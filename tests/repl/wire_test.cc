@@ -55,6 +55,7 @@ std::vector<Bytes> sample_frames() {
   out.back().insert(out.back().end(), piece.begin(), piece.end());
   add(wire::SnapshotEnd{.stream_id = 2, .consistent_at = kPosition});
   add(wire::DatabaseEnd{.stream_id = 2, .reason = wire::EndReason::kFailed, .text = "disk"});
+  add(wire::DatabasePermissions{.stream_id = 2, .permissions = {.uid = 1000, .gid = 65534, .mode = 0640}});
   add(wire::DatabaseRefused{.stream_id = 2, .text = "disk"});
   add(wire::DatabaseWanted{.held = {.name = "a.db", .id = DatabaseId{5}, .position = kPosition}});
   add(wire::Heartbeat{
@@ -86,6 +87,7 @@ Result<Bytes> parse_again(const wire::Frame& frame) {
     case wire::FrameType::kWelcome: return again(wire::Welcome::parse(frame.payload));
     case wire::FrameType::kRefuse: return again(wire::Refuse::parse(frame.payload));
     case wire::FrameType::kDatabase: return again(wire::Database::parse(frame.payload));
+    case wire::FrameType::kPermissions: return again(wire::DatabasePermissions::parse(frame.payload));
     case wire::FrameType::kLog: return again_with_bytes(wire::LogPiece::parse(frame.payload));
     case wire::FrameType::kSnapshotBegin: return again(wire::SnapshotBegin::parse(frame.payload));
     case wire::FrameType::kSnapshotData: return again_with_bytes(wire::SnapshotData::parse(frame.payload));
@@ -160,7 +162,7 @@ TEST_CASE("a frame cut at any byte is an error, unless later versions may append
     longer.push_back(0);
     bool may_grow = type == wire::FrameType::kHello || type == wire::FrameType::kWelcome ||
                     type == wire::FrameType::kRefuse || type == wire::FrameType::kHeartbeat ||
-                    type == wire::FrameType::kGoodbye || ends_in_bytes;
+                    type == wire::FrameType::kGoodbye || type == wire::FrameType::kPermissions || ends_in_bytes;
     CHECK(parse_again({.type = type, .payload = longer}).ok() == may_grow);
   }
 }
@@ -209,8 +211,8 @@ TEST_CASE("unknown frames that may be ignored are, others and too long ones end 
   CHECK_FALSE(error_of({0, 0, 0, 0, 0}).ok());
   CHECK_FALSE(error_of({0xff, 0xff, 0xff, 0x7f, 0x06}).ok());
   CHECK_FALSE(error_of({0, 0x40, 0, 0, 0x01}).ok());  // a HELLO of 16 KiB
-  CHECK_FALSE(error_of({0, 0, 0x20, 0, 0x80}).ok());  // 2 MiB, even to be skipped
-  CHECK(error_of({0, 0, 0x10, 0, 0x80}).ok());
+  CHECK_FALSE(error_of({0, 0, 0x20, 0, 0xff}).ok());  // 2 MiB, even to be skipped
+  CHECK(error_of({0, 0, 0x10, 0, 0xff}).ok());
 }
 
 TEST_CASE("a reader that expects the preface refuses anything else at its first wrong byte") {

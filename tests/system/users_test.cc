@@ -42,6 +42,20 @@ std::string owner_and_mode(const std::string& path) {
   return text;
 }
 
+void wait_for_permissions(const std::string& path, const std::string& wanted) {
+  for (Deadline deadline(wait_max()); !deadline.passed() && owner_and_mode(path) != wanted;) usleep(10000);
+  REQUIRE(owner_and_mode(path) == wanted);
+}
+
+// With this mode from its first byte on.
+void make_database(Cluster& cluster, const std::string& name, const std::string& mode) {
+  run_command({"/usr/bin/install", "-m", mode, "/dev/null", cluster.node(0).path(name)});
+  App app = cluster.open(0, name);
+  app.sql("CREATE TABLE t(x); INSERT INTO t VALUES('secret')");
+  app.close();
+  cluster.wait_for_equal();
+}
+
 }  // namespace
 
 TEST_CASE("a user who is not root makes a database on the primary, and reads it on the replica") {
@@ -111,4 +125,54 @@ TEST_CASE("with fuse.uid the same user has the databases on all nodes, in either
   next.sql("INSERT INTO t VALUES(2)");
   CHECK(next.value("SELECT count(*) FROM t") == "2");
   next.close();
+}
+
+TEST_CASE("what a user may not read on the primary, that user may not read on a replica") {
+  Cluster cluster(shared_options({"allow-other: true"}));
+  let_everybody_in(cluster);
+  cluster.start_primary();
+  make_database(cluster, "early.db", "640");
+  cluster.start_replica(1);
+  make_database(cluster, "db", "600");
+  const std::string there = cluster.node(0).path("db"), here = cluster.node(1).path("db");
+  auto is_closed = [&] {
+    return !succeeds_as_nobody({"/usr/bin/head", "-c1", here}) &&
+           !succeeds_as_nobody({"/usr/bin/head", "-c1", here + "-wal"});
+  };
+  CHECK(owner_and_mode(cluster.node(1).path("early.db")) == "0:0 640");
+  CHECK(owner_and_mode(here) == "0:0 600");
+  CHECK(is_closed());
+
+  // Without a commit behind it.
+  run_command({"/usr/bin/chown", "65534:65534", there});
+  for (const char* suffix : {"", "-wal", "-shm"}) wait_for_permissions(here + suffix, "65534:65534 600");
+  App reader = open_as_nobody(cluster, 1, "db");
+  CHECK(reader.value("SELECT x FROM t") == "secret");
+  reader.close();
+
+  // While the replica is away, and before a start of the primary at which the database rests.
+  cluster.stop(1);
+  run_command({"/usr/bin/chown", "7:8", there});
+  cluster.stop(0);
+  for (size_t index : {0, 1}) cluster.start(index);
+  cluster.wait_for_equal();
+  wait_for_permissions(here, "7:8 600");
+
+  // Other files come under the name.
+  run_command({"/usr/bin/mv", cluster.node(0).path("early.db"), there});
+  cluster.wait_for_equal();
+  wait_for_permissions(here, "0:0 640");
+  run_command({"/usr/bin/rm", there});
+  make_database(cluster, "db", "600");
+  CHECK(owner_and_mode(here) == "0:0 600");
+  CHECK(is_closed());
+}
+
+TEST_CASE("a replica's fuse.uid takes the place of the primary's owner") {
+  Cluster cluster(shared_options({"allow-other: true"}));
+  cluster.start_primary();
+  cluster.set_fuse_settings({"allow-other: true", "uid: 65534"});
+  cluster.start_replica(1);
+  make_database(cluster, "db", "600");
+  CHECK(owner_and_mode(cluster.node(1).path("db")) == "65534:0 600");
 }
