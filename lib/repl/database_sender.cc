@@ -47,6 +47,8 @@ const char* DatabaseSender::state_name() const {
 }
 
 void DatabaseSender::begin() {
+  // The replica's own claim, until the log has been looked at: else it would seem to have nothing meanwhile.
+  if (held_id_ == id_ || !readable_) received_ = sent_.txid;
   if (!readable_) {
     context_.repeats()
         .line(LogLevel::kWarning, "a database cannot be read now; replicas wait for it", name_, "read",
@@ -63,8 +65,6 @@ void DatabaseSender::begin() {
     return go(State::kStartingSnapshot);
   }
   hold_ = context_.source().hold_log(name_, id_, sent_.txid);
-  // Its own claim, until its log has been looked at: else it would seem to have nothing while many others come first.
-  if (held_id_ == id_) received_ = sent_.txid;
   bool stands_there = held_id_ == id_ && sent_ == latest_;
   if (!stands_there) return go(State::kOpening);
   announce(DatabaseHow::kContinue);

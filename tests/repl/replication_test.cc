@@ -328,6 +328,7 @@ TEST_CASE("a database that the primary cannot read now is kept, and continues wh
   const std::vector<ReplicaStatus> status = primary.status();
   REQUIRE(find(status[0], "a.db"));
   CHECK(find(status[0], "a.db")->state == std::string("awaited"));
+  CHECK(find(status[0], "a.db")->received == before.txid);
   primary.readable = true;
   Position last = primary.commit("a.db");
   REQUIRE(replica.wait_position("a.db", last));
