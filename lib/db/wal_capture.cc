@@ -1,6 +1,7 @@
 #include "db/wal_capture.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "env/write_watch.h"
 
@@ -9,6 +10,9 @@ namespace {
 
 constexpr int64_t kRereadPauseUs = 500;
 constexpr int kTornReadsMax = 10;
+constexpr uint64_t kWriteBehindBytes = 512u << 10;
+// At once. More may fill the device's queue, and the capture of all databases would wait.
+constexpr uint64_t kWriteBehindBytesMax = 2u << 20;
 
 bool is_missing_or_empty(FileSystem& files, const std::string& path) {
   const Result<FileInfo> there = files.info(path);
@@ -51,7 +55,21 @@ Result<bool> WalCapture::poll() {
   TRY(state_.usable());
   index_.settle();
   const bool any = TRY(drain_locked(false));
+  if (any && application_syncs_) write_behind();
   return any || files_.tail.holds_commit();
+}
+
+// A checkpoint begins with a sync of the WAL, for which the application waits. What is captured stays as it is until
+// then, and so can go to the device meanwhile. That saves more time than the log's own sync takes.
+void WalCapture::write_behind() {
+  if (!files_.tail.has_wal()) return;
+  const uint64_t captured_bytes =
+      uint64_t{state_.current().anchor.frame} * (state_.control().page_size + kWalFrameHeaderBytes);
+  const uint64_t end_bytes = captured_bytes - captured_bytes % kWriteBehindBytes;
+  uint64_t begin_bytes = std::exchange(written_behind_bytes_, end_bytes);
+  if (begin_bytes > end_bytes) begin_bytes = 0;  // the WAL has begun anew
+  if (begin_bytes == end_bytes) return;
+  files_.tail.wal()->start_writeback(begin_bytes, std::min(end_bytes - begin_bytes, kWriteBehindBytesMax));
 }
 
 bool WalCapture::is_all_captured() {

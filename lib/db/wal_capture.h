@@ -74,6 +74,7 @@ class WalCapture {
   class WalPages;
   Result<bool> drain_with(const WalTail::DrainOptions& options) REQUIRES(capture_mutex);
   bool begins_checkpoint() REQUIRES(capture_mutex);
+  void write_behind() REQUIRES(capture_mutex);
   Status drain_for_reader();
   void sync_log_for_checkpoint() REQUIRES(capture_mutex);
   Status capture_transaction(const WalTail::Transaction& transaction) REQUIRES(capture_mutex);
@@ -92,6 +93,7 @@ class WalCapture {
 
   bool warned_of_frames_ GUARDED_BY(capture_mutex) = false;
   bool suspect_ GUARDED_BY(capture_mutex) = false;  // a page changed that no frame explains; control knows, too
+  uint64_t written_behind_bytes_ GUARDED_BY(capture_mutex) = 0;  // of the WAL
   Bytes page_ GUARDED_BY(capture_mutex);
   Bytes previous_ GUARDED_BY(capture_mutex);
   std::atomic<bool> application_syncs_{false};

@@ -77,6 +77,8 @@ class File {
 
   // Whether somebody else (other descriptions, this process's POSIX locks too) holds any lock in the range. Takes none.
   Result<bool> is_locked(uint64_t start, uint64_t length);
+  // Has the kernel begin to write the range to the device, so that a later sync() has less to do. Promises nothing.
+  void start_writeback(uint64_t offset_bytes, uint64_t size_bytes);
   // read_at that treats a short read as kCorrupt.
   Status read_exactly(uint64_t offset_bytes, MutableByteView out);
 };

@@ -324,6 +324,11 @@ Status File::read_exactly(uint64_t offset_bytes, MutableByteView out) {
   return {};
 }
 
+void File::start_writeback(uint64_t offset_bytes, uint64_t size_bytes) {
+  // As it does not wait, it takes no error of the device away from the sync.
+  sync_file_range(fd(), static_cast<off_t>(offset_bytes), static_cast<off_t>(size_bytes), SYNC_FILE_RANGE_WRITE);
+}
+
 Result<bool> File::is_locked(uint64_t start, uint64_t length) {
   struct flock lock;
   std::memset(&lock, 0, sizeof lock);
