@@ -231,7 +231,7 @@ int delete_ours(Binding& binding, const FileName& name, const char* path, int sy
   if (!done.ok()) return refuse(io_code(done.error(), SQLITE_IOERR_DELETE), name.text(), done.error().message());
   if (done.value()) return SQLITE_OK;
   int code = real_vfs()->xDelete(real_vfs(), path, sync);
-  // An owner that has died since, or the start of the next one, may have done it: what was asked for has happened.
+  // An owner that has died since may have done it: what was asked of it has happened.
   if (code == SQLITE_IOERR_DELETE_NOENT) code = SQLITE_OK;
   if (code == SQLITE_OK || code == SQLITE_IOERR_DIR_FSYNC) gate->unlinked(name.kind);
   return code;

@@ -10,8 +10,6 @@
 namespace litefs {
 namespace {
 
-constexpr size_t kSuperJournalBytesMax = 1u << 20;
-
 Status capture_together(const std::vector<std::shared_ptr<Database>>& databases, uint64_t group) {
   std::vector<GroupMember> members;
   for (const std::shared_ptr<Database>& database : databases) members.push_back(database->group_member());
@@ -185,22 +183,13 @@ void Store::settle_groups() {
     Status cut = cut_group(database->group_member());
     if (!cut.ok()) database->stop_for(cut.error());
   }
+  // Where applications go on meanwhile, its writer unlinks it, or all members are played back. SQLite may have begun
+  // that with one member: without the super-journal it would leave the others committed.
+  if (env_.attended && env_.attended()) return;
   for (const std::string& super : committed) {
-    Status removed = commit_group(super);
+    Status removed = env_.files.remove_if_there(super);
     if (!removed.ok()) env_.log.error("a transaction's super-journal stays").kv("file", super).error(removed.error());
   }
-}
-
-// Removes the super-journal of a group that all logs have. Where applications go on meanwhile, one of them may be
-// playing back a member outside of the data directory, for which it asks nobody. Such a group is left to SQLite.
-Status Store::commit_group(const std::string& super_journal) {
-  if (env_.attended && env_.attended()) {
-    // It is the paths of its members' journals, each with a zero behind it.
-    const Bytes paths = TRY(env_.files.read_all(super_journal, kSuperJournalBytesMax));
-    const auto members = static_cast<size_t>(std::count(paths.begin(), paths.end(), 0));
-    if (members != TRY(group_members(super_journal)).size()) return {};
-  }
-  return env_.files.remove_if_there(super_journal);
 }
 
 // False: another member's log lacks it.

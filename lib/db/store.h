@@ -44,7 +44,6 @@ class Store {
  private:
   void capture_with_others(const std::string& name);
   void settle_groups();
-  Status commit_group(const std::string& super_journal);
   Result<bool> has_whole_group(const OpenGroup& group);
   void leave_alone(const std::string& name, const char* why);
   bool is_database_file(const std::string& path);

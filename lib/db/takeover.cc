@@ -8,7 +8,8 @@
 // - in a rollback mode the log's end is the last final state of the file, but for one transaction: its record may be in
 //   the log while its journal is still there. Its writer asks again, and nothing differs. Where the writer is dead too,
 //   the next reader asks before it plays the journal back, and the journal is removed: the log decides, as replicas may
-//   have the record. What was written before this start was not seen: the journal tells (add_unseen_writes).
+//   have the record. Only a transaction over several databases is played back then, in all of them, and what differs
+//   takes it back on replicas. What was written before this start was not seen: the journal tells (add_unseen_writes).
 //
 // A replica's WAL has no writer but the dead process. Its end says which of the two states in control is the published
 // one, or, where readers have checkpointed meanwhile, the content does. Readers keep their snapshots. A replacement of

@@ -302,8 +302,7 @@ int v_delete(sqlite3_vfs*, const char* path, int sync) {
   g_real->xAccess(g_real, path, SQLITE_ACCESS_EXISTS, &there);
   if (there && (!ask(what, kind == Kind::kSuper ? path : database) || !step("unlink", kind)))
     return SQLITE_IOERR_DELETE;
-  int code = g_real->xDelete(g_real, path, sync);
-  if (there && code == SQLITE_IOERR_DELETE_NOENT) code = SQLITE_OK;  // the next owner has done it
+  const int code = g_real->xDelete(g_real, path, sync);
   if (there && code == SQLITE_OK && kind == Kind::kJournal) ask("journal-unlinked", database);
   if (there && code == SQLITE_OK && kind == Kind::kWal) ask("wal-unlinked", database);
   return code;
