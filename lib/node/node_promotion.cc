@@ -19,8 +19,8 @@ namespace litefs {
 namespace {
 
 constexpr std::chrono::milliseconds kAgainPause{100};
-// How long other nodes may take to answer where that decides.
-constexpr int64_t kAnswerMaxMs = 10'000;
+// How long a promotion waits to hear of epochs that other nodes know. It can do without them.
+constexpr int64_t kAskMaxMs = 1000;
 
 // Answers also where the node ends before it comes to the job.
 class Answer {

@@ -13,6 +13,9 @@
 
 namespace litefs {
 
+// How long other nodes may take to answer where that decides who is the primary.
+inline constexpr int64_t kAnswerMaxMs = 10'000;
+
 struct OtherNode {
   std::string url;
   std::optional<wire::Welcome> answer{};  // nothing: it does not answer, or is of another cluster

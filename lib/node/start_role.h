@@ -2,7 +2,7 @@
 //
 // The configuration names the primary. `litefs promote` makes another node the primary while nodes run; DATA/node keeps
 // that (node_file.h). A node that would start as the primary asks the replicas that it had before whether one of them
-// has taken its place: if so, it follows that one. Who cannot be reached is not waited for longer than kAskMaxMs.
+// has taken its place: if so, it follows that one. A replica that does not answer delays one start by some seconds.
 //
 // Thread rule: any thread, before the node's own loop runs.
 #pragma once
@@ -14,8 +14,6 @@
 #include "node/node_file.h"
 
 namespace litefs {
-
-inline constexpr int64_t kAskMaxMs = 1000;
 
 // What the configuration says of the primary, in one word: a promotion holds as long as that is the same.
 std::string configured_role(const Options& options);
