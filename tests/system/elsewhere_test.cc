@@ -91,7 +91,8 @@ void kill_nodes(const std::string& mode) {
     CHECK(elsewhere >= committed);
     CHECK(elsewhere <= here);
     story.cluster.check_same("a.db");
-    story.committed = here;
+    // What both have: the next round may be killed before its first commit.
+    story.committed = elsewhere;
   }
 }
 

@@ -39,8 +39,11 @@ void make_database(const std::string& path, const std::string& mode = "DELETE", 
       " INSERT INTO t(v) SELECT '" + value + "' FROM c\"");
 }
 
+// A copy keeps the database locked for a moment behind its end.
+std::string patient_shell() { return "sqlite3 -cmd '.timeout " + std::to_string(wait_max().count()) + "' "; }
+
 std::string rows(const std::string& path) {
-  return output("sqlite3 -readonly " + path + " \"SELECT count(*) || ' ' || v FROM t GROUP BY v\"");
+  return output(patient_shell() + "-readonly " + path + " \"SELECT count(*) || ' ' || v FROM t GROUP BY v\"");
 }
 
 // Waits until the mount shows no such name: the kernel tells of a close some time after it.
@@ -534,7 +537,7 @@ for round in range(40):
          " file.write(data[i:i+4096])\n    copied += 1\n  except OSError as error:\n" +
          "    if error.errno not in (errno.EBUSY, errno.EROFS): raise\n");
   writer->join();
-  CHECK(output("sqlite3 " + path + " 'PRAGMA integrity_check'") == "ok\n");
+  CHECK(output(patient_shell() + path + " 'PRAGMA integrity_check'") == "ok\n");
   pair.cluster.check_same("app.db");
 }
 

@@ -423,6 +423,9 @@ TEST_CASE("a replica refuses an import and names the primary") {
   ImportTest test(2);
   std::string file = test.cluster.scratch("file.db");
   make_file(file, {});
+  // The replica knows the primary's name once they are connected.
+  test.import(file, "first");
+  test.cluster.wait_for_equal();
   Outcome outcome = test.try_import(file, "db", "30s", 1);
   CHECK(outcome.code == 1);
   CHECK_MESSAGE(test.says(outcome, "this node is a replica; import on the primary, node0 (http://" +
@@ -478,6 +481,7 @@ TEST_CASE("an export while writers go on is a state that was committed") {
     CHECK(app.value("PRAGMA journal_mode=DELETE") == "delete");
     app.close();
   }
+  test.cluster.wait_for_equal();
   Ledger ledger(test.cluster, "db");
   std::vector<std::unique_ptr<Process>> writers;
   for (uint64_t i = 0; i < 3; i++)
@@ -569,8 +573,9 @@ TEST_CASE("an import that is killed has happened or not; one that says it was in
       usleep(static_cast<useconds_t>(random() % 600'000));
       import->signal(signal);
       ExitStatus status = import->join();
-      test.cluster.check_same(mode);
+      // First: a commit that was written, and not published, comes to be when SQLite recovers the WAL.
       std::string found = test.dump(test.cluster.node(0).path(mode));
+      test.cluster.check_same(mode);
       CHECK((found == contents[0] || found == contents[1]));
       if (status.code == 0) CHECK(found == contents[1]);
       if (status.code == 1) {

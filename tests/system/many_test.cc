@@ -79,7 +79,7 @@ TEST_CASE("databases that nobody uses hold no files open") {
     CHECK(cluster.status(node).databases.size() == kDatabases);
     CHECK(open_files(cluster.node(node)) < kOpenFilesMax);
     CHECK_FALSE(cluster.log_contains(node, "too many files"));
-    CHECK_FALSE(cluster.log_contains(node, "level=error"));
+    CHECK_FALSE(cluster.log_contains(node, " ERROR "));
   }
   cluster.restart(0);
   cluster.restart(1);
@@ -166,7 +166,7 @@ TEST_CASE("databases whose applications were killed hold no files open either") 
   CHECK(app.value("PRAGMA integrity_check") == "ok");
   app.close();
   cluster.check_same(name);
-  CHECK_FALSE(cluster.log_contains(0, "level=error"));
+  CHECK_FALSE(cluster.log_contains(0, " ERROR "));
 }
 
 TEST_CASE("what a program writes on a replica while a database rests there is read by nobody") {

@@ -135,6 +135,11 @@ TEST_CASE("a promotion without force lacks nothing that the primary has committe
     } else {
       cluster.start(primary);
     }
+    // The replica goes by the last stop that it has seen, so it must have seen this run.
+    App marker = cluster.open(primary, "db");
+    marker.sql("PRAGMA user_version=" + std::to_string(round));
+    marker.close();
+    cluster.wait_for_equal();
   }
   cluster.check_same("db");
 }

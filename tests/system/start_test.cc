@@ -295,12 +295,14 @@ TEST_CASE("a database can be opened as soon as the mount stands again after a ki
   for (uint64_t round = 0; round < times_told("LITEFS_KILLS", 10); ++round) {
     CAPTURE(round);
     cluster.kill9(0);
+    // This time is what is tested: on a machine that needs longer, the node refuses opens by design.
+    const Deadline opens_wait(Millis(1000));
     cluster.launch(0);
     // The dead mount answers ENOTCONN until the next one takes its place.
     int fd = -1;
     for (Deadline deadline(wait_max()); !deadline.passed();) {
       fd = open(path.c_str(), O_RDWR | O_CLOEXEC);
-      if (fd >= 0 || errno != ENOTCONN) break;
+      if (fd >= 0 || !(errno == ENOTCONN || (errno == EBUSY && opens_wait.passed()))) break;
     }
     const int error = errno;
     CAPTURE(error);

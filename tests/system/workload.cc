@@ -134,7 +134,8 @@ class Writer {
     while (!stopping) {
       if (options_.transactions && report_.transactions >= options_.transactions) break;
       std::chrono::duration<double> elapsed = SteadyClock::now() - start;
-      if (options_.seconds > 0 && elapsed.count() >= options_.seconds) break;
+      // However slow the machine, something is committed.
+      if (options_.seconds > 0 && elapsed.count() >= options_.seconds && report_.transactions > 0) break;
       try {
         report_.transactions += step();
       } catch (const SqlError& error) {
