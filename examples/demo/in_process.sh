@@ -111,7 +111,7 @@ up() {
   local i
   for i in $nodes; do timeout "$patience" "$litefs" status -data "$work/node$i/data" > /dev/null || return 1; done
 }
-check "three nodes are open, without a mount and as user $(id -un)" up
+check "three nodes are open, without a mount and as user $(id -un)" until_true up
 
 step "2. What is written on the primary is read on a replica, not before it is there"
 told 0 "SET greeting hello from node0"

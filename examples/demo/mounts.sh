@@ -19,10 +19,11 @@ equal_positions() {
   for i in $nodes; do [ "$(position "$i")" = "$first" ] || return 1; done
 }
 
+# free_port NODE: no other node's, and below those that the kernel gives to outgoing connections.
 free_port() {
   local port
   while :; do
-    port=$((20000 + RANDOM % 20000))
+    port=$((20000 + RANDOM % 4000 * 3 + $1))
     # Nobody answers there: good enough, and a node whose port is taken after all says so.
     if ! (: < "/dev/tcp/127.0.0.1/$port") 2> /dev/null; then
       echo "$port"
@@ -97,7 +98,7 @@ import_tree() {
 }
 
 step "1. Three nodes start on loopback: node0 is the primary, node1 and node2 are replicas"
-for i in $nodes; do ports[$i]=$(free_port); done
+for i in $nodes; do ports[$i]=$(free_port "$i"); done
 for i in $nodes; do configure "$i"; done
 for i in $nodes; do
   shown "litefs mount -config node$i/litefs.yml"
