@@ -30,4 +30,7 @@ subdir('system')
 subdir('vfs')
 subdir('sqlite_suite')
 subdir('examples')
-subdir('bench')
+# A sanitizer's figures would mean nothing.
+if get_option('b_sanitize') == 'none'
+  subdir('bench')
+endif

@@ -23,7 +23,8 @@ cp "$example/package.json" "$example/notes.js" "$scratch"
 cd "$scratch"
 # Built here, and not fetched as a binary.
 export npm_config_build_from_source=true npm_config_cache="$scratch/cache"
-if ! npm install --no-audit --no-fund > install.log 2>&1; then
+# To optimize its SQLite would take longer than all the rest.
+if ! CFLAGS=-O0 CXXFLAGS=-O0 npm install --no-audit --no-fund > install.log 2>&1; then
   cat install.log
   exit 1
 fi
