@@ -13,6 +13,9 @@ if is_variable('example_guestbook')
   endif
 endif
 
+test('failed-build', find_program('failed_build_test.sh'), args: meson.project_source_root() / '.ci/setup',
+  timeout: test_seconds)
+
 demo = meson.project_source_root() / 'examples/demo/run'
 if is_variable('litefs_exe') and is_variable('example_kv')
   demo_env = ['LITEFS=' + litefs_exe.full_path(), 'LITEFS_KV=' + example_kv.full_path()]

@@ -1,0 +1,21 @@
+#!/bin/sh
+# failed_build_test.sh SETUP: .ci/setup fails when the build does, also where its output goes to no terminal.
+set -eu
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+mkdir "$scratch/.ci" "$scratch/build" "$scratch/bin"
+cp "$1" "$scratch/.ci/setup"
+# A test installs nothing.
+printf '#!/bin/sh\necho install ok installed\n' > "$scratch/bin/dpkg-query"
+chmod +x "$scratch/bin/dpkg-query"
+
+builds_by() {
+  printf 'rule run\n  command = %s\nbuild all: run\n' "$1" > "$scratch/build/build.ninja"
+  PATH=$scratch/bin:$PATH bash "$scratch/.ci/setup" > "$scratch/output" 2>&1
+}
+builds_by true
+if builds_by false; then
+  echo "a build that failed has ended with 0"
+  exit 1
+fi
+grep -q "the build failed" "$scratch/output"
