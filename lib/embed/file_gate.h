@@ -2,7 +2,7 @@
 // Behind it stands db/capture_gate.h, which has the table.
 //
 // The VFS calls a gate before SQLite's call takes effect, unless a method's name says otherwise. On a replica the gate
-// refuses writers, and lets all else pass.
+// refuses writers, and lets all else pass (role_gate.h).
 //
 // Where another process owns the node (remote_gate.h), the owner makes the end of a transaction final itself: it
 // removes the journal, for example. Else the application could die between the two, and leave a transaction that is

@@ -1,6 +1,7 @@
 #include "embed/ipc_handlers.h"
 
 #include <list>
+#include <type_traits>
 
 #include "db/paths.h"
 #include "embed/local_gate.h"
@@ -51,8 +52,15 @@ class FileCall {
 
   // The client has synced files since its last request.
   void note_sync() {
-    if (!gate_.is_primary()) return;
     if (auto database = gate_.database(); database.ok()) database.value()->wal().note_application_sync();
+  }
+
+  // A client of a replica asks for no more than its ReplicaGate hands on.
+  template <class Message>
+  Result<Bytes> run_on_replica(const Message& message) {
+    if (std::is_same_v<Message, ipc::OpenDatabase> || std::is_same_v<Message, ipc::BeforeCheckpoint>)
+      return run(message);
+    return gate_.read_only();
   }
 
   Result<Bytes> run(const ipc::OpenDatabase& message) { return done(gate_.open(message.create)); }
@@ -89,7 +97,7 @@ class FileCall {
         return journal->write_at(0, data);
       });
     }
-    if (gate_.is_primary()) TRY(check_client(*TRY(gate_.database())));
+    TRY(check_client(*TRY(gate_.database())));
     TRY(ask());
     return Bytes{0};
   }
@@ -128,7 +136,7 @@ class FileCall {
     if (name_.kind == FileKind::kJournal) return end_journal(ask, [&] { return remove(message.syncs_directory); });
     // Each of the transaction's databases is protected as in end_journal().
     std::list<MutexLock> locks;
-    if (name_.kind == FileKind::kSuperJournal && gate_.is_primary()) {
+    if (name_.kind == FileKind::kSuperJournal) {
       for (const std::shared_ptr<Database>& member : TRY(node_.node().store().group_members(name_.text()))) {
         locks.emplace_back(member->client_end());
         TRY(check_client(*member));
@@ -154,7 +162,7 @@ class FileCall {
   // then nothing is done. A process that opens the WAL waits until `act` has ended (LocalGate::wal_opened).
   template <class Act>
   Status alone(const Act& act) {
-    if (!gate_.is_primary() || TRY(node_.index_in_use(name_.database))) return act();
+    if (TRY(node_.index_in_use(name_.database))) return act();
     std::shared_ptr<Database> database = TRY(gate_.database());
     MutexLock lock(database->client_end());
     TRY(check_client(*database));
@@ -170,10 +178,6 @@ class FileCall {
   // hot has no such protection, and needs none: no page has been written under it, and the client ends it by itself.
   template <class Ask, class End>
   Result<Bytes> end_journal(const Ask& ask, const End& end) {
-    if (!gate_.is_primary()) {
-      TRY(ask());
-      return Bytes{0};
-    }
     std::shared_ptr<Database> database = TRY(gate_.database());
     MutexLock lock(database->client_end());
     TRY(check_client(*database));
@@ -231,6 +235,7 @@ Result<Bytes> handle_request(EmbeddedNode& node, const IpcRequest& request, pid_
           const FileName name = FileName::parse(message.file);
           TRY(check_database_name(name.database));
           FileCall call(node, name, client);
+          if (!node.node().is_primary()) return call.run_on_replica(message);
           if (request.synced) call.note_sync();
           return call.run(message);
         } else {

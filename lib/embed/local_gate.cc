@@ -35,7 +35,6 @@ void LocalGate::notify_commit(const std::shared_ptr<Database>& database) {
 }
 
 Status LocalGate::may_write() {
-  if (!is_primary()) return read_only();
   std::shared_ptr<Database> database = TRY(this->database());
   if (database->state() != DatabaseState::kStopped) return {};
   return Error(ErrorCode::kIo, "it is stopped: " + database->info().detail);
@@ -93,7 +92,6 @@ Status LocalGate::may_open_on_primary(bool create) {
 // Where no connection uses the wal-index when -wal is opened, the one that opens it either maps the index afterwards,
 // or never does (locking_mode=EXCLUSIVE).
 Status LocalGate::wal_opened() {
-  if (!is_primary()) return {};
   std::shared_ptr<Database> database = TRY(this->database());
   { MutexLock ended(database->client_end()); }
   const uint64_t opens = database->wal_index().opens();
@@ -104,32 +102,29 @@ Status LocalGate::wal_opened() {
 }
 
 Status LocalGate::index_mapped() {
-  if (!is_primary()) return {};
   TRY(TRY(database())->wal_index().used());
   // The client may have died since it asked, and the next one may use no wal-index.
   return who_ == For::kClient ? index_unmapped() : Status();
 }
 
 Status LocalGate::index_unmapped() {
-  if (!is_primary()) return {};
   std::shared_ptr<Database> database = TRY(this->database());
   const uint64_t opens = database->wal_index().opens();
   if (!TRY(node_.index_in_use(name_))) database->wal_index().unused(opens);
   return {};
 }
 
-Status LocalGate::before_index_unlink() { return is_primary() ? TRY(database())->wal().drain(true) : Status(); }
+Status LocalGate::before_index_unlink() { return TRY(database())->gate().before_unlink(FileKind::kShm); }
 
 void LocalGate::write_unlocked() {
   write_locked_ = false;
-  if (!is_primary()) return;
   if (std::shared_ptr<CommitSignal> signal = this->signal()) signal->committed();
 }
 
 // Under locking_mode=EXCLUSIVE SQLite takes no lock that would tell when this frame's commit is published. So the WAL
 // is followed for a while.
 void LocalGate::commit_frame_written() {
-  if (write_locked_ || !is_primary()) return;
+  if (write_locked_) return;
   Result<std::shared_ptr<Database>> database = this->database();
   if (database.ok()) node_.node().follow_tail(database.value());
 }
@@ -137,7 +132,6 @@ void LocalGate::commit_frame_written() {
 // ---- changing ----
 
 Status LocalGate::before_playback() {
-  if (!is_primary()) return {};
   Result<std::shared_ptr<Database>> database = this->database();
   if (!database.ok()) return {};
   MutexLock ended(database.value()->client_end());
@@ -145,7 +139,7 @@ Status LocalGate::before_playback() {
 }
 
 Result<bool> LocalGate::before_write(FileKind kind, uint64_t offset_bytes, ByteView data) {
-  if (!is_primary() || (kind != FileKind::kJournal && kind != FileKind::kDatabase)) return false;
+  if (kind != FileKind::kJournal && kind != FileKind::kDatabase) return false;
   if (kind == FileKind::kDatabase && checkpoint_ == Checkpoint::kDrained) return false;
   TRY(TRY(database())->gate().before_write(kind, offset_bytes, data));
   if (kind == FileKind::kDatabase && checkpoint_ == Checkpoint::kBegun) checkpoint_ = Checkpoint::kDrained;
@@ -153,35 +147,31 @@ Result<bool> LocalGate::before_write(FileKind kind, uint64_t offset_bytes, ByteV
 }
 
 Result<bool> LocalGate::before_resize(FileKind kind, uint64_t size_bytes) {
-  if (!is_primary() || kind == FileKind::kSuperJournal) return false;
+  if (kind == FileKind::kSuperJournal) return false;
   TRY(TRY(database())->gate().before_resize(kind, size_bytes));
   return false;
 }
 
 void LocalGate::resized(FileKind kind, uint64_t size_bytes) {
-  if (!is_primary()) return;
   Result<std::shared_ptr<Database>> database = this->database();
   if (database.ok()) database.value()->gate().resized(kind, size_bytes);
 }
 
-// On a replica a checkpoint syncs the WAL, which nobody else does there.
 Result<bool> LocalGate::before_sync(FileKind kind) {
-  if ((!is_primary() && kind != FileKind::kWal) || kind == FileKind::kSuperJournal) return false;
+  if (kind == FileKind::kSuperJournal) return false;
   TRY(TRY(database())->gate().before_sync(kind));
   return false;
 }
 
 void LocalGate::synced(FileKind kind, const Status& synced) {
-  if (!is_primary() && kind != FileKind::kWal) return;
   Result<std::shared_ptr<Database>> database = this->database();
   if (!database.ok()) return;
   database.value()->gate().synced(kind, synced);
   // The commit is published after the sync, which may have taken longer than the WAL was followed.
-  if (kind == FileKind::kWal) commit_frame_written();
+  if (kind == FileKind::kWal) in_role().commit_frame_written();
 }
 
 Result<bool> LocalGate::before_unlink(const FileName& file, bool sync) {
-  if (!is_primary()) return read_only();
   TRY(ask_before_unlink(file, sync));
   return false;
 }

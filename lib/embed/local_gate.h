@@ -10,21 +10,21 @@
 
 #include "base/mutex.h"
 #include "embed/embedded_node.h"
-#include "embed/file_gate.h"
+#include "embed/role_gate.h"
 
 namespace litefs {
 
-class LocalGate final : public FileGate {
+class LocalGate final : public OwnerGate {
  public:
   // Whose connections the gate serves. Those of this process tell of each commit; the files of clients are watched.
   enum class For { kThisProcess, kClient };
   LocalGate(EmbeddedNode& node, std::string name, For who) : node_(node), name_(std::move(name)), who_(who) {}
 
-  bool is_primary() { return node_.node().is_primary(); }
-  Error read_only();
+  bool is_primary() override { return node_.node().is_primary(); }
+  Error read_only() override;
   Status may_write() override;
   Status open(bool create) override;
-  Status opened_before() override { return is_primary() ? open(false) : Status(); }
+  Status opened_before() override { return open(false); }
   Status wal_opened() override;
   Status index_mapped() override;
   Status index_unmapped() override;

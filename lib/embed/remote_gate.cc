@@ -21,10 +21,7 @@ Result<bool> RemoteGate::ask_to_do(IpcMessage message) {
   return !done.empty() && done[0] != 0;
 }
 
-Status RemoteGate::may_write() {
-  if (!is_primary()) return read_only();
-  return client_->check_running(name_);
-}
+Status RemoteGate::may_write() { return client_->check_running(name_); }
 
 Error RemoteGate::read_only() {
   const std::string hostname = client_->primary_hostname();
@@ -38,27 +35,22 @@ Status RemoteGate::open(bool create) {
 
 // ---- the WAL and its index ----
 
-Status RemoteGate::wal_opened() { return is_primary() ? tell(ipc::WalOpened{file(FileKind::kWal)}) : Status(); }
+Status RemoteGate::wal_opened() { return tell(ipc::WalOpened{file(FileKind::kWal)}); }
 
-Status RemoteGate::index_mapped() { return is_primary() ? tell(ipc::IndexMapped{file(FileKind::kShm)}) : Status(); }
+Status RemoteGate::index_mapped() { return tell(ipc::IndexMapped{file(FileKind::kShm)}); }
 
 Status RemoteGate::index_unmapped() {
-  if (*index_users_ > 0 || !is_primary()) return {};
+  if (*index_users_ > 0) return {};
   return tell(ipc::IndexUnmapped{file(FileKind::kShm)});
 }
 
-Status RemoteGate::before_index_unlink() {
-  return is_primary() ? tell(ipc::BeforeIndexUnlink{file(FileKind::kShm)}) : Status();
-}
+Status RemoteGate::before_index_unlink() { return tell(ipc::BeforeIndexUnlink{file(FileKind::kShm)}); }
 
 // ---- changing ----
 
-Status RemoteGate::before_playback() {
-  return is_primary() ? tell(ipc::BeforePlayback{file(FileKind::kJournal)}) : Status();
-}
+Status RemoteGate::before_playback() { return tell(ipc::BeforePlayback{file(FileKind::kJournal)}); }
 
 Result<bool> RemoteGate::before_write(FileKind kind, uint64_t offset_bytes, ByteView data) {
-  if (!is_primary()) return false;
   if (kind == FileKind::kJournal) return before_journal_write(offset_bytes, data);
   // Asked once for each checkpoint, which moves nothing that was committed after it had begun.
   if (kind != FileKind::kDatabase || !checkpoint_asks_) return false;
@@ -87,7 +79,6 @@ Result<bool> RemoteGate::before_journal_write(uint64_t offset_bytes, ByteView da
 }
 
 Result<bool> RemoteGate::before_resize(FileKind kind, uint64_t size_bytes) {
-  if (!is_primary()) return false;
   switch (kind) {
     case FileKind::kDatabase: TRY(tell(ipc::ResizeDatabase{.file = file(kind), .size_bytes = size_bytes})); break;
     case FileKind::kWal: TRY(tell(ipc::ResizeWal{.file = file(kind), .size_bytes = size_bytes})); break;
@@ -104,8 +95,11 @@ Result<bool> RemoteGate::before_resize(FileKind kind, uint64_t size_bytes) {
 }
 
 Result<bool> RemoteGate::before_sync(FileKind kind) {
-  if (!is_primary() && kind == FileKind::kWal) TRY(tell(ipc::BeforeCheckpoint{file(FileKind::kDatabase)}));
-  if (!is_primary() || kind == FileKind::kSuperJournal) return false;
+  if (!is_primary()) {
+    TRY(tell(ipc::BeforeCheckpoint{file(FileKind::kDatabase)}));
+    return false;
+  }
+  if (kind == FileKind::kSuperJournal) return false;
   if (kind != FileKind::kJournal) synced_ = true;  // as CaptureGate::before_sync() has it
   // Without a wal-index the owner follows what is in the WAL, and must know which part of it a sync has made durable.
   if (kind == FileKind::kWal && *index_users_ == 0) {
@@ -119,7 +113,6 @@ Result<bool> RemoteGate::before_sync(FileKind kind) {
 }
 
 Result<bool> RemoteGate::before_unlink(const FileName& file, bool sync) {
-  if (!is_primary()) return read_only();
   const bool done = TRY(ask_to_do(ipc::Unlink{.file = file.text(), .syncs_directory = sync}));
   if (file.kind == FileKind::kJournal) journal_active_ = false;
   return done;
@@ -127,7 +120,7 @@ Result<bool> RemoteGate::before_unlink(const FileName& file, bool sync) {
 
 // An owner that does not hear of a WAL's removal notices it when the next WAL is opened.
 void RemoteGate::unlinked(FileKind kind) {
-  if (kind == FileKind::kWal && is_primary()) static_cast<void>(tell(ipc::WalUnlinked{file(kind)}).ok());
+  if (kind == FileKind::kWal) static_cast<void>(tell(ipc::WalUnlinked{file(kind)}).ok());
 }
 
 }  // namespace litefs

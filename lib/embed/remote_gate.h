@@ -9,13 +9,13 @@
 #include <memory>
 #include <string>
 
-#include "embed/file_gate.h"
 #include "embed/ipc_client.h"
+#include "embed/role_gate.h"
 #include "env/file.h"
 
 namespace litefs {
 
-class RemoteGate final : public FileGate {
+class RemoteGate final : public OwnerGate {
  public:
   // `root`: DATA/db. `index_users`: how many connections of this process have -shm mapped; some since before this
   // owner.
@@ -27,11 +27,11 @@ class RemoteGate final : public FileGate {
         journal_path_(root + "/" + FileName{name, FileKind::kJournal}.text()),
         index_users_(std::move(index_users)) {}
 
-  bool is_primary() { return client_->role() == NodeRole::kPrimary; }
-  Error read_only();
+  bool is_primary() override { return client_->role() == NodeRole::kPrimary; }
+  Error read_only() override;
   Status may_write() override;
   Status open(bool create) override;
-  Status opened_before() override { return is_primary() ? open(false) : Status(); }
+  Status opened_before() override { return open(false); }
   Status wal_opened() override;
   Status index_mapped() override;
   Status index_unmapped() override;

@@ -7,10 +7,10 @@
 
 namespace litefs {
 
-std::shared_ptr<FileGate> RetryingGate::gate_of(const NodeOwner& owner) {
+std::shared_ptr<OwnerGate> RetryingGate::gate_of(const NodeOwner& owner) {
   MutexLock lock(mutex_);
   if (gate_ && generation_ == owner.generation) return gate_;
-  std::shared_ptr<FileGate> gate;
+  std::shared_ptr<OwnerGate> gate;
   if (owner.node) {
     gate = std::make_shared<LocalGate>(*owner.node, name_, LocalGate::For::kThisProcess);
   } else {
@@ -24,7 +24,7 @@ std::shared_ptr<FileGate> RetryingGate::gate_of(const NodeOwner& owner) {
   return gate;
 }
 
-std::shared_ptr<FileGate> RetryingGate::current_gate() {
+std::shared_ptr<OwnerGate> RetryingGate::current_gate() {
   const uint64_t generation = access_.owner().generation();
   {
     MutexLock lock(mutex_);
@@ -43,11 +43,11 @@ Result<RetryingGate::InformedGate> RetryingGate::informed(std::chrono::steady_cl
     MutexLock lock(mutex_);
     return informed_ == owner.generation;
   };
-  std::shared_ptr<FileGate> gate = gate_of(owner);
+  std::shared_ptr<OwnerGate> gate = gate_of(owner);
   if (is_told()) return InformedGate{std::move(gate), std::move(owner)};
   MutexLock informing(informing_);
   if (is_told()) return InformedGate{std::move(gate), std::move(owner)};
-  if (Status told = inform(*gate); !told.ok()) {
+  if (Status told = inform(gate->in_role()); !told.ok()) {
     if (told.error().code() == ErrorCode::kCancelled) access_.owner().ended(owner.generation);
     return told.error();
   }
@@ -80,7 +80,7 @@ auto RetryingGate::with_gate(const Work& work) -> decltype(work(std::declval<Fil
       if (gate.error().code() == ErrorCode::kCancelled && !access_.owner().is_closed()) continue;
       return gate.error();
     }
-    auto answer = work(*gate.value().gate);
+    auto answer = work(gate.value().gate->in_role());
     if (answer.ok() || answer.error().code() != ErrorCode::kCancelled) return answer;
     access_.owner().ended(gate.value().owner.generation);
     until = std::chrono::steady_clock::now() + NodeAccess::kOwnerMax;  // for the next owner
@@ -89,8 +89,8 @@ auto RetryingGate::with_gate(const Work& work) -> decltype(work(std::declval<Fil
 
 // While there is no owner, the last one's answer holds: a commit in the WAL does not wait for the next owner.
 Status RetryingGate::may_write() {
-  std::shared_ptr<FileGate> gate = current_gate();
-  if (gate) return gate->may_write();
+  std::shared_ptr<OwnerGate> gate = current_gate();
+  if (gate) return gate->in_role().may_write();
   return with_gate([](FileGate& gate) { return gate.may_write(); });
 }
 
@@ -117,13 +117,13 @@ Status RetryingGate::index_mapped() {
 
 Status RetryingGate::index_unmapped() {
   --*index_users_;
-  std::shared_ptr<FileGate> gate;
+  std::shared_ptr<OwnerGate> gate;
   {
     MutexLock lock(mutex_);
     if (informed_ == generation_) gate = gate_;
   }
   if (!gate) return {};
-  Status told = gate->index_unmapped();
+  Status told = gate->in_role().index_unmapped();
   // The next owner finds by itself that the wal-index is not in use.
   return !told.ok() && told.error().code() == ErrorCode::kCancelled ? Status() : told;
 }
@@ -133,11 +133,11 @@ Status RetryingGate::before_index_unlink() {
 }
 
 void RetryingGate::checkpoint_begins() {
-  if (std::shared_ptr<FileGate> gate = current_gate()) gate->checkpoint_begins();
+  if (std::shared_ptr<OwnerGate> gate = current_gate()) gate->in_role().checkpoint_begins();
 }
 
 void RetryingGate::checkpoint_ended() {
-  if (std::shared_ptr<FileGate> gate = current_gate()) gate->checkpoint_ended();
+  if (std::shared_ptr<OwnerGate> gate = current_gate()) gate->in_role().checkpoint_ended();
 }
 
 Status RetryingGate::before_playback() {
@@ -157,11 +157,11 @@ Result<bool> RetryingGate::before_unlink(const FileName& file, bool sync) {
 }
 
 void RetryingGate::resized(FileKind kind, uint64_t size_bytes) {
-  if (std::shared_ptr<FileGate> gate = current_gate()) gate->resized(kind, size_bytes);
+  if (std::shared_ptr<OwnerGate> gate = current_gate()) gate->in_role().resized(kind, size_bytes);
 }
 
 void RetryingGate::unlinked(FileKind kind) {
-  if (std::shared_ptr<FileGate> gate = current_gate()) gate->unlinked(kind);
+  if (std::shared_ptr<OwnerGate> gate = current_gate()) gate->in_role().unlinked(kind);
 }
 
 Result<bool> RetryingGate::before_sync(FileKind kind) {
@@ -169,19 +169,19 @@ Result<bool> RetryingGate::before_sync(FileKind kind) {
 }
 
 void RetryingGate::synced(FileKind kind, const Status& synced) {
-  if (std::shared_ptr<FileGate> gate = current_gate()) gate->synced(kind, synced);
+  if (std::shared_ptr<OwnerGate> gate = current_gate()) gate->in_role().synced(kind, synced);
 }
 
 void RetryingGate::write_locked() {
-  if (std::shared_ptr<FileGate> gate = current_gate()) gate->write_locked();
+  if (std::shared_ptr<OwnerGate> gate = current_gate()) gate->in_role().write_locked();
 }
 
 void RetryingGate::write_unlocked() {
-  if (std::shared_ptr<FileGate> gate = current_gate()) gate->write_unlocked();
+  if (std::shared_ptr<OwnerGate> gate = current_gate()) gate->in_role().write_unlocked();
 }
 
 void RetryingGate::commit_frame_written() {
-  if (std::shared_ptr<FileGate> gate = current_gate()) gate->commit_frame_written();
+  if (std::shared_ptr<OwnerGate> gate = current_gate()) gate->in_role().commit_frame_written();
 }
 
 }  // namespace litefs

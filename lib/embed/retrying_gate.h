@@ -12,8 +12,8 @@
 #include <string>
 
 #include "base/mutex.h"
-#include "embed/file_gate.h"
 #include "embed/node_access.h"
+#include "embed/role_gate.h"
 
 namespace litefs {
 
@@ -44,16 +44,16 @@ class RetryingGate final : public FileGate {
 
  private:
   struct InformedGate {
-    std::shared_ptr<FileGate> gate;
+    std::shared_ptr<OwnerGate> gate;
     NodeOwner owner;
   };
-  std::shared_ptr<FileGate> gate_of(const NodeOwner& owner);
+  std::shared_ptr<OwnerGate> gate_of(const NodeOwner& owner);
   // The current owner's gate, when that owner knows what it must. Waits for an owner until the deadline.
   Result<InformedGate> informed(std::chrono::steady_clock::time_point until);
   Status inform(FileGate& gate) REQUIRES(informing_);
   // The last known gate, for calls that ask no other process. Null: there is no owner yet, and the next one finds by
   // itself what it would have been told.
-  std::shared_ptr<FileGate> current_gate();
+  std::shared_ptr<OwnerGate> current_gate();
   template <class Work>
   auto with_gate(const Work& work) -> decltype(work(std::declval<FileGate&>()));
 
@@ -64,7 +64,7 @@ class RetryingGate final : public FileGate {
   Mutex informing_;  // held while a new owner is told what it must know
 
   Mutex mutex_;
-  std::shared_ptr<FileGate> gate_ GUARDED_BY(mutex_);
+  std::shared_ptr<OwnerGate> gate_ GUARDED_BY(mutex_);
   uint64_t generation_ GUARDED_BY(mutex_) = 0;  // gate_'s owner
   uint64_t informed_ GUARDED_BY(mutex_) = 0;    // the last owner that knows what it must
   bool opened_ GUARDED_BY(mutex_) = false;
