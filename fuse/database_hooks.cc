@@ -46,6 +46,23 @@ Status DatabaseHooks::refused(const FileName& file, Status status) {
   return status;
 }
 
+// ---- the node's role ----
+
+// For what only a primary allows.
+Status DatabaseHooks::check_primary(const FileName& file) {
+  return node_.is_primary() ? Status() : refused(file, Error(ErrorCode::kReadOnly, "this node is a replica"));
+}
+
+// The file's database, where this node captures it; else null.
+std::shared_ptr<Database> DatabaseHooks::captured(const FileName& file) {
+  return node_.is_primary() ? node_.store().find(file.database) : nullptr;
+}
+
+// A replica has to know of a checkpoint, which begins with a sync of the WAL.
+std::shared_ptr<Database> DatabaseHooks::told_of_sync(const FileName& file) {
+  return file.kind == FileKind::kWal ? node_.store().find(file.database) : captured(file);
+}
+
 // ---- opening ----
 
 void DatabaseHooks::take_opens() {
@@ -296,10 +313,7 @@ Status DatabaseHooks::before_write(const FileName& file, uint64_t offset_bytes, 
   Status why;
   std::shared_ptr<Database> database = started(file, &why);
   if (!database) return refused(file, why);
-  if (!node_.is_primary()) {
-    // Only an application's own checkpoint could get here, and a replica's files are passed through.
-    return refused(file, Error(ErrorCode::kReadOnly, "this node is a replica"));
-  }
+  TRY(check_primary(file));  // a checkpoint on a replica does not get here: the files are passed through
   if (file.kind == FileKind::kDatabase) return refused(file, before_database_write(*database, offset_bytes, data));
   if (file.kind == FileKind::kJournal && copies_.has(file.database)) {
     // Of a connection from before the copy, which has kept its journal open.
@@ -328,19 +342,14 @@ Status DatabaseHooks::before_resize(const FileName& file, uint64_t size_bytes) {
   if (file.kind == FileKind::kDatabase && copies_.has(file.database)) {
     return refused(file, copies_.before_resize(file.database, size_bytes));
   }
-  if (!node_.is_primary()) {
-    // Where applications can write there, their checkpoints are SQLite's own business.
-    if (file.kind == FileKind::kShm || !replica_is_read_only()) return {};
-    return refused(file, Error(ErrorCode::kReadOnly, "this node is a replica"));
-  }
+  // Where applications can write on a replica, their checkpoints are SQLite's own business.
+  if (!node_.is_primary() && (file.kind == FileKind::kShm || !replica_is_read_only())) return {};
+  TRY(check_primary(file));
   return refused(file, database->gate().before_resize(file.kind, size_bytes));
 }
 
 void DatabaseHooks::after_resize(const FileName& file, uint64_t size_bytes) {
-  if (!node_.is_primary()) return;
-  if (std::shared_ptr<Database> database = node_.store().find(file.database)) {
-    database->gate().resized(file.kind, size_bytes);
-  }
+  if (std::shared_ptr<Database> database = captured(file)) database->gate().resized(file.kind, size_bytes);
 }
 
 void DatabaseHooks::after_chmod(const FileName& file) {
@@ -348,10 +357,8 @@ void DatabaseHooks::after_chmod(const FileName& file) {
   if (std::shared_ptr<Database> database = node_.store().find(file.database)) database->files().permissions.refresh();
 }
 
-// On a replica a checkpoint syncs the WAL, which nobody else does there.
 Status DatabaseHooks::before_sync(const FileName& file) {
-  if (!node_.is_primary() && file.kind != FileKind::kWal) return {};
-  std::shared_ptr<Database> database = node_.store().find(file.database);
+  std::shared_ptr<Database> database = told_of_sync(file);
   if (!database) return {};
   if (file.kind == FileKind::kDatabase && copies_.has(file.database)) {
     database->wal().note_application_sync();
@@ -361,8 +368,7 @@ Status DatabaseHooks::before_sync(const FileName& file) {
 }
 
 void DatabaseHooks::after_sync(const FileName& file, const Status& synced) {
-  if (!node_.is_primary() && file.kind != FileKind::kWal) return;
-  if (std::shared_ptr<Database> database = node_.store().find(file.database)) {
+  if (std::shared_ptr<Database> database = told_of_sync(file)) {
     database->gate().synced(file.kind, synced);
     // The commit is published after the sync, which may have taken longer than the WAL was followed.
     if (file.kind == FileKind::kWal) node_.follow_tail(std::move(database));
@@ -373,7 +379,7 @@ Status DatabaseHooks::before_unlink(const FileName& file) {
   Status why;
   std::shared_ptr<Database> database = started(file, &why);
   if (!database) return refused(file, why);
-  if (!node_.is_primary()) return refused(file, Error(ErrorCode::kReadOnly, "this node is a replica"));
+  TRY(check_primary(file));
   switch (file.kind) {
     case FileKind::kDatabase: return refused(file, node_.delete_database(*database));
     case FileKind::kWal:
@@ -385,8 +391,8 @@ Status DatabaseHooks::before_unlink(const FileName& file) {
 }
 
 void DatabaseHooks::after_unlink(const FileName& file) {
-  std::shared_ptr<Database> database = node_.store().find(file.database);
-  if (!database || !node_.is_primary()) return;
+  std::shared_ptr<Database> database = captured(file);
+  if (!database) return;
   database->gate().unlinked(file.kind);
   if (file.kind == FileKind::kDatabase) {
     database->removal().removed();
@@ -396,7 +402,7 @@ void DatabaseHooks::after_unlink(const FileName& file) {
 }
 
 Status DatabaseHooks::may_rename(const Renaming& renaming) {
-  if (!node_.is_primary()) return refused(renaming.from, Error(ErrorCode::kReadOnly, "this node is a replica"));
+  TRY(check_primary(renaming.from));
   return refused(renaming.from, check_database_name(renaming.to.database));
 }
 
@@ -427,20 +433,17 @@ void DatabaseHooks::after_rename(const Renaming& renaming) {
 // ---- names ----
 
 Status DatabaseHooks::before_mkdir(const std::string& name) {
-  if (!node_.is_primary()) return refused({name}, Error(ErrorCode::kReadOnly, "this node is a replica"));
+  TRY(check_primary({name}));
   return refused({name}, check_database_name(name));
 }
 
-Status DatabaseHooks::before_rmdir(const std::string& name) {
-  if (!node_.is_primary()) return refused({name}, Error(ErrorCode::kReadOnly, "this node is a replica"));
-  return {};
-}
+Status DatabaseHooks::before_rmdir(const std::string& name) { return check_primary({name}); }
 
 bool DatabaseHooks::is_visible(const FileName& file) { return !node_.store().is_foreign(file.database); }
 
 bool DatabaseHooks::may_pass_through(const FileName& journal) {
-  const std::shared_ptr<Database> database = node_.store().find(journal.database);
-  return database && node_.is_primary() && database->journal().may_be_unseen();
+  const std::shared_ptr<Database> database = captured(journal);
+  return database && database->journal().may_be_unseen();
 }
 
 // A replica makes all its files itself, but for journals, which it has none of.

@@ -89,6 +89,9 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   std::optional<std::string> node_file(const std::string& name);
   std::shared_ptr<Database> positioned(const std::string& name);
   Status refused(const FileName& file, Status status);
+  Status check_primary(const FileName& file);
+  std::shared_ptr<Database> captured(const FileName& file);
+  std::shared_ptr<Database> told_of_sync(const FileName& file);
   bool replica_is_read_only() const;
 
   Node& node_;
