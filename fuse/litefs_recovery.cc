@@ -18,7 +18,7 @@ Status cut_wal(FileSystem& files, const std::string& wal, const LtxFile& newest)
 }
 
 // SQLite rolls back and checkpoints, the latter when its only connection closes.
-Status settle(FileSystem& files, const std::string& copy) {
+Status recover_with_sqlite(FileSystem& files, const std::string& copy) {
   Result<FileInfo> there = files.info(copy);
   if (there.ok() && there.value().size_bytes > 0) {
     std::unique_ptr<SqliteConnection> connection =
@@ -46,7 +46,7 @@ Status check(File& database, const LtxFile& newest, const LitefsFiles& from) {
 Status recover_litefs_copy(FileSystem& files, const std::string& copy, const LitefsFiles& from) {
   std::unique_ptr<LtxFile> newest = TRY(LtxFile::open_newest(files, from.ltx()));
   if (newest) TRY(cut_wal(files, copy + "-wal", *newest));
-  TRY(settle(files, copy));
+  TRY(recover_with_sqlite(files, copy));
   std::unique_ptr<File> database = TRY(files.open(copy, OpenMode::kCreate));
   if (!newest) return {};
   TRY(newest->apply(*database));

@@ -63,7 +63,7 @@ void Database::wait_free(const Error& why) {
   if (state_.status.state() == DatabaseState::kOpening) state_.status.set_state(DatabaseState::kFenced, why.message());
 }
 
-void Database::settle() {
+void Database::checkpoint_if_quiet() {
   if (!applier_.is_quiet()) return;
   CaptureLock lock(state_.mutex);
   if (state_.started && state_.is_replica && files_.writer && records_.is_idle()) applier_.try_checkpoint();

@@ -79,7 +79,7 @@ class Database {
   void wait_free(const Error& why);
   // On a replica, to be called every few seconds: where nothing has come since the last call, brings what is in the WAL
   // alone into the database's file. So a copy of that file by itself has all of it.
-  void settle();
+  void checkpoint_if_quiet();
   // Gives back all that the database holds open, where nobody uses it (db/rest.h). Whether it rests now; never waits.
   bool rest();
   // Ends the rest, for somebody who is about to open the database. kBusy: a program uses the

@@ -4,7 +4,7 @@
 // member's record is written to its log whole but for the entry's envelope, which is written last (change_log.h), and
 // then all envelopes are: until then nothing is visible, and an error takes everything back. A death between the
 // envelopes leaves some members with the record and others without: the journals are hot then and their super-journal
-// is there, so the next start takes the record out of all logs (Store::settle_groups), and the journals roll back.
+// is there, so the next start takes the record out of all logs (Store::resolve_groups), and the journals roll back.
 // Where all have it, the start unlinks the super-journal: that commits in databases elsewhere, too.
 //
 // A member in which nothing changed is not of the group.
@@ -74,7 +74,7 @@ Status GroupCommit::end_records() NO_THREAD_SAFETY_ANALYSIS {
   }
   for (Changed& changed : changed_) {
     changed.member->recorder.leave_group();
-    TRY(changed.member->recorder.settle());
+    TRY(changed.member->recorder.publish_batch());
     changed.member->files.note_at_rest(changed.member->journal.is_synced());
   }
   for (Changed& changed : changed_) TRY(changed.member->journal.end_transaction());

@@ -23,8 +23,8 @@ class HotJournal {
   Result<bool> recover() REQUIRES(capture_mutex);
   // After a power cut, which can bring a journal back that SQLite had removed: whether the files are what the log ends
   // with, by that journal's transaction. To roll it back would leave a state that the log does not know, as free pages
-  // that it took into use are not in the journal. Of several databases it is in all logs (Store::settle_groups), and in
-  // all files, as SQLite syncs them before.
+  // that it took into use are not in the journal. Of several databases it is in all logs (Store::resolve_groups), and
+  // in all files, as SQLite syncs them before.
   Result<bool> came_back() REQUIRES(capture_mutex);
 
  private:

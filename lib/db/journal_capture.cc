@@ -235,7 +235,7 @@ Status JournalCapture::before_playback() {
 }
 
 // Whether the journal's transaction has written the file, and has left it as it was captured last. A transaction over
-// several databases is left to SQLite (Store::settle_groups).
+// several databases is left to SQLite (Store::resolve_groups).
 Result<bool> JournalCapture::transaction_recorded() {
   if (files_.in_wal_mode() || TRY(transaction_decided())) return false;
   // Pages may have been spilled before the first one.

@@ -51,7 +51,7 @@ Result<Bytes> PageCopier::read(uint64_t* next, size_t pages_max, const PgnoAt& p
       journal_.reset();
       return out;
     }
-    const size_t count = TRY(settle_first(info.page_size));
+    const size_t count = TRY(verify_first(info.page_size));
     if (count == 0) {
       TRY(database_->foreign_writes().capture_unsettled());
       return Error(ErrorCode::kBusy,
@@ -71,11 +71,11 @@ Result<Bytes> PageCopier::read(uint64_t* next, size_t pages_max, const PgnoAt& p
 }
 
 // How many of the first images are settled in the end.
-Result<size_t> PageCopier::settle_first(uint32_t page_size) {
+Result<size_t> PageCopier::verify_first(uint32_t page_size) {
   TRY(read_file(page_size));
   for (int i = 0; i < kTries; ++i) {
     if (i > 0) read_journal(settled());
-    const bool in_time = TRY(database_->pages().settle(page_size, images_));
+    const bool in_time = TRY(database_->pages().verify_images(page_size, images_));
     if (settled() == images_.size()) {
       if (i == 0) journal_.reset();  // no transaction in flight is met any more
       break;

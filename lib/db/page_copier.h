@@ -4,7 +4,7 @@
 // Each page that it gives is the captured image of some moment during the call: its hash is the
 // page's in `sums`. What costs time, reading and hashing, is done before and without the capture
 // mutex, which a commit may be waiting for; under it hashes are compared, and for at most
-// kHoldMaxNs pages that did not agree are read once more (PageReader::settle).
+// kHoldMaxNs pages that did not agree are read once more (PageReader::verify_images).
 //
 // A page that a rollback-mode transaction has written already, and not committed yet, is taken from
 // the journal. SQLite does not journal a free page that it uses again, and a checkpoint may have
@@ -39,7 +39,7 @@ class PageCopier {
   // What stands at a place, in a database of a size; 0: the end.
   using PgnoAt = std::function<Pgno(uint64_t place, Pgno size_pages)>;
   Result<Bytes> read(uint64_t* next, size_t pages_max, const PgnoAt& pgno_at);
-  Result<size_t> settle_first(uint32_t page_size);
+  Result<size_t> verify_first(uint32_t page_size);
   Status read_file(uint32_t page_size);
   void read_journal(size_t from);
   size_t settled() const;

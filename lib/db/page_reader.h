@@ -36,13 +36,13 @@ class PageReader {
 
   // Decides which images are the captured ones; the others are read anew, one after the other, up to the first that
   // does not agree all the same. False: there was no time for that. kBusy: the page size is another one by now.
-  Result<bool> settle(uint32_t page_size, std::vector<PageImage>& images);
+  Result<bool> verify_images(uint32_t page_size, std::vector<PageImage>& images);
   Result<std::shared_ptr<File>> file();  // read-only; null: there is none
   Result<std::vector<Checksum>> sums(const ChecksumRequest& question);
 
  private:
-  bool settles(PageImage& image) REQUIRES(capture_mutex);
-  Result<bool> settle_anew(PageImage& image) REQUIRES(capture_mutex);
+  bool verify(PageImage& image) REQUIRES(capture_mutex);
+  Result<bool> verify_anew(PageImage& image) REQUIRES(capture_mutex);
 
   CommittedState& state_;
   const DatabaseEnvironment& env_;

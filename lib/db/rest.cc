@@ -17,7 +17,7 @@ bool Rest::begin() {
 }
 
 bool Rest::begin_if_idle() {
-  if (!state_.is_replica) settle_journal();
+  if (!state_.is_replica) clear_journal_stamp();
   if (!is_settled()) return false;
   if (!(state_.is_replica ? replica_is_idle() : primary_is_idle())) return false;
   rest();
@@ -38,7 +38,7 @@ void Rest::rest() {
 
 // A look at a journal whose writes are not seen may have come between its transaction's capture and its end. Then
 // control still has its stamp.
-void Rest::settle_journal() {
+void Rest::clear_journal_stamp() {
   if (state_.control().journal_stamp == 0 || !journal_.is_idle()) return;
   const Status followed = journal_.follow();
   if (!followed.ok()) env_.log.debug("no rest yet").kv("database", paths_.name()).error(followed.error());

@@ -55,7 +55,7 @@ class Rest {
 
  private:
   bool begin_if_idle() REQUIRES(capture_mutex);
-  void settle_journal() REQUIRES(capture_mutex);
+  void clear_journal_stamp() REQUIRES(capture_mutex);
   bool is_settled() REQUIRES(capture_mutex);
   bool is_as_left(bool replica) REQUIRES(capture_mutex);
   void rest() REQUIRES(capture_mutex);

@@ -49,7 +49,7 @@ Status Store::open() {
     if (!opened.ok()) env_.log.error("cannot open a database").kv("database", name).error(opened.error());
     if (opened.ok() && env_.locked_elsewhere) opened.value()->wait_closed();
   }
-  settle_groups();
+  resolve_groups();
   return {};
 }
 
@@ -164,7 +164,7 @@ void Store::capture_with_others(const std::string& name) {
 
 // What a death left of transactions over several databases. Before any of them is recovered, so that none of the
 // records' members goes on without the others.
-void Store::settle_groups() {
+void Store::resolve_groups() {
   std::vector<std::shared_ptr<Database>> incomplete;
   std::set<std::string> committed;  // super-journals
   for (const std::shared_ptr<Database>& database : all()) {

@@ -43,7 +43,7 @@ class Store {
 
  private:
   void capture_with_others(const std::string& name);
-  void settle_groups();
+  void resolve_groups();
   Result<bool> has_whole_group(const OpenGroup& group);
   void leave_alone(const std::string& name, const char* why);
   bool is_database_file(const std::string& path);

@@ -148,7 +148,7 @@ Status TransactionRecorder::commit_record(RecordEncoder& encoder, const RecordHe
       return {};
     }
     TRY(state_.log().commit_large(info));
-    return settle();
+    return publish_batch();
   }
   CommitBatch::Record item{info, encoder.take()};
   item.info.record_bytes = item.bytes.size();
@@ -167,12 +167,12 @@ Status TransactionRecorder::flush() {
     }
     TRY(state_.log().append(entries));
   }
-  return settle();
+  return publish_batch();
 }
 
 // The log has the batch: page sums, control and those who wait follow, in this order (a crash in between is
 // mended from the log).
-Status TransactionRecorder::settle() {
+Status TransactionRecorder::publish_batch() {
   const ControlPoint& current = state_.current();
   if (batch_.position == current.position && batch_.anchor == current.anchor) return {};
   const bool begins_epoch = batch_.position.epoch != current.position.epoch;

@@ -73,7 +73,7 @@ class TransactionRecorder {
   Status end_group_record() REQUIRES(capture_mutex);
   void leave_group() REQUIRES(capture_mutex);
   // Page sums, control and those who wait follow the log.
-  Status settle() REQUIRES(capture_mutex);
+  Status publish_batch() REQUIRES(capture_mutex);
 
   // Whether the last commit has been captured.
   bool is_idle() REQUIRES(capture_mutex) { return !failed_; }

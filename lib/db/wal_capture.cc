@@ -53,7 +53,7 @@ Result<bool> WalCapture::poll() {
   CaptureLock lock(state_.mutex);
   if (state_.is_replica) return false;
   TRY(state_.usable());
-  index_.settle();
+  index_.apply_close();
   const bool any = TRY(drain_locked(false));
   if (any && application_syncs_) write_behind();
   return any || files_.tail.holds_commit();
@@ -74,7 +74,7 @@ void WalCapture::write_behind() {
 
 bool WalCapture::is_all_captured() {
   if (wal_open_) return false;
-  index_.settle();
+  index_.apply_close();
   if (!files_.tail.follows_chain()) return false;
   const Result<bool> drained = drain_locked(true);
   return drained.ok() && is_idle() && !files_.tail.holds_commit();

@@ -60,11 +60,11 @@ Status WalIndexUse::begins(uint64_t size_bytes) {
 void WalIndexUse::closed(uint64_t opens) {
   closed_at_opens_ = opens;
   if (!state_.mutex.try_lock()) return;
-  settle();
+  apply_close();
   state_.mutex.unlock();
 }
 
-void WalIndexUse::settle() {
+void WalIndexUse::apply_close() {
   // Else it has been opened again since.
   const bool closed = closed_at_opens_.exchange(UINT64_MAX) == opens_;
   if (!closed || state_.is_replica || !state_.started || files_.tail.index_unlinked()) return;

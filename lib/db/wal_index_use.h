@@ -19,11 +19,11 @@ class WalIndexUse {
   // note_unused() comes between.
   Status used();
   // Nobody has -shm open any more. Never waits: where a capture is going on, this has its effect at the next poll
-  // (settle()).
+  // (apply_close()).
   void closed() { closed(opens_); }
   // The same, found when -shm had been opened `opens` times.
   void closed(uint64_t opens) NO_THREAD_SAFETY_ANALYSIS;
-  void settle() REQUIRES(capture_mutex);
+  void apply_close() REQUIRES(capture_mutex);
   // The same, for a caller that found no process using the index when -shm had been opened `opens` times (opens()).
   void unused(uint64_t opens);
   // What used() is for a front end that sees the requests. An application has opened -shm: what it holds is no index

@@ -71,7 +71,7 @@ void Housekeeper::tick() {
   post_once("lost files", [this] { recreate_missing_wal_files(); });
   if (ticks_ % kQuietTicks != 0) return;
   post_once("checkpoints", [this] {
-    for (const std::shared_ptr<Database>& database : store_.open_ones()) database->settle();
+    for (const std::shared_ptr<Database>& database : store_.open_ones()) database->checkpoint_if_quiet();
   });
 }
 

@@ -110,9 +110,9 @@ TEST_CASE("the file of a replica's database is whole by itself when it is quiet,
   };
   CHECK(rows_in_copy() == "1");
   SUBCASE("quiet") {
-    pair.copy->settle();  // it has got something since the last call, of which there was none
+    pair.copy->checkpoint_if_quiet();  // it has got something since the last call, of which there was none
     CHECK(rows_in_copy() == "1");
-    pair.copy->settle();
+    pair.copy->checkpoint_if_quiet();
   }
   SUBCASE("resting") { REQUIRE(pair.copy->rest()); }
   CHECK(rows_in_copy() == "2");
