@@ -151,7 +151,7 @@ Status Database::ensure_replica() {
     if ((state_.started || state_.resting) && !state_.is_replica) return is_primarys();
     if (state_.started || state_.resting) return {};
   }
-  if (env_.attended && env_.attended() && TRY(fence_.is_open_elsewhere())) return take_over_as_replica();
+  if (env_.has_clients && env_.has_clients() && TRY(fence_.is_open_elsewhere())) return take_over_as_replica();
   TRY(fence(true));
   return start_replica();
 }

@@ -61,7 +61,7 @@ class Database {
   Status take_over_as_primary(Epoch epoch);
   // attach() included. What the log has beyond the files may still have to be applied: attach() says.
   Status take_over_as_replica();
-  // Starts a database that has just appeared: by take_over_as_replica() where the node is attended and some process has
+  // Starts a database that has just appeared: by take_over_as_replica() where the node has clients and some process has
   // the database open, else by fence() and start_replica().
   Status ensure_replica();
   // A replica becomes the WAL's writer and applies what its log has beyond the files. Until then there must be no

@@ -59,7 +59,7 @@ struct DatabaseEnvironment {
   DeadMounts* dead_mounts = nullptr;
   // Whether other processes may be using the databases, so that what appears is started as they go on
   // (db/takeover.h); null: never.
-  std::function<bool()> attended{};
+  std::function<bool()> has_clients{};
   // Runs a job in a moment, on a thread that may do disk I/O; null: nothing is put off.
   std::function<void(std::function<void()>)> run_later{};
   // Where the transaction of the database of this name has been committed with others by a super-journal elsewhere:

@@ -185,7 +185,7 @@ void Store::resolve_groups() {
   }
   // Where applications go on meanwhile, its writer unlinks it, or all members are played back. SQLite may have begun
   // that with one member: without the super-journal it would leave the others committed.
-  if (env_.attended && env_.attended()) return;
+  if (env_.has_clients && env_.has_clients()) return;
   for (const std::string& super : committed) {
     Status removed = env_.files.remove_if_there(super);
     if (!removed.ok()) env_.log.error("a transaction's super-journal stays").kv("file", super).error(removed.error());

@@ -23,14 +23,14 @@
 namespace litefs {
 
 // For good: only where nobody else has the files can they be put right.
-Error Takeover::not_live(const std::string& why) {
+Error Takeover::cannot_take_over(const std::string& why) {
   Error busy(ErrorCode::kBusy, "'" + paths_.name() + "' cannot be taken over while it is in use: " + why +
                                    ". Close it in all processes, then start the node again");
   state_.status.set_state(DatabaseState::kFenced, busy.message());
   return busy;
 }
 
-Error Takeover::not_live_yet(const Error& why) {
+Error Takeover::cannot_take_over_yet(const Error& why) {
   Error busy(ErrorCode::kBusy,
              "'" + paths_.name() + "' is in use so that it cannot be taken over at once: " + why.message());
   state_.status.set_state(DatabaseState::kFenced, busy.message());
@@ -38,18 +38,18 @@ Error Takeover::not_live_yet(const Error& why) {
 }
 
 // Whether control, page sums and log are what the dead owner had, and it was not about to replace whole files.
-Status Takeover::check_live(bool replica) {
+Status Takeover::check_own_files(bool replica) {
   const ControlState& state = state_.control();
-  if (TRY(env_.files.exists(paths_.copying()))) return not_live("a copy was on its way into it");
+  if (TRY(env_.files.exists(paths_.copying()))) return cannot_take_over("a copy was on its way into it");
   const bool planned = state.planned_kind != PlannedKind::kNone;
-  if (planned && !replica) return not_live("its files were just being replaced");
+  if (planned && !replica) return cannot_take_over("its files were just being replaced");
   const bool log_ahead = state_.log().last() && !(state_.log().last()->position == state.current.position);
   if (state.current.size_pages == 0 && !log_ahead && !planned) return {};
-  if (!state_.control_existed()) return not_live("its control file " + paths_.control() + " was lost");
-  if (state.boot != state_.boot_hash) return not_live("it was last used before this start of the machine");
-  if ((state.applied_last != 0) != replica) return not_live("the node was in the other role");
+  if (!state_.control_existed()) return cannot_take_over("its control file " + paths_.control() + " was lost");
+  if (state.boot != state_.boot_hash) return cannot_take_over("it was last used before this start of the machine");
+  if ((state.applied_last != 0) != replica) return cannot_take_over("the node was in the other role");
   if (state.sums_in_doubt && !replica)
-    return not_live("its page sums " + paths_.sums() + " were lost, or were just being made");
+    return cannot_take_over("its page sums " + paths_.sums() + " were lost, or were just being made");
   return {};
 }
 
@@ -58,10 +58,10 @@ Status Takeover::start_primary(Epoch epoch) {
   replica_.set_shown(true);
   state_.behind_log = false;
   state_.start_epoch = epoch;
-  TRY(check_live(false));
+  TRY(check_own_files(false));
   state_.epoch = state_.last_epoch();
   if (!TRY(repair_.sums_follow_log()))
-    return not_live("its change log does not continue the state of its control file");
+    return cannot_take_over("its change log does not continue the state of its control file");
   state_.started = true;
   state_.status.set_state(DatabaseState::kReady, "");
   const Status tail = wal_.take_over();
@@ -87,11 +87,11 @@ Status Takeover::start_primary(Epoch epoch) {
 Status Takeover::start_replica() {
   state_.is_replica = true;
   state_.behind_log = false;
-  TRY(check_live(true));
+  TRY(check_own_files(true));
   const ControlState& state = state_.control();
   if (state_.log().last() && !(state_.log().last()->position == state.current.position) &&
       !state_.log().read_after(state.current.position).ok()) {
-    return not_live("its change log does not continue the state of its control file");
+    return cannot_take_over("its change log does not continue the state of its control file");
   }
   Status taken = finish_file_change();
   if (taken.ok()) taken = SnapshotLoad::remove_files(env_.files, paths_.load());
@@ -100,11 +100,11 @@ Status Takeover::start_replica() {
     replica_.end_writer();
     const ErrorCode code = taken.error().code();
     const bool for_good = code == ErrorCode::kDiverged || code == ErrorCode::kCorrupt || code == ErrorCode::kInvalid;
-    return for_good ? not_live(taken.error().message()) : not_live_yet(taken.error());
+    return for_good ? cannot_take_over(taken.error().message()) : cannot_take_over_yet(taken.error());
   }
   if (Result<FileInfo> there = env_.files.info(paths_.database());
       state.current.size_pages == 0 && there.ok() && S_ISREG(there.value().mode) && there.value().size_bytes != 0) {
-    return not_live("there is a file of this name that is not the node's");
+    return cannot_take_over("there is a file of this name that is not the node's");
   }
   files_.tail.forget();
   files_.file.reset();

@@ -33,9 +33,9 @@ class Takeover {
   Status start_replica() REQUIRES(capture_mutex);
 
  private:
-  Error not_live(const std::string& why);
-  Error not_live_yet(const Error& why);
-  Status check_live(bool replica) REQUIRES(capture_mutex);
+  Error cannot_take_over(const std::string& why);
+  Error cannot_take_over_yet(const Error& why);
+  Status check_own_files(bool replica) REQUIRES(capture_mutex);
   Status take_over_writer() REQUIRES(capture_mutex);
   Status finish_file_change() REQUIRES(capture_mutex);
   Status position_by_content(uint32_t page_size, const std::vector<ControlPoint>& states) REQUIRES(capture_mutex);

@@ -51,7 +51,7 @@ DatabaseEnvironment Node::database_environment(Node& node) {
   environment.locked_elsewhere = !node.options_.fuse_dir.empty();
   environment.replica_uid = node.options_.fuse_uid;
   environment.replica_gid = node.options_.fuse_gid;
-  environment.attended = [&node] { return node.live_.load(); };
+  environment.has_clients = [&node] { return node.live_.load(); };
   const char* skip = std::getenv("LITEFS_TEST_NO_DRAINS");
   environment.skip_drains = skip && std::string(skip) == "1";
   return environment;

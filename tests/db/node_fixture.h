@@ -31,10 +31,10 @@ struct Outside {
 
 class TestNode : private DatabaseObserver, private LockProvider {
  public:
-  // `files`: in place of the operating system's, for faults. `attended`: others go on using the databases.
+  // `files`: in place of the operating system's, for faults. `has_clients`: others go on using the databases.
   explicit TestNode(const std::string& directory, FileSystem* files = nullptr, NodeId node = NodeId{7},
-                    bool attended = false, Outside outside = {})
-      : directory_(directory), faults_(files), node_(node), attended_(attended), outside_(std::move(outside)) {
+                    bool has_clients = false, Outside outside = {})
+      : directory_(directory), faults_(files), node_(node), has_clients_(has_clients), outside_(std::move(outside)) {
     open();
   }
 
@@ -121,7 +121,7 @@ class TestNode : private DatabaseObserver, private LockProvider {
                                     *this};
     environment.segment_bytes = outside_.segment_bytes;
     environment.run_later = run_later;
-    environment.attended = [this] { return attended_; };
+    environment.has_clients = [this] { return has_clients_; };
     environment.locked_elsewhere = outside_.mounted;
     store_ = std::make_unique<Store>(environment);
     Status opened = store_->open();
@@ -148,7 +148,7 @@ class TestNode : private DatabaseObserver, private LockProvider {
   std::string directory_;
   FileSystem* faults_;
   NodeId node_;
-  bool attended_;
+  bool has_clients_;
   Outside outside_;
   std::unique_ptr<FileSystem> files_ = posix_file_system();
   std::shared_ptr<LogSink> sink_ = std::make_shared<StderrSink>();
