@@ -132,7 +132,7 @@ Status Database::start_primary(Epoch epoch) {
 Status Database::start_replica() {
   CaptureLock lock(state_.mutex);
   if (state_.started || state_.resting) return {};
-  if (state_.start_epoch.value != 0) return is_primarys();
+  if (state_.start_epoch.value != 0) return no_replica_error();
   CHECK(fence_.is_closed());
   if (rest_.begin_at_start(true)) return {};
   TRY(state_.open_files());
@@ -140,7 +140,7 @@ Status Database::start_replica() {
 }
 
 // It has become so since the caller looked.
-Error Database::is_primarys() const {
+Error Database::no_replica_error() const {
   return Error(ErrorCode::kBusy, "'" + paths_.name() + "' takes writes here, as this node is the primary");
 }
 
@@ -148,7 +148,7 @@ Status Database::ensure_replica() {
   if (env_.make_room) env_.make_room();
   {
     CaptureLock lock(state_.mutex);
-    if ((state_.started || state_.resting) && !state_.is_replica) return is_primarys();
+    if ((state_.started || state_.resting) && !state_.is_replica) return no_replica_error();
     if (state_.started || state_.resting) return {};
   }
   if (env_.has_clients && env_.has_clients() && TRY(fence_.is_open_elsewhere())) return take_over_as_replica();
@@ -195,7 +195,7 @@ Status Database::attach() {
   CaptureLock lock(state_.mutex);
   if (state_.resting) return {};  // whoever opens it wakes it first
   TRY(state_.usable());
-  if (!state_.is_replica) return is_primarys();
+  if (!state_.is_replica) return no_replica_error();
   TRY(applier_.attach());
   if (!snapshot_.is_loading()) state_.status.set_state(DatabaseState::kReady, "");
   return {};
@@ -209,7 +209,7 @@ void Database::take_permissions(const Permissions& permissions) {
 Status Database::mark_diverged(const std::string& why) {
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
-  if (!state_.is_replica) return is_primarys();
+  if (!state_.is_replica) return no_replica_error();
   snapshot_.abort_locked();
   return divergence_.mark_diverged(why);
 }

@@ -97,7 +97,7 @@ class Database {
   // Refuses work from here on, for this reason.
   void stop_for(const Error& why) { state_.stop_for(why); }
   // Is shown beside the state, which stays: empty, or until the next change of state.
-  void show_trouble(const std::string& text) { state_.status.show_trouble(text); }
+  void set_detail(const std::string& text) { state_.status.set_detail(text); }
 
   // What applications may see (db/replica_files.h).
   bool attached() const { return replica_.attached() || !state_.awake; }
@@ -141,7 +141,7 @@ class Database {
   Database(const DatabaseEnvironment& environment, const std::string& name) : state_(environment, name) {}
   StartParts start_parts();
   Promotion promotion();
-  Error is_primarys() const;
+  Error no_replica_error() const;
   Status wake_locked() REQUIRES(capture_mutex);
   Status end_rest() REQUIRES(capture_mutex);
 

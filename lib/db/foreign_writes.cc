@@ -160,7 +160,7 @@ Result<bool> ForeignWrites::capture() {
       const bool removed = wal.links == 0 && env_.clock.wall_ms() - wal.ctime_ns / 1'000'000 > kToldMs;
       const bool said = state_.status.info().detail == kRemoved;
       if (removed && !said) env_.log.error(kRemoved).kv("database", paths_.name());
-      if (removed != said) state_.status.show_trouble(removed ? kRemoved : "");
+      if (removed != said) state_.status.set_detail(removed ? kRemoved : "");
     }
     if (beside_wal && !journal_.were_writes_unseen() && noted_ns_ == 0) return false;
   }

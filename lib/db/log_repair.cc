@@ -34,10 +34,10 @@ Status LogRepair::open_log(std::optional<LogEnd> known_end) {
     return {};
   }
   if (opened.error().code() != ErrorCode::kCorrupt) return opened.error();
-  return put_log_aside(opened.error().message());
+  return quarantine_log(opened.error().message());
 }
 
-Status LogRepair::put_log_aside(const std::string& why) {
+Status LogRepair::quarantine_log(const std::string& why) {
   applier_.forget_cursor();
   state_.take_log(nullptr);
   TRY(env_.files.make_directories(paths_.lost()));
@@ -61,7 +61,7 @@ Status LogRepair::rebuild_control() {
   if (state_.control_existed() || !state_.log().last()) return {};
   Status rebuilt = control_from_log();
   if (rebuilt.ok() || rebuilt.error().code() == ErrorCode::kUnsupported) return rebuilt;
-  return put_log_aside("the control file is lost, and the log does not tell: " + rebuilt.error().message());
+  return quarantine_log("the control file is lost, and the log does not tell: " + rebuilt.error().message());
 }
 
 Status LogRepair::control_from_log() {
@@ -99,8 +99,8 @@ Status LogRepair::log_meets_files() {
   Result<std::unique_ptr<LogCursor>> cursor = state_.log().read_after(current);
   if (cursor.ok()) return {};  // the rest is brought into the files
   if (cursor.error().code() != ErrorCode::kNotFound) return cursor.error();
-  return put_log_aside("it ends at " + position_text(state_.log().last()->position) + ", and the files are at " +
-                       position_text(current) + ", which is not in it");
+  return quarantine_log("it ends at " + position_text(state_.log().last()->position) + ", and the files are at " +
+                        position_text(current) + ", which is not in it");
 }
 
 Status LogRepair::salvage(const std::string& why) {

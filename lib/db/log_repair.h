@@ -33,7 +33,7 @@ class LogRepair {
   Status sums_take(RecordReader& reader) REQUIRES(capture_mutex);
 
  private:
-  Status put_log_aside(const std::string& why) REQUIRES(capture_mutex);
+  Status quarantine_log(const std::string& why) REQUIRES(capture_mutex);
   Status rebuild_control() REQUIRES(capture_mutex);
   Status control_from_log() REQUIRES(capture_mutex);
   Status take_id_from_log() REQUIRES(capture_mutex);

@@ -27,7 +27,7 @@ Status SnapshotReceiver::begin(const LoadStart& start) {
     };
     TRY(load_->build_on({start.page_size, start.size_pages, &state_.sums(), read}));
   }
-  keep_because_ = start.keep_because;
+  preserve_reason_ = start.preserve_reason;
   compared_bytes_ = 0;
   started_ns_ = env_.clock.monotonic_ns();
   next_progress_log_ns_ = started_ns_ + kProgressLogNs;
@@ -105,8 +105,8 @@ Status SnapshotReceiver::publish_when_complete() {
   if (!TRY(load_->complete())) return {};
   const ControlPoint& current = state_.current();
   // The same checksum is the same content: then nothing is lost, whatever the two histories were.
-  if (!keep_because_.empty() && current.size_pages != 0 && current.position.checksum != load_->position().checksum) {
-    TRY(divergence_.keep(keep_because_));
+  if (!preserve_reason_.empty() && current.size_pages != 0 && current.position.checksum != load_->position().checksum) {
+    TRY(divergence_.keep(preserve_reason_));
   }
   if (load_->size_pages() == 0) {
     TRY(applier_.clear_log());
@@ -135,7 +135,7 @@ Result<bool> SnapshotReceiver::schema_misleads() {
   constexpr size_t kCookieOffset = 40;
   constexpr size_t kTreeOffset = 100;
   constexpr uint8_t kLeafTable = 0x0d;
-  if (keep_because_.empty()) return false;  // the copy's history has this node's
+  if (preserve_reason_.empty()) return false;  // the copy's history has this node's
   TRY(replica_.attach_writer());
   Bytes ours(load_->page_size()), theirs(load_->page_size());
   TRY(files_.writer->read_page(1, ours));

@@ -22,7 +22,7 @@ struct LoadStart {
   Pgno size_pages = 0;
   bool compares = false;  // only pages come in which the two differ
   // Why the present state is kept under lost/ before it is overwritten; empty: the primary knows it.
-  std::string keep_because;
+  std::string preserve_reason;
 };
 
 class SnapshotReceiver {
@@ -70,7 +70,7 @@ class SnapshotReceiver {
   Divergence& divergence_;
   PageCodec codec_ GUARDED_BY(capture_mutex);
   std::unique_ptr<SnapshotLoad> load_ GUARDED_BY(capture_mutex);
-  std::string keep_because_ GUARDED_BY(capture_mutex);  // LoadStart::keep_because
+  std::string preserve_reason_ GUARDED_BY(capture_mutex);  // LoadStart::preserve_reason
   uint64_t compared_bytes_ GUARDED_BY(capture_mutex) = 0;
   int64_t started_ns_ GUARDED_BY(capture_mutex) = 0;
   int64_t next_progress_log_ns_ GUARDED_BY(capture_mutex) = 0;

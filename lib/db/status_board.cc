@@ -56,7 +56,7 @@ void StatusBoard::reopen() {
   env_.observer.changed(name_);
 }
 
-void StatusBoard::show_trouble(const std::string& text) {
+void StatusBoard::set_detail(const std::string& text) {
   {
     MutexLock lock(mutex_);
     if (info_.state == DatabaseState::kStopped || info_.detail == text) return;

@@ -44,7 +44,7 @@ class StatusBoard {
   void set_state(DatabaseState state, const std::string& detail);
   void reopen();
   // Is shown beside the state, which stays: empty, or until the next change of state.
-  void show_trouble(const std::string& text);
+  void set_detail(const std::string& text);
   void set_progress(uint64_t bytes, uint64_t total_bytes);
   // Whether they were others.
   bool set_permissions(const Permissions& permissions);

@@ -201,7 +201,7 @@ Status TransactionRecorder::forget_failed(Status captured) {
   const ErrorCode code = captured.error().code();
   if (state_.started && code != ErrorCode::kBusy && code != ErrorCode::kTimedOut) {
     failed_ = true;
-    state_.status.show_trouble("the last commit is not captured yet, or was refused: " + captured.error().message());
+    state_.status.set_detail("the last commit is not captured yet, or was refused: " + captured.error().message());
   }
   state_.log().abort_large();
   batch_.clear();
@@ -212,7 +212,7 @@ Status TransactionRecorder::forget_failed(Status captured) {
 void TransactionRecorder::succeeded() {
   if (!failed_) return;
   failed_ = false;
-  state_.status.show_trouble("");
+  state_.status.set_detail("");
 }
 
 Status TransactionRecorder::record_drop_after(const Position& position) {

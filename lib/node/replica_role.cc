@@ -15,7 +15,7 @@ constexpr int64_t kRedirectPauseMs = 1000;
 
 // Why a copy that comes for this reason must not overwrite the state that is here before it is kept; empty: the primary
 // knows that state.
-std::string keep_because(wire::SnapshotReason reason) {
+std::string preserve_reason(wire::SnapshotReason reason) {
   switch (reason) {
     case wire::SnapshotReason::kNew: return "the primary took it for new";
     case wire::SnapshotReason::kTooOld: return "";
@@ -333,7 +333,7 @@ void ReplicaRole::snapshot_begin(const std::string& name, const IncomingSnapshot
                   .page_size = snapshot.page_size,
                   .size_pages = snapshot.size_pages,
                   .compares = snapshot.compares,
-                  .keep_because = keep_because(incoming.reason)};
+                  .preserve_reason = preserve_reason(incoming.reason)};
   queue->run({.brings_data = true}, [start, told = incoming.told](Database& database) -> Status {
     // The primary may well know the position that was found. Then the copy would replace, and keep as lost, what is
     // not.

@@ -62,7 +62,7 @@ struct TailPoller::Followed {
   int watch = -1;
   bool has_file = false;  // that tells of commits
 
-  bool all_told() const { return signal && !by_others; }
+  bool all_notified() const { return signal && !by_others; }
 };
 
 TailPoller::TailPoller(Clock& clock, const Log& log, std::unique_ptr<WriteWatch> watch)
@@ -225,7 +225,7 @@ bool TailPoller::still_active(Followed& followed) {
   const int64_t now_ns = clock_.monotonic_ns();
   if (now_ns - followed.last_new_ns <= kIdleAfterNs) return true;
   followed.has_file = false;
-  if (followed.all_told() || followed.database->is_resting()) return false;
+  if (followed.all_notified() || followed.database->is_resting()) return false;
   // Arm first, then look once more: what came in between raises no event.
   followed.has_file = arm(followed);
   Result<bool> polled = poll_at_rest(*followed.database);
@@ -258,23 +258,23 @@ void TailPoller::sleep() {
   const bool told = std::any_of(told_.begin(), told_.end(), [](const Followed* followed) {
     return !followed->failing && followed->signal->pending_;
   });
-  const bool all_told = std::all_of(followed_.begin(), followed_.end(), [](const auto& followed) {
-    return followed.second->all_told() && !followed.second->failing;
+  const bool all_notified = std::all_of(followed_.begin(), followed_.end(), [](const auto& followed) {
+    return followed.second->all_notified() && !followed.second->failing;
   });
   std::vector<int> written;
-  if (!told) written = sleep_->watch->wait(all_told ? -1 : kWatchMaxMs);
+  if (!told) written = sleep_->watch->wait(all_notified ? -1 : kWatchMaxMs);
   sleep_->asleep = false;
   if (told) return;
   const int64_t now_ns = clock_.monotonic_ns();
   // The event comes before the transaction is published, so it is followed by polls for a while.
   for (int watch : written) {
     auto fired = watches_.find(watch);
-    if (fired != watches_.end() && !fired->second->all_told()) activate(*fired->second, now_ns);
+    if (fired != watches_.end() && !fired->second->all_notified()) activate(*fired->second, now_ns);
   }
   if (!written.empty() || now_ns < next_look_ns_) return;
   next_look_ns_ = now_ns + kWatchMaxMs * 1'000'000LL;
   for (const auto& [database, followed] : followed_) {
-    if (!followed->all_told()) activate(*followed, now_ns - kIdleAfterNs - 1);
+    if (!followed->all_notified()) activate(*followed, now_ns - kIdleAfterNs - 1);
   }
 }
 

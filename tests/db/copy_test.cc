@@ -80,7 +80,7 @@ struct CopyStory {
     }
   }
   void begin_load(const Position& start) {
-    REQUIRE_OK(copy->snapshot().begin({.id = db->id(), .start = start, .keep_because = {}}));
+    REQUIRE_OK(copy->snapshot().begin({.id = db->id(), .start = start, .preserve_reason = {}}));
   }
 
   std::string mode_;

@@ -223,7 +223,7 @@ TEST_CASE("a fuzzy copy taken while writers go on becomes consistent by the reco
   REQUIRE(pair.source->wal().drain(true).ok());
   pair.primary.batches().clear();
   Position start = pair.source->position();
-  REQUIRE(pair.copy->snapshot().begin({.id = pair.source->id(), .start = start, .keep_because = {}}).ok());
+  REQUIRE(pair.copy->snapshot().begin({.id = pair.source->id(), .start = start, .preserve_reason = {}}).ok());
   PageCopier copier(pair.source);
   Pgno next = 1;
   for (int i = 0;; ++i) {

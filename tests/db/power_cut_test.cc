@@ -249,7 +249,7 @@ struct ReplicaLife {
   }
   // As a replica that was away for long.
   void load(const std::shared_ptr<Database>& source) {
-    REQUIRE(db->snapshot().begin({.id = source->id(), .start = source->position(), .keep_because = {}}).ok());
+    REQUIRE(db->snapshot().begin({.id = source->id(), .start = source->position(), .preserve_reason = {}}).ok());
     PageCopier copier(source);
     for (Pgno next = 1;;) {
       const Bytes piece = copier.read_from(&next, 50).value();

@@ -100,7 +100,7 @@ struct ResyncPair {
   };
   // `meanwhile` is called between the steps.
   Result<Travelled> resync(
-      const std::string& keep_because, const std::function<void()>& meanwhile = [] {}) {
+      const std::string& preserve_reason, const std::function<void()>& meanwhile = [] {}) {
     Travelled travelled;
     take_records();
     DatabaseInfo from = source->info();
@@ -109,7 +109,7 @@ struct ResyncPair {
                                 .page_size = from.page_size,
                                 .size_pages = from.size_pages,
                                 .compares = true,
-                                .keep_because = keep_because}));
+                                .preserve_reason = preserve_reason}));
     PageDifference difference(source, from.size_pages);
     for (;;) {
       PageDifference::Step step = TRY(difference.step(20));
@@ -466,7 +466,7 @@ TEST_CASE("a copy that does not meet its checksum, and pages that do not belong 
                   .page_size = from.page_size,
                   .size_pages = from.size_pages,
                   .compares = true,
-                  .keep_because = kDiverged};
+                  .preserve_reason = kDiverged};
   REQUIRE_OK(pair.copy->snapshot().begin(start));
   auto piece = [&](Pgno pgno, uint32_t page_size) {
     Bytes out;
