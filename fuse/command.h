@@ -22,7 +22,7 @@ struct CommandContext {
 
   // kCancelled once a signal has asked this program to end.
   Status check_interrupted() { return wait(std::chrono::milliseconds(0)); }
-  // The same, after at most this long.
+  // Waits this long. kCancelled, at once, when such a signal comes.
   Status wait(std::chrono::milliseconds time_max);
 };
 

@@ -43,7 +43,7 @@ class LocalFiles {
   // A directory, or an ordinary file of any type; ENOENT for a database's. Directories have no identity but their path:
   // their device and inode are 0.
   int stat(const std::string& path, struct stat* info) const;
-  // The same of an ordinary file that is known to be one.
+  // As stat(), where the path is known to be an ordinary file's.
   int stat_file(const std::string& path, struct stat* info) const { return stat_in(files_.get(), path, info); }
   // Names and types (S_IFMT of the mode, 0: unknown) of the ordinary files and the directories in one. ESTALE: it is
   // none of these.

@@ -74,7 +74,7 @@ class Notifier {
   Mutex mutex_;
   CondVar changed_;
   std::deque<Item> queue_ GUARDED_BY(mutex_);
-  // The same, and what is kept for each.
+  // The items of queue_, and what is kept until each is sent.
   std::map<Item, std::vector<std::shared_ptr<void>>> queued_ GUARDED_BY(mutex_);
   uint64_t posted_ GUARDED_BY(mutex_) = 0;  // how many have ever been queued
   uint64_t told_ GUARDED_BY(mutex_) = 0;

@@ -12,7 +12,7 @@ void set_databases_root(const std::string& root);
 
 // Whether a name as an application gives it leads out of DATA/db. False while no node has been there.
 bool leads_elsewhere(const char* name);
-// The same of an absolute path without symbolic links, without a look at the disk.
+// Whether an absolute path without symbolic links lies outside of DATA/db. Does not look at the disk.
 bool lies_elsewhere(const char* path);
 
 // True once in a process, for who logs it.

@@ -8,7 +8,7 @@
  *
  *   sign TEXT         writes an entry, and answers the position at which the book has it: "signed at
  * 1/3/8d1d7d2f0e0e6a5c" read              prints the book as it is on this node now read POSITION     waits until this
- * node has come to POSITION, then prints: who has signed sees his entry on any node
+ * node has come to POSITION, then prints: a guest who has signed sees that entry on any node
  *
  * and prints changes of its role, and the transactions that it captures or receives, as they come. To try it, in two
  * terminals:

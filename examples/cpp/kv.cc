@@ -5,7 +5,7 @@
 //   SET key value            "OK POSITION"; on a replica "MOVED primary-host-name": set it there
 //   DEL key                  likewise
 //   GET key [POSITION]       "VALUE value" or "NONE". With the POSITION of a SET: not before this node has that SET, so
-//                            that who writes on the primary reads his own write on any replica ("LATE": not in time)
+//                            that a client of the primary reads its own write on any replica ("LATE": not in time)
 //   INFO                     "role=replica primary=db1 position=1/7/8d1d7d2f0e0e6a5c lag_ms=0 keys=5"
 //
 // What cannot be done is answered by "ERROR why". The service ends on SIGTERM and SIGINT. To try it, with the two

@@ -337,7 +337,7 @@ class SegmentedChangeLog final : public ChangeLog {
     state_->last = last.envelope.info;
   }
 
-  // The same, in a new segment.
+  // Shows readers a new segment with its entries.
   void publish_segment(const SegmentName& name, std::unique_ptr<File> file, const SegmentEntry& last) {
     active_ = std::move(file);
     unsynced_ = true;

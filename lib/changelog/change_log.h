@@ -154,7 +154,7 @@ class ChangeLog {
 
   // fdatasync of what is not synced yet (and of the directory after a rotation).
   virtual Status sync() = 0;
-  // The same for another thread to do later, beside what is done here. Null: what was begun before covers it, or there
+  // A sync for another thread to do later, beside what is done here. Null: what was begun before covers it, or there
   // is nothing to do. An error of one that has ended is answered here, and by sync().
   virtual Result<std::shared_ptr<LogSync>> begin_sync() = 0;
 

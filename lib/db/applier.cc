@@ -1,3 +1,8 @@
+// The way of a record on a replica:
+//   1 it is appended to the log (IncomingRecords)
+//   2 gather()          decodes it, and others behind it, against the pages that are there
+//   3 publish_change()  plans the transaction in the control file, publishes it in the WAL, then page sums and position
+// A crash before 3 leaves it to the next start, one in 3 is recognised by the WAL's end.
 #include "db/applier.h"
 
 #include <algorithm>

@@ -1,11 +1,7 @@
 // Brings what the change log has beyond a database's files into them, as SQLite itself would: one WAL transaction for
 // as many records as are there; a creation or deletion replaces the whole file.
 //
-// The way of a record on a replica:
-//   1 it is appended to the log (IncomingRecords)
-//   2 gather()          decodes it, and others behind it, against the pages that are there
-//   3 publish_change()  plans the transaction in the control file, publishes it in the WAL, then page sums and position
-// A crash before 3 leaves it to the next start, one in 3 is recognised by the WAL's end.
+// applier.cc has the steps, and what a crash after each leaves.
 //
 // Thread rule: under the capture mutex.
 #pragma once

@@ -87,7 +87,7 @@ class CommittedState {
   void give_id() REQUIRES(capture_mutex);
   // Whether the database is started and not stopped. Wakes it where it rests.
   Status usable() REQUIRES(capture_mutex);
-  // The same, for an application that is about to write. kBusy: the database is a replica's still, while the node
+  // As usable(), for an application that is about to write. kBusy: the database is a replica's still, while the node
   // becomes the primary.
   Status writable() REQUIRES(capture_mutex);
   // As usable(), for those who only read the log: they need not wake it.

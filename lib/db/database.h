@@ -30,7 +30,7 @@
 
 namespace litefs {
 
-// It has over 30 functions, as each part has one that leads to it; none has more than a few lines.
+// It has over 30 functions, as each part has one that leads to it. Its own work is to start, wake and stop the parts.
 class Database {
  public:
   // Opens (or makes) the node's own files of this database. Touches no SQLite file. Where they cannot be opened the
@@ -57,7 +57,7 @@ class Database {
   Status start_primary(Epoch epoch);
   // After the fence. The log's tail beyond the files is applied by attach().
   Status start_replica();
-  // The same starts without a fence, while other processes go on using the files (db/takeover.h). Idempotent.
+  // Starts without a fence, while other processes go on using the files (db/takeover.h). Idempotent.
   Status take_over_as_primary(Epoch epoch);
   // attach() included. What the log has beyond the files may still have to be applied: attach() says.
   Status take_over_as_replica();

@@ -46,7 +46,7 @@ class ForeignWrites {
   // Whether the file, beside which there is no WAL, is being brought to this size by a checkpoint: then it says itself
   // that this is its size.
   Result<bool> ends_foreign_checkpoint(uint64_t size_bytes) REQUIRES(capture_mutex);
-  // The same of a transaction without a journal that was written unseen, and has made the database smaller (VACUUM).
+  // Whether a truncation to this size ends a transaction that was written unseen and without a journal (VACUUM).
   Result<bool> ends_unjournaled(uint64_t size_bytes) REQUIRES(capture_mutex);
   // The last question before the WAL is gone.
   bool was_written_past_wal() REQUIRES(capture_mutex);

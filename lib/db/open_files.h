@@ -39,7 +39,7 @@ class OpenFiles {
   // Locks the real file of a mount's database against everybody but the node and the kernel. An error: the file is
   // there, and not locked.
   Status try_guard() REQUIRES(capture_mutex);
-  // The same, where the database is in use and goes on without: logs it.
+  // Tries that lock for a database that is in use. A failure is logged, and the database goes on without.
   void guard() REQUIRES(capture_mutex);
   void end_guard() REQUIRES(capture_mutex) { guard_.reset(); }
 

@@ -3,6 +3,16 @@
 // The files are fenced: nobody else has them open. Which state they are in is known by the WAL's end (the anchor of
 // control) within one boot of the machine; after a power cut, or when somebody changed them meanwhile, by their
 // content: every page is hashed, and the checksum is looked for in the log.
+//
+// 1. A copy, a replacement or a removal of the whole file that was cut off is finished or undone. Its plan stays until
+//    then, so a crash repeats the step.
+// 2. Page sums and control follow the log (log_repair.h). A crash leaves control behind the log, as it was.
+// 3. A hot journal is played back, or completed from the log (hot_journal.h). It is removed last, so a crash repeats
+//    the step.
+// 4. It is found out which state the files are in. What they have beyond the log is captured, as at any other time.
+//    While pages are hashed control says that the sums are in doubt: after a crash they are hashed again.
+// 5. On a primary, what the log has beyond the files is applied. Control says meanwhile that this node applies, so that
+//    a crash leaves a replica's database, from which the next start goes on. A replica leaves this to its Applier.
 #include "db/recovery.h"
 
 #include <sys/stat.h>

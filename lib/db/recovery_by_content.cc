@@ -103,7 +103,8 @@ Result<bool> Recovery::written_since_boot() {
   return false;
 }
 
-// The same on a replica, whose WAL has commits of several records each. Nothing is left that may be somebody else's.
+// Cuts a replica's WAL where its log ends after a power cut: the primary sends the rest again. A commit there holds
+// several records. What another program may have written is never cut.
 Result<bool> Recovery::leave_lost_records(const OnDisk& disk) {
   const bool is_successor = state_.start_epoch.value != 0;
   if (disk.end.frame == 0) return false;

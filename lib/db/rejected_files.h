@@ -26,7 +26,7 @@ struct RejectedName {
 };
 // Moves the file at `path`; answers where it is now.
 Result<std::string> keep_rejected_file(FileSystem& files, const RejectedName& name, const std::string& path);
-// The same for one that others have open: theirs stays where it is, and is empty. Needs room for a copy.
+// Keeps a copy of a file that processes have open, and empties that file. Needs room for the copy.
 Result<std::string> keep_rejected_content(FileSystem& files, const RejectedName& name, File& file);
 // Sorted by path; empty where nothing was ever rejected, or the directory cannot be read.
 std::vector<RejectedFile> list_rejected_files(FileSystem& files, const std::string& data_dir);

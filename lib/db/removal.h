@@ -25,11 +25,11 @@ class Removal {
   // The application deletes the database: a drop record, then the files' own removal is the caller's.
   Status drop();
   Status drop_locked() REQUIRES(capture_mutex);
-  // The same for one that is stopped: whatever its files hold, the drop record follows what its log has. Afterwards the
+  // Deletes a stopped database: whatever its files hold, the drop record follows what its log has. Afterwards the
   // database is ready to be made anew. kIo: not even its log can be opened; the message says what to remove.
   Status drop_stopped();
   void removed();  // its file is gone
-  // The same without a front end that removes the files, of a database that nobody has open: they are gone afterwards.
+  // Deletes a database that no process has open, and removes its files. For front ends that remove none.
   Status remove_closed();
 
   // An application may have unlinked the database's file past its front end, which sees no unlink: that is a deletion,
@@ -37,7 +37,7 @@ class Removal {
   // `seen_ns`: when the file was there for the last time, in ns since 1970; what lies beside it and is younger may have
   // come with the next database, and stays. None: the name is wanted, and nothing has come yet.
   Result<bool> take_removal(std::optional<int64_t> seen_ns);
-  // The same after a start that has failed: whether the file was removed since the node stopped, and not by a power
+  // After a start that has failed: whether the file was removed since the node stopped, and not by a power
   // cut.
   Result<bool> take_removal_while_stopped();
 

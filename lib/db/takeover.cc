@@ -15,7 +15,12 @@
 // one, or, where readers have checkpointed meanwhile, the content does. Readers keep their snapshots. A replacement of
 // whole files goes on as it was begun.
 //
-// Whatever else there may be is left to a start behind the fence (recovery.cc).
+// 1. Control must be of this boot and this role. Whatever else there may be is left to a start behind the fence
+//    (recovery.cc). Nothing has been written yet.
+// 2. On a primary, page sums and control follow the log. A replica finishes a replacement, becomes the WAL's writer,
+//    and finds the published state. Control is stored last, so a crash repeats the step.
+// 3. A primary captures what was committed meanwhile, under the old epoch. A replica applies what its log has beyond
+//    the files. A crash here is an owner's death like any other.
 #include "db/takeover.h"
 
 #include <sys/stat.h>

@@ -1,3 +1,10 @@
+// The way of a transaction on a primary:
+//   1 begin()      at the captured state
+//   2 record()     compares the pages with the page sums; those that differ are the record. Small records wait in a
+//                  batch, a large one is written to the log in pieces
+//   3 flush()      the log has the records; then page sums, position and observers follow
+// After an error on the way forget_failed() brings the WAL's tail back to where the log is, so that the same is
+// captured once more. A crash before 3 leaves nothing, one in 3 is mended from the log at the next start.
 #include "db/transaction_recorder.h"
 
 #include <algorithm>

@@ -1,12 +1,6 @@
 // Turns pages that may have changed into one record of the change log, and moves the position behind it.
 //
-// The way of a transaction on a primary:
-//   1 begin()      at the captured state
-//   2 record()     compares the pages with the page sums; those that differ are the record. Small records wait in a
-//                  batch, a large one is written to the log in pieces
-//   3 flush()      the log has the records; then page sums, position and observers follow
-// After an error on the way forget_failed() brings the WAL's tail back to where the log is, so that the same is
-// captured once more. A crash before 3 leaves nothing, one in 3 is mended from the log at the next start.
+// transaction_recorder.cc has the steps, and what a crash after each leaves.
 //
 // A record of a group (one transaction over several databases) is whole in the log but for its end, which is written by
 // end_group_record() when all members have theirs.
@@ -65,7 +59,7 @@ class TransactionRecorder {
 
   // The database's deletion, behind the captured state.
   Status record_drop() REQUIRES(capture_mutex);
-  // The same behind any position, of a database that is stopped; durable, and the removal of its files is planned.
+  // The deletion of a stopped database, behind any position; durable, and the removal of its files is planned.
   Status record_drop_after(const Position& position) REQUIRES(capture_mutex);
 
   // What is recorded from here on is of this group.

@@ -66,7 +66,7 @@ class WalCapture {
 
   // Whether nothing is left to be captured, where there is no WAL.
   bool is_idle() REQUIRES(capture_mutex) { return wal_syncs_ == 0 && !suspect_; }
-  // The same beside a WAL: captures what it still has, where no application has it open.
+  // Whether nothing is left to be captured beside a WAL. Drains the WAL first, where no application has it open.
   bool is_all_captured() REQUIRES(capture_mutex);
   void release() REQUIRES(capture_mutex) { page_ = previous_ = Bytes(); }
 

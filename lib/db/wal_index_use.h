@@ -21,10 +21,10 @@ class WalIndexUse {
   // Nobody has -shm open any more. Never waits: where a capture is going on, this has its effect at the next poll
   // (apply_close()).
   void closed() { closed(opens_); }
-  // The same, found when -shm had been opened `opens` times.
+  // As closed(). Ignored if -shm was opened again since opens() answered `opens`.
   void closed(uint64_t opens) NO_THREAD_SAFETY_ANALYSIS;
   void apply_close() REQUIRES(capture_mutex);
-  // The same, for a caller that found no process using the index when -shm had been opened `opens` times (opens()).
+  // As closed(opens), but waits for a capture. For a caller that has found no process with a lock on the index.
   void unused(uint64_t opens);
   // What used() is for a front end that sees the requests. An application has opened -shm: what it holds is no index
   // yet, but may look like one, left by killed processes. The application is about to truncate it, as SQLite does where

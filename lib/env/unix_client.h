@@ -28,7 +28,7 @@ struct UnixExchange {
 // kReadOnly: no permission.
 Result<std::string> unix_exchange(const UnixExchange& exchange);
 
-// The same for an answer of any length, handed over as it comes; an error of `take` ends it. timeout_ms bounds each
+// An exchange with an answer of any length, handed over as it comes; an error of `take` ends it. timeout_ms bounds each
 // silence of the other side instead of the whole; reply_bytes_max has no meaning.
 Status unix_receive(const UnixExchange& exchange, const std::function<Status(ByteView)>& take);
 

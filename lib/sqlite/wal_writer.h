@@ -43,7 +43,7 @@ struct WalWriterOptions {
   // the mount tells the kernel here. An error ends the checkpoint as if a reader had been in the
   // way.
   std::function<Status()> on_resize;
-  // The same for every checkpoint that has written pages: where the kernel caches the file, the
+  // Called by every checkpoint that has written pages: where the kernel caches the file, the
   // mount invalidates it here. Called before on_resize.
   std::function<Status()> on_write;
 };

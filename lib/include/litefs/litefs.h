@@ -15,12 +15,12 @@
  * - The files below DATA/db are the node's while it is open. This process must not open or close them but through the
  *   VFS: closing any descriptor of a file drops all locks that SQLite has on it in the process (fcntl(2)). Another
  *   process may open them with a plain SQLite, read-only.
- * - Several processes of one machine may open nodes on one data directory, with the same options and the same version of
- *   the library. One of them runs the node, the others use it through that one; nothing else tells them apart. When it
+ * - Several processes of one machine may open nodes on one data directory, with the same options and the same version
+ * of the library. One of them runs the node, the others use it through that one; nothing else tells them apart. When it
  *   ends, in whatever way, another one runs the node on, with all connections open and no commit lost. Meanwhile what
- *   needs the node waits, up to 30 seconds. So it does while that process is stopped (SIGSTOP) and not dead, after which
- *   opens answer SQLITE_BUSY; but the end of a transaction in a rollback mode then waits for as long as it lives, as that
- *   process may have begun to make it final. A mount has its data directory alone.
+ *   needs the node waits, up to 30 seconds. So it does while that process is stopped (SIGSTOP) and not dead, after
+ * which opens answer SQLITE_BUSY; but the end of a transaction in a rollback mode then waits for as long as it lives,
+ * as that process may have begun to make it final. A mount has its data directory alone.
  * - After fork() the child can use neither the node nor connections that were opened before: every call answers
  *   LITEFS_FORKED, every use of a connection an error. It has none of the node's descriptors, so that it keeps neither
  *   the data directory nor the port when the parent ends. It may open a node of its own; on the same data directory it
@@ -34,7 +34,7 @@
  *   SQLite's interface begin with sqlite3_litefs, and answer SQLite's result codes.
  * - Functions answer LITEFS_OK or one of the other results, where nothing else is said; litefs_message then has a
  *   sentence about it. What an error leaves in output arguments is said at each function; else they are as before.
- * - A structure that may grow begins with its size in bytes, which its owner sets: the caller for what he hands in
+ * - A structure that may grow begins with its size in bytes, which its owner sets: the caller for what it hands in
  *   (LITEFS_OPTIONS_INIT), the library for what it hands out. Members beyond that size are not there.
  * - No function lets a C++ exception out. Each says from which threads it may be called.
  * - Text is UTF-8 and ends with a zero byte. Who frees it is said at each function.
@@ -297,7 +297,7 @@ LITEFS_API int litefs_list_replicas(litefs_node *node, litefs_replica_function e
 
 /** @brief The position of a database.
  *
- * On a primary it first captures what has been committed: who asks after his own commit gets at least that.
+ * On a primary it first captures what has been committed: a caller that asks after its own commit gets at least that.
  *
  * @param database  its name.
  * Errors: LITEFS_NOT_FOUND; LITEFS_IO and others where the database is stopped or cannot be captured; LITEFS_FORKED.
