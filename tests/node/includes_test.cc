@@ -1,6 +1,7 @@
 // The rooms of lib (lib/README.md section 2): includes go only downward, and only env/ speaks to the operating system.
 #include <algorithm>
 #include <fstream>
+#include <map>
 #include <regex>
 #include <set>
 #include <sstream>
@@ -111,6 +112,23 @@ TEST_CASE("no part of a database includes the database") {
     if (include.header == "db/database.h") FAIL_CHECK(include.file << ":" << include.line);
   }
   CHECK(parts > 50);
+}
+
+TEST_CASE("the modules of lib/db include each other in no cycle") {
+  std::map<std::string, std::set<std::string>> needs;
+  for (const Include& include : includes_below(LITEFS_SOURCE_DIR, "lib/db")) {
+    const std::string from = fs::path(include.file).stem(), to = fs::path(include.header).stem();
+    // wal_tail_frames.h is the inside of wal_tail.
+    if (first_part(include.header) == "db" && !to.starts_with(from)) needs[from].insert(to);
+  }
+  CHECK(needs.size() > 30);
+  // What needs none of those that are left is taken away, from the bottom up.
+  const auto is_lowest = [&](const auto& module) {
+    return std::none_of(module.second.begin(), module.second.end(), [&](const auto& to) { return needs.contains(to); });
+  };
+  while (std::erase_if(needs, is_lowest) != 0) {
+  }
+  for (const auto& [module, needed] : needs) FAIL_CHECK(module << " is in a cycle, or above one");
 }
 
 // Else it would mean something else in a test than in the library.
