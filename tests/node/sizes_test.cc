@@ -23,10 +23,10 @@ struct SourceFile {
   std::string text;
 };
 
-std::vector<SourceFile> source_files() {
+std::vector<SourceFile> source_files(const std::vector<std::string>& directories = {"lib", "fuse", "vfs"}) {
   const fs::path top = LITEFS_SOURCE_DIR;
   std::vector<SourceFile> found;
-  for (const char* directory : {"lib", "fuse", "vfs"}) {
+  for (const std::string& directory : directories) {
     for (const fs::directory_entry& entry : fs::recursive_directory_iterator(top / directory)) {
       const std::string extension = entry.path().extension().string();
       const std::string path = fs::relative(entry.path(), top).string();
@@ -164,7 +164,7 @@ std::string long_functions(const SourceFile& file) {
 }
 
 TEST_CASE("no file has over 500 lines") {
-  const std::vector<SourceFile> files = source_files();
+  const std::vector<SourceFile> files = source_files({"lib", "fuse", "vfs", "tests"});
   CHECK(files.size() > 100);
   for (const SourceFile& file : files) {
     const auto lines = std::count(file.text.begin(), file.text.end(), '\n');

@@ -7,8 +7,8 @@ sql_helper_lib = static_library('test-sql', files('content.cc', 'sql.cc'), depen
   include_directories: tests_inc, override_options: application_options)
 sql_helper_dep = declare_dependency(link_with: sql_helper_lib, dependencies: sqlite_dep,
   include_directories: tests_inc)
-workload_lib = static_library('test-workload', files('remake.cc', 'workload.cc'), dependencies: sql_helper_dep,
-  override_options: application_options)
+workload_lib = static_library('test-workload', files('remake.cc', 'workload.cc', 'workload_reader.cc'),
+  dependencies: sql_helper_dep, override_options: application_options)
 system_app = executable('app', files('app.cc', 'poke.cc'), link_with: workload_lib, dependencies: sql_helper_dep,
   override_options: application_options)
 system_folder = executable('folder', files('folder.cc'), override_options: application_options)
@@ -27,7 +27,7 @@ system_test_dep = declare_dependency(link_with: system_test_lib,
 system_tests = {}
 foreach name : ['end_to_end', 'remake', 'replaced', 'resync', 'import_export', 'exclusive', 'names', 'start', 'damage',
     'unjournaled', 'full_disk', 'fossil', 'programs', 'elsewhere', 'unseen', 'link', 'first_day', 'users', 'local',
-    'delete', 'migrate', 'replica', 'files_in', 'many', 'promote', 'torture', 'kill']
+    'delete', 'migrate', 'replica', 'files_in', 'reset', 'many', 'promote', 'torture', 'kill']
   system_tests += {name: executable('test_' + name, files(name + '_test.cc'), dependencies: system_test_dep,
     override_options: test_options, cpp_args: test_args)}
 endforeach
@@ -55,6 +55,7 @@ if is_variable('litefs_exe')
     ['exclusive', 'exclusive', 'fast', []],
     ['names', 'names', 'fast', ['--test-case-exclude=a thousand*']],
     ['files-in', 'files_in', 'slow', []],
+    ['reset', 'reset', 'slow', []],
     ['start', 'start', 'fast', []],
     ['damage', 'damage', 'fast', []],
     ['unjournaled', 'unjournaled', 'fast', []],
