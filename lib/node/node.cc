@@ -129,7 +129,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   primary.url = "http://" + options_.primary.text();
   primary.candidate = options_.candidate;
   primary.primary_url = primary.url;
-  primary.heard_of_primary = [this](const NodeIdentity& other) { return heard_of_primary(other); };
+  primary.heard_of_primary = [this](const NodeIdentity& other) { return told_of_primary(other); };
   primary_role_ = std::make_unique<PrimaryRole>(store_, *node_file_, NodeThreads{*loop_, workers_}, env_.log, primary);
   server_ = TRY(take_within(predecessor_max, [&] {
     return PeerServer::listen(*loop_, *primary_role_, env_.clock, env_.log, PrimarySessionOptions(),

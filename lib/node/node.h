@@ -174,6 +174,7 @@ class Node final : private LeaseListener {
     return reserve_.lend([&] { return dead_mounts_->add(mounted_device_, !writable); });
   }
   void welcomed();
+  bool told_of_primary(const NodeIdentity& primary);
   bool heard_of_primary(const NodeIdentity& primary);
   void note_primary(const std::string& url, Epoch epoch);
   void replaced(const NodeIdentity& by);

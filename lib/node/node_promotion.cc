@@ -195,6 +195,14 @@ void Node::serve_as_primary() {
                                              });
 }
 
+// By that node's HELLO, in which only a promoted one names its URL. Two promotions at the same moment have epochs that
+// lie close together.
+bool Node::told_of_primary(const NodeIdentity& primary) {
+  const bool is_later = std::pair(primary.epoch, primary.node) > std::pair(epoch(), node_file_->node());
+  if (is_promoted_ && !primary.url.empty() && is_later) replaced(primary);
+  return heard_of_primary(primary);
+}
+
 // What is heard of on the loop's thread, from within a session.
 bool Node::heard_of_primary(const NodeIdentity& primary) {
   if (!serving_) return true;  // it says so again

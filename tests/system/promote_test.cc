@@ -282,3 +282,24 @@ TEST_CASE("a primary that was out of reach learns that it was replaced, and keep
   CHECK(lost.code == 0);
   CHECK(lost.says("db"));
 }
+
+TEST_CASE("of two replicas that are promoted at the same moment one goes on") {
+  Cluster cluster(cluster_options(3));
+  start_pair(cluster);
+  cluster.start_replica(2);
+  cluster.wait_for_equal();
+  wait_until_known(cluster, 1, 2);
+  wait_until_known(cluster, 2, 1);
+  cluster.stop(0);
+  run_command({"/bin/sh", "-c", "for data; do \"$0\" promote --force -data \"$data\" & done; wait",
+               getenv("LITEFS_BIN"), cluster.node(1).data(), cluster.node(2).data()});
+  auto runs = [&](size_t node) { return cluster.node(node).process()->running(); };
+  for (Deadline deadline(wait_max()); runs(1) && runs(2); usleep(10000)) REQUIRE_FALSE(deadline.passed());
+  const size_t primary = runs(1) ? 1 : 2, other = 3 - primary;
+  CHECK(cluster.node(other).process()->join().code == 1);
+  cluster.expect_primary(primary);
+  cluster.start(other);
+  CHECK(cluster.status(other).role == "replica");
+  cluster.open(primary, "db").sql("INSERT INTO t(v) VALUES(1)");
+  cluster.check_same("db");
+}
