@@ -41,7 +41,10 @@ Status Database::stop() {
   const bool unjournaled = foreign_.written_unjournaled();
   files_.note_at_rest(files_.sync());
   ControlState state = state_.control();
-  if (unjournaled) state.clean_mtime_ns = 0;  // so that the next start compares
+  if (unjournaled) {
+    state.clean_mtime_ns = 0;  // so that the next start compares
+    captured = Error(ErrorCode::kBusy, "it was written past journal and WAL: the next start captures that");
+  }
   state.log_end = state_.log().end();
   state_.store(state);
   TRY(state_.sync_all());

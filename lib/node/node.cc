@@ -407,7 +407,11 @@ Status Node::free_name(Database& database) {
 
 // So that a replica can take this node's place.
 void Node::send_rest() {
-  for (const std::shared_ptr<Database>& database : store_.open_ones()) static_cast<void>(database->wal().drain(true));
+  for (const std::shared_ptr<Database>& database : store_.open_ones()) {
+    // Database::stop() tells of what fails here.
+    static_cast<void>(database->wal().drain(true));
+    static_cast<void>(database->foreign_writes().capture());
+  }
   const auto until = std::chrono::steady_clock::now() + kSendRestMax;
   for (bool is_sending = true; is_sending && std::chrono::steady_clock::now() < until;) {
     run_on_loop([&] { is_sending = server_->is_sending_logs(); });

@@ -303,3 +303,18 @@ TEST_CASE("of two replicas that are promoted at the same moment one goes on") {
   cluster.open(primary, "db").sql("INSERT INTO t(v) VALUES(1)");
   cluster.check_same("db");
 }
+
+TEST_CASE("a primary that stops sends what only a comparison of its pages finds") {
+  Cluster cluster(cluster_options(2));
+  start_pair(cluster);
+  App writer = cluster.open(0, "db");
+  // The node itself may have the file locked for a moment.
+  for (Deadline deadline(wait_max()); writer.try_sql("PRAGMA journal_mode=MEMORY").error != 0;) {
+    REQUIRE_FALSE(deadline.passed());
+  }
+  writer.sql("INSERT INTO t(v) VALUES('without a journal')");
+  writer.close();
+  cluster.stop(0);
+  expect_promoted(cluster, 1, 0);
+  CHECK(cluster.open(1, "db").value("SELECT count(*) FROM t") == "1");
+}
