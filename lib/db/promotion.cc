@@ -19,8 +19,11 @@ Status Promotion::begin_capture(Epoch epoch) {
     become_primary(epoch, false);
     return {};
   }
-  TRY(files_.open());
+  const Permissions permissions = TRY(files_.open()).permissions();
   files_.permissions.refresh();
+  // As SQLite has it: a reader that can write the wal-index could damage the database, on all nodes from here on.
+  TRY(state_.env.files.set_owner(state_.paths.shm(), permissions.uid, permissions.gid, permissions.mode));
+  TRY(state_.env.observer.file_resized(state_.paths.name() + "-shm"));
   // It opens what the writer has open.
   TRY(files_.tail.refresh());
   become_primary(epoch, !TRY(files_.writer->is_alone()));

@@ -56,6 +56,12 @@ void make_database(Cluster& cluster, const std::string& name, const std::string&
   cluster.wait_for_equal();
 }
 
+void promote_replica(Cluster& cluster) {
+  cluster.stop(0);
+  run_command({getenv("LITEFS_BIN"), "promote", "--force", "-data", cluster.node(1).data()});
+  cluster.expect_primary(1);
+}
+
 }  // namespace
 
 TEST_CASE("a user who is not root makes a database on the primary, and reads it on the replica") {
@@ -175,4 +181,21 @@ TEST_CASE("a replica's fuse.uid takes the place of the primary's owner") {
   cluster.start_replica(1);
   make_database(cluster, "db", "600");
   CHECK(owner_and_mode(cluster.node(1).path("db")) == "65534:0 600");
+}
+
+TEST_CASE("a reader cannot cut the wal-index from under a replica, nor write it once that is the primary") {
+  Cluster cluster(shared_options({"allow-other: true"}));
+  let_everybody_in(cluster);
+  start_pair(cluster);
+  const std::string shm = cluster.node(1).path("db-shm");
+  App reader = open_as_nobody(cluster, 1, "db");
+  CHECK(reader.value("SELECT count(*) FROM t") == "0");
+  const std::string cut = "import os, sys; os.ftruncate(os.open(sys.argv[1], os.O_RDWR), 0)";
+  CHECK_FALSE(succeeds_as_nobody({getenv("LITEFS_PYTHON"), "-c", cut, shm}));
+  cluster.open(0, "db").sql("INSERT INTO t(v) VALUES(1)");
+  cluster.wait_for_equal();
+  CHECK(reader.value("SELECT count(*) FROM t") == "1");
+  promote_replica(cluster);
+  wait_for_permissions(shm, owner_and_mode(cluster.node(1).path("db")));
+  CHECK(open_as_nobody(cluster, 1, "db").value("SELECT count(*) FROM t") == "1");
 }
