@@ -105,10 +105,10 @@ Status ReplicaFiles::put_file_in_place(const FileInfo* like) {
 }
 
 Status ReplicaFiles::try_put_file_in_place(const FileInfo* like) {
-  TRY(make_parents(files_.directories(), paths_.name()));
-  const FileInfo above = TRY(env_.files.info(directory_of(paths_.database())));
+  const FileInfo above = TRY(env_.files.info(paths_.root()));
   // After a crash the primary has not told yet who may read a new one.
   TRY(files_.permissions.give_to(paths_.load(), like ? like->permissions() : Permissions{above.uid, above.gid, 0600}));
+  TRY(make_parents(files_.directories(), paths_.name(), TRY(env_.files.info(paths_.load())).permissions()));
   return env_.files.rename(paths_.load(), paths_.database());
 }
 

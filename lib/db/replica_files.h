@@ -48,7 +48,7 @@ class ReplicaFiles {
   // Makes the copy the database's file. Connections on an older file get an error at their next statement.
   Status rename_into_place(SnapshotLoad& copy) REQUIRES(capture_mutex);
   // Renames the loaded file to the database's name. Where its owner does not follow from the primary's, it is that
-  // of the database that was there (`like`), else that of the directory.
+  // of the database that was there (`like`), else that of DATA/db.
   Status put_file_in_place(const FileInfo* like) REQUIRES(capture_mutex);
   // Poisons and removes -wal and -shm, and lets go of them.
   Status remove_companions() REQUIRES(capture_mutex);

@@ -199,3 +199,19 @@ TEST_CASE("a reader cannot cut the wal-index from under a replica, nor write it 
   wait_for_permissions(shm, owner_and_mode(cluster.node(1).path("db")));
   CHECK(open_as_nobody(cluster, 1, "db").value("SELECT count(*) FROM t") == "1");
 }
+
+TEST_CASE("a user's database in a directory is that user's to write after a promotion") {
+  Cluster cluster(shared_options({"allow-other: true"}));
+  let_everybody_in(cluster);
+  start_pair(cluster);
+  REQUIRE(succeeds_as_nobody({"/usr/bin/mkdir", "-p", cluster.node(0).path("tenants/17")}));
+  App writer = open_as_nobody(cluster, 0, "tenants/17/db");
+  writer.sql("CREATE TABLE t(x)");
+  writer.close();
+  cluster.wait_for_equal();
+  promote_replica(cluster);
+  cluster.stop(1);
+  cluster.start(1);
+  CHECK(open_as_nobody(cluster, 1, "tenants/17/db").try_sql("INSERT INTO t VALUES(1)").message == "");
+  CHECK(succeeds_as_nobody({"/usr/bin/mkdir", cluster.node(1).path("tenants/18")}));
+}
