@@ -19,6 +19,15 @@ constexpr size_t kStreamedRecordBytes = 1u << 20;
 constexpr size_t kCheckpointBytes = 16u << 20;
 constexpr uint32_t kCheckpointFramesMin = 64;
 
+Status add_to_copy(SnapshotLoad& copy, Pgno pgno, ByteView image, Bytes& piece) {
+  piece.clear();
+  ByteWriter w(piece);
+  w.le32(static_cast<uint32_t>(image.size()));
+  w.le32(pgno);
+  w.bytes(image);
+  return copy.add_pages(piece);
+}
+
 }  // namespace
 
 // What one WAL transaction will hold.
@@ -49,6 +58,29 @@ Status Applier::attach() {
   if (state_.current().size_pages != 0) TRY(replica_.attach_writer());
   if (files_.writer) note_frames();
   return {};
+}
+
+Status Applier::restore_removed_file() {
+  if (!files_.writer || TRY(env_.files.exists(paths_.database()))) return {};
+  const ControlState state = state_.control();
+  TRY(replica_.check_beginners());
+  // The new file is not to be ahead of the log. This also ends the readers of a wal-index that was removed with it.
+  TRY(checkpoint());
+  std::unique_ptr<SnapshotLoad> copy =
+      TRY(SnapshotLoad::create(env_.files, {.path = paths_.load(), .id = state.id, .start = Position()}));
+  Bytes piece, image(state.page_size);
+  for (Pgno pgno = 1; pgno <= state.current.size_pages; ++pgno) {
+    if (pgno == lock_page(state.page_size)) continue;
+    TRY(files_.writer->read_page(pgno, image));
+    if (pgno == 1) mask_local_bytes(image);
+    TRY(add_to_copy(*copy, pgno, image, piece));
+  }
+  copy->set_position(state.current.position);
+  copy->set_target(copy->position());
+  TRY(copy->complete());
+  env_.log.warning("a database's file was removed below the data directory; it is made anew")
+      .kv("database", paths_.name());
+  return replica_.rename_into_place(*copy);
 }
 
 Status Applier::catch_up() {
@@ -287,12 +319,7 @@ Status Applier::apply_create(RecordReader& reader) {
     TRY(codec_.decode(page->encoding, page->bytes, ByteView(), image));
     if (page_hash(page->pgno, image) != page->hash)
       return Error(ErrorCode::kCorrupt, "a record's page does not meet its hash");
-    piece.clear();
-    ByteWriter w(piece);
-    w.le32(header.page_size);
-    w.le32(page->pgno);
-    w.bytes(image);
-    TRY(copy->add_pages(piece));
+    TRY(add_to_copy(*copy, page->pgno, image, piece));
   }
   copy->set_position(Position{header.epoch, header.txid_last, reader.after()});
   copy->set_target(copy->position());

@@ -24,6 +24,9 @@ class Applier {
   // Becomes the WAL's writer and applies what the log has beyond the files. Until then there must be no readers. kBusy:
   // an application holds a lock that is needed; call again.
   Status attach() REQUIRES(capture_mutex);
+  // Makes the database's file anew where a user has removed it, from what the writer still has open. Connections to the
+  // removed one get an error. Not while a copy is being loaded.
+  Status restore_removed_file() REQUIRES(capture_mutex);
   Status catch_up() REQUIRES(capture_mutex);
   // Applies everything that the log has beyond the files, through the writer.
   Status redo_from_log() REQUIRES(capture_mutex);

@@ -199,6 +199,7 @@ Status Database::attach() {
   if (state_.resting) return {};  // whoever opens it wakes it first
   TRY(state_.usable());
   if (!state_.is_replica) return no_replica_error();
+  if (!snapshot_.is_loading()) TRY(applier_.restore_removed_file());
   TRY(applier_.attach());
   if (!snapshot_.is_loading()) state_.status.set_state(DatabaseState::kReady, "");
   return {};

@@ -14,6 +14,7 @@ namespace litefs {
 
 Status Promotion::begin_capture(Epoch epoch) {
   parts_.snapshot.abort_locked();
+  TRY(parts_.applier.restore_removed_file());
   TRY(parts_.applier.attach());
   if (state_.current().size_pages == 0) {
     become_primary(epoch, false);

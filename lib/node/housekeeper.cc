@@ -68,7 +68,7 @@ void Housekeeper::tick() {
     post_once("rest", [this] { store_.open_databases().make_room(kRestLooks); });
   }
   if (is_primary_() || ticks_ % kSecondTicks != 0) return;
-  post_once("lost files", [this] { recreate_missing_wal_files(); });
+  post_once("lost files", [this] { recreate_missing_files(); });
   if (ticks_ % kQuietTicks != 0) return;
   post_once("checkpoints", [this] {
     for (const std::shared_ptr<Database>& database : store_.open_ones()) database->checkpoint_if_quiet();
@@ -140,16 +140,19 @@ void Housekeeper::trim_grown_logs() {
   });
 }
 
-// A replica's -wal and -shm are there as long as the node is their writer, unless a user removes them.
-void Housekeeper::recreate_missing_wal_files() {
+// A replica's files are there as long as the node is their writer, unless a user removes them.
+void Housekeeper::recreate_missing_files() {
+  const auto is_missing = [this](const std::string& path) {
+    const Result<bool> there = env_.files.exists(path);
+    return there.ok() && !there.value();
+  };
   for (const std::shared_ptr<Database>& database : store_.open_ones()) {
     if (!database->attached()) continue;
-    const Result<bool> wal = env_.files.exists(database->paths().wal());
-    const Result<bool> shm = env_.files.exists(database->paths().shm());
-    if (!wal.ok() || !shm.ok() || (wal.value() && shm.value())) continue;
+    const DatabasePaths& paths = database->paths();
+    if (!is_missing(paths.database()) && !is_missing(paths.wal()) && !is_missing(paths.shm())) continue;
     const Status attached = database->attach();
     if (attached.ok() || attached.error().code() == ErrorCode::kBusy) continue;
-    env_.log.error("cannot make -wal and -shm anew").kv("database", database->name()).error(attached.error());
+    env_.log.error("cannot make removed files anew").kv("database", database->name()).error(attached.error());
   }
 }
 

@@ -6,7 +6,7 @@
 //   removals      records the deletion of databases whose files applications have removed past the node (removals.h)
 //   retention     trims the change logs
 //   checkpoints   bring what a replica's quiet databases have in their WAL into their files
-//   lost files    makes a replica's -wal and -shm anew where a user has removed them
+//   lost files    makes a replica's files anew where a user has removed them
 //
 // The timer runs on the loop's thread, the work on workers. Thread rule: start() before the loop runs, stop() on its
 // thread; the rest by any thread, but was_removed() and remember_directory(), which are for the node's start.
@@ -59,7 +59,7 @@ class Housekeeper {
   void trim_log(Database& database);
   void trim_logs();
   void trim_grown_logs();
-  void recreate_missing_wal_files();
+  void recreate_missing_files();
 
   const NodeEnvironment env_;
   const Options& options_;

@@ -1,7 +1,9 @@
 // Writes that go past the node: to a database's file on the mount by who has no WAL there, and to the real files below
 // the data directory.
 #include <sqlite3.h>
+#include <unistd.h>
 
+#include <csignal>
 #include <filesystem>
 #include <fstream>
 
@@ -232,6 +234,26 @@ TEST_CASE("a replica whose -wal and -shm are removed by hand makes them anew") {
   reader.close();
   writer.close();
   pair.cluster.check_same("db");
+}
+
+TEST_CASE("a replica whose database file is removed by hand makes it anew") {
+  Pair pair;
+  int rows = 0;
+  for (const char* removed : {"", "*"}) {
+    CAPTURE(removed);
+    pair.cluster.open(0, "db").sql("INSERT INTO t(v) VALUES(randomblob(20000))");
+    pair.cluster.wait_for_equal();
+    // All at once, as the node sees it.
+    pair.cluster.node(1).process()->signal(SIGSTOP);
+    run_command({"/bin/sh", "-c", "rm " + pair.real_file(1) + removed});
+    pair.cluster.node(1).process()->signal(SIGCONT);
+    for (Deadline deadline(wait_max()); !std::filesystem::exists(pair.real_file(1)); usleep(10000)) {
+      REQUIRE_FALSE(deadline.passed());
+    }
+    pair.cluster.open(0, "db").sql("INSERT INTO t(v) VALUES(1)");
+    pair.cluster.check_same("db");
+    CHECK(pair.ask(1, kCount) == std::to_string(rows += 2));
+  }
 }
 
 TEST_CASE("on a primary the removal of a -wal in use is said, and costs no commit of those who have it open") {
