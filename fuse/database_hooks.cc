@@ -450,7 +450,7 @@ bool DatabaseHooks::may_pass_through(const FileName& journal) {
 
 // A replica makes all its files itself, but for journals, which it has none of.
 bool DatabaseHooks::made_behind_mount(const FileName& file) {
-  return !node_.is_primary() && file.kind != FileKind::kJournal;
+  return (!node_.is_primary() || node_.is_being_promoted()) && file.kind != FileKind::kJournal;
 }
 
 // Until it is ready the node itself recovers or replaces it.

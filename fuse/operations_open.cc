@@ -25,6 +25,11 @@ bool only_writes(int flags) { return (flags & O_ACCMODE) == O_WRONLY; }
 // The handle of a file that the node itself has open; others have 0.
 constexpr uint64_t kOwnHandle = 1;
 
+bool has_no_name(const BackingFile& file) {
+  struct stat info;
+  return fstat(file.fd(), &info) == 0 && info.st_nlink == 0;
+}
+
 IoMode mode_for(FileKind kind, int fd) {
   switch (kind) {
     case FileKind::kWal:
@@ -177,6 +182,8 @@ int Operations::open_node(const OpenRequest& open, OpenReply* reply) {
   if (!view || view->node.name.get() != &name) return ESTALE;
   // The kernel may not know yet that this one of a deleted database has gone (remove_left_over).
   if (view->unlinked && name.file.kind != FileKind::kDatabase) return ESTALE;
+  // Nor that a replica has replaced a file which is still open. Locks on the old one would keep nobody from the new.
+  if (view->file && parts_.hooks.made_behind_mount(name.file) && has_no_name(*view->file)) return ESTALE;
   return open_locked(name, *view, open.flags, reply);
 }
 
