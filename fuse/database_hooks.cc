@@ -344,7 +344,7 @@ Status DatabaseHooks::before_resize(const FileName& file, uint64_t size_bytes) {
   }
   // Where applications can write on a replica, their checkpoints are SQLite's own business. SQLite cuts no wal-index
   // that the node has locked and mapped: that would end the node by SIGBUS.
-  const bool is_harmless = file.kind == FileKind::kShm ? !database->attached() : !replica_is_read_only();
+  const bool is_harmless = file.kind == FileKind::kShm ? !database->is_wal_writer() : !replica_is_read_only();
   if (!node_.is_primary() && is_harmless) return {};
   TRY(check_primary(file));
   return refused(file, database->gate().before_resize(file.kind, size_bytes));

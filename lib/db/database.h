@@ -101,6 +101,7 @@ class Database {
 
   // What applications may see (db/replica_files.h).
   bool attached() const { return replica_.attached() || !state_.awake; }
+  bool is_wal_writer() const { return replica_.attached(); }  // not while it rests
   bool shown() const { return replica_.shown(); }
   bool is_held() const { return replica_.is_held(); }
   bool was_shown() const { return replica_.was_shown(); }

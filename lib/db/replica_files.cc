@@ -170,8 +170,8 @@ void ReplicaFiles::forget_shown() {
 }
 
 void ReplicaFiles::end_writer() {
+  attached_ = false;  // first: without the node's locks a connection may begin the wal-index anew
   files_.writer.reset();
-  attached_ = false;
 }
 
 void ReplicaFiles::keep_shown() { shown_ = was_shown_ = state_.control().applied_last == kAppliedAndShown; }
