@@ -200,6 +200,8 @@ void Node::serve_as_primary() {
 bool Node::told_of_primary(const NodeIdentity& primary) {
   const bool is_later = std::pair(primary.epoch, primary.node) > std::pair(epoch(), node_file_->node());
   if (is_promoted_ && !primary.url.empty() && is_later) replaced(primary);
+  // When it was told last it may have been a replica still.
+  if (succession_ && !is_later) succession_->tell_again();
   return heard_of_primary(primary);
 }
 

@@ -12,6 +12,10 @@ Succession::Succession(EventLoop& loop, const Log& log, const std::vector<std::s
   timer_->start(0, kTickMs);
 }
 
+void Succession::tell_again() {
+  for (Other& other : others_) other.next_ms = 0;
+}
+
 void Succession::tick() {
   const int64_t now_ms = loop_.now_ms();
   for (Other& other : others_) {

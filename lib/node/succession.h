@@ -28,6 +28,9 @@ class Succession {
   Succession(EventLoop& loop, const Log& log, const std::vector<std::string>& urls, const wire::Hello& self,
              Superseded superseded);
 
+  // Tells all of them at the next tick, whatever they have answered.
+  void tell_again();
+
  private:
   struct Other {
     std::string url;
