@@ -64,6 +64,8 @@ Status Applier::restore_removed_file() {
   if (!files_.writer || TRY(env_.files.exists(paths_.database()))) return {};
   const ControlState state = state_.control();
   TRY(replica_.check_beginners());
+  // This is tried again and again, and half a copy would keep the disk full.
+  TRY(files_.check_room(uint64_t{state.current.size_pages} * (state.page_size + sizeof(Checksum))));
   // The new file is not to be ahead of the log. This also ends the readers of a wal-index that was removed with it.
   TRY(checkpoint());
   std::unique_ptr<SnapshotLoad> copy =
