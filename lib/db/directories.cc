@@ -4,7 +4,7 @@
 
 namespace litefs {
 
-Status make_parents(const DatabaseDirectories& directories, const std::string& name, const Permissions& file) {
+Status make_parents(const DatabaseDirectories& directories, const std::string& name, uint32_t uid) {
   for (size_t end = name.find('/'); end != std::string::npos; end = name.find('/', end + 1)) {
     const std::string part = name.substr(0, end);
     const std::string path = directories.root + "/" + part;
@@ -14,7 +14,7 @@ Status make_parents(const DatabaseDirectories& directories, const std::string& n
     if (there.error().code() != ErrorCode::kNotFound) return there.error();
     FileInfo above = TRY(directories.files.info(directory_of(path)));
     TRY(directories.files.make_directories(path));
-    TRY(directories.files.set_owner(path, file.uid, file.gid, above.mode));
+    TRY(directories.files.set_owner(path, uid, above.gid, above.mode));
     TRY(directories.files.sync_directory(directory_of(path)));
     directories.changed(part);
   }

@@ -18,10 +18,10 @@ struct DatabaseDirectories {
   std::function<void(const std::string& name)> changed;  // one has been made or removed; relative to the root
 };
 
-// Those of the database `name` that are missing, with the mode of the one above. They belong to the owner and group of
-// the database's file, as SQLite makes files beside it. kBusy: a file is in the way, as another database has the name
-// until it is removed.
-Status make_parents(const DatabaseDirectories& directories, const std::string& name, const Permissions& file);
+// Those of the database `name` that are missing, with the group and mode of the one above. `uid` is the database's
+// owner, for whom SQLite makes files there. kBusy: a file is in the way, as another database has the name until it is
+// removed.
+Status make_parents(const DatabaseDirectories& directories, const std::string& name, uint32_t uid);
 // Those of `name` that are empty, from below.
 Status remove_empty_parents(const DatabaseDirectories& directories, const std::string& name);
 
