@@ -154,7 +154,7 @@ test::ClusterOptions Options::cluster(size_t nodes) const {
 int main(int argc, char** argv) {
   std::vector<std::string> words(argv + 1, argv + argc);
   if (!words.empty() && words[0] == "worker") {
-    if (words.size() == 3 && words[1] == "lives") return litefs::bench::run_lives(words[2]);
+    if (words.size() >= 3 && words[1] == "lives") return litefs::bench::run_lives(words[2]);
     return litefs::bench::run_worker({words.begin() + 1, words.end()});
   }
   signal(SIGPIPE, SIG_IGN);
