@@ -143,7 +143,9 @@ std::string hash_of_group() {
   sqlite3* db = nullptr;
   REQUIRE(sqlite3_open_v2(node.file("a.db").c_str(), &db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, "golden") ==
           SQLITE_OK);
-  std::string sql = "ATTACH '" + node.file("b.db") + "' AS b; CREATE TABLE main.t(v); CREATE TABLE b.t(v);";
+  // As Debian's SQLite has it by default, and others have not.
+  std::string sql =
+      "PRAGMA secure_delete=ON; ATTACH '" + node.file("b.db") + "' AS b; CREATE TABLE main.t(v); CREATE TABLE b.t(v);";
   for (int i = 0; i < 20; ++i) {
     sql += "BEGIN; INSERT INTO main.t VALUES(randomblob(900)); INSERT INTO b.t VALUES(randomblob(5000)); COMMIT;";
   }
