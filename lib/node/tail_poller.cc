@@ -84,7 +84,8 @@ void TailPoller::follow(std::shared_ptr<Database> database) {
     MutexLock lock(mutex_);
     to_follow_.insert(std::move(database));
   }
-  sleep_->watch->wake();
+  // Each commit that syncs comes here, and waits for it.
+  if (sleep_->asleep) sleep_->watch->wake();
 }
 
 std::shared_ptr<CommitSignal> TailPoller::make_signal(std::shared_ptr<Database> database) {
@@ -255,9 +256,12 @@ bool TailPoller::keep_active() {
 void TailPoller::sleep() {
   sleep_->asleep = true;
   // A front end that tells after this finds `asleep`, and wakes the thread.
-  const bool told = std::any_of(told_.begin(), told_.end(), [](const Followed* followed) {
-    return !followed->failing && followed->signal->pending_;
-  });
+  bool told = std::any_of(told_.begin(), told_.end(),
+                          [](const Followed* followed) { return !followed->failing && followed->signal->pending_; });
+  {
+    MutexLock lock(mutex_);
+    told = told || !to_follow_.empty();
+  }
   const bool all_notified = std::all_of(followed_.begin(), followed_.end(), [](const auto& followed) {
     return followed.second->all_notified() && !followed.second->failing;
   });
