@@ -77,6 +77,9 @@ class File {
 
   // Whether somebody else (other descriptions, this process's POSIX locks too) holds any lock in the range. Takes none.
   Result<bool> is_locked(uint64_t start, uint64_t length);
+  // False once it is unlinked. Cheaper than info() between writes: from Linux 6.13 on, each write that follows a
+  // question for the file's times updates the inode.
+  Result<bool> has_name();
   // Has the kernel begin to write the range to the device, so that a later sync() has less to do. Promises nothing.
   void start_writeback(uint64_t offset_bytes, uint64_t size_bytes);
   // read_at that treats a short read as kCorrupt.

@@ -324,6 +324,12 @@ Status File::read_exactly(uint64_t offset_bytes, MutableByteView out) {
   return {};
 }
 
+Result<bool> File::has_name() {
+  struct statx info;
+  if (statx(fd(), "", AT_EMPTY_PATH, STATX_NLINK, &info) != 0) return errno_error(errno, "stat " + path());
+  return info.stx_nlink != 0;
+}
+
 void File::start_writeback(uint64_t offset_bytes, uint64_t size_bytes) {
   // As it does not wait, it takes no error of the device away from the sync.
   sync_file_range(fd(), static_cast<off_t>(offset_bytes), static_cast<off_t>(size_bytes), SYNC_FILE_RANGE_WRITE);

@@ -46,9 +46,7 @@ Status WalWriter::State::read_page(Pgno pgno, MutableByteView page) {
   return {};
 }
 
-Result<bool> WalWriter::State::has_lost_files() {
-  return TRY(files.wal->info()).links == 0 || TRY(files.shm->info()).links == 0;
-}
+Result<bool> WalWriter::State::has_lost_files() { return !TRY(files.wal->has_name()) || !TRY(files.shm->has_name()); }
 
 Result<bool> WalWriter::is_alone() {
   State& s = *state_;
