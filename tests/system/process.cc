@@ -50,7 +50,7 @@ void close_if_open(int& fd) {
   dup2(input, 0);
   dup2(output, 1);
   if (error >= 0) dup2(error, 2);
-  signal(SIGPIPE, SIG_DFL);
+  for (int number : {SIGPIPE, SIGINT, SIGTERM}) signal(number, SIG_DFL);
   sigset_t blocked;
   sigemptyset(&blocked);
   if (holds_sigterm) sigaddset(&blocked, SIGTERM);
@@ -103,7 +103,12 @@ std::unique_ptr<Process> Process::spawn(const SpawnOptions& options) {
   }
 
   pid_t parent = getpid();
+  // A signal that came before the child has dropped doctest's handlers would be reported as a crash of the test.
+  sigset_t all, before;
+  sigfillset(&all);
+  pthread_sigmask(SIG_SETMASK, &all, &before);
   pid_t pid = fork();
+  if (pid != 0) pthread_sigmask(SIG_SETMASK, &before, nullptr);
   if (pid < 0) fail("cannot fork");
   if (pid == 0) become(argv, envp, input.read_end, output.write_end, error, parent, options.holds_sigterm);
 
