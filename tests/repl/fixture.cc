@@ -324,22 +324,25 @@ bool TestPrimary::is_primary(std::string* primary_url) {
   return options_.primary;
 }
 
+PrimaryDatabase TestPrimary::describe(const std::string& name, const Db& db) {
+  const bool is_readable = readable;
+  return {.name = name, .id = is_readable ? db.id : DatabaseId{}, .position = db.position, .readable = is_readable};
+}
+
 std::vector<PrimaryDatabase> TestPrimary::databases() {
   MutexLock lock(mutex_);
   std::vector<PrimaryDatabase> out;
   for (const auto& [name, db] : databases_) {
-    if (db.dropped) continue;
-    out.push_back({.name = name, .id = db.id, .position = db.position, .readable = readable});
-    if (!readable) out.back().id = DatabaseId{};
+    if (!db.dropped) out.push_back(describe(name, db));
   }
   return out;
 }
 
 std::optional<PrimaryDatabase> TestPrimary::database(const std::string& name) {
-  for (const PrimaryDatabase& database : databases()) {
-    if (database.name == name) return database;
-  }
-  return std::nullopt;
+  MutexLock lock(mutex_);
+  const auto found = databases_.find(name);
+  if (found == databases_.end() || found->second.dropped) return std::nullopt;
+  return describe(name, found->second);
 }
 
 std::unique_ptr<LogHold> TestPrimary::hold_log(const std::string&, DatabaseId, TxId) {

@@ -152,6 +152,7 @@ class TestPrimary final : public PrimarySource {
     bool dropped = false;
   };
 
+  PrimaryDatabase describe(const std::string& name, const Db& db);
   Db& db_locked(const std::string& name) REQUIRES(mutex_);
   RecordHeader header_locked(const Db& db, size_t page_size, uint32_t pages) REQUIRES(mutex_);
   void tell(const std::string& name, const Db& db, CommitBatch batch) REQUIRES(mutex_);
