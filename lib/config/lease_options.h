@@ -1,0 +1,43 @@
+// How the primary is chosen: the keys below `lease` (lib/config/configuration.md). Thread rule: plain values.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace litefs {
+
+enum class LeaseType { kStatic, kRaft, kEtcd, kConsul };
+
+struct RaftOptions {
+  // The first voters' URLs, as "http://host:port". A node that is not among them follows without a vote. Empty: the
+  // node waits for `litefs cluster init` or `join`.
+  std::vector<std::string> peers{};
+  // A node that has not heard of the leader for this long, and by chance up to twice as long, stands for election.
+  int64_t election_timeout_ms = 500;
+};
+
+// Of etcd and Consul.
+struct CoordinatorOptions {
+  // "http://…" or "https://…", with a user and a password where the server wants them. Each is tried in turn.
+  std::vector<std::string> urls{};
+  std::string key{};
+  int64_t ttl_ms = 10'000;
+  int64_t lock_delay_ms = 1000;  // Consul's
+};
+
+struct LeaseOptions {
+  LeaseType type = LeaseType::kStatic;
+  RaftOptions raft{};
+  CoordinatorOptions coordinator{};
+  // A candidate asks for a handoff as soon as it has what the primary has.
+  bool promote = false;
+  // The longest pause between two attempts to reach the primary, or the coordinator.
+  int64_t reconnect_delay_ms = 1000;
+  // How long a primary that has given up its lease leaves it to others.
+  int64_t demote_delay_ms = 10'000;
+
+  bool elects() const { return type != LeaseType::kStatic; }
+};
+
+}  // namespace litefs
