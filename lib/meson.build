@@ -8,6 +8,7 @@ subdir('changelog')
 subdir('sqlite')
 subdir('db')
 subdir('repl')
+subdir('lease')
 subdir('node')
 subdir('embed')
 

@@ -6,5 +6,21 @@ lease_deps = [config_dep, env_dep]
 # ---
 
 # coordinators
+curl_dep = dependency('libcurl', version: '>=7.87', required: get_option('coordinators'), include_type: 'system')
+jansson_dep = dependency('jansson', version: '>=2.10', required: get_option('coordinators'), include_type: 'system')
+has_coordinators = curl_dep.found() and jansson_dep.found()
+if has_coordinators
+  lease_sources += files('../env/http_client.cc', 'consul.cc', 'coordinator_lease.cc', 'coordinator_link.cc',
+    'coordinator_view.cc', 'etcd.cc', 'json.cc')
+  # libcurl is loaded at run time. Its own dependency object would put it into the pkg-config file all the same.
+  curl_headers_dep = declare_dependency(compile_args: '-idirafter' + curl_dep.get_variable('includedir'))
+  lease_deps += [curl_headers_dep, dependency('dl'), jansson_dep]
+else
+  lease_sources += files('coordinator_absent.cc')
+endif
 
 # ---
+
+lease_lib = static_library('litefs-lease', lease_sources,
+  dependencies: lease_deps, include_directories: lib_inc, cpp_args: room_args, pic: true)
+lease_dep = declare_dependency(link_with: lease_lib, dependencies: lease_deps)

@@ -1,0 +1,168 @@
+// A Coordinator by Consul's HTTP interface. A version is a key's ModifyIndex. Sessions and the catalog's node have
+// LiteFS's names, as tokens are issued for those.
+#include <algorithm>
+
+#include "lease/coordinator.h"
+#include "lease/coordinator_lease.h"
+#include "lease/coordinator_link.h"
+#include "lease/json.h"
+
+namespace litefs {
+namespace {
+
+class Consul final : public Coordinator {
+ public:
+  Consul(CoordinatorLink link, const CoordinatorOptions& options)
+      : link_(std::move(link)),
+        session_ttl_ms_(std::max(options.ttl_ms, kSessionTtlMinMs)),
+        lock_delay_ms_(options.lock_delay_ms) {}
+
+  // Two requests: one for all that begins with the lock's key would bring other clusters' keys too.
+  void read(OnRead done) override {
+    get(key_path(link_.directory()) + "?recurse&consistent", [this, done](Result<Json> durable) {
+      if (!durable) return done(durable.error());
+      get(key_path(link_.lock_key()) + "?consistent", [this, done, durable](Result<Json> lock) {
+        if (!lock) return done(lock.error());
+        CoordinatorEntries entries{find(lock.value(), link_.lock_key()), find(durable.value(), link_.record_key()),
+                                   find(durable.value(), link_.note_key())};
+        if (lock.value().at(0)["Session"].text().empty()) entries.lock.value.clear();
+        done(std::move(entries));
+      });
+    });
+  }
+
+  // With a prefix, sessions belong to a node of the catalog that is named after it, else to the agent's.
+  void begin_session(LeaseDone done) override {
+    if (link_.prefix().empty()) return create_session("", done);
+    const std::string node = link_.prefix() + "/litefs";
+    const Json entry = Json::object({{"Node", node}, {"Address", "localhost"}});
+    put("/v1/catalog/register", entry.dump(), 200, [this, node, done](Result<HttpAnswer> answer) {
+      if (!answer) return done(answer.error());
+      create_session(node, done);
+    });
+  }
+
+  void keep_session(LeaseDone done) override {
+    put("/v1/session/renew/" + escape_url_path(session_), "", 404, [done](Result<HttpAnswer> answer) {
+      if (!answer) return done(answer.error());
+      if (answer.value().status == 404) return done(Error(ErrorCode::kBusy, "the session in Consul is gone"));
+      done({});
+    });
+  }
+
+  void commit(const CoordinatorChange& change, LeaseDone done) override {
+    put("/v1/txn", transaction(change).dump(), 409, [this, done](Result<HttpAnswer> answer) {
+      if (!answer) return done(answer.error());
+      const Json json = Json::parse(answer.value().body);
+      if (answer.value().status == 409) {
+        return done(Error(ErrorCode::kBusy, "Consul refuses: " + link_.quote(json["Errors"].at(0)["What"].text())));
+      }
+      if (json["Results"].size() == 0) return done(link_.reject(answer.value()));
+      done({});
+    });
+  }
+
+  void watch(std::function<void()> on_hint, std::function<void()> on_end) override { watch_from(0, on_hint, on_end); }
+
+ private:
+  // Consul takes no less. A shorter TTL holds all the same, as candidates go by the record.
+  static constexpr int64_t kSessionTtlMinMs = 10'000;
+  static constexpr const char* kIndexHeader = "X-Consul-Index";
+
+  static std::string key_path(const std::string& key) { return "/v1/kv/" + escape_url_path(key); }
+
+  static CoordinatorEntry find(const Json& list, const std::string& key) {
+    for (size_t i = 0; i < list.size(); ++i) {
+      const Json entry = list.at(i);
+      if (entry["Key"].text() == key) return {entry["ModifyIndex"].number(), entry["Value"].bytes()};
+    }
+    return {};
+  }
+
+  Json transaction(const CoordinatorChange& change) const {
+    std::vector<Json> operations;
+    const auto add = [&](const char* verb, const std::string& key) {
+      operations.push_back(Json::object({{"KV", Json::object({{"Verb", verb}, {"Key", key}})}}));
+      return operations.back()["KV"];
+    };
+    const auto check = [&](const std::string& key, uint64_t version) {
+      add(version == 0 ? "check-not-exists" : "check-index", key).set("Index", version);
+    };
+    check(link_.record_key(), change.record_version);
+    check(link_.lock_key(), change.lock_version);
+    if (change.lock != CoordinatorChange::Lock::kTake) add("check-session", link_.lock_key()).set("Session", session_);
+    // Deleting the key frees it of its session without a lock-delay.
+    if (change.lock != CoordinatorChange::Lock::kKeep) add("delete", link_.lock_key());
+    if (change.lock == CoordinatorChange::Lock::kTake) {
+      Json lock = add("lock", link_.lock_key());
+      lock.set("Session", session_);
+      lock.set("Value", Json::base64(change.lock_value));
+    }
+    add("set", link_.record_key()).set("Value", Json::base64(change.record));
+    if (change.note) add("set", link_.note_key()).set("Value", Json::base64(*change.note));
+    return Json::array(operations);
+  }
+
+  void create_session(const std::string& node, const LeaseDone& done) {
+    Json session = Json::object({{"Name", "litefs"},
+                                 {"Behavior", "delete"},
+                                 {"TTL", std::to_string(session_ttl_ms_) + "ms"},
+                                 {"LockDelay", std::to_string(lock_delay_ms_) + "ms"},
+                                 {"Checks", Json::array({})},
+                                 {"NodeChecks", Json::array({})}});
+    if (!node.empty()) session.set("Node", node);
+    put("/v1/session/create", session.dump(), 200, [this, done](Result<HttpAnswer> answer) {
+      if (!answer) return done(answer.error());
+      session_ = Json::parse(answer.value().body)["ID"].text();
+      if (session_.empty()) return done(link_.reject(answer.value()));
+      done({});
+    });
+  }
+
+  // Blocking queries, one after the other. An index that does not grow ends the watch, and the next one begins at 0.
+  void watch_from(uint64_t index, const std::function<void()>& on_hint, const std::function<void()>& on_end) {
+    const auto on_answer = [this, index, on_hint, on_end](Result<HttpAnswer> answer) {
+      const uint64_t next = answer ? Json(answer.value().header).number() : 0;
+      if (next <= index) return on_end();
+      watch_from(next, on_hint, on_end);
+      on_hint();
+    };
+    const std::string path = key_path(link_.directory()) + "?keys&index=" + std::to_string(index);
+    authorized().watch({.method = "GET", .url = path, .wanted_header = kIndexHeader}, {.on_end = on_answer});
+  }
+
+  void get(const std::string& path, const std::function<void(Result<Json>)>& done) {
+    const HttpRequest request{.method = "GET", .url = path, .wanted_header = kIndexHeader};
+    authorized().call(request, 404, [this, done](Result<HttpAnswer> answer) {
+      if (!answer) return done(answer.error());
+      const Json list = Json::parse(answer.value().body);
+      // A 404 without an index is some other server's, and does not say that the key is absent.
+      const bool is_absent = answer.value().status == 404 && !answer.value().header.empty();
+      if (list.size() == 0 && !is_absent) return done(link_.reject(answer.value()));
+      done(list);
+    });
+  }
+
+  void put(const std::string& path, const std::string& body, long other_status, CoordinatorLink::OnAnswer done) {
+    authorized().call({.method = "PUT", .url = path, .body = body}, other_status, std::move(done));
+  }
+
+  CoordinatorLink& authorized() {
+    link_.set_token("X-Consul-Token", link_.server().password);
+    return link_;
+  }
+
+  CoordinatorLink link_;
+  const int64_t session_ttl_ms_;
+  const int64_t lock_delay_ms_;
+  std::string session_;
+};
+
+}  // namespace
+
+Result<std::unique_ptr<Lease>> consul_lease(const LeaseEnvironment& environment, const LeaseOptions& options) {
+  CoordinatorLink link = TRY(CoordinatorLink::open(environment.loop, "Consul", options.coordinator));
+  return coordinator_lease(environment, options, std::make_unique<Consul>(std::move(link), options.coordinator));
+}
+
+}  // namespace litefs

@@ -1,0 +1,49 @@
+// JSON values over jansson, and the base64 in which coordinators carry bytes in them.
+//
+// Reading never fails: what is absent, malformed or of another type reads as null, "", 0 or false. That is also how
+// etcd writes such values. Thread rule: a value and its parts belong to one thread.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+struct json_t;
+
+namespace litefs {
+
+class Json {
+ public:
+  Json(const std::string& text);                       // NOLINT: implicit on purpose
+  Json(const char* text) : Json(std::string(text)) {}  // NOLINT
+  Json(uint64_t number);                               // NOLINT: below 2^63
+  static Json object(std::initializer_list<std::pair<const char*, Json>> fields);
+  static Json array(const std::vector<Json>& items);
+  static Json base64(std::string_view bytes);
+  static Json parse(std::string_view text);
+
+  void set(const char* name, const Json& value);
+  std::string dump() const;
+
+  Json operator[](const char* name) const;
+  Json at(size_t index) const;
+  // Of an array.
+  size_t size() const;
+  bool is_object() const;
+  bool is_true() const;
+  std::string text() const;
+  // Reads a string of digits too.
+  uint64_t number() const;
+  // Decodes a string of base64.
+  std::string bytes() const;
+
+ private:
+  // Takes over one reference.
+  explicit Json(json_t* value);
+
+  std::shared_ptr<json_t> value_;
+};
+
+}  // namespace litefs
