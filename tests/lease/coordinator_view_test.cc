@@ -1,0 +1,52 @@
+// When a node may take the lease, by what it has read: the cases that a real server shows only with much trouble.
+#include "lease/coordinator_view.h"
+
+#include "test.h"
+
+namespace litefs {
+namespace {
+
+CoordinatorView view_of(uint64_t node, uint64_t run) {
+  CoordinatorView view({.node = NodeId{node}}, run, {.ttl_ms = 10'000, .lock_delay_ms = 1000});
+  return view;
+}
+
+// The keys after a write of node 1 in its run 1.
+CoordinatorEntries written(uint64_t version, Epoch epoch, std::optional<NodeId> successor = std::nullopt) {
+  CoordinatorView writer = view_of(1, 1);
+  REQUIRE(writer.update({}, 0).ok());
+  return {.record = {version, writer.write(epoch, std::nullopt, successor).record}};
+}
+
+TEST_CASE("an empty coordinator is trusted only by a node that knows of no epoch") {
+  CoordinatorView view = view_of(2, 2);
+  REQUIRE(view.update({}, 5).ok());
+  CHECK(view.free_at_ms(Epoch{}) == 5);
+  CHECK(view.free_at_ms(Epoch{3}) == 5 + 11'100);
+}
+
+TEST_CASE("a release that a backup brings back frees nothing") {
+  CoordinatorView view = view_of(2, 2);
+  REQUIRE(view.update(written(9, Epoch{8}), 0).ok());
+  REQUIRE(view.update(written(4, Epoch{3}, NodeId{2}), 5).ok());
+  CHECK(view.free_at_ms(Epoch{}) == 5 + 11'100);
+  CHECK(view.next_epoch(Epoch{}) == Epoch{9});
+}
+
+TEST_CASE("a node does not take the lease from a living copy of itself") {
+  CoordinatorView view = view_of(1, 2);
+  REQUIRE(view.update(written(1, Epoch{1}), 0).ok());
+  CHECK(view.free_at_ms(Epoch{1}) == 0);
+  REQUIRE(view.update(written(2, Epoch{1}), 5).ok());
+  CHECK(view.free_at_ms(Epoch{1}) == 5 + 11'100);
+}
+
+TEST_CASE("a record that is cut short anywhere is refused") {
+  for (CoordinatorEntries entries = written(1, Epoch{1}, NodeId{2}); !entries.record.value.empty();) {
+    entries.record.value.pop_back();
+    CHECK_FALSE(view_of(2, 2).update(entries, 0).ok());
+  }
+}
+
+}  // namespace
+}  // namespace litefs
