@@ -18,6 +18,7 @@ sqlite_dep = dependency('sqlite3', version: '>=3.40', include_type: 'system')
 zstd_dep = dependency('libzstd', version: '>=1.5', include_type: 'system')
 xxhash_dep = dependency('libxxhash', version: '>=0.8', include_type: 'system')
 uv_dep = dependency('libuv', version: '>=1.44', include_type: 'system')
+raft_dep = dependency('raft', version: '>=0.22.1', include_type: 'system')
 fuse_dep = dependency('fuse3', version: '>=3.14', include_type: 'system')
 yaml_dep = dependency('yaml-0.1', version: '>=0.2', include_type: 'system')
 doctest_dep = dependency('doctest', version: '>=2.4', required: get_option('tests'), include_type: 'system')
@@ -36,9 +37,9 @@ subdir('vfs')
 
 version_parts = meson.project_version().split('.')
 liblitefs = both_libraries('litefs',
-  link_whole: [base_lib, env_lib, config_lib, changelog_lib, sqlite_room_lib, db_lib, repl_lib, node_lib, embed_lib,
-               vfs_lib],
-  dependencies: [sqlite_library_dep, threads_dep, uv_dep, xxhash_dep, yaml_dep, zstd_dep], link_language: 'cpp',
+  link_whole: [base_lib, env_lib, config_lib, changelog_lib, sqlite_room_lib, db_lib, repl_lib, lease_lib, node_lib,
+               embed_lib, vfs_lib],
+  dependencies: [raft_dep, sqlite_library_dep, threads_dep, uv_dep, xxhash_dep, yaml_dep, zstd_dep], link_language: 'cpp',
   link_args: '-Wl,--version-script=' + (meson.current_source_dir() / 'lib/litefs.map'),
   link_depends: 'lib/litefs.map',
   # Until 1.0 each minor version may change the interface, so its name carries the minor version.

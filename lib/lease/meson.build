@@ -2,6 +2,21 @@ lease_sources = []
 lease_deps = [config_dep, env_dep]
 
 # raft
+lease_sources += files(
+  'raft_context.cc',
+  'raft_core.cc',
+  'raft_engine.cc',
+  'raft_file.cc',
+  'raft_lease.cc',
+  'raft_links.cc',
+  'raft_message.cc',
+  'raft_node.cc',
+  'raft_requests.cc',
+  'raft_roster.cc',
+  'raft_state.cc',
+  'raft_tenure.cc',
+)
+lease_deps += [raft_dep, xxhash_dep]
 
 # ---
 
