@@ -16,3 +16,12 @@ if has_coordinators
   test('lease-consul', with_consul, args: with_consul_args + [test_coordinator, 'consul'], suite: 'fast',
     timeout: test_seconds)
 endif
+test_raft = executable('test_raft', files('contract.cc', 'raft_test.cc'),
+  dependencies: [lease_dep, test_main_dep], override_options: test_options, cpp_args: test_args)
+test('lease-raft', test_raft, timeout: test_seconds)
+
+# Optimised, unlike other tests: the simulation's own work is a good part of each seed.
+test_raft_simulation = executable('test_raft_simulation',
+  files('raft_format_test.cc', 'raft_simulation.cc', 'raft_simulation_test.cc'),
+  dependencies: [lease_dep, test_main_dep], override_options: ['optimization=1'], cpp_args: test_args)
+test('lease-raft-simulation', test_raft_simulation, suite: 'one-thread', timeout: test_seconds)
