@@ -89,6 +89,7 @@ WRAPS = {
     "fuse3": ("fuse3", same, "Debian's"),
     "libuv": ("libuv1", other_top, "Debian's, under upstream's name of the directory"),
     "libyaml": ("libyaml", same, "Debian's"),
+    "raft": ("raft", same, "Debian's, from backports"),
     "sqlite3": ("sqlite3", amalgamation, "made from Debian's; sqlite3.c has the hash of SQLite's release notes"),
     "xxhash": ("xxhash", same, "Debian's"),
     "zstd": ("libzstd", without_some_files, "content of Debian's, which lacks what is not free"),
