@@ -28,6 +28,7 @@ bool raft_message_makes_sense(const RaftMessage& message) {
   switch (message.type) {
     case RaftType::kAppend:
       return message.index_term != 0 && (message.entries.empty() || message.entries[0].term >= message.index_term);
+    case RaftType::kAppended: return message.other_index == 0 || message.index < message.other_index;
     case RaftType::kSnapshot:
     case RaftType::kWelcome: return message.entries.size() == 1 && message.index >= RaftImage::kFirstIndex;
     case RaftType::kAnswer: return message.value <= static_cast<uint64_t>(kErrorCodeLast);

@@ -15,7 +15,9 @@ RaftState RaftRoster::refreshed() const {
       const RaftSender* said = context_.recent_at(member.peer.url);
       if (said && context_.shares_log(*said) && said->id == member.id) member.token = said->token;
     }
-    if (const RaftSender* said = context_.recent(member.token)) member.peer = said->peer;
+    // A late message of a member that is being replaced must not give it its URL back: it would stay a voter for ever.
+    const RaftSender* said = context_.recent(member.token);
+    if (said && !(member.peer.url.empty() && state.with_url(said->peer.url))) member.peer = said->peer;
   }
   return state;
 }

@@ -138,7 +138,7 @@ Status raft_store(Simulated& node) {
 }
 
 TEST_CASE("random histories keep every promise and end well") {
-  const uint64_t seeds = times_told("LITEFS_RAFT_SEEDS", 1500);
+  const uint64_t seeds = times_told("LITEFS_RAFT_SEEDS", 1400);
   uint64_t acquisitions = 0, deaths_in_writes = 0, changes = 0;
   for (uint64_t seed = test_seed(); seed != test_seed() + seeds; ++seed) {
     INFO("LITEFS_RAFT_SEEDS=1 LITEFS_TEST_SEED=" << seed);

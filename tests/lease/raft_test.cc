@@ -110,12 +110,15 @@ struct RaftCluster : LeaseCluster {
   // Answers nothing for success. Asks again where a slow machine has let the time run out.
   template <class Change, class... Arguments>
   std::optional<ErrorCode> error_of(size_t node, Change change, Arguments... arguments) {
-    for (;;) {
+    for (bool is_again = false;; is_again = true) {
       std::optional<Status> outcome;
       ((*this)[node].lease->membership()->*change)(arguments..., [&](const Status& status) { outcome = status; });
       until("a change ends", [&] { return outcome.has_value(); });
       if (outcome->ok()) return std::nullopt;
-      if (outcome->error().code() != ErrorCode::kTimedOut) return outcome->error().code();
+      const ErrorCode code = outcome->error().code();
+      // The attempt before has had its effect.
+      if (is_again && (code == ErrorCode::kExists || code == ErrorCode::kNotFound)) return std::nullopt;
+      if (code != ErrorCode::kTimedOut) return code;
     }
   }
 
@@ -183,7 +186,8 @@ TEST_CASE("a node of another raft cluster is refused") {
   cluster.agreed_holder();
   cluster.start(2, false);
   cluster.until("it says so", [&] { return cluster[2].lease->trouble().ends_with("is of another raft cluster"); });
-  CHECK((cluster.error_of(0, &Membership::add, cluster.url(2), true) == ErrorCode::kExists));
+  cluster.until("add() refuses it",
+                [&] { return cluster.error_of(0, &Membership::add, cluster.url(2), true) == ErrorCode::kExists; });
   cluster.until_members(2, "--v");
 }
 
