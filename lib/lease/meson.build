@@ -1,8 +1,4 @@
-lease_sources = []
-lease_deps = [config_dep, env_dep]
-
-# raft
-lease_sources += files(
+lease_sources = files(
   'raft_context.cc',
   'raft_core.cc',
   'raft_engine.cc',
@@ -16,11 +12,8 @@ lease_sources += files(
   'raft_state.cc',
   'raft_tenure.cc',
 )
-lease_deps += [raft_dep, xxhash_dep]
+lease_deps = [config_dep, env_dep, raft_dep, xxhash_dep]
 
-# ---
-
-# coordinators
 curl_dep = dependency('libcurl', version: '>=7.87', required: get_option('coordinators'), include_type: 'system')
 jansson_dep = dependency('jansson', version: '>=2.10', required: get_option('coordinators'), include_type: 'system')
 has_coordinators = curl_dep.found() and jansson_dep.found()
@@ -33,8 +26,6 @@ if has_coordinators
 else
   lease_sources += files('coordinator_absent.cc')
 endif
-
-# ---
 
 lease_lib = static_library('litefs-lease', lease_sources,
   dependencies: lease_deps, include_directories: lib_inc, cpp_args: room_args, pic: true)

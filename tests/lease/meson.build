@@ -16,7 +16,8 @@ if has_coordinators
   test('lease-consul', with_consul, args: with_consul_args + [test_coordinator, 'consul'], suite: 'fast',
     timeout: test_seconds)
 endif
-test_raft = executable('test_raft', files('contract.cc', 'raft_test.cc'),
+
+test_raft = executable('test_raft', lease_contract_sources, files('raft_test.cc'),
   dependencies: [lease_dep, test_main_dep], override_options: test_options, cpp_args: test_args)
 test('lease-raft', test_raft, timeout: test_seconds)
 
