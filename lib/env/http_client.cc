@@ -253,7 +253,7 @@ std::string url_part(CURLU* url, CURLUPart part, unsigned flags) {
 
 }  // namespace
 
-Result<HttpUrl> parse_http_url(const std::string& text) {
+Result<HttpUrl> parse_server_url(const std::string& text) {
   TRY(curl().loaded());
   const std::unique_ptr<CURLU, void (*)(CURLU*)> owner(curl().url(), curl().url_cleanup);
   CURLU* url = owner.get();

@@ -31,7 +31,7 @@ Result<CoordinatorLink> CoordinatorLink::open(EventLoop& loop, const std::string
   }
   CoordinatorLink link;
   for (const std::string& text : options.urls) {
-    const Result<HttpUrl> url = parse_http_url(text);
+    const Result<HttpUrl> url = parse_server_url(text);
     if (!url) return url.error().with_context("the " + name + " lease");
     if (link.servers_.empty()) link.prefix_ = tidy_key(url.value().path);
     if (link.prefix_ != tidy_key(url.value().path)) return needs("the same path in all URLs");
