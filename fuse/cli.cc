@@ -7,15 +7,17 @@
 #include "config/values.h"
 #include "env/clock.h"
 #include "fuse/cli_config.h"
+#include "fuse/cli_help.h"
 #include "fuse/cli_log.h"
 #include "fuse/cli_lost.h"
+#include "fuse/cli_roles.h"
 #include "fuse/cli_status.h"
 #include "fuse/delete.h"
 #include "fuse/export.h"
 #include "fuse/import.h"
 #include "fuse/migrate.h"
-#include "fuse/promote.h"
 #include "litefs/litefs.h"
+#include "node/local_requests.h"
 #include "node/status.h"
 
 namespace litefs {
@@ -24,128 +26,6 @@ namespace {
 constexpr int kExitFailure = 1;
 constexpr int kExitUsage = 2;
 constexpr int kExitStarting = 3;
-
-constexpr const char* kUsage =
-    R"(litefs replicates SQLite databases: applications use plain SQLite files in a mounted
-directory, and every committed transaction appears on the other nodes.
-
-Usage:
-  litefs mount     run a node: mount the directory and replicate until a signal
-  litefs status    show what the running node of this machine does
-  litefs lost      list, and export, what this node had alone before it was overwritten
-  litefs import    make a SQLite file the content of a database
-  litefs export    copy a database, as of one moment, to a SQLite file
-  litefs delete    delete a database, here and on the replicas
-  litefs migrate   bring in all databases of a LiteFS data directory, or write one
-  litefs promote   make the replica of this machine the primary
-  litefs version   print the version
-  litefs help      show this, or with a command's name its flags
-
-Every setting is in the file litefs.yml; 'litefs help mount' shows a first one.
-)";
-
-constexpr const char* kMountHelp =
-    R"(Usage: litefs mount [-config FILE] [-no-expand-env] [-- COMMAND [ARG...]]
-
-Runs a node in the foreground: mounts fuse.dir, replicates its databases, and ends
-on SIGTERM or SIGINT, unmounting first. Log lines go to standard error.
-
-  -config FILE      the configuration; without it the first of ./litefs.yml,
-                    ~/litefs.yml and /etc/litefs.yml
-  -no-expand-env    leave $NAME and ${NAME} in the configuration as they are
-  -- COMMAND ...    run this once the databases are readable, in place of the
-                    configuration's exec; litefs ends with its exit code
-
-A first litefs.yml for the primary; on a replica candidate is false, and
-advertise-url is the primary's on both:
-
-  fuse:
-    dir: /litefs                 # where applications open their databases
-  data:
-    dir: /var/lib/litefs         # where litefs keeps them
-  lease:
-    type: static
-    candidate: true
-    advertise-url: http://primary-host:20202
-)";
-
-constexpr const char* kLostHelp =
-    R"(Usage: litefs lost [-config FILE | -data DIR] [--json]
-       litefs lost export NAME ID FILE [-config FILE | -data DIR]
-
-When a node's database has gone another way than its primary's, the node keeps the
-state that it had before it takes the primary's. 'lost' lists those states; 'export'
-writes one of them to a new SQLite database. The node may run or not.
-
-  NAME           the database
-  ID             the state, as listed
-  FILE           the new database; it must not exist
-  -config FILE   the node's configuration (searched for as in 'litefs mount')
-  -data DIR      the node's data directory, in place of a configuration
-  --json         JSON, for programs
-
-Nothing is removed by itself: delete DATA/meta/NAME/lost/ID.* when you need it no more.
-)";
-
-constexpr const char* kImportHelp =
-    R"(Usage: litefs import [-config FILE | -data DIR] [-wait DURATION] FILE NAME
-
-Makes the SQLite database FILE the content of the database NAME, on the primary, as
-one transaction that replicas get like any other. NAME is made, or replaced as a
-whole; its journal mode stays, and a new one gets FILE's. FILE may be - for standard
-input. It is checked first (PRAGMA integrity_check) and never changed; a -wal or
--journal beside it is taken into account.
-
-Applications may have NAME open. In WAL, readers keep their snapshot and then see the
-new content, and only a writer is waited for; in the other modes readers too. Where
-the page size differs and NAME is in WAL, nobody else may have it open.
-
-  -config FILE     the node's configuration (searched for as in 'litefs mount')
-  -data DIR        the node's data directory, in place of a configuration
-  -wait DURATION   how long to wait for applications that are in the way (30s)
-)";
-
-constexpr const char* kExportHelp =
-    R"(Usage: litefs export [-config FILE | -data DIR] [--force] NAME FILE
-
-Copies the database NAME to FILE, a plain SQLite file, in the state of one position,
-which is printed (TXID/CHECKSUM). Runs on the primary and on replicas; applications
-go on meanwhile. FILE may be - for standard output.
-
-  -config FILE   the node's configuration (searched for as in 'litefs mount')
-  -data DIR      the node's data directory, in place of a configuration
-  --force        replace FILE if it exists
-)";
-
-constexpr const char* kDeleteHelp =
-    R"(Usage: litefs delete [-config FILE | -data DIR] NAME
-
-Deletes the database NAME, on the primary and so on every node. Nobody may have it
-open: who has is named. It works for a database that is stopped, too.
-
-  -config FILE   the node's configuration (searched for as in 'litefs mount')
-  -data DIR      the node's data directory, in place of a configuration
-)";
-
-constexpr const char* kMigrateHelp =
-    R"(Usage: litefs migrate [-config FILE | -data DIR] [-wait DURATION] FROM
-       litefs migrate [-config FILE | -data DIR] --to-litefs TO
-
-Brings in every database of FROM, the data directory of a LiteFS that does not run, as
-LiteFS committed it last; or makes TO, a data directory for LiteFS, of the databases of
-the running node. FROM is never changed. Each database is checked, and is in as a whole
-or not at all. This can be run again: what is there already is left alone.
-
-The node may run, on the primary, with a mount; where none runs, the next start takes
-the databases up. Stop the applications before you change over.
-
-  -config FILE     the node's configuration (searched for as in 'litefs mount')
-  -data DIR        the node's data directory, in place of a configuration
-  -wait DURATION   how long to wait for applications that are in the way (30s)
-)";
-
-constexpr const char* kVersionHelp = "Usage: litefs version\n\nPrints the version.\n";
-constexpr const char* kHelpHelp = "Usage: litefs help [COMMAND]\n";
 
 struct Flag {
   const char* name;
@@ -188,6 +68,8 @@ class Cli {
     if (command == "delete") return delete_one();
     if (command == "migrate") return migrate();
     if (command == "promote") return promote_node();
+    if (command == "handoff") return hand_off();
+    if (command == "cluster") return cluster();
     if (command == "version") return version();
     if (command == "help") return help();
     return wrong("unknown command '" + command + "'", kUsage);
@@ -292,8 +174,31 @@ class Cli {
     NodeFlags node;
     bool force = false;
     if (auto code = flags(node.with({{"force", nullptr, &force}}), kPromoteHelp)) return *code;
-    return work(node, kPromoteHelp, out_,
-                [&](FileSystem&, CommandContext& context) { return promote(force, context); });
+    return ask(node, kPromoteHelp, promote_request(force));
+  }
+
+  int hand_off() {
+    NodeFlags node;
+    std::vector<std::string> words;
+    if (auto code = flags(node.with({}), kHandoffHelp, &words)) return *code;
+    if (words.size() > 1) return wrong("handoff takes one node", kHandoffHelp);
+    return ask(node, kHandoffHelp, handoff_request(words.empty() ? "" : words[0]));
+  }
+
+  int cluster() {
+    NodeFlags node;
+    ClusterFlags given;
+    std::vector<std::string> words;
+    const std::vector<Flag> more = {
+        {"json", nullptr, &given.json}, {"non-voter", nullptr, &given.non_voter}, {"force", nullptr, &given.force}};
+    if (auto code = flags(node.with(more), kClusterHelp, &words)) return *code;
+    const Result<std::string> request = cluster_request_of(words, given);
+    return request.ok() ? ask(node, kClusterHelp, request.value()) : wrong(request.error().message(), kClusterHelp);
+  }
+
+  int ask(const NodeFlags& node, const char* help_text, const std::string& request) {
+    return work(node, help_text, out_,
+                [&](FileSystem&, CommandContext& context) { return ask_and_wait(request, context); });
   }
 
   int migrate() {
@@ -385,6 +290,9 @@ class Cli {
                        : args_[0] == "export"  ? kExportHelp
                        : args_[0] == "delete"  ? kDeleteHelp
                        : args_[0] == "migrate" ? kMigrateHelp
+                       : args_[0] == "promote" ? kPromoteHelp
+                       : args_[0] == "handoff" ? kHandoffHelp
+                       : args_[0] == "cluster" ? kClusterHelp
                        : args_[0] == "version" ? kVersionHelp
                        : args_[0] == "help"    ? kHelpHelp
                                                : nullptr;

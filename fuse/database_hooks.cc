@@ -7,6 +7,7 @@ namespace {
 
 // The same refusal within this time is logged once.
 constexpr auto kSameRefusal = std::chrono::seconds(1);
+constexpr size_t kRefusalsMax = 64;
 
 }  // namespace
 
@@ -20,15 +21,6 @@ DatabaseHooks::DatabaseHooks(Node& node, const Log& log)
             return mount && mount->make_ordinary(name);
           }) {}
 
-bool DatabaseHooks::replica_is_read_only() const {
-  switch (node_.options().fuse_replica_open) {
-    case ReplicaOpen::kReadOnly: return true;
-    case ReplicaOpen::kWritable: return false;
-    case ReplicaOpen::kAuto: break;
-  }
-  return !node_.options().candidate && !node_.is_configured_primary();
-}
-
 // Logs what an application is refused, as all it sees is an errno.
 Status DatabaseHooks::refused(const FileName& file, Status status) {
   if (status.ok()) return status;
@@ -37,30 +29,12 @@ Status DatabaseHooks::refused(const FileName& file, Status status) {
     const std::string what = file.text() + ": " + status.error().message();
     const auto now = std::chrono::steady_clock::now();
     MutexLock lock(mutex_);
-    const bool again = what == last_refusal_ && now - last_refused_ < kSameRefusal;
-    last_refusal_ = what;
-    last_refused_ = now;
-    if (again) return status;
+    std::erase_if(refusals_, [&](const auto& last) { return now - last.second >= kSameRefusal; });
+    if (!refusals_.insert_or_assign(what, now).second) return status;
+    if (refusals_.size() > kRefusalsMax) refusals_.erase(what);
   }
   log_.warning("request refused").kv("file", file.text()).error(status.error());
   return status;
-}
-
-// ---- the node's role ----
-
-// For what only a primary allows.
-Status DatabaseHooks::check_primary(const FileName& file) {
-  return node_.is_primary() ? Status() : refused(file, Error(ErrorCode::kReadOnly, "this node is a replica"));
-}
-
-// The file's database, where this node captures it; else null.
-std::shared_ptr<Database> DatabaseHooks::captured(const FileName& file) {
-  return node_.is_primary() ? node_.store().find(file.database) : nullptr;
-}
-
-// A replica has to know of a checkpoint, which begins with a sync of the WAL.
-std::shared_ptr<Database> DatabaseHooks::told_of_sync(const FileName& file) {
-  return file.kind == FileKind::kWal ? node_.store().find(file.database) : captured(file);
 }
 
 // ---- opening ----
@@ -83,7 +57,9 @@ void DatabaseHooks::before_open(const Opening& opening, std::function<void(Statu
   }
   // Else it could commit what no replica gets.
   if (node_.is_stopping()) return done(Error(ErrorCode::kBusy, "the node stops"));
-  if (node_.is_primary()) {
+  const bool brings_file = opening.file.kind == FileKind::kDatabase && (opening.create || opening.write_only);
+  const std::shared_ptr<Database> database = node_.store().find(opening.file.database);
+  if (database && !brings_file ? node_.captures(*database) : node_.takes_writes()) {
     open_on_primary(opening, std::move(done));
   } else {
     open_on_replica(opening, std::move(done));
@@ -122,7 +98,7 @@ Status DatabaseHooks::may_open_on_primary(const Opening& opening) {
   std::shared_ptr<Database> database = node_.store().find(name);
   if (opening.file.kind == FileKind::kDatabase && opening.create) {
     const bool is_new = !database || database->info().state == DatabaseState::kOpening;
-    if (is_new || node_.is_being_promoted()) TRY(node_.create_database(name));
+    if (is_new || database->is_replica()) TRY(node_.create_database(name));
     database = node_.store().find(name);
   }
   if (!database) {
@@ -161,21 +137,22 @@ void DatabaseHooks::open_on_replica(const Opening& opening, std::function<void(S
   const std::string& name = opening.file.database;
   const FileKind kind = opening.file.kind;
   std::shared_ptr<Database> database = node_.store().find(name);
-  auto read_only = [&] {
-    return Error(ErrorCode::kReadOnly, "this node is a replica; the primary is " + node_.primary_hostname());
-  };
-  if (kind == FileKind::kJournal || kind == FileKind::kSuperJournal) return done(read_only());
+  if (kind == FileKind::kJournal || kind == FileKind::kSuperJournal) return done(node_.read_only());
   // Not even where the mode is writable: a plain write would go past SQLite.
-  if (opening.write_only) return done(read_only());
+  if (opening.write_only) return done(node_.read_only());
   if (kind == FileKind::kDatabase && (opening.create || (opening.write && replica_is_read_only())))
-    return done(read_only());
+    return done(node_.read_only());
   if (!database) return done(Error(ErrorCode::kNotFound, "no database '" + name + "'"));
   DatabaseInfo info = database->info();
   if (info.state == DatabaseState::kFenced || info.state == DatabaseState::kStopped) {
     return done(Error(info.state == DatabaseState::kFenced ? ErrorCode::kBusy : ErrorCode::kIo,
                       "'" + name + "' is " + database_state_name(info.state) + ": " + info.detail));
   }
-  if (database->readable() && database->is_awake()) return done({});
+  // The node lends its write lock before the connection's first statement.
+  const bool borrows =
+      kind == FileKind::kWal && opening.write && !opening.create && wants_guard(opening.file, *database);
+  if (borrows) database->replica().open_guarded_wal();
+  if (database->readable() && database->is_awake() && !borrows) return done({});
   if (database->readable() && !opening.create) return wake_on_replica(std::move(database), {std::move(done)});
   if (opening.create) {
     // Where a database can be read its -wal and -shm are there. A creation cannot wait, either: the directory is
@@ -218,7 +195,7 @@ void DatabaseHooks::database_changed(const std::string& name) {
         answer = Error(ErrorCode::kBusy, "'" + name + "' is " + database_state_name(state));
       } else if (state == DatabaseState::kReady && !database->exists()) {
         answer = Error(ErrorCode::kNotFound, "'" + name + "' has been removed");
-      } else {
+      } else if (state != DatabaseState::kReady || !database->captures()) {  // else the node has been elected
         return;
       }
     }
@@ -242,7 +219,7 @@ void DatabaseHooks::opened(const FileName& file, const HowOpened& how) {
     database->set_file_open(true);
     database->journal().set_writes_unseen(how.passed_through);
   }
-  if (!node_.is_primary()) return;
+  if (!node_.captures(*database)) return;
   if (file.kind == FileKind::kJournal) {
     static_cast<void>(refused(file, database->journal().opened(how.passed_through)).ok());  // logged
     return;
@@ -255,7 +232,7 @@ void DatabaseHooks::opened(const FileName& file, const HowOpened& how) {
     if (how.passed_through && how.write) node_.follow_tail(std::move(database));
     return;
   }
-  if (!how.write) return;
+  if (!how.write || how.by_node) return;
   Status attached = file.kind == FileKind::kShm ? database->wal_index().opened() : database->wal().wal_opened();
   if (!attached.ok()) log_.error("cannot follow a WAL").kv("database", file.database).error(attached.error());
   node_.follow_tail(std::move(database));
@@ -280,7 +257,8 @@ void DatabaseHooks::closed(const FileName& file) {
     database->journal().set_writes_unseen(false);
     return database->set_file_open(false);
   }
-  if (!node_.is_primary()) return;
+  if (file.kind == FileKind::kWal) database->replica().wal_closed();
+  if (!node_.captures(*database)) return;
   if (file.kind == FileKind::kWal) return database->wal().wal_closed();
   if (file.kind == FileKind::kJournal) {
     static_cast<void>(refused(file, database->journal().closed()).ok());  // logged
@@ -313,13 +291,20 @@ Status DatabaseHooks::before_write(const FileName& file, uint64_t offset_bytes, 
   Status why;
   std::shared_ptr<Database> database = started(file, &why);
   if (!database) return refused(file, why);
-  TRY(check_primary(file));  // a checkpoint on a replica does not get here: the files are passed through
+  TRY(check_captured(file, *database));
   if (file.kind == FileKind::kDatabase) return refused(file, before_database_write(*database, offset_bytes, data));
   if (file.kind == FileKind::kJournal && copies_.has(file.database)) {
     // Of a connection from before the copy, which has kept its journal open.
     return refused(file, Error(ErrorCode::kBusy, "'" + file.database + "' is just being copied in"));
   }
-  return refused(file, database->gate().before_write(file.kind, offset_bytes, data));
+  if (file.kind == FileKind::kJournal && JournalCapture::finalizes(offset_bytes, data))
+    TRY(commit_journal(file, database));
+  TRY(refused(file, database->gate().before_write(file.kind, offset_bytes, data)));
+  const bool names_super = file.kind == FileKind::kJournal && ends_super_name(offset_bytes, data);
+  if (!names_super || database->super_journal().elsewhere().empty()) return {};
+  if (!node_.commits().has_lease()) return refused(file, node_.read_only());
+  if (!node_.options().durability.of(file.database).waits()) return {};
+  return refused(file, Error(ErrorCode::kUnsupported, kCannotWaitElsewhere));
 }
 
 Status DatabaseHooks::before_database_write(Database& database, uint64_t offset_bytes, ByteView data) {
@@ -345,8 +330,9 @@ Status DatabaseHooks::before_resize(const FileName& file, uint64_t size_bytes) {
   // Where applications can write on a replica, their checkpoints are SQLite's own business. SQLite cuts no wal-index
   // that the node has locked and mapped: that would end the node by SIGBUS.
   const bool is_harmless = file.kind == FileKind::kShm ? !database->is_wal_writer() : !replica_is_read_only();
-  if (!node_.is_primary() && is_harmless) return {};
-  TRY(check_primary(file));
+  if (!node_.captures(*database) && is_harmless) return {};
+  TRY(check_captured(file, *database));
+  if (file.kind == FileKind::kJournal && size_bytes == 0) TRY(commit_journal(file, database));
   return refused(file, database->gate().before_resize(file.kind, size_bytes));
 }
 
@@ -381,7 +367,9 @@ Status DatabaseHooks::before_unlink(const FileName& file) {
   Status why;
   std::shared_ptr<Database> database = started(file, &why);
   if (!database) return refused(file, why);
-  TRY(check_primary(file));
+  TRY(file.kind == FileKind::kDatabase ? check_primary(file) : check_captured(file, *database));
+  if (file.kind == FileKind::kJournal) TRY(commit_journal(file, database));
+  if (file.kind == FileKind::kSuperJournal) TRY(refused(file, node_.commits().commit_group(file.text(), {})));
   switch (file.kind) {
     case FileKind::kDatabase: return refused(file, node_.delete_database(*database));
     case FileKind::kWal:
@@ -419,7 +407,9 @@ Status DatabaseHooks::make_renamed(const Renaming& renaming) {
   if (!from->exists()) return to->exists() ? node_.delete_database(*to) : Status();  // an empty file
   TRY(from->wal().drain(true));
   TRY(to->adoption().become_copy_of(from->paths().database()));
-  Status dropped = from->removal().drop();
+  // The deletion would reach replicas first.
+  Status dropped = node_.commits().wait_replicated(to);
+  if (dropped.ok()) dropped = from->removal().drop();
   if (!dropped.ok()) file_created(renaming.to.database);  // both are there now
   return dropped;
 }
@@ -442,16 +432,6 @@ Status DatabaseHooks::before_mkdir(const std::string& name) {
 Status DatabaseHooks::before_rmdir(const std::string& name) { return check_primary({name}); }
 
 bool DatabaseHooks::is_visible(const FileName& file) { return !node_.store().is_foreign(file.database); }
-
-bool DatabaseHooks::may_pass_through(const FileName& journal) {
-  const std::shared_ptr<Database> database = captured(journal);
-  return database && database->journal().may_be_unseen();
-}
-
-// A replica makes all its files itself, but for journals, which it has none of.
-bool DatabaseHooks::made_behind_mount(const FileName& file) {
-  return (!node_.is_primary() || node_.is_being_promoted()) && file.kind != FileKind::kJournal;
-}
 
 // Until it is ready the node itself recovers or replaces it.
 bool DatabaseHooks::is_settled(const FileName& file) {

@@ -60,12 +60,15 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   bool is_settled(const FileName& file) override;
   bool made_behind_mount(const FileName& file) override;
   bool may_pass_through(const FileName& journal) override;
+  bool guards_wal(const FileName& wal) override;
+  void commit_frame_written(const FileName& wal, uint64_t offset_bytes, std::function<void(Status)> done) override;
   bool yields_name(const std::string& name) override;
   bool takes_databases() override { return node_.is_primary(); }
 
   // FrontEnd
   Result<std::unique_ptr<LockClient>> lock_client(const std::string& name) override;
   Status file_resized(const std::string& file_name) override;
+  Status file_written(const std::string& name) override;
   void file_created(const std::string& file_name) override;
   void file_removed(const std::string& file_name) override;
   void database_changed(const std::string& name) override;
@@ -89,7 +92,14 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   std::optional<std::string> node_file(const std::string& name);
   std::shared_ptr<Database> positioned(const std::string& name);
   Status refused(const FileName& file, Status status);
+
+  // -- database_hooks_role.cc
   Status check_primary(const FileName& file);
+  Status check_captured(const FileName& file, Database& database);
+  Status commit_journal(const FileName& journal, const std::shared_ptr<Database>& database);
+  bool is_async(const FileName& file) const;
+  bool wants_guard(const FileName& wal, Database& database);
+  ReplicaOpen replica_open() const;
   std::shared_ptr<Database> captured(const FileName& file);
   std::shared_ptr<Database> told_of_sync(const FileName& file);
   bool replica_is_read_only() const;
@@ -102,8 +112,7 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   bool takes_opens_ GUARDED_BY(mutex_) = false;
   std::vector<std::function<void()>> early_opens_ GUARDED_BY(mutex_);
   std::map<std::string, Opens> waiting_ GUARDED_BY(mutex_);  // by database
-  std::string last_refusal_ GUARDED_BY(mutex_);
-  std::chrono::steady_clock::time_point last_refused_ GUARDED_BY(mutex_);
+  std::map<std::string, Deadline> refusals_ GUARDED_BY(mutex_);  // when each was last
 };
 
 }  // namespace litefs

@@ -35,7 +35,7 @@ Status DatabaseHooks::may_write(const FileName& file, const Writer& writer) {
   const std::string& name = file.database;
   if (writer.write_only) copies_.note_writer(name, writer.pid);
   std::shared_ptr<Database> database = node_.store().find(name);
-  if (!database || !node_.is_primary() || copies_.has(name)) return {};  // before_write() has the answer
+  if (!database || !node_.captures(*database) || copies_.has(name)) return {};  // before_write() has the answer
   if (writer.write_only) {
     Status why;
     if (!started(file, &why)) return refused(file, why);
@@ -75,7 +75,7 @@ Status DatabaseHooks::begin_copy_over(Database& database) {
 // see the old ones: so nobody has a lock until the kernel knows that the file is empty.
 Status DatabaseHooks::empty_database(Database& database) {
   const std::string& name = database.name();
-  if (!node_.is_primary()) return Error(ErrorCode::kReadOnly, "this node is a replica");
+  if (!node_.takes_writes()) return node_.read_only();
   TRY(database.adoption().may_be_emptied());
   Mount* mount = mount_;
   if (!mount) return Error(ErrorCode::kBusy, "the mount does not stand yet");

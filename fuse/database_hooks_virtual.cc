@@ -1,11 +1,12 @@
-// The files that the mount shows beside the databases: which node is the primary, how far this one is behind, and where
-// each database stands.
+// The files that the mount shows beside the databases: the node's role, which node is the primary, how far this one is
+// behind, and where each database stands.
 #include "fuse/database_hooks.h"
 
 namespace litefs {
 namespace {
 
 constexpr const char* kPrimaryFile = ".primary";
+constexpr const char* kRoleFile = ".role";
 constexpr const char* kLagFile = ".lag";
 constexpr const char* kPositionSuffix = "-pos";
 
@@ -22,7 +23,7 @@ bool has_position(Database& database) {
 }  // namespace
 
 bool DatabaseHooks::is_virtual_name(const std::string& name) {
-  return name == kPrimaryFile || name == kLagFile || name.ends_with(kPositionSuffix);
+  return name == kPrimaryFile || name == kRoleFile || name == kLagFile || name.ends_with(kPositionSuffix);
 }
 
 bool DatabaseHooks::yields_name(const std::string& name) {
@@ -31,6 +32,7 @@ bool DatabaseHooks::yields_name(const std::string& name) {
 
 // The content of a virtual file that says nothing of a database.
 std::optional<std::string> DatabaseHooks::node_file(const std::string& name) {
+  if (name == kRoleFile) return std::string(node_role_name(node_.role())) + "\n";
   if (name == kLagFile) return lag_file_text(node_.lag_ms());
   std::string host = node_.primary_hostname();
   return host.empty() ? std::optional<std::string>() : host + "\n";
@@ -47,7 +49,7 @@ Result<std::optional<std::string>> DatabaseHooks::virtual_file(const std::string
   std::shared_ptr<Database> database = positioned(name);
   if (!database) return std::optional<std::string>();
   // Who asks right after a commit gets the position of that commit. One that rests has none that is not captured.
-  if (node_.is_primary() && !database->is_resting()) TRY(database->wal().drain(false));
+  if (database->captures() && !database->is_resting()) TRY(database->wal().drain(false));
   return std::optional<std::string>(position_text(database->position()) + "\n");
 }
 
@@ -64,6 +66,7 @@ std::vector<std::string> DatabaseHooks::virtual_names() {
   std::vector<std::string> names;
   if (!node_.primary_hostname().empty()) names.push_back(kPrimaryFile);
   names.push_back(kLagFile);
+  names.push_back(kRoleFile);
   for (const std::shared_ptr<Database>& database : node_.store().all()) {
     const std::string& name = database->name();
     if (name.find('/') == std::string::npos && has_position(*database)) names.push_back(name + kPositionSuffix);

@@ -14,6 +14,7 @@ int errno_of(const Error& error) {
     case ErrorCode::kReadOnly: return EROFS;
     case ErrorCode::kUnsupported: return EOPNOTSUPP;
     case ErrorCode::kCancelled: return ESHUTDOWN;
+    case ErrorCode::kOutcomeUnknown: return ETIMEDOUT;
     case ErrorCode::kIo:
     case ErrorCode::kCorrupt:
     case ErrorCode::kUnavailable:

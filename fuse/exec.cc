@@ -53,6 +53,7 @@ class Supervisor {
   Result<int> run() {
     const std::vector<ExecCommand>& commands = supervision_.commands;
     for (size_t i = 0; i < commands.size(); ++i) {
+      if (i + 1 == commands.size()) supervision_.before_last();
       const std::string& program = commands[i].argv.front();
       if (commands[i].if_candidate && !supervision_.candidate) {
         log_.info("exec skipped, this node is not a candidate").kv("program", program);

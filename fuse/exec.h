@@ -60,6 +60,7 @@ struct Supervision {
   std::function<bool()> node_failed;
   std::chrono::milliseconds stop_max = kChildStopMax;
   std::optional<rlimit> descriptors = std::nullopt;  // of the application
+  std::function<void()> before_last = [] {};         // all other commands have ended
 };
 
 // Runs the commands in order; each but the last must end with 0 before the next one starts. While one runs,

@@ -8,7 +8,8 @@
 // Names are paths relative to the mount: "a.db", "tenants/17/b.db-wal".
 //
 // Thread rule: called on serving threads, several at once; they may do disk I/O and take a database's
-// mutex; they never touch the mount, wait for a file lock, a peer, or a kernel notification.
+// mutex; they never touch the mount, wait for a file lock, or a kernel notification. For a peer they wait only at the
+// end of a rollback journal, up to the durability's timeout.
 #pragma once
 
 #include <cstdint>
@@ -108,7 +109,7 @@ class MountHooks {
   virtual Status before_mkdir(const std::string& name) = 0;
   virtual Status before_rmdir(const std::string& name) = 0;
 
-  // Files that exist only in the mount: ".primary", ".lag", "NAME-pos". The content of such a name now, or
+  // Files that exist only in the mount: ".primary", ".role", ".lag", "NAME-pos". The content of such a name now, or
   // nothing when there is no such file now. May drain a database (NAME-pos).
   virtual bool is_virtual_name(const std::string& name) = 0;
   virtual Result<std::optional<std::string>> virtual_file(const std::string& name) = 0;
@@ -135,6 +136,14 @@ class MountHooks {
 
   // Whether a -journal that an application is about to make may be passed through: its writes will not be seen.
   virtual bool may_pass_through(const FileName& journal) = 0;
+
+  // Whether the writes of a -wal that an application is opening are to be requests, so that they can be refused.
+  virtual bool guards_wal(const FileName&) { return false; }
+  // Such a write has completed the commit frame at this offset. `done` is called once, from any thread, before the
+  // mount stops; until then the application waits, and no serving thread. After an error the frame is spoiled.
+  virtual void commit_frame_written(const FileName&, uint64_t /*offset_bytes*/, std::function<void(Status)> done) {
+    done({});
+  }
 
   // Whether an ordinary file may have a virtual file's name as long as there is none. Must be quick.
   virtual bool yields_name(const std::string&) { return false; }

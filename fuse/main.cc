@@ -94,7 +94,8 @@ Result<int> run_node(const Options& options, const Log& log, Signals& signals) {
   if (on_mount_point == MountPointState::kDeadMount) node->start_released();
   hooks->take_opens();
   node->set_ready_callback([&] { signals.wake(); });
-  node->set_replaced_callback([&] { signals.wake(); });
+  // The commands before the last are migrations, mostly.
+  node->requests().keep_lease(options.lease.promote && options.exec.size() > 1);
   TRY(node->serve());
 
   Result<int> exit_code = 0;
@@ -102,9 +103,10 @@ Result<int> run_node(const Options& options, const Log& log, Signals& signals) {
     if (!options.exec.empty() && !node->wait_readable(kReadableMax)) {
       log.warning("starting the application before every database can be read");
     }
-    Supervision supervision{options.exec, node->options().candidate,
-                            [&] { return mount_ended.load() || node->is_replaced(); }};
+    Supervision supervision{options.exec, node->options().candidate || node->is_primary(),
+                            [&] { return mount_ended.load(); }};
     supervision.descriptors = descriptors;
+    supervision.before_last = [&] { node->requests().keep_lease(false); };
     exit_code = supervise(supervision, signals, log);
   } else if (mount_ended) {
     exit_code = 1;

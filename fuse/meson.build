@@ -16,11 +16,11 @@ executable('litefs-passthrough', files('passthrough_main.cc'), dependencies: fus
 # The command line and what it needs to run an application; main.cc adds the mount.
 cli_lib = static_library('litefs-cli',
   files('cli.cc', 'cli_config.cc', 'cli_log.cc', 'cli_lost.cc', 'cli_status.cc', 'command.cc', 'delete.cc', 'exec.cc', 'export.cc', 'import.cc', 'import_source.cc', 'litefs_recovery.cc', 'ltx.cc', 'lz4_frame.cc', 'migrate.cc', 'migrate_to_litefs.cc',
-        'node_client.cc', 'progress.cc', 'promote.cc', 'signals.cc', 'sqlite_connection.cc'),
+        'node_client.cc', 'progress.cc', 'cli_roles.cc', 'signals.cc', 'sqlite_connection.cc'),
   dependencies: [node_dep, sqlite_dep], include_directories: [lib_inc, top_inc])
 cli_dep = declare_dependency(link_with: cli_lib, dependencies: [node_dep, sqlite_dep], include_directories: top_inc)
 
 # The program.
 litefs_exe = executable('litefs', files('copies_in.cc', 'database_hooks.cc', 'database_hooks_emptied.cc',
-    'database_hooks_virtual.cc', 'main.cc'),
+    'database_hooks_role.cc', 'database_hooks_virtual.cc', 'main.cc'),
   dependencies: [cli_dep, fuse_room_dep, node_dep], include_directories: [lib_inc, top_inc], install: true)

@@ -51,7 +51,7 @@ Result<Descriptor> open_shm(const std::string& path, int database) {
 
 Result<LockFiles> open_lock_files(const std::string& path) {
   LockFiles files;
-  files.database = Descriptor(open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
+  files.database = Descriptor(open(path.c_str(), O_RDWR | O_NOFOLLOW | O_CLOEXEC));
   if (!files.database.valid()) return errno_error(errno, "opening " + path + " through the mount");
   return files;
 }

@@ -28,6 +28,7 @@
 #include "fuse/descriptor.h"
 #include "fuse/device.h"
 #include "fuse/hooks.h"
+#include "sqlite/commit_frame.h"
 
 namespace litefs {
 
@@ -82,6 +83,7 @@ struct NameState {
   // Over all nodes that have or had this name; of databases only the one that has it.
   uint64_t open_files GUARDED_BY(mutex) = 0;
   CondVar closed;  // open_files has become 0
+  CommitFrameWatch commit_frames;  // of a -wal, whose writes the kernel sends one at a time
 };
 
 struct FileNode {

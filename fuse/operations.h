@@ -220,6 +220,7 @@ class Operations {
   int open_node(const OpenRequest& open, OpenReply* reply);
   int create_node(const OpenRequest& open, CreateReply* reply, uint64_t* id);
   // With the name's mutex held.
+  void wal_written(Request request, const NodeView& view, ByteView data, off_t offset, size_t written);
   int open_locked(NameState& name, NodeView view, int flags, OpenReply* reply) REQUIRES(name.mutex);
   // `wanted`: nothing is as the file's kind and header say.
   int open_backing(const NodeView& view, std::optional<IoMode> wanted, std::shared_ptr<const BackingFile>* file);

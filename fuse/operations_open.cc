@@ -257,7 +257,8 @@ int Operations::open_locked(NameState& name, NodeView view, int flags, OpenReply
   if (name.file.kind == FileKind::kDatabase && only_writes(flags) && reply->fh != kOwnHandle) {
     reply->open_flags &= ~static_cast<uint32_t>(FOPEN_NOFLUSH);
   }
-  if (writes_past_sqlite(*view.file, name.file, flags)) reply->open_flags |= FOPEN_DIRECT_IO;
+  const bool is_guarded = name.file.kind == FileKind::kWal && writes(flags) && parts_.hooks.guards_wal(name.file);
+  if (is_guarded || writes_past_sqlite(*view.file, name.file, flags)) reply->open_flags |= FOPEN_DIRECT_IO;
   return 0;
 }
 
@@ -411,7 +412,24 @@ void Operations::write(Request request, uint64_t id, ByteView data, off_t offset
     if (n <= 0) break;
     done += static_cast<size_t>(n);
   }
+  if (file.kind == FileKind::kWal && !is_void) return wal_written(request, *view, data, offset, done);
   fuse_reply_write(request, done);
+}
+
+// A write in part fails: SQLite would send the rest in a piece that is no frame's page.
+void Operations::wal_written(Request request, const NodeView& view, ByteView data, off_t offset, size_t written) {
+  NameState& name = *view.node.name;
+  const std::optional<uint64_t> frame = name.commit_frames.written(static_cast<uint64_t>(offset), data);
+  const auto answer = [this, request, frame, written, file = view.file](const Status& passed) {
+    const ByteView spoiled(kSpoiledFrameHeader);
+    if (!passed.ok() && frame && pwrite(file->fd(), spoiled.data(), spoiled.size(), static_cast<off_t>(*frame)) < 0) {
+      parts_.log.error("a refused commit stays in the WAL").kv("reason", errno_text(errno));
+    }
+    passed.ok() ? fuse_reply_write(request, written) : fuse_reply_err(request, errno_of(passed.error()));
+  };
+  if (written != data.size()) return answer(Error(ErrorCode::kNoSpace, "the WAL cannot grow"));
+  if (!frame) return answer({});
+  parts_.hooks.commit_frame_written(name.file, *frame, answer);
 }
 
 void Operations::fsync(Request request, uint64_t id, bool data_only) {

@@ -1,7 +1,5 @@
 #include "vfs/answers.h"
 
-#include "vfs/sqlite_api.h"
-
 namespace litefs {
 namespace {
 
@@ -34,6 +32,9 @@ int open_code(const Error& error) {
   }
 }
 
-int io_code(const Error& error, int io_code) { return error.code() == ErrorCode::kNoSpace ? SQLITE_FULL : io_code; }
+int io_code(const Error& error, int io_code) {
+  if (error.code() == ErrorCode::kOutcomeUnknown) return kOutcomeUnknownCode;
+  return error.code() == ErrorCode::kNoSpace ? SQLITE_FULL : io_code;
+}
 
 }  // namespace litefs

@@ -5,8 +5,12 @@
 #include <string>
 
 #include "base/result.h"
+#include "vfs/sqlite_api.h"
 
 namespace litefs {
+
+// As SQLite has it where a commit may or may not have reached the disk.
+inline constexpr int kOutcomeUnknownCode = SQLITE_IOERR_FSYNC;
 
 // Logs "litefs: FILE: why" under this code, and answers it.
 int refuse(int code, const std::string& file, const std::string& why);

@@ -23,6 +23,7 @@ class Binding {
   DeferredCloseFileSystem& files() const { return access_.files(); }
   const std::string& root() const { return access_.root(); }
   bool forked() const { return handle_.forked(); }
+  const Options& options() const { return access_.options(); }
   const Log& log() const { return access_.log(); }
 
   // The file of a path, or nothing where it does not lie in DATA/db.

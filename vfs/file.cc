@@ -7,6 +7,7 @@
 #include "sqlite/locks.h"
 #include "sqlite/wal.h"
 #include "vfs/answers.h"
+#include "vfs/elsewhere.h"
 
 namespace litefs {
 namespace {
@@ -14,6 +15,10 @@ namespace {
 using State = VfsFile::State;
 
 constinit std::atomic<int> open_count{0};
+
+// SQLite unlinks a journal by its name, which does not tell the connection. Just before, on the same thread, it has
+// closed it; for a super-journal it has sent SQLITE_FCNTL_SYNC to each database. This is what those have asked for.
+constinit thread_local std::optional<Durability> of_closed_journal, of_group;
 
 VfsFile* of(sqlite3_file* file) { return reinterpret_cast<VfsFile*>(file); }
 State& state_of(sqlite3_file* file) { return *of(file)->state; }
@@ -30,6 +35,7 @@ int refuse_error(sqlite3_file* file, const Error& error, int code) {
 }
 
 int refuse_writer(sqlite3_file* file, const Error& error) {
+  if (error.code() == ErrorCode::kBusy) return SQLITE_BUSY;
   return refuse_error(file, error, error.code() == ErrorCode::kReadOnly ? SQLITE_READONLY : SQLITE_IOERR_LOCK);
 }
 
@@ -79,6 +85,7 @@ int close_file(sqlite3_file* f) {
   // In a forked process nothing but the descriptor is ours; what leads to the node is left as it is.
   if (forked) return code;
   std::unique_ptr<State> owned(&state);
+  if (state.name.kind == FileKind::kJournal) of_closed_journal = *state.durability;
   leave_index(state);
   if (state.given_name) state.binding->remove_connection(state.given_name);
   if (state.database) state.binding->files().leave_database(*state.database);
@@ -90,14 +97,17 @@ int read_file(sqlite3_file* f, void* out, int size, sqlite3_int64 at) {
   return methods_of(f).xRead(real_of(f), out, size, at);
 }
 
-// A frame is written in two calls: its header, then its page.
-void note_frame(State& state, ByteView data) {
-  if (data.size() == kWalFrameHeaderBytes) {
-    state.commit_follows = load_be32(data.data() + 4) != 0;
-  } else if (state.commit_follows) {
-    state.commit_follows = false;
+// `f` is a -wal, and its writer is about to publish the commit frame at this offset.
+int commit_frame(sqlite3_file* f, uint64_t offset_bytes) {
+  State& state = state_of(f);
+  const Status passed = state.gate->before_commit({state.name, offset_bytes, *state.durability});
+  if (passed.ok()) {
     state.gate->commit_frame_written();
+    return SQLITE_OK;
   }
+  const int spoiled = methods_of(f).xWrite(real_of(f), kSpoiledFrameHeader.data(), kWalFrameHeaderBytes,
+                                           static_cast<sqlite3_int64>(offset_bytes));
+  return refuse_error(f, passed.error(), spoiled == SQLITE_OK ? SQLITE_IOERR_WRITE : kOutcomeUnknownCode);
 }
 
 int write_file(sqlite3_file* f, const void* data, int size, sqlite3_int64 at) {
@@ -105,11 +115,17 @@ int write_file(sqlite3_file* f, const void* data, int size, sqlite3_int64 at) {
   const ByteView bytes(static_cast<const uint8_t*>(data), static_cast<size_t>(size));
   return ask_then_do(
       f, SQLITE_IOERR_WRITE,
-      [&](FileGate& gate) { return gate.before_write(state.name.kind, static_cast<uint64_t>(at), bytes); },
+      [&](FileGate& gate) -> Result<bool> {
+        const bool ends =
+            state.name.kind == FileKind::kJournal && JournalCapture::finalizes(static_cast<uint64_t>(at), bytes);
+        if (ends) TRY(gate.before_commit({state.name, 0, *state.durability}));
+        return gate.before_write(state.name.kind, static_cast<uint64_t>(at), bytes);
+      },
       [&] {
         const int code = methods_of(f).xWrite(real_of(f), data, size, at);
-        if (code == SQLITE_OK && state.name.kind == FileKind::kWal) note_frame(state, bytes);
-        return code;
+        if (code != SQLITE_OK || state.name.kind != FileKind::kWal) return code;
+        const std::optional<uint64_t> frame = state.commit_frames.written(static_cast<uint64_t>(at), bytes);
+        return frame ? commit_frame(f, *frame) : code;
       });
 }
 
@@ -117,7 +133,12 @@ int truncate_file(sqlite3_file* f, sqlite3_int64 size) {
   const FileKind kind = state_of(f).name.kind;
   const uint64_t size_bytes = static_cast<uint64_t>(size);
   return ask_then_do(
-      f, SQLITE_IOERR_TRUNCATE, [&](FileGate& gate) { return gate.before_resize(kind, size_bytes); },
+      f, SQLITE_IOERR_TRUNCATE,
+      [&](FileGate& gate) -> Result<bool> {
+        if (kind == FileKind::kJournal && size == 0)
+          TRY(gate.before_commit({state_of(f).name, 0, *state_of(f).durability}));
+        return gate.before_resize(kind, size_bytes);
+      },
       [&] {
         const int code = methods_of(f).xTruncate(real_of(f), size);
         if (code == SQLITE_OK) state_of(f).gate->resized(kind, size_bytes);
@@ -186,7 +207,32 @@ const char* uncapturable(const char* pragma, const char* value) {
   return nullptr;
 }
 
+Status set_durability(State& state, const char* words) {
+  if (sqlite3_stricmp(words, "default") == 0) {
+    state.durability->reset();
+    return {};
+  }
+  const Options& options = state.binding->options();
+  Durability wanted = options.durability.of(state.name.database);
+  TRY(wanted.set_words(words));
+  if (wanted.level == Durability::Level::kQuorum && !options.lease.elects())
+    return Error(ErrorCode::kInvalid, kQuorumNeedsVoters);
+  *state.durability = wanted;
+  return {};
+}
+
+// Answers what holds from here on.
+int pragma_durability(State& state, char** words) try {
+  const Status set = words[2] ? set_durability(state, words[2]) : Status();
+  const Durability now = state.durability->value_or(state.binding->options().durability.of(state.name.database));
+  words[0] = sqlite3_mprintf("%s", (set.ok() ? now.words() : "litefs_durability: " + set.error().message()).c_str());
+  return set.ok() ? SQLITE_OK : SQLITE_ERROR;
+} catch (const std::bad_alloc&) {
+  return SQLITE_NOMEM;
+}
+
 int control_pragma(sqlite3_file* f, char** words) {
+  if (sqlite3_stricmp(words[1], "litefs_durability") == 0) return pragma_durability(state_of(f), words);
   const char* mode = uncapturable(words[1], words[2]);
   if (!mode) return methods_of(f).xFileControl(real_of(f), SQLITE_FCNTL_PRAGMA, words);
   words[0] = sqlite3_mprintf(
@@ -194,6 +240,21 @@ int control_pragma(sqlite3_file* f, char** words) {
       "captured for the replicas nor be taken back; use WAL, DELETE, TRUNCATE or PERSIST",
       mode);
   return refuse(SQLITE_ERROR, state_of(f).name.text(), words[0] ? words[0] : "journal_mode");
+}
+
+// `f` is a database that is about to commit. `super_journal`: null where it does so alone.
+int join_group(sqlite3_file* f, const char* super_journal) try {
+  if (!super_journal) return SQLITE_OK;
+  const State& state = state_of(f);
+  const Durability wanted = state.durability->value_or(state.binding->options().durability.of(state.name.database));
+  if (!lies_elsewhere(super_journal)) {
+    if (*state.durability) of_group = wanted.and_also(of_group.value_or(Durability()));
+    return SQLITE_OK;
+  }
+  const Status may = wanted.waits() ? Error(ErrorCode::kUnsupported, kCannotWaitElsewhere) : state.gate->may_write();
+  return may.ok() ? SQLITE_OK : refuse(SQLITE_IOERR_WRITE, state.name.text(), may.error().message());
+} catch (const std::bad_alloc&) {
+  return SQLITE_NOMEM;
 }
 
 int control_file(sqlite3_file* f, int op, void* argument) {
@@ -212,6 +273,9 @@ int control_file(sqlite3_file* f, int op, void* argument) {
       if (code == SQLITE_OK) *name = sqlite3_mprintf("litefs/%z", *name);
       return code;
     }
+    case SQLITE_FCNTL_SYNC:
+      if (const int code = join_group(f, static_cast<const char*>(argument)); code != SQLITE_OK) return code;
+      return methods_of(f).xFileControl(real_of(f), op, argument);
     case SQLITE_FCNTL_CKPT_DONE:
       state_of(f).gate->checkpoint_ended();
       return methods_of(f).xFileControl(real_of(f), op, argument);
@@ -326,6 +390,11 @@ const sqlite3_io_methods kMethods = {3,
 }  // namespace
 
 int open_files() { return open_count.load(); }
+
+Status before_journal_commit(FileGate& gate, const FileName& journal) {
+  std::optional<Durability>& asked = journal.kind == FileKind::kSuperJournal ? of_group : of_closed_journal;
+  return gate.before_commit({.file = journal, .durability = std::exchange(asked, std::nullopt)});
+}
 
 void begin_shim(VfsFile* file, std::unique_ptr<VfsFile::State> state) {
   open_count.fetch_add(1);

@@ -6,6 +6,7 @@
 
 #include <memory>
 
+#include "sqlite/commit_frame.h"
 #include "vfs/binding.h"
 #include "vfs/sqlite_api.h"
 
@@ -22,6 +23,7 @@ struct VfsFile {
   State* state;
 
   sqlite3_file* real() { return reinterpret_cast<sqlite3_file*>(this + 1); }
+  static VfsFile* of_real(sqlite3_file* real) { return reinterpret_cast<VfsFile*>(real) - 1; }
 };
 
 struct VfsFile::State {
@@ -35,11 +37,16 @@ struct VfsFile::State {
   bool uses_index = false;                                            // it may have -shm open
   bool index_told = false;                                            // and the gate knows
   uint32_t read_locks = 0;                                            // of the WAL, held shared: one bit each
-  bool commit_follows = false;                                        // -wal: a commit frame's page is written next
+  CommitFrameWatch commit_frames{};                                   // of -wal
+  // PRAGMA litefs_durability; nothing: as configured. A connection's database and its -wal share it.
+  std::shared_ptr<std::optional<Durability>> durability = std::make_shared<std::optional<Durability>>();
 };
 
 // Of this process, and of those that it was forked from while they were open.
 int open_files();
+
+// Asks for the commit that this thread is about to make by ending a journal, or unlinking a super-journal.
+Status before_journal_commit(FileGate& gate, const FileName& journal);
 
 // Takes the place of real files' methods; `file->state` is set and owned by the file from here on.
 void begin_shim(VfsFile* file, std::unique_ptr<VfsFile::State> state);

@@ -155,13 +155,15 @@ bool belongs_to_successor(Binding& binding, const char* path, int flags) {
   int moved = 0;
   database->pMethods->xFileControl(database, SQLITE_FCNTL_HAS_MOVED, &moved);
   if (!moved) return false;
+  // SQLite refuses that itself, but for a database that is empty.
+  if ((flags & SQLITE_OPEN_MAIN_JOURNAL) && (flags & SQLITE_OPEN_CREATE)) return true;
   const Result<bool> successor = binding.files().exists(name);
   return !successor.ok() || successor.value();
 }
 
 int open_ours(const std::shared_ptr<Binding>& binding, const char* path, VfsFile* file, int flags, int* out_flags) {
   if (belongs_to_successor(*binding, path, flags)) {
-    return refuse(SQLITE_CANTOPEN, path, "the connection's database was removed, and another one has its name");
+    return refuse(SQLITE_CANTOPEN, path, "the connection's database was removed, and another one may have its name");
   }
   std::unique_ptr<VfsFile::State> state;
   std::optional<int> code;
@@ -178,6 +180,11 @@ int open_ours(const std::shared_ptr<Binding>& binding, const char* path, VfsFile
   if (state->name.kind == FileKind::kDatabase) {
     state->given_name = path;
     binding->add_connection(path, file->real());
+  }
+  if (flags & (SQLITE_OPEN_MAIN_JOURNAL | SQLITE_OPEN_WAL)) {
+    if (sqlite3_file* database = binding->connection(sqlite3_filename_database(path))) {
+      state->durability = VfsFile::of_real(database)->state->durability;
+    }
   }
   if (state->name.kind == FileKind::kWal) {
     Status followed = state->gate->wal_opened();
@@ -227,7 +234,9 @@ int delete_ours(Binding& binding, const FileName& name, const char* path, int sy
     if (!there) return real_vfs()->xDelete(real_vfs(), path, sync);
   }
   std::shared_ptr<RetryingGate> gate = binding.gate(name.database);
-  Result<bool> done = gate->before_unlink(name, sync != 0);
+  const bool commits = name.kind == FileKind::kJournal || name.kind == FileKind::kSuperJournal;
+  const Status passed = commits ? before_journal_commit(*gate, name) : Status();
+  const Result<bool> done = passed.ok() ? gate->before_unlink(name, sync != 0) : passed.error();
   if (!done.ok()) return refuse(io_code(done.error(), SQLITE_IOERR_DELETE), name.text(), done.error().message());
   if (done.value()) return SQLITE_OK;
   int code = real_vfs()->xDelete(real_vfs(), path, sync);

@@ -17,6 +17,7 @@ const char* error_code_name(ErrorCode code) {
     case ErrorCode::kDiverged: return "diverged";
     case ErrorCode::kTimedOut: return "timed out";
     case ErrorCode::kCancelled: return "cancelled";
+    case ErrorCode::kOutcomeUnknown: return "outcome-unknown";
   }
   return "unknown";
 }

@@ -17,21 +17,22 @@ namespace litefs {
 
 // A new code goes into error_code_name(), fuse/errno_table.cc, vfs/answers.cc, embed/c_api.cc and litefs.h, too.
 enum class ErrorCode {
-  kIo,           // the operating system refused; the message holds its reason
-  kCorrupt,      // bytes from a disk or a peer do not mean what they must
-  kNotFound,     // the named thing does not exist
-  kExists,       // the named thing exists already
-  kInvalid,      // a user's or caller's input is wrong
-  kBusy,         // somebody else holds what is needed; trying later may help
-  kNoSpace,      // a disk or a configured limit is full
-  kReadOnly,     // this node does not take writes now
-  kUnsupported,  // known and deliberately not done here
-  kUnavailable,  // a peer, service or kernel feature is missing
-  kDiverged,     // two histories disagree
-  kTimedOut,     // a deadline passed
-  kCancelled,    // the node is stopping
+  kIo,              // the operating system refused; the message holds its reason
+  kCorrupt,         // bytes from a disk or a peer do not mean what they must
+  kNotFound,        // the named thing does not exist
+  kExists,          // the named thing exists already
+  kInvalid,         // a user's or caller's input is wrong
+  kBusy,            // somebody else holds what is needed; trying later may help
+  kNoSpace,         // a disk or a configured limit is full
+  kReadOnly,        // this node does not take writes now
+  kUnsupported,     // known and deliberately not done here
+  kUnavailable,     // a peer, service or kernel feature is missing
+  kDiverged,        // two histories disagree
+  kTimedOut,        // a deadline passed
+  kCancelled,       // the node is stopping
+  kOutcomeUnknown,  // a commit has failed here, and may come about all the same
 };
-inline constexpr ErrorCode kErrorCodeLast = ErrorCode::kCancelled;
+inline constexpr ErrorCode kErrorCodeLast = ErrorCode::kOutcomeUnknown;
 
 const char* error_code_name(ErrorCode code);
 

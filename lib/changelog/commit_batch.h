@@ -1,6 +1,7 @@
 // Transactions on their way from the database that captured them to the replicas. Thread rule: plain values.
 #pragma once
 
+#include <optional>
 #include <vector>
 
 #include "base/bytes.h"
@@ -19,6 +20,9 @@ struct CommitBatch {
   DatabaseId id;
   Position before;
   Position after;
+  // Through which the log is committed; nothing: all of it.
+  std::optional<TxId> commit{};
+  bool only_commits = false;  // its record has been told before, when it was prepared
   // Empty: they are too large to be held in memory, and are in the log alone.
   std::vector<Record> records;
   size_t bytes = 0;  // of all records

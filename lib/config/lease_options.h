@@ -8,6 +8,7 @@
 namespace litefs {
 
 enum class LeaseType { kStatic, kRaft, kEtcd, kConsul };
+inline constexpr const char* kLeaseTypeNames[] = {"static", "raft", "etcd", "consul"};
 
 struct RaftOptions {
   // The first voters' URLs, as "http://host:port". A node that is not among them follows without a vote. Empty: the

@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <map>
 
-#include "config/yaml_tree.h"
+#include "config/cluster_keys.h"
 
 namespace litefs {
 namespace {
@@ -19,10 +19,6 @@ constexpr MissingKey kMissingKeys[] = {
     {"proxy", "is LiteFS's HTTP proxy, which liblitefs does not have yet"},
     {"backup", "is LiteFS's backup client, which liblitefs does not have yet"},
     {"tracing", "is LiteFS's trace log, which liblitefs does not have"},
-    {"lease.consul", "configures the consul lease, which liblitefs does not have yet; use lease.type: static"},
-    {"lease.promote", "is for elections, which liblitefs does not have yet (the static lease has one primary)"},
-    {"lease.demote-delay", "is for elections, which liblitefs does not have yet"},
-    {"lease.reconnect-delay", "is not configurable in liblitefs; replicas reconnect with a back-off of their own"},
 };
 
 // Switches of LiteFS that liblitefs has in one position only: given so they are accepted, else they are errors.
@@ -40,9 +36,9 @@ constexpr FixedSwitch kFixedSwitches[] = {
 };
 
 // It has over 30 functions, as each key has its own.
-class Reader {
+class Reader : public ValueReader {
  public:
-  Reader(const std::string& file_name, const OptionsContext& context) : file_name_(file_name), context_(context) {}
+  using ValueReader::ValueReader;
 
   Result<Options> read(const YamlNode& root) {
     if (root.kind != YamlNode::Kind::kNull && root.kind != YamlNode::Kind::kMap) {
@@ -59,13 +55,9 @@ class Reader {
     const char* name;
     Setter set;
   };
-  static const std::array<Key, 22> kKeys;
-  static constexpr const char* kSections[] = {"fuse", "data", "http", "lease", "log"};
-
-  Error at(int line, const std::string& key, const std::string& message) const {
-    std::string place = file_name_ + (line > 0 ? ":" + std::to_string(line) : "") + ": ";
-    return Error(ErrorCode::kInvalid, place + (key.empty() ? "" : key + ": ") + message);
-  }
+  static const std::array<Key, 21> kKeys;
+  static constexpr const char* kSections[] = {"fuse",       "data",         "http",        "lease",      "lease.raft",
+                                              "lease.etcd", "lease.consul", "replication", "durability", "log"};
 
   Status section(const std::string& prefix, const YamlNode& node) {
     for (const YamlNode::Entry& entry : node.entries) {
@@ -103,13 +95,17 @@ class Reader {
       if (value.kind == YamlNode::Kind::kNull) return {};
       return (this->*known.set)(key, value);
     }
+    for (const ClusterKeys::Key& known : ClusterKeys::keys()) {
+      if (key == known.name) return value.kind == YamlNode::Kind::kNull ? Status() : (cluster_.*known.set)(key, value);
+    }
     return unknown(prefix, key, entry);
   }
 
   Status unknown(const std::string& prefix, const std::string& key, const YamlNode::Entry& entry) {
-    std::vector<std::string> allowed;
-    for (const Key& known : kKeys) {
-      std::string name = known.name;
+    std::vector<std::string> names, allowed;
+    for (const Key& known : kKeys) names.push_back(known.name);
+    for (const ClusterKeys::Key& known : ClusterKeys::keys()) names.push_back(known.name);
+    for (std::string name : names) {
       if (name.rfind(prefix, 0) != 0) continue;
       name = name.substr(prefix.size());
       name = name.substr(0, name.find('.'));
@@ -120,41 +116,6 @@ class Reader {
     return at(entry.line, key,
               "no such key; " + (prefix.empty() ? "at the top level" : "below " + prefix.substr(0, prefix.size() - 1)) +
                   " there are " + list);
-  }
-
-  // A scalar with its variables replaced.
-  Result<std::string> text(const std::string& key, const YamlNode& value) {
-    if (value.kind != YamlNode::Kind::kScalar) {
-      return at(value.line, key, "must be one value, not a list or a section");
-    }
-    if (!context_.variable) return value.text;
-    Result<std::string> expanded = expand_variables(value.text, [this](const std::string& name) {
-      std::optional<std::string> found = context_.variable(name);
-      // As LiteFS: shells set HOSTNAME without exporting it.
-      if (name == "HOSTNAME" && found.value_or("").empty()) return std::optional(context_.hostname);
-      return found;
-    });
-    if (!expanded.ok()) return at(value.line, key, expanded.error().message());
-    return expanded;
-  }
-
-  // A scalar read by one of values.h's functions.
-  template <class T>
-  Result<T> parsed(const std::string& key, const YamlNode& value, Result<T> (*parse)(const std::string&)) {
-    std::string plain = TRY(text(key, value));
-    Result<T> result = parse(plain);
-    if (!result.ok()) return at(value.line, key, result.error().message());
-    return result;
-  }
-
-  Result<size_t> one_of(const std::string& key, const YamlNode& value, const std::vector<std::string>& allowed) {
-    std::string plain = TRY(text(key, value));
-    std::string list;
-    for (size_t i = 0; i < allowed.size(); ++i) {
-      if (plain == allowed[i]) return i;
-      list += (list.empty() ? "" : i + 1 == allowed.size() ? " or " : ", ") + allowed[i];
-    }
-    return at(value.line, key, "'" + plain + "' is not " + list);
   }
 
   Result<std::string> directory(const std::string& key, const YamlNode& value) {
@@ -194,8 +155,9 @@ class Reader {
     return {};
   }
   Status set_replica_open(const std::string& key, const YamlNode& value) {
-    static constexpr ReplicaOpen kValues[] = {ReplicaOpen::kAuto, ReplicaOpen::kReadOnly, ReplicaOpen::kWritable};
-    options_.fuse_replica_open = kValues[TRY(one_of(key, value, {"auto", "readonly", "writable"}))];
+    static constexpr ReplicaOpen kValues[] = {ReplicaOpen::kAuto, ReplicaOpen::kReadOnly, ReplicaOpen::kWritable,
+                                              ReplicaOpen::kGuarded};
+    options_.fuse_replica_open = kValues[TRY(one_of(key, value, {"auto", "readonly", "writable", "guarded"}))];
     return {};
   }
   Status set_other_files(const std::string& key, const YamlNode& value) {
@@ -225,14 +187,6 @@ class Reader {
   Status set_listen(const std::string& key, const YamlNode& value) {
     options_.listen = TRY(parsed(key, value, parse_listen_address));
     return {};
-  }
-  Status set_lease_type(const std::string& key, const YamlNode& value) {
-    std::string type = TRY(text(key, value));
-    if (type == "static") return {};
-    if (type == "consul") {
-      return at(value.line, key, "liblitefs does not have the consul lease yet; use static");
-    }
-    return at(value.line, key, "'" + type + "' is not static, the one lease that liblitefs has so far");
   }
   Status set_hostname(const std::string& key, const YamlNode& value) {
     options_.hostname = TRY(text(key, value));
@@ -312,11 +266,6 @@ class Reader {
     return {};
   }
 
-  int line_of(const std::string& key) const {
-    auto found = lines_.find(key);
-    return found == lines_.end() ? 0 : found->second;
-  }
-
   Status finish() {
     if (options_.fuse_dir.empty() && context_.needs_mount) {
       return at(line_of("fuse"), "fuse.dir", "is missing; it names the directory to mount on");
@@ -335,7 +284,7 @@ class Reader {
     }
     if (options_.hostname.empty()) options_.hostname = context_.hostname;
     if (options_.primary.host.empty()) {
-      if (!options_.candidate) {
+      if (!options_.candidate && !options_.lease.elects() && options_.source_url.empty()) {
         return at(line_of("lease"), "lease.advertise-url",
                   "is missing; a replica finds the primary by it, as http://host:20202");
       }
@@ -345,17 +294,15 @@ class Reader {
       return at(line_of("log.debug"), "log.debug", "contradicts log.level");
     }
     if (debug_) options_.log_level = LogLevel::kDebug;
-    return {};
+    return cluster_.finish();
   }
 
-  const std::string& file_name_;
-  const OptionsContext& context_;
   Options options_;
+  ClusterKeys cluster_{*this, options_};
   bool debug_ = false;
-  std::map<std::string, int> lines_;  // of each key given
 };
 
-const std::array<Reader::Key, 22> Reader::kKeys = {{
+const std::array<Reader::Key, 21> Reader::kKeys = {{
     {"exec", &Reader::set_exec},
     {"fuse.dir", &Reader::set_fuse_dir},
     {"fuse.allow-other", &Reader::set_allow_other},
@@ -369,7 +316,6 @@ const std::array<Reader::Key, 22> Reader::kKeys = {{
     {"data.retention-size", &Reader::set_retention_size},
     {"data.retention-monitor-interval", &Reader::set_monitor_interval},
     {"http.addr", &Reader::set_listen},
-    {"lease.type", &Reader::set_lease_type},
     {"lease.hostname", &Reader::set_hostname},
     {"lease.advertise-url", &Reader::set_advertise_url},
     {"lease.candidate", &Reader::set_candidate},

@@ -2,8 +2,9 @@
 //
 // Keys are LiteFS's own where the meaning is the same, so that its users' files work; those of LiteFS that liblitefs
 // does not have are errors that say so, and any other key is an error with its line. The table of keys is in
-// options.cc (for readers: lib/config/configuration.md). `$NAME` and `${…}` in values are replaced by values.h's rules;
-// as this is done value by value, after the YAML has been read, a variable cannot change the file's structure.
+// options.cc and cluster_keys.cc (for readers: lib/config/configuration.md). `$NAME` and `${…}` in values are replaced
+// by values.h's rules; as this is done value by value, after the YAML has been read, a variable cannot change the
+// file's structure.
 //
 // What is checked: types and values, keys given twice, and that the keys fit each other. What is not: anything that
 // only the machine can tell (whether directories exist, the port is free). Thread rule: plain values, any thread.
@@ -14,17 +15,21 @@
 #include <string>
 #include <vector>
 
+#include "base/glob.h"
 #include "base/log.h"
 #include "base/result.h"
+#include "config/durability.h"
+#include "config/lease_options.h"
 #include "config/values.h"
 
 namespace litefs {
 
 // What an application's read-write open gets on a replica's mount (fuse/DESIGN.md sections 2 and 4).
 enum class ReplicaOpen {
-  kAuto,      // as kReadOnly where lease.candidate is false, as kWritable where it is true
+  kAuto,      // kReadOnly where lease.candidate is false; else kGuarded, but kWritable with the static lease
   kReadOnly,  // refused, so that SQLite opens read-only
   kWritable,  // granted; a writer gets "database is locked"
+  kGuarded,   // granted; a writer gets its lock, and its commit is refused. Its WAL is not passed through
 };
 
 // What the mount does with files that are no databases.
@@ -56,12 +61,17 @@ struct Options {
 
   HostPort listen = {"", 20202};  // port 0: any free one
 
-  // The static lease: the one candidate is the primary.
+  LeaseOptions lease;
+  // Whether this node may be the primary. With the static lease the one candidate is it.
   bool candidate = true;
   std::string hostname;  // what other nodes call this one; never empty
-  HostPort primary;      // where the primary is reached (lease.advertise-url)
+  HostPort primary;      // lease.advertise-url: where this node is reached; with the static lease, the primary
   // How long a starting replica waits for a primary that cannot be reached before it shows what it last had from it.
   int64_t primary_wait_ms = 5000;
+
+  DatabaseFilter filter;
+  std::string source_url;  // of the node that this one follows in place of the primary; empty: none
+  DurabilityOptions durability;
 
   LogLevel log_level = LogLevel::kInfo;
   bool log_timestamps = true;
@@ -80,6 +90,11 @@ struct OptionsContext {
 
 // The error's message is "FILE:LINE: KEY: what is wrong, what is allowed", without LINE where a key is missing.
 Result<Options> parse_options(const std::string& text, const std::string& file_name, const OptionsContext& context);
+
+// With the static lease any replica can be promoted that gets everything from the primary.
+inline bool may_be_primary(const Options& options) {
+  return options.lease.elects() ? options.candidate : options.filter.takes_all() && options.source_url.empty();
+}
 
 // Whether `path` is `directory` or lies in it; both absolute and without "." and "..".
 bool is_inside(const std::string& path, const std::string& directory);

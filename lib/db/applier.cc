@@ -87,9 +87,11 @@ Status Applier::restore_removed_file() {
 
 Status Applier::catch_up() {
   const bool behind = state_.log().last() && !(state_.log().last()->position == state_.current().position);
-  if (!behind) return {};
+  const bool waits = state_.control().log_uncommitted && state_.committed() == state_.current().position.txid;
+  if (!behind || waits) return {};
   if (state_.current().size_pages != 0) TRY(replica_.attach_writer());
   Status redone = redo_from_log();
+  if (env_.observer.has_followers()) state_.tell_commits();
   if (!redone.ok()) {
     apply_cursor_.reset();
     if (files_.writer) files_.writer->abort();
@@ -139,6 +141,7 @@ Status Applier::skip_lives() {
 // Decodes records from the log into `change` until it is large enough.
 Status Applier::gather(Change& change) {
   while (change.bytes < kChangeBytes) {
+    if (state_.control().log_uncommitted && change.after.position.txid >= state_.committed()) return {};
     if (!apply_cursor_waits_ && !TRY(apply_cursor_->next())) return {};
     apply_cursor_waits_ = true;
     RecordSource& source = apply_cursor_->record();
@@ -338,8 +341,33 @@ Status Applier::apply_drop(RecordReader& reader) {
   return {};
 }
 
+Result<bool> Applier::drop_uncommitted() {
+  TRY(catch_up());
+  const ControlState state = state_.control();
+  if (!state.log_uncommitted || state_.received() == state.current.position) return false;
+  // The rollback of this node's own transaction does not restore the free pages that it took into use.
+  bool has_left_pages = false;
+  const std::unique_ptr<LogCursor> last = TRY(state_.last_entry());
+  RecordReader record = TRY(RecordReader::open(last->record()));
+  page_.resize(state.page_size);
+  for (std::optional<EncodedPage> page = TRY(record.next()); page && files_.writer; page = TRY(record.next())) {
+    if (page->pgno > state.current.size_pages) break;
+    TRY(files_.writer->read_page(page->pgno, page_));
+    if (!state_.agrees(page->pgno, page_)) has_left_pages = true;
+  }
+  if (has_left_pages) return Error(ErrorCode::kDiverged, "a commit that failed has changed free pages");
+  env_.log.info("a commit that was waiting for replicas has not come about")
+      .kv("database", paths_.name())
+      .kv("txid", last->info().position.txid);
+  apply_cursor_.reset();
+  TRY(state_.log().cut_after(state.current.position));
+  state_.advance(state.current);
+  return true;
+}
+
 Status Applier::clear_log() {
   TRY(history_.clear());
+  state_.set_log_uncommitted(false);
   apply_cursor_.reset();
   return {};
 }

@@ -28,7 +28,7 @@ class Applier {
   // removed one get an error. Not while a copy is being loaded.
   Status restore_removed_file() REQUIRES(capture_mutex);
   Status catch_up() REQUIRES(capture_mutex);
-  // Applies everything that the log has beyond the files, through the writer.
+  // Applies all that is committed of what the log has beyond the files, through the writer.
   Status redo_from_log() REQUIRES(capture_mutex);
   Status check_follows(const RecordReader& reader, const Position& position) REQUIRES(capture_mutex);
   // Hands a masked page to the writer, page 1 with this node's own bytes.
@@ -42,6 +42,8 @@ class Applier {
   // Moves all that readers allow into the file.
   void try_checkpoint() REQUIRES(capture_mutex);
 
+  // Takes records out of the log that are not committed, and that the primary does not have. Whether there were any.
+  Result<bool> drop_uncommitted() REQUIRES(capture_mutex);
   // What comes next does not continue this history.
   Status clear_log() REQUIRES(capture_mutex);
   // The log is another one, or is read anew.

@@ -112,6 +112,7 @@ Status CaptureGate::finalize_transaction(SyncLog sync) {
 Status CaptureGate::before_database_write(uint64_t offset_bytes, ByteView data) {
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
+  if (state_.is_replica) return {};  // a checkpoint that began before a demotion
   if (!files_.in_wal_mode()) return journal_.before_database_write(offset_bytes, data);
   if (env_.skip_drains) return {};
   TRY(foreign_.note_unless_checkpoint());
@@ -123,6 +124,7 @@ Status CaptureGate::before_database_resize(uint64_t size_bytes) {
   {
     CaptureLock lock(state_.mutex);
     TRY(state_.usable());
+    if (state_.is_replica) return {};
     if (!files_.in_wal_mode()) {
       if (journal_.is_unseen()) TRY(journal_.follow());
       // Truncation follows the commit in rollback modes; the record has the new size already.
@@ -155,6 +157,7 @@ Status CaptureGate::before_database_sync() {
   TRY(wal_.compare_unchained(std::nullopt));
   CaptureLock lock(state_.mutex);
   synced_.reset();
+  if (state_.is_replica) return {};
   if (file_has_all()) synced_ = state_.current().position;
   return foreign_.note_checkpoint();
 }

@@ -64,6 +64,7 @@ void CommittedState::advance(const ControlPoint& point, uint32_t page_size) {
   state.applied_last = is_replica || behind_log ? std::max<uint32_t>(state.applied_last, 1) : 0;
   state.clean_mtime_ns = 0;
   state.wal_in_file = false;
+  state.log_uncommitted = state.log_uncommitted && log().last() && log().last()->position != point.position;
   store(state);
   publish_status();
   env.observer.moved(paths.name());
@@ -94,6 +95,25 @@ Position CommittedState::received() {
   return last ? last->position : current().position;
 }
 
+TxId CommittedState::committed() {
+  return control().log_uncommitted ? std::max(commit_through, current().position.txid) : received().txid;
+}
+
+void CommittedState::set_log_uncommitted(bool uncommitted) {
+  if (control().log_uncommitted == uncommitted) return;
+  ControlState state = control();
+  commit_through = received().txid;
+  state.log_uncommitted = uncommitted;
+  store(state);
+}
+
+void CommittedState::tell_commits(CommitBatch batch) {
+  batch.id = control().id;
+  batch.after = received();
+  batch.commit = current().position.txid;
+  if (batch.after.txid.value != 0) env.observer.committed(paths.name(), std::move(batch));
+}
+
 // One identity for the whole of a name's history: deletion and creation under the same name are transactions in it.
 void CommittedState::give_id() {
   ControlState state = control();
@@ -111,7 +131,7 @@ Status CommittedState::usable() {
 }
 
 Status CommittedState::writable() {
-  if (is_replica) return Error(ErrorCode::kBusy, "'" + paths.name() + "' cannot be written yet: try again");
+  if (is_replica) return Error(ErrorCode::kBusy, "'" + paths.name() + "' cannot be written here now");
   return usable();
 }
 
@@ -136,7 +156,7 @@ Status CommittedState::open_files() {
 Error CommittedState::stop_with(Error error) {
   // A deletion reaches every node, so it is no advice for a replica's own files.
   const bool was_open = started || resting;
-  const bool may_delete = !was_open && start_epoch.value != 0;
+  const bool may_delete = !was_open && captures();
   const char* what =
       was_open ? "database stopped; starting the node again recovers it"
       : may_delete

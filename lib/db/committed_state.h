@@ -49,13 +49,17 @@ class CommittedState {
   std::atomic<bool> used{true};                            // since this was last asked
   std::function<Status()> wake GUARDED_BY(capture_mutex);  // by usable(), where it rests. Set by its owner
 
-  bool is_replica GUARDED_BY(capture_mutex) = false;
+  std::atomic<bool> is_replica{false};  // written under the capture mutex
   bool started GUARDED_BY(capture_mutex) = false;
   bool behind_log GUARDED_BY(capture_mutex) = false;  // the node is starting, and brings the files up to the log
   // The control file is taken from the log, which does not say in which role it was written.
   bool control_rebuilt GUARDED_BY(capture_mutex) = false;
   Epoch epoch GUARDED_BY(capture_mutex);
-  Epoch start_epoch GUARDED_BY(capture_mutex);  // of a start as a primary, which may have failed
+  // Of a start as a primary, which may have failed, or of a promotion; else 0. Written under the capture mutex.
+  std::atomic<Epoch> start_epoch{};
+  bool captures() const { return start_epoch.load().value != 0; }
+  // On a replica whose control says log_uncommitted: the log's records through this one may be applied.
+  TxId commit_through GUARDED_BY(capture_mutex);
 
   // Opens (or makes) control file and page sums. The log follows by take_log().
   Status open() REQUIRES(capture_mutex);
@@ -73,6 +77,11 @@ class CommittedState {
   ChangeLog& log() REQUIRES(capture_mutex) { return *log_; }
   // The position at which the log ends, which the files may not have reached; theirs, where it is empty.
   Position received() REQUIRES(capture_mutex);
+  // Through which TXID the log is known to be committed.
+  TxId committed() REQUIRES(capture_mutex);
+  void set_log_uncommitted(bool uncommitted) REQUIRES(capture_mutex);
+  // Tells the observer where log and files stand, for nodes that follow this one. `batch`: what the log has just got.
+  void tell_commits(CommitBatch batch = {}) REQUIRES(capture_mutex);
   // The log, for readers that wait for nobody. Null: there is none.
   std::shared_ptr<ChangeLog> log_to_read();
 

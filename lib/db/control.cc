@@ -11,7 +11,8 @@ constexpr uint32_t kSumsInDoubt = 1u << 31;
 constexpr uint32_t kFileSuspect = 1u << 30;
 constexpr uint32_t kCleanUnsynced = 1u << 29;
 constexpr uint32_t kWalInFile = 1u << 28;
-constexpr uint32_t kFlags = kSumsInDoubt | kFileSuspect | kCleanUnsynced | kWalInFile;
+constexpr uint32_t kLogUncommitted = 1u << 27;
+constexpr uint32_t kFlags = kSumsInDoubt | kFileSuspect | kCleanUnsynced | kWalInFile | kLogUncommitted;
 constexpr uint64_t kMagic = 0x336c7274636c666cull;  // "lflctrl3"
 
 void put_point(ByteWriter& w, const ControlPoint& point) {
@@ -45,7 +46,7 @@ Bytes encode(const ControlState& s, uint64_t sequence) {
   put_point(w, s.current);
   w.le32(static_cast<uint32_t>(s.planned_kind) | (s.sums_in_doubt ? kSumsInDoubt : 0) |
          (s.file_suspect ? kFileSuspect : 0) | (s.clean_unsynced ? kCleanUnsynced : 0) |
-         (s.wal_in_file ? kWalInFile : 0));
+         (s.wal_in_file ? kWalInFile : 0) | (s.log_uncommitted ? kLogUncommitted : 0));
   put_point(w, s.planned);
   w.le64(s.planned_id.value);
   w.le32(s.planned_page_size);
@@ -84,6 +85,7 @@ Result<Slot> decode(ByteView slot) {
   s.file_suspect = (planned_kind & kFileSuspect) != 0;
   s.clean_unsynced = (planned_kind & kCleanUnsynced) != 0;
   s.wal_in_file = (planned_kind & kWalInFile) != 0;
+  s.log_uncommitted = (planned_kind & kLogUncommitted) != 0;
   s.planned = TRY(get_point(r));
   s.planned_id.value = TRY(r.le64());
   s.planned_page_size = TRY(r.le32());

@@ -1,7 +1,7 @@
 // A database's control file: what the node must find again after any crash, in one mapped page.
 //
 // Format: 4096 bytes; two slots at offsets 0 and 2048, each (all little-endian): magic u64, sequence u64, the
-// fields of ControlState in order (the last four are the highest bits of `planned_kind`), XXH3-64 of the slot before
+// fields of ControlState in order (the last five are the highest bits of `planned_kind`), XXH3-64 of the slot before
 // it. A store writes the slot that is not current; the reader takes the valid one with the higher sequence. So a
 // SIGKILL in the middle of a store leaves the state before it. After a power cut the page may be anything the device
 // had: `boot` tells, and the log and the database decide (recovery.cc). Thread rule: the owner serialises.
@@ -69,6 +69,8 @@ struct ControlState {
   bool clean_unsynced = false;
   // All that the WAL had up to the anchor is in the file, and the WAL may be gone.
   bool wal_in_file = false;
+  // What the log has beyond `current` may not be committed: a commit that waits for replicas (prepared_commit.h).
+  bool log_uncommitted = false;
 };
 
 class Control {

@@ -1,5 +1,6 @@
 #include "db/database.h"
 
+#include "db/demotion.h"
 #include "db/recovery.h"
 #include "db/takeover.h"
 #include "env/process.h"
@@ -102,14 +103,23 @@ Status Database::end_rest() {
   // As after a change while the node was stopped.
   state_.started = false;
   if (!state_.is_replica) {
-    Status recovered = Recovery(start_parts()).start_primary(state_.start_epoch);
+    Status recovered = rest_.has_other_role() ? files_.permissions.close_index_to_readers() : Status();
+    if (recovered.ok()) recovered = Recovery(start_parts()).start_primary(state_.start_epoch);
     foreign_.begin();
     // Else applications would read the pages of before.
     if (recovered.ok()) recovered = env_.observer.file_resized(paths_.name());
     return recovered.ok() ? recovered : Status(rest_.go_on(recovered.error()));
   }
-  TRY(Recovery(start_parts()).start_replica());
+  const bool is_demoted = rest_.has_other_role() && replica_.shown();
+  const Position before = state_.current().position;
+  if (const Status recovered = Recovery(start_parts()).start_replica(); !recovered.ok()) {
+    state_.is_replica = true;
+    return recovered;
+  }
   replica_.set_shown(replica_.was_shown());
+  if (is_demoted && state_.current().position == before) replica_.go_on_showing();
+  for (const char* suffix : {"", "-wal", "-shm"}) TRY(env_.observer.file_resized(paths_.name() + suffix));
+  env_.observer.file_removed(paths_.name() + "-journal");
   TRY(applier_.attach());
   if (!exists() || replica_.shown()) return {};
   return Error(ErrorCode::kBusy,
@@ -135,16 +145,16 @@ Status Database::start_primary(Epoch epoch) {
 Status Database::start_replica() {
   CaptureLock lock(state_.mutex);
   if (state_.started || state_.resting) return {};
-  if (state_.start_epoch.value != 0) return no_replica_error();
+  if (state_.captures()) return no_replica_error();
   CHECK(fence_.is_closed());
   if (rest_.begin_at_start(true)) return {};
   TRY(state_.open_files());
   return Recovery(start_parts()).start_replica();
 }
 
-// It has become so since the caller looked.
 Error Database::no_replica_error() const {
-  return Error(ErrorCode::kBusy, "'" + paths_.name() + "' takes writes here, as this node is the primary");
+  return Error(ErrorCode::kBusy,
+               "'" + paths_.name() + "' is a primary's database here, until its transactions have ended");
 }
 
 Status Database::ensure_replica() {
@@ -154,7 +164,10 @@ Status Database::ensure_replica() {
     if ((state_.started || state_.resting) && !state_.is_replica) return no_replica_error();
     if (state_.started || state_.resting) return {};
   }
-  if (env_.has_clients && env_.has_clients() && TRY(fence_.is_open_elsewhere())) return take_over_as_replica();
+  if (env_.has_clients && env_.has_clients() && TRY(fence_.is_open_elsewhere())) {
+    TRY(take_over_as_replica());
+    return captures() ? no_replica_error() : Status();
+  }
   TRY(fence(true));
   return start_replica();
 }
@@ -175,7 +188,12 @@ Status Database::take_over_as_replica() {
   CaptureLock lock(state_.mutex);
   TRY(state_.status.not_stopped());
   if (state_.started) return {};
-  return Takeover(start_parts()).start_replica();
+  if (state_.control().applied_last != 0 || state_.current().size_pages == 0) {
+    return Takeover(start_parts()).start_replica();
+  }
+  const Status taken = Takeover(start_parts()).start_primary(std::max(state_.last_epoch(), Epoch{1}));
+  if (!taken.ok()) state_.start_epoch = Epoch();
+  return taken;
 }
 
 Status Database::become_primary(Epoch epoch) {
@@ -185,9 +203,35 @@ Status Database::become_primary(Epoch epoch) {
     state_.start_epoch = epoch;  // so that no start as a replica comes before that as a primary
     return state_.status.not_stopped();
   }
-  if (!state_.is_replica) return state_.status.not_stopped();
-  TRY(state_.usable());
-  return promotion().begin_capture(epoch);
+  if (state_.is_replica && !state_.resting) {
+    TRY(state_.usable());
+    return promotion().begin_capture(epoch);
+  }
+  state_.is_replica = false;
+  state_.start_epoch = state_.epoch = epoch;
+  replica_.set_shown(true);
+  env_.observer.changed(name());  // opens may wait for this
+  return state_.status.not_stopped();
+}
+
+Status Database::become_replica() {
+  {
+    CaptureLock lock(state_.mutex);
+    if (!state_.captures()) return {};
+    if (!state_.started || state_.status.state() == DatabaseState::kStopped) {
+      state_.is_replica = state_.resting || state_.started;
+      state_.start_epoch = Epoch();
+      replica_.set_shown(state_.resting && exists());
+      return {};
+    }
+  }
+  return Demotion(start_parts(), wal_index_, foreign_).end_capture();
+}
+
+void Database::lend_write_lock() {
+  if (!replica_.lends_write_lock()) return;
+  CaptureLock lock(state_.mutex);
+  if (files_.writer) files_.writer->lend();
 }
 
 Promotion Database::promotion() {

@@ -24,6 +24,7 @@
 #include "db/group_commit.h"
 #include "db/incoming_records.h"
 #include "db/page_reader.h"
+#include "db/prepared_commit.h"
 #include "db/promotion.h"
 #include "db/rest.h"
 #include "db/start_parts.h"
@@ -59,7 +60,8 @@ class Database {
   Status start_replica();
   // Starts without a fence, while other processes go on using the files (db/takeover.h). Idempotent.
   Status take_over_as_primary(Epoch epoch);
-  // attach() included. What the log has beyond the files may still have to be applied: attach() says.
+  // attach() included. What the log has beyond the files may still have to be applied: attach() says. Where the
+  // dead owner was the primary the database goes on capturing, in its last epoch, until become_replica().
   Status take_over_as_replica();
   // Starts a database that has just appeared: by take_over_as_replica() where the node has clients and some process has
   // the database open, else by fence() and start_replica().
@@ -70,6 +72,12 @@ class Database {
   // Makes a replica's database a primary's, while applications go on using it (db/promotion.h). One that is not started
   // is left alone. Idempotent. kBusy: call again.
   Status become_primary(Epoch epoch);
+  // The way back (db/demotion.h). Idempotent. kBusy: call again. Not for a thread that serves the mount.
+  Status become_replica();
+  // Whether the database is a primary's, or a replica's. One that has not been started may be neither.
+  bool captures() const { return state_.captures(); }
+  Epoch capture_epoch() const { return state_.start_epoch; }
+  bool is_replica() const { return state_.is_replica; }
   // Drains or finishes, syncs the log, records a clean stop.
   Status stop();
   // Between open() and the start, where there are many: the database holds no files until then.
@@ -93,6 +101,7 @@ class Database {
   void note_used() { state_.used = true; }
   // Whether the file is open on the mount, which tells. On a primary only applications open it.
   void set_file_open(bool open) { rest_.set_file_open(open); }
+  bool is_file_open() const { return rest_.is_file_open(); }
 
   // Refuses work from here on, for this reason.
   void stop_for(const Error& why) { state_.stop_for(why); }
@@ -107,6 +116,8 @@ class Database {
   bool was_shown() const { return replica_.was_shown(); }
   bool readable() const { return attached() && shown(); }
   Status show() { return replica_.show(); }
+  // Lends WAL_WRITE to a replica's applications, where ReplicaFiles::lends_write_lock() says so.
+  void lend_write_lock();
 
   // On a replica: the primary's file has these (db/file_permissions.h).
   void take_permissions(const Permissions& permissions);
@@ -130,6 +141,8 @@ class Database {
   WalCapture& wal() { return wal_; }
   ForeignWrites& foreign_writes() { return foreign_; }
   CaptureGate& gate() { return gate_; }
+  PreparedCommit& commit() { return commit_; }
+  ReplicaFiles& replica() { return replica_; }
   PageReader& pages() { return pages_; }
   Divergence& divergence() { return divergence_; }
   SnapshotReceiver& snapshot() { return snapshot_; }
@@ -162,6 +175,7 @@ class Database {
   WalCapture wal_{state_, files_, wal_index_, recorder_, journal_};
   ForeignWrites foreign_{state_, files_, recorder_, journal_, wal_};
   CaptureGate gate_{state_, files_, wal_index_, super_, journal_, wal_, foreign_};
+  PreparedCommit commit_{state_, files_, recorder_, journal_, wal_};
   PageReader pages_{state_, files_, wal_};
   // Of a replica, and of a start.
   ReplicaFiles replica_{state_, files_};

@@ -23,8 +23,10 @@ namespace litefs {
 class DatabaseObserver {
  public:
   virtual ~DatabaseObserver() = default;
-  // Records have been captured, in order (capture mutex held).
+  // The log has got records, in order, or more of it is committed (capture mutex held).
   virtual void committed(const std::string& name, CommitBatch batch) = 0;
+  // Whether a replica's database is to call that, too.
+  virtual bool has_followers() { return false; }
   // State or detail changed.
   virtual void changed(const std::string& name) = 0;
   // The position moved (capture mutex held).
@@ -34,6 +36,8 @@ class DatabaseObserver {
   // The node changed files behind the kernel's back, or found that somebody has. file_resized waits until the kernel
   // knows, with a deadline: whoever opens the file from then on gets its pages of now. The others only post.
   virtual Status file_resized(const std::string& file_name) = 0;
+  // The node has written pages of a database. Waits, with a deadline, until those who have the file open read them.
+  virtual Status file_written(const std::string&) { return {}; }
   virtual void file_created(const std::string& file_name) = 0;
   virtual void file_removed(const std::string& file_name) = 0;
 };

@@ -159,6 +159,7 @@ Status Divergence::mark_diverged(const std::string& why) {
                   .diverged_at = before.current.position,
                   .size_pages = point.size_pages}));
   TRY(applier_.clear_log());
+  point.position.epoch = Epoch();  // so that no candidate takes it for the newest state
   state_.advance(point);
   replica_.forget_shown();
   return {};

@@ -23,6 +23,7 @@ Permissions FilePermissions::wanted(const Permissions& otherwise) const {
 
 void FilePermissions::take(const Permissions& primarys) {
   primarys_ = primarys;
+  if (state_.status.set_permissions(primarys)) env_.observer.permissions_changed(paths_.name());
   if (state_.status.info().size_pages == 0) return;
   const Status changed = change_files();
   if (changed.ok() || changed.error().code() == ErrorCode::kNotFound) return;
@@ -45,6 +46,15 @@ Status FilePermissions::give_to(const std::string& path, const Permissions& othe
   // A container may lack CAP_CHOWN, or that user. The data is to arrive all the same.
   env_.log.warning("a database cannot be given its owner").kv("database", paths_.name()).error(set.error());
   return env_.files.set_owner(path, otherwise.uid, otherwise.gid, given.mode);
+}
+
+// As SQLite has it: a reader that can write the wal-index could damage the database, on all nodes from here on.
+Status FilePermissions::close_index_to_readers() {
+  refresh();
+  const std::optional<Permissions> database = state_.status.info().permissions;
+  if (!database || !TRY(env_.files.exists(paths_.shm()))) return {};
+  TRY(env_.files.set_owner(paths_.shm(), database->uid, database->gid, database->mode));
+  return env_.observer.file_resized(paths_.name() + "-shm");
 }
 
 Status FilePermissions::give_to_companions(const Permissions& database) {

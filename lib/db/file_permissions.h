@@ -25,7 +25,9 @@ class FilePermissions {
   // For a file that is to be the database's. Where the primary has told nothing, it gets `otherwise`.
   Status give_to(const std::string& path, const Permissions& otherwise) REQUIRES(capture_mutex);
   // Gives -wal and -shm, where they are there, what follows from the database's.
-  Status give_to_companions(const Permissions& database) REQUIRES(capture_mutex);
+  Status give_to_companions(const Permissions& database);
+  // Where a replica's database becomes a primary's.
+  Status close_index_to_readers();
 
  private:
   Permissions wanted(const Permissions& otherwise) const REQUIRES(capture_mutex);

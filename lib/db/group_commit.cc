@@ -81,11 +81,15 @@ Status GroupCommit::end_records() NO_THREAD_SAFETY_ANALYSIS {
   return {};
 }
 
-Status GroupCommit::capture(uint64_t group) NO_THREAD_SAFETY_ANALYSIS {
+Status GroupCommit::capture(uint64_t group, bool prepares) NO_THREAD_SAFETY_ANALYSIS {
   TRY(find_changed());
   if (changed_.empty()) return {};
+  for (Changed& changed : changed_) {
+    if (prepares) changed.member->recorder.begin_preparing(nullptr);
+  }
   Status captured = write_records(group);
   if (captured.ok()) captured = end_records();
+  for (Changed& changed : changed_) changed.member->recorder.end_preparing();
   if (captured.ok()) return captured;
   for (Changed& changed : changed_) {
     changed.member->recorder.leave_group();

@@ -32,8 +32,8 @@ class GroupCommit {
 
   // Records what has changed: the records become visible together, in the order of the databases' ids, as a group of
   // this id. An error refuses the transaction as a whole, or stops all members when one's record could not be ended any
-  // more.
-  Status capture(uint64_t group);
+  // more. `prepares`: the records are only prepared (prepared_commit.h).
+  Status capture(uint64_t group, bool prepares = false);
 
  private:
   struct Changed {

@@ -129,7 +129,7 @@ Result<bool> HotJournal::at_last_record(const PageSet& pages) {
 // Writes those pages of the log's last record that the file does not have. A page that the record has as a change of
 // the image before it can be decoded, as the journal has brought that image back.
 Status HotJournal::redo_last_record() {
-  std::unique_ptr<LogCursor> cursor = TRY(state_.last_record());
+  std::unique_ptr<LogCursor> cursor = TRY(state_.last_entry());
   RecordReader reader = TRY(RecordReader::open(cursor->record()));
   const RecordHeader& header = reader.header();
   std::optional<DatabaseHeader> there = TRY(files_.read_file_header());

@@ -26,13 +26,14 @@ class HotJournal {
   // that it took into use are not in the journal. Of several databases it is in all logs (Store::resolve_groups), and
   // in all files, as SQLite syncs them before.
   Result<bool> came_back() REQUIRES(capture_mutex);
+  // Brings the log's last record into a file that is at the state before it, or on the way. kCorrupt: it is not.
+  Status redo_last_record() REQUIRES(capture_mutex);
 
  private:
   Result<bool> files_end_with_log() REQUIRES(capture_mutex);
   Result<bool> has_pages_of(RecordReader& record) REQUIRES(capture_mutex);
   Result<bool> at_last_record(const PageSet& pages) REQUIRES(capture_mutex);
   bool counter_as_captured(const std::optional<DatabaseHeader>& header) REQUIRES(capture_mutex);
-  Status redo_last_record() REQUIRES(capture_mutex);
   Status capture_leftover_pages(PageSet& pages) REQUIRES(capture_mutex);
 
   CommittedState& state_;

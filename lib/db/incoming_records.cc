@@ -19,7 +19,7 @@ LogEntryInfo info_of(const RecordReader& reader, const Position& before) {
 
 }  // namespace
 
-Status IncomingRecords::apply(const std::vector<Bytes>& records) {
+Status IncomingRecords::apply(const std::vector<Bytes>& records, std::optional<TxId> commit) {
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
   size_t next = 0;
@@ -43,6 +43,7 @@ Status IncomingRecords::apply(const std::vector<Bytes>& records) {
     TRY(reader.verify());
     if (entries.empty()) {
       TRY(applier_.check_follows(reader, position));
+      take_id(reader);
     } else if (reader.header().before != position.checksum ||
                reader.header().txid_first.value != position.txid.value + 1) {
       return Error(ErrorCode::kDiverged, "records of '" + paths_.name() + "' do not follow each other");
@@ -53,13 +54,45 @@ Status IncomingRecords::apply(const std::vector<Bytes>& records) {
   if (!entries.empty()) {
     const bool is_first = !state_.log().last();
     if (is_first) TRY(state_.sync_control());
+    if (commit && *commit < position.txid) state_.set_log_uncommitted(true);
     TRY(state_.log().append(entries));
     // The log begins where a copy has brought the database, which only control knows besides. Control goes on with what
     // is applied, and a power cut may leave it ahead of everything else.
     if (is_first) TRY(state_.sync_log());
     state_.publish_status();
+    pass_on(entries);
   }
-  return snapshot_.is_loading() ? Status() : applier_.catch_up();
+  if (snapshot_.is_loading()) return {};
+  if (commit && *commit < position.txid) {
+    state_.commit_through = std::max(state_.commit_through, *commit);
+  } else {
+    state_.set_log_uncommitted(false);
+  }
+  return applier_.catch_up();
+}
+
+// Other nodes are told of a first record also before it is applied.
+void IncomingRecords::take_id(const RecordReader& first) {
+  if (state_.received() != Position()) return;
+  ControlState state = state_.control();
+  state.id = first.header().database;
+  state_.store(state);
+}
+
+void IncomingRecords::pass_on(const std::vector<ChangeLog::Entry>& entries) {
+  if (!env_.observer.has_followers()) return;
+  CommitBatch batch;
+  for (const ChangeLog::Entry& entry : entries) {
+    batch.records.push_back({entry.info, Bytes(entry.record.begin(), entry.record.end())});
+    batch.bytes += batch.records.back().info.record_bytes = entry.record.size();
+  }
+  state_.tell_commits(std::move(batch));
+}
+
+Status IncomingRecords::sync() {
+  CaptureLock lock(state_.mutex);
+  TRY(state_.usable());
+  return state_.sync_log();
 }
 
 Result<bool> IncomingRecords::have_already(RecordReader& reader) {
@@ -97,17 +130,17 @@ Status IncomingRecords::append_large(ByteView piece) {
   return {};
 }
 
-Status IncomingRecords::finish_large() {
+Status IncomingRecords::finish_large(std::optional<TxId> commit) {
   Status finished;
   {
     CaptureLock lock(state_.mutex);
     if (!incoming_)
       return Error(ErrorCode::kInvalid, "the end of a record of '" + paths_.name() + "' came without its beginning");
-    finished = take_large();
+    finished = take_large(commit);
   }
   abort_large();
   if (!finished.ok()) return finished;
-  return apply({});
+  return apply({}, commit);
 }
 
 void IncomingRecords::abort_large() {
@@ -119,7 +152,7 @@ void IncomingRecords::abort_large() {
   if (!removed.ok()) env_.log.warning("could not remove a partial record").error(removed.error());
 }
 
-Status IncomingRecords::take_large() {
+Status IncomingRecords::take_large(std::optional<TxId> commit) {
   FileRecordSource source(*incoming_, incoming_bytes_);
   RecordReader reader = TRY(RecordReader::open(source));
   TRY(reader.verify());
@@ -127,6 +160,7 @@ Status IncomingRecords::take_large() {
   if (snapshot_.is_loading()) return snapshot_.take(source);
   const Position position = state_.received();
   TRY(applier_.check_follows(reader, position));
+  take_id(reader);
   const bool is_first = !state_.log().last();
   if (is_first) TRY(state_.sync_control());
   TRY(state_.log().begin_large());
@@ -140,6 +174,7 @@ Status IncomingRecords::take_large() {
       return copied;
     }
   }
+  if (commit && *commit < reader.header().txid_last) state_.set_log_uncommitted(true);
   TRY(state_.log().commit_large(info_of(reader, position)));
   state_.publish_status();
   return is_first ? state_.sync_log() : Status();

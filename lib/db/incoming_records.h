@@ -5,6 +5,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "db/snapshot_receiver.h"
@@ -18,12 +19,15 @@ class IncomingRecords {
 
   // Appends records (whole, in order, from the database's position on) to the log and applies them as one WAL
   // transaction. kDiverged or kCorrupt: nothing was applied. kBusy and kTimedOut: they are in the log, and the next
-  // call (with none, too) applies them.
-  Status apply(const std::vector<Bytes>& records);
+  // call (with none, too) applies them. `commit`: those behind it stay in the log until a later call commits them;
+  // nothing: all are committed.
+  Status apply(const std::vector<Bytes>& records, std::optional<TxId> commit = std::nullopt);
+  // Brings the log to the device.
+  Status sync();
   // One record too large for memory: in pieces, then applied from the log.
   Status begin_large();
   Status append_large(ByteView piece);
-  Status finish_large();
+  Status finish_large(std::optional<TxId> commit = std::nullopt);
   void abort_large();
 
   // Whether neither a record nor a copy has come in part.
@@ -32,7 +36,9 @@ class IncomingRecords {
  private:
   // Whether the record is here, as after a reconnection. kDiverged: another one is in its place.
   Result<bool> have_already(RecordReader& reader) REQUIRES(capture_mutex);
-  Status take_large() REQUIRES(capture_mutex);
+  Status take_large(std::optional<TxId> commit) REQUIRES(capture_mutex);
+  void take_id(const RecordReader& first) REQUIRES(capture_mutex);
+  void pass_on(const std::vector<ChangeLog::Entry>& entries) REQUIRES(capture_mutex);
 
   CommittedState& state_;
   const DatabaseEnvironment& env_;

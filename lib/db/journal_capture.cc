@@ -42,6 +42,8 @@ Status JournalCapture::before_write(uint64_t offset_bytes, ByteView data) {
   if (offset_bytes != 0 || data.empty()) return {};
   // Else it is magic and count, as the journal is synced.
   const bool begins = data.size() >= kJournalHeaderBytes && journal_is_begun(data);
+  // It could not commit, and would leave free pages changed that no record has.
+  if (begins) TRY(recorder_.check_none_prepared());
   if (begins && (journal_active_ || (writes_unseen_ && TRY(files_.journal_is_hot_now())))) {
     // Two writers at once, or one that did not roll back what it found: of the pages of the first the journal tells
     // nothing any more.
@@ -66,7 +68,8 @@ void JournalCapture::set_writes_unseen(bool unseen) {
 
 void JournalCapture::forget() {
   written_.clear();
-  journal_active_ = false;
+  journal_active_ = journal_unseen_ = false;
+  unseen_journal_.reset();
   note_stamp(0);
 }
 
@@ -89,6 +92,7 @@ Status JournalCapture::finalize(SyncLog sync) {
   Result<bool> decided = transaction_decided();
   if (!decided.ok() || !decided.value()) return captured;
   if (writes_unseen_) compare_all_ = true;
+  if (recorder_.has_prepared()) return {};  // its record has these pages
   env_.log
       .warning("the end of a transaction that was rolled back, or committed with others, could not be recorded; later")
       .kv("database", paths_.name())

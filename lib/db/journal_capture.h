@@ -79,6 +79,10 @@ class JournalCapture {
   Status finalize(SyncLog sync) REQUIRES(capture_mutex);
   // Whether the transaction whose journal is still there has been taken back.
   Result<bool> rolled_back();
+  // Whether it has been taken back, or a super-journal commits it.
+  Result<bool> transaction_decided() REQUIRES(capture_mutex);
+  // Records what it has changed.
+  Status capture() REQUIRES(capture_mutex);
   // What a transaction may have changed, as the file has it now; null: there is nothing and was nothing.
   Result<std::unique_ptr<FileChanges>> changes() REQUIRES(capture_mutex);
   // The log has what the transaction changed.
@@ -102,7 +106,7 @@ class JournalCapture {
   // What tells one transaction's journal from another's; 0: it is not hot, so that the database is at rest.
   static Result<uint64_t> stamp_of(File& journal);
   void note_stamp(uint64_t stamp) REQUIRES(capture_mutex);
-  // The database has been deleted.
+  // The database has been deleted, or the node has removed its journal.
   void forget() REQUIRES(capture_mutex);
 
   // At a start while other processes go on using the files.
@@ -110,13 +114,13 @@ class JournalCapture {
   // Removes the journal that take_over() has found, if the log has its transaction: replicas may show that already. The
   // journal's writer is dead. The caller has the database locked, and would play the journal back.
   Status before_playback() REQUIRES(capture_mutex);
+  // The journal's transaction counts, should its writer die: before_playback() removes the journal.
+  void let_log_decide() REQUIRES(capture_mutex) { inherited_ = true; }
   void release() REQUIRES(capture_mutex) { unseen_journal_.reset(); }
 
  private:
   void note_written(uint64_t offset_bytes, uint64_t size_bytes) REQUIRES(capture_mutex);
-  Result<bool> transaction_decided() REQUIRES(capture_mutex);
   Result<bool> transaction_recorded() REQUIRES(capture_mutex);
-  Status capture() REQUIRES(capture_mutex);
   bool missed_transaction(const DatabaseHeader& header) REQUIRES(capture_mutex);
   Status note_unseen_super() REQUIRES(capture_mutex);
   Status capture_at_rest() REQUIRES(capture_mutex);

@@ -125,7 +125,8 @@ Status LogRepair::salvage(const std::string& why) {
   TRY(open_log(std::nullopt));
   state_.doubt_sums();
   state_.sums().shrink(0);
-  state_.advance(ControlPoint());
+  // As Divergence::mark_diverged(): so a candidate knows that this node may have acknowledged more than it has.
+  state_.advance(ControlPoint{Position{Epoch(), TxId{state_.control().id.value != 0}, Checksum()}, 0, WalAnchor()});
   return {};
 }
 

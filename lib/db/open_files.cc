@@ -109,6 +109,20 @@ bool OpenFiles::in_rollback_mode() {
   return !header.value() || !header.value()->is_wal();
 }
 
+Status OpenFiles::make_wal_mode() {
+  std::unique_ptr<File> database = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
+  const uint32_t page_size = state_.control().page_size;
+  Bytes page(page_size);
+  size_t n = TRY(database->read_at(0, page));
+  Result<DatabaseHeader> header = DatabaseHeader::parse(ByteView(page).first(std::min<size_t>(n, 100)));
+  if (!header.ok()) return header.error().with_context(paths_.database());
+  if (header.value().is_wal()) return {};
+  mask_local_bytes(page);
+  set_local_bytes(page, true, header.value().change_counter + 1, state_.current().size_pages);
+  TRY(database->write_at(0, page));
+  return database->sync();
+}
+
 void OpenFiles::note_at_rest(bool synced) {
   ControlState state = state_.control();
   Result<FileInfo> info = open();

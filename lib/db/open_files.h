@@ -64,6 +64,8 @@ class OpenFiles {
   bool in_wal_mode() REQUIRES(capture_mutex);
   // What the file's header says. As a database is born, too; not what has no header of SQLite's.
   bool in_rollback_mode() REQUIRES(capture_mutex);
+  // Says in the header that the database is in WAL mode, as replicas keep it. No connection has a lock.
+  Status make_wal_mode() REQUIRES(capture_mutex);
 
   // Remembers what the database file looks like while no transaction and no WAL is pending, so that a later start can
   // tell that nobody changed it. `synced`: all of it is on the device, so that the note counts after a power cut, too.

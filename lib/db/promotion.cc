@@ -14,17 +14,15 @@ namespace litefs {
 
 Status Promotion::begin_capture(Epoch epoch) {
   parts_.snapshot.abort_locked();
+  state_.set_log_uncommitted(false);
   TRY(parts_.applier.restore_removed_file());
   TRY(parts_.applier.attach());
   if (state_.current().size_pages == 0) {
     become_primary(epoch, false);
     return {};
   }
-  const Permissions permissions = TRY(files_.open()).permissions();
-  files_.permissions.refresh();
-  // As SQLite has it: a reader that can write the wal-index could damage the database, on all nodes from here on.
-  TRY(state_.env.files.set_owner(state_.paths.shm(), permissions.uid, permissions.gid, permissions.mode));
-  TRY(state_.env.observer.file_resized(state_.paths.name() + "-shm"));
+  TRY(files_.open());
+  TRY(files_.permissions.close_index_to_readers());
   // It opens what the writer has open.
   TRY(files_.tail.refresh());
   become_primary(epoch, !TRY(files_.writer->is_alone()));
@@ -45,8 +43,10 @@ void Promotion::become_primary(Epoch epoch, bool wal_is_open) {
   parts_.wal.note_application_sync();
   state_.advance(point);
   parts_.replica.end_writer();
+  parts_.applier.forget_cursor();
   parts_.foreign.begin();
   state_.status.set_state(DatabaseState::kReady, "");
+  state_.env.observer.changed(state_.paths.name());  // opens may wait for this
 }
 
 }  // namespace litefs

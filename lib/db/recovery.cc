@@ -46,6 +46,7 @@ Status Recovery::start_primary(Epoch epoch) {
   state_.epoch = state_.last_epoch();
   state_.behind_log = state_.control().applied_last;  // until all of the log is in the files
   TRY(recover_files());
+  state_.set_log_uncommitted(false);
   const bool rollback_mode = files_.in_rollback_mode();
   TRY(repair_.log_meets_files());
   if (state_.log().last() && state_.current().position.before(state_.log().last()->position)) {
@@ -101,7 +102,7 @@ Status Recovery::start_replica() {
   TRY(repair_.log_meets_files());
   state_.is_replica = true;
   state_.behind_log = false;
-  if (state_.current().size_pages != 0) TRY(make_wal_mode());
+  if (state_.current().size_pages != 0) TRY(files_.make_wal_mode());
   replica_.take_shown(from_primary && recovered.ok());
   state_.advance(state_.current());
   files_.tail.forget();
@@ -125,7 +126,7 @@ Status Recovery::recover_files() {
   const bool is_other_boot = state.boot != state_.boot_hash;
   if (is_other_boot) files_.tail.set_last_index(std::nullopt);
   bool sums_hold = state_.control_existed() && state.boot == state_.boot_hash && !state.sums_in_doubt;
-  if (sums_hold) sums_hold = TRY(repair_.sums_follow_log());
+  if (sums_hold) sums_hold = TRY(complete_prepared()) && TRY(repair_.sums_follow_log());
   if (TRY(env_.files.exists(paths_.journal()))) {
     HotJournal journal(parts_);
     bool recovered = false;
@@ -142,13 +143,12 @@ Status Recovery::recover_files() {
       state_.advance(ControlPoint{*dropped, 0, WalAnchor()});
       return {};
     }
-    return Error(ErrorCode::kNotFound,
-                 paths_.database() + " is gone, but its change log ends with a database of " +
-                     std::to_string(current.size_pages) + " pages" +
-                     (state_.start_epoch.value == 0 ? ""
-                                                    : ": put the file back and start the node again, or "
-                                                      "'litefs delete " +
-                                                          paths_.name() + "'"));
+    return Error(ErrorCode::kNotFound, paths_.database() + " is gone, but its change log ends with a database of " +
+                                           std::to_string(current.size_pages) + " pages" +
+                                           (!state_.captures() ? ""
+                                                               : ": put the file back and start the node again, or "
+                                                                 "'litefs delete " +
+                                                                     paths_.name() + "'"));
   }
   // A WAL that this node captured may be one whose removal the power cut has undone: all of it is in the file already.
   // Control stands in that one no more.
@@ -164,6 +164,22 @@ Status Recovery::recover_files() {
     TRY(recover_captured(disk, trusted));
   }
   return is_other_boot ? cut_behind_wal_end(disk) : Status();
+}
+
+// A commit that waited for replicas is in the log, and SQLite may have taken it back (prepared_commit.h). False: only
+// the content tells whether the files have it. A hot journal, or the WAL that it was written to, tells that later.
+Result<bool> Recovery::complete_prepared() {
+  const ControlState& state = state_.control();
+  if (!state.log_uncommitted || state.applied_last || state_.received() == state.current.position) return true;
+  const WalAnchor prepared = WalAnchor::load(state_.log().last()->note.data());
+  if (prepared.frame != 0) {
+    const WalAnchor end = TRY(look_at_files(state_, files_)).end;
+    return end.salts == prepared.salts && end.frame >= prepared.frame;
+  }
+  if (TRY(files_.journal_is_hot_now())) return true;
+  const Status redone = HotJournal(parts_).redo_last_record();
+  if (!redone.ok() && redone.error().code() != ErrorCode::kCorrupt) return redone.error();
+  return redone.ok();
 }
 
 // A power cut may have left frames behind one that it took. They would count again: a record that is applied anew makes
@@ -353,7 +369,7 @@ Status Recovery::redo_offline() {
   replica_.set_offline(true);
   files_.end_guard();  // it would keep out the writer, which locks the real file itself
   state_.behind_log = true;
-  Status redone = state_.current().size_pages == 0 ? Status() : make_wal_mode();
+  Status redone = state_.current().size_pages == 0 ? Status() : files_.make_wal_mode();
   if (redone.ok() && state_.current().size_pages != 0) redone = replica_.attach_writer();
   if (redone.ok()) redone = applier_.redo_from_log();
   if (redone.ok() && files_.writer) {
@@ -365,21 +381,6 @@ Status Recovery::redo_offline() {
   applier_.forget_cursor();
   TRY(redone);
   return env_.files.remove_if_there(paths_.shm());
-}
-
-// Replicas keep every database in WAL. Nobody has the file open.
-Status Recovery::make_wal_mode() {
-  std::unique_ptr<File> file = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
-  const uint32_t page_size = state_.control().page_size;
-  Bytes page(page_size);
-  size_t n = TRY(file->read_at(0, page));
-  Result<DatabaseHeader> header = DatabaseHeader::parse(ByteView(page).first(std::min<size_t>(n, 100)));
-  if (!header.ok()) return header.error().with_context(paths_.database());
-  if (header.value().is_wal()) return {};
-  mask_local_bytes(page);
-  set_local_bytes(page, true, header.value().change_counter + 1, state_.current().size_pages);
-  TRY(file->write_at(0, page));
-  return file->sync();
 }
 
 // After redo_offline(): the WAL is checkpointed whole. Nobody has the file open.

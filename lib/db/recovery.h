@@ -19,6 +19,7 @@ class Recovery {
 
  private:
   Status recover_files() REQUIRES(capture_mutex);
+  Result<bool> complete_prepared() REQUIRES(capture_mutex);
   Status cut_behind_wal_end(const OnDisk& disk) REQUIRES(capture_mutex);
   Result<std::optional<Position>> dropped_since(const Position& position) REQUIRES(capture_mutex);
   Status finish_planned_file_change() REQUIRES(capture_mutex);
@@ -36,7 +37,6 @@ class Recovery {
   Status capture_difference(const OnDisk& disk) REQUIRES(capture_mutex);
   Status capture_leftover_frames(const OnDisk& disk, const WalAnchor& from) REQUIRES(capture_mutex);
   Status redo_offline() REQUIRES(capture_mutex);
-  Status make_wal_mode() REQUIRES(capture_mutex);
   Status make_rollback_mode() REQUIRES(capture_mutex);
 
   const StartParts parts_;

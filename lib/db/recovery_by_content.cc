@@ -13,7 +13,7 @@ namespace litefs {
 bool Recovery::log_is_short() {
   const ControlState& state = state_.control();
   const std::optional<LogEntryInfo> last = state_.log().last();
-  if (state.applied_last && state_.start_epoch.value != 0) return false;
+  if (state.applied_last && state_.captures()) return false;
   return state.boot != state_.boot_hash && last && last->position.before(state.current.position);
 }
 
@@ -61,7 +61,7 @@ Status Recovery::recover_by_content(const OnDisk& disk) {
     state_.advance(ControlPoint{state.current.position, disk.size_pages, disk.end});
     return {};
   }
-  if (state.applied_last && state_.start_epoch.value == 0) {
+  if (state.applied_last && !state_.captures()) {
     return Error(ErrorCode::kDiverged,
                  "the files of '" + paths_.name() + "' are in no state that its change log knows");
   }
@@ -106,7 +106,7 @@ Result<bool> Recovery::written_since_boot() {
 // Cuts a replica's WAL where its log ends after a power cut: the primary sends the rest again. A commit there holds
 // several records. What another program may have written is never cut.
 Result<bool> Recovery::leave_lost_records(const OnDisk& disk) {
-  const bool is_successor = state_.start_epoch.value != 0;
+  const bool is_successor = state_.captures();
   if (disk.end.frame == 0) return false;
   if (!is_successor && (state_.control().boot == state_.boot_hash || TRY(written_since_boot()))) return false;
   const WalCommits commits = TRY(WalCommits::read(state_, disk));

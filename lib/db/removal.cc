@@ -50,9 +50,11 @@ Status Removal::drop_stopped() {
 }
 
 Status Removal::drop_stopped_locked() {
-  if (!state_.is_open() || state_.start_epoch.value == 0) {
-    return Error(ErrorCode::kIo, "'" + paths_.name() + "' cannot be deleted here: stop the node, and remove " +
-                                     paths_.meta() + " and " + paths_.database());
+  if (!state_.is_open() || !state_.captures()) {
+    return Error(ErrorCode::kIo,
+                 "'" + paths_.name() + "' cannot be deleted here: stop the node, and remove " + paths_.meta() +
+                     " and " + paths_.database() +
+                     ". Where a replica has it, it comes back at the next start, and can be deleted then");
   }
   // What stopped it may have left the log refusing to write.
   TRY(LogRepair(state_, files_, applier_).open_log(std::nullopt));
@@ -148,7 +150,7 @@ Result<bool> Removal::is_unlinked_and_open() {
 
 Result<bool> Removal::take_removal_while_stopped() {
   CaptureLock lock(state_.mutex);
-  if (state_.started || state_.start_epoch.value == 0 || !state_.is_open()) return false;
+  if (state_.started || !state_.captures() || !state_.is_open()) return false;
   const ControlState& state = state_.control();
   // After a power cut the file may be missing because its name had not reached the device.
   const bool rested_on_device = state.clean_mtime_ns != 0 && !state.clean_unsynced;

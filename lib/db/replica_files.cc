@@ -18,6 +18,10 @@ Result<std::unique_ptr<WalWriter>> ReplicaFiles::open_writer(uint32_t page_size)
   // Before anybody can open them the real files are locked, not the mount's.
   std::unique_ptr<LockClient> locks =
       offline_ ? TRY(direct_lock_client(env_.files, paths_.database())) : TRY(env_.lock_provider.open(paths_.name()));
+  return open_writer(page_size, std::move(locks));
+}
+
+Result<std::unique_ptr<WalWriter>> ReplicaFiles::open_writer(uint32_t page_size, std::unique_ptr<LockClient> locks) {
   // Any first call opens -shm by that client, or makes it there, where its name is not known as missing then.
   TRY(locks->try_lock(LockFile::kShm, kDmsByte, 1, LockKind::kNone));
   WalWriterFiles files;
@@ -30,6 +34,8 @@ Result<std::unique_ptr<WalWriter>> ReplicaFiles::open_writer(uint32_t page_size)
   WalWriterOptions options;
   options.page_size = page_size;
   options.on_resize = [this] { return env_.observer.file_resized(paths_.name()); };
+  options.on_write = [this] { return env_.observer.file_written(paths_.name()); };
+  options.lends = [this] { return lends_write_lock(); };
   return WalWriter::attach(std::move(files), std::move(locks), options, env_.random);
 }
 
@@ -39,6 +45,7 @@ void ReplicaFiles::use_writer() {
   state_.advance(point);
   files_.guard();
   attached_ = true;
+  files_.writer->lend();
   env_.observer.changed(paths_.name());  // opens may wait for this
 }
 
@@ -162,6 +169,13 @@ void ReplicaFiles::take_shown(bool from_primary) {
   if (std::exchange(state.applied_last, applied_last) != applied_last) state_.store(state);
 }
 
+void ReplicaFiles::go_on_showing() {
+  ControlState state = state_.control();
+  shown_ = was_shown_ = state.current.size_pages != 0;
+  state.applied_last = shown_ ? kAppliedAndShown : 1;
+  state_.store(state);
+}
+
 void ReplicaFiles::forget_shown() {
   was_shown_ = false;
   ControlState state = state_.control();
@@ -172,6 +186,14 @@ void ReplicaFiles::forget_shown() {
 void ReplicaFiles::end_writer() {
   attached_ = false;  // first: without the node's locks a connection may begin the wal-index anew
   files_.writer.reset();
+  wal_users_ &= ~kLent;
+}
+
+bool ReplicaFiles::add_unless(int flag, int other) {
+  for (int users = wal_users_; !(users & other);) {
+    if (wal_users_.compare_exchange_weak(users, users | flag)) return true;
+  }
+  return false;
 }
 
 void ReplicaFiles::keep_shown() { shown_ = was_shown_ = state_.control().applied_last == kAppliedAndShown; }

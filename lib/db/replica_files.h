@@ -31,6 +31,8 @@ class ReplicaFiles {
   void take_shown(bool from_primary) REQUIRES(capture_mutex);
   // At a start while other processes read the database, and go on.
   void keep_shown() REQUIRES(capture_mutex);
+  // Applications have read it while this node was the primary.
+  void go_on_showing() REQUIRES(capture_mutex);
   // What is here now, or comes next, does not continue what was shown.
   void forget_shown() REQUIRES(capture_mutex);
 
@@ -39,9 +41,18 @@ class ReplicaFiles {
   // Becomes the WAL's writer, when the database exists and this is not yet so.
   Status attach_writer() REQUIRES(capture_mutex);
   Result<std::unique_ptr<WalWriter>> open_writer(uint32_t page_size) REQUIRES(capture_mutex);
+  Result<std::unique_ptr<WalWriter>> open_writer(uint32_t page_size, std::unique_ptr<LockClient> locks);
   // The position is the one that the writer has found.
   void use_writer() REQUIRES(capture_mutex);
   void end_writer() REQUIRES(capture_mutex);
+
+  // Who has -wal open for writing. WAL_WRITE is lent to them between the node's transactions (sqlite/wal_writer.h)
+  // where the front end can refuse the writes of all.
+  void open_guarded_wal() { wal_users_ |= kGuarded; }
+  // False: the lock is lent, so that this one must be guarded, too.
+  bool open_unguarded_wal() { return add_unless(kUnguarded, kLent); }
+  void wal_closed() { wal_users_ &= kLent; }
+  bool lends_write_lock() { return attached_ && (wal_users_ & kGuarded) && add_unless(kLent, kUnguarded); }
 
   // kBusy: no other file may take the database's place now. Asked before a copy is written, and again at its end.
   Status check_beginners();
@@ -56,12 +67,18 @@ class ReplicaFiles {
   Status remove_files(const Position& after) REQUIRES(capture_mutex);
 
  private:
+  static constexpr int kGuarded = 1;
+  static constexpr int kUnguarded = 2;
+  static constexpr int kLent = 4;  // until the writer's end
+
+  bool add_unless(int flag, int other);
   Status try_put_file_in_place(const FileInfo* like) REQUIRES(capture_mutex);
 
   CommittedState& state_;
   const DatabaseEnvironment& env_;
   const DatabasePaths& paths_;
   OpenFiles& files_;
+  std::atomic<int> wal_users_{0};
   std::atomic<bool> is_held_{false};
   std::atomic<bool> attached_{false};
   std::atomic<bool> shown_{false};

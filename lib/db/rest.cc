@@ -158,11 +158,14 @@ Status Rest::end() {
   }
   if (opened.ok()) {
     state_.resting = false;
+    if (has_other_role()) return Error(ErrorCode::kDiverged, "the node has another role now");
     opened = state_.is_replica ? open_as_replica() : open_as_primary();
   }
   if (opened.ok() || opened.error().code() == ErrorCode::kDiverged) return opened;
   return go_on(opened.error());
 }
+
+bool Rest::has_other_role() { return (state_.control().applied_last != 0) != state_.is_replica; }
 
 Error Rest::go_on(const Error& why) {
   replica_.end_writer();

@@ -53,6 +53,10 @@ class Rest {
   // Whether the database's file is open on the mount, which tells. On a primary only applications open it.
   void set_file_open(bool open) { file_open_ = open; }
 
+  bool is_file_open() const { return file_open_; }
+  // Whether the role has changed during the rest. The files follow at its end, as they would at a start.
+  bool has_other_role() REQUIRES(capture_mutex);
+
  private:
   bool begin_if_idle() REQUIRES(capture_mutex);
   void clear_journal_stamp() REQUIRES(capture_mutex);

@@ -10,8 +10,13 @@ constexpr int64_t kProgressLogNs = 5'000'000'000;
 Status SnapshotReceiver::begin(const LoadStart& start) {
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
-  // What came and is not applied yet belongs to the state that is compared, and kept.
-  TRY(applier_.catch_up());
+  // The primary knows the position at which the log ends.
+  if (start.preserve_reason.empty()) state_.set_log_uncommitted(false);
+  // What is committed and not applied yet belongs to the state that is compared, and kept. Without the rest there may
+  // be no need of a copy.
+  if (TRY(applier_.drop_uncommitted())) {
+    return Error(ErrorCode::kBusy, "it has gone back to " + position_text(state_.current().position));
+  }
   const ControlState& state = state_.control();
   if (state.current.size_pages != 0) TRY(replica_.attach_writer());
   const bool is_other_file = state.current.size_pages == 0 || start.page_size != state.page_size;

@@ -20,7 +20,7 @@ struct DatabaseInfo {
   uint32_t page_size = 0;
   Pgno size_pages = 0;
   Position position;  // captured, or applied
-  Position received;  // on a replica: in its log, perhaps not applied yet
+  Position received;  // in its log; perhaps not applied, or not committed yet
   DatabaseState state = DatabaseState::kOpening;
   std::string detail;
   uint64_t log_bytes = 0;

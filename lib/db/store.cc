@@ -10,10 +10,11 @@
 namespace litefs {
 namespace {
 
-Status capture_together(const std::vector<std::shared_ptr<Database>>& databases, uint64_t group) {
+Status capture_together(const std::vector<std::shared_ptr<Database>>& databases, uint64_t group,
+                        bool prepares = false) {
   std::vector<GroupMember> members;
   for (const std::shared_ptr<Database>& database : databases) members.push_back(database->group_member());
-  return GroupCommit(members).capture(group);
+  return GroupCommit(members).capture(group, prepares);
 }
 
 }  // namespace
@@ -139,10 +140,10 @@ Result<std::vector<std::shared_ptr<Database>>> Store::group_members(const std::s
   return members;
 }
 
-Status Store::capture_group(const std::string& super_journal) {
+Status Store::capture_group(const std::string& super_journal, bool prepares) {
   std::vector<std::shared_ptr<Database>> members = TRY(group_members(super_journal));
   if (members.empty()) return {};
-  Status captured = capture_together(members, new_group_id(super_journal, env_.random));
+  Status captured = capture_together(members, new_group_id(super_journal, env_.random), prepares);
   return captured.ok() ? captured : Status(captured.error().with_context("a transaction over several databases"));
 }
 

@@ -36,8 +36,8 @@ class Store {
   Result<std::vector<std::shared_ptr<Database>>> group_members(const std::string& super_journal);
   // The super-journal of this name (below DATA/db) is about to be unlinked: this commits, in all databases whose
   // journals name it, one transaction. Records it in each of them, in the order of their ids. An error refuses it as a
-  // whole.
-  Status capture_group(const std::string& super_journal);
+  // whole. `prepares`: the records are only prepared (prepared_commit.h).
+  Status capture_group(const std::string& super_journal, bool prepares = false);
   // A file that was in DATA/db at the start and is no SQLite database.
   bool is_foreign(const std::string& name);
 

@@ -65,8 +65,13 @@ Status Takeover::start_primary(Epoch epoch) {
   state_.start_epoch = epoch;
   TRY(check_own_files(false));
   state_.epoch = state_.last_epoch();
-  if (!TRY(repair_.sums_follow_log()))
+  // The writer of a commit that waits in the WAL may live, and ask again.
+  const bool is_prepared = state_.control().log_uncommitted && state_.received() != state_.current().position;
+  if (is_prepared && WalAnchor::load(state_.log().last()->note.data()).frame != 0) {
+    TRY(recorder_.resume_prepared());
+  } else if (!TRY(repair_.sums_follow_log())) {
     return cannot_take_over("its change log does not continue the state of its control file");
+  }
   state_.started = true;
   state_.status.set_state(DatabaseState::kReady, "");
   const Status tail = wal_.take_over();

@@ -22,6 +22,7 @@ class Takeover {
         env_(parts.state.env),
         paths_(parts.state.paths),
         files_(parts.files),
+        recorder_(parts.recorder),
         journal_(parts.journal),
         wal_(parts.wal),
         replica_(parts.replica),
@@ -44,6 +45,7 @@ class Takeover {
   const DatabaseEnvironment& env_;
   const DatabasePaths& paths_;
   OpenFiles& files_;
+  TransactionRecorder& recorder_;
   JournalCapture& journal_;
   WalCapture& wal_;
   ReplicaFiles& replica_;

@@ -69,6 +69,7 @@ RecordHeader TransactionRecorder::header_of(const ChangedPages& pages) {
 }
 
 Status TransactionRecorder::record(const ChangedPages& pages, PageSource& source, const WalAnchor& anchor) {
+  TRY(check_none_prepared());
   if (batch_.page_size != pages.page_size && !pages.replaces && pages.size_after != 0) {
     return Error(ErrorCode::kCorrupt, paths_.wal() + ": the page size changed from " +
                                           std::to_string(batch_.page_size) + " to " + std::to_string(pages.page_size) +
@@ -134,6 +135,7 @@ Status TransactionRecorder::record(const ChangedPages& pages, PageSource& source
 Status TransactionRecorder::commit_record(RecordEncoder& encoder, const RecordHeader& header, Checksum after,
                                           const std::vector<std::pair<Pgno, Checksum>>& changed,
                                           const WalAnchor& anchor, bool large) {
+  if (check_prepared_) TRY(check_prepared_());
   // Before the log has the record: on a full disk it is not to have what the page sums cannot follow.
   TRY(state_.sums().reserve(std::max(header.size_after, state_.current().size_pages)));
   LogEntryInfo info;
@@ -182,6 +184,15 @@ Status TransactionRecorder::flush() {
 Status TransactionRecorder::publish_batch() {
   const ControlPoint& current = state_.current();
   if (batch_.position == current.position && batch_.anchor == current.anchor) return {};
+  if (is_preparing_) {
+    if (batch_.position == current.position) return {};
+    std::swap(batch_, prepared_);
+    has_prepared_ = true;
+    begin();
+    state_.publish_status();
+    state_.tell_commits(std::exchange(prepared_.commits, CommitBatch()));
+    return {};
+  }
   const bool begins_epoch = batch_.position.epoch != current.position.epoch;
   for (const auto& [pgno, hash] : batch_.sums) {
     if (pgno <= batch_.size_pages) state_.sums().set(pgno, hash);
@@ -196,6 +207,54 @@ Status TransactionRecorder::publish_batch() {
   if (any) env_.observer.committed(paths_.name(), std::move(commits));
   // Soon: what a power cut takes of the log is captured again under the epoch with which the log ends.
   return begins_epoch && env_.run_later ? state_.sync_log_later() : Status();
+}
+
+void TransactionRecorder::begin_preparing(std::function<Status()> check) {
+  is_preparing_ = true;
+  check_prepared_ = std::move(check);
+  state_.set_log_uncommitted(true);
+}
+
+void TransactionRecorder::end_preparing() {
+  is_preparing_ = false;
+  check_prepared_ = nullptr;
+  state_.set_log_uncommitted(has_prepared_);
+}
+
+Status TransactionRecorder::resume_prepared() {
+  const std::unique_ptr<LogCursor> last = TRY(state_.last_entry());
+  RecordReader record = TRY(RecordReader::open(last->record()));
+  prepared_.clear();
+  prepared_.position = last->info().position;
+  prepared_.size_pages = record.header().size_after;
+  prepared_.page_size = record.header().page_size;
+  prepared_.anchor = WalAnchor::load(last->info().note.data());
+  for (std::optional<EncodedPage> page = TRY(record.next()); page; page = TRY(record.next())) {
+    prepared_.sums[page->pgno] = page->hash;
+  }
+  TRY(state_.sums().reserve(prepared_.size_pages));
+  has_prepared_ = true;
+  return {};
+}
+
+Status TransactionRecorder::check_none_prepared() const {
+  if (!has_prepared_) return {};
+  return Error(ErrorCode::kBusy, "an earlier commit of '" + paths_.name() + "' waits for replicas");
+}
+
+std::vector<Pgno> TransactionRecorder::prepared_pages() const {
+  std::vector<Pgno> pgnos;
+  for (const auto& [pgno, hash] : prepared_.sums) pgnos.push_back(pgno);
+  return pgnos;
+}
+
+Status TransactionRecorder::commit_prepared() {
+  std::swap(batch_, prepared_);
+  has_prepared_ = false;
+  batch_.commits.before = state_.current().position;
+  batch_.commits.commit = batch_.position.txid;
+  batch_.commits.only_commits = true;
+  return publish_batch();
 }
 
 Checksum TransactionRecorder::pending_sum(Pgno pgno) {

@@ -8,6 +8,8 @@
 // Thread rule: under the capture mutex.
 #pragma once
 
+#include <atomic>
+#include <functional>
 #include <optional>
 #include <unordered_map>
 #include <utility>
@@ -69,12 +71,29 @@ class TransactionRecorder {
   // Page sums, control and those who wait follow the log.
   Status publish_batch() REQUIRES(capture_mutex);
 
+  // The record that is made between these two is *prepared* (prepared_commit.h): it is logged and sent, and the
+  // position stays. `check` is asked, if not null, when all of its pages have been read; its error refuses the record.
+  void begin_preparing(std::function<Status()> check) REQUIRES(capture_mutex);
+  void end_preparing() REQUIRES(capture_mutex);
+  // At a takeover: the log's last record is the prepared one.
+  Status resume_prepared() REQUIRES(capture_mutex);
+  bool has_prepared() const { return has_prepared_; }
+  // kBusy: there is one, and so no other record can be made.
+  Status check_none_prepared() const;
+  const WalAnchor& prepared_anchor() const REQUIRES(capture_mutex) { return prepared_.anchor; }
+  std::vector<Pgno> prepared_pages() const REQUIRES(capture_mutex);
+  // Moves the position behind it.
+  Status commit_prepared() REQUIRES(capture_mutex);
+  // Leaves it in the log, to the Applier.
+  void forget_prepared() REQUIRES(capture_mutex) { has_prepared_ = false; }
+
   // Whether the last commit has been captured.
-  bool is_idle() REQUIRES(capture_mutex) { return !failed_; }
+  bool is_idle() REQUIRES(capture_mutex) { return !failed_ && !has_prepared_; }
   // Gives back the memory that is kept from one transaction to the next.
   void release() REQUIRES(capture_mutex) {
     codec_.release();
     batch_ = Batch();
+    prepared_ = Batch();
     page_ = Bytes();
   }
 
@@ -107,6 +126,10 @@ class TransactionRecorder {
   OpenFiles& files_;
   PageCodec codec_ GUARDED_BY(capture_mutex);
   Batch batch_ GUARDED_BY(capture_mutex);
+  bool is_preparing_ GUARDED_BY(capture_mutex) = false;
+  std::function<Status()> check_prepared_ GUARDED_BY(capture_mutex);
+  Batch prepared_ GUARDED_BY(capture_mutex);
+  std::atomic<bool> has_prepared_{false};
   Group group_ GUARDED_BY(capture_mutex);
   Bytes page_ GUARDED_BY(capture_mutex);
   bool failed_ GUARDED_BY(capture_mutex) = false;  // and status says so

@@ -85,7 +85,8 @@ Result<bool> WalCapture::drain_locked(bool patient) {
   return drain_with({patient, patient ? ChainEnd::kSettled : ChainEnd::kUnknown, wal_syncs_ > 0});
 }
 
-Result<bool> WalCapture::drain_with(const WalTail::DrainOptions& options) {
+Result<bool> WalCapture::drain_with(WalTail::DrainOptions options) {
+  if (is_withholding_) options.withheld = withheld_;
   if (journal_.is_unseen() && state_.started && !state_.is_replica && !files_.in_wal_mode()) TRY(journal_.follow());
   // A WAL beside no database, or an empty one, is left of one that was deleted, or is about to be unlinked. SQLite
   // removes it unread; captured, it would bring the deleted database back.
@@ -121,7 +122,7 @@ Result<bool> WalCapture::drain_with(const WalTail::DrainOptions& options) {
         .kv("database", paths_.name());
   }
   // In a rollback mode the file may be in the middle of a transaction.
-  if (suspect_ && (!state_.started || files_.in_wal_mode())) {
+  if (suspect_ && !recorder_.has_prepared() && (!state_.started || files_.in_wal_mode())) {
     suspect_ = false;
     const Status compared = recorder_.forget_failed(compare_live(state_.current().size_pages));
     if (!compared.ok()) {
@@ -159,8 +160,23 @@ class WalCapture::WalPages final : public PageSource {
   size_t next_ = 0;  // pages are asked for in ascending order
 };
 
+Status WalCapture::capture_withheld() {
+  TRY(files_.tail.peek(withheld_, [this](const WalTail::Transaction& transaction)
+                                      NO_THREAD_SAFETY_ANALYSIS { return capture_transaction(transaction); }));
+  return recorder_.flush();
+}
+
 Status WalCapture::capture_transaction(const WalTail::Transaction& transaction) {
   if (!files_.file) TRY(files_.open());
+  // Where SQLite publishes the prepared transaction nothing differs from it. Where a writer that has not asked
+  // publishes another one in its place, the record below takes it back.
+  std::vector<Pgno> prepared;
+  if (recorder_.has_prepared()) {
+    const bool is_same = transaction.end() == recorder_.prepared_anchor();
+    if (!is_same) prepared = recorder_.prepared_pages();
+    TRY(recorder_.commit_prepared());
+    if (is_same) return {};
+  }
   ChangedPages changed;
   changed.size_after = transaction.size_after();
   changed.page_size = transaction.page_size();
@@ -172,6 +188,11 @@ Status WalCapture::capture_transaction(const WalTail::Transaction& transaction) 
     changed.pgnos.push_back(page.pgno);
   }
   for (; grown <= changed.size_after; ++grown) changed.pgnos.push_back(grown);
+  if (!prepared.empty()) {
+    changed.pgnos.insert(changed.pgnos.end(), prepared.begin(), prepared.end());
+    std::sort(changed.pgnos.begin(), changed.pgnos.end());
+    changed.pgnos.erase(std::unique(changed.pgnos.begin(), changed.pgnos.end()), changed.pgnos.end());
+  }
   changed.replaces = recorder_.size_pages() == 0;
   WalPages source(*this, transaction);
   return recorder_.record(changed, source, transaction.end());

@@ -12,6 +12,7 @@
 
 namespace litefs {
 
+// It has over 30 functions: a WAL is drained for writers, readers, checkpoints and a start, each with other patience.
 class WalCapture {
  public:
   WalCapture(CommittedState& state, OpenFiles& files, WalIndexUse& index, TransactionRecorder& recorder,
@@ -61,6 +62,16 @@ class WalCapture {
   // What a checkpoint has moved into the file without the chain of checksums having told of it.
   Status compare_unchained(std::optional<uint64_t> new_size_bytes);
 
+  // The commit that ends here does not count until it is released, also where no index says so (prepared_commit.h).
+  void withhold(const WalAnchor& end) REQUIRES(capture_mutex) {
+    withheld_ = end;
+    is_withholding_ = true;
+  }
+  bool is_withholding() const { return is_withholding_; }
+  // Makes its record.
+  Status capture_withheld() REQUIRES(capture_mutex);
+  void release_withheld() { is_withholding_ = false; }
+
   // At a start while other processes go on using the files.
   Status take_over() REQUIRES(capture_mutex);
 
@@ -72,7 +83,7 @@ class WalCapture {
 
  private:
   class WalPages;
-  Result<bool> drain_with(const WalTail::DrainOptions& options) REQUIRES(capture_mutex);
+  Result<bool> drain_with(WalTail::DrainOptions options) REQUIRES(capture_mutex);
   bool begins_checkpoint() REQUIRES(capture_mutex);
   void write_behind() REQUIRES(capture_mutex);
   Status drain_for_reader();
@@ -96,6 +107,8 @@ class WalCapture {
   uint64_t written_behind_bytes_ GUARDED_BY(capture_mutex) = 0;  // of the WAL
   Bytes page_ GUARDED_BY(capture_mutex);
   Bytes previous_ GUARDED_BY(capture_mutex);
+  WalAnchor withheld_ GUARDED_BY(capture_mutex);
+  std::atomic<bool> is_withholding_{false};
   std::atomic<bool> application_syncs_{false};
   std::atomic<int> wal_syncs_{0};
   std::atomic<bool> wal_open_{true};  // by an application; where nobody tells of its closing: always

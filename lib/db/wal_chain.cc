@@ -16,6 +16,8 @@ Status WalCapture::wal_opened() {
   wal_open_ = true;
   index_.wal_opened();
   files_.tail.new_user();
+  // Its writer is gone, and the next one recovers what the chain has.
+  if (files_.tail.follows_chain()) release_withheld();
   return {};
 }
 

@@ -204,8 +204,8 @@ Result<WalTail::Outcome> WalTail::deliver_published(const TailDecision& decision
   return outcome;
 }
 
-Status WalTail::deliver_one(Frames& frames, std::vector<Transaction::Page>& pages, Pgno size_after,
-                            const WalAnchor& end, const Deliver& deliver) {
+WalTail::Transaction WalTail::transaction_of(Frames& frames, std::vector<Transaction::Page> pages, Pgno size_after,
+                                             const WalAnchor& end) {
   // The last frame of a page is its image: spilled pages come more than once.
   std::sort(pages.begin(), pages.end(),
             [](const auto& a, const auto& b) { return a.pgno != b.pgno ? a.pgno < b.pgno : a.frame < b.frame; });
@@ -223,6 +223,12 @@ Status WalTail::deliver_one(Frames& frames, std::vector<Transaction::Page>& page
   transaction.wal_ = &frames.wal();
   transaction.buffer_ = frames.window();
   transaction.buffer_first_ = frames.first();
+  return transaction;
+}
+
+Status WalTail::deliver_one(Frames& frames, std::vector<Transaction::Page>& pages, Pgno size_after,
+                            const WalAnchor& end, const Deliver& deliver) {
+  Transaction transaction = transaction_of(frames, std::move(pages), size_after, end);
   Status delivered = deliver(transaction);
   if (delivered.ok()) {
     anchor_ = end;

@@ -69,6 +69,7 @@ class WalTail {
     bool patient = false;  // re-reads torn headers for up to a few milliseconds before it answers kWait
     ChainEnd chain_end = ChainEnd::kUnknown;
     bool syncing = false;  // a sync of the WAL is going on
+    WalAnchor withheld{};  // a commit at the chain's end that does not count, whatever `chain_end` says
   };
 
   WalTail(FileSystem& files, Clock& clock, const DatabasePaths& paths);
@@ -96,6 +97,13 @@ class WalTail {
   Result<Outcome> drain(const Deliver& deliver, const DrainOptions& options);
   // Whether the last drain left a commit at the chain's end that will count in a moment, or did not look for one.
   bool holds_commit() const { return holds_commit_; }
+
+  // The end of the transaction whose commit frame lies at this offset.
+  Result<WalAnchor> commit_at(uint64_t offset_bytes);
+  // Whether the frames behind `commit`, through `end`, only repeat its commit frame.
+  Result<bool> is_padding(const WalAnchor& commit, const WalAnchor& end);
+  // Delivers the frames behind the anchor, through `end`, though they are not published. The anchor stays.
+  Status peek(const WalAnchor& end, const Deliver& deliver);
 
   // Without an index: pages of frames that the WAL's user has written behind the chain's last commit. Most are what a
   // rollback left.
@@ -152,6 +160,8 @@ class WalTail {
   Result<bool> repeats_frame_before(uint32_t frame, ByteView bytes);
   Status look_at_anchor(TailInput& input);
   Result<uint32_t> frames_in_file(const WalHeader& header);
+  static Transaction transaction_of(Frames& frames, std::vector<Transaction::Page> pages, Pgno size_after,
+                                    const WalAnchor& end);
   Status deliver_one(Frames& frames, std::vector<Transaction::Page>& pages, Pgno size_after, const WalAnchor& end,
                      const Deliver& deliver);
   Status build_map();

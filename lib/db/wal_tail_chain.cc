@@ -74,6 +74,7 @@ Result<WalTail::Outcome> WalTail::deliver_chain(const WalAnchor& from, const Del
     if (is_long) chain_not_before_ns_ = now_ns + kRestFactor * (now_ns - began_ns);
     return outcome;
   }
+  if (end == options.withheld) return outcome;
   if (!trust_.accepts(end, options.chain_end, options.syncing, now_ns)) {
     holds_commit_ = !trust_.refuses(end) && !options.syncing;
     return outcome;

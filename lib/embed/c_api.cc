@@ -31,6 +31,7 @@ int result_of(ErrorCode code) {
     case ErrorCode::kUnsupported: return LITEFS_UNSUPPORTED;
     case ErrorCode::kUnavailable: return LITEFS_UNAVAILABLE;
     case ErrorCode::kDiverged: return LITEFS_DIVERGED;
+    case ErrorCode::kOutcomeUnknown:
     case ErrorCode::kTimedOut: return LITEFS_TIMED_OUT;
     case ErrorCode::kCancelled: return LITEFS_CANCELLED;
   }
@@ -87,12 +88,27 @@ int role_of(NodeRole role) {
   switch (role) {
     case NodeRole::kStarting: return LITEFS_ROLE_STARTING;
     case NodeRole::kPrimary: return LITEFS_ROLE_PRIMARY;
+    case NodeRole::kCatchingUp:
+    case NodeRole::kSteppingDown:
     case NodeRole::kReplica: return LITEFS_ROLE_REPLICA;
   }
   return LITEFS_ROLE_STARTING;
 }
 
-const Error kFixedLease(ErrorCode::kUnsupported, "not supported by this lease: the static one has one primary");
+// Waits for the end of what `ask` begins.
+Status ask_roles(NodeAccess& access, const std::string& command,
+                 const std::function<void(RoleRequests&, RoleRequests::Done)>& ask) {
+  const std::shared_ptr<EmbeddedNode> own = access.own_node();
+  if (!own) {
+    return Error(ErrorCode::kUnsupported,
+                 "another process runs the node: ask there, or by 'litefs " + command + " -data DIR'");
+  }
+  const auto ended = std::make_shared<std::promise<Status>>();
+  std::future<Status> end = ended->get_future();
+  ask(own->node().requests(),
+      [ended](const Result<std::string>& done) { ended->set_value(done.ok() ? Status() : done.error()); });
+  return end.get();
+}
 
 }  // namespace
 
@@ -297,20 +313,15 @@ int litefs_lag(litefs_node* node, litefs_int64* lag_ms) {
 }
 
 int litefs_promote(litefs_node* node) {
-  return call(node, [](NodeAccess& self) -> Status {
-    const std::shared_ptr<EmbeddedNode> own = self.own_node();
-    if (!own) {
-      return Error(ErrorCode::kUnsupported,
-                   "another process runs the node: promote it there, or by 'litefs promote -data DIR'");
-    }
-    auto promoted = std::make_shared<std::promise<Status>>();
-    own->node().promote(false, [promoted](const Status& done) { promoted->set_value(done); });
-    return promoted->get_future().get();
-  });
+  const auto ask = [](RoleRequests& roles, RoleRequests::Done done) { roles.promote(false, done); };
+  return call(node, [&](NodeAccess& self) { return ask_roles(self, "promote", ask); });
 }
 
-int litefs_handoff(litefs_node* node, const char*) {
-  return call(node, [](NodeAccess&) -> Status { return kFixedLease; });
+int litefs_handoff(litefs_node* node, const char* host_name) {
+  const auto ask = [=](RoleRequests& roles, RoleRequests::Done done) {
+    roles.hand_off(host_name ? host_name : "", done);
+  };
+  return call(node, [&](NodeAccess& self) { return ask_roles(self, "handoff", ask); });
 }
 
 int litefs_on_role(litefs_node* node, litefs_role_function told, void* context) {
@@ -319,12 +330,12 @@ int litefs_on_role(litefs_node* node, litefs_role_function told, void* context) 
       node->events().on_role(nullptr);
       return {};
     }
-    using Role = std::pair<NodeRole, std::string>;
+    using Role = std::pair<int, std::string>;
     node->events().on_role([&self, told, context, last = std::make_shared<std::optional<Role>>()] {
-      Role now(self.role(), self.primary_hostname());
+      Role now(role_of(self.role()), self.primary_hostname());
       if (*last == now) return;
       *last = std::move(now);
-      told(context, role_of((*last)->first), (*last)->second.c_str());
+      told(context, (*last)->first, (*last)->second.c_str());
     });
     return {};
   });

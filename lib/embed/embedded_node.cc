@@ -32,7 +32,7 @@ Result<std::unique_ptr<EmbeddedNode>> EmbeddedNode::open(const Options& options,
   const OtherProcesses others = TRY(context.taken());
   self->node_->set_front_end(self.get());
   TRY(self->node_->open_databases(others.clients || others.orphans));
-  if (others.clients && self->node_->is_primary()) self->follow_all();
+  if (others.clients && self->node_->may_capture()) self->follow_all();
   TRY(self->node_->serve());
   return self;
 }
@@ -77,13 +77,6 @@ void EmbeddedNode::cancel_waits() {
   changed_.notify_all();
 }
 
-Error EmbeddedNode::read_only() {
-  const std::string hostname = node_->primary_hostname();
-  const std::string url = node_->primary_url();
-  return Error(ErrorCode::kReadOnly,
-               "this node is a replica; the primary is " + (hostname.empty() ? url : hostname + " (" + url + ")"));
-}
-
 Result<bool> EmbeddedNode::index_in_use(const std::string& name) {
   std::unique_ptr<File> index = TRY(files_.open_if_there(root_ + "/" + name + "-shm", OpenMode::kReadOnly));
   return index ? index->is_locked(kDmsByte, 1) : Result<bool>(false);
@@ -118,13 +111,12 @@ Result<std::unique_ptr<LockClient>> EmbeddedNode::lock_client(const std::string&
   return direct_lock_client(files_, root_ + "/" + name);
 }
 
-Result<std::shared_ptr<Database>> EmbeddedNode::wait_readable(const std::string& name,
-                                                              std::chrono::milliseconds timeout) {
+Status EmbeddedNode::wait_readable(const std::string& name, std::chrono::milliseconds timeout) {
   const auto until = std::chrono::steady_clock::now() + timeout;
   for (;;) {
     const uint64_t seen = TRY(changes());
     std::shared_ptr<Database> database = node_->store().find(name);
-    if (database && database->readable()) return database;
+    if (database && (database->readable() || (database->captures() && database->exists()))) return {};
     const DatabaseInfo info = database ? database->info() : DatabaseInfo();
     if (info.state == DatabaseState::kStopped) return stopped(info);
     const bool missing = !database || (info.size_pages == 0 && info.state == DatabaseState::kReady);
@@ -140,7 +132,7 @@ Result<std::shared_ptr<Database>> EmbeddedNode::wait_readable(const std::string&
 
 Status EmbeddedNode::delete_database(const std::string& name) {
   TRY(check_database_name(name));
-  if (!node_->is_primary()) return read_only();
+  if (!node_->takes_writes()) return node_->read_only();
   std::shared_ptr<Database> database = node_->store().find(name);
   if (!database) return no_database(name);
   const DatabaseInfo info = database->info();

@@ -45,14 +45,12 @@ class EmbeddedNode final : private FrontEnd {
 
   // From here on every wait ends with kCancelled.
   void cancel_waits();
-  // "this node is a replica; the primary is HOST"
-  Error read_only();
   // Whether any process has this database's -shm mapped.
   Result<bool> index_in_use(const std::string& name);
 
   // Waits until a replica's database is shown (first_sync.h). kNotFound: the node is ready and has no database of this
   // name; kBusy: the database was not shown in time; kIo: it is stopped.
-  Result<std::shared_ptr<Database>> wait_readable(const std::string& name, std::chrono::milliseconds timeout);
+  Status wait_readable(const std::string& name, std::chrono::milliseconds timeout);
   // Records the deletion and removes the files. kNotFound; kReadOnly: on a replica; kBusy: processes have the database
   // open, and the message names them.
   Status delete_database(const std::string& name) override;
@@ -83,7 +81,10 @@ class EmbeddedNode final : private FrontEnd {
   void begins_capture(const std::shared_ptr<Database>& database) override;
   bool has_users() override;
   void position_moved(const std::string& name) override;
-  void role_changed() override { listener_.role_changed(); }
+  void role_changed() override {
+    note_change();
+    listener_.role_changed();
+  }
   void became_ready() override { note_change(); }
 
   NodeListener& listener_;

@@ -14,16 +14,24 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "config/durability.h"
 #include "sqlite/file_name.h"
 
 namespace litefs {
+
+// A transaction whose pages are all written.
+struct CommitCall {
+  FileName file;  // -wal, the journal that is about to be final, or the super-journal that is about to be unlinked
+  uint64_t frame_offset = 0;               // of the commit frame in -wal
+  std::optional<Durability> durability{};  // the connection's own
+};
 
 class FileGate {
  public:
   virtual ~FileGate() = default;
 
   // Whether a connection may take a writer's lock. kReadOnly: "this node is a replica; the primary is HOST"; kIo: the
-  // database is stopped, and what is committed would not be captured.
+  // database is stopped, and what is committed would not be captured; kBusy: writes pause.
   virtual Status may_write() = 0;
 
   // A connection opens the database. `create`: the database does not exist, and is to be made.
@@ -46,6 +54,9 @@ class FileGate {
   // A connection is about to play back a journal whose writer is dead. Waits for an owner that is still ending that
   // journal's transaction. The journal may be gone afterwards.
   virtual Status before_playback() = 0;
+
+  // Waits until the commit may come about, or refuses it (node/commit_gate.h). Comes before the calls below.
+  virtual Status before_commit(const CommitCall& call) = 0;
 
   // These answer whether SQLite's call has been done.
   virtual Result<bool> before_write(FileKind kind, uint64_t offset_bytes, ByteView data) = 0;

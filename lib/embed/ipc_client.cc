@@ -26,7 +26,7 @@ bool is_any_of(const IpcMessage& message) {
 // Whether the owner changes a file for the request, or relies on a file's present content.
 bool changes_files(const IpcMessage& message) {
   return is_any_of<ipc::WriteJournal, ipc::TruncateJournal, ipc::ResizeDatabase, ipc::SyncDatabase, ipc::ResizeWal,
-                   ipc::SyncWal, ipc::Unlink, ipc::BeforePlayback, ipc::DeleteDatabase>(message);
+                   ipc::SyncWal, ipc::Unlink, ipc::BeforePlayback, ipc::BeforeCommit, ipc::DeleteDatabase>(message);
 }
 
 // Whether the connection that asks is closing.
@@ -129,6 +129,8 @@ Result<Bytes> IpcClient::call(const IpcRequest& request) {
 Status IpcClient::take_state() {
   IpcState state = TRY(decode_ipc_state(TRY(call({ipc::GetState()}))));
   MutexLock lock(mutex_);
+  may_capture_ = state.may_capture;
+  asks_commits_ = state.asks_commits;
   role_ = state.role;
   any_stopped_ = !state.stopped.empty();
   state_ = std::move(state);

@@ -24,6 +24,8 @@ class IpcClient {
   const std::string& address() const { return address_; }
   // The role, the primary's name and the stopped databases, as the last event had them.
   NodeRole role() const { return role_; }
+  bool may_capture() const { return may_capture_; }
+  bool asks_commits() const { return asks_commits_; }
   std::string primary_hostname();
   // What the owner's options say.
   bool is_candidate();
@@ -55,6 +57,8 @@ class IpcClient {
   std::string address_;
   std::unique_ptr<LocalChannel> events_;
   std::atomic<NodeRole> role_{NodeRole::kStarting};
+  std::atomic<bool> may_capture_{false};
+  std::atomic<bool> asks_commits_{false};
   std::atomic<bool> any_stopped_{false};
   std::atomic<bool> silent_{false};  // the owner has left a call unanswered, and answered none since
 

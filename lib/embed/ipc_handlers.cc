@@ -10,6 +10,9 @@
 namespace litefs {
 namespace {
 
+template <class Message, class... Messages>
+constexpr bool kIsAnyOf = (std::is_same_v<Message, Messages> || ...);
+
 Bytes encode_true() { return Bytes{1}; }
 
 Bytes encoded(const Position& position) {
@@ -22,7 +25,11 @@ Bytes encoded(const Position& position) {
 Bytes state_of(EmbeddedNode& node) {
   IpcState state;
   state.role = node.node().role();
-  state.candidate = node.node().is_configured_primary();
+  state.candidate = node.node().is_configured_candidate();
+  state.may_capture = node.node().may_capture();
+  const Options& options = node.node().options();
+  state.asks_commits = options.lease.elects() || !options.durability.is_all_async() ||
+                       state.role != NodeRole::kPrimary || node.node().commits().has_waited();
   state.primary_hostname = node.node().primary_hostname();
   for (const std::shared_ptr<Database>& database : node.node().store().all()) {
     if (database->state() != DatabaseState::kStopped) continue;
@@ -55,12 +62,15 @@ class FileCall {
     if (auto database = gate_.database(); database.ok()) database.value()->wal().note_application_sync();
   }
 
-  // A client of a replica asks for no more than its ReplicaGate hands on.
+  bool is_captured() { return gate_.is_primary(); }
+
+  // As ReplicaGate has it. The client may not know yet that the database is a replica's.
   template <class Message>
   Result<Bytes> run_on_replica(const Message& message) {
-    if (std::is_same_v<Message, ipc::OpenDatabase> || std::is_same_v<Message, ipc::BeforeCheckpoint>)
-      return run(message);
-    return gate_.read_only();
+    if (kIsAnyOf<Message, ipc::OpenDatabase, ipc::BeforeCheckpoint>) return run(message);
+    if (kIsAnyOf<Message, ipc::BeforeCommit, ipc::WriteJournal, ipc::TruncateJournal, ipc::Unlink>)
+      return gate_.read_only();
+    return Bytes();
   }
 
   Result<Bytes> run(const ipc::OpenDatabase& message) { return done(gate_.open(message.create)); }
@@ -134,14 +144,8 @@ class FileCall {
       return {};
     };
     if (name_.kind == FileKind::kJournal) return end_journal(ask, [&] { return remove(message.syncs_directory); });
-    // Each of the transaction's databases is protected as in end_journal().
     std::list<MutexLock> locks;
-    if (name_.kind == FileKind::kSuperJournal) {
-      for (const std::shared_ptr<Database>& member : TRY(node_.node().store().group_members(name_.text()))) {
-        locks.emplace_back(member->client_end());
-        TRY(check_client(*member));
-      }
-    }
+    if (name_.kind == FileKind::kSuperJournal) TRY(protect_journals(locks));
     TRY(ask());
     // The client removes the WAL itself, while it has the lock. Afterwards another process may have a new WAL open.
     if (name_.kind == FileKind::kWal) return Bytes{0};
@@ -149,7 +153,42 @@ class FileCall {
     return encode_true();
   }
 
+  Result<Bytes> run(const ipc::BeforeCommit& message) {
+    CommitCall call{.file = name_, .frame_offset = message.frame_offset};
+    if (!message.durability.empty()) TRY(call.durability.emplace().set_words(message.durability));
+    // The next writer overwrites the frames of a client that has died, without asking.
+    if (name_.kind == FileKind::kWal) return done(gate_.commit(call, [this] { return check_wal_writer(); }));
+    std::list<MutexLock> locks;
+    TRY(protect_journals(locks));
+    return done(gate_.before_commit(call));
+  }
+
  private:
+  // Each of the transaction's databases, as in end_journal().
+  Status protect_journals(std::list<MutexLock>& locks) {
+    std::vector<std::shared_ptr<Database>> members;
+    if (name_.kind == FileKind::kSuperJournal) {
+      members = TRY(node_.node().store().group_members(name_.text()));
+    } else {
+      members.push_back(TRY(gate_.database()));
+    }
+    for (const std::shared_ptr<Database>& member : members) {
+      locks.emplace_back(member->client_end());
+      TRY(check_client(*member));
+    }
+    return {};
+  }
+
+  // It has WAL_WRITE, or the whole database.
+  Status check_wal_writer() {
+    for (const FileKind kind : {FileKind::kShm, FileKind::kDatabase}) {
+      const std::string path = node_.root() + "/" + FileName{name_.database, kind}.text();
+      const std::unique_ptr<File> file = TRY(node_.files().open_if_there(path, OpenMode::kReadOnly));
+      if (file && TRY(is_written_by(*file, client_))) return {};
+    }
+    return Error(ErrorCode::kBusy, "process " + std::to_string(client_) + " has ended within its commit");
+  }
+
   static Result<Bytes> done(const Status& status) { return status.ok() ? Result<Bytes>(Bytes()) : status.error(); }
 
   Status resize(FileKind kind, uint64_t size_bytes) {
@@ -235,7 +274,7 @@ Result<Bytes> handle_request(EmbeddedNode& node, const IpcRequest& request, pid_
           const FileName name = FileName::parse(message.file);
           TRY(check_database_name(name.database));
           FileCall call(node, name, client);
-          if (!node.node().is_primary()) return call.run_on_replica(message);
+          if (!call.is_captured()) return call.run_on_replica(message);
           if (request.synced) call.note_sync();
           return call.run(message);
         } else {

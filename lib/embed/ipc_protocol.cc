@@ -97,7 +97,7 @@ Result<PeerStatus> get_peer(ByteReader& in) {
 
 Result<NodeRole> get_role(ByteReader& in) {
   const uint8_t role = TRY(in.u8());
-  if (role > static_cast<uint8_t>(NodeRole::kReplica)) return corrupt("an unknown role");
+  if (role > static_cast<uint8_t>(NodeRole::kSteppingDown)) return corrupt("an unknown role");
   return static_cast<NodeRole>(role);
 }
 
@@ -211,6 +211,8 @@ Bytes encode(const IpcState& state) {
   ByteWriter out(message);
   out.u8(static_cast<uint8_t>(state.role));
   out.u8(state.candidate);
+  out.u8(state.may_capture);
+  out.u8(state.asks_commits);
   out.string(state.primary_hostname);
   out.varint(state.stopped.size());
   for (const auto& [name, why] : state.stopped) {
@@ -225,6 +227,8 @@ Result<IpcState> decode_ipc_state(ByteView bytes) {
   IpcState state;
   state.role = TRY(get_role(in));
   state.candidate = TRY(in.u8()) != 0;
+  state.may_capture = TRY(in.u8()) != 0;
+  state.asks_commits = TRY(in.u8()) != 0;
   state.primary_hostname = TRY(in.string(kTextBytesMax));
   for (uint64_t left = TRY(in.varint()); left > 0; --left) {
     std::string name = TRY(in.string(kTextBytesMax));

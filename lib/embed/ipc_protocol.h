@@ -11,7 +11,7 @@
 // The bytes, in ByteWriter's terms. Request: u8 which of IpcMessage's structs (from 0), u8 1 where files were synced
 // since the last request, the struct's fields: strings, numbers as varint, yes and no as u8, a position as le64 epoch,
 // le64 TXID and le64 checksum. Reply: u8 0, then the answer; or u8 1 + ErrorCode, string message. Hello: string
-// "litefs-client 7", u8 kind; its reply: string address. Both ends are of one version: the hello's text changes with
+// "litefs-client 8", u8 kind; its reply: string address. Both ends are of one version: the hello's text changes with
 // every change of any of this. Neither end trusts the other's lengths. Thread rule: plain values.
 #pragma once
 
@@ -28,7 +28,7 @@
 
 namespace litefs {
 
-inline constexpr const char* kIpcHello = "litefs-client 7";
+inline constexpr const char* kIpcHello = "litefs-client 8";
 inline constexpr size_t kIpcRequestBytesMax = 1u << 20;
 inline constexpr size_t kIpcReplyBytesMax = 64u << 20;
 
@@ -151,14 +151,21 @@ struct BeforePlayback {
   std::string file;
   static auto fields(auto& self) { return std::tie(self.file); }
 };
+struct BeforeCommit {
+  std::string file;
+  uint64_t frame_offset = 0;
+  std::string durability;  // Durability::words(); empty: as configured
+  static auto fields(auto& self) { return std::tie(self.file, self.frame_offset, self.durability); }
+};
 
 }  // namespace ipc
 
-using IpcMessage = std::variant<ipc::GetState, ipc::GetStatus, ipc::GetPosition, ipc::GetPositions, ipc::WaitPosition,
-                                ipc::FollowPositions, ipc::DeleteDatabase, ipc::OpenDatabase, ipc::WalOpened,
-                                ipc::IndexMapped, ipc::IndexUnmapped, ipc::BeforeIndexUnlink, ipc::WriteJournal,
-                                ipc::TruncateJournal, ipc::BeforeCheckpoint, ipc::ResizeDatabase, ipc::SyncDatabase,
-                                ipc::ResizeWal, ipc::SyncWal, ipc::Unlink, ipc::WalUnlinked, ipc::BeforePlayback>;
+using IpcMessage =
+    std::variant<ipc::GetState, ipc::GetStatus, ipc::GetPosition, ipc::GetPositions, ipc::WaitPosition,
+                 ipc::FollowPositions, ipc::DeleteDatabase, ipc::OpenDatabase, ipc::WalOpened, ipc::IndexMapped,
+                 ipc::IndexUnmapped, ipc::BeforeIndexUnlink, ipc::WriteJournal, ipc::TruncateJournal,
+                 ipc::BeforeCheckpoint, ipc::ResizeDatabase, ipc::SyncDatabase, ipc::ResizeWal, ipc::SyncWal,
+                 ipc::Unlink, ipc::WalUnlinked, ipc::BeforePlayback, ipc::BeforeCommit>;
 
 struct IpcRequest {
   IpcMessage message;
@@ -179,6 +186,8 @@ Result<IpcConnection> decode_hello(ByteView message);
 struct IpcState {
   NodeRole role = NodeRole::kStarting;
   bool candidate = false;  // what the owner's options say
+  bool may_capture = false;   // Node's
+  bool asks_commits = false;  // each commit is to send BeforeCommit
   std::string primary_hostname;
   std::vector<std::pair<std::string, std::string>> stopped;  // name, why
 };

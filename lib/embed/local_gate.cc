@@ -34,30 +34,46 @@ void LocalGate::notify_commit(const std::shared_ptr<Database>& database) {
   }
 }
 
+bool LocalGate::is_primary() {
+  if (const Database* opened = opened_) return node_.node().captures(*opened);
+  const Result<std::shared_ptr<Database>> database = this->database();
+  return database.ok() ? node_.node().captures(*database.value()) : node_.node().is_primary();
+}
+
+bool LocalGate::asks_commits() {
+  Database* const opened = opened_;
+  return !opened || node_.node().commits().must_ask(*opened);
+}
+
 Status LocalGate::may_write() {
+  if (!node_.node().takes_writes()) return read_only();
   std::shared_ptr<Database> database = TRY(this->database());
   if (database->state() != DatabaseState::kStopped) return {};
   return Error(ErrorCode::kIo, "it is stopped: " + database->info().detail);
 }
 
-Error LocalGate::read_only() { return node_.read_only(); }
+// A writer's busy handler waits out what passes: a commit in doubt, a handoff that may be taken back.
+Error LocalGate::read_only() {
+  const Error why = node_.node().read_only();
+  return node_.node().commits().has_lease() ? Error(ErrorCode::kBusy, "writes pause: " + why.message()) : why;
+}
 
 // ---- opening ----
 
 Status LocalGate::open(bool create) {
-  std::shared_ptr<Database> database;
-  if (is_primary()) {
-    TRY(may_open_on_primary(create));
-    database = node_.node().store().find(name_);
-    database->files().permissions.refresh();  // without a mount nothing tells of a chmod
-  } else {
-    Result<std::shared_ptr<Database>> readable = node_.wait_readable(name_, kReadableMax);
-    if (!readable.ok()) {
+  const auto on_primary = [&] { return create ? node_.node().is_primary() : is_primary(); };
+  if (!on_primary()) {
+    const Status readable = node_.wait_readable(name_, kReadableMax);
+    if (!readable.ok() && !on_primary()) {
       const bool makes = create && readable.error().code() == ErrorCode::kNotFound;
       return makes ? readable.error().with_context(read_only().message()) : readable.error();
     }
-    database = readable.value();
   }
+  // The node may have been elected meanwhile.
+  if (on_primary()) TRY(may_open_on_primary(create));
+  std::shared_ptr<Database> database = TRY(this->database());
+  opened_ = database.get();
+  if (is_primary()) database->files().permissions.refresh();  // without a mount nothing tells of a chmod
   if (who_ == For::kClient && is_primary()) {
     database->journal().set_writes_unseen(true);
     node_.node().watch_commits(database);
@@ -74,7 +90,7 @@ Status LocalGate::may_open_on_primary(bool create) {
   std::shared_ptr<Database> database = node.store().find(name_);
   if (create) TRY(node_.files().make_directories(directory_of(node_.root() + "/" + name_)));
   const bool is_new = !database || database->state() == DatabaseState::kOpening;
-  if (create && (is_new || node.is_being_promoted())) {
+  if (create && (is_new || database->is_replica())) {
     database = TRY(node.create_database(name_));
   }
   if (!database) return Error(ErrorCode::kNotFound, "there is no such database");
@@ -136,6 +152,19 @@ Status LocalGate::before_playback() {
   if (!database.ok()) return {};
   MutexLock ended(database.value()->client_end());
   return database.value()->gate().before_playback();
+}
+
+Status LocalGate::before_commit(const CommitCall& call) { return commit(call, nullptr); }
+
+Status LocalGate::commit(const CommitCall& call, std::function<Status()> check_writer) {
+  CommitGate::Request request{.point = {.check_writer = std::move(check_writer)}, .durability = call.durability};
+  if (call.file.kind == FileKind::kSuperJournal) return node_.node().commits().commit_group(call.file.text(), request);
+  if (call.file.kind == FileKind::kWal) request.point.frame_offset = call.frame_offset;
+  const std::shared_ptr<Database> database = TRY(this->database());
+  TRY(node_.node().commits().commit(database, request));
+  // The wait may have taken longer than the WAL was followed.
+  if (call.file.kind == FileKind::kWal && !signal()) node_.node().follow_tail(database);
+  return {};
 }
 
 Result<bool> LocalGate::before_write(FileKind kind, uint64_t offset_bytes, ByteView data) {

@@ -14,13 +14,15 @@
 
 namespace litefs {
 
+// It has over 30 functions, as each call of SQLite that matters is one.
 class LocalGate final : public OwnerGate {
  public:
   // Whose connections the gate serves. Those of this process tell of each commit; the files of clients are watched.
   enum class For { kThisProcess, kClient };
   LocalGate(EmbeddedNode& node, std::string name, For who) : node_(node), name_(std::move(name)), who_(who) {}
 
-  bool is_primary() override { return node_.node().is_primary(); }
+  bool is_primary() override;
+  bool asks_commits() override;
   Error read_only() override;
   Status may_write() override;
   Status open(bool create) override;
@@ -32,6 +34,7 @@ class LocalGate final : public OwnerGate {
   void checkpoint_begins() override { checkpoint_ = Checkpoint::kBegun; }
   void checkpoint_ended() override { checkpoint_ = Checkpoint::kNone; }
   Status before_playback() override;
+  Status before_commit(const CommitCall& call) override;
   Result<bool> before_write(FileKind kind, uint64_t offset_bytes, ByteView data) override;
   Result<bool> before_resize(FileKind kind, uint64_t size_bytes) override;
   Result<bool> before_unlink(const FileName& file, bool sync) override;
@@ -43,6 +46,8 @@ class LocalGate final : public OwnerGate {
   void write_unlocked() override;
   void commit_frame_written() override;
 
+  // before_commit(), with CommitPoint::check_writer.
+  Status commit(const CommitCall& call, std::function<Status()> check_writer);
   // kNotFound: the node has no database of this name.
   Result<std::shared_ptr<Database>> database();
 
@@ -55,6 +60,7 @@ class LocalGate final : public OwnerGate {
   EmbeddedNode& node_;
   const std::string name_;
   const For who_;
+  std::atomic<Database*> opened_{nullptr};  // database_, for what each call asks
   std::atomic<bool> write_locked_{false};
   // SQLite's locks keep it to one connection. It moves nothing that was committed after it had begun: so the database
   // is asked before the first page that it writes, and not before each.
@@ -63,7 +69,7 @@ class LocalGate final : public OwnerGate {
 
   Mutex mutex_;
   std::shared_ptr<Database> database_ GUARDED_BY(mutex_);
-  std::shared_ptr<CommitSignal> signal_ GUARDED_BY(mutex_);  // on a primary
+  std::shared_ptr<CommitSignal> signal_ GUARDED_BY(mutex_);
 };
 
 }  // namespace litefs

@@ -16,11 +16,11 @@ constexpr std::chrono::milliseconds kRetryPause{20};
 constexpr std::chrono::milliseconds kFailurePause{500};
 
 using SteadyClock = std::chrono::steady_clock;
-using Positions = std::vector<std::pair<std::string, Position>>;
+using PositionList = std::vector<std::pair<std::string, Position>>;
 
 // Of all databases.
-Result<Positions> all_positions(const NodeOwner& owner) {
-  Positions positions;
+Result<PositionList> all_positions(const NodeOwner& owner) {
+  PositionList positions;
   if (owner.node) {
     for (const auto& database : owner.node->node().store().all()) {
       positions.emplace_back(database->name(), database->position());
@@ -186,7 +186,7 @@ void NodeAccess::tell_positions() {
   if (!follows_) return;
   const NodeOwner owner = owner_.get();
   if (!owner) return;
-  const Result<Positions> positions = all_positions(owner);
+  const Result<PositionList> positions = all_positions(owner);
   if (!positions.ok()) return;
   for (const auto& [name, position] : positions.value()) {
     Position& told = told_[name];

@@ -32,6 +32,7 @@
 
 namespace litefs {
 
+// It has over 30 functions: it is the facade of the C interface, with one for each of its calls.
 class NodeAccess final : private NodeListener {
  public:
   static constexpr std::chrono::milliseconds kOwnerMax{30'000};
@@ -43,6 +44,7 @@ class NodeAccess final : private NodeListener {
   void end();
 
   DeferredCloseFileSystem& files() { return files_; }
+  const Options& options() const { return options_; }
   const Log& log() const { return log_; }
   // DATA/db, without symbolic links.
   const std::string& root() const { return directory_->root(); }

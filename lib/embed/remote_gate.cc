@@ -21,9 +21,13 @@ Result<bool> RemoteGate::ask_to_do(IpcMessage message) {
   return !done.empty() && done[0] != 0;
 }
 
-Status RemoteGate::may_write() { return client_->check_running(name_); }
+Status RemoteGate::may_write() {
+  if (client_->role() != NodeRole::kPrimary) return read_only();
+  return client_->check_running(name_);
+}
 
 Error RemoteGate::read_only() {
+  if (client_->role() == NodeRole::kSteppingDown) return Error(ErrorCode::kBusy, "writes pause: this node steps down");
   const std::string hostname = client_->primary_hostname();
   return Error(ErrorCode::kReadOnly,
                "this node is a replica; the primary is " + (hostname.empty() ? "not known" : hostname));
@@ -50,6 +54,10 @@ Status RemoteGate::before_index_unlink() { return tell(ipc::BeforeIndexUnlink{fi
 
 Status RemoteGate::before_playback() { return tell(ipc::BeforePlayback{file(FileKind::kJournal)}); }
 
+Status RemoteGate::before_commit(const CommitCall& call) {
+  return tell(ipc::BeforeCommit{call.file.text(), call.frame_offset, call.durability ? call.durability->words() : ""});
+}
+
 Result<bool> RemoteGate::before_write(FileKind kind, uint64_t offset_bytes, ByteView data) {
   if (kind == FileKind::kJournal) return before_journal_write(offset_bytes, data);
   // Asked once for each checkpoint, which moves nothing that was committed after it had begun.
@@ -61,12 +69,13 @@ Result<bool> RemoteGate::before_write(FileKind kind, uint64_t offset_bytes, Byte
 
 // The owner is not asked when a journal begins: it finds the journal at the transaction's end. It must know of a
 // journal that takes the place of another one that was not final, of an end by zeroes, and of the super-journal's name.
+// Where commits wait it may have to refuse any, as an earlier one is in doubt.
 Result<bool> RemoteGate::before_journal_write(uint64_t offset_bytes, ByteView data) {
   bool tells = ends_super_name(offset_bytes, data);
   if (tells) names_super_ = true;
   const bool header = offset_bytes == 0 && !data.empty();
   if (header && data.size() >= kJournalHeaderBytes) {
-    tells = tells || !journal_is_begun(data) || TRY(journal_is_hot(files_, journal_path_));
+    tells = tells || !journal_is_begun(data) || asks_commits() || TRY(journal_is_hot(files_, journal_path_));
   }
   bool done = false;
   if (tells) {

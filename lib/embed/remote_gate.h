@@ -15,6 +15,7 @@
 
 namespace litefs {
 
+// It has over 30 functions, as each call of SQLite that matters is one.
 class RemoteGate final : public OwnerGate {
  public:
   // `root`: DATA/db. `index_users`: how many connections of this process have -shm mapped; some since before this
@@ -27,7 +28,8 @@ class RemoteGate final : public OwnerGate {
         journal_path_(root + "/" + FileName{name, FileKind::kJournal}.text()),
         index_users_(std::move(index_users)) {}
 
-  bool is_primary() override { return client_->role() == NodeRole::kPrimary; }
+  bool is_primary() override { return client_->may_capture(); }
+  bool asks_commits() override { return client_->asks_commits(); }
   Error read_only() override;
   Status may_write() override;
   Status open(bool create) override;
@@ -42,6 +44,7 @@ class RemoteGate final : public OwnerGate {
   }
   void checkpoint_ended() override {}
   Status before_playback() override;
+  Status before_commit(const CommitCall& call) override;
   Result<bool> before_write(FileKind kind, uint64_t offset_bytes, ByteView data) override;
   Result<bool> before_resize(FileKind kind, uint64_t size_bytes) override;
   Result<bool> before_unlink(const FileName& file, bool sync) override;

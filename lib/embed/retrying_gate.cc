@@ -144,6 +144,21 @@ Status RetryingGate::before_playback() {
   return with_gate([](FileGate& gate) { return gate.before_playback(); });
 }
 
+Status RetryingGate::before_commit(const CommitCall& call) {
+  const std::shared_ptr<OwnerGate> last = current_gate();
+  if (last && !call.durability && call.file.kind != FileKind::kSuperJournal && !last->asks_commits()) return {};
+  bool may_be_sent = false;
+  const Status passed = with_gate([&](FileGate& gate) {
+    const Status answer = gate.before_commit(call);
+    if (!answer.ok() && answer.error().code() == ErrorCode::kCancelled) may_be_sent = true;
+    return answer;
+  });
+  if (passed.ok() || !may_be_sent) return passed;
+  return Error(
+      ErrorCode::kOutcomeUnknown,
+      "the outcome of the commit is unknown, as the process that ran the node has ended: " + passed.error().message());
+}
+
 Result<bool> RetryingGate::before_write(FileKind kind, uint64_t offset_bytes, ByteView data) {
   return with_gate([&](FileGate& gate) { return gate.before_write(kind, offset_bytes, data); });
 }

@@ -31,6 +31,7 @@ class RetryingGate final : public FileGate {
   void checkpoint_begins() override;
   void checkpoint_ended() override;
   Status before_playback() override;
+  Status before_commit(const CommitCall& call) override;
   Result<bool> before_write(FileKind kind, uint64_t offset_bytes, ByteView data) override;
   Result<bool> before_resize(FileKind kind, uint64_t size_bytes) override;
   Result<bool> before_unlink(const FileName& file, bool sync) override;

@@ -1,5 +1,5 @@
 // A gate for each of a node's roles. LocalGate and RemoteGate say what SQLite's calls mean on a primary. ReplicaGate
-// stands in for both on a replica. A caller asks for the role's gate at each call, as a replica may become the primary
+// stands in for both on a replica. A caller asks for the role's gate at each call, as the role may change
 // under open connections.
 //
 // Thread rule: any thread.
@@ -18,6 +18,7 @@ class ReplicaGate final : public FileGate {
 
   // Refused.
   Status may_write() override;
+  Status before_commit(const CommitCall&) override { return may_write(); }
   Result<bool> before_unlink(const FileName& file, bool sync) override;
 
   // The owner has a say: it shows a database when that is whole, and syncs the log when a checkpoint syncs the WAL.
@@ -53,7 +54,10 @@ class OwnerGate : public FileGate {
  public:
   FileGate& in_role();
 
+  // Whether the database is captured, or may be.
   virtual bool is_primary() = 0;
+  // False: before_commit() would pass at once, where the connection has no durability of its own.
+  virtual bool asks_commits() = 0;
   // What a writer is told on a replica.
   virtual Error read_only() = 0;
 

@@ -14,13 +14,20 @@ WorkerPool::WorkerPool(std::string name, size_t threads) : name_(std::move(name)
 
 WorkerPool::~WorkerPool() { stop(); }
 
-void WorkerPool::post(std::function<void()> job) {
+bool WorkerPool::try_post(std::function<void()>& job) {
   {
     MutexLock lock(mutex_);
-    if (stopping_) return;
+    if (stopping_) return false;
     queue_.push_back(std::move(job));
   }
   wake_.notify_one();
+  return true;
+}
+
+void WorkerPool::post(std::function<void()> job) { try_post(job); }
+
+void WorkerPool::post_or_run(std::function<void()> job) {
+  if (!try_post(job)) job();
 }
 
 void WorkerPool::stop() {

@@ -23,10 +23,13 @@ class WorkerPool {
   WorkerPool& operator=(const WorkerPool&) = delete;
 
   void post(std::function<void()> job);
+  // For a job that somebody waits for: behind stop() it runs on the caller's thread.
+  void post_or_run(std::function<void()> job);
   // Runs what is queued, then ends the threads. Idempotent.
   void stop();
 
  private:
+  bool try_post(std::function<void()>& job);
   void run(size_t index);
 
   std::string name_;

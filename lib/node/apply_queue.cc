@@ -31,6 +31,8 @@ void ApplyQueue::end_session() {
 void ApplyQueue::forget_records() {
   records_.clear();
   bytes_ = 0;
+  has_news_ = false;
+  sync_ = TxId();
   partial_ = Bytes();
   large_ = false;
 }
@@ -38,10 +40,17 @@ void ApplyQueue::forget_records() {
 bool ApplyQueue::add_record(Bytes record) {
   bytes_ += record.size();
   records_.push_back(std::move(record));
-  return records_.size() == 1;
+  return !std::exchange(has_news_, true);
+}
+
+bool ApplyQueue::add(const wire::Commit& commit) {
+  commit_ = commit.commit;
+  sync_ = std::max(sync_, commit.sync);
+  return !std::exchange(has_news_, true);
 }
 
 bool ApplyQueue::add(const IncomingPiece& piece) {
+  if (piece.ends) commit_ = piece.committed ? std::nullopt : std::optional(piece.commit.value_or(TxId()));
   if (piece.begins && piece.ends) return add_record(Bytes(piece.bytes.begin(), piece.bytes.end()));
   if (piece.begins) {
     flush();
@@ -57,22 +66,34 @@ bool ApplyQueue::add(const IncomingPiece& piece) {
   }
   auto bytes = std::make_shared<Bytes>(piece.bytes.begin(), piece.bytes.end());
   run({.bytes = bytes->size(), .through = large_through_, .brings_data = true},
-      [bytes, ends = piece.ends](Database& database) -> Status {
+      [bytes, ends = piece.ends, commit = commit_](Database& database) -> Status {
         TRY(database.records().append_large(*bytes));
-        return ends ? database.records().finish_large() : Status();
+        return ends ? database.records().finish_large(commit) : Status();
       });
   return false;
 }
 
 void ApplyQueue::flush() {
-  if (records_.empty() || is_broken()) return;
+  if (!std::exchange(has_news_, false) || is_broken()) return;
   auto records = std::make_shared<std::vector<Bytes>>(std::exchange(records_, {}));
   Load load{.bytes = std::exchange(bytes_, 0), .brings_data = true};
-  // A record that does not decode is refused by apply().
-  if (Result<RecordHeader> last = decode_record_header(records->back()); last.ok()) {
-    load.through = last.value().txid_last;
+  load.through = load.durable = std::exchange(sync_, TxId());
+  if (!records->empty()) {
+    // A record that does not decode is refused by apply().
+    const Result<RecordHeader> last = decode_record_header(records->back());
+    if (last.ok()) load.through = last.value().txid_last;
   }
-  run(load, [records](Database& database) { return database.records().apply(*records); });
+  load.commit = commit_.value_or(load.through);
+  run(load, [records, load, commit = commit_](Database& database) -> Status {
+    // Each database gets a COMMIT at the beginning of a session, and may go on resting.
+    const bool is_applied = records->empty() && database.position().txid >= load.commit;
+    const Status applied = is_applied ? Status() : database.records().apply(*records, commit);
+    // The log takes records also while an application has borrowed the write lock.
+    const bool waits = !applied.ok() && applied.error().code() == ErrorCode::kBusy &&
+                       database.replica().lends_write_lock() && database.info().received.txid >= load.through;
+    if (!waits) TRY(applied);
+    return load.durable.value != 0 ? database.records().sync() : Status();
+  });
 }
 
 void ApplyQueue::run(Load load, std::function<Status(Database&)> job) {

@@ -34,6 +34,9 @@ class ApplyQueue {
     TxId through{};            // of the last record that it brings: may be acknowledged then
     bool brings_data = false;  // what it brings is lost when it fails, and must be sent again
     bool ends_copy = false;
+    bool confirms = false;  // that the database is of the primary's history
+    TxId commit{};          // through which it applies
+    TxId durable{};         // through which it syncs the log
     Start start{};  // run() sets it
   };
   // Called on the loop's thread. Outlives the queue.
@@ -66,6 +69,8 @@ class ApplyQueue {
 
   // Takes a part of a record. True: there are whole ones to be flushed, for the first time since flush().
   bool add(const IncomingPiece& piece);
+  // Takes a COMMIT. True: there is something to be flushed, for the first time since flush().
+  bool add(const wire::Commit& commit);
   // Passes the gathered records on to a worker.
   void flush();
   void run(Load load, std::function<Status(Database&)> job);
@@ -89,6 +94,9 @@ class ApplyQueue {
   Start start_;
   std::vector<Bytes> records_;  // whole ones
   size_t bytes_ = 0;            // in records_
+  bool has_news_ = false;       // records, or a COMMIT
+  std::optional<TxId> commit_;  // as the primary has said last; nothing: all
+  TxId sync_;
   Bytes partial_;               // a record that has come in part
   TxId large_through_;          // that record's TXID
   bool large_ = false;          // that record goes to the disk in pieces

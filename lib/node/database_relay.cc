@@ -5,6 +5,7 @@ namespace litefs {
 void DatabaseRelay::set_peers(EventLoop& loop, PeerServer& peers) {
   loop_ = &loop;
   peers_ = &peers;
+  timer_ = loop.timer([this] { send_commits(); });
 }
 
 uint64_t DatabaseRelay::changes() {
@@ -23,9 +24,28 @@ bool DatabaseRelay::wait_change(uint64_t seen, std::chrono::steady_clock::time_p
 void DatabaseRelay::committed(const std::string& name, CommitBatch batch) {
   // To wake the loop costs a commit more than most of what else is done with it.
   if (!peers_->has_peers()) return;
+  if (batch.commit) {
+    MutexLock lock(mutex_);
+    if (batch.only_commits) {
+      commits_[name] = std::move(batch);
+      if (!std::exchange(is_timer_started_, true)) loop_->post([this] { timer_->start(1); });
+      return;
+    }
+    commits_.erase(name);
+  }
   loop_->post([&peers = *peers_, name, commits = std::make_shared<const CommitBatch>(std::move(batch))] {
     peers.committed(name, commits);
   });
+}
+
+void DatabaseRelay::send_commits() {
+  std::map<std::string, CommitBatch> commits;
+  {
+    MutexLock lock(mutex_);
+    commits.swap(commits_);
+    is_timer_started_ = false;
+  }
+  for (auto& [name, batch] : commits) peers_->committed(name, std::make_shared<const CommitBatch>(std::move(batch)));
 }
 
 void DatabaseRelay::changed(const std::string& name) {
@@ -48,6 +68,11 @@ void DatabaseRelay::permissions_changed(const std::string& name) {
 Status DatabaseRelay::file_resized(const std::string& file_name) {
   FrontEnd* front_end = front_end_;
   return front_end ? front_end->file_resized(file_name) : Status();
+}
+
+Status DatabaseRelay::file_written(const std::string& name) {
+  FrontEnd* front_end = front_end_;
+  return front_end ? front_end->file_written(name) : Status();
 }
 
 void DatabaseRelay::file_created(const std::string& file_name) {

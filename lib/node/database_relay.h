@@ -25,16 +25,24 @@ class DatabaseRelay final : public DatabaseObserver, public LockProvider {
   // Null: there is none yet, or none any more.
   FrontEnd* front_end() const { return front_end_; }
 
+  // A batch that only commits waits a millisecond, as the database's next record tells the same. This sends those now.
+  // For the loop's thread.
+  void send_commits();
+  // Before the loop is destroyed.
+  void end() { timer_.reset(); }
+
   // How often databases have changed their state; wait_change() waits for another number. False: the time is up.
   uint64_t changes();
   bool wait_change(uint64_t seen, std::chrono::steady_clock::time_point until);
 
   // DatabaseObserver
   void committed(const std::string& name, CommitBatch batch) override;
+  bool has_followers() override { return peers_->has_peers(); }
   void changed(const std::string& name) override;
   void moved(const std::string& name) override;
   void permissions_changed(const std::string& name) override;
   Status file_resized(const std::string& file_name) override;
+  Status file_written(const std::string& name) override;
   void file_created(const std::string& file_name) override;
   void file_removed(const std::string& file_name) override;
   // LockProvider
@@ -44,8 +52,11 @@ class DatabaseRelay final : public DatabaseObserver, public LockProvider {
   EventLoop* loop_ = nullptr;
   PeerServer* peers_ = nullptr;
   std::atomic<FrontEnd*> front_end_{nullptr};
+  std::unique_ptr<Timer> timer_;
   Mutex mutex_;
   CondVar changed_ GUARDED_BY(mutex_);
+  std::map<std::string, CommitBatch> commits_ GUARDED_BY(mutex_);
+  bool is_timer_started_ GUARDED_BY(mutex_) = false;
   uint64_t changes_ GUARDED_BY(mutex_) = 0;
 };
 

@@ -156,12 +156,13 @@ void FirstSync::show_as_last_seen(bool refused) {
   ready_ = true;
   log_.warning(refused ? "the primary and this replica do not agree; it serves what it last had from it"
                        : "the primary cannot be reached; this replica serves what it last had from it")
-      .kv("primary", options_.primary_url)
-      .kv("error", trouble_);
+      .kv("primary", primary_url_)
+      .kv("error", primary_url_.empty() ? "none is elected" : trouble_);
   options_.ready();
 }
 
-void FirstSync::tick(const std::string& trouble, bool refused) {
+void FirstSync::tick(const std::string& primary_url, const std::string& trouble, bool refused) {
+  primary_url_ = primary_url;
   trouble_ = trouble;
   const int64_t now_ns = clock_.monotonic_ns();
   if (now_ns < next_look_ns_) return;
@@ -177,8 +178,9 @@ void FirstSync::tick(const std::string& trouble, bool refused) {
 
 std::string FirstSync::waits_for() const {
   if (ready_) return "";
+  if (!connected_ && primary_url_.empty()) return "a primary to be elected";
   if (!connected_) {
-    return "the primary, " + options_.primary_url + (trouble_.empty() ? "" : ": " + trouble_);
+    return "the primary, " + primary_url_ + (trouble_.empty() ? "" : ": " + trouble_);
   }
   size_t count = 0;
   std::string first;

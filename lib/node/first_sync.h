@@ -29,7 +29,6 @@ class FirstSync {
  public:
   struct Options {
     int64_t primary_wait_ms = 0;
-    std::string primary_url;
     // Has Database::show() called on a worker, and then look().
     std::function<void(const std::string& name)> show;
     std::function<void()> ready;  // once
@@ -47,7 +46,10 @@ class FirstSync {
   // Something may have changed in it.
   void look(const std::string& name);
   // `trouble`: why there is no connection. `refused`: the primary answers, and does not take this node for its replica.
-  void tick(const std::string& trouble, bool refused);
+  void tick(const std::string& primary_url, const std::string& trouble, bool refused);
+
+  // The node has been the primary, and so has shown all.
+  void set_ready() { ready_ = true; }
 
   bool is_ready() const { return ready_; }
   // What the node waits for, for people; empty when it is ready.
@@ -84,6 +86,7 @@ class FirstSync {
   int64_t next_reminder_ns_;
   int64_t reminder_pause_ns_;
   std::map<std::string, Wanted> wanted_;
+  std::string primary_url_;  // empty: none is known
   std::string trouble_;
   bool connected_ = false;
   bool list_complete_ = false;  // of this connection

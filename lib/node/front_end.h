@@ -20,13 +20,14 @@ class FrontEnd {
   // Deletes a database for a program of this machine. Only called where there is no mount.
   virtual Status delete_database(const std::string&) { return Error(ErrorCode::kUnsupported, "it has a mount"); }
   virtual Status file_resized(const std::string& file_name) = 0;
+  virtual Status file_written(const std::string& /*name*/) { return {}; }
   virtual void file_created(const std::string& file_name) = 0;
   virtual void file_removed(const std::string& file_name) = 0;
   // A database became ready, or stopped being so.
   virtual void database_changed(const std::string& name) = 0;
   // A database's position moved. Only notes and wakes: a database's mutex is held.
   virtual void position_moved(const std::string&) {}
-  // Node::role() or Node::primary_hostname() answers something else now.
+  // Node::role(), primary_hostname() or may_capture() answers something else now.
   virtual void role_changed() {}
   // A database of a node that becomes the primary is captured from here on. Applications may have it open, and its
   // wal-index counts as in use until this says otherwise.

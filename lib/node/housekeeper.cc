@@ -148,6 +148,7 @@ void Housekeeper::recreate_missing_files() {
   };
   for (const std::shared_ptr<Database>& database : store_.open_ones()) {
     if (!database->attached()) continue;
+    database->lend_write_lock();  // where a reader was in the way of it
     const DatabasePaths& paths = database->paths();
     if (!is_missing(paths.database()) && !is_missing(paths.wal()) && !is_missing(paths.shm())) continue;
     const Status attached = database->attach();

@@ -5,35 +5,27 @@
 namespace litefs {
 namespace {
 
-constexpr std::string_view kImport = "import ";
-constexpr std::string_view kExport = "export ";
-constexpr std::string_view kDelete = "delete ";
-constexpr std::string_view kPromote = "promote ";
+// In the order of LocalRequest::Kind.
+constexpr std::string_view kVerbs[] = {"", "import ", "export ", "delete ", "promote ", "handoff ", "cluster "};
 constexpr std::string_view kVersion = "1 ";
+
+std::string request_line(LocalRequest::Kind kind, const std::string& argument) {
+  return std::string(kVerbs[static_cast<size_t>(kind)]) + std::string(kVersion) + argument + "\n";
+}
 
 }  // namespace
 
 Result<LocalRequest> parse_local_request(std::string_view line) {
   while (!line.empty() && (line.back() == '\n' || line.back() == '\r')) line.remove_suffix(1);
   LocalRequest request;
-  std::string_view verb;
-  if (line.starts_with(kImport)) {
-    request.kind = LocalRequest::Kind::kImport;
-    verb = kImport;
-  } else if (line.starts_with(kExport)) {
-    request.kind = LocalRequest::Kind::kExport;
-    verb = kExport;
-  } else if (line.starts_with(kDelete)) {
-    request.kind = LocalRequest::Kind::kDelete;
-    verb = kDelete;
-  } else if (line.starts_with(kPromote)) {
-    request.kind = LocalRequest::Kind::kPromote;
-    verb = kPromote;
-  } else {
+  const auto verb =
+      std::find_if(kVerbs + 1, std::end(kVerbs), [&](std::string_view one) { return line.starts_with(one); });
+  if (verb == std::end(kVerbs)) {
     request.argument = line;
     return request;
   }
-  line.remove_prefix(verb.size());
+  request.kind = static_cast<LocalRequest::Kind>(verb - kVerbs);
+  line.remove_prefix(verb->size());
   if (!line.starts_with(kVersion)) {
     return Error(ErrorCode::kUnsupported,
                  "the running node and this program are of versions that "
@@ -44,21 +36,12 @@ Result<LocalRequest> parse_local_request(std::string_view line) {
   return request;
 }
 
-std::string import_request(const std::string& name) {
-  return std::string(kImport) + std::string(kVersion) + name + "\n";
-}
-
-std::string export_request(const std::string& name) {
-  return std::string(kExport) + std::string(kVersion) + name + "\n";
-}
-
-std::string delete_request(const std::string& name) {
-  return std::string(kDelete) + std::string(kVersion) + name + "\n";
-}
-
-std::string promote_request(bool force) {
-  return std::string(kPromote) + std::string(kVersion) + (force ? kForce : "") + "\n";
-}
+std::string import_request(const std::string& name) { return request_line(LocalRequest::Kind::kImport, name); }
+std::string export_request(const std::string& name) { return request_line(LocalRequest::Kind::kExport, name); }
+std::string delete_request(const std::string& name) { return request_line(LocalRequest::Kind::kDelete, name); }
+std::string handoff_request(const std::string& node) { return request_line(LocalRequest::Kind::kHandoff, node); }
+std::string cluster_request(const std::string& words) { return request_line(LocalRequest::Kind::kCluster, words); }
+std::string promote_request(bool force) { return request_line(LocalRequest::Kind::kPromote, force ? kForce : ""); }
 
 std::string local_error(const Error& error) {
   std::string text = error.message();

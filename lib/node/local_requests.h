@@ -8,7 +8,9 @@
 //                    end, then the path of NAME on the mount and a line end
 //   delete 1 NAME    the deletion of NAME. "ok" and a line end when it is done; where the node has a mount also NAME's
 //                    path there and a line end, for the program to unlink it
-//   promote 1 HOW    this node becomes the primary; HOW is "" or "force". "ok" and a line end when it is
+//   promote 1 HOW    this node becomes the primary; HOW is "" or "force". "ok", a line end and a sentence when it is
+//   handoff 1 NODE   another node becomes the primary; answered likewise
+//   cluster 1 WORDS  "list", "list json", or what RoleRequests::change_cluster() takes; answered likewise
 //   export 1 NAME    a copy of NAME. "ok", a line end, then export_stream.h's frames
 //
 // or one line that begins with "error: " and says why not. The number is the version of the request
@@ -30,9 +32,9 @@ inline constexpr const char* kLocalError = "error: ";
 inline constexpr const char* kForce = "force";
 
 struct LocalRequest {
-  enum class Kind { kStatus, kImport, kExport, kDelete, kPromote };
+  enum class Kind { kStatus, kImport, kExport, kDelete, kPromote, kHandoff, kCluster };
   Kind kind = Kind::kStatus;
-  std::string argument;  // kStatus: the whole line; kPromote: how; else the database's name
+  std::string argument;  // kStatus: the whole line; else what follows the version
 };
 
 // kUnsupported: another version of a request that is known.
@@ -42,6 +44,8 @@ std::string import_request(const std::string& name);
 std::string export_request(const std::string& name);
 std::string delete_request(const std::string& name);
 std::string promote_request(bool force);
+std::string handoff_request(const std::string& node);
+std::string cluster_request(const std::string& words);
 // One line.
 std::string local_error(const Error& error);
 

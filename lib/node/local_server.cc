@@ -1,8 +1,9 @@
 #include "node/local_server.h"
 
 #include <algorithm>
+#include <iterator>
+#include <sstream>
 
-#include "node/local_requests.h"
 #include "node/node.h"
 
 namespace litefs {
@@ -64,8 +65,8 @@ void LocalServer::answer(Stream* program, const std::string& line, const std::we
                          : local_error(allowed.error());
   } else if (request.value().kind == LocalRequest::Kind::kDelete) {
     return start_delete(program, request.value().argument);
-  } else if (request.value().kind == LocalRequest::Kind::kPromote) {
-    return start_promotion(program, request.value().argument);
+  } else if (request.value().kind != LocalRequest::Kind::kExport) {
+    return start_task(program, [&](Done done) { ask_roles(request.value(), std::move(done)); });
   } else if (std::shared_ptr<Database> database = node_.store().find(request.value().argument)) {
     const bool hidden = database->exists() && !database->shown() && database->state() != DatabaseState::kStopped;
     if (!hidden) return start_export(program, std::move(database));
@@ -167,12 +168,17 @@ void LocalServer::start_delete(Stream* program, const std::string& name) {
   });
 }
 
-void LocalServer::start_promotion(Stream* program, const std::string& how) {
-  start_task(program, [this, how](Done done) {
-    node_.promote(how == kForce, [done = std::move(done)](const Status& promoted) {
-      done(promoted.ok() ? Result<std::string>(std::string()) : promoted.error());
-    });
-  });
+void LocalServer::ask_roles(const LocalRequest& request, Done done) {
+  if (request.kind == LocalRequest::Kind::kPromote) return node_.requests().promote(request.argument == kForce, done);
+  if (request.kind == LocalRequest::Kind::kHandoff) return node_.requests().hand_off(request.argument, done);
+  std::istringstream in(request.argument);
+  const std::vector<std::string> words(std::istream_iterator<std::string>(in), {});
+  if (words.empty() || words[0] != "list") return node_.requests().change_cluster(words, done);
+  if (words.size() == 1) return done("cluster " + hex16(node_.cluster_id()) + "\n" + lease_text(node_.lease_status()));
+  JsonWriter json;
+  write_lease(json.begin_object().key("cluster_id").value(hex16(node_.cluster_id())).key("lease"),
+              node_.lease_status());
+  done(json.end_object().take());
 }
 
 // Answers what is left to do for the program: the line with the path to unlink, or nothing.

@@ -15,6 +15,7 @@
 #include "env/loop.h"
 #include "env/worker_pool.h"
 #include "node/export_session.h"
+#include "node/local_requests.h"
 #include "node/node_environment.h"
 #include "node/status.h"
 
@@ -46,7 +47,7 @@ class LocalServer {
   using Done = std::function<void(const Result<std::string>&)>;
   void start_task(Stream* program, const std::function<void(Done done)>& begin);
   void start_delete(Stream* program, const std::string& name);
-  void start_promotion(Stream* program, const std::string& how);
+  void ask_roles(const LocalRequest& request, Done done);
   Result<std::string> delete_database(const std::string& name);
   std::unique_ptr<Stream> take(Stream* program);
 

@@ -11,7 +11,6 @@ namespace litefs {
 namespace {
 
 constexpr size_t kWorkers = 3;
-constexpr int64_t kObserveMs = 100;
 constexpr std::chrono::milliseconds kTakePause{20};
 constexpr int64_t kDeadMountFilesMaxNs = 1'000'000'000;
 // How long a primary that stops sends to replicas what they do not have yet.
@@ -75,10 +74,10 @@ Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, c
   if (!options.fuse_dir.empty()) {
     TRY(environment.files.remove_if_there(options.data_dir + "/" + kIpcSocketName));
   }
-  if (now.candidate) {
+  if (now.candidate && !now.lease.elects()) {
     // The epoch of this run is stored before anything can be written in it.
     const Epoch next{node_file->epoch().value + 1};
-    Status raised = reserve.lend([&] { return node_file->raise_epoch(next); }, false);
+    Status raised = reserve.lend([&] { return node_file->raise_epoch(next, node_file->node()); }, false);
     if (!raised.ok() && raised.error().code() == ErrorCode::kNoSpace) {
       return Error(ErrorCode::kNoSpace, raised.error().message() + ": make room, then start again");
     }
@@ -96,23 +95,40 @@ Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, c
 Node::Node(const NodeEnvironment& environment, const Options& options, const Options& configured, TakenFiles taken)
     : env_(environment),
       options_(options),
+      configured_(configured),
       node_file_(std::move(taken.node_file)),
       dead_mounts_(std::move(taken.dead_mounts)),
       reserve_(environment.files, options.data_dir),
-      configured_role_(configured_role(configured)),
-      configured_primary_(configured_primary(configured)),
-      is_primary_(options.candidate),
-      epoch_(node_file_->epoch().value),
+      was_primary_(options.candidate && !options.lease.elects()),
       store_(database_environment(*this)),
       workers_("worker", kWorkers),
-      promotion_("promotion", 1),
-      loop_(uv_event_loop(environment.log)) {}
+      loop_(uv_event_loop(environment.log)),
+      access_(*loop_),
+      followers_(node_file_->node()),
+      commits_(env_, options_, store_, followers_, workers_, commit_calls()),
+      databases_(env_, store_, commits_,
+                 [this](const std::shared_ptr<Database>& database) { begins_capture(database); }) {}
+
+CommitGate::Calls Node::commit_calls() {
+  CommitGate::Calls calls;
+  calls.want_sync = [this](const std::string& name, TxId through) {
+    loop_->post([=, this] { server_->want_sync(name, through); });
+  };
+  calls.doubts_changed = [this] {
+    databases_.set_due();
+    roles_->align_soon();
+  };
+  return calls;
+}
 
 // These live until now, as a front end may still serve requests after stop(). What such a request captures is posted to
 // the loop, for the server.
 Node::~Node() {
   stop();
   housekeeper_.reset();
+  requests_.reset();
+  roles_.reset();
+  relay_.end();
   server_.reset();
   loop_.reset();
 }
@@ -127,17 +143,17 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   PrimaryRoleOptions primary;
   primary.hostname = options_.hostname;
   primary.url = "http://" + options_.primary.text();
-  primary.candidate = options_.candidate;
-  primary.primary_url = primary.url;
-  primary.heard_of_primary = [this](const NodeIdentity& other) { return told_of_primary(other); };
-  primary_role_ = std::make_unique<PrimaryRole>(store_, *node_file_, NodeThreads{*loop_, workers_}, env_.log, primary);
+  primary.candidate = was_primary_;
+  if (!options_.lease.elects()) primary.primary_url = primary.url;
+  const NodeThreads threads{*loop_, workers_};
+  primary_role_ = std::make_unique<PrimaryRole>(store_, *node_file_, followers_, threads, env_.log, primary);
   server_ = TRY(take_within(predecessor_max, [&] {
     return PeerServer::listen(*loop_, *primary_role_, env_.clock, env_.log, PrimarySessionOptions(),
                               options_.listen.text());
   }));
   relay_.set_peers(*loop_, *server_);
   address_ = server_->address();
-  const NodeThreads threads{*loop_, workers_};
+  TRY(make_roles());
   local_server_ = std::make_unique<LocalServer>(*this, env_, threads);
   TRY(take_within(predecessor_max, [&] { return local_server_->listen(); }));
   housekeeper_ = std::make_unique<Housekeeper>(
@@ -151,7 +167,33 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   return {};
 }
 
+Status Node::make_roles() {
+  const RoleParts parts{env_,    options_,       *node_file_, store_,     reserve_, {*loop_, workers_},
+                        access_, *primary_role_, *server_,    followers_, commits_, databases_};
+  RoleMachine::Settings settings;
+  settings.url = own_url();
+  settings.configured_role = configured_role(configured_);
+  settings.configured_primary = configured_primary(configured_);
+  settings.changed = [this] {
+    if (FrontEnd* front_end = this->front_end()) front_end->role_changed();
+  };
+  settings.ready = [this] { has_caught_up(); };
+  settings.before_writes = [this] {
+    const bool is_noted = was_primary_ || options_.candidate || mounted_device_ == 0;
+    const Status noted = is_noted ? Status() : note_mount(true);
+    was_primary_ = noted.ok();
+    return noted;
+  };
+  roles_ = std::make_unique<RoleMachine>(parts, std::move(settings));
+  requests_ = std::make_unique<RoleRequests>(parts, *roles_);
+  return roles_->open();
+}
+
 std::string Node::own_url() const {
+  if (options_.lease.elects()) {
+    const HostPort& given = options_.primary;
+    return "http://" + HostPort{given.host, given.port != 0 ? given.port : server_->port()}.text();
+  }
   const std::string& host = options_.listen.host;
   if (!host.empty() && host != "0.0.0.0" && host != "::") return "http://" + address_;
   // Each node finds the address by itself.
@@ -159,18 +201,10 @@ std::string Node::own_url() const {
   return address.ok() ? "http://:" + std::to_string(address.value().port) : "";
 }
 
-// Runs a job on the loop's thread and waits for it. Not from the loop's own thread.
-void Node::run_on_loop(std::function<void()> job) {
-  std::promise<void> done;
-  loop_->post([&] {
-    job();
-    done.set_value();
-  });
-  done.get_future().wait();
-}
-
 Status Node::start_database(Database& database) {
   const Status started = try_to_start(database);
+  // The role may have changed meanwhile. And a primary's database that is taken over goes on capturing.
+  if (started.ok() && database.capture_epoch() != databases_.epoch()) databases_.set_due();
   if (started.ok() || started.error().code() != ErrorCode::kBusy || options_.fuse_dir.empty()) return started;
   // Not only processes that have it open pass: there may be too many files open. The housekeeper tries again.
   database.wait_free(started.error());
@@ -180,9 +214,11 @@ Status Node::start_database(Database& database) {
 Status Node::try_to_start(Database& database) {
   // No race here: a closed database cannot be opened meanwhile, because every open asks this node first.
   const bool live = live_ && TRY(database.is_open_elsewhere());
-  if (live) return is_primary() ? database.take_over_as_primary(epoch()) : database.take_over_as_replica();
-  TRY(database.fence(!is_primary()));
-  return is_primary() ? database.start_primary(epoch()) : database.start_replica();
+  const Epoch epoch = databases_.epoch();
+  const bool as_primary = epoch.value != 0;
+  if (live) return as_primary ? database.take_over_as_primary(epoch) : database.take_over_as_replica();
+  TRY(database.fence(!as_primary));
+  return as_primary ? database.start_primary(epoch) : database.start_replica();
 }
 
 Status Node::open_databases(bool live) {
@@ -191,6 +227,7 @@ Status Node::open_databases(bool live) {
   for (const std::shared_ptr<Database>& database : store_.all()) {
     Status started = start_database(*database);
     if (started.ok()) {
+      if (database->commit().is_open()) commits_.watch(database);
       static_cast<void>(database->rest());
       continue;
     }
@@ -204,51 +241,38 @@ Status Node::open_databases(bool live) {
     }
   }
   housekeeper_->remember_directory();
+  roles_->look_for_lost_transactions();
   reserve_.fill();
   return {};
 }
 
 Status Node::serve() {
-  run_on_loop([this] {
-    if (!is_primary()) {
-      ReplicaRoleOptions replica;
-      replica.hostname = options_.hostname;
-      replica.url = own_url();
-      replica.welcomed = [this] { welcomed(); };
-      replica.primary_url = "http://" + options_.primary.text();
-      replica.configured_url = configured_primary_;
-      noted_primary_ = replica.primary_url;
-      // The process that ran the node until a moment ago has shown them.
-      replica.primary_wait_ms = live_ ? 0 : options_.primary_wait_ms;
-      replica.ready = [this] { become_ready(); };
-      replica_role_ = std::make_unique<ReplicaRole>(store_, *node_file_, NodeThreads{*loop_, workers_}, env_.clock,
-                                                    env_.random, env_.log, replica);
-      replica_role_->attach_all();
-    } else if (options_.primary.port != 0) {
-      address_check_ =
-          std::make_unique<AddressCheck>(*loop_, env_.log, node_file_->node(), "http://" + options_.primary.text());
-    }
-    observer_timer_ = loop_->timer([this] {
-      observe();
-      if (replica_role_) replica_role_->tick();
-    });
-    observer_timer_->start(0, kObserveMs);
-    lease_ = static_lease(StaticLeaseOptions{options_.candidate, "http://" + options_.primary.text(), epoch()},
-                          [this](std::function<void()> job) { loop_->post(std::move(job)); });
-    lease_->start(*this);
+  // The process that ran the node until a moment ago has shown the databases.
+  roles_->serve(live_ ? 0 : options_.primary_wait_ms);
+  if (options_.lease.elects() || !options_.candidate || options_.primary.port == 0) return {};
+  access_.run([this] {
+    address_check_ =
+        std::make_unique<AddressCheck>(*loop_, env_.log, node_file_->node(), "http://" + options_.primary.text());
   });
-  serving_ = true;
-  if (is_primary()) become_ready();
-  tell_role();
   return {};
 }
 
 std::string Node::waits_for() {
   std::string text;
-  run_on_loop([&] {
-    if (replica_role_) text = replica_role_->first_sync().waits_for();
+  access_.run([&] {
+    if (roles_->replica()) text = roles_->replica()->first_sync().waits_for();
   });
   return text;
+}
+
+// On the loop's thread. With lease.promote applications begin on a primary, as their migrations may need it.
+void Node::has_caught_up() {
+  if (has_caught_up_.exchange(true)) return;
+  if (!options_.lease.promote || !configured_.candidate || is_primary()) return become_ready();
+  requests_->promote_in_turn([this](const Result<std::string>& promoted) {
+    if (!promoted.ok()) env_.log.warning("lease.promote: this node goes on as a replica").error(promoted.error());
+    become_ready();
+  });
 }
 
 void Node::become_ready() {
@@ -257,46 +281,16 @@ void Node::become_ready() {
   if (FrontEnd* front_end = this->front_end()) front_end->became_ready();
 }
 
-NodeRole Node::role() const {
-  if (!serving_) return NodeRole::kStarting;
-  return is_primary() ? NodeRole::kPrimary : NodeRole::kReplica;
+void Node::begins_capture(const std::shared_ptr<Database>& database) {
+  if (FrontEnd* front_end = this->front_end(); front_end && database->exists()) front_end->begins_capture(database);
+  poller_->follow(database);
 }
 
-void Node::tell_role() {
-  if (FrontEnd* front_end = this->front_end()) front_end->role_changed();
-}
-
-// Notes what other threads may ask for: .primary and .lag.
-void Node::observe() {
-  if (replica_role_) replica_role_->look_at_lag();
-  std::optional<int64_t> lag = replica_role_ ? replica_role_->lag_ms() : std::optional<int64_t>(0);
-  std::optional<wire::Welcome> primary = replica_role_ ? replica_role_->primary() : std::nullopt;
-  const std::string hostname = primary ? primary->hostname : "";
-  const std::string url = replica_role_ ? replica_role_->connector_status().primary : "";
-  bool other_primary;
-  {
-    MutexLock lock(mutex_);
-    lag_ms_ = lag;
-    other_primary = primary_hostname_ != hostname;
-    primary_hostname_ = hostname;
-    if (!url.empty()) primary_url_ = url;
-  }
-  if (other_primary) tell_role();
-}
-
-void Node::lease_acquired(Epoch, std::optional<int64_t>) {
-  if (is_replaced_) return;
-  const Result<std::optional<std::string>> promoted = node_file_->promoted(configured_role_);
-  is_promoted_ = promoted.ok() && promoted.value().has_value();
-  others_ = other_nodes();
-  serve_as_primary();
-}
-
-void Node::lease_lost() { primary_role_->end(); }
-
-void Node::leader_is(const LeaderInfo& leader) {
-  env_.log.info("replica").kv("primary", leader.url);
-  replica_role_->follow(leader.url);
+Error Node::read_only() {
+  if (is_primary()) return Error(ErrorCode::kReadOnly, "this primary waits for replicas, or for its lease");
+  const std::string hostname = primary_hostname(), url = primary_url();
+  const std::string primary = url.empty() ? "not known" : hostname.empty() ? url : hostname + " (" + url + ")";
+  return Error(ErrorCode::kReadOnly, "this node is a replica; the primary is " + primary);
 }
 
 // Starts a database that was fenced. What would have stopped it at the node's start stops it here, so that it is seen.
@@ -352,13 +346,11 @@ bool Node::wait_readable(std::chrono::milliseconds deadline) {
 
 Result<std::shared_ptr<Database>> Node::create_database(const std::string& name) {
   if (stopping_) return Error(ErrorCode::kBusy, "the node is stopping");
-  if (is_replaced_) return Error(ErrorCode::kReadOnly, "another node has been made the primary: start this one again");
+  if (!takes_writes()) return read_only();
   store_.open_databases().make_room();
   std::shared_ptr<Database> database = TRY(store_.find_or_create(name));
-  TRY(start_database(*database));
-  // It may be an entry that the promotion has not come to yet.
-  if (is_being_promoted_) TRY(database->become_primary(epoch()));
-  if (is_replaced_) database->stop_for(Error(ErrorCode::kReadOnly, "another node has been made the primary"));
+  if (!database->is_replica()) TRY(start_database(*database));
+  if (!database->captures()) return Error(ErrorCode::kBusy, "'" + name + "' cannot be written here now");
   return database;
 }
 
@@ -372,10 +364,11 @@ void Node::wake_database(std::shared_ptr<Database> database, std::function<void(
   }
   workers_.post([this, database] {
     const Status woken = database->wake();
+    if (woken.ok()) database->lend_write_lock();
     if (!woken.ok() && !is_primary() && !database->is_resting()) {
       // Its files were changed. The primary knows nothing of that, and may have nothing to send for long.
       loop_->post([this, name = database->name(), error = woken.error()] {
-        if (replica_role_) replica_role_->files_changed(name, error);
+        if (roles_->replica()) roles_->replica()->files_changed(name, error);
       });
     }
     std::vector<std::function<void(const Status&)>> waiting;
@@ -414,7 +407,7 @@ void Node::send_rest() {
   }
   const auto until = std::chrono::steady_clock::now() + kSendRestMax;
   for (bool is_sending = true; is_sending && std::chrono::steady_clock::now() < until;) {
-    run_on_loop([&] { is_sending = server_->is_sending_logs(); });
+    access_.run([&] { is_sending = server_->is_sending_logs(); });
     if (is_sending) std::this_thread::sleep_for(kSendRestPause);
   }
 }
@@ -433,21 +426,18 @@ bool Node::wait_unused() {
 
 void Node::stop() {
   if (stopping_.exchange(true)) return;
-  promotion_.stop();
-  if (serving_ && is_primary_) send_rest();
   if (loop_thread_.joinable()) {
-    run_on_loop([this] {
-      housekeeper_->stop();
-      observer_timer_.reset();
-      if (replica_role_) replica_role_->stop();
-    });
+    requests_->stop();
+    roles_->stop();
+    if (role() == NodeRole::kPrimary) send_rest();
+    access_.run([this] { housekeeper_->stop(); });
   }
   if (poller_) poller_->stop();
   workers_.stop();
   if (local_server_) local_server_->stop();
   deferred_jobs_.stop();
   // What an application commits behind its database's last drain no replica gets.
-  bool has_all = !is_primary_ || !server_ || !server_->has_peers() || wait_unused();
+  bool has_all = !is_primary() || !server_ || !server_->has_peers() || wait_unused();
   for (const std::shared_ptr<Database>& database : store_.all()) {
     Status stopped = database->stop();
     if (stopped.ok()) continue;
@@ -455,20 +445,17 @@ void Node::stop() {
     env_.log.warning("unclean stop").kv("database", database->name()).error(stopped.error());
   }
   if (loop_thread_.joinable()) {
-    run_on_loop([this, has_all] {
+    access_.run([this, has_all] {
       // A replica that came again would take the end of that connection for a death.
       server_->stop_listening();
       // What the last drain captured has been posted before this.
+      relay_.send_commits();
       const auto reason = has_all ? wire::GoodbyeReason::kStopping : wire::GoodbyeReason::kOther;
       server_->goodbye(reason, "the node stops", "");
     });
     loop_->stop();
     loop_thread_.join();
   }
-  lease_.reset();
-  replica_role_.reset();
-  former_role_.reset();
-  succession_.reset();
   address_check_.reset();
   local_server_.reset();
 }

@@ -1,4 +1,4 @@
-// A node: the databases of one data directory, in one role, replicating.
+// A node: the databases of one data directory, replicating, in the role that its lease gives it (role_machine.h).
 //
 // Node makes the node's parts in the one right order, and ends them: the loop's thread, the worker pool, the store, the
 // sessions of both roles, the local socket, the housekeeping. A front end (the mount, the VFS) asks it what
@@ -41,26 +41,23 @@
 #include "node/local_server.h"
 #include "node/node_environment.h"
 #include "node/node_file.h"
-#include "node/primary_role.h"
-#include "node/replica_role.h"
+#include "node/role_requests.h"
 #include "node/start_role.h"
 #include "node/status.h"
-#include "node/succession.h"
 #include "node/tail_poller.h"
-#include "repl/lease.h"
 #include "repl/peer_server.h"
 
 namespace litefs {
 
 // It has over 30 functions and 25 fields: each part that it makes and ends is a field, and front ends see the node as
 // one thing. What is done is done by the parts; a function here has a few lines, or belongs to the start or the stop.
-class Node final : private LeaseListener {
+class Node {
  public:
   // `predecessor_max`: how long a data directory or a port that is in use is tried again, where a predecessor has been
   // killed and may still be ending.
   static Result<std::unique_ptr<Node>> create(const NodeEnvironment& environment, const Options& options,
                                               std::chrono::milliseconds predecessor_max = {});
-  ~Node() override;
+  ~Node();
 
   // Fences and recovers every database. One that processes from before the start still have open is tried again in the
   // background. `live`: the process that ran the node has died, and other processes go on using the files
@@ -76,10 +73,6 @@ class Node final : private LeaseListener {
   FrontEnd* front_end() const { return relay_.front_end(); }
   // Called once, on any thread, when is_ready() has become true; to be set before serve().
   void set_ready_callback(std::function<void()> ready) { ready_callback_ = std::move(ready); }
-  // Called once, on any thread, when another node has taken this one's place as the primary; to be set before serve().
-  // Its databases are stopped then, and the next start follows that node.
-  void set_replaced_callback(std::function<void()> replaced) { replaced_callback_ = std::move(replaced); }
-  bool is_replaced() const { return is_replaced_; }
   // Begins to replicate.
   Status serve();
   // Whether applications may begin: on a primary from serve() on; a replica shows what its primary had when they
@@ -89,20 +82,27 @@ class Node final : private LeaseListener {
   std::string waits_for();
   // Whether every database that is here can be read, waiting until it is so or the deadline has passed.
   bool wait_readable(std::chrono::milliseconds deadline);
-  // Ends sessions, drains, syncs. The front end still stands; it goes afterwards.
+  // Hands off where the lease is elected, ends sessions, drains, syncs. The front end still stands; it goes afterwards.
   void stop();
 
-  bool is_primary() const { return is_primary_; }
-  NodeRole role() const;
-  // Makes a replica the primary, while applications go on using its databases (node_promotion.cc). `done` is called on
-  // any thread. Without `force`: kBusy, where the primary answers; kUnavailable, where it may have committed what this
-  // node has not. Where this node is the primary already there is nothing to do.
-  void promote(bool force, std::function<void(const Status&)> done);
+  NodeRole role() const { return roles_->role(); }
+  // Whether databases are to be a primary's: a moment before role() says so, and not while the node steps down.
+  bool is_primary() const { return databases_.epoch().value != 0; }
+  bool takes_writes() { return is_primary() && commits_.has_lease(); }
+  // What a writer is told where it does not: kReadOnly.
+  Error read_only();
+  // Whether requests on a database's files are a primary's. Each database changes by itself.
+  bool captures(const Database& database) const {
+    return database.captures() || (is_primary() && !database.is_replica());
+  }
+  // Whether any database may be so; whether any has been since the start.
+  bool may_capture() const { return databases_.may_capture(); }
+  bool was_primary() const { return was_primary_; }
+  CommitGate& commits() { return commits_; }
+  RoleRequests& requests() { return *requests_; }
   bool is_stopping() const { return stopping_; }
-  // Whether databases are still to become a primary's.
-  bool is_being_promoted() const { return is_being_promoted_; }
-  // Whether the configuration names this node as the primary, whatever it is now.
-  bool is_configured_primary() const { return configured_primary_.empty(); }
+  // What lease.candidate says, whatever a promotion has made of the node since.
+  bool is_configured_candidate() const { return configured_.candidate; }
   // Where other nodes reach this one: the port that was given, or the free one that was found.
   const std::string& address() const { return address_; }
   const Options& options() const { return options_; }
@@ -134,19 +134,22 @@ class Node final : private LeaseListener {
   // Notes the mount that is about to be put where applications find it.
   Status mounting(uint64_t device) {
     mounted_device_ = device;
-    return note_mount(options_.candidate || is_configured_primary() ||
-                      options_.fuse_replica_open == ReplicaOpen::kWritable);
+    return note_mount(options_.candidate || is_configured_candidate() ||
+                      options_.fuse_replica_open >= ReplicaOpen::kWritable);
   }
 
   // The primary's hostname as this node knows it; empty on the primary and while unknown.
-  std::string primary_hostname();
+  std::string primary_hostname() { return roles_->primary_hostname(); }
   // The URL at which this node looks for the primary, or has found it last.
-  std::string primary_url();
+  std::string primary_url() { return roles_->primary_url(); }
   // Milliseconds behind the primary; 0 on the primary, nothing while unknown.
-  std::optional<int64_t> lag_ms();
+  std::optional<int64_t> lag_ms() { return roles_->lag_ms(); }
   NodeStatus status();
   // As status(), for the loop's thread.
   NodeStatus status_on_loop();
+  // For the loop's thread.
+  LeaseStatus lease_status();
+  uint64_t cluster_id() { return node_file_->cluster(); }
 
  private:
   struct TakenFiles {
@@ -158,92 +161,59 @@ class Node final : private LeaseListener {
 
   static DatabaseEnvironment database_environment(Node& node);
   Status start_loop(std::chrono::milliseconds predecessor_max);
-  void run_on_loop(std::function<void()> job);
+  CommitGate::Calls commit_calls();
+  Status make_roles();
   void send_rest();
   bool wait_unused();
   Status start_database(Database& database);
   Status try_to_start(Database& database);
   Status start_fenced(Database& database);
   void start_released_now();
-  void observe();
-  void tell_role();
+  void has_caught_up();
   void become_ready();
-  Epoch epoch() const { return Epoch{epoch_}; }
   std::string own_url() const;
   Status note_mount(bool writable) {
     return reserve_.lend([&] { return dead_mounts_->add(mounted_device_, !writable); });
   }
-  void welcomed();
-  bool told_of_primary(const NodeIdentity& primary);
-  bool heard_of_primary(const NodeIdentity& primary);
-  void note_primary(const std::string& url, Epoch epoch);
-  void replaced(const NodeIdentity& by);
-
-  // node_promotion.cc
-  Status become_primary(bool force);
-  Error primary_answers(const std::string& url);
-  Status check_has_all();
-  void wait_applied();
-  std::vector<std::string> other_nodes();
-  Status take_role(const std::vector<std::string>& others);
-  void begin_capture(std::vector<std::shared_ptr<Database>> databases);
-  void serve_as_primary();
-  PrimaryStatus primary_status();
-  void add_databases(NodeStatus& status);
-
-  // LeaseListener
-  void lease_acquired(Epoch epoch, std::optional<int64_t> until_ms) override;
-  void lease_renewed(std::optional<int64_t>) override {}
-  void lease_lost() override;
-  void leader_is(const LeaderInfo& leader) override;
+  void begins_capture(const std::shared_ptr<Database>& database);
+  void add_databases(NodeStatus& status, const ReplicaRole* replica);
 
   const NodeEnvironment env_;
   const Options options_;
+  const Options configured_;
   std::unique_ptr<NodeFile> node_file_;
   std::unique_ptr<DeadMounts> dead_mounts_;
   Reserve reserve_;
-  const std::string configured_role_;
-  const std::string configured_primary_;  // its URL; empty: this node
-  std::atomic<bool> is_primary_;
-  std::atomic<bool> is_being_promoted_{false};
-  std::atomic<uint64_t> epoch_;  // of this run, on a primary
+  std::atomic<bool> was_primary_;
   std::atomic<uint64_t> mounted_device_{0};
   DatabaseRelay relay_;
   Store store_;
   WorkerPool workers_;
-  WorkerPool promotion_;  // of one thread, which waits for the workers
   DeferredJobs deferred_jobs_;
   std::unique_ptr<EventLoop> loop_;
+  LoopAccess access_;
+  Followers followers_;
+  CommitGate commits_;
+  DatabaseRoles databases_;
   std::unique_ptr<TailPoller> poller_;
   std::thread loop_thread_;
   std::string address_;  // from create() on
   std::atomic<bool> stopping_{false};
-  std::atomic<bool> serving_{false};
+  std::atomic<bool> has_caught_up_{false};
   std::atomic<bool> ready_{false};
-  std::atomic<bool> is_replaced_{false};
   std::function<void()> ready_callback_;
-  std::function<void()> replaced_callback_;
   std::atomic<bool> live_{false};  // other processes use the databases, which are never fenced
 
-  // On the loop's thread only.
+  // Each says which of its functions are for the loop's thread.
   std::unique_ptr<PrimaryRole> primary_role_;
-  std::unique_ptr<ReplicaRole> replica_role_;
-  std::unique_ptr<ReplicaRole> former_role_;  // from before a promotion: workers may still refer to it
-  std::string noted_primary_;                 // by a replica, in DATA/node
-  bool is_promoted_ = false;                  // and not only configured as the primary
-  std::vector<std::string> others_;           // URLs of nodes that are to hear that this one is the primary
-  std::unique_ptr<Succession> succession_;
   std::unique_ptr<PeerServer> server_;
-  std::unique_ptr<AddressCheck> address_check_;  // a primary's
-  std::unique_ptr<Lease> lease_;
+  std::unique_ptr<AddressCheck> address_check_;  // a static primary's
+  std::unique_ptr<RoleMachine> roles_;
+  std::unique_ptr<RoleRequests> requests_;
   std::unique_ptr<LocalServer> local_server_;
   std::unique_ptr<Housekeeper> housekeeper_;
-  std::unique_ptr<Timer> observer_timer_;
 
   Mutex mutex_;
-  std::string primary_hostname_ GUARDED_BY(mutex_);
-  std::string primary_url_ GUARDED_BY(mutex_);
-  std::optional<int64_t> lag_ms_ GUARDED_BY(mutex_);
   // Who waits for a database that is being woken, by its name.
   std::map<std::string, std::vector<std::function<void(const Status&)>>> waking_ GUARDED_BY(mutex_);
 };

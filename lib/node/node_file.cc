@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <sstream>
+#include <utility>
 
 #include "env/process.h"
 
@@ -22,7 +23,7 @@ std::string holder_of(File& lock) {
   return "another litefs (pid " + pid.substr(0, digits) + ")";
 }
 bool may_be_noted(const std::string& url) {
-  return url.size() <= kReplicaUrlBytesMax && url.find_first_of(" \t\r\n") == std::string::npos;
+  return !url.empty() && url.size() <= kReplicaUrlBytesMax && url.find_first_of(" \t\r\n") == std::string::npos;
 }
 }  // namespace
 
@@ -40,15 +41,13 @@ Result<std::unique_ptr<NodeFile>> NodeFile::open(FileSystem& files, const std::s
   const std::string pid = std::to_string(process_id()) + "\n";
   Status noted = node->lock_->truncate(0);
   if (noted.ok()) static_cast<void>(node->lock_->write_at(0, as_bytes(pid)).ok());
-  MutexLock lock(node->mutex_);
   if (TRY(files.exists(node->path_))) {
+    MutexLock lock(node->mutex_);
     Bytes text = TRY(files.read_all(node->path_, kNodeFileBytesMax));
     node->identity_ = TRY(parse(std::string(text.begin(), text.end()), node->path_));
     return node;
   }
-  Identity identity;
-  identity.node = NodeId{random.nonzero_u64()};
-  TRY(node->store(identity));
+  TRY(node->change([&](Identity& identity) { identity.node = NodeId{random.nonzero_u64()}; }));
   return node;
 }
 
@@ -71,10 +70,12 @@ Result<NodeFile::Identity> NodeFile::parse(const std::string& text, const std::s
       identity.node.value = TRY(parse_hex16(value));
     } else if (key == "cluster") {
       identity.cluster = TRY(parse_hex16(value));
-    } else if (key == "epoch") {
+    } else if (key == "epoch-of") {
+      identity.epoch_of.value = TRY(parse_hex16(value));
+    } else if (key == "epoch" || key == "synced") {
       if (value.find_first_not_of("0123456789") != std::string::npos || value.size() > 18)
-        return corrupt("epoch '" + value + "'");
-      identity.epoch.value = std::stoull(value);
+        return corrupt(key + " '" + value + "'");
+      (key == "epoch" ? identity.epoch : identity.synced).value = std::stoull(value);
     } else if (key == "primary") {
       identity.promoted = value;
     } else if (key == "configured") {
@@ -87,14 +88,26 @@ Result<NodeFile::Identity> NodeFile::parse(const std::string& text, const std::s
   return identity;
 }
 
-Status NodeFile::store(const Identity& identity) {
+Status NodeFile::change(const std::function<void(Identity&)>& edit) {
+  MutexLock writing(writing_);
+  Identity identity;
+  {
+    MutexLock lock(mutex_);
+    identity = identity_;
+    edit(identity);
+    if (identity == identity_) return {};
+  }
+  if (identity.epoch.value > kEpochMax)
+    return Error(ErrorCode::kInvalid, "an epoch of " + std::to_string(identity.epoch.value));
   std::string text = "litefs-node 1\nnode " + hex16(identity.node.value) + "\ncluster " + hex16(identity.cluster) +
-                     "\nepoch " + std::to_string(identity.epoch.value) + "\n";
+                     "\nepoch " + std::to_string(identity.epoch.value) + "\nepoch-of " +
+                     hex16(identity.epoch_of.value) + "\nsynced " + std::to_string(identity.synced.value) + "\n";
   if (!identity.promoted.empty()) {
     text += "primary " + identity.promoted + "\nconfigured " + identity.configured + "\n";
   }
   for (const std::string& replica : identity.replicas) text += "replica " + replica + "\n";
   TRY(files_.write_atomically(path_, as_bytes(text)));
+  MutexLock lock(mutex_);
   identity_ = identity;
   return {};
 }
@@ -114,49 +127,59 @@ Epoch NodeFile::epoch() {
   return identity_.epoch;
 }
 
-Status NodeFile::set_cluster(uint64_t cluster) {
+EpochsSeen NodeFile::epochs() {
   MutexLock lock(mutex_);
-  Identity identity = identity_;
-  identity.cluster = cluster;
-  return store(identity);
+  return {identity_.epoch, identity_.epoch_of, identity_.synced};
+}
+
+Status NodeFile::set_cluster(uint64_t cluster) {
+  return change([&](Identity& identity) {
+    if (identity.cluster != 0 && identity.cluster != cluster) identity.synced = Epoch();
+    identity.cluster = cluster;
+  });
 }
 
 Status NodeFile::join(uint64_t cluster, Epoch epoch) {
-  MutexLock lock(mutex_);
-  Identity identity = identity_;
-  identity.cluster = cluster;
-  identity.epoch = epoch;
-  return store(identity);
+  return change([&](Identity& identity) {
+    identity.cluster = cluster;
+    identity.epoch = epoch;
+    identity.epoch_of = NodeId();
+    identity.synced = Epoch();
+  });
 }
 
-Status NodeFile::raise_epoch(Epoch epoch) {
-  MutexLock lock(mutex_);
-  if (epoch <= identity_.epoch) return {};
-  if (epoch.value > kEpochMax) return Error(ErrorCode::kInvalid, "an epoch of " + std::to_string(epoch.value));
-  Identity identity = identity_;
-  identity.epoch = epoch;
-  return store(identity);
+void NodeFile::Identity::raise(Epoch to, NodeId of) {
+  if (to > epoch || (to == epoch && epoch_of == NodeId())) epoch_of = of;
+  epoch = std::max(epoch, to);
+}
+
+Status NodeFile::raise_epoch(Epoch epoch, NodeId of) {
+  return change([&](Identity& identity) { identity.raise(epoch, of); });
+}
+
+Status NodeFile::raise_synced(Epoch epoch) {
+  return change([&](Identity& identity) {
+    identity.raise(epoch, NodeId());
+    identity.synced = std::max(identity.synced, epoch);
+  });
 }
 
 Result<std::optional<std::string>> NodeFile::promoted(const std::string& configured) {
-  MutexLock lock(mutex_);
-  if (identity_.promoted.empty()) return std::optional<std::string>();
-  if (identity_.configured == configured) return std::optional<std::string>(identity_.promoted);
-  Identity identity = identity_;
-  identity.promoted.clear();
-  TRY(store(identity));
-  return std::optional<std::string>();
+  std::optional<std::string> promoted;
+  TRY(change([&](Identity& identity) {
+    if (identity.configured != configured) identity.promoted.clear();
+    if (!identity.promoted.empty()) promoted = identity.promoted;
+  }));
+  return promoted;
 }
 
 Status NodeFile::set_promoted(const std::string& primary, const std::string& configured, Epoch epoch) {
-  MutexLock lock(mutex_);
-  if (epoch.value > kEpochMax) return Error(ErrorCode::kInvalid, "an epoch of " + std::to_string(epoch.value));
-  if (identity_.promoted == primary && identity_.configured == configured && epoch <= identity_.epoch) return {};
-  Identity identity = identity_;
-  identity.promoted = primary;
-  identity.configured = configured;
-  identity.epoch = std::max(identity.epoch, epoch);
-  return store(identity);
+  if (!may_be_noted(primary)) return Error(ErrorCode::kInvalid, "another node names no URL of its own");
+  return change([&](Identity& identity) {
+    identity.promoted = primary;
+    identity.configured = configured;
+    identity.raise(epoch, primary == kSelf ? identity.node : NodeId());
+  });
 }
 
 std::vector<std::string> NodeFile::replicas() {
@@ -165,33 +188,25 @@ std::vector<std::string> NodeFile::replicas() {
 }
 
 Status NodeFile::set_replicas(std::vector<std::string> urls) {
-  MutexLock lock(mutex_);
   std::erase_if(urls, [](const std::string& url) { return !may_be_noted(url); });
   if (urls.size() > kReplicasMax) urls.resize(kReplicasMax);
-  if (urls == identity_.replicas) return {};
-  Identity identity = identity_;
-  identity.replicas = std::move(urls);
-  return store(identity);
+  return change([&](Identity& identity) { identity.replicas = urls; });
 }
 
 Status NodeFile::keep_replicas(const std::vector<std::string>& urls) {
-  MutexLock lock(mutex_);
-  Identity identity = identity_;
-  const size_t gone = std::erase_if(identity.replicas, [&](const std::string& url) {
-    return std::find(urls.begin(), urls.end(), url) == urls.end();
+  return change([&](Identity& identity) {
+    std::erase_if(identity.replicas,
+                  [&](const std::string& url) { return std::find(urls.begin(), urls.end(), url) == urls.end(); });
   });
-  return gone == 0 ? Status() : store(identity);
 }
 
 Status NodeFile::note_replica(const std::string& url) {
-  MutexLock lock(mutex_);
-  Identity identity = identity_;
-  std::vector<std::string>& replicas = identity.replicas;
-  if (std::find(replicas.begin(), replicas.end(), url) != replicas.end()) return {};
-  if (!may_be_noted(url)) return {};
-  if (replicas.size() == kReplicasMax) replicas.erase(replicas.begin());
-  replicas.push_back(url);
-  return store(identity);
+  return change([&](Identity& identity) {
+    std::vector<std::string>& replicas = identity.replicas;
+    if (!may_be_noted(url) || std::find(replicas.begin(), replicas.end(), url) != replicas.end()) return;
+    if (replicas.size() == kReplicasMax) replicas.erase(replicas.begin());
+    replicas.push_back(url);
+  });
 }
 
 }  // namespace litefs

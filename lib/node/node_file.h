@@ -10,6 +10,8 @@
 //   node         16 hex digits
 //   cluster      16 hex digits; 0: it has joined none yet
 //   epoch        decimal: the highest seen or promised
+//   epoch-of     16 hex digits: the node whose epoch that is; 0: not known
+//   synced       decimal: the last epoch of whose primary this node had all that it began with (node/survey.h)
 //   primary      "self" or a URL: who is the primary since a promotion; missing: the one that the configuration names
 //   configured   what the configuration said of the primary then (start_role.h)
 //   replica      the URL of another node that is, or was, a replica; any number of them
@@ -24,6 +26,7 @@
 #include "base/types.h"
 #include "env/clock.h"
 #include "env/file.h"
+#include "repl/session_interfaces.h"
 
 namespace litefs {
 
@@ -45,12 +48,14 @@ class NodeFile {
   NodeId node();
   uint64_t cluster();
   Epoch epoch();
+  EpochsSeen epochs();
   // Durable when they return.
   Status set_cluster(uint64_t cluster);
   // For a node without databases: leaves its previous cluster, whose epochs mean nothing in the new one.
   Status join(uint64_t cluster, Epoch epoch);
-  // No effect when `epoch` is not higher.
-  Status raise_epoch(Epoch epoch);
+  // No effect when `epoch` is lower, or is known to be another node's.
+  Status raise_epoch(Epoch epoch, NodeId of);
+  Status raise_synced(Epoch epoch);
 
   // Who has been made the primary while nodes ran: kSelf or a URL. Nothing: nobody has. It holds as long as the
   // configuration says `configured`: one of another configuration is forgotten.
@@ -68,17 +73,24 @@ class NodeFile {
     NodeId node;
     uint64_t cluster = 0;
     Epoch epoch;
+    NodeId epoch_of;
+    Epoch synced;
     std::string promoted;  // empty: nobody
     std::string configured;
     std::vector<std::string> replicas;
+
+    bool operator==(const Identity&) const = default;
+    void raise(Epoch to, NodeId of);
   };
   NodeFile(FileSystem& files, const std::string& data_dir) : files_(files), path_(data_dir + "/node") {}
-  Status store(const Identity& identity) REQUIRES(mutex_);
+  // Stores what `edit` makes of the identity, if that is another one.
+  Status change(const std::function<void(Identity&)>& edit);
   static Result<Identity> parse(const std::string& text, const std::string& path);
 
   FileSystem& files_;
   const std::string path_;
   std::unique_ptr<File> lock_;  // null: held by another
+  Mutex writing_;               // before mutex_, which is not held over I/O: the loop asks
   Mutex mutex_;
   Identity identity_ GUARDED_BY(mutex_);
 };

@@ -55,27 +55,23 @@ PeerStatus peer_of(const ReplicaStatus& replica) {
   return peer;
 }
 
+// Nothing: none is known.
+std::optional<PrimaryStatus> primary_of(const ReplicaRole& replica, const std::string& hostname) {
+  PrimaryStatus primary;
+  primary.url = replica.connector_status().primary;
+  if (primary.url.empty()) return std::nullopt;
+  primary.connected = replica.connected();
+  primary.refused = replica.is_refused();
+  primary.hostname = hostname;
+  if (!primary.connected) primary.error = replica.connector_status().last_error;
+  return primary;
+}
+
 }  // namespace
-
-std::string Node::primary_hostname() {
-  MutexLock lock(mutex_);
-  return primary_hostname_;
-}
-
-std::string Node::primary_url() {
-  MutexLock lock(mutex_);
-  return primary_url_.empty() ? "http://" + options_.primary.text() : primary_url_;
-}
-
-std::optional<int64_t> Node::lag_ms() {
-  if (is_primary()) return 0;
-  MutexLock lock(mutex_);
-  return lag_ms_;
-}
 
 NodeStatus Node::status() {
   NodeStatus status;
-  run_on_loop([&] { status = status_on_loop(); });
+  access_.run([&] { status = status_on_loop(); });
   return status;
 }
 
@@ -86,39 +82,42 @@ NodeStatus Node::status_on_loop() {
   status.hostname = options_.hostname;
   status.node_id = node_file_->node();
   status.cluster_id = node_file_->cluster();
-  status.epoch = is_primary() ? epoch() : node_file_->epoch();
+  status.epoch = is_primary() ? databases_.epoch() : node_file_->epoch();
   status.mount = options_.fuse_dir;
   status.addr = address_;
-  if (replica_role_) {
-    replica_role_->look_at_lag();
-    status.primary = primary_status();
-    status.lag_ms = replica_role_->lag_ms();
-    status.detail = replica_role_->detail();
-    status.waits_for = replica_role_->first_sync().waits_for();
+  status.lease = lease_status();
+  ReplicaRole* const replica = status.role == NodeRole::kReplica ? roles_->replica() : nullptr;
+  if (replica) {
+    replica->look_at_lag();
+    status.primary = primary_of(*replica, primary_hostname());
+    status.would_lose_txids = replica->missing_transactions();
+    status.lag_ms = replica->lag_ms();
+    status.detail = replica->detail();
+    status.waits_for = replica->first_sync().waits_for();
   } else if (is_primary()) {
     status.lag_ms = 0;
     if (address_check_) status.detail = address_check_->trouble();
   }
-  add_databases(status);
-  for (const ReplicaStatus& replica : server_->status()) status.peers.push_back(peer_of(replica));
+  if (status.detail.empty()) status.detail = roles_->trouble();
+  add_databases(status, replica);
+  for (const ReplicaStatus& peer : server_->status()) status.peers.push_back(peer_of(peer));
   status.rejected = list_rejected_files(env_.files, options_.data_dir);
   return status;
 }
 
-PrimaryStatus Node::primary_status() {
-  PrimaryStatus primary;
-  primary.url = replica_role_->connector_status().primary;
-  primary.connected = replica_role_->connected();
-  primary.refused = replica_role_->is_refused();
-  if (replica_role_->primary()) primary.hostname = replica_role_->primary()->hostname;
-  if (!primary.connected) primary.error = replica_role_->connector_status().last_error;
-  return primary;
+LeaseStatus Node::lease_status() {
+  return {.type = options_.lease.type,
+          .holder = roles_->lease_state().holder.value_or(LeasePeer()),
+          .durability = options_.durability.otherwise.words(),
+          .members = roles_->members(),
+          .unknown_outcomes = commits_.unknown_outcomes(),
+          .fallbacks = commits_.fallbacks()};
 }
 
-void Node::add_databases(NodeStatus& status) {
+void Node::add_databases(NodeStatus& status, const ReplicaRole* replica) {
   const int64_t now_ns = env_.clock.monotonic_ns();
   std::map<std::string, std::string> troubles;
-  if (replica_role_) troubles = replica_role_->troubles();
+  if (replica) troubles = replica->troubles();
   for (const std::shared_ptr<Database>& database : store_.all()) {
     const DatabaseInfo info = database->info();
     const auto trouble = troubles.extract(info.name);
@@ -131,7 +130,7 @@ void Node::add_databases(NodeStatus& status) {
       if (out.detail.empty()) out.detail = "opens wait until it is known to be as on the primary";
     }
     if (is_primary()) out.lag_ms = 0;
-    if (replica_role_) add_lag(*replica_role_, out);
+    if (replica) add_lag(*replica, out);
     if (out.detail.empty() && trouble) out.detail = trouble.mapped();
   }
   // Of these not even the node's own files can be made.

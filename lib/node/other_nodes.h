@@ -1,6 +1,4 @@
-// Asks other nodes of the cluster who they are, all at once, and waits for their answers.
-//
-// Thread rule: any thread but the loop's: it runs a loop of its own.
+// Asks other nodes of the cluster who they are, or what they have, all at once.
 #pragma once
 
 #include <optional>
@@ -9,7 +7,7 @@
 
 #include "base/log.h"
 #include "node/node_file.h"
-#include "repl/wire.h"
+#include "repl/introduction.h"
 
 namespace litefs {
 
@@ -18,10 +16,31 @@ inline constexpr int64_t kAnswerMaxMs = 10'000;
 
 struct OtherNode {
   std::string url;
-  std::optional<wire::Welcome> answer{};  // nothing: it does not answer, or is of another cluster
+  bool is_waited_for = true;
+  std::optional<wire::Welcome> answer{};        // nothing: it does not answer
+  std::vector<wire::DatabaseHeld> databases{};  // of a survey
 };
 
-// In the order of `urls`. Who has not answered after `max_ms` is not there. This node itself is left out.
-std::vector<OtherNode> ask_nodes(const Log& log, NodeFile& self, const std::vector<std::string>& urls, int64_t max_ms);
+// Thread rule: the loop's thread.
+class Inquiry {
+ public:
+  // `heard` is called for each node, when it has answered or cannot be reached.
+  Inquiry(EventLoop& loop, const std::vector<std::string>& urls, const wire::Hello& hello, std::function<void()> heard);
+  const std::vector<OtherNode>& nodes() const { return nodes_; }
+  bool is_complete() const { return left_ == 0; }
+
+ private:
+  std::vector<OtherNode> nodes_;
+  std::vector<std::unique_ptr<Introduction>> questions_;
+  size_t left_;
+};
+
+// A HELLO of this node's that asks for no promise.
+wire::Hello question_of(NodeFile& self, uint8_t kind);
+
+// In the order of `urls`. A node of another cluster, and one that has not answered after `max_ms`, has no answer. This
+// node itself is left out. Thread rule: any thread but the loop's: it runs a loop of its own.
+std::vector<OtherNode> ask_nodes(const Log& log, NodeFile& self, const std::vector<std::string>& urls, int64_t max_ms,
+                                 uint8_t kind = wire::kKindWhoIsThere);
 
 }  // namespace litefs

@@ -21,12 +21,13 @@ class DatabaseLogHold final : public LogHold {
 // says of itself.
 std::optional<PrimaryDatabase> describe(const DatabaseInfo& info) {
   const bool readable = info.state == DatabaseState::kReady;
-  if (readable && (info.id.value == 0 || info.position.txid.value == 0)) return std::nullopt;
+  if (readable && (info.id.value == 0 || info.received.txid.value == 0)) return std::nullopt;
   return PrimaryDatabase{.name = info.name,
                          .id = info.id,
-                         .position = info.position,
+                         .position = info.received,
                          .readable = readable,
-                         .permissions = info.permissions};
+                         .permissions = info.permissions,
+                         .commit = info.position.txid};
 }
 
 }  // namespace
@@ -85,6 +86,9 @@ void PrimaryRole::start_snapshot(const std::string& name, bool compares, Snapsho
 
 // The session has logged it. Should this node be started again, it asks the replica whether it has become the primary.
 void PrimaryRole::replica_joined(const NodeIdentity& replica) {
+  if (epoch_.value == 0) return;  // it is fed, or fetches
+  followers_.joined(replica);
+  owner_->followers_changed();
   if (replica.url.empty()) return;
   threads_.workers.post([&node = node_, log = log_, url = replica.url] {
     Status noted = node.note_replica(url);
@@ -92,20 +96,18 @@ void PrimaryRole::replica_joined(const NodeIdentity& replica) {
   });
 }
 
-void PrimaryRole::higher_epoch_seen(Epoch epoch, NodeId seen_by) {
-  // It comes again every few seconds.
-  repeats_
-      .line(LogLevel::kError,
-            "a replica has seen a higher epoch than this primary's; restart this node, whose next epoch is above it; "
-            "lease.candidate must be true on one node only",
-            hex16(seen_by.value), "epoch " + std::to_string(epoch.value), threads_.loop.now_ms())
-      .kv("node", seen_by)
-      .kv("epoch", epoch)
-      .kv("own", epoch_);
-  threads_.workers.post([&node = node_, log = log_, epoch] {
-    Status noted = node.raise_epoch(epoch);
-    if (!noted.ok()) log.error("cannot note the epoch that was seen").error(noted.error());
-  });
+void PrimaryRole::replica_left(const NodeIdentity& replica, const Status&) {
+  followers_.left(replica.node);
+  owner_->followers_changed();
+}
+
+void PrimaryRole::replica_acked(NodeId replica, const std::string& name, TxId received, TxId durable) {
+  owner_->acknowledged(name, followers_.acknowledged(replica, name, received, durable));
+}
+
+void PrimaryRole::replica_synced(NodeId replica) {
+  followers_.synced(replica);
+  owner_->followers_changed();
 }
 
 }  // namespace litefs

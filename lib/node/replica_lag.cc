@@ -22,7 +22,7 @@ bool ReplicaRole::has_applied_all(const Incoming& incoming) {
   const std::shared_ptr<Database> database = incoming.queue.database();
   if (!database) return true;
   const DatabaseInfo info = database->info();
-  return info.position == info.received;
+  return info.position == info.received || info.position.txid >= incoming.commit;
 }
 
 void ReplicaRole::look_at_lag() {
@@ -50,6 +50,16 @@ std::optional<int64_t> ReplicaRole::lag_ms(const std::string& name) const {
   const Incoming& incoming = found->second;
   if (incoming.is_current) return looked_ms_ - heard_ms_;
   return incoming.had_all_ms ? std::optional<int64_t>(looked_ms_ - *incoming.had_all_ms) : std::nullopt;
+}
+
+std::optional<int64_t> ReplicaRole::missing_transactions() const {
+  if (!primary_) return std::nullopt;
+  uint64_t missing = 0;
+  for (const auto& [name, incoming] : incoming_) {
+    const TxId here = incoming.queue.database() ? incoming.queue.database()->info().received.txid : TxId();
+    if (incoming.is_expected && incoming.commit > here) missing += incoming.commit.value - here.value;
+  }
+  return static_cast<int64_t>(missing);
 }
 
 std::optional<ReplicaLag> ReplicaRole::lag(const std::string& name) const {

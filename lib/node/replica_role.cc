@@ -9,9 +9,6 @@ namespace {
 
 constexpr size_t kQueueBytesMax = 8u << 20;
 constexpr size_t kQueueBytesLow = 2u << 20;
-// How long one URL is asked for the primary, before another one is.
-constexpr int64_t kOneUrlMaxMs = 5000;
-constexpr int64_t kRedirectPauseMs = 1000;
 
 // Why a copy that comes for this reason must not overwrite the state that is here before it is kept; empty: the primary
 // knows that state.
@@ -46,87 +43,21 @@ ReplicaRole::ReplicaRole(Store& store, NodeFile& node, const NodeThreads& thread
       options_(options),
       first_sync_(store, clock, log,
                   {.primary_wait_ms = options.primary_wait_ms,
-                   .primary_url = options.primary_url,
                    .show = [this](const std::string& name) { show(name); },
                    .ready = options.ready}),
       repeats_(log) {
-  connector_ = std::make_unique<ReplicaConnector>(threads_.loop, *this, clock, random, log, ReplicaConnectorOptions());
+  connector_ = std::make_unique<ReplicaConnector>(
+      threads_.loop, *this, clock, random, log,
+      ReplicaConnectorOptions{.times = {}, .backoff_max_ms = options.reconnect_max_ms});
 }
 
 ReplicaRole::~ReplicaRole() = default;
-
-void ReplicaRole::follow(const std::string& primary_url) { connector_->follow(primary_url); }
-
-void ReplicaRole::set_primary(const std::string& primary_url) {
-  options_.primary_url = primary_url;
-  stopped_at_.reset();  // of another one
-  if (!stopping_ && !search_.is_over) follow(primary_url);
-}
 
 void ReplicaRole::attach_all() {
   for (const std::shared_ptr<Database>& database : store_.all()) {
     ApplyQueue& queue = incoming(database->name()).queue;
     if (queue.open(store_).ok()) queue.run({}, [](Database& db) { return db.attach(); });
   }
-}
-
-void ReplicaRole::stop() {
-  stopping_ = true;
-  connector_->follow("");
-  for (auto& [name, incoming] : incoming_) incoming.trouble.retry.reset();
-}
-
-void ReplicaRole::redirect(const std::string& url) {
-  const int64_t now_ms = threads_.loop.now_ms();
-  // Two nodes may each take the other for the primary.
-  if (url.empty() || now_ms - search_.redirected_ms < kRedirectPauseMs) return;
-  search_.redirected_ms = search_.answered_ms = now_ms;
-  threads_.loop.post([this, url] {
-    if (!stopping_ && !search_.is_over && !session_) follow(url);
-  });
-}
-
-// The node that is asked may follow another primary itself. (The connector writes of the refusal.)
-void ReplicaRole::refused(const wire::Refuse& refuse) {
-  if (refuse.code == wire::RefuseCode::kNotPrimary) return redirect(refuse.primary_url);
-  stopped_at_.reset();  // the primary has been started again
-}
-
-// The primary's last heartbeat has just come.
-void ReplicaRole::goodbye(const wire::Goodbye& goodbye) {
-  if (goodbye.reason == wire::GoodbyeReason::kHandoff) return redirect(goodbye.new_primary_url);
-  if (goodbye.reason != wire::GoodbyeReason::kStopping || !is_accepted_ || !session_->has_begun_all()) return;
-  stopped_at_.emplace();
-  for (const auto& [name, incoming] : incoming_) {
-    if (!incoming.is_expected) continue;
-    const std::optional<ReplicaLag> lag = this->lag(name);
-    if (!lag) return stopped_at_.reset();
-    stopped_at_->emplace(name, lag->primary);
-  }
-}
-
-// Neither of the two that may be the primary is asked for ever where the other may be it by now.
-void ReplicaRole::tick() {
-  first_sync_.tick(session_ ? "" : connector_->status().last_error, is_refused());
-  const int64_t now_ms = threads_.loop.now_ms();
-  if (session_ || search_.is_over) search_.answered_ms = now_ms;
-  if (now_ms - search_.answered_ms < kOneUrlMaxMs) return;
-  search_.answered_ms = now_ms;
-  const std::string asked = connector_->status().primary;
-  const bool other = asked == options_.primary_url && !options_.configured_url.empty();
-  const std::string& next = other ? options_.configured_url : options_.primary_url;
-  if (next != asked) follow(next);
-}
-
-void ReplicaRole::leave() {
-  search_.is_over = true;
-  connector_->follow("");
-  for (auto& [name, incoming] : incoming_) incoming.trouble.retry.reset();
-}
-
-void ReplicaRole::come_back() {
-  search_.is_over = false;
-  follow(options_.primary_url);
 }
 
 std::vector<std::shared_ptr<Strand>> ReplicaRole::strands() const {
@@ -149,19 +80,29 @@ size_t ReplicaRole::count_databases() {
 // A node without databases is of no cluster, whatever it was: so a node that has lost its data can follow one that has
 // not.
 NodeIdentity ReplicaRole::identity() {
-  const bool has_nothing = node_.cluster() != 0 && count_databases() == 0 && databases().empty();
-  return NodeIdentity{has_nothing ? 0 : node_.cluster(), node_.node(), has_nothing ? Epoch() : node_.epoch(),
-                      options_.hostname, options_.url};
+  const bool may_leave = !options_.is_elected && fetched_.empty() && node_.cluster() != 0;
+  const bool has_nothing = may_leave && count_databases() == 0 && databases().empty();
+  NodeIdentity self = options_.self;
+  self.cluster_id = has_nothing ? 0 : node_.cluster();
+  self.node = node_.node();
+  self.epoch = has_nothing ? Epoch() : node_.epoch();
+  if (!fetched_.empty()) self.kind = wire::kKindFetch;
+  return self;
 }
 
 std::vector<wire::DatabaseHeld> ReplicaRole::databases() {
   std::vector<wire::DatabaseHeld> held;
+  std::set<std::string> missing = fetched_;
+  for (auto& [name, incoming] : incoming_) incoming.told = Position();
   for (const std::shared_ptr<Database>& database : store_.all()) {
     DatabaseInfo info = database->info();
     if (info.state == DatabaseState::kStopped || info.received == Position()) continue;
+    if (!fetched_.empty() && missing.erase(info.name) == 0) continue;
     held.push_back({info.name, info.id, info.received});
     incoming(info.name).told = info.received;
   }
+  for (const std::string& name : missing) held.push_back({name, DatabaseId(), Position()});
+  catch_up_.begin(held);
   return held;
 }
 
@@ -177,6 +118,7 @@ ApplyQueue* ReplicaRole::taking(const std::string& name) {
 }
 
 void ReplicaRole::queued(const ApplyQueue::Load& load) {
+  ++jobs_;
   queued_bytes_ += load.bytes;
   if (queued_bytes_ > kQueueBytesMax && session_ && !paused_) {
     paused_ = true;
@@ -185,12 +127,20 @@ void ReplicaRole::queued(const ApplyQueue::Load& load) {
 }
 
 void ReplicaRole::finished(ApplyQueue& queue, const ApplyQueue::Load& load, const std::optional<Status>& done) {
+  --jobs_;
   queued_bytes_ -= load.bytes;
   if (paused_ && queued_bytes_ <= kQueueBytesLow) {
     paused_ = false;
     if (session_) session_->resume();
   }
-  if (done) finished(incoming(queue.name()), load, *done);
+  if (!done) return;
+  finished(incoming(queue.name()), load, *done);
+  if (!session_ || load.start != queue.start() || catch_up_.is_done()) return;
+  if (done->ok() && load.bytes != 0) moved_ms_ = threads_.loop.now_ms();
+  catch_up_.look(queue.database()->info(), done->ok() && load.confirms);
+  if (!done->ok() && (done->error().code() == ErrorCode::kNoSpace || queue.database()->captures()))
+    catch_up_.skip(queue.name());
+  look_whether_caught_up();
 }
 
 void ReplicaRole::finished(Incoming& incoming, const ApplyQueue::Load& load, const Status& done) {
@@ -201,11 +151,18 @@ void ReplicaRole::finished(Incoming& incoming, const ApplyQueue::Load& load, con
   if (load.ends_copy && same_session && load.start.stream_id == queue.start().stream_id)
     first_sync_.copied(queue.name());
   first_sync_.look(queue.name());
+  if (load.ends_copy) incoming.is_replaced = true;
   const DatabaseInfo info = queue.database()->info();
   if (info.state == DatabaseState::kLoading) return;
-  if (info.position == info.received) is_well(incoming);
-  const TxId through = std::min(info.position.txid, load.through);
-  if (session_ && same_session && through.value != 0) session_->applied(load.start.stream_id, through, TxId{});
+  if (std::exchange(incoming.is_replaced, false)) options_.source_changed();
+  if (info.position == info.received || (load.commit.value != 0 && info.position.txid >= load.commit)) {
+    is_well(incoming);
+  } else if (info.position.txid < load.commit) {
+    cannot_take(incoming, Error(ErrorCode::kBusy, "an application has the write lock"), false);
+  }
+  const TxId through = std::min(info.received.txid, load.through);
+  if (!session_ || !same_session || through.value == 0) return;
+  session_->applied(load.start.stream_id, through, std::min(load.durable, through));
 }
 
 void ReplicaRole::show(const std::string& name) {
@@ -232,6 +189,10 @@ Status ReplicaRole::session_welcomed(ReplicaSession& session, const wire::Welcom
     return Error(ErrorCode::kDiverged, "the primary's epoch " + std::to_string(welcome.epoch.value) +
                                            " is older than one this node has followed");
   }
+  session_ = &session;
+  ++session_number_;
+  paused_ = false;
+  if (!fetched_.empty()) return {};
   if (primary_ && primary_->epoch == welcome.epoch && primary_->node != welcome.node) {
     two_primaries_ = "two nodes are primary in epoch " + std::to_string(welcome.epoch.value) + ", '" +
                      primary_->hostname + "' and '" + welcome.hostname +
@@ -240,11 +201,8 @@ Status ReplicaRole::session_welcomed(ReplicaSession& session, const wire::Welcom
   } else if (primary_ && primary_->epoch < welcome.epoch) {
     two_primaries_.clear();
   }
-  session_ = &session;
   options_.primary_url = connector_->status().primary;
   stopped_at_.reset();
-  ++session_number_;
-  paused_ = false;
   primary_ = welcome;
   for (auto& [name, incoming] : incoming_) {
     look_again(incoming);
@@ -252,9 +210,10 @@ Status ReplicaRole::session_welcomed(ReplicaSession& session, const wire::Welcom
   }
   first_sync_.connected();
   options_.welcomed();
+  options_.changed();
   threads_.workers.post([this, welcome] {
-    Status stored = node_.raise_epoch(welcome.epoch);
-    if (stored.ok() && node_.cluster() == 0) stored = node_.set_cluster(welcome.cluster_id);
+    Status stored = node_.cluster() == 0 ? node_.set_cluster(welcome.cluster_id) : Status();
+    if (stored.ok()) stored = node_.raise_epoch(welcome.epoch, welcome.node);
     if (!stored.ok()) log_.error("cannot store the node's identity").error(stored.error());
   });
   return {};
@@ -263,17 +222,20 @@ Status ReplicaRole::session_welcomed(ReplicaSession& session, const wire::Welcom
 Status ReplicaRole::primary_has(const wire::DatabasesHeld& page) {
   // It remembers those that were deleted: where there are none at all, the primary has lost its data.
   const size_t here = count_databases();
-  if (page.last && page.databases.empty() && here != 0) {
+  if (page.last && page.databases.empty() && here != 0 && !options_.is_elected) {
     return Error(ErrorCode::kDiverged, "the primary has no databases and this node has " + std::to_string(here) +
                                            ", perhaps the last copy. " + wire::kHowToMakePrimary);
   }
   is_accepted_ = is_accepted_ || page.last;
-  first_sync_.primary_has(page);
+  if (fetched_.empty()) first_sync_.primary_has(page);
+  catch_up_.listed(page);
+  look_whether_caught_up();
   return {};
 }
 
 void ReplicaRole::database_started(const DatabaseStart& start) {
-  first_sync_.started(start);
+  if (fetched_.empty()) first_sync_.started(start);
+  catch_up_.restarted(start.name);
   Incoming& incoming = this->incoming(start.name);
   ApplyQueue& queue = incoming.queue;
   queue.begin({.session = session_number_, .stream_id = start.stream_id});
@@ -288,11 +250,12 @@ void ReplicaRole::database_started(const DatabaseStart& start) {
   if (!opened.ok()) return cannot_take(incoming, opened.error(), true);
   if (start.how == wire::DatabaseHow::kUnknown) {
     // Where processes from before the node's start still use it, the primary is asked again when they have ended.
-    queue.run({.brings_data = true}, [](Database& database) {
+    queue.run({.brings_data = true, .confirms = true}, [](Database& database) {
       return database.divergence().archive_and_remove("the primary does not have it");
     });
   } else if (start.how == wire::DatabaseHow::kContinue) {
-    queue.run({.brings_data = true}, [told = incoming.told](Database& database) { return stands_at(database, told); });
+    queue.run({.brings_data = true, .confirms = true},
+              [told = incoming.told](Database& database) { return stands_at(database, told); });
     queue.run({}, [](Database& database) { return database.attach(); });
   }
 }
@@ -310,8 +273,19 @@ void ReplicaRole::log_piece(const std::string& name, const IncomingPiece& piece)
   if (queue && queue->add(piece)) to_flush_.push_back(queue);
 }
 
+void ReplicaRole::commit(const std::string& name, const wire::Commit& commit) {
+  ApplyQueue* queue = taking(name);
+  if (queue && queue->add(commit)) to_flush_.push_back(queue);
+}
+
+void ReplicaRole::primary_position(const std::string& name, const Position&, TxId commit) {
+  incoming(name).commit = commit;
+  look_again(incoming(name));
+}
+
 // One of them may become the primary, or this node: then they are told.
 void ReplicaRole::other_replicas(const std::vector<std::string>& urls) {
+  if (!fetched_.empty()) return;
   threads_.workers.post([&node = node_, log = log_, urls] {
     const Status noted = node.set_replicas(urls);
     if (!noted.ok()) log.warning("cannot note where other replicas are").error(noted.error());
@@ -366,7 +340,7 @@ void ReplicaRole::snapshot_piece(const std::string& name, ByteView bytes) {
 void ReplicaRole::snapshot_end(const std::string& name, const Position& consistent_at) {
   ApplyQueue* queue = taking(name);
   if (!queue) return;
-  queue->run({.through = consistent_at.txid, .brings_data = true, .ends_copy = true},
+  queue->run({.through = consistent_at.txid, .brings_data = true, .ends_copy = true, .confirms = true},
              [consistent_at](Database& database) { return database.snapshot().end(consistent_at); });
 }
 
@@ -394,6 +368,8 @@ void ReplicaRole::session_ended(const Status&) {
     incoming.trouble.must_ask = false;
     look_again(incoming);
   }
+  options_.source_changed();
+  options_.changed();
 }
 
 }  // namespace litefs

@@ -21,47 +21,63 @@
 #include "env/loop.h"
 #include "env/worker_pool.h"
 #include "node/apply_queue.h"
+#include "node/catch_up.h"
 #include "node/first_sync.h"
 #include "node/node_file.h"
+#include "node/survey.h"
 #include "repl/replica_connector.h"
 
 namespace litefs {
 
 struct ReplicaRoleOptions {
-  std::string hostname;
-  std::string url;
-  std::function<void()> welcomed;  // a session has begun
+  NodeIdentity self;  // but for ids and epoch
+  // The lease says who is the primary and which cluster it is, and the primary has looked for every transaction.
+  bool is_elected = false;
   std::string primary_url;
   // As the configuration names the primary; empty: it names this node. Asked in turns with the other, while neither
   // answers.
   std::string configured_url;
   int64_t primary_wait_ms = 0;
+  int64_t reconnect_max_ms = kBackoffMaxMs;
+  std::function<void()> welcomed;  // a session has begun
   std::function<void()> ready;  // first_sync() is
+  std::function<void()> changed;         // connected() or has_caught_up()
+  std::function<void()> source_changed;  // replicas that this one feeds have to begin anew
+  std::function<void(const wire::Handoff&)> handoff;
 };
 
-// It has over 30 functions, as it is the sink of a session: each message of the primary has its own, and status asks
-// for the rest.
+// Syncs the logs, and stores that this node has all that the primary of `epoch` began with. Writes to the disk.
+Status note_synced(Store& store, NodeFile& node, Epoch epoch);
+
+// It has over 30 functions and 25 fields, as it is the sink of a session: each message of the primary has its own, and
+// status asks for the rest.
 class ReplicaRole final : public ReplicaSink, private ApplyQueue::Listener {
  public:
   ReplicaRole(Store& store, NodeFile& node, const NodeThreads& threads, Clock& clock, Random& random, const Log& log,
               const ReplicaRoleOptions& options);
   ~ReplicaRole() override;
 
+  // Follows this primary from here on. At first nobody is followed.
   void follow(const std::string& primary_url);
-  // Follows another primary than the configured one from here on.
-  void set_primary(const std::string& primary_url);
+  // For a candidate: takes these databases from a node that has promised its epoch, until leave().
+  void fetch(const std::string& url, const std::set<std::string>& names);
+  // Whether this node has all that the other one had when the session began.
+  bool has_caught_up() const { return session_ && catch_up_.is_done(); }
+  // For how long nothing has been taken, or been worked on.
+  int64_t still_ms() const { return jobs_ > 0 ? 0 : threads_.loop.now_ms() - moved_ms_; }
+  void want_handoff();
+  // This node has become the primary.
+  void forget_primary();
   // Brings databases that exist at start to where they can be read (attach), in the background.
   void attach_all();
   // What is here of a database is no state of the primary's any more, and it has to be asked what differs.
   void files_changed(const std::string& name, const Error& why) { cannot_take(incoming(name), why, true); }
   void stop();
-  // Ends the connection, and follows nobody until come_back().
+  // Ends the connection, and follows nobody until follow().
   void leave();
-  void come_back();
   // On which jobs may still have something to apply.
   std::vector<std::shared_ptr<Strand>> strands() const;
   // Where each database stood when the primary stopped in order, having sent everything. Nothing: it has not.
-  using Positions = std::map<std::string, Position>;
   const std::optional<Positions>& stopped_at() const { return stopped_at_; }
   // To be called several times a second.
   void tick();
@@ -78,6 +94,8 @@ class ReplicaRole final : public ReplicaSink, private ApplyQueue::Listener {
   std::optional<ReplicaLag> lag(const std::string& name) const;
   // Databases that take nothing from the primary now, and why; some may not be in the store.
   std::map<std::string, std::string> troubles() const;
+  // What the primary had committed at its last heartbeat, and this node has not; also when the connection is gone.
+  std::optional<int64_t> missing_transactions() const;
   // By time (replica_lag.cc), as of the last look: of the whole node, of one database. Nothing while it is not known.
   void look_at_lag();
   std::optional<int64_t> lag_ms() const;
@@ -95,7 +113,9 @@ class ReplicaRole final : public ReplicaSink, private ApplyQueue::Listener {
   void snapshot_piece(const std::string& name, ByteView bytes) override;
   void snapshot_end(const std::string& name, const Position& consistent_at) override;
   void database_ended(const std::string& name, wire::EndReason reason, const std::string& text) override;
-  void primary_position(const std::string& name, const Position&, TxId) override { look_again(incoming(name)); }
+  void primary_position(const std::string& name, const Position&, TxId commit) override;
+  void commit(const std::string& name, const wire::Commit& commit) override;
+  void handoff(const wire::Handoff& handoff) override { options_.handoff(handoff); }
   void other_replicas(const std::vector<std::string>& urls) override;
   void end_of_read() override;
   void refused(const wire::Refuse& refuse) override;
@@ -119,7 +139,9 @@ class ReplicaRole final : public ReplicaSink, private ApplyQueue::Listener {
     DatabaseId id{};
     wire::SnapshotReason reason = wire::SnapshotReason::kNew;  // of its present start
     Position told{};                      // where this node said that it stands, when the primary decided what to send
+    TxId commit{};                        // by the last heartbeat
     bool is_expected = false;             // the primary has it, and it is not stopped here
+    bool is_replaced = false;             // by a copy, of which options_.source_changed has not told
     bool is_current = false;              // it has everything, as far as was heard at the last look
     std::optional<int64_t> had_all_ms{};  // else: when it was last known to have everything
     Trouble trouble{};
@@ -127,7 +149,7 @@ class ReplicaRole final : public ReplicaSink, private ApplyQueue::Listener {
 
   // For the primary, among the nodes that may be it.
   struct Search {
-    bool is_over = false;       // leave()
+    bool is_over = true;        // leave()
     int64_t answered_ms = 0;    // when a primary was there last, or another node was asked
     int64_t redirected_ms = 0;  // when another node has named the primary last
   };
@@ -141,6 +163,7 @@ class ReplicaRole final : public ReplicaSink, private ApplyQueue::Listener {
   void finished(Incoming& incoming, const ApplyQueue::Load& load, const Status& done);
   void look_again(Incoming& incoming);
   static bool has_applied_all(const Incoming& incoming);
+  void look_whether_caught_up();
   void redirect(const std::string& url);
   // ApplyQueue::Listener
   void queued(const ApplyQueue::Load& load) override;
@@ -161,6 +184,10 @@ class ReplicaRole final : public ReplicaSink, private ApplyQueue::Listener {
   FirstSync first_sync_;
   std::map<std::string, Incoming> incoming_;
   std::vector<ApplyQueue*> to_flush_;
+  CatchUp catch_up_;
+  std::set<std::string> fetched_;  // empty: this is no fetch
+  size_t jobs_ = 0;
+  int64_t moved_ms_ = 0;
   size_t queued_bytes_ = 0;
   bool paused_ = false;
   bool stopping_ = false;

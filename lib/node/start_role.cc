@@ -16,6 +16,10 @@ std::string configured_primary(const Options& options) {
 }
 
 Result<Options> with_start_role(const NodeEnvironment& environment, const Options& options, NodeFile& node) {
+  if (options.lease.elects()) {
+    TRY(node.promoted(""));  // forgets one of the static lease
+    return options;
+  }
   const std::string role = configured_role(options);
   const std::string configured = options.candidate ? kSelf : configured_primary(options);
   std::string primary = TRY(node.promoted(role)).value_or(configured);

@@ -8,6 +8,7 @@
 
 #include "node/json_writer.h"
 #include "node/status_view.h"
+#include "node/text_table.h"
 
 namespace litefs {
 namespace {
@@ -61,50 +62,6 @@ void write_peer(JsonWriter& json, const PeerStatus& peer) {
   json.end_array().end_object();
 }
 
-// Columns as wide as their widest cell, two spaces apart; the first row is the heading.
-class Table {
- public:
-  explicit Table(std::vector<std::string> heading) { row(std::move(heading)); }
-
-  void row(std::vector<std::string> cells) {
-    if (widths_.size() < cells.size()) widths_.resize(cells.size());
-    for (size_t i = 0; i < cells.size(); ++i) widths_[i] = std::max(widths_[i], columns(cells[i]));
-    rows_.push_back(std::move(cells));
-  }
-
-  std::string text() const {
-    std::string out;
-    for (const std::vector<std::string>& cells : rows_) {
-      std::string line;
-      for (size_t i = 0; i < cells.size(); ++i) {
-        line += cells[i];
-        line.append(widths_[i] - columns(cells[i]) + 2, ' ');
-      }
-      while (!line.empty() && line.back() == ' ') line.pop_back();
-      out += line + "\n";
-    }
-    return out;
-  }
-
- private:
-  // Characters, taking each to be one column wide.
-  static size_t columns(const std::string& cell) {
-    return static_cast<size_t>(std::count_if(cell.begin(), cell.end(), [](char c) { return (c & 0xc0) != 0x80; }));
-  }
-
-  std::vector<size_t> widths_;
-  std::vector<std::vector<std::string>> rows_;
-};
-
-// Names come from users and peers: no control character of theirs reaches a terminal.
-std::string printable(const std::string& text) {
-  std::string out = text;
-  for (char& c : out) {
-    if (static_cast<unsigned char>(c) < ' ' || c == 127) c = '?';
-  }
-  return out;
-}
-
 std::string progress_text(const LoadProgress& progress) {
   std::string out = size_text(progress.bytes) + " of " + size_text(progress.total_bytes);
   if (progress.total_bytes > 0) {
@@ -122,6 +79,8 @@ std::string heading_text(const NodeStatus& status) {
     case NodeRole::kStarting: out += "starting"; break;
     case NodeRole::kPrimary: out += "the primary"; break;
     case NodeRole::kReplica: out += "a replica"; break;
+    case NodeRole::kCatchingUp: out += "catching up, to be the primary"; break;
+    case NodeRole::kSteppingDown: out += "stepping down"; break;
   }
   if (status.primary) {
     const PrimaryStatus& primary = *status.primary;
@@ -131,6 +90,11 @@ std::string heading_text(const NodeStatus& status) {
     if (status.lag_ms) out += ", lag " + duration_text(*status.lag_ms);
     if (primary.connected && !status.lag_ms) out += ", which it has not caught up with yet";
     if (!primary.connected && !primary.error.empty()) out += "\n  " + printable(primary.error);
+  }
+  if (status.role == NodeRole::kReplica && !status.primary) out += ", and knows of no primary";
+  if (status.would_lose_txids.value_or(0) > 0) {
+    out += "\n  promoted by force now, it would lose " + std::to_string(*status.would_lose_txids) +
+           " transactions or more";
   }
   if (!status.detail.empty()) out += "\n  " + printable(status.detail);
   out += "\n  " + (status.mount.empty() ? "no mount" : "mount " + printable(status.mount)) + "   address " +
@@ -236,6 +200,8 @@ const char* node_role_name(NodeRole role) {
     case NodeRole::kStarting: return "starting";
     case NodeRole::kPrimary: return "primary";
     case NodeRole::kReplica: return "replica";
+    case NodeRole::kCatchingUp: return "catching-up";
+    case NodeRole::kSteppingDown: return "stepping-down";
   }
   return "?";
 }
@@ -268,12 +234,14 @@ std::string status_json(const NodeStatus& status) {
   for (const RejectedFile& file : status.rejected) {
     json.begin_object().key("path").value(file.path).key("size_bytes").value(file.size_bytes).end_object();
   }
-  json.end_array().end_object();
+  write_optional(json.end_array().key("would_lose_txids"), status.would_lose_txids);
+  write_lease(json.key("lease"), status.lease);
+  json.end_object();
   return json.take();
 }
 
 std::string status_text(const NodeStatus& status, int64_t now_wall_ms, const std::string& others) {
-  return heading_text(status) + databases_text(status, others) + local_files_text(status) +
+  return heading_text(status) + lease_text(status.lease) + databases_text(status, others) + local_files_text(status) +
          peers_text(status, now_wall_ms) + rejected_text(status);
 }
 
@@ -281,7 +249,8 @@ std::string status_reply(NodeStatus status, std::string_view request, int64_t no
   const std::optional<StatusView> view = parse_status_request(request);
   if (!view) return "error: the request is not \"json\" or \"text\"\n";
   const bool refused = status.primary && status.primary->refused;
-  const bool starts = status.role == NodeRole::kStarting || !status.waits_for.empty() || refused;
+  const bool starts = status.role == NodeRole::kStarting || status.role == NodeRole::kCatchingUp ||
+                      !status.waits_for.empty() || refused;
   const std::string first = starts ? kStatusStarting : "";
   const std::string others = select_databases(*view, status);
   return first + (view->json ? status_json(status) : status_text(status, now_wall_ms, others));

@@ -9,7 +9,8 @@
 //
 // The JSON, of which keys are only ever added ("id" and the like are 16 lower-case hex digits):
 //
-//   {"version", "role": "primary" | "replica" | "starting", "hostname", "node_id", "cluster_id", "epoch", "mount",
+//   {"version", "role": "primary" | "replica" | "starting" | "catching-up" | "stepping-down",
+//    "hostname", "node_id", "cluster_id", "epoch", "mount",
 //    "addr", "primary": {"hostname", "url", "connected", "error"} | null, "lag_ms",
 //    "detail", "waits_for", "databases": [{"name", "id", "page_size", "size_bytes", "epoch", "txid", "checksum",
 //                   "position": "TXID/CHECKSUM", "state": "ready" | "loading" | "fenced" | "stopped" | "opening",
@@ -19,14 +20,15 @@
 //    "local_files": {"files", "size_bytes", "names": [...]} | null,
 //    "peers": [{"node_id", "hostname", "address", "connected_since_ms",
 //               "databases": [{"name", "txid", "behind_txids", "detail"}]}],
-//    "rejected": [{"path", "size_bytes"}]}
+//    "rejected": [{"path", "size_bytes"}], "would_lose_txids", "lease": see lease_status.h}
 //
 // "epoch" and "behind_..." are numbers; "connected_since_ms" is wall-clock milliseconds since 1970; "eta_s" is null
 // while it is unknown. "lag_ms" is null until a replica has had everything once since its start, "behind_..." while it
 // has no connection. "primary" is null on the primary and where none is known; its "error" says why there is no
 // connection. "waits_for" says why a replica is not ready for applications, and is empty when it is. "local_files" are
 // those beside the databases, on this node alone (the first kLocalNamesMax names); null where the mount has none.
-// "rejected" are files that were put among the databases and are none.
+// "rejected" are files that were put among the databases and are none. "would_lose_txids": how many transactions
+// the primary had at its last heartbeat that this replica has not; null where it has heard none.
 //
 // A new field of a database also goes into db/status_board.h, node_status.cc, embed/ipc_protocol.cc (with another
 // number in its hello), embed/c_api.cc, litefs.h, litefs.hpp and vfs/tables.cc. Thread rule: plain values, any thread.
@@ -41,6 +43,7 @@
 #include "base/types.h"
 #include "db/database_state.h"
 #include "db/rejected_files.h"
+#include "node/lease_status.h"
 #include "node/local_files_status.h"
 
 namespace litefs {
@@ -48,7 +51,7 @@ namespace litefs {
 inline constexpr const char* kStatusSocketName = "status.sock";
 inline constexpr const char* kStatusStarting = "starting\n";
 
-enum class NodeRole { kStarting, kPrimary, kReplica };
+enum class NodeRole { kStarting, kPrimary, kReplica, kCatchingUp, kSteppingDown };
 
 struct LoadProgress {
   uint64_t bytes = 0;
@@ -113,6 +116,8 @@ struct NodeStatus {
   std::vector<PeerStatus> peers;
   std::optional<LocalFilesStatus> local_files;
   std::vector<RejectedFile> rejected;
+  std::optional<int64_t> would_lose_txids;
+  LeaseStatus lease;
 };
 
 const char* node_role_name(NodeRole role);

@@ -23,7 +23,8 @@ DatabaseSender::DatabaseSender(SenderContext& context, const PrimaryDatabase& da
       name_(database.name),
       id_(database.id),
       readable_(database.readable),
-      latest_(database.position) {
+      latest_(database.position),
+      commit_(database.commit.value_or(database.position.txid)) {
   if (!held) return;
   held_id_ = held->id;
   sent_ = held->position;
@@ -54,6 +55,10 @@ void DatabaseSender::begin() {
         .line(LogLevel::kWarning, "a database cannot be read now; replicas wait for it", name_, "read",
               context_.now_ms())
         .kv("database", name_);
+  }
+  // It has that from the same primary, by another way: this node will get it, too.
+  const bool is_ahead = sent_.epoch.value != 0 && sent_.epoch == context_.fed_epoch() && latest_.before(sent_);
+  if (!readable_ || is_ahead) {
     state_ = State::kAwaited;
     retry_at_ms_ = context_.now_ms() + context_.retry_ms();
     return;
@@ -69,6 +74,8 @@ void DatabaseSender::begin() {
   if (!stands_there) return go(State::kOpening);
   announce(DatabaseHow::kContinue);
   state_ = State::kLive;
+  send_commit();
+  context_.acknowledged(*this);
 }
 
 void DatabaseSender::refused_by_replica(TxId received, const std::string& why) {
@@ -93,6 +100,7 @@ void DatabaseSender::look_for_database() {
   readable_ = true;
   id_ = found->id;
   latest_ = found->position;
+  commit_ = found->commit.value_or(latest_.txid);
   begin();
 }
 
@@ -151,9 +159,11 @@ void DatabaseSender::opened(Result<std::unique_ptr<LogFeed>> feed) {
   }
   needs_snapshot_ = false;
   held_id_ = id_;
-  received_ = std::max(received_, sent_.txid);  // its own claim
   feed_ = std::move(feed).value();
-  if (stream_id_ == 0) announce(DatabaseHow::kContinue);
+  if (stream_id_ == 0) {
+    announce(DatabaseHow::kContinue);
+    context_.acknowledged(*this);  // the log has the position that it has claimed
+  }
   go(State::kReading);
 }
 
@@ -193,6 +203,7 @@ void DatabaseSender::tick() {
 
 void DatabaseSender::announce(DatabaseHow how) {
   stream_id_ = context_.take_stream_id(*this);
+  commit_sent_ = sync_sent_ = TxId();
   changed_ = true;
   scratch_.clear();
   wire::Database{
@@ -244,6 +255,7 @@ void DatabaseSender::read(Result<FeedChunk> chunk) {
                                                hex16(sent_.txid.value) + " of " + hex16(read_target_.txid.value) +
                                                ")"));
   }
+  send_commit();
   bool caught_up = record_bytes_sent_ == 0 && !sent_.before(latest_);
   if (!caught_up) return context_.want_turn(*this);
   failures_ = 0;
@@ -340,7 +352,12 @@ bool DatabaseSender::follows(const RecordPlace& place) const {
          place.after.txid >= place.txid_first && place.after.epoch >= sent_.epoch;
 }
 
-void DatabaseSender::write_piece(const wire::LogPiece& piece, std::shared_ptr<const void> owner) {
+void DatabaseSender::write_piece(wire::LogPiece piece, TxId txid, std::shared_ptr<const void> owner) {
+  if (piece.ends) {
+    piece.committed = txid <= commit_;
+    if (!piece.committed) piece.commit = commit_;
+    commit_sent_ = std::min(txid, commit_);
+  }
   scratch_.clear();
   piece.append_head_to(scratch_);
   context_.stream().write(ByteView(scratch_));
@@ -372,8 +389,8 @@ Status DatabaseSender::send_piece(const FeedChunk& chunk, const FeedPiece& piece
                        .record_bytes = piece.place.record_bytes,
                        .bytes = piece.bytes.subspan(at, std::min(piece.bytes.size() - at, wire::kLogPieceMax))};
     record_bytes_sent_ += out.bytes.size();
-    out.ends = out.committed = record_bytes_sent_ == piece.place.record_bytes;
-    write_piece(out, chunk.owner);
+    out.ends = record_bytes_sent_ == piece.place.record_bytes;
+    write_piece(out, piece.place.after.txid, chunk.owner);
   }
   if (piece.ends()) record_sent(piece.place);
   return {};
@@ -386,10 +403,9 @@ void DatabaseSender::send_record(const std::shared_ptr<const CommitBatch>& batch
     write_piece(wire::LogPiece{.stream_id = stream_id_,
                                .begins = at == 0,
                                .ends = ends,
-                               .committed = ends,
                                .record_bytes = record.bytes.size(),
                                .bytes = ByteView(record.bytes).subspan(at, n)},
-                batch);
+                record.info.position.txid, batch);
   }
   record_sent(place_of(record));
 }
@@ -400,7 +416,31 @@ void DatabaseSender::committed(const std::shared_ptr<const CommitBatch>& batch) 
     latest_ = batch->after;
     changed_ = true;
   }
-  if (state_ != State::kLive || !sent_.before(batch->after)) return;
+  const TxId commit = batch->commit.value_or(batch->after.txid);
+  if (commit > commit_) changed_ = true;
+  commit_ = std::max(commit_, commit);
+  if (state_ == State::kLive && sent_.before(batch->after)) send_batch(batch);
+  send_commit();
+}
+
+void DatabaseSender::want_sync(TxId through) {
+  sync_wanted_ = std::max(sync_wanted_, through);
+  send_commit();
+}
+
+void DatabaseSender::send_commit() {
+  if ((state_ != State::kLive && state_ != State::kReading) || record_bytes_sent_ != 0) return;
+  const TxId commit = std::min(commit_, sent_.txid);
+  const bool syncs = sync_sent_ < sync_wanted_ && sync_wanted_ <= sent_.txid;
+  if (commit <= commit_sent_ && !syncs) return;
+  commit_sent_ = commit;
+  if (syncs) sync_sent_ = sync_wanted_;
+  scratch_.clear();
+  wire::Commit{.stream_id = stream_id_, .commit = commit, .sync = syncs ? sync_wanted_ : TxId()}.append_to(scratch_);
+  context_.stream().write(ByteView(scratch_));
+}
+
+void DatabaseSender::send_batch(const std::shared_ptr<const CommitBatch>& batch) {
   // Behind: the log has everything, and its feed is read when the queue has drained.
   if (batch->records.empty() || !context_.has_room(batch->bytes)) return go(State::kOpening);
   for (const CommitBatch::Record& record : batch->records) {

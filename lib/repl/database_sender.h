@@ -36,6 +36,10 @@ class SenderContext {
   virtual RepeatLog& repeats() = 0;
   virtual int64_t now_ms() const = 0;
   virtual int64_t retry_ms() const = 0;
+  // Of the primary, where this node is a replica that feeds another one; else 0.
+  virtual Epoch fed_epoch() const = 0;
+  // The replica is known to have what `sender` says.
+  virtual void acknowledged(const DatabaseSender& sender) = 0;
   // Whether so many bytes may be queued from memory.
   virtual bool has_room(size_t bytes) const = 0;
   // A fresh stream id, which stands for this sender until it is given back.
@@ -83,6 +87,8 @@ class DatabaseSender {
   // Begins the next asynchronous step; the session hears of its end by turn_done().
   void take_turn();
   void committed(const std::shared_ptr<const CommitBatch>& batch);
+  // Asks the replica to sync its log, as soon as it has been sent this transaction.
+  void want_sync(TxId through);
   // As the source has them now. Where no stream is open, its beginning will.
   void send_permissions();
   // kCorrupt when the replica claims what it was not sent.
@@ -111,6 +117,7 @@ class DatabaseSender {
   uint32_t stream_id() const { return stream_id_; }        // 0: none now
   const Position& sent() const { return sent_; }
   const Position& latest() const { return latest_; }
+  TxId commit() const { return std::min(commit_, latest_.txid); }
   TxId received() const { return received_; }
   TxId durable() const { return durable_; }
   bool in_turn() const { return in_turn_; }
@@ -143,7 +150,9 @@ class DatabaseSender {
   bool follows(const RecordPlace& place) const;
   Status send_piece(const FeedChunk& chunk, const FeedPiece& piece);
   void send_record(const std::shared_ptr<const CommitBatch>& batch, const CommitBatch::Record& record);
-  void write_piece(const wire::LogPiece& piece, std::shared_ptr<const void> owner);
+  void write_piece(wire::LogPiece piece, TxId txid, std::shared_ptr<const void> owner);
+  void send_batch(const std::shared_ptr<const CommitBatch>& batch);
+  void send_commit();
   void record_sent(const RecordPlace& place);
 
   SenderContext& context_;
@@ -155,6 +164,10 @@ class DatabaseSender {
   uint32_t stream_id_ = 0;
   Position sent_;         // after the last whole record; before the first, where the replica stands
   Position latest_;       // of the database, as far as told
+  TxId commit_;           // likewise. A feed may read records before they are told: they do not count as committed
+  TxId commit_sent_;
+  TxId sync_wanted_;
+  TxId sync_sent_;
   Position read_target_;  // latest_ when the read under way was asked for
   uint64_t left_bytes_ = 0;
   uint64_t record_bytes_sent_ = 0;  // of a record that is not whole yet

@@ -35,23 +35,40 @@ void Introduction::connected(std::unique_ptr<Stream> stream) {
 
 void Introduction::received(ByteView data) {
   reader_.feed(data);
-  const Result<std::optional<wire::Frame>> frame = reader_.next();
-  if (frame.ok() && !frame.value()) return;
-  if (!frame.ok()) return answer(frame.error());
-  const ByteView payload = frame.value()->payload;
-  if (frame.value()->type == wire::FrameType::kWelcome) return answer(wire::Welcome::parse(payload));
-  if (frame.value()->type != wire::FrameType::kRefuse) return answer(Error(ErrorCode::kCorrupt, "no welcome"));
-  const Result<wire::Refuse> refuse = wire::Refuse::parse(payload);
-  if (!refuse.ok()) return answer(refuse.error());
-  answer(Error(ErrorCode::kInvalid, refuse.value().text), refuse.value().primary_url);
+  for (;;) {
+    const Result<std::optional<wire::Frame>> frame = reader_.next();
+    if (!frame.ok()) return answer(frame.error());
+    if (!frame.value()) return;
+    const Result<bool> is_last = take(*frame.value());
+    if (!is_last.ok()) return answer(is_last.error());
+    if (is_last.value()) return answer(*welcome_);
+  }
 }
 
-void Introduction::answer(const Result<wire::Welcome>& there, const std::string& primary_url) {
+// Whether the answer is whole.
+Result<bool> Introduction::take(const wire::Frame& frame) {
+  if (frame.type == wire::FrameType::kRefuse) {
+    const wire::Refuse refuse = TRY(wire::Refuse::parse(frame.payload));
+    primary_url_ = refuse.primary_url;
+    return Error(ErrorCode::kInvalid, refuse.text);
+  }
+  if (!welcome_ && frame.type == wire::FrameType::kWelcome) {
+    welcome_ = TRY(wire::Welcome::parse(frame.payload));
+    return hello_.kind != wire::kKindSurvey;
+  }
+  if (!welcome_ || frame.type != wire::FrameType::kDatabasesHeld) return Error(ErrorCode::kCorrupt, "no welcome");
+  const wire::DatabasesHeld page = TRY(wire::DatabasesHeld::parse(frame.payload));
+  databases_.insert(databases_.end(), page.databases.begin(), page.databases.end());
+  if (databases_.size() > wire::kDatabasesMax) return Error(ErrorCode::kCorrupt, "too many databases");
+  return page.last;
+}
+
+void Introduction::answer(const Result<wire::Welcome>& there) {
   if (!done_) return;
   timer_->stop();
   const Done done = std::exchange(done_, nullptr);
   if (stream_) stream_->close();
-  done(there, primary_url);  // this may be gone afterwards
+  done(there, std::string(primary_url_));  // this may be gone afterwards
 }
 
 }  // namespace litefs

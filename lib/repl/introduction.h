@@ -20,14 +20,21 @@ class Introduction {
 
   Introduction(EventLoop& loop, const std::string& url, const wire::Hello& hello, Done done);
 
+  // What the answer to a survey has listed, when `done` is called.
+  std::vector<wire::DatabaseHeld> take_databases() { return std::move(databases_); }
+
  private:
   void connected(std::unique_ptr<Stream> stream);
   void received(ByteView data);
-  void answer(const Result<wire::Welcome>& there, const std::string& primary_url = "");
+  Result<bool> take(const wire::Frame& frame);
+  void answer(const Result<wire::Welcome>& there);
 
   Done done_;  // null: answered
   const wire::Hello hello_;
   wire::FrameReader reader_{wire::FrameReader::Preface::kExpected};
+  std::optional<wire::Welcome> welcome_;
+  std::vector<wire::DatabaseHeld> databases_;
+  std::string primary_url_;  // of a refusal
   std::unique_ptr<Dial> dial_;
   std::unique_ptr<Stream> stream_;
   std::unique_ptr<Timer> timer_;

@@ -6,8 +6,8 @@ repl_sources = files(
   'primary_session_hello.cc',
   'replica_connector.cc',
   'replica_session.cc',
-  'static_lease.cc',
   'wire.cc',
+  'wire_cluster.cc',
   'wire_stream.cc',
 )
 repl_lib = static_library('litefs-repl', repl_sources,

@@ -67,6 +67,12 @@ void PeerServer::first_bytes(UnknownPeers::iterator peer, ByteView data) {
     if (n == kBytes) begin_session(peer);
     return;
   }
+  if (accept_other_ && std::equal(other_preface_.data(), other_preface_.data() + n, peer->first.begin())) {
+    if (n < kBytes) return;
+    UnknownPeer other = std::move(*peer);
+    unknown_.erase(peer);
+    return accept_other_(std::move(other.stream), ByteView(other.first).subspan(kBytes));
+  }
   ByteView first(peer->first);
   if (looks_like_http(first)) {
     if (first.size() < kBytes) return;
@@ -139,7 +145,37 @@ void PeerServer::permissions_changed(const std::string& name) {
 }
 
 void PeerServer::goodbye(wire::GoodbyeReason reason, const std::string& text, const std::string& new_primary_url) {
-  for (const auto& session : sessions_) session->goodbye(reason, text, new_primary_url);
+  for (const auto& session : sessions_) {
+    if (session->is_welcomed() || !listener_) session->goodbye(reason, text, new_primary_url);
+  }
+}
+
+void PeerServer::want_sync(const std::string& name, TxId through) {
+  for (const auto& session : sessions_) session->want_sync(name, through);
+}
+
+void PeerServer::tell(NodeId replica, const wire::Handoff& handoff) {
+  for (const auto& session : sessions_) {
+    if (session->is_streaming() && session->replica() == replica) session->tell(handoff);
+  }
+}
+
+void PeerServer::admit_waiting() {
+  for (const auto& session : sessions_) session->admit_waiting();
+}
+
+std::vector<std::string> PeerServer::waiting_urls() const {
+  std::vector<std::string> urls;
+  for (const auto& session : sessions_) {
+    if (session->is_waiting()) urls.push_back(session->url());
+  }
+  return urls;
+}
+
+void PeerServer::share_port(ByteView preface, Accept accept) {
+  CHECK_EQ(preface.size(), sizeof wire::kPreface);
+  other_preface_.assign(preface.begin(), preface.end());
+  accept_other_ = std::move(accept);
 }
 
 bool PeerServer::is_sending_logs() const {

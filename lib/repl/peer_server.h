@@ -37,6 +37,17 @@ class PeerServer final : private PrimarySession::Owner {
   // See PrimarySession::committed.
   void committed(const std::string& name, const std::shared_ptr<const CommitBatch>& batch);
   void permissions_changed(const std::string& name);
+  // See DatabaseSender::want_sync.
+  void want_sync(const std::string& name, TxId through);
+  // To that replica, if it is connected.
+  void tell(NodeId replica, const wire::Handoff& handoff);
+  // PrimarySource::is_catching_up() has become false.
+  void admit_waiting();
+  // Of the replicas that wait for that.
+  std::vector<std::string> waiting_urls() const;
+  // Connections that begin with `preface`, of 8 bytes, are handed to `accept`, with what has come behind it.
+  using Accept = std::function<void(std::unique_ptr<Stream>, ByteView received)>;
+  void share_port(ByteView preface, Accept accept);
   // Whether something of a log is still to be sent to a replica, and will be.
   bool is_sending_logs() const;
   // Accepts no more connections.
@@ -73,6 +84,8 @@ class PeerServer final : private PrimarySession::Owner {
   Log log_;
   RepeatLog repeats_;
   PrimarySessionOptions options_;
+  Bytes other_preface_;
+  Accept accept_other_;
   UnknownPeers unknown_;
   std::list<std::unique_ptr<PrimarySession>> sessions_;  // ended ones too, until reaped
   std::atomic<bool> has_peers_{false};                   // true before a session is made, false when the last is reaped

@@ -31,7 +31,7 @@ void PrimarySession::start(ByteView received_bytes, int64_t now_ms) {
 
 void PrimarySession::received(ByteView data) {
   reader_.feed(data);
-  while (phase_ != Phase::kEnded) {
+  while (phase_ != Phase::kEnded && phase_ != Phase::kWaiting) {
     Result<std::optional<wire::Frame>> frame = reader_.next();
     Status handled;
     if (!frame.ok()) {
@@ -66,11 +66,21 @@ Status PrimarySession::dispatch(const wire::Frame& frame) {
       if (frame.type == FrameType::kDatabaseWanted) {
         return on_database_wanted(TRY(wire::DatabaseWanted::parse(frame.payload)));
       }
+      if (frame.type == FrameType::kSynced) {
+        source_.replica_synced(replica_.node);
+        return {};
+      }
+      if (frame.type == FrameType::kHandoff) {
+        TRY(wire::Handoff::parse(frame.payload));
+        source_.handoff_wanted(replica_.node);
+        return {};
+      }
       if (frame.type == FrameType::kHeartbeat) {
         TRY(wire::Heartbeat::parse(frame.payload));
         return {};
       }
       break;
+    case Phase::kWaiting:
     case Phase::kEnded: return {};
   }
   if (frame.type == FrameType::kGoodbye) {
@@ -96,6 +106,7 @@ Status PrimarySession::on_databases_held(wire::DatabasesHeld page) {
   }
   for (wire::DatabaseHeld& d : page.databases) {
     std::string name = d.name;
+    if (replica_.kind == wire::kKindFetch) fetched_.insert(name);
     if (!held_.emplace(name, std::move(d)).second) {
       return Error(ErrorCode::kCorrupt, "DATABASES_HELD: " + name + " is named twice");
     }
@@ -112,7 +123,8 @@ void PrimarySession::begin_streaming() {
   owner_.joined(*this);
   source_.replica_joined(replica_);
   if (phase_ == Phase::kEnded) return;
-  const std::vector<PrimaryDatabase> databases = source_.databases();
+  std::vector<PrimaryDatabase> databases = source_.databases();
+  std::erase_if(databases, [this](const PrimaryDatabase& database) { return !wants(database.name); });
   say_what_is_here(databases);
   for (const PrimaryDatabase& database : databases) {
     auto held = held_.find(database.name);
@@ -124,14 +136,17 @@ void PrimarySession::begin_streaming() {
   heartbeat();
 }
 
+bool PrimarySession::wants(const std::string& name) const {
+  return replica_.kind == wire::kKindFetch ? fetched_.contains(name) : replica_.filter.takes(name);
+}
+
 void PrimarySession::say_what_is_here(const std::vector<PrimaryDatabase>& databases) {
   std::vector<wire::DatabaseHeld> here;
   for (const PrimaryDatabase& database : databases) {
     if (database.name.empty() || database.name.size() > wire::kNameBytesMax) continue;  // add_sender() says so
     wire::DatabaseHeld& held = here.emplace_back(wire::DatabaseHeld{.name = database.name, .id = {}, .position = {}});
-    if (!database.readable) continue;
-    held.id = database.id;
-    held.position = database.position;
+    if (database.readable) held.id = database.id;
+    if (database.readable || replica_.kind == wire::kKindSurvey) held.position = database.position;
   }
   Bytes pages;
   wire::append_databases_held(here, pages);
@@ -147,10 +162,14 @@ Status PrimarySession::on_ack(const wire::Ack& ack) {
     }
     DatabaseSender& sender = *found->second;
     TRY(sender.acked(entry.received, entry.durable));
-    source_.replica_acked(replica_.node, sender.name(), sender.received(), sender.durable());
+    acknowledged(sender);
     if (phase_ == Phase::kEnded) return {};
   }
   return {};
+}
+
+void PrimarySession::acknowledged(const DatabaseSender& sender) {
+  source_.replica_acked(replica_.node, sender.name(), sender.received(), sender.durable());
 }
 
 Status PrimarySession::on_sums(wire::Sums sums) {
@@ -184,7 +203,7 @@ Status PrimarySession::on_database_wanted(const wire::DatabaseWanted& wanted) {
     if (state != DatabaseSender::State::kRefused && state != DatabaseSender::State::kOver) return {};
     remove_sender(name);
   }
-  if (std::optional<PrimaryDatabase> database = source_.database(name)) {
+  if (std::optional<PrimaryDatabase> database = source_.database(name); database && wants(name)) {
     add_sender(*database, &wanted.held);
   } else {
     say_unknown(wanted.held);
@@ -244,7 +263,13 @@ void PrimarySession::committed(const std::string& name, const std::shared_ptr<co
     }
     remove_sender(name);
   }
-  add_sender(PrimaryDatabase{.name = name, .id = batch->id, .position = batch->after}, nullptr);
+  if (!wants(name)) return;
+  add_sender({.name = name, .id = batch->id, .position = batch->after, .commit = batch->commit}, nullptr);
+}
+
+void PrimarySession::want_sync(const std::string& name, TxId through) {
+  auto found = senders_.find(name);
+  if (phase_ == Phase::kStreaming && found != senders_.end()) found->second->want_sync(through);
 }
 
 void PrimarySession::permissions_changed(const std::string& name) {
@@ -297,6 +322,9 @@ void PrimarySession::tick(int64_t now_ms) {
   if (phase_ == Phase::kEnded) return;
   now_ms_ = now_ms;
   watch_.tick(now_ms, stream_->bytes_read(), options_.times);
+  if (waiting_ && watch_.age_ms() >= options_.times.hello_deadline_ms / 2) {
+    return refuse(RefuseCode::kStarting, "it has the lease, and is catching up", "");
+  }
   if (phase_ != Phase::kStreaming && watch_.age_ms() >= options_.times.hello_deadline_ms) {
     return end(Error(ErrorCode::kTimedOut, "the replica did not introduce itself in time"));
   }
@@ -327,7 +355,7 @@ bool PrimarySession::heartbeat() {
     if (sender.stream_id() == 0 || !sender.take_changed()) continue;
     const Position& p = sender.latest();
     beat.databases.push_back(
-        {.stream_id = sender.stream_id(), .position = p, .commit = p.txid, .left_bytes = sender.left_bytes()});
+        {.stream_id = sender.stream_id(), .position = p, .commit = sender.commit(), .left_bytes = sender.left_bytes()});
     if (beat.databases.size() < wire::kHeartbeatEntriesMax) continue;
     send(beat);
     beat.databases.clear();

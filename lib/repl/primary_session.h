@@ -1,7 +1,7 @@
 // The primary's side of one connection: introductions, then every database to the replica and its
 // acknowledgements back. A state machine without waiting and without files.
 //
-//   hello ──► databases held ──► streaming ──► ended
+//   hello ──► (waiting) ──► databases held ──► streaming ──► ended
 //
 // A commit is sent from memory, in the turn in which it is told, to a replica that keeps up; the
 // databases of one that does not are read from their logs, a few at a time and in turn, as its
@@ -52,7 +52,7 @@ struct ReplicaStatus {
   std::vector<Database> databases;  // by name
 };
 
-// It has over 30 functions, as each message of the protocol has its own.
+// It has over 30 functions and 25 fields, as each message of the protocol has its own.
 class PrimarySession final : private SenderContext {
  public:
   class Owner {
@@ -81,6 +81,10 @@ class PrimarySession final : private SenderContext {
   void committed(const std::string& name, const std::shared_ptr<const CommitBatch>& batch);
   // The source has others for this database now.
   void permissions_changed(const std::string& name);
+  void want_sync(const std::string& name, TxId through);
+  void tell(const wire::Handoff& handoff) { send(handoff); }
+  // Answers a HELLO that has waited for this node to catch up.
+  void admit_waiting();
   // The replica hears of the others with the next heartbeat.
   void tell_replicas(std::vector<std::string> urls) { replicas_ = std::move(urls); }
   // Whether nothing of any database is still to be sent.
@@ -91,13 +95,15 @@ class PrimarySession final : private SenderContext {
   void goodbye(wire::GoodbyeReason reason, const std::string& text, const std::string& new_primary_url);
 
   bool is_streaming() const { return phase_ == Phase::kStreaming; }
+  bool is_waiting() const { return phase_ == Phase::kWaiting && waiting_; }
+  bool is_welcomed() const { return phase_ == Phase::kDatabasesHeld || is_streaming(); }
   bool is_ended() const { return phase_ == Phase::kEnded; }
   const std::string& url() const { return replica_.url; }
   NodeId replica() const { return replica_.node; }
   ReplicaStatus status() const;
 
  private:
-  enum class Phase { kHello, kDatabasesHeld, kStreaming, kEnded };
+  enum class Phase { kHello, kWaiting, kDatabasesHeld, kStreaming, kEnded };
 
   PrimarySource& source() override { return source_; }
   Stream& stream() override { return *stream_; }
@@ -105,6 +111,8 @@ class PrimarySession final : private SenderContext {
   RepeatLog& repeats() override { return owner_.repeats(); }
   int64_t now_ms() const override { return now_ms_; }
   int64_t retry_ms() const override { return options_.times.database_retry_ms; }
+  Epoch fed_epoch() const override { return fed_epoch_; }
+  void acknowledged(const DatabaseSender& sender) override;
   bool has_room(size_t bytes) const override;
   uint32_t take_stream_id(DatabaseSender& sender) override;
   void give_back_stream_id(uint32_t stream_id) override;
@@ -122,6 +130,10 @@ class PrimarySession final : private SenderContext {
   Status on_goodbye(const wire::Goodbye& goodbye);
   LogLine line(LogLevel level, std::string_view message, const std::string& kind);
   void hear_of_primary(const wire::Hello& hello, const NodeIdentity& self);
+  void answer_survey(const wire::Hello& hello);
+  void admit_replica(const wire::Hello& hello, const NodeIdentity& self);
+  void feed(const wire::Hello& hello);
+  bool wants(const std::string& name) const;
   void welcome(const wire::Hello& hello, const NodeIdentity& self);
   void refuse(wire::RefuseCode code, const std::string& text, const std::string& primary_url);
   void begin_streaming();
@@ -149,6 +161,9 @@ class PrimarySession final : private SenderContext {
   Phase phase_ = Phase::kHello;
   wire::FrameReader reader_{wire::FrameReader::Preface::kSeen};
   NodeIdentity replica_;
+  std::optional<wire::Hello> waiting_;
+  Epoch fed_epoch_;
+  std::unordered_set<std::string> fetched_;  // the databases of a fetch
   int64_t connected_wall_ms_ = 0;
 
   int64_t now_ms_ = 0;
@@ -166,6 +181,7 @@ class PrimarySession final : private SenderContext {
   size_t turns_ = 0;
   bool running_turns_ = false;
   Bytes scratch_;
+  std::shared_ptr<char> alive_ = std::make_shared<char>();  // callbacks watch it
 };
 
 }  // namespace litefs

@@ -1,5 +1,6 @@
 // PrimarySession: who the other node is, and whether it is served.
 #include <algorithm>
+#include <utility>
 
 #include "repl/primary_session.h"
 
@@ -26,9 +27,12 @@ Status PrimarySession::on_hello(const wire::Hello& hello) {
                           .node = hello.node,
                           .epoch = hello.epoch,
                           .hostname = hello.hostname,
-                          .url = complete_url(hello.url, stream_->peer())};
+                          .url = complete_url(hello.url, stream_->peer()),
+                          .kind = hello.kind,
+                          .is_candidate = hello.is_candidate,
+                          .takes_replica = hello.takes_replica,
+                          .filter = hello.filter};
   NodeIdentity self = source_.identity();
-  std::string primary_url;
   if (hello.version_max < wire::kVersionMin || hello.version_min > wire::kVersionMax) {
     refuse(RefuseCode::kVersion, "this node speaks protocol version " + std::to_string(wire::kVersionMax), "");
   } else if (hello.kind == wire::kKindWhoIsThere) {
@@ -37,9 +41,31 @@ Status PrimarySession::on_hello(const wire::Hello& hello) {
     end({});
   } else if (hello.kind == wire::kKindPrimary) {
     hear_of_primary(hello, self);
-  } else if (hello.kind != wire::kKindReplication) {
+  } else if (hello.kind == wire::kKindSurvey) {
+    answer_survey(hello);
+  } else if (hello.kind != wire::kKindReplication && hello.kind != wire::kKindFetch) {
     refuse(RefuseCode::kOther, "this node serves no such kind of stream", "");
-  } else if (hello.cluster_id != 0 && hello.cluster_id != self.cluster_id) {
+  } else if (source_.is_catching_up()) {
+    phase_ = Phase::kWaiting;
+    waiting_ = hello;
+    stream_->pause_reading();
+  } else {
+    admit_replica(hello, self);
+  }
+  return {};
+}
+
+void PrimarySession::admit_waiting() {
+  if (!is_waiting()) return;
+  stream_->resume_reading();
+  admit_replica(*std::exchange(waiting_, std::nullopt), source_.identity());
+  received({});
+}
+
+void PrimarySession::admit_replica(const wire::Hello& hello, const NodeIdentity& self) {
+  std::string primary_url;
+  const bool is_primary = source_.is_primary(&primary_url);
+  if (hello.cluster_id != 0 && hello.cluster_id != self.cluster_id) {
     refuse(
         RefuseCode::kWrongCluster,
         "the data of replica '" + hello.hostname + "' is of cluster " + hex16(hello.cluster_id) +
@@ -53,17 +79,19 @@ Status PrimarySession::on_hello(const wire::Hello& hello) {
     refuse(RefuseCode::kOwnNode, "this is the same node, or a copy of its data directory", "");
   } else if (source_.is_starting()) {
     refuse(RefuseCode::kStarting, "node '" + self.hostname + "' is starting", "");
-  } else if (!source_.is_primary(&primary_url)) {
+  } else if (hello.kind == wire::kKindFetch || (!is_primary && hello.takes_replica)) {
+    feed(hello);
+  } else if (!is_primary) {
     refuse(RefuseCode::kNotPrimary,
            "node '" + self.hostname + "' is not the primary" +
-               (primary_url.empty() ? ": lease.advertise-url must be the primary's URL on every node"
-                                    : ", and looks for it at " + primary_url),
+               (primary_url.empty() ? ", and knows of none" : ", and looks for it at " + primary_url),
            primary_url);
   } else if (wire::was_promoted_since(hello.epoch, self.epoch)) {
     refuse(RefuseCode::kHigherEpoch,
            "another node has been promoted since this one became the primary, and replica '" + hello.hostname +
                "' has followed it: stop this node, or promote it again",
            "");
+    source_.higher_epoch_seen(hello.epoch, hello.node);
   } else if (hello.epoch > self.epoch) {
     refuse(RefuseCode::kHigherEpoch,
            "this primary's epoch is " + std::to_string(self.epoch.value) + ", and replica '" + hello.hostname +
@@ -76,7 +104,31 @@ Status PrimarySession::on_hello(const wire::Hello& hello) {
     phase_ = Phase::kDatabasesHeld;
     welcome(hello, self);
   }
-  return {};
+}
+
+void PrimarySession::feed(const wire::Hello& hello) {
+  const Result<NodeIdentity> as = source_.feeds_as(replica_);
+  if (!as.ok()) {
+    const bool passes = as.error().code() == ErrorCode::kBusy;
+    return refuse(passes ? RefuseCode::kStarting : RefuseCode::kOther, as.error().message(), "");
+  }
+  fed_epoch_ = as.value().epoch;
+  phase_ = Phase::kDatabasesHeld;
+  welcome(hello, as.value());
+}
+
+void PrimarySession::answer_survey(const wire::Hello& hello) {
+  phase_ = Phase::kWaiting;
+  stream_->pause_reading();
+  source_.promise(replica_, [this, hello, alive = std::weak_ptr<char>(alive_)](const Status& promised) {
+    if (alive.expired() || phase_ == Phase::kEnded) return;
+    stream_->resume_reading();
+    if (!promised.ok()) return refuse(RefuseCode::kStarting, promised.error().message(), "");
+    welcome(hello, source_.identity());
+    say_what_is_here(source_.databases());
+    stream_->finish();
+    end({});
+  });
 }
 
 void PrimarySession::hear_of_primary(const wire::Hello& hello, const NodeIdentity& self) {
@@ -97,6 +149,7 @@ void PrimarySession::hear_of_primary(const wire::Hello& hello, const NodeIdentit
 }
 
 void PrimarySession::welcome(const wire::Hello& hello, const NodeIdentity& self) {
+  const EpochsSeen epochs = source_.epochs_seen();
   send(wire::Welcome{.version = std::min(wire::kVersionMax, hello.version_max),
                      .cluster_id = self.cluster_id,
                      .node = self.node,
@@ -104,7 +157,9 @@ void PrimarySession::welcome(const wire::Hello& hello, const NodeIdentity& self)
                      .hostname = self.hostname,
                      .url = self.url,
                      .wall_ms = clock_.wall_ms(),
-                     .seen = source_.highest_epoch()});
+                     .seen = epochs.seen,
+                     .seen_of = epochs.seen_of,
+                     .synced = epochs.synced});
 }
 
 void PrimarySession::refuse(RefuseCode code, const std::string& text, const std::string& primary_url) {

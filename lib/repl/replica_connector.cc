@@ -99,7 +99,7 @@ void ReplicaConnector::ended(const litefs::Status& why) {
   const int64_t now_ms = loop_.now_ms();
   // Only a session that held for a while was a success: one that fails again and again right behind
   // its welcome must not be dialled ten times a second, nor fill the log.
-  bool held = welcomed_ms_ != 0 && now_ms - welcomed_ms_ >= options_.backoff_max_ms;
+  bool held = welcomed_ms_ != 0 && now_ms - welcomed_ms_ >= options_.held_ms;
   if (held) {
     status_.failures = 0;
     repeats_.over(kSubject);

@@ -21,6 +21,7 @@ struct ReplicaConnectorOptions {
   SessionTimes times;
   int64_t backoff_min_ms = kBackoffMinMs;
   int64_t backoff_max_ms = kBackoffMaxMs;
+  int64_t held_ms = kBackoffMaxMs;  // a session that has lasted so long was a success
 };
 
 // "host:port" of an advertised url such as "http://host:port/"; an address is returned as it is.

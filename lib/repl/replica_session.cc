@@ -36,11 +36,15 @@ void ReplicaSession::start(int64_t now_ms) {
       .on_turn_end = [this] { send_acks(); }});
   NodeIdentity self = sink_.identity();
   stream_->write(ByteView(wire::kPreface));
-  send(wire::Hello{.cluster_id = self.cluster_id,
+  send(wire::Hello{.kind = self.kind,
+                   .cluster_id = self.cluster_id,
                    .node = self.node,
                    .epoch = self.epoch,
                    .hostname = self.hostname,
-                   .url = self.url});
+                   .url = self.url,
+                   .is_candidate = self.is_candidate,
+                   .takes_replica = self.takes_replica,
+                   .filter = self.filter});
   std::vector<wire::DatabaseHeld> held = sink_.databases();
   std::erase_if(held, [this](const wire::DatabaseHeld& d) {
     bool bad = d.name.empty() || d.name.size() > wire::kNameBytesMax;
@@ -102,6 +106,9 @@ Status ReplicaSession::dispatch(const wire::Frame& frame) {
     case FrameType::kHeartbeat: return on_heartbeat(TRY(wire::Heartbeat::parse(payload)));
     case FrameType::kGoodbye: return on_goodbye(TRY(wire::Goodbye::parse(payload)));
     case FrameType::kDatabasesHeld: return sink_.primary_has(TRY(wire::DatabasesHeld::parse(payload)));
+    case FrameType::kCommit: return on_commit(TRY(wire::Commit::parse(payload)));
+    case FrameType::kHandoff: sink_.handoff(TRY(wire::Handoff::parse(payload))); return {};
+    case FrameType::kSynced:
     case FrameType::kHello:
     case FrameType::kWelcome:
     case FrameType::kRefuse:
@@ -216,6 +223,13 @@ Status ReplicaSession::on_log(const wire::LogPiece& piece) {
                                         .committed = piece.committed,
                                         .commit = piece.commit,
                                         .bytes = piece.bytes});
+  return {};
+}
+
+Status ReplicaSession::on_commit(const wire::Commit& commit) {
+  Entry& e = *TRY(entry(commit.stream_id, Stage::kLog, "COMMIT"));
+  if (e.record_missing != 0) return protocol_error("COMMIT within a record of " + e.name);
+  if (!e.refused) sink_.commit(e.name, commit);
   return {};
 }
 
@@ -338,6 +352,16 @@ void ReplicaSession::refuse_database(uint32_t stream_id, const std::string& why)
 
 void ReplicaSession::want_database(const wire::DatabaseHeld& held) {
   if (phase_ == Phase::kStreaming) send(wire::DatabaseWanted{.held = held});
+}
+
+void ReplicaSession::tell_synced() {
+  if (phase_ != Phase::kStreaming) return;
+  send_acks();
+  send(wire::Synced{});
+}
+
+void ReplicaSession::want_handoff() {
+  if (phase_ == Phase::kStreaming) send(wire::Handoff{});
 }
 
 void ReplicaSession::send_acks() {

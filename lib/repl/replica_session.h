@@ -63,6 +63,8 @@ class ReplicaSession {
   // over.
   void refuse_database(uint32_t stream_id, const std::string& why);
   void want_database(const wire::DatabaseHeld& held);
+  void tell_synced();
+  void want_handoff();
   // Something is wrong with the connection itself: ends the session, saying why.
   void failed(const Error& error);
   // Says why and ends the session.
@@ -106,6 +108,7 @@ class ReplicaSession {
   Status on_database(const wire::Database& database);
   Status on_permissions(const wire::DatabasePermissions& said);
   Status on_log(const wire::LogPiece& piece);
+  Status on_commit(const wire::Commit& commit);
   Status on_snapshot_begin(const wire::SnapshotBegin& begin);
   Status on_sums_wanted(wire::SumsWanted wanted);
   Status on_snapshot_data(const wire::SnapshotData& data);

@@ -17,7 +17,7 @@
 #include "base/types.h"
 #include "changelog/commit_batch.h"
 #include "changelog/page_ranges.h"
-#include "repl/wire.h"
+#include "repl/wire_cluster.h"
 
 namespace litefs {
 
@@ -28,6 +28,18 @@ struct NodeIdentity {
   Epoch epoch;  // of a primary its own, of a replica the highest that it has seen
   std::string hostname;
   std::string url;  // where it is reached; empty: not known
+  // Of a node that asks another one, as wire::Hello has them.
+  uint8_t kind = wire::kKindReplication;
+  bool is_candidate = false;
+  bool takes_replica = false;
+  DatabaseFilter filter{};
+};
+
+// What a node has stored of epochs, as wire::Welcome has it.
+struct EpochsSeen {
+  Epoch seen{};
+  NodeId seen_of{};
+  Epoch synced{};
 };
 
 // Where a record stands in its database's history.
@@ -53,11 +65,12 @@ struct RecordPlace {
 struct PrimaryDatabase {
   std::string name;
   DatabaseId id;
-  Position position;  // zero: no transaction yet
+  Position position;  // of its log; zero: no transaction yet
   // False: it is here, but cannot be read now (it is being opened, fenced, stopped). Replicas keep what
   // they have of it, and nothing else is said: id and position may not be known.
   bool readable = true;
   std::optional<Permissions> permissions{};  // of its file; nothing: not known
+  std::optional<TxId> commit{};              // through which its log is committed; nothing: all of it
 };
 
 // A part of one record in a feed. A record comes in one piece or in several, in order.
@@ -165,10 +178,18 @@ class PrimarySource {
   virtual void higher_epoch_seen(Epoch epoch, NodeId seen_by) = 0;
   // URLs of those that this node has had, as far as they are known.
   virtual std::vector<std::string> known_replicas() { return {}; }
-  // The highest that this node knows of.
-  virtual Epoch highest_epoch() { return {}; }
+  virtual EpochsSeen epochs_seen() { return {}; }
   // Another node says that it is the primary of this node's cluster. False: this node follows one of a higher epoch.
   virtual bool heard_of_primary(const NodeIdentity&) { return true; }
+
+  // Whether this node has the lease, and will serve replicas in a moment: they wait for PeerServer::admit_waiting().
+  virtual bool is_catching_up() { return false; }
+  // Promises the candidate's epoch where it can (wire_cluster.h). An error: there is no answer now.
+  virtual void promise(const NodeIdentity& /*candidate*/, std::function<void(const Status&)> /*done*/) {}
+  // As whom this node, which is not the primary, serves a fetch or feeds a replica. The error says why it does not.
+  virtual Result<NodeIdentity> feeds_as(const NodeIdentity&) { return Error(ErrorCode::kUnsupported, "it feeds none"); }
+  virtual void replica_synced(NodeId) {}
+  virtual void handoff_wanted(NodeId) {}
 };
 
 // ---- replica
@@ -226,6 +247,7 @@ class ReplicaSink {
   // Of the primary's file: behind database_started, and when they change.
   virtual void permissions(const std::string& /*name*/, const Permissions&) {}
   virtual void log_piece(const std::string& name, const IncomingPiece& piece) = 0;
+  virtual void commit(const std::string& /*name*/, const wire::Commit&) {}
   virtual void snapshot_begin(const std::string& name, const IncomingSnapshot& snapshot) = 0;
   // Within a copy that compares: the answer goes to ReplicaSession::answer_sums; where there will be
   // none, the sink refuses the database, as the primary waits for it.
@@ -242,6 +264,8 @@ class ReplicaSink {
   // Everything that arrived together has been handed over: a place to pass collected work on.
   virtual void end_of_read() = 0;
 
+  // The primary refuses or grants a handoff.
+  virtual void handoff(const wire::Handoff&) {}
   // The primary refused us, or said goodbye: perhaps there is another (urls may be empty).
   virtual void refused(const wire::Refuse& refuse) = 0;
   virtual void goodbye(const wire::Goodbye& goodbye) = 0;

@@ -9,7 +9,9 @@ namespace litefs::wire {
 namespace {
 
 // Types from 0x80 on may be skipped; from this one on they are, as this version does not know them.
-constexpr uint8_t kFirstSkipped = static_cast<uint8_t>(FrameType::kPermissions) + 1;
+constexpr uint8_t kFirstSkipped = static_cast<uint8_t>(FrameType::kSynced) + 1;
+constexpr uint8_t kHelloCandidate = 1;
+constexpr uint8_t kHelloTakesReplica = 2;
 constexpr uint8_t kLastPage = 1;
 constexpr size_t kSmallFrameMax = 8192;  // names, texts, urls and numbers
 
@@ -27,6 +29,9 @@ Result<size_t> frame_payload_max(uint8_t type) {
     case FrameType::kDatabaseRefused:
     case FrameType::kDatabaseWanted:
     case FrameType::kPermissions:
+    case FrameType::kCommit:
+    case FrameType::kHandoff:
+    case FrameType::kSynced:
     case FrameType::kGoodbye: return kSmallFrameMax;
     case FrameType::kDatabasesHeld: return kPageBytesMax + kSmallFrameMax;
     case FrameType::kLog: return kLogPieceMax + 32;
@@ -87,6 +92,9 @@ void Hello::append_to(Bytes& out) const {
   w.varint(epoch.value);
   w.string(bounded(hostname));
   w.string(bounded(url));
+  w.u8((is_candidate ? kHelloCandidate : 0) | (takes_replica ? kHelloTakesReplica : 0));
+  w.varint(filter.globs.size());
+  for (const std::string& glob : filter.globs) w.string(glob);
   frame.finish();
 }
 
@@ -103,6 +111,13 @@ Result<Hello> Hello::parse(ByteView payload) {
   h.url = TRY(r.string(kTextBytesMax));
   if (h.version_min > h.version_max) return bad("HELLO", "the version range is empty");
   if (h.node.value == 0) return bad("HELLO", "the node id is missing");
+  if (r.at_end()) return h;
+  const uint8_t flags = TRY(r.u8());
+  h.is_candidate = flags & kHelloCandidate;
+  h.takes_replica = flags & kHelloTakesReplica;
+  const uint64_t globs = TRY(r.varint());
+  if (globs > DatabaseFilter::kGlobsMax) return bad("HELLO", "too many globs");
+  for (uint64_t i = 0; i < globs; ++i) h.filter.globs.push_back(TRY(r.string(DatabaseFilter::kGlobBytesMax)));
   return h;
 }
 
@@ -167,6 +182,8 @@ void Welcome::append_to(Bytes& out) const {
   w.string(bounded(url));
   w.varint(time_bits(wall_ms));
   w.varint(seen.value);
+  w.le64(seen_of.value);
+  w.varint(synced.value);
   frame.finish();
 }
 
@@ -181,6 +198,10 @@ Result<Welcome> Welcome::parse(ByteView payload) {
   h.url = TRY(r.string(kTextBytesMax));
   h.wall_ms = TRY(get_time(r, "WELCOME"));
   if (!r.at_end()) h.seen.value = TRY(r.varint());
+  if (!r.at_end()) {
+    h.seen_of.value = TRY(r.le64());
+    h.synced.value = TRY(r.varint());
+  }
   if (h.version < kVersionMin || h.version > kVersionMax) return bad("WELCOME", "unknown version");
   // A node that has joined no cluster yet says so to who asks what it is.
   const bool is_new = h.cluster_id == 0 && h.epoch.value == 0;

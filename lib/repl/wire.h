@@ -18,13 +18,16 @@
 //
 //   01 HELLO (+) r→p
 //        v version_min, v version_max, u8 kind (1 = replication, 2 = who is there, 3 = the sender is the
-//        primary), u64 cluster id (0: none yet), u64 node id, v highest epoch seen (kind 3: its own), str
-//        host name, str url where the sender is reached; "http://:PORT" at the address that it comes from
+//        primary, 4 = survey, 5 = fetch), u64 cluster id (0: none yet), u64 node id, v highest epoch seen (from
+//        kind 3 on: its own), str host name, str url where the sender is reached ("http://:PORT": at the address
+//        that it comes from), u8 flags (1 = a candidate, 2 = a replica may feed it), v count, count × str glob of
+//        the databases that it wants (0: all)
 //   02 DATABASES_HELD both ways
 //        u8 flags (1 = the last page), v count, count × (str name, u64 database id, pos)
 //   03 WELCOME (+) p→r
 //        v version, u64 cluster id, u64 node id, v epoch, str host name, str url,
-//        v wall clock ms, v highest epoch seen
+//        v wall clock ms, v highest epoch seen, u64 id of the node whose epoch that is ("seen of"), v the last epoch
+//        with whose primary it was SYNCED
 //   04 REFUSE (+) p→r
 //        u8 code (RefuseCode), str text, str url of the primary ("" when unknown)
 //   05 DATABASE p→r
@@ -66,6 +69,7 @@
 //        str name, u64 database id, pos
 //   80 PERMISSIONS (+) p→r
 //        v stream id, u32 uid, u32 gid, u32 mode (to 0777) of the primary's file; behind DATABASE, and when they change
+//   81 to 83, and the kinds 4 and 5: wire_cluster.h
 //
 // COURSE. The replica sends preface, HELLO and all its databases at once. The primary answers its
 // preface and WELCOME, or REFUSE and closes. (Kind 2 is answered by every node with WELCOME, whose epoch is 0 where it
@@ -104,7 +108,7 @@
 // A record up to kLogPieceMax bytes is one LOG frame (7 bytes more than the record, for stream ids
 // below 128); a longer one comes in pieces, in order; frames of other databases may stand between.
 // A replica may apply a record once it is committed: flag 4, or a commit TXID (of flag 8 or a
-// HEARTBEAT) that reaches it. Asynchronous commits always carry flag 4.
+// COMMIT) that reaches it. It acknowledges the record as soon as its log has it.
 //
 // Each side sends a HEARTBEAT each second; the primary's lists the databases whose position or
 // commit TXID changed since its last one. A side that hears nothing for 10 seconds ends the
@@ -119,6 +123,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/glob.h"
 #include "base/types.h"
 #include "changelog/page_ranges.h"
 
@@ -130,6 +135,8 @@ inline constexpr uint64_t kVersionMax = 1;
 inline constexpr uint8_t kKindReplication = 1;
 inline constexpr uint8_t kKindWhoIsThere = 2;
 inline constexpr uint8_t kKindPrimary = 3;
+inline constexpr uint8_t kKindSurvey = 4;
+inline constexpr uint8_t kKindFetch = 5;
 
 // A node that is promoted begins an epoch that is higher by this at least: the former primary may be started again and
 // again where it is not seen, and each start raises its epoch by one. So a promotion can be told from such a start.
@@ -169,6 +176,9 @@ enum class FrameType : uint8_t {
   kDatabaseRefused = 0x10,
   kDatabaseWanted = 0x11,
   kPermissions = 0x80,
+  kCommit = 0x81,
+  kHandoff = 0x82,
+  kSynced = 0x83,
 };
 
 // The longest payload of a type; kFramePayloadMax for one that is to be skipped; kCorrupt for one
@@ -225,6 +235,9 @@ struct Hello {
   Epoch epoch;
   std::string hostname;
   std::string url;
+  bool is_candidate = false;
+  bool takes_replica = false;  // as its source
+  DatabaseFilter filter{};
 
   void append_to(Bytes& out) const;
   static Result<Hello> parse(ByteView payload);
@@ -255,6 +268,8 @@ struct Welcome {
   std::string url;
   int64_t wall_ms = 0;
   Epoch seen{};  // the highest
+  NodeId seen_of{};
+  Epoch synced{};
 
   void append_to(Bytes& out) const;
   static Result<Welcome> parse(ByteView payload);

@@ -47,6 +47,12 @@ inline Result<Position> get_position(ByteReader& r) {
   return p;
 }
 
+inline Result<uint32_t> get_stream_id(ByteReader& r, const char* frame) {
+  uint64_t v = TRY(r.varint());
+  if (v == 0 || v > UINT32_MAX) return bad(frame, "a stream id is out of range");
+  return static_cast<uint32_t>(v);
+}
+
 inline Result<int64_t> get_time(ByteReader& r, const char* frame) {
   uint64_t v = TRY(r.varint());
   if (v > INT64_MAX) return bad(frame, "a time is out of range");

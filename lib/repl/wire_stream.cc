@@ -11,12 +11,6 @@ constexpr uint8_t kLogEnds = 2;
 constexpr uint8_t kLogCommitted = 4;
 constexpr uint8_t kLogCommitFollows = 8;
 
-Result<uint32_t> get_stream_id(ByteReader& r, const char* frame) {
-  uint64_t v = TRY(r.varint());
-  if (v == 0 || v > UINT32_MAX) return bad(frame, "a stream id is out of range");
-  return static_cast<uint32_t>(v);
-}
-
 Result<bool> get_level(ByteReader& r, const char* frame) {
   uint8_t level = TRY(r.u8());
   if (level > 1) return bad(frame, "unknown level");

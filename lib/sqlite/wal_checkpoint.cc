@@ -38,6 +38,7 @@ Result<CheckpointOutcome> WalWriter::checkpoint(bool sync) {
   // A connection that still reads the removed files would never see anything new. So it gets an error, and the
   // application opens the database again.
   if (TRY(s.has_lost_files())) TRY(poison_wal_index(*s.files.shm));
+  TRY(s.reclaim_write_lock());
   HeldLock checkpoint = TRY(s.lock_shm(kWalCheckpointLock, 1, LockKind::kExclusive));
   uint32_t max_frame = s.published.max_frame;
   uint32_t backfilled = s.index->checkpoint_info().backfilled;
@@ -50,6 +51,7 @@ Result<CheckpointOutcome> WalWriter::checkpoint(bool sync) {
     TRY(s.files.database->sync());
     s.database_unsynced = false;
   }
+  lend();
   return CheckpointOutcome{max_frame, backfilled};
 }
 

@@ -4,6 +4,7 @@
 #include <cstring>
 #include <string>
 
+#include "env/write_watch.h"
 #include "sqlite/header.h"
 #include "sqlite/wal_writer_state.h"
 
@@ -12,6 +13,9 @@ namespace {
 
 // What a writer keeps of its buffer between transactions: there may be thousands of writers.
 constexpr size_t kKeptBytes = 64 * 1024;
+// For a lock that is lent: enough for BEGIN IMMEDIATE and COMMIT.
+constexpr int kReclaimTries = 8;
+constexpr int64_t kReclaimPauseUs = 100;
 
 }  // namespace
 
@@ -58,12 +62,37 @@ Result<bool> WalWriter::is_alone() {
   return alone.error();
 }
 
+void WalWriter::lend() {
+  State& s = *state_;
+  if (!s.write || s.phase != State::Phase::kIdle || !s.options.lends || !s.options.lends()) return;
+  Result<HeldLock> read = s.lock_shm(wal_read_lock(kWalReaders - 1), 1, LockKind::kShared);
+  if (!read.ok()) return;  // a reader is just moving that mark
+  s.read.emplace(std::move(read).value());
+  s.write.reset();
+}
+
+Status WalWriter::State::reclaim_write_lock() {
+  for (int tries = 1; !write; ++tries) {
+    Result<HeldLock> taken = lock_shm(kWalWriteLock, 1, LockKind::kExclusive);
+    if (taken.ok()) {
+      write.emplace(std::move(taken).value());
+    } else if (taken.error().code() != ErrorCode::kBusy || tries == kReclaimTries) {
+      return taken.error().with_context("an application has begun a write transaction on this replica");
+    } else {
+      sleep_us(kReclaimPauseUs);
+    }
+  }
+  read.reset();
+  return {};
+}
+
 Status WalWriter::begin() {
   State& s = *state_;
   CHECK(s.phase == State::Phase::kIdle);
   if (TRY(s.has_lost_files())) {
     return Error(ErrorCode::kBusy, s.files.wal->path() + " or its -shm was removed or replaced while in use");
   }
+  TRY(s.reclaim_write_lock());
   TRY(s.restart_if_possible());
   if (s.generation == State::Generation::kUnknown) s.start_generation();
   if (s.generation == State::Generation::kBegun) TRY(s.write_wal_header());
@@ -225,6 +254,7 @@ Status WalWriter::publish() {
   s.size_pages = s.size_after;
   if (s.run.capacity() > std::max(kKeptBytes, 2 * s.frame_bytes())) Bytes().swap(s.run);
   s.phase = State::Phase::kIdle;
+  lend();
   return {};
 }
 

@@ -46,6 +46,8 @@ struct WalWriterOptions {
   // Called by every checkpoint that has written pages: where the kernel caches the file, the
   // mount invalidates it here. Called before on_resize.
   std::function<Status()> on_write;
+  // Whether applications may have WAL_WRITE between two transactions: see lend(). Null: never.
+  std::function<bool()> lends;
 };
 
 struct CheckpointOutcome {
@@ -102,6 +104,12 @@ class WalWriter {
   Status sync();
   // Frames in the WAL that no checkpoint has moved yet.
   uint32_t frames_to_checkpoint() const;
+
+  // Gives WAL_WRITE back until the next begin() or checkpoint(), where the options allow it, so that an application's
+  // BEGIN IMMEDIATE succeeds. The caller sees to it that no application can write the WAL. The writer keeps a read
+  // lock, so that none restarts it. Those two answer kBusy while an application has the lock, and lend it again at
+  // their end.
+  void lend();
 
   // Whether nobody else uses the wal-index. Then nobody can begin to: only the writer's end may follow.
   Result<bool> is_alone();

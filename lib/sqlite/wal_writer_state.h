@@ -25,6 +25,7 @@ struct WalWriter::State {
   // wal_writer.cc
   // The WAL or its index has been unlinked: what is written there nobody finds who opens the database.
   Result<bool> has_lost_files();
+  Status reclaim_write_lock();
   Status restart_if_possible();
   void start_generation();
   Status write_wal_header();
@@ -53,6 +54,7 @@ struct WalWriter::State {
   std::unique_ptr<LockClient> locks;
   std::optional<HeldLock> shared;  // the database
   std::optional<HeldLock> write;   // WAL_WRITE
+  std::optional<HeldLock> read;    // in its place, while that is lent
   std::optional<HeldLock> dms;
   std::unique_ptr<WalIndexWriter> index;
 

@@ -148,6 +148,36 @@ TEST_CASE("a variable's value is a value, whatever it holds, and -no-expand-env 
   CHECK(options.exec[0].argv[1] == "$EVIL");
 }
 
+TEST_CASE("a rule of durability has what it does not say from its section") {
+  const Options options = read(with("lease: {type: raft, raft: {peers: 'http://a:1, http://b:2'}}\n"
+                                    "durability:\n"
+                                    "  databases: [{match: 'cache/*', level: async}, {match: '*.db', replicas: 2}]\n"
+                                    "  level: quorum\n"
+                                    "  durable: true\n"))
+                              .value();
+  CHECK(options.lease.raft.peers == std::vector<std::string>{"http://a:1", "http://b:2"});
+  CHECK_FALSE(options.durability.of("cache/a.db").waits());
+  CHECK(options.durability.of("a.db").words().starts_with("replicas=2, durable=true"));
+  CHECK(options.durability.of("other").words().starts_with("quorum, durable=true"));
+}
+
+TEST_CASE("keys of the cluster that do not go together are refused") {
+  const std::map<std::string, std::string> cases = {
+      {"durability: {level: quorum}", "a quorum needs voters"},
+      {"durability: {level: async, replicas: 1}", "leave durability.level out"},
+      {"durability: {databases: [{level: async}]}", "has no 'match: PATTERN'"},
+      {"lease: {databases: [a]}", "lease.candidate: false"},
+      {"replication: {source: 'http://a:1'}", "lease.candidate: false"},
+      {"lease: {type: raft, raft: {peers: ['http://a:1', 'http://a:1']}}", "named twice"},
+      {"lease: {type: etcd, etcd: {url: 'http://a:1'}}", "lease.etcd.key: is missing"},
+      {"lease: {type: etcd, etcd: {url: 'http://a:1', key: k, ttl: 1s}}", "between 2s and 24h"},
+  };
+  for (const auto& [text, part] : cases) {
+    const std::string message = error_of(with(text));
+    CHECK_MESSAGE(message.find(part) != std::string::npos, message);
+  }
+}
+
 TEST_CASE("errors name file, line and key, and what is allowed") {
   struct Case {
     const char* text;
@@ -162,13 +192,13 @@ TEST_CASE("errors name file, line and key, and what is allowed") {
       {"http: {addr: [a]}", "litefs.yml:3: http.addr: must be one value"},
       {"http: {addr: 20202}", "litefs.yml:3: http.addr: '20202' has no port"},
       {"lease: {candidate: maybe}", "litefs.yml:3: lease.candidate: 'maybe' is neither true nor false"},
-      {"lease: {type: consul}", "litefs.yml:3: lease.type: liblitefs does not have the consul lease yet"},
-      {"lease: {type: raft}", "litefs.yml:3: lease.type: 'raft' is not static"},
+      {"lease: {type: consul}", "litefs.yml: lease.consul.url: is missing"},
+      {"lease: {type: paxos}", "litefs.yml:3: lease.type: 'paxos' is not static"},
       {"lease: {candidate: false}", "litefs.yml:3: lease.advertise-url: is missing"},
       {"lease: {hostname: a b}", "litefs.yml:3: lease.hostname: has a space"},
       {"lease: {hostname: $NOPE}", "litefs.yml:3: lease.hostname: the environment variable NOPE is not set"},
       {"lease: {advertise-url: 'primary:1'}", "litefs.yml:3: lease.advertise-url: 'primary:1' is not a URL"},
-      {"lease:\n  consul:\n    url: x", "litefs.yml:4: 'lease.consul' configures the consul lease"},
+      {"lease:\n  consul:\n    url: x", "litefs.yml: lease.type: is missing"},
       {"proxy:\n  addr: x", "litefs.yml:3: 'proxy' is LiteFS's HTTP proxy, which liblitefs does not have yet"},
       {"backup: {type: x}", "litefs.yml:3: 'backup' is LiteFS's backup client"},
       {"tracing: {path: x}", "litefs.yml:3: 'tracing' is LiteFS's trace log"},

@@ -178,14 +178,15 @@ TEST_CASE("every link in a document leads somewhere") {
 }
 
 TEST_CASE("the document of the configuration has exactly the program's keys") {
-  const std::vector<std::string> arrays = {"kKeys = {{", "kFixedSwitches[] = {", "kMissingKeys[] = {"};
+  const std::vector<std::string> arrays = {"kKeys = {{", "kFixedSwitches[] = {", "kMissingKeys[] = {", "::keys() {"};
   const std::vector<std::string> headings = {"## Keys", "## Keys of LiteFS that have one value here",
-                                             "## Keys of LiteFS that are not here"};
+                                             "## Keys of LiteFS that are not here", "## Keys of the cluster"};
   auto known = keys_below(text_of(kTop / "lib/config/options.cc"), "    {\"", '"', arrays);
   auto told = keys_below(text_of(kTop / "lib/config/configuration.md"), "| `", '`', headings);
+  known.merge(keys_below(text_of(kTop / "lib/config/cluster_keys.cc"), "      {\"", '"', {arrays[3]}));
   for (size_t i = 0; i < arrays.size(); ++i) {
     CAPTURE(headings[i]);
-    CHECK(known[arrays[i]].size() > 3);
+    CHECK(known[arrays[i]].size() >= 3);
     CHECK(in_words(known[arrays[i]]) == in_words(told[headings[i]]));
   }
 }

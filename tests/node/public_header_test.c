@@ -123,7 +123,7 @@ static void check_node(const char* data_dir) {
   }
   CHECK(lag_ms == 0);
   CHECK(litefs_promote(node) == LITEFS_OK);
-  CHECK(litefs_handoff(node, NULL) == LITEFS_UNSUPPORTED);
+  CHECK(litefs_handoff(node, NULL) == LITEFS_NOT_FOUND);
   CHECK(litefs_on_role(node, on_role, NULL) == LITEFS_OK);
   CHECK(litefs_on_transaction(node, on_transaction, NULL) == LITEFS_OK);
   CHECK(sqlite3_litefs_register(NULL, 0) == SQLITE_MISUSE);

@@ -1,8 +1,10 @@
 #include "repl/wire.h"
 
 #include <functional>
+#include <map>
 
 #include "repl/fixture.h"
+#include "repl/wire_cluster.h"
 #include "test.h"
 
 using namespace litefs;
@@ -64,6 +66,9 @@ std::vector<Bytes> sample_frames() {
       .not_begun = 300});
   add(wire::Ack{.databases = {{.stream_id = 1, .received = TxId{7}, .durable = TxId{6}}}});
   add(wire::Goodbye{.reason = wire::GoodbyeReason::kHandoff, .text = "bye", .new_primary_url = "http://y"});
+  add(wire::Commit{.stream_id = 1, .commit = TxId{299}, .sync = TxId{300}});
+  add(wire::Handoff{.step = wire::Handoff::Step::kRefused, .text = "busy"});
+  add(wire::Synced{});
   return out;
 }
 
@@ -100,6 +105,9 @@ Result<Bytes> parse_again(const wire::Frame& frame) {
     case wire::FrameType::kSums: return again(wire::Sums::parse(frame.payload));
     case wire::FrameType::kDatabaseRefused: return again(wire::DatabaseRefused::parse(frame.payload));
     case wire::FrameType::kDatabaseWanted: return again(wire::DatabaseWanted::parse(frame.payload));
+    case wire::FrameType::kCommit: return again(wire::Commit::parse(frame.payload));
+    case wire::FrameType::kHandoff: return again(wire::Handoff::parse(frame.payload));
+    case wire::FrameType::kSynced: return again(Result<wire::Synced>(wire::Synced()));
   }
   return Error(ErrorCode::kCorrupt, "unknown type");
 }
@@ -153,16 +161,19 @@ TEST_CASE("a frame cut at any byte is an error, unless later versions may append
     ByteView payload = ByteView(bytes).subspan(wire::kFrameHeaderBytes);
     // The bytes of a piece have no structure; what is cut there shows when pieces are put together.
     bool ends_in_bytes = type == wire::FrameType::kLog || type == wire::FrameType::kSnapshotData;
-    // Their last fields came later, and are a byte each here.
-    const bool has_grown = type == wire::FrameType::kWelcome || type == wire::FrameType::kHeartbeat;
-    const size_t end = payload.size() - (ends_in_bytes ? 10 : has_grown ? 1 : 0);
+    // Their last fields came later, and have so many bytes here.
+    const std::map<wire::FrameType, size_t> later = {
+        {wire::FrameType::kHello, 2}, {wire::FrameType::kWelcome, 10}, {wire::FrameType::kHeartbeat, 1}};
+    const bool has_grown = later.contains(type);
+    const size_t end = payload.size() - (ends_in_bytes ? 10 : has_grown ? later.at(type) : 0);
     for (size_t n = 0; n < end; ++n) CHECK_FALSE(parse_again({.type = type, .payload = payload.first(n)}).ok());
     if (has_grown) CHECK(parse_again({.type = type, .payload = payload.first(end)}).ok());
     Bytes longer(payload.begin(), payload.end());
     longer.push_back(0);
     bool may_grow = type == wire::FrameType::kHello || type == wire::FrameType::kWelcome ||
                     type == wire::FrameType::kRefuse || type == wire::FrameType::kHeartbeat ||
-                    type == wire::FrameType::kGoodbye || type == wire::FrameType::kPermissions || ends_in_bytes;
+                    type == wire::FrameType::kGoodbye || type == wire::FrameType::kPermissions ||
+                    type >= wire::FrameType::kCommit || ends_in_bytes;
     CHECK(parse_again({.type = type, .payload = longer}).ok() == may_grow);
   }
 }
@@ -198,7 +209,7 @@ TEST_CASE("flipped bits and random bytes never harm a decoder") {
 
 TEST_CASE("unknown frames that may be ignored are, others and too long ones end the stream") {
   Bytes known = sample_frames()[0];
-  Bytes stream = {3, 0, 0, 0, 0x81, 1, 2, 3};
+  Bytes stream = {3, 0, 0, 0, 0xf1, 1, 2, 3};
   stream.insert(stream.end(), known.begin(), known.end());
   CHECK(read_all(stream, 2, [](const wire::Frame& f) { CHECK(f.type == wire::FrameType::kHello); }) == 1);
 

@@ -140,8 +140,12 @@ const DatabaseStatus* NodeStatus::find(const std::string& database) const {
 
 App::Answer App::try_sql(const std::string& text, Millis timeout) {
   process_->write_line(text);
+  return read_answer(*process_, text, timeout);
+}
+
+App::Answer App::read_answer(Process& process, const std::string& asked, Millis timeout) {
   Answer answer;
-  while (std::optional<std::string> line = process_->read_line(timeout)) {
+  while (std::optional<std::string> line = process.read_line(timeout)) {
     if (*line == "ok") return answer;
     if (line->rfind("row ", 0) == 0) {
       answer.rows.push_back(line->substr(4));
@@ -152,7 +156,7 @@ App::Answer App::try_sql(const std::string& text, Millis timeout) {
       return answer;
     }
   }
-  throw std::runtime_error("an application ended during: " + text);
+  throw std::runtime_error("an application ended during: " + asked);
 }
 
 std::vector<std::string> App::sql(const std::string& text) {
@@ -192,6 +196,7 @@ Cluster::~Cluster() {
   for (auto& node : nodes_) {
     // Politely first: that way of ending is tested everywhere, whatever the test is about.
     if (node->process_) node->process_->signal(SIGTERM);
+    if (node->process_) node->process_->signal(SIGCONT);
   }
   for (auto& node : nodes_) {
     if (node->process_ && !node->process_->wait(wait_max())) {
@@ -235,9 +240,12 @@ void Cluster::write_config(const Node& node) {
   out << "data:\n  dir: \"" << node.data() << "\"\n  retention: \"24h\"\n";
   for (const std::string& line : options_.data_settings) out << "  " << line << "\n";
   out << "http:\n  addr: \"" << node.address() << "\"\n"
-      << "lease:\n  type: \"static\"\n  hostname: \"node" << node.index() << "\"\n"
-      << "  advertise-url: \"http://" << nodes_[primary_]->address() << "\"\n"
-      << "  candidate: " << (node.index() == primary_ ? "true" : "false") << "\n";
+      << "lease:\n  hostname: \"node" << node.index() << "\"\n"
+      << node.lease_ << "\n";
+  if (node.lease_.empty()) {
+    out << "  type: \"static\"\n  advertise-url: \"http://" << nodes_[primary_]->address() << "\"\n"
+        << "  candidate: " << (node.index() == primary_ ? "true" : "false") << "\n";
+  }
   for (const std::string& line : options_.lease_settings) out << "  " << line << "\n";
   if (options_.exec) out << "exec: \"" << options_.exec(node) << "\"\n";
   out << "log:\n  level: \"info\"\n";
@@ -251,6 +259,11 @@ void Cluster::configure_primary(size_t index) {
 void Cluster::set_fuse_settings(const std::vector<std::string>& lines) {
   options_.fuse_settings = lines;
   for (auto& node : nodes_) write_config(*node);
+}
+
+void Cluster::configure_lease(size_t index, const std::string& lines) {
+  node(index).lease_ = lines;
+  write_config(node(index));
 }
 
 void Cluster::launch(size_t index, const std::vector<std::string>& environment) {

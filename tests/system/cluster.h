@@ -74,6 +74,7 @@ class Node {
   std::string directory_;
   uint16_t port_ = 0;
   std::string address_;
+  std::string lease_;  // Cluster::configure_lease()
   std::unique_ptr<Process> process_;
 };
 
@@ -88,6 +89,8 @@ class App {
 
   explicit App(std::unique_ptr<Process> process) : process_(std::move(process)) {}
   Answer try_sql(const std::string& text, Millis timeout = wait_max());
+  // The next one of such a process. `asked` is for the message where the process ends.
+  static Answer read_answer(Process& process, const std::string& asked, Millis timeout = wait_max());
   // Rows; throws on an error.
   std::vector<std::string> sql(const std::string& text);
   // The first column of the first row.
@@ -118,6 +121,8 @@ class Cluster {
   void configure_primary(size_t index);
   // For nodes that are started from then on.
   void set_fuse_settings(const std::vector<std::string>& lines);
+  // Likewise: the lines below `lease:` but the host name, and any sections behind that.
+  void configure_lease(size_t index, const std::string& lines);
   // Another node has become the primary than the configurations name.
   void expect_primary(size_t index) { primary_ = index; }
 

@@ -114,6 +114,8 @@ TEST_CASE("a database whose own files are lost, too, is deleted as the log says"
   fs::remove_all(meta);
   fs::remove(file);
   cluster.start_primary();
+  // It has come back, where the replica has answered in time.
+  if (cluster.log_contains(0, "takes their transactions back")) CHECK(try_delete(cluster, "db").code == 0);
   wait_until_gone(cluster, "db");
   check_name_is_free(cluster, "db");
 }

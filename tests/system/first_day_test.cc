@@ -220,6 +220,18 @@ TEST_CASE("a new replica whose primary is not there waits, and says so") {
   check_whole(web.wait_for_applications(1), primary);
 }
 
+TEST_CASE("a primary whose databases are gone has them back before its applications start") {
+  Web web;
+  web.start_and_wait(0);
+  web.write(20);
+  web.start_and_wait(1);
+  const Seen before = web.now(0);
+  web.cluster.wait_for_equal();
+  web.stop(0);
+  for (const char* part : {"/db", "/meta"}) std::filesystem::remove_all(web.cluster.node(0).data() + part);
+  check_whole(web.start_and_wait(0), before);
+}
+
 TEST_CASE("a replica keeps its databases when the primary comes back empty, and becomes the primary by the advice") {
   Web web;
   web.start_and_wait(0);
@@ -239,6 +251,7 @@ TEST_CASE("a replica keeps its databases when the primary comes back empty, and 
   SUBCASE("its databases are gone") {
     std::filesystem::remove_all(lost + "/db");
     std::filesystem::remove_all(lost + "/meta");
+    web.cluster.node(1).process()->signal(SIGSTOP);  // so that it does not get them back
     said = "perhaps the last copy. To go on from a replica's data, run 'litefs promote --force' on that replica";
   }
   // Without applications, which would make new databases.
@@ -252,6 +265,10 @@ TEST_CASE("a replica keeps its databases when the primary comes back empty, and 
                "1000000"};
   bare.output_path = web.cluster.scratch("bare");
   auto empty = Process::spawn(bare);
+  for (Deadline deadline(wait_max()); !deadline.passed(); usleep(10000)) {
+    if (read_text_file(bare.output_path).find("primary epoch=") != std::string::npos) break;
+  }
+  web.cluster.node(1).process()->signal(SIGCONT);
   for (Deadline deadline(wait_max()); !deadline.passed() && !web.cluster.log_contains(1, said);) usleep(10000);
   CHECK(web.cluster.log_contains(1, said));
   check_whole(web.now(1), before);
@@ -262,6 +279,11 @@ TEST_CASE("a replica keeps its databases when the primary comes back empty, and 
   web.primary = 1;
   check_whole(web.now(1), before);
   web.write(5);
-  CHECK(empty->join().code == 1);
+  for (Deadline deadline(wait_max()); read_text_file(lost + "/node").find("primary http") == std::string::npos;
+       usleep(10000)) {
+    REQUIRE_FALSE(deadline.passed());
+  }
+  empty->signal(SIGTERM);
+  empty->join();
   check_whole(web.start_and_wait(0), web.now(1));
 }

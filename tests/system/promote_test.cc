@@ -27,6 +27,19 @@ void wait_until_known(Cluster& cluster, size_t replica, size_t other) {
   }
 }
 
+void start_three_that_know_each_other(Cluster& cluster) {
+  start_pair(cluster);
+  cluster.start_replica(2);
+  cluster.wait_for_equal();
+  wait_until_known(cluster, 1, 2);
+  wait_until_known(cluster, 2, 1);
+}
+
+void wait_until_replica(Cluster& cluster, size_t node) {
+  for (Deadline deadline(wait_max()); cluster.status(node).role != "replica"; usleep(10000))
+    REQUIRE_FALSE(deadline.passed());
+}
+
 // Without force: `stopped` was the primary. It may have taken a database for open that had just been closed.
 void expect_promoted(Cluster& cluster, size_t node, std::optional<size_t> stopped = std::nullopt) {
   Outcome said = promote(cluster, node, !stopped);
@@ -56,7 +69,6 @@ TEST_CASE("a replica takes the place of a primary that has died, which then foll
   App reader = cluster.open(1, "db");
   reader.sql("BEGIN");
   CHECK(reader.value("SELECT count(*) FROM t") == "1");
-  CHECK(promote(cluster, 1).says("answers. Stop it first"));
 
   cluster.kill9(0);
   // They have its dead mount's files open.
@@ -158,10 +170,10 @@ TEST_CASE("of two nodes that each take themselves for the primary the one promot
   cluster.start(1);
   CHECK(cluster.status(1).role == "primary");
   cluster.launch(0);
-  CHECK(cluster.node(1).process()->join().code == 1);
+  wait_until_replica(cluster, 1);
   cluster.wait_until_up(0);
   CHECK(cluster.status(0).role == "primary");
-  cluster.start(1);
+  cluster.restart(1);
   CHECK(cluster.status(1).role == "replica");
   cluster.open(0, "db").sql("INSERT INTO t(v) VALUES(1)");
   cluster.check_same("db");
@@ -169,11 +181,7 @@ TEST_CASE("of two nodes that each take themselves for the primary the one promot
 
 TEST_CASE("a replica that did not follow the newest primary is not promoted without force") {
   Cluster cluster(cluster_options(3));
-  start_pair(cluster);
-  cluster.start_replica(2);
-  cluster.wait_for_equal();
-  wait_until_known(cluster, 1, 2);
-  wait_until_known(cluster, 2, 1);
+  start_three_that_know_each_other(cluster);
   cluster.stop(0);
   expect_promoted(cluster, 1, 0);
   cluster.open(1, "db").sql("INSERT INTO t(v) VALUES('newest')");
@@ -191,15 +199,12 @@ TEST_CASE("a replica that did not follow the newest primary is not promoted with
 
 TEST_CASE("two replicas that were promoted know of it without their former primary") {
   Cluster cluster(cluster_options(3));
-  start_pair(cluster);
-  cluster.start_replica(2);
-  cluster.wait_for_equal();
-  wait_until_known(cluster, 2, 1);
+  start_three_that_know_each_other(cluster);
   cluster.kill9(0);
   expect_promoted(cluster, 1);
   expect_promoted(cluster, 2);
-  CHECK(cluster.node(1).process()->join().code == 1);
-  cluster.start(1);
+  wait_until_replica(cluster, 1);
+  cluster.restart(1);
   CHECK(cluster.status(1).role == "replica");
   cluster.check_same("db");
 }
@@ -269,14 +274,10 @@ TEST_CASE("a primary that was out of reach learns that it was replaced, and keep
   // Passed through: it needs nobody's answer.
   writer.sql("INSERT INTO t(v) VALUES('alone')");
   cluster.node(0).process()->signal(SIGCONT);
-  CHECK(cluster.node(0).process()->join().code == 1);
+  wait_until_replica(cluster, 0);
   CHECK(cluster.log_contains(0, "has been made the primary"));
-  writer.process().signal(SIGKILL);
-  writer.process().join();
-
-  cluster.start(0);
   cluster.check_same("db");
-  CHECK(cluster.open(0, "db").value("SELECT group_concat(v) FROM t") == "both,new");
+  CHECK(writer.value("SELECT group_concat(v) FROM t") == "both,new");
   const Outcome lost =
       try_command({std::getenv("LITEFS_BIN"), "lost", "-data", cluster.node(0).data()}, cluster.scratch("lost"));
   CHECK(lost.code == 0);
@@ -285,21 +286,17 @@ TEST_CASE("a primary that was out of reach learns that it was replaced, and keep
 
 TEST_CASE("of two replicas that are promoted at the same moment one goes on") {
   Cluster cluster(cluster_options(3));
-  start_pair(cluster);
-  cluster.start_replica(2);
-  cluster.wait_for_equal();
-  wait_until_known(cluster, 1, 2);
-  wait_until_known(cluster, 2, 1);
+  start_three_that_know_each_other(cluster);
   cluster.stop(0);
   run_command({"/bin/sh", "-c", "for data; do \"$0\" promote --force -data \"$data\" & done; wait",
                getenv("LITEFS_BIN"), cluster.node(1).data(), cluster.node(2).data()});
-  auto runs = [&](size_t node) { return cluster.node(node).process()->running(); };
-  for (Deadline deadline(wait_max()); runs(1) && runs(2); usleep(10000)) REQUIRE_FALSE(deadline.passed());
-  const size_t primary = runs(1) ? 1 : 2, other = 3 - primary;
-  CHECK(cluster.node(other).process()->join().code == 1);
+  size_t primary = 1;
+  for (Deadline deadline(wait_max());
+       cluster.status(3 - primary).role != "replica" || cluster.status(primary).role != "primary"; usleep(10000)) {
+    REQUIRE_FALSE(deadline.passed());
+    primary = 3 - primary;
+  }
   cluster.expect_primary(primary);
-  cluster.start(other);
-  CHECK(cluster.status(other).role == "replica");
   cluster.open(primary, "db").sql("INSERT INTO t(v) VALUES(1)");
   cluster.check_same("db");
 }

@@ -128,8 +128,8 @@ TEST_CASE("a node opens by a configuration file that needs no mount") {
   CHECK(std::string(primary).empty());
   litefs_free(primary);
   CHECK(litefs_promote(handle.node) == LITEFS_OK);  // it is the primary
-  CHECK(litefs_handoff(handle.node, nullptr) == LITEFS_UNSUPPORTED);
-  CHECK(std::string(litefs_message(handle.node)).find("not supported by this lease") != std::string::npos);
+  CHECK(litefs_handoff(handle.node, nullptr) == LITEFS_NOT_FOUND);
+  CHECK(std::string(litefs_message(handle.node)).find("no replica is connected") != std::string::npos);
   litefs_position position;
   CHECK(litefs_get_position(handle.node, "none", &position) == LITEFS_NOT_FOUND);
   CHECK(litefs_close(std::exchange(handle.node, nullptr)) == LITEFS_OK);
@@ -180,7 +180,7 @@ TEST_CASE("databases, positions and waits of a primary and its replica") {
   while (!replica.lag() && std::chrono::steady_clock::now() < until) std::this_thread::yield();
   CHECK(replica.lag().has_value());
   CHECK(primary.lag() == std::chrono::milliseconds(0));
-  CHECK(litefs_promote(replica.handle()) == LITEFS_BUSY);
+  CHECK(litefs_handoff(replica.handle(), nullptr) == LITEFS_READONLY);
   CHECK(replica.replicas().empty());
   // The replica's word that it has received it comes a moment after it is there.
   std::vector<ReplicaEntry> replicas = primary.replicas();

@@ -77,7 +77,6 @@ TEST_CASE("an application's replica becomes the primary, and connections of all 
     CHECK(node->value("r", "db", "SELECT count(*) FROM t") == "0");
     CHECK(node->try_command("sql r db INSERT INTO t(v) VALUES(1)").error == SQLITE_READONLY);
   }
-  CHECK(pair.replica().try_command("promote").error == LITEFS_BUSY);
   pair.primary().stop();
   pair.replica().command("promote");
   CHECK(pair.replica().command("role").at(0) == "1 ");

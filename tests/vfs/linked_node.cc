@@ -34,19 +34,11 @@ LinkedNode::LinkedNode(const std::string& directory, const std::string& tag) : d
 
 App::Answer LinkedNode::try_command(const std::string& line) {
   process_->write_line(line);
-  App::Answer answer;
-  while (std::optional<std::string> text = process_->read_line()) {
-    if (*text == "ok") return answer;
-    if (text->rfind("row ", 0) == 0) {
-      answer.rows.push_back(text->substr(4));
-      continue;
-    }
-    size_t space = text->find(' ', 6);
-    answer.error = std::stoi(text->substr(6));
-    answer.message = space == std::string::npos ? "" : text->substr(space + 1);
-    return answer;
+  try {
+    return App::read_answer(*process_, line);
+  } catch (const std::runtime_error& error) {
+    throw std::runtime_error(error.what() + ("\n" + read_text_file(directory_ + "/log" + tag_)));
   }
-  throw std::runtime_error("an application ended during: " + line + "\n" + read_text_file(directory_ + "/log" + tag_));
 }
 
 std::vector<std::string> LinkedNode::command(const std::string& line) {

@@ -143,7 +143,7 @@ typedef struct litefs_options {
   const char *hostname;
   /** "http://HOST:PORT", where the primary listens. Required on a replica. */
   const char *primary_url;
-  /** Not 0: this node is the primary. Exactly one node of a cluster may be (the static lease). */
+  /** Not 0: this node is the primary. Exactly one node of a cluster may be. Elections need config_path. */
   int candidate;
   /** How long transactions stay in the log for replicas that are away. Default 24 hours. */
   litefs_uint64 retention_ms;
@@ -205,7 +205,7 @@ LITEFS_API void litefs_free(void *memory);
 /**@{*/
 #define LITEFS_ROLE_STARTING 0 /**< neither yet */
 #define LITEFS_ROLE_PRIMARY 1  /**< takes writes */
-#define LITEFS_ROLE_REPLICA 2  /**< follows a primary */
+#define LITEFS_ROLE_REPLICA 2  /**< takes none: it follows a primary, or waits for one */
 /**@}*/
 
 /** @brief The node's role now.
@@ -344,19 +344,24 @@ LITEFS_API int litefs_lag(litefs_node *node, litefs_int64 *lag_ms);
 
 /** @brief Makes this node the primary, while connections stay open.
  *
- * The primary must have been stopped in order, so that this node has all that it has committed. Where it has died, or
- * cannot be reached, the program `litefs promote --force -data DIR` goes on from what this node has.
+ * Asks the primary for a handoff, and waits for it. A static primary may also have been stopped in order. Where it has
+ * died, or cannot be reached, the program `litefs promote --force -data DIR` goes on from what this node has.
  *
- * Errors: LITEFS_BUSY: the primary answers. LITEFS_UNAVAILABLE: it may have committed more than this node has.
+ * Errors: LITEFS_BUSY: the primary does not hand off now. LITEFS_UNAVAILABLE: another node may have committed more than
+ * this one has. LITEFS_INVALID: this node is no candidate.
  * LITEFS_UNSUPPORTED: another process runs the node. LITEFS_FORKED. Threads: any.
  */
 LITEFS_API int litefs_promote(litefs_node *node);
 
 /** @brief Makes another node the primary in this one's place, without losing a transaction.
  *
- * @param host_name  the successor; NULL is the one that has come furthest.
- * Errors: LITEFS_UNSUPPORTED: the node's lease cannot do that (the static one, the only one so far). LITEFS_FORKED.
- * Threads: any.
+ * Writes pause until the successor has everything. Connections stay open, and are a replica's afterwards.
+ *
+ * @param host_name  the successor, also by its URL; NULL is any candidate that has caught up.
+ * Errors: LITEFS_READONLY: this node is not the primary. LITEFS_NOT_FOUND: no such replica is connected.
+ * LITEFS_INVALID: it is no candidate. LITEFS_BUSY: within 5 seconds it has not caught up, or a transaction has not
+ * ended. After these nothing has changed. LITEFS_TIMED_OUT: the lease has passed, and the successor has not taken over.
+ * LITEFS_UNSUPPORTED: another process runs the node. LITEFS_FORKED. Threads: any.
  */
 LITEFS_API int litefs_handoff(litefs_node *node, const char *host_name);
 

@@ -1,0 +1,211 @@
+#include "config/cluster_keys.h"
+
+#include <algorithm>
+#include <sstream>
+
+namespace litefs {
+namespace {
+
+constexpr size_t kFirstVotersMax = 9;
+constexpr int64_t kElectionTimeoutMinMs = 200;
+constexpr int64_t kElectionTimeoutMaxMs = 10'000;
+// The servers' own limits.
+constexpr int64_t kEtcdTtlMinMs = 2000;
+constexpr int64_t kConsulTtlMinMs = 1000;
+constexpr int64_t kTtlMaxMs = 86'400'000;
+
+}  // namespace
+
+const std::vector<ClusterKeys::Key>& ClusterKeys::keys() {
+  static const std::vector<Key> kKeys = {
+      {"lease.type", &ClusterKeys::set_type},
+      {"lease.promote", &ClusterKeys::set_promote},
+      {"lease.reconnect-delay", &ClusterKeys::set_delay},
+      {"lease.demote-delay", &ClusterKeys::set_delay},
+      {"lease.databases", &ClusterKeys::set_filter},
+      {"lease.raft.peers", &ClusterKeys::set_peers},
+      {"lease.raft.election-timeout", &ClusterKeys::set_election_timeout},
+      {"lease.etcd.url", &ClusterKeys::keep_coordinator_key},
+      {"lease.etcd.key", &ClusterKeys::keep_coordinator_key},
+      {"lease.etcd.ttl", &ClusterKeys::keep_coordinator_key},
+      {"lease.consul.url", &ClusterKeys::keep_coordinator_key},
+      {"lease.consul.key", &ClusterKeys::keep_coordinator_key},
+      {"lease.consul.ttl", &ClusterKeys::keep_coordinator_key},
+      {"lease.consul.lock-delay", &ClusterKeys::keep_coordinator_key},
+      {"replication.source", &ClusterKeys::set_source},
+      {"durability.level", &ClusterKeys::set_durability},
+      {"durability.replicas", &ClusterKeys::set_durability},
+      {"durability.durable", &ClusterKeys::set_durability},
+      {"durability.timeout", &ClusterKeys::set_durability},
+      {"durability.on-timeout", &ClusterKeys::set_durability},
+      {"durability.databases", &ClusterKeys::keep_rules},
+  };
+  return kKeys;
+}
+
+Error ClusterKeys::wrong(const std::string& key, const std::string& why) const {
+  return reader_.at(reader_.line_of(key), key, why);
+}
+
+// A list, or one value with commas, as a variable can hold it.
+Result<std::vector<std::string>> ClusterKeys::list(const std::string& key, const YamlNode& value) {
+  std::vector<std::string> words;
+  if (value.kind == YamlNode::Kind::kList) {
+    for (const YamlNode& item : value.items) words.push_back(TRY(reader_.text(key, item)));
+    return words;
+  }
+  std::istringstream in(TRY(reader_.text(key, value)));
+  for (std::string word; std::getline(in >> std::ws, word, ',');) words.push_back(word);
+  return words;
+}
+
+Status ClusterKeys::set_type(const std::string& key, const YamlNode& value) {
+  const std::vector<std::string> names(std::begin(kLeaseTypeNames), std::end(kLeaseTypeNames));
+  options_.lease.type = static_cast<LeaseType>(TRY(reader_.one_of(key, value, names)));
+  return {};
+}
+
+Status ClusterKeys::set_promote(const std::string& key, const YamlNode& value) {
+  options_.lease.promote = TRY(reader_.parsed(key, value, parse_bool));
+  return {};
+}
+
+Status ClusterKeys::set_delay(const std::string& key, const YamlNode& value) {
+  const int64_t ms = TRY(reader_.parsed(key, value, parse_duration_ms));
+  if (ms < 10) return wrong(key, "is under 10ms");
+  (key == "lease.demote-delay" ? options_.lease.demote_delay_ms : options_.lease.reconnect_delay_ms) = ms;
+  return {};
+}
+
+Status ClusterKeys::set_filter(const std::string& key, const YamlNode& value) {
+  options_.filter.globs = TRY(list(key, value));
+  if (options_.filter.globs.size() > DatabaseFilter::kGlobsMax) {
+    return wrong(key, "has over " + std::to_string(DatabaseFilter::kGlobsMax) + " patterns");
+  }
+  for (const std::string& glob : options_.filter.globs) {
+    if (!glob.empty() && glob.size() <= DatabaseFilter::kGlobBytesMax) continue;
+    return wrong(key, "a pattern has 1 to " + std::to_string(DatabaseFilter::kGlobBytesMax) + " characters");
+  }
+  return {};
+}
+
+Status ClusterKeys::set_source(const std::string& key, const YamlNode& value) {
+  options_.source_url = "http://" + TRY(reader_.parsed(key, value, parse_http_url)).text();
+  return {};
+}
+
+Status ClusterKeys::set_peers(const std::string& key, const YamlNode& value) {
+  std::vector<std::string>& peers = options_.lease.raft.peers;
+  const std::vector<std::string> given = TRY(list(key, value));
+  for (const std::string& text : given) {
+    const Result<HostPort> address = parse_http_url(text);
+    if (!address.ok()) return wrong(key, address.error().message());
+    const std::string url = "http://" + address.value().text();
+    if (std::count(peers.begin(), peers.end(), url) != 0) return wrong(key, url + " is named twice");
+    peers.push_back(url);
+  }
+  if (peers.size() <= kFirstVotersMax) return {};
+  return wrong(key, "names over " + std::to_string(kFirstVotersMax) + " voters; three or five are usual");
+}
+
+Status ClusterKeys::set_election_timeout(const std::string& key, const YamlNode& value) {
+  const int64_t ms = TRY(reader_.parsed(key, value, parse_duration_ms));
+  if (ms < kElectionTimeoutMinMs || ms > kElectionTimeoutMaxMs) return wrong(key, "is not between 200ms and 10s");
+  options_.lease.raft.election_timeout_ms = ms;
+  return {};
+}
+
+Status ClusterKeys::keep_coordinator_key(const std::string& key, const YamlNode& value) {
+  coordinator_[key] = &value;
+  return {};
+}
+
+Status ClusterKeys::read_coordinator(const std::string& section) {
+  CoordinatorOptions& coordinator = options_.lease.coordinator;
+  const std::string url = section + ".url", key = section + ".key", ttl = section + ".ttl";
+  for (const auto& [name, value] : coordinator_) {
+    if (name == url) coordinator.urls = TRY(list(name, *value));
+    if (name == key) coordinator.key = TRY(reader_.text(name, *value));
+    if (name == ttl) coordinator.ttl_ms = TRY(reader_.parsed(name, *value, parse_duration_ms));
+    if (name == section + ".lock-delay")
+      coordinator.lock_delay_ms = TRY(reader_.parsed(name, *value, parse_duration_ms));
+  }
+  if (coordinator.urls.empty()) return wrong(url, "is missing; it names the server, as http://host:port");
+  for (const std::string& each : coordinator.urls) {
+    // It may hold a password, and is not quoted.
+    if (!each.starts_with("http://") && !each.starts_with("https://"))
+      return wrong(url, "is no http:// or https:// URL");
+  }
+  if (coordinator.key.empty()) return wrong(key, "is missing; each cluster needs one of its own, as litefs/my-app");
+  const int64_t min_ms = options_.lease.type == LeaseType::kEtcd ? kEtcdTtlMinMs : kConsulTtlMinMs;
+  if (coordinator.ttl_ms >= min_ms && coordinator.ttl_ms <= kTtlMaxMs) return {};
+  return wrong(ttl, "is not between " + std::to_string(min_ms / 1000) + "s and 24h");
+}
+
+Status ClusterKeys::set_one(Durability& durability, const std::string& key, const YamlNode& value) {
+  // level: {replicas: 2}
+  if (key.ends_with(".level") && value.entries.size() == 1 && value.entries[0].key == "replicas") {
+    return set_one(durability, key + ".replicas", value.entries[0].value);
+  }
+  const Status set = durability.set(key.substr(key.rfind('.') + 1), TRY(reader_.text(key, value)));
+  return set.ok() ? set : reader_.at(value.line, key, set.error().message());
+}
+
+Status ClusterKeys::set_durability(const std::string& key, const YamlNode& value) {
+  if (reader_.line_of("durability.level") != 0 && reader_.line_of("durability.replicas") != 0) {
+    return wrong("durability.replicas", "is a level of its own: leave durability.level out");
+  }
+  return set_one(options_.durability.otherwise, key, value);
+}
+
+Status ClusterKeys::keep_rules(const std::string& key, const YamlNode& value) {
+  if (value.kind != YamlNode::Kind::kList) return wrong(key, "is a list, whose items begin with '- match: PATTERN'");
+  rules_ = &value;
+  return {};
+}
+
+Status ClusterKeys::read_rule(const YamlNode& item) {
+  DurabilityOptions::Rule rule{.glob = "", .durability = options_.durability.otherwise};
+  int levels = 0;
+  for (const YamlNode::Entry& entry : item.entries) {
+    const std::string key = "durability.databases." + entry.key;
+    if ((entry.key == "level" || entry.key == "replicas") && ++levels > 1) {
+      return reader_.at(entry.line, key, "an item has one of level and replicas");
+    }
+    if (entry.key == "match") {
+      rule.glob = TRY(reader_.text(key, entry.value));
+    } else {
+      TRY(set_one(rule.durability, key, entry.value));
+    }
+  }
+  if (rule.glob.empty()) return reader_.at(item.line, "durability.databases", "an item has no 'match: PATTERN'");
+  options_.durability.rules.push_back(std::move(rule));
+  return {};
+}
+
+Status ClusterKeys::check_follower(const std::string& key) {
+  if (options_.candidate) return wrong(key, "is for a node with lease.candidate: false");
+  const std::vector<std::string>& peers = options_.lease.raft.peers;
+  const bool votes = std::count(peers.begin(), peers.end(), "http://" + options_.primary.text()) != 0;
+  if (options_.lease.type != LeaseType::kRaft || !votes) return {};
+  return wrong(key, "is not for a node of lease.raft.peers: a voter gets all databases, from the primary");
+}
+
+Status ClusterKeys::finish() {
+  const LeaseOptions& lease = options_.lease;
+  for (size_t i = 0; rules_ && i < rules_->items.size(); ++i) TRY(read_rule(rules_->items[i]));
+  if (!lease.elects() && options_.durability.has_level(Durability::Level::kQuorum)) {
+    return wrong("durability", kQuorumNeedsVoters);
+  }
+  if (lease.type == LeaseType::kEtcd) TRY(read_coordinator("lease.etcd"));
+  if (lease.type == LeaseType::kConsul) TRY(read_coordinator("lease.consul"));
+  // Else each node would be a primary by itself.
+  if (reader_.line_of("lease.type") == 0 && (!coordinator_.empty() || !lease.raft.peers.empty())) {
+    return wrong("lease.type", "is missing; it says which lease counts: raft, etcd, consul or static");
+  }
+  if (!options_.filter.takes_all()) TRY(check_follower("lease.databases"));
+  if (!options_.source_url.empty()) TRY(check_follower("replication.source"));
+  return {};
+}
+
+}  // namespace litefs

@@ -1,0 +1,87 @@
+#include "config/durability.h"
+
+#include <algorithm>
+#include <sstream>
+
+#include "base/glob.h"
+#include "config/values.h"
+
+namespace litefs {
+namespace {
+
+constexpr int64_t kCommitTimeoutMaxMs = 3'600'000;
+
+Error is_not(const std::string& value, const std::string& allowed) {
+  return Error(ErrorCode::kInvalid, "'" + value + "' is not " + allowed);
+}
+
+std::string without_spaces(std::string text) {
+  std::erase(text, ' ');
+  return text;
+}
+
+}  // namespace
+
+Durability Durability::and_also(const Durability& other) const {
+  if (!waits() || !other.waits()) return other.waits() ? other : *this;
+  return {std::max(level, other.level), std::max(replicas, other.replicas), durable || other.durable,
+          std::max(timeout_ms, other.timeout_ms), falls_back && other.falls_back};
+}
+
+Status Durability::set(const std::string& key, const std::string& value) {
+  if (key == "level") {
+    if (value.starts_with("replicas:")) return set("replicas", without_spaces(value.substr(value.find(':') + 1)));
+    if (value != "async" && value != "quorum") return is_not(value, "async, quorum or 'replicas: N'");
+    level = value == "async" ? Level::kAsync : Level::kQuorum;
+  } else if (key == "replicas") {
+    const bool is_number = !value.empty() && value.find_first_not_of("0123456789") == std::string::npos;
+    if (!is_number || value.size() > 2) return is_not(value, "a number of replicas, 0 to 99");
+    level = Level::kReplicas;
+    replicas = static_cast<uint32_t>(std::stoul(value));
+  } else if (key == "durable") {
+    durable = TRY(parse_bool(value));
+  } else if (key == "timeout") {
+    timeout_ms = TRY(parse_duration_ms(value));
+    if (timeout_ms < 1 || timeout_ms > kCommitTimeoutMaxMs) return is_not(value, "between 1ms and 1h");
+  } else if (key == "on-timeout") {
+    if (value != "refuse" && value != "async") return is_not(value, "refuse or async");
+    falls_back = value == "async";
+  } else {
+    return is_not(key, "level, replicas, durable, timeout or on-timeout");
+  }
+  return {};
+}
+
+Status Durability::set_words(const std::string& words) {
+  std::istringstream in(without_spaces(words));
+  for (std::string word; std::getline(in, word, ',');) {
+    const size_t equals = word.find_first_of("=:");
+    if (equals != std::string::npos) {
+      TRY(set(word.substr(0, equals), word.substr(equals + 1)));
+    } else {
+      TRY(word == "durable" ? set(word, "true") : set("level", word));
+    }
+  }
+  return {};
+}
+
+std::string Durability::words() const {
+  if (level == Level::kAsync) return "async";
+  return (level == Level::kQuorum ? "quorum" : "replicas=" + std::to_string(replicas)) +
+         ", durable=" + (durable ? "true" : "false") + ", timeout=" + std::to_string(timeout_ms) +
+         "ms, on-timeout=" + (falls_back ? "async" : "refuse");
+}
+
+const Durability& DurabilityOptions::of(const std::string& name) const {
+  for (const Rule& rule : rules) {
+    if (matches_glob(rule.glob, name)) return rule.durability;
+  }
+  return otherwise;
+}
+
+bool DurabilityOptions::has_level(Durability::Level level) const {
+  return otherwise.level == level ||
+         std::any_of(rules.begin(), rules.end(), [&](const Rule& rule) { return rule.durability.level == level; });
+}
+
+}  // namespace litefs

@@ -1,0 +1,58 @@
+// What a commit waits for: the keys below `durability`, and PRAGMA litefs_durability. Thread rule: plain values.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+
+namespace litefs {
+
+struct Durability {
+  enum class Level {
+    kAsync,     // for nothing
+    kReplicas,  // for `replicas` of them; with 0 for none, but the lease is looked at on a mount, too
+    kQuorum,    // for a majority of the voters, the primary among them
+  };
+  Level level = Level::kAsync;
+  uint32_t replicas = 0;
+  bool durable = false;  // a node counts when it has synced the record
+  int64_t timeout_ms = 5000;
+  bool falls_back = false;  // behind the timeout the commit succeeds as an asynchronous one
+
+  bool waits() const { return level == Level::kQuorum || (level == Level::kReplicas && replicas > 0); }
+  // What is at least this and `other`.
+  Durability and_also(const Durability& other) const;
+  // Sets level, replicas, durable, timeout or on-timeout. kInvalid says what is allowed.
+  Status set(const std::string& key, const std::string& value);
+  // Changes what the words name: "quorum", "replicas=2, durable, timeout=1s, on-timeout=async".
+  Status set_words(const std::string& words);
+  // All of it, as set_words() reads it.
+  std::string words() const;
+};
+
+struct DurabilityOptions {
+  struct Rule {
+    std::string glob;
+    Durability durability;
+  };
+  Durability otherwise{};
+  std::vector<Rule> rules{};  // the first that matches a database's name counts
+
+  const Durability& of(const std::string& name) const;
+  bool has_level(Durability::Level level) const;
+  bool is_all_async() const {
+    return !has_level(Durability::Level::kReplicas) && !has_level(Durability::Level::kQuorum);
+  }
+};
+
+// Why a node with the static lease refuses kQuorum.
+inline constexpr const char* kQuorumNeedsVoters =
+    "a quorum needs voters, which the static lease has not: say 'replicas: N', or use lease.type raft, etcd or consul";
+// Why a commit that is to wait is refused where SQLite decides it by a super-journal that the node does not see.
+inline constexpr const char* kCannotWaitElsewhere =
+    "a commit over several databases cannot wait for replicas where the connection's main database is not replicated: "
+    "open the replicated one, and ATTACH the other";
+
+}  // namespace litefs

@@ -1,0 +1,62 @@
+// Finds out when this node has all that another one listed at the beginning of a session, and no other history: when a
+// replica may say SYNCED, and when a candidate's fetch is done (repl/wire_cluster.h).
+//
+// Thread rule: the loop's thread.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "db/status_board.h"
+#include "repl/wire.h"
+
+namespace litefs {
+
+class CatchUp {
+ public:
+  // `here`: what this node has told the other one. What that does not list is to go.
+  void begin(const std::vector<wire::DatabaseHeld>& here) {
+    *this = CatchUp();
+    for (const wire::DatabaseHeld& held : here) wanted_[held.name];
+  }
+  void listed(const wire::DatabasesHeld& page) {
+    for (const wire::DatabaseHeld& there : page.databases) {
+      wanted_[there.name].txid = there.position.txid;
+      if (there.id.value == 0) skip(there.name);
+    }
+    is_listed_ = page.last;
+  }
+  // A job of this session has ended. `confirms`: by it, what is here is known to be of the other node's history.
+  void look(const DatabaseInfo& info, bool confirms) {
+    const auto found = wanted_.find(info.name);
+    if (found == wanted_.end()) return;
+    Wanted& wanted = found->second;
+    wanted.is_confirmed = wanted.is_confirmed || confirms;
+    const bool is_here =
+        wanted.is_confirmed && info.state != DatabaseState::kLoading && info.received.txid >= wanted.txid;
+    if (is_here) wanted_.erase(found);
+    if (info.state == DatabaseState::kStopped || info.state == DatabaseState::kFenced) skip(info.name);
+  }
+  // Nothing will come of this database soon, and the others do not wait for it.
+  void skip(const std::string& name) { has_skipped_ = wanted_.erase(name) != 0 || has_skipped_; }
+  bool has_skipped() const { return has_skipped_; }
+  // The other node begins the database anew.
+  void restarted(const std::string& name) {
+    if (const auto found = wanted_.find(name); found != wanted_.end()) found->second.is_confirmed = false;
+  }
+  bool is_done() const { return is_listed_ && wanted_.empty(); }
+  // True once, when it is done.
+  bool take_done() { return is_done() && !std::exchange(is_taken_, true); }
+
+ private:
+  struct Wanted {
+    TxId txid;
+    bool is_confirmed = false;
+  };
+  std::map<std::string, Wanted> wanted_;
+  bool is_listed_ = false;
+  bool has_skipped_ = false;
+  bool is_taken_ = false;
+};
+
+}  // namespace litefs

@@ -1,0 +1,58 @@
+// Which nodes have the cluster's transactions, as the last primary knew it. It is the text of the lease's note
+// (lease/lease.h), and tells a candidate whom it must hear of before it writes.
+//
+// FORMAT: one "key values" a line; lines of other keys are passed over.
+//
+//   epoch   decimal: of the primary that wrote it, then that node's id
+//   quorum  1: commits may have waited for a majority of the voters, and rely on that
+//   voter   16 hex digits: a node's id; 0 stands for a voter that has not been seen yet
+//   node    id, then 1 where it had everything a few seconds ago (else 0), URL, host name
+//
+// Thread rule: plain values.
+#pragma once
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "lease/lease.h"
+
+namespace litefs {
+
+// Ascending.
+using Voters = std::vector<NodeId>;
+
+template <class Counts>
+bool is_majority(const Voters& voters, const Counts& counts) {
+  return 2 * static_cast<size_t>(std::count_if(voters.begin(), voters.end(), counts)) > voters.size();
+}
+
+struct Roster {
+  static constexpr size_t kNodesMax = 64;
+
+  struct Node {
+    LeasePeer peer{};
+    bool is_in_sync = false;
+    bool operator==(const Node&) const = default;
+  };
+
+  Epoch epoch{};
+  NodeId primary{};
+  bool has_quorum_commits = false;
+  Voters voters{};
+  std::vector<Node> nodes{};
+
+  bool operator==(const Roster&) const = default;
+  bool is_voter(NodeId node) const { return std::binary_search(voters.begin(), voters.end(), node); }
+  // Null: there is none.
+  const Node* find(NodeId node) const;
+
+  std::string text() const;
+  // kCorrupt names the line.
+  static Result<Roster> parse(const std::string& text);
+};
+
+// Whether a user means this node by `name`: its host name, URL or id.
+bool is_called(const LeasePeer& peer, const std::string& name);
+
+}  // namespace litefs

@@ -1,0 +1,44 @@
+#include "repl/wire_cluster.h"
+
+#include "repl/wire_inside.h"
+
+namespace litefs::wire {
+
+void Commit::append_to(Bytes& out) const {
+  FrameBuilder frame(out, FrameType::kCommit);
+  ByteWriter w(out);
+  w.varint(stream_id);
+  w.varint(commit.value);
+  w.varint(sync.value);
+  frame.finish();
+}
+
+Result<Commit> Commit::parse(ByteView payload) {
+  ByteReader r(payload, "COMMIT");
+  Commit c;
+  c.stream_id = TRY(get_stream_id(r, "COMMIT"));
+  c.commit.value = TRY(r.varint());
+  c.sync.value = TRY(r.varint());
+  return c;
+}
+
+void Handoff::append_to(Bytes& out) const {
+  FrameBuilder frame(out, FrameType::kHandoff);
+  ByteWriter w(out);
+  w.u8(static_cast<uint8_t>(step));
+  w.string(bounded(text));
+  frame.finish();
+}
+
+Result<Handoff> Handoff::parse(ByteView payload) {
+  ByteReader r(payload, "HANDOFF");
+  const uint8_t step = TRY(r.u8());
+  if (step > static_cast<uint8_t>(Step::kGranted)) return bad("HANDOFF", "unknown step");
+  Handoff h{.step = static_cast<Step>(step)};
+  h.text = TRY(r.string(kTextBytesMax));
+  return h;
+}
+
+void Synced::append_to(Bytes& out) const { FrameBuilder(out, FrameType::kSynced).finish(); }
+
+}  // namespace litefs::wire
