@@ -7,6 +7,7 @@ namespace {
 
 // A record larger than this goes to the disk as it comes.
 constexpr uint64_t kRecordInMemoryMax = 1u << 20;
+constexpr int64_t kApplyDelayMs = 2;
 
 }  // namespace
 
@@ -31,7 +32,7 @@ void ApplyQueue::end_session() {
 void ApplyQueue::forget_records() {
   records_.clear();
   bytes_ = 0;
-  has_news_ = false;
+  has_news_ = is_apply_due_ = false;
   sync_ = TxId();
   partial_ = Bytes();
   large_ = false;
@@ -70,6 +71,7 @@ bool ApplyQueue::add(const IncomingPiece& piece) {
         TRY(database.records().append_large(*bytes));
         return ends ? database.records().finish_large(commit) : Status();
       });
+  large_ = !piece.ends;
   return false;
 }
 
@@ -83,8 +85,12 @@ void ApplyQueue::flush() {
     const Result<RecordHeader> last = decode_record_header(records->back());
     if (last.ok()) load.through = last.value().txid_last;
   }
-  load.commit = commit_.value_or(load.through);
-  run(load, [records, load, commit = commit_](Database& database) -> Status {
+  // A writer waits for these: what has been committed before them is applied behind the acknowledgement.
+  const bool defers = commit_ && !records->empty();
+  if (defers) apply_soon();
+  const std::optional<TxId> commit = defers ? TxId() : commit_;
+  load.commit = commit.value_or(load.through);
+  run(load, [records, load, commit](Database& database) -> Status {
     // Each database gets a COMMIT at the beginning of a session, and may go on resting.
     const bool is_applied = records->empty() && database.position().txid >= load.commit;
     const Status applied = is_applied ? Status() : database.records().apply(*records, commit);
@@ -94,6 +100,19 @@ void ApplyQueue::flush() {
     if (!waits) TRY(applied);
     return load.durable.value != 0 ? database.records().sync() : Status();
   });
+}
+
+void ApplyQueue::apply_soon() {
+  if (std::exchange(is_apply_due_, true)) return;
+  if (!apply_timer_) {
+    apply_timer_ = threads_.loop.timer([this] {
+      if (!std::exchange(is_apply_due_, false) || !commit_) return;
+      if (large_) return;  // its end brings a later commit
+      has_news_ = true;
+      flush();
+    });
+  }
+  apply_timer_->start(kApplyDelayMs);
 }
 
 void ApplyQueue::run(Load load, std::function<Status(Database&)> job) {

@@ -85,6 +85,7 @@ class ApplyQueue {
  private:
   bool add_record(Bytes record);
   void forget_records();
+  void apply_soon();
 
   const std::string name_;
   const NodeThreads threads_;
@@ -94,6 +95,8 @@ class ApplyQueue {
   Start start_;
   std::vector<Bytes> records_;  // whole ones
   size_t bytes_ = 0;            // in records_
+  std::unique_ptr<Timer> apply_timer_;
+  bool is_apply_due_ = false;
   bool has_news_ = false;       // records, or a COMMIT
   std::optional<TxId> commit_;  // as the primary has said last; nothing: all
   TxId sync_;
