@@ -11,6 +11,8 @@ namespace litefs {
 
 namespace {
 
+constexpr std::chrono::milliseconds kSecondTryMax{500};
+
 Error mount_is_stopping() { return Error(ErrorCode::kCancelled, "the mount is stopping"); }
 
 std::string database_of(const OpenRequest& open) { return FileName::parse(open.name).database; }
@@ -39,6 +41,8 @@ void PendingOpens::submit(const OpenRequest& request, const std::function<void(D
     MutexLock lock(mutex_);
     if (stopping_) {
       decision = mount_is_stopping();
+    } else if (const Status first = first_try_of(request); !first.ok()) {
+      decision = first;
     } else if (slots_.size() >= kPendingOpensMax) {
       decision = Error(ErrorCode::kBusy, "too many files are being opened");
     } else {
@@ -52,9 +56,28 @@ void PendingOpens::submit(const OpenRequest& request, const std::function<void(D
   if (decision) finish_here(request, *decision);
 }
 
+// SQLite opens for reading what it could not open for writing. If the database has become ready in between, as by an
+// election, that connection could never write. So the second try ends as the first, but on a read-only file.
+Status PendingOpens::first_try_of(const OpenRequest& open) {
+  const auto found = refused_writers_.extract(fuse_req_ctx(open.request)->pid);
+  if (!found || found.mapped().name != open.name || (open.flags & O_ACCMODE) != O_RDONLY) return {};
+  return std::chrono::steady_clock::now() < found.mapped().until ? found.mapped().why : Status();
+}
+
+void PendingOpens::refuse(const OpenRequest& open, const Status& why) {
+  if ((open.flags & O_ACCMODE) == O_RDWR && (open.node == 0 || why.error().code() != ErrorCode::kReadOnly)) {
+    const Deadline now = std::chrono::steady_clock::now();
+    MutexLock lock(mutex_);
+    std::erase_if(refused_writers_, [&](const auto& one) { return one.second.until < now; });
+    refused_writers_[fuse_req_ctx(open.request)->pid] = {open.name, why, now + kSecondTryMax};
+  }
+  parts_.finish(open, why);
+}
+
 void PendingOpens::finish_here(const OpenRequest& open, const Status& decision) {
+  if (!decision.ok()) return refuse(open, decision);
   // A creation has the directory locked, and so comes alone.
-  if (!decision.ok() || open.node == 0) return parts_.finish(open, decision);
+  if (open.node == 0) return parts_.finish(open, decision);
   const Status posted =
       parts_.jobs->run(database_of(open), [self = shared_from_this(), open] { self->parts_.finish(open, Status()); });
   if (posted.ok()) return;
@@ -196,7 +219,7 @@ void PendingOpens::run() {
     }
     for (const std::shared_ptr<Slot>& slot : due) {
       if (slot->late) parts_.log.warning("an open has waited in vain").kv("file", slot->open.name);
-      parts_.finish(slot->open, *slot->decision);
+      refuse(slot->open, *slot->decision);
       if (slot->admitted) parts_.not_opened(slot->open);
     }
   }

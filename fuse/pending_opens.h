@@ -83,8 +83,15 @@ class PendingOpens : public std::enable_shared_from_this<PendingOpens> {
     bool admitted = false;     // by the hooks
     bool late = false;         // its deadline has passed
   };
+  struct RefusedWriter {
+    std::string name;
+    Status why;
+    Deadline until;
+  };
 
   explicit PendingOpens(Parts parts) : parts_(std::move(parts)) {}
+  Status first_try_of(const OpenRequest& open) REQUIRES(mutex_);
+  void refuse(const OpenRequest& open, const Status& why);
   void finish_here(const OpenRequest& open, const Status& decision);
   void admit(const std::shared_ptr<Slot>& slot);
   bool take(const std::shared_ptr<Slot>& slot);
@@ -98,6 +105,7 @@ class PendingOpens : public std::enable_shared_from_this<PendingOpens> {
   Mutex mutex_;
   CondVar changed_;
   std::map<fuse_req*, std::shared_ptr<Slot>> slots_ GUARDED_BY(mutex_);
+  std::map<pid_t, RefusedWriter> refused_writers_ GUARDED_BY(mutex_);  // by thread
   bool stopping_ GUARDED_BY(mutex_) = false;
   std::unique_ptr<QuietThread> thread_;
 };
