@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "sqlite/schema_tree.h"
+
 namespace litefs {
 namespace {
 constexpr int64_t kProgressLogNs = 5'000'000'000;
@@ -135,19 +137,24 @@ Status SnapshotReceiver::publish_when_complete() {
 
 // Whether a connection that has read this node's schema could take the copy's for the same one: SQLite compares only a
 // number that two histories may both have come to (offset 40). Then the copy is another file, and such connections get
-// an error. A schema that does not lie in page 1 alone counts as different.
+// an error.
 Result<bool> SnapshotReceiver::schema_misleads() {
   constexpr size_t kCookieOffset = 40;
-  constexpr size_t kTreeOffset = 100;
-  constexpr uint8_t kLeafTable = 0x0d;
   if (preserve_reason_.empty()) return false;  // the copy's history has this node's
   TRY(replica_.attach_writer());
   Bytes ours(load_->page_size()), theirs(load_->page_size());
   TRY(files_.writer->read_page(1, ours));
   TRY(load_->read_page(1, theirs));
   if (load_be32(ours.data() + kCookieOffset) != load_be32(theirs.data() + kCookieOffset)) return false;
-  return ours[kTreeOffset] != kLeafTable ||
-         !std::equal(ours.begin() + kTreeOffset, ours.end(), theirs.begin() + kTreeOffset);
+  WalWriter& writer = *files_.writer;
+  SnapshotLoad& copy = *load_;
+  const auto here = [&](Pgno pgno, MutableByteView page) { return writer.read_page(pgno, page); };
+  const auto there = [&](Pgno pgno, MutableByteView page) { return copy.read_page(pgno, page); };
+  if (TRY(is_same_schema(copy.page_size(), std::min(writer.size_pages(), copy.size_pages()), here, there)))
+    return false;
+  env_.log.warning("the primary's database has another schema: connections must be opened again")
+      .kv("database", paths_.name());
+  return true;
 }
 
 // Writes what the copy has in common with the database into its own file.

@@ -1,0 +1,20 @@
+// The pages that hold a database's schema: the table b-tree whose root is page 1, and its overflow pages (file format
+// document, sections 1.6 and 1.7). Thread rule: plain functions.
+#pragma once
+
+#include <functional>
+
+#include "base/bytes.h"
+#include "base/result.h"
+#include "base/types.h"
+
+namespace litefs {
+
+using ReadSchemaPage = std::function<Status(Pgno pgno, MutableByteView page)>;
+
+// Whether two databases have the same bytes in all those pages. `size_pages`: of the smaller one. A tree that is
+// damaged counts as different; errors are those of the reads.
+Result<bool> is_same_schema(uint32_t page_size, Pgno size_pages, const ReadSchemaPage& one,
+                            const ReadSchemaPage& other);
+
+}  // namespace litefs
