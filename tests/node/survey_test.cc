@@ -1,0 +1,108 @@
+// What a candidate makes of the answers of other nodes, and what a commit makes of their acknowledgements.
+#include "node/survey.h"
+
+#include "node/catch_up.h"
+#include "node/followers.h"
+#include "test.h"
+
+namespace litefs {
+namespace {
+
+wire::DatabaseHeld held_at(const std::string& name, uint64_t epoch, uint64_t txid, bool is_readable = true) {
+  wire::DatabaseHeld held;
+  held.name = name;
+  held.id.value = is_readable;
+  held.position = {Epoch{epoch}, TxId{txid}, Checksum{epoch * 1000 + txid}};
+  return held;
+}
+
+SurveyAnswer answer_of(uint64_t node, uint64_t synced, std::vector<wire::DatabaseHeld> databases) {
+  return {NodeId{node}, "http://n" + std::to_string(node), Epoch{synced}, std::move(databases)};
+}
+
+// Node 1 was the primary, and node 3 was behind.
+Roster three_voters(bool has_quorum_commits) {
+  Roster roster{.epoch = Epoch{2}, .primary = NodeId{1}, .has_quorum_commits = has_quorum_commits};
+  for (uint64_t id = 1; id <= 3; ++id) {
+    roster.voters.push_back(NodeId{id});
+    roster.nodes.push_back({{NodeId{id}, "n" + std::to_string(id), "http://n" + std::to_string(id)}, id != 3});
+  }
+  return roster;
+}
+
+TEST_CASE("a roster is read as it was written, and a damaged line is named") {
+  const Roster roster = three_voters(true);
+  CHECK((Roster::parse(roster.text() + "later 1\n").value() == roster));
+  CHECK(Roster::parse("voter xyz\n").error().message().find("voter_xyz") != std::string::npos);
+}
+
+TEST_CASE("each database is fetched from the node that has come furthest with it") {
+  const Survey survey(three_voters(true), {answer_of(3, 1, {held_at("a", 1, 9), held_at("c", 1, 5)}),
+                                           answer_of(2, 1, {held_at("a", 2, 4), held_at("c", 1, 4)}),
+                                           answer_of(1, 1, {held_at("a", 1, 20), held_at("b", 1, 1)})});
+  const std::map<std::string, Positions> wanted = {{"http://n2", {{"a", held_at("a", 2, 4).position}}},
+                                                   {"http://n1", {{"b", held_at("b", 1, 1).position}}}};
+  CHECK((survey.to_fetch() == wanted));
+}
+
+TEST_CASE("what a later primary has shown comes before a record that no majority had") {
+  const std::vector<SurveyAnswer> answers = {answer_of(2, 3, {held_at("a", 1, 5)}),
+                                             answer_of(3, 2, {held_at("a", 2, 5)})};
+  CHECK(Survey(three_voters(true), answers).to_fetch().empty());
+  CHECK_FALSE(Survey(three_voters(false), answers).to_fetch().empty());
+}
+
+TEST_CASE("a candidate needs a majority with quorum commits, and else a node that was in sync") {
+  const SurveyAnswer in_sync = answer_of(2, 1, {held_at("a", 1, 5)}), behind = answer_of(3, 1, {held_at("a", 1, 1)});
+  CHECK_FALSE(Survey(three_voters(true), {in_sync}).check_enough(false).ok());
+  CHECK(Survey(three_voters(true), {behind, in_sync}).check_enough(false).ok());
+  CHECK(Survey(three_voters(false), {in_sync}).check_enough(false).ok());
+  CHECK_FALSE(Survey(three_voters(false), {in_sync}).check_enough(true).ok());
+  CHECK_FALSE(Survey(three_voters(false), {behind}).check_enough(false).ok());
+  const SurveyAnswer unreadable = answer_of(2, 1, {held_at("a", 1, 5, false)});
+  CHECK_FALSE(Survey(three_voters(true), {behind, unreadable}).check_enough(false).ok());
+}
+
+TEST_CASE("a voter that has lost a database is no part of a majority") {
+  const SurveyAnswer behind = answer_of(3, 1, {held_at("a", 1, 1)}), damaged = answer_of(2, 1, {held_at("a", 0, 1)});
+  CHECK_FALSE(Survey(three_voters(true), {behind, damaged}).check_enough(true).ok());
+  CHECK(Survey(three_voters(true), {behind, damaged, answer_of(1, 1, {held_at("a", 0, 1)})}).check_enough(true).ok());
+}
+
+TEST_CASE("a replica that has caught up without one database knows that") {
+  for (const DatabaseState state : {DatabaseState::kReady, DatabaseState::kStopped}) {
+    CatchUp catch_up;
+    wire::DatabasesHeld page;
+    page.databases = {held_at("a", 1, 5)};
+    page.last = true;
+    catch_up.listed(page);
+    CHECK_FALSE(catch_up.is_done());
+    DatabaseInfo info;
+    info.name = "a";
+    info.state = state;
+    info.received.txid.value = state == DatabaseState::kReady ? 5 : 4;
+    catch_up.look(info, true);
+    CHECK(catch_up.is_done());
+    CHECK(catch_up.has_skipped() == (state == DatabaseState::kStopped));
+  }
+}
+
+TEST_CASE("while the voters change a commit needs a majority of the old and of the new") {
+  Followers followers(NodeId{1});
+  followers.set_voters({{NodeId{1}, NodeId{2}, NodeId{3}}, {NodeId{1}, NodeId{3}, NodeId{4}}});
+  Followers::Need need{"a", TxId{5}, {.level = Durability::Level::kQuorum}};
+  for (const uint64_t id : {2u, 4u}) {
+    CHECK_FALSE(followers.is_met(need));
+    NodeIdentity replica;
+    replica.node = NodeId{id};
+    followers.joined(replica);
+    followers.synced(replica.node);
+    followers.acknowledged(replica.node, "a", TxId{5}, TxId{4});
+  }
+  CHECK(followers.is_met(need));
+  need.durability.durable = true;
+  CHECK_FALSE(followers.is_met(need));
+}
+
+}  // namespace
+}  // namespace litefs
