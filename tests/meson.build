@@ -29,6 +29,7 @@ subdir('node')
 subdir('fuse')
 subdir('system')
 subdir('vfs')
+subdir('roles')
 subdir('sqlite_suite')
 subdir('examples')
 # A sanitizer's figures would mean nothing.
