@@ -30,6 +30,7 @@ subdir('fuse')
 subdir('system')
 subdir('vfs')
 subdir('roles')
+subdir('failover')
 subdir('sqlite_suite')
 subdir('examples')
 # A sanitizer's figures would mean nothing.

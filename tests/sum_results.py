@@ -12,7 +12,8 @@ import re
 import sys
 
 CASES = re.compile(
-    r"\[(?:doctest\] test cases|sqlite\] test files):\s*(\d+)\s*\|\s*(\d+) passed\s*\|\s*(\d+) failed\s*\|\s*(\d+) skipped")
+    r"\[(?:(?:doctest|unittest)\] test cases|sqlite\] test files):"
+    r"\s*(\d+)\s*\|\s*(\d+) passed\s*\|\s*(\d+) failed\s*\|\s*(\d+) skipped")
 # doctest also counts as skipped what a filter on the command line leaves out.
 FILTER = re.compile(r"^--?(dt-)?(tc|ts|sf|test-case|test-suite|source-file|tce|tse|sfe)")
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")

@@ -1,0 +1,224 @@
+"""Rounds of faults on a cluster of mounts and VFS nodes, with clients on every node; then the checker's verdict.
+
+A round begins some faults, lets them last, ends them, and waits until the cluster writes and every connection follows.
+The seed decides the faults, their durations and their targets as counted from the primary, but not the elections.
+LITEFS_BIN, LITEFS_EXTENSION and LITEFS_STEPPED_CLOCK name litefs, litefs_vfs.so and stepped_clock.so.
+"""
+
+import argparse
+import collections
+import contextlib
+import json
+import os
+import random
+import shutil
+import socket
+import sqlite3
+import sys
+import time
+from pathlib import Path
+
+import checker
+import client
+import faults
+import leases
+import network
+import sandbox
+from history import History
+from nodes import Cluster, Failure, Node
+
+FULL_ROUNDS = {"raft": 100, "etcd": 30, "consul": 30}
+VIOLATIONS_SHOWN_MAX = 3  # of each kind
+LOG_LINES_MAX = 60
+LAST_STATUS_S = 5
+
+Round = collections.namedtuple("Round", "start log_offsets faults")
+
+
+class Trial:
+    def __init__(self, options, top):
+        self.options, self.top = options, top
+        self.dice = random.Random(options.seed)
+        self.network = network.Network()
+        self.server = None if options.lease == "raft" else leases.start_server(options.lease, top)
+        self.nodes = [self.make_node(number) for number in range(options.nodes)]
+        self.cluster = Cluster(self.nodes)
+        self.history = History(self.nodes)
+        self.faults = faults.Faults(self.cluster, self.network, self.server is not None, self.dice)
+        self.rounds = []
+        self.deck = []
+
+    def make_node(self, number):
+        options = self.options
+        clock = ["env", "LD_PRELOAD=" + os.environ["LITEFS_STEPPED_CLOCK"],
+                 f"LITEFS_CLOCK_SHIFT={self.top}/node{number}/clock"]
+        door = options.doors[(number + options.seed) % len(options.doors)]
+        node = Node(self.top, number, door, client.__file__, self.network.add_node(number) + clock)
+        node.configure(f"{network.own_host(number)}:{network.PORT}",
+                       leases.configuration(options.lease, number, options.nodes), options.durability)
+        faults.give_disk(node)
+        faults.shift_clock(node, 0)
+        return node
+
+    def begin_round(self):
+        self.rounds.append(Round(time.monotonic(), [node.log.stat().st_size for node in self.nodes], []))
+
+    def note(self, text):
+        """Says it in the nodes' logs too, whose own times are those of stepped clocks."""
+        line = f"round {len(self.rounds) - 1} at {time.monotonic():.3f}: {text}"
+        self.rounds[-1].faults.append(line)
+        print(line)
+        for node in self.nodes:
+            with open(node.log, "a") as log:
+                print("==", line, file=log)
+
+    def plan(self):
+        """A round's (kind, node) pairs. The first is aimed at the primary, and is of each kind in turn."""
+        primary, kinds = self.cluster.primary(), self.options.kinds
+        self.deck = self.deck or self.dice.sample(kinds, len(kinds))
+        plan = [(self.deck.pop(), primary)]
+        for _ in range(self.dice.randrange(self.options.faults)):
+            kind, node = self.dice.choice(kinds), self.nodes[primary.number - self.dice.randrange(len(self.nodes))]
+            if kind not in faults.EXCLUSIVE or not any((other, node) in plan for other in faults.EXCLUSIVE):
+                plan.append((kind, node))
+        return plan
+
+    def play_round(self):
+        self.begin_round()
+        time.sleep(self.dice.uniform(0, 0.5))
+        plan, lasting = self.plan(), []
+        expiry_s = leases.EXPIRY_S[self.options.lease]
+        for kind, node in plan:
+            fault, name = getattr(self.faults, kind)(node), f"{kind} {node.name} ({node.door})"
+            self.note(f"{name} {next(fault) or ''}")
+            lasting.append((fault, name))
+            time.sleep(self.dice.choice([0, 0.05, 1]) * self.dice.random() * expiry_s)
+        time.sleep(self.dice.uniform(0, 2 * expiry_s))
+        if self.options.durability == "quorum" and len(plan) == 1 and plan[0][0] in faults.TOTAL:
+            since = time.monotonic()
+            self.cluster.until("the other nodes to take writes", lambda: self.history.has_writes(since))
+        self.dice.shuffle(lasting)
+        for fault, name in lasting:
+            self.note(f"end of {name}")
+            next(fault, None)
+            time.sleep(self.dice.uniform(0, 0.3))
+        self.settle()
+
+    def settle(self):
+        since = time.monotonic()
+        self.cluster.until("a write to each database", lambda: self.history.has_writes(since))
+        self.cluster.until("each connection to read a new write", lambda: self.history.has_reads(since))
+        self.cluster.wait_for_voters()
+
+    def has_equal_positions(self):
+        states = [{db["name"]: db["position"] for db in node.status().get("databases", []) if db["state"] == "ready"}
+                  for node in self.nodes]
+        return sorted(states[0]) == client.DATABASES and states.count(states[0]) == len(states)
+
+    def kept_tokens(self, database):
+        tokens, copy = set(), self.top / "lost.db"
+        for node in self.nodes:
+            for state in json.loads(sandbox.command(*node.litefs("lost", "--json")))["lost"]:
+                if state["database"] == database:
+                    sandbox.command(*node.litefs("lost", "export", database, state["id"], copy))
+                    with contextlib.closing(sqlite3.connect(copy)) as db:
+                        tokens.update(client.tokens_in(db))
+                    copy.unlink()
+        return tokens
+
+    def judge(self, database):
+        audit = self.cluster.until(f"all to see the same {database}", lambda: self.history.common_audit(database))
+        if audit["integrity"] != "ok":
+            raise Failure(f"integrity_check of {database}: {audit['integrity']}")
+        writes, reads = list(self.history.writes[database].values()), self.history.reads[database]
+        final = audit["tokens"]
+        print(f"{database}: writes {dict(collections.Counter(write.outcome for write in writes))} in "
+              f"{len({write.epoch for write in writes} - {None})} epochs, {len(checker.lost_writes(writes, final))} "
+              f"lost; {len(reads)} reads, {sum(read.on_primary for read in reads)} on the primary")
+        if self.options.durability == "quorum":
+            yield from checker.check_quorum(writes, reads, final)
+            return
+        yield from checker.check_async(writes, reads, final, self.kept_tokens(database))
+        # Of five nodes, a majority may lack both the primary and the one replica that has a write.
+        if self.options.faults == 1 and len(self.nodes) == 3:
+            yield from checker.check_replicated_writes_stay(writes, reads, final)
+
+    def violations(self):
+        try:
+            self.begin_round()
+            self.cluster.start()
+            (self.top / "begin").touch()
+            self.settle()
+            (self.top / "created").touch()
+            for _ in range(self.options.rounds):
+                self.play_round()
+            (self.top / "finish").touch()
+            for database in client.DATABASES:
+                yield from (found._replace(text=f"{database}: {found.text}") for found in self.judge(database))
+            self.cluster.until("equal positions", self.has_equal_positions)
+        except Failure as failure:
+            self.show_states()
+            yield checker.Violation("cluster", time.monotonic(), str(failure))
+        yield from self.history.damage
+        yield from checker.check_one_writer(write for each in self.history.writes.values() for write in each.values())
+
+    def show_states(self):
+        socket.setdefaulttimeout(LAST_STATUS_S)
+        for node in self.nodes:
+            print(f"---- {node.name} at {time.monotonic():.3f}: {json.dumps(node.status())}")
+            for connection in client.CONNECTIONS:
+                print(f"{connection}: last read at {self.history.last(node, connection, 'read').get('end')}, "
+                      f"last error {self.history.last(node, connection, 'error')}")
+
+    def round_at(self, moment):
+        return sum(one.start <= moment for one in self.rounds) - 1
+
+    def report(self, violations):
+        """The shortest comes last: a cut log keeps its end."""
+        first = self.rounds[self.round_at(violations[0].time)]
+        for node, offset in zip(self.nodes, first.log_offsets):
+            print(f"---- the log of {node.name} ({node.door})", *node.log_lines(offset)[:LOG_LINES_MAX], sep="\n")
+        print("---- the faults", *first.faults, sep="\n")
+        counts = collections.Counter()
+        for found in violations:
+            counts[found.kind] += 1
+            if counts[found.kind] <= VIOLATIONS_SHOWN_MAX:
+                print(f"FAILED: seed {self.options.seed}, round {self.round_at(found.time)}, {found.kind}:", found.text)
+        print(f"violations: {dict(counts)}")
+
+    def run(self):
+        print(f"seed {self.options.seed}")
+        violations = sorted(self.violations(), key=lambda found: found.time)
+        if violations:
+            self.report(violations)
+        if self.options.keep:
+            self.options.keep.mkdir(parents=True, exist_ok=True)
+            for node in self.nodes:
+                for name in ("log", "events"):
+                    shutil.copy(node.directory / name, self.options.keep / f"{node.name}.{name}")
+        return 1 if violations else 0
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    add = parser.add_argument
+    add("--lease", choices=FULL_ROUNDS, default="raft")
+    add("--durability", choices=["quorum", "async"], default="quorum")
+    add("--nodes", type=int, choices=[3, 5], default=3)
+    add("--doors", nargs="+", choices=["mount", "vfs"], default=["mount", "vfs"])
+    add("--rounds", type=int, default=len(faults.KINDS), help="LITEFS_FAILOVER_ROUNDS, a number or 'full', goes first")
+    add("--seed", type=int, default=os.environ.get("LITEFS_TEST_SEED", random.randrange(1 << 31)))
+    add("--kinds", nargs="+", choices=faults.KINDS, default=faults.KINDS)
+    add("--faults", type=int, help="at most so many at once (3; with async 1)")
+    add("--keep", type=Path, help="a directory for the nodes' logs and the clients' events")
+    options = parser.parse_args()
+    options.faults = options.faults or (3 if options.durability == "quorum" else 1)
+    rounds = os.environ.get("LITEFS_FAILOVER_ROUNDS", options.rounds)
+    options.rounds = FULL_ROUNDS[options.lease] if rounds == "full" else int(rounds)
+    if options.lease != "raft" and not leases.server_program(options.lease):
+        sandbox.skip(f"{options.lease} is not installed")
+    return sandbox.run(lambda directory: Trial(options, Path(directory)).run())
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,134 @@
+"""What can befall a node. Each fault is a generator: it begins the fault, yields, and then ends it. For one thread.
+
+Nothing here loses or alters bytes that were written to a disk: tests/db has the power cuts.
+"""
+
+import errno
+import os
+import shutil
+import signal
+
+from network import COORDINATOR, own_host
+from sandbox import command
+
+DISK_BYTES = 1 << 30
+# A tmpfs cannot be made smaller than what it holds, and the node writes on meanwhile.
+DISK_SLACK_BYTES = 8 << 20
+
+# A node has one of these at a time.
+EXCLUSIVE = ("kill", "terminate", "freeze", "full_disk", "blackhole")
+# The other nodes must go on while one of these lasts.
+TOTAL = ("kill", "terminate", "freeze", "blackhole", "partition")
+KINDS = (*EXCLUSIVE, "partition", "handoff", "mute", "deafen", "split", "stall", "delay", "reset", "clock_step")
+
+
+def give_disk(node):
+    command("mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES},mode=755", "tmpfs", node.data)
+
+
+def shift_clock(node, seconds):
+    os.symlink(str(seconds), node.directory / "clock.new")
+    os.rename(node.directory / "clock.new", node.directory / "clock")
+
+
+def both_ways(links):
+    return links + [link[::-1] for link in links]
+
+
+class Faults:
+    def __init__(self, cluster, network, has_coordinator, dice):
+        self._cluster, self._network, self._dice = cluster, network, dice
+        self._coordinators = [COORDINATOR] if has_coordinator else []
+
+    def _peers(self, node):
+        return self._cluster.nodes[node.number + 1:] + self._cluster.nodes[:node.number]
+
+    def _links_from(self, node):
+        return [(node.number, other) for other in [peer.number for peer in self._peers(node)] + self._coordinators]
+
+    def _cut(self, node, links):
+        mend = self._network.hinder(links)
+        yield f"links {links}"
+        if self._dice.random() < 0.5:
+            self._network.reset(node.number)
+        mend()
+
+    def kill(self, node):
+        node.end(signal.SIGKILL)
+        yield
+        self._cluster.restart(node)
+
+    def terminate(self, node):
+        node.end(signal.SIGTERM)
+        yield
+        self._cluster.restart(node)
+
+    def freeze(self, node):
+        node.process.send_signal(signal.SIGSTOP)
+        yield
+        node.process.send_signal(signal.SIGCONT)
+
+    def handoff(self, node):
+        """The node may refuse, or answer only when another fault is over."""
+        successor = self._dice.choice(self._peers(node))
+        asker = node.begin_handoff(successor)
+        yield f"to {successor.name}"
+        asker.kill()
+        asker.wait()
+
+    def partition(self, node):
+        return self._cut(node, both_ways(self._links_from(node)))
+
+    def blackhole(self, node):
+        """A partition in which the node's packets are not even acknowledged."""
+        mend = self._network.hinder(both_ways(self._links_from(node)))
+        command("ip", "route", "add", "blackhole", own_host(node.number))
+        yield
+        command("ip", "route", "del", "blackhole", own_host(node.number))
+        mend()
+
+    def mute(self, node):
+        return self._cut(node, self._links_from(node))
+
+    def deafen(self, node):
+        return self._cut(node, [link[::-1] for link in self._links_from(node)])
+
+    def split(self, node):
+        """Parts the largest minority around the node from the other nodes. All still reach the coordinator."""
+        numbers = [one.number for one in [node, *self._peers(node)]]
+        half = len(numbers) // 2
+        return self._cut(node, both_ways([(few, many) for few in numbers[:half] for many in numbers[half:]]))
+
+    def stall(self, node):
+        """Holds the bytes between the node and one peer, or the coordinator."""
+        return self._cut(node, both_ways([self._dice.choice(self._links_from(node))]))
+
+    def delay(self, node):
+        delay_s = self._dice.choice([0.02, 0.1, 0.3, 0.8])
+        mend = self._network.hinder(both_ways(self._links_from(node)), delay_s)
+        yield f"{delay_s} s"
+        mend()
+
+    def reset(self, node):
+        self._network.reset(node.number)
+        yield
+        self._network.reset(node.number)
+
+    def clock_step(self, node):
+        """The clock stays wrong afterwards."""
+        seconds = self._dice.choice([-1, 1]) * self._dice.choice([5, 3600, 30 * 86400])
+        shift_clock(node, seconds)
+        yield f"to {seconds:+} s"
+
+    def full_disk(self, node):
+        command("mount", "-o", f"remount,size={shutil.disk_usage(node.data).used + DISK_SLACK_BYTES}", node.data)
+        with open(node.data / "filler", "wb", buffering=0) as filler:
+            try:
+                while True:
+                    filler.write(bytes(1 << 20))
+            except OSError as error:
+                if error.errno != errno.ENOSPC:
+                    raise
+        yield
+        os.remove(node.data / "filler")
+        command("mount", "-o", f"remount,size={DISK_BYTES}", node.data)

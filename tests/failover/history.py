@@ -1,0 +1,58 @@
+"""Gathers what the clients (client.py) tell into the checker's reads and writes. For one thread."""
+
+from checker import Read, Violation, Write
+from client import CONNECTIONS, DATABASES
+
+
+class History:
+    def __init__(self, nodes):
+        self.writes = {database: {} for database in DATABASES}  # by token
+        self.reads = {database: [] for database in DATABASES}
+        self.damage = []
+        self._nodes = nodes
+        self._last = {}  # (node's name, connection, kind): event
+
+    def gather(self):
+        for node in self._nodes:
+            for event in node.new_events():
+                self._add(node.name, event)
+
+    def _add(self, node, event):
+        kind, database, token = event["kind"], event["database"], event.get("token")
+        self._last[node, event["connection"], kind] = event
+        if kind == "read":
+            self.reads[database].append(Read(node, token, event["start"], event["end"], event["on_primary"]))
+        elif kind == "write":
+            self.writes[database][token] = Write(node, token, event["parent"], event["start"], event["epoch"])
+        elif kind in ("acknowledged", "refused"):
+            write = self.writes[database][token]
+            write.outcome, write.end = kind, event["end"]
+        elif kind == "damage":
+            self.damage.append(Violation("damage", event["time"], f"{database} on {node}: {event['text']}"))
+
+    def last(self, node, connection, kind):
+        """The connection's last event of that kind; empty where there is none."""
+        return self._last.get((node.name, connection, kind), {})
+
+    def _is_fresh(self, event, since):
+        write = event and self.writes[event["database"]].get(event["token"])
+        return write and write.start > since
+
+    def has_writes(self, since):
+        """Whether each database has acknowledged a write that began after that time."""
+        self.gather()
+        return all(any(self._is_fresh(self.last(node, connection, "acknowledged"), since) for node in self._nodes)
+                   for connection, (_, journal_mode) in CONNECTIONS.items() if journal_mode)
+
+    def has_reads(self, since):
+        """Whether each connection has read a write that began after that time."""
+        self.gather()
+        return all(self._is_fresh(self.last(node, connection, "read"), since)
+                   for node in self._nodes for connection in CONNECTIONS)
+
+    def common_audit(self, database):
+        """What all connections see at the end. None while they differ."""
+        self.gather()
+        audits = [self.last(node, connection, "audit").get("audit")
+                  for node in self._nodes for connection, (used, _) in CONNECTIONS.items() if used == database]
+        return audits[0] if audits.count(audits[0]) == len(audits) else None

@@ -1,0 +1,23 @@
+# Clusters under faults. Python runs the VFS nodes, and cannot load an extension that is built with a sanitizer.
+if is_variable('litefs_exe') and get_option('b_sanitize') == 'none'
+  test('failover-checker', python, args: files('checker_test.py'), env: python_env, timeout: test_seconds)
+
+  stepped_clock = shared_module('stepped_clock', files('stepped_clock.cc'), name_prefix: '',
+    dependencies: meson.get_compiler('cpp').find_library('dl', required: false))
+  failover = files('failover_test.py')
+  failover_settings = {
+    'suite': 'slow',
+    'timeout': test_seconds,
+    'depends': [litefs_exe, litefs_extension, stepped_clock],
+    'env': python_env + ['LITEFS_BIN=' + litefs_exe.full_path(), 'LITEFS_EXTENSION=' + litefs_extension.full_path(),
+      'LITEFS_STEPPED_CLOCK=' + stepped_clock.full_path()],
+  }
+  test('failover-raft', python, args: failover, kwargs: failover_settings)
+  test('failover-async', python, args: [failover, '--durability=async'], kwargs: failover_settings)
+  test('failover-five', python, args: [failover, '--nodes=5', '--rounds=5'], kwargs: failover_settings)
+  if has_coordinators
+    test('failover-etcd', python, args: [failover, '--lease=etcd', '--rounds=5'], kwargs: failover_settings)
+    test('failover-consul', with_consul,
+      args: [with_consul_args, python.full_path(), failover, '--lease=consul', '--rounds=5'], kwargs: failover_settings)
+  endif
+endif

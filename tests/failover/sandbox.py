@@ -1,0 +1,68 @@
+"""Runs a function as the first process of new process, mount and network namespaces.
+
+The namespaces have no names. However the function ends, the kernel ends all its processes, and takes away its mounts
+and network devices. Addresses and ports inside are nobody else's.
+"""
+
+import ctypes
+import os
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import traceback
+
+CLONE_NEWNS, CLONE_NEWPID, CLONE_NEWNET = 0x20000, 0x20000000, 0x40000000
+PR_SET_PDEATHSIG = 1
+SKIPPED = 77
+
+
+def command(*words):
+    """Runs a program that must succeed, and returns its output."""
+    done = subprocess.run([str(word) for word in words], capture_output=True, text=True)
+    if done.returncode != 0:
+        raise RuntimeError(f"{' '.join(done.args)}: {done.stderr}")
+    return done.stdout
+
+
+def skip(why):
+    print("skipped: " + why)
+    sys.exit(SKIPPED)
+
+
+def run(function):
+    """Returns the exit status that function(directory) returns. The directory is removed afterwards."""
+    libc = ctypes.CDLL(None)
+    kernel = [int(number) for number in re.findall(r"\d+", os.uname().release)[:2]]
+    if libc.unshare(CLONE_NEWPID | CLONE_NEWNET) != 0:
+        skip("network namespaces need root with CAP_SYS_ADMIN")
+    if kernel < [6, 9] or not os.access("/dev/fuse", os.W_OK):
+        skip("a mount needs Linux 6.9 and /dev/fuse")
+    with tempfile.TemporaryDirectory(prefix="litefs-") as directory:
+        child = os.fork()
+        if child == 0:
+            run_inside(libc, function, directory)
+        for ending in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+            signal.signal(ending, lambda *_: os.kill(child, signal.SIGKILL))
+        status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+    return status if status >= 0 else 1
+
+
+def run_inside(libc, function, directory):
+    status = 1
+    try:
+        sys.stdout.reconfigure(line_buffering=True)
+        libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+        if libc.unshare(CLONE_NEWNS) != 0:
+            raise RuntimeError("cannot make a mount namespace")
+        command("mount", "--make-rprivate", "/")
+        command("mount", "-t", "proc", "proc", "/proc")
+        os.environ["PATH"] += ":/usr/sbin:/sbin"
+        os.environ["no_proxy"] = "*"
+        command("ip", "link", "set", "lo", "up")
+        status = function(directory)
+    except Exception:
+        traceback.print_exc()
+    finally:
+        os._exit(status)
