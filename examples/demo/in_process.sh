@@ -24,15 +24,19 @@ END
 
 serving() { [ -s "$work/node$1/serving" ] || ended "${pids[$1]}"; }
 
-# Starts a node, and connects to its service. Sets `address` to where other nodes reach it.
-start() {
-  local i=$1 line port
+launch() {
+  local i=$1
   shown "kv node$i/litefs.yml 0"
   : > "$work/node$i/serving"
   "$kv" "$work/node$i/litefs.yml" 0 > "$work/node$i/serving" 2>> "$work/node$i/log" < /dev/null &
   pids[$i]=$!
   # Or bash reports each kill by itself.
   disown
+}
+
+# Connects to a node's service. Sets `address` to where other nodes reach it.
+await() {
+  local i=$1 line port
   until_true serving "$i"
   line=$(cat "$work/node$i/serving")
   if [ -z "$line" ]; then
@@ -56,7 +60,7 @@ connect() {
 ask() {
   local line
   printf '%s\n' "$2" >&"${connections[$1]}"
-  read -r -t 20 line <&"${connections[$1]}" && printf '%s\n' "$line"
+  read -r -t "$patience" line <&"${connections[$1]}" && printf '%s\n' "$line"
 }
 told() {
   shown "node$1> $2"
@@ -173,4 +177,11 @@ check "the program litefs knows such a node, too" grep -q "replica of node0" "$w
 shown "litefs export -data node2/data kv.db copy.db"
 say "$(timeout "$patience" "$litefs" export -data "$work/node2/data" kv.db "$work/copy.db" 2>&1)"
 check "and exports from it" [ "$(sqlite3 "$work/copy.db" .sha3sum)" = "$reference" ]
+
+put_row() { [[ $(ask "$1" "SET row$2 $2") == OK* ]]; }
+has_rows() {
+  local n
+  for ((n = 1; n <= $2; n++)); do [ "$(ask "$1" "GET row$n")" = "VALUE $n" ] || return 1; done
+}
+show_failover 7
 summarize

@@ -19,19 +19,6 @@ equal_positions() {
   for i in $nodes; do [ "$(position "$i")" = "$first" ] || return 1; done
 }
 
-# free_port NODE: no other node's, and below those that the kernel gives to outgoing connections.
-free_port() {
-  local port
-  while :; do
-    port=$((20000 + RANDOM % 4000 * 3 + $1))
-    # Nobody answers there: good enough, and a node whose port is taken after all says so.
-    if ! (: < "/dev/tcp/127.0.0.1/$port") 2> /dev/null; then
-      echo "$port"
-      return
-    fi
-  done
-}
-
 configure() {
   local i=$1 candidate=false
   [ "$i" = $primary ] && candidate=true
@@ -51,11 +38,14 @@ lease:
 END
 }
 
-start() {
+launch() {
   "$litefs" mount -config "$work/node$1/litefs.yml" >> "$work/node$1/log" 2>&1 < /dev/null &
   pids[$1]=$!
   # Or bash reports each kill by itself.
   disown
+}
+
+await() {
   until_true up "$1" && return
   echo "node$1 does not start:" >&2
   tail -20 "$work/node$1/log" >&2
@@ -222,4 +212,9 @@ shown "litefs export -data node2/data ledger.db copy.db"
 say "$(timeout "$patience" "$litefs" export -data "$work/node2/data" ledger.db "$work/copy.db" 2>&1)"
 check "a replica's export is the primary's content" \
   [ "$(sqlite3 "$work/copy.db" .sha3sum)" = "$(content $primary)" ]
+
+database=rows.db
+put_row() { sql "$1" "CREATE TABLE IF NOT EXISTS t(n INTEGER PRIMARY KEY); REPLACE INTO t VALUES($2)" 2> /dev/null; }
+has_rows() { [ "$(sql "$1" "SELECT count(*) FROM t WHERE n BETWEEN 1 AND $2" 2> /dev/null)" = "$2" ]; }
+show_failover 8
 summarize

@@ -56,6 +56,25 @@ milliseconds() { local t=${EPOCHREALTIME/[.,]/}; echo "${t%???}"; }
 # A killed child stays in the process table until it is waited for.
 ended() { ! kill -0 "$1" 2> /dev/null || grep -q '^State:.Z' "/proc/$1/status" 2> /dev/null; }
 
+# free_port NODE: no other node's, and below those that the kernel gives to outgoing connections.
+free_port() {
+  local port
+  while :; do
+    port=$((20000 + RANDOM % 4000 * 3 + $1))
+    # Nobody answers there: good enough, and a node whose port is taken after all says so.
+    if ! (: < "/dev/tcp/127.0.0.1/$port") 2> /dev/null; then
+      echo "$port"
+      return
+    fi
+  done
+}
+
+# start NODE, by the two functions that each demo has. Nodes that elect need each other, and are launched together.
+start() {
+  launch "$1"
+  await "$1"
+}
+
 # need PROGRAM…: or the demo cannot be shown.
 need() {
   local program

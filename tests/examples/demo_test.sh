@@ -18,6 +18,7 @@ show() {
   TMPDIR=$scratch/tmp "$@" > "$scratch/said" 2>&1 < /dev/null || fail "it ended with $?"
   grep -q ' checks passed, 0 failed$' "$scratch/said" || fail "it did not come to its end"
   grep -q 'MOVED node0' "$scratch/said" || fail "no refused write was shown"
+  grep -q ' ms from the kill to the next successful write' "$scratch/said" || fail "no failover was shown"
   rmdir "$scratch/tmp" || fail "it left files"
 }
 
