@@ -1,8 +1,7 @@
 // The node takes the place of the database's writers by SQLite's own locks, so that no transaction is cut in two:
 //
 // 1. In a rollback mode it takes EXCLUSIVE for a moment, rolls a dead writer's journal back, and says in the header
-// that
-//    the database is in WAL mode. Connections find that by the change counter, as after another one's PRAGMA.
+//    that the database is in WAL mode. Connections find that by the change counter, as after another one's PRAGMA.
 // 2. It takes WAL_WRITE, and keeps it. Readers go on.
 // 3. What was committed until then is captured.
 // 4. The control file says that this node applies.

@@ -43,8 +43,7 @@ class PreparedCommit {
   // For a commit in the WAL this does no I/O, and does not wait for the capture mutex.
   Status accept(const CommitPoint& point);
 
-  // Whether a commit has begun, and has not been captured. The next one must call begin() then, whether it waits or
-  // not.
+  // Whether a commit has begun, and has not been captured. The next one must call begin() then, even if async.
   bool is_open() const { return wal_.is_withholding() || recorder_.has_prepared(); }
 
  private:

@@ -118,15 +118,9 @@ Result<bool> CommitGate::begin(Commit& commit) {
     begin_doubt(*commit.database, options_.durability.of(commit.need.name));
   }
   if (!commits.ok() || !commits.value()) return commits;
-  if (TRY(unknown_if_sent(commit, admit(commit)))) return true;
+  if (TRY(admit(commit))) return true;
   TRY(commit.database->commit().accept(commit.point));
   return false;
-}
-
-// A writer may ask again for what the node's former process has sent.
-Result<bool> CommitGate::unknown_if_sent(Commit& commit, const Result<bool>& step) {
-  if (step.ok() || commit.database->position() == commit.database->info().received) return step;
-  return finish(commit, Error(ErrorCode::kUnavailable, "the node's process has died")).error();
 }
 
 // Whether the commit is to wait.
@@ -162,7 +156,7 @@ Result<bool> CommitGate::go_on(Commit& commit, const Status& connected) {
 }
 
 Result<bool> CommitGate::send(Commit& commit, const Status& connected) {
-  if (!TRY(unknown_if_sent(commit, go_on(commit, connected)))) {
+  if (!TRY(go_on(commit, connected))) {
     TRY(commit.database->commit().accept(commit.point));
     return false;
   }

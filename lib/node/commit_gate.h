@@ -98,7 +98,6 @@ class CommitGate {
   Status wait(const Commit& commit);
   Status finish(Commit& commit, const Status& acknowledged);
 
-  Result<bool> unknown_if_sent(Commit& commit, const Result<bool>& step);
   bool falls_back(const Commit& commit, const Status& waited);
   void begin_doubt(Database& database, const Durability& durability);
 
