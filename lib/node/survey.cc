@@ -1,5 +1,6 @@
 #include "node/survey.h"
 
+#include <set>
 #include <tuple>
 
 namespace litefs {
@@ -35,17 +36,23 @@ Survey::Survey(const Roster& roster, const std::vector<SurveyAnswer>& answers) :
   for (const auto& [name, found] : best) {
     if (found.at && found.position != found.here) to_fetch_[found.at->url][name] = found.position;
   }
-  const bool have_all_answered = std::all_of(roster.voters.begin(), roster.voters.end(), [&](NodeId voter) {
-    return std::any_of(answers.begin(), answers.end(), [&](const SurveyAnswer& one) { return one.node == voter; });
-  });
+  // A node that has lost a database cannot tell what it has acknowledged. It counts where no other voter is left to
+  // ask.
+  const auto is_lost = [](const wire::DatabaseHeld& held) {
+    return held.position.epoch.value == 0 && held.position.txid.value != 0;
+  };
+  std::set<NodeId> with_lost;
   for (const SurveyAnswer& answer : answers) {
     const auto is_beyond = [&](const wire::DatabaseHeld& held) {
-      // It has lost what it had, and cannot tell what it has acknowledged.
-      if (held.position.epoch.value == 0 && held.position.txid.value != 0) return !have_all_answered;
       const Best& found = best[held.name];
       return held.position != found.position && rank_of(roster, answer, held.position) > found.rank;
     };
-    if (std::none_of(answer.databases.begin(), answer.databases.end(), is_beyond)) heard_.push_back(answer.node);
+    if (std::any_of(answer.databases.begin(), answer.databases.end(), is_beyond)) continue;
+    with_lost.insert(answer.node);
+    if (std::none_of(answer.databases.begin(), answer.databases.end(), is_lost)) heard_.push_back(answer.node);
+  }
+  if (std::includes(with_lost.begin(), with_lost.end(), roster.voters.begin(), roster.voters.end())) {
+    heard_.assign(with_lost.begin(), with_lost.end());
   }
 }
 

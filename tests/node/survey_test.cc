@@ -66,6 +66,8 @@ TEST_CASE("a candidate needs a majority with quorum commits, and else a node tha
 TEST_CASE("a voter that has lost a database is no part of a majority") {
   const SurveyAnswer behind = answer_of(3, 1, {held_at("a", 1, 1)}), damaged = answer_of(2, 1, {held_at("a", 0, 1)});
   CHECK_FALSE(Survey(three_voters(true), {behind, damaged}).check_enough(true).ok());
+  const SurveyAnswer fenced = answer_of(1, 1, {held_at("a", 1, 5, false)});
+  CHECK_FALSE(Survey(three_voters(true), {behind, damaged, fenced}).check_enough(true).ok());
   CHECK(Survey(three_voters(true), {behind, damaged, answer_of(1, 1, {held_at("a", 0, 1)})}).check_enough(true).ok());
 }
 
