@@ -11,7 +11,8 @@ void DatabaseRoles::set_epoch(Epoch epoch) {
 std::string DatabaseRoles::held_back() {
   for (const std::shared_ptr<Database>& database : store_.open_ones()) {
     const DatabaseInfo info = database->info();
-    if (info.position != info.received && database->replica().lends_write_lock()) return info.name;
+    if (info.position != info.received && database->is_replica() && info.state != DatabaseState::kStopped)
+      return info.name;
   }
   return "";
 }

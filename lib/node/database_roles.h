@@ -28,7 +28,7 @@ class DatabaseRoles {
 
   // Tries each database once. The error names one that is not in its role.
   Status align();
-  // A database that has lent its write lock, and does not show all of its log; empty: there is none.
+  // A database that is still a replica's, and does not show all of its log; empty: there is none.
   std::string held_back();
 
  private:

@@ -127,14 +127,19 @@ Status RoleMachine::take_writes(uint64_t term) {
   return in_term(term, [this] { announce(); }) ? Status() : term_is_over();
 }
 
-// An application that has borrowed a write lock keeps commits from being applied. A primary must show them.
+// A full disk, or an application that has borrowed a write lock, keeps commits from being applied. A primary must show
+// them.
 Status RoleMachine::wait_shown(uint64_t term) {
-  for (int64_t waited_ms = 0; term == term_; waited_ms += kDemotionMs) {
+  bool is_forced = false;
+  for (int64_t waited_ms = 0; in_term(term, [&] { is_forced = is_forced_; }) && !is_forced; waited_ms += kDemotionMs) {
     const std::string name = parts_.databases.held_back();
     if (name.empty()) break;
-    if (waited_ms >= kShownMaxMs)
-      return Error(ErrorCode::kUnavailable, "an application has the write lock of '" + name + "'");
-    static_cast<void>(align_for(kDemotionMs).ok());  // looked at above
+    const Status aligned = align_for(kDemotionMs);
+    if (aligned.ok()) break;
+    if (waited_ms < kShownMaxMs) continue;
+    const bool is_locked = aligned.error().code() == ErrorCode::kBusy;
+    return Error(ErrorCode::kUnavailable,
+                 is_locked ? "an application has the write lock of '" + name + "'" : aligned.error().message());
   }
   return {};
 }
