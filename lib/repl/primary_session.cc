@@ -117,7 +117,7 @@ Status PrimarySession::on_databases_held(wire::DatabasesHeld page) {
 
 void PrimarySession::begin_streaming() {
   phase_ = Phase::kStreaming;
-  line(LogLevel::kInfo, "replica connected", "connected " + hex16(replica_.node.value))
+  line(LogLevel::kInfo, "replica connected", "connected " + hex16(replica_.node.value) + hex16(replica_.epoch.value))
       .kv("host", replica_.hostname)
       .kv("databases", held_.size());
   owner_.joined(*this);
