@@ -14,6 +14,7 @@ import tempfile
 import traceback
 
 CLONE_NEWNS, CLONE_NEWPID, CLONE_NEWNET = 0x20000, 0x20000000, 0x40000000
+MS_REC, MS_PRIVATE, MNT_DETACH = 0x4000, 0x40000, 2
 PR_SET_PDEATHSIG = 1
 SKIPPED = 77
 
@@ -49,14 +50,22 @@ def run(function):
     return status if status >= 0 else 1
 
 
+def drop_copied_mounts(libc):
+    """This namespace's copies would keep the dead mounts of other tests, and so their databases fenced."""
+    with open("/proc/self/mounts", "rb") as mounts:
+        for _, path, kind, *_ in map(bytes.split, mounts.readlines()):
+            if kind == b"fuse.litefs":
+                libc.umount2(path, MNT_DETACH)
+
+
 def run_inside(libc, function, directory):
     status = 1
     try:
         sys.stdout.reconfigure(line_buffering=True)
         libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
-        if libc.unshare(CLONE_NEWNS) != 0:
+        if libc.unshare(CLONE_NEWNS) != 0 or libc.mount(b"none", b"/", None, MS_REC | MS_PRIVATE, None) != 0:
             raise RuntimeError("cannot make a mount namespace")
-        command("mount", "--make-rprivate", "/")
+        drop_copied_mounts(libc)
         command("mount", "-t", "proc", "proc", "/proc")
         os.environ["PATH"] += ":/usr/sbin:/sbin"
         os.environ["no_proxy"] = "*"
