@@ -170,5 +170,5 @@ TEST_CASE("records that come late are refused once the node is the primary") {
   auto app = story.client();
   CHECK(app->run("UPDATE n SET n = n + 1") == "");
   REQUIRE(story.difference(*app) == "");
-  CHECK(story.db->position().epoch == Epoch{2});
+  CHECK(story.db->position().epoch == Epoch{3});  // it was elected again before it could step down
 }
