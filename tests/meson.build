@@ -18,6 +18,10 @@ test_main_lib = static_library('test-main', files('main.cc'), dependencies: test
   override_options: test_options, cpp_args: test_args)
 test_main_dep = declare_dependency(link_with: test_main_lib, dependencies: test_doctest_dep)
 
+# Debian's: others' sqlite3 module may be built without extensions.
+python = find_program('/usr/bin/python3', 'python3')
+python_env = ['PYTHONDONTWRITEBYTECODE=1']
+
 subdir('base')
 subdir('config')
 subdir('changelog')
@@ -31,6 +35,7 @@ subdir('system')
 subdir('vfs')
 subdir('roles')
 subdir('failover')
+subdir('web')
 subdir('sqlite_suite')
 subdir('examples')
 # A sanitizer's figures would mean nothing.

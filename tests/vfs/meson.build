@@ -35,9 +35,6 @@ endif
 test('extension-symbols', find_program('extension_symbols_test.sh'), args: litefs_extension,
   timeout: test_seconds)
 if get_option('b_sanitize') == 'none'
-  # Debian's: others' sqlite3 module may be built without extensions.
-  python = find_program('/usr/bin/python3', 'python3')
-  python_env = ['PYTHONDONTWRITEBYTECODE=1']
   test('extension', python, args: [files('extension_test.py'), litefs_extension], timeout: test_seconds, env: python_env)
   examples = meson.project_source_root() / 'examples'
   test('example-python', python, args: [examples / 'python/notes.py'], depends: litefs_extension,
