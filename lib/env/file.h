@@ -80,6 +80,8 @@ class File {
   // False once it is unlinked. Cheaper than info() between writes: from Linux 6.13 on, each write that follows a
   // question for the file's times updates the inode.
   Result<bool> has_name();
+  // What its file system has left for users other than root.
+  Result<uint64_t> free_bytes();
   // Has the kernel begin to write the range to the device, so that a later sync() has less to do. Promises nothing.
   void start_writeback(uint64_t offset_bytes, uint64_t size_bytes);
   // read_at that treats a short read as kCorrupt.

@@ -4,6 +4,7 @@
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -328,6 +329,12 @@ Result<bool> File::has_name() {
   struct statx info;
   if (statx(fd(), "", AT_EMPTY_PATH, STATX_NLINK, &info) != 0) return errno_error(errno, "stat " + path());
   return info.stx_nlink != 0;
+}
+
+Result<uint64_t> File::free_bytes() {
+  struct statvfs system;
+  if (fstatvfs(fd(), &system) != 0) return errno_error(errno, "statvfs " + path());
+  return uint64_t{system.f_bavail} * system.f_frsize;
 }
 
 void File::start_writeback(uint64_t offset_bytes, uint64_t size_bytes) {

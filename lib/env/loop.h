@@ -74,6 +74,8 @@ class EventLoop {
   virtual Result<std::unique_ptr<Listener>> listen(const std::string& address, OnAccept on_accept) = 0;
   // Tries every address of the host in turn until `deadline_ms` from now have passed.
   virtual std::unique_ptr<Dial> connect(const std::string& address, int64_t deadline_ms, OnConnected done) = 0;
+  // Goes on with a TCP connection of another loop (Stream::detach). Null: it is lost.
+  virtual std::unique_ptr<Stream> adopt(OwnedDescriptor socket) = 0;
 
   // A unix-domain socket that only this user may use (mode 0600). A dead process's leftover is
   // replaced; kBusy: somebody listens there. The path is removed with the listener.

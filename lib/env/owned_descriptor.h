@@ -60,6 +60,8 @@ class OwnedDescriptor {
 
   // -1: there is none, or it was closed as the process was forked. Every system call refuses that number.
   int get() const { return generation_ == fork_generation() ? fd_ : -1; }
+  // Leaves it to something else to forget and to close the descriptor.
+  void release() { fd_ = -1; }
 
  private:
   explicit OwnedDescriptor(int fd);

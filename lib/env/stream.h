@@ -14,6 +14,7 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "env/owned_descriptor.h"
 
 namespace litefs {
 
@@ -74,6 +75,9 @@ class Stream {
   // a socket closed with unread bytes would reset the connection and could take our last words with
   // it. Gives up after kLingerMs. No callback follows.
   virtual void finish() = 0;
+  // As close(), but the connection lives on in the answer, for EventLoop::adopt(). That has no descriptor where the
+  // process has none left.
+  virtual OwnedDescriptor detach() = 0;
 
   virtual bool is_open() const = 0;
   // "address:port" of the other end, or the path of a unix-domain socket.

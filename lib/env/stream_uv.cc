@@ -1,3 +1,5 @@
+#include <fcntl.h>
+
 #include "env/loop_uv.h"
 
 namespace litefs {
@@ -67,6 +69,14 @@ class UvStream final : public Stream {
   void finish() override {
     if (UvSocket* s = live()) s->finish();
   }
+  OwnedDescriptor detach() override {
+    uv_os_fd_t fd = -1;
+    if (UvSocket* s = live()) uv_fileno(s->handle(), &fd);
+    // libuv gives no descriptor away.
+    OwnedDescriptor copy = OwnedDescriptor::from([fd] { return fcntl(fd, F_DUPFD_CLOEXEC, 3); });
+    close();
+    return copy;
+  }
   bool is_open() const override { return socket_ && !socket_->finishing_; }
   const std::string& peer() const override { return peer_; }
   uint64_t bytes_read() const override { return socket_ ? socket_->bytes_read_ : bytes_read_; }
@@ -91,6 +101,17 @@ class UvStream final : public Stream {
   uint64_t bytes_read_ = 0;
   uint64_t bytes_written_ = 0;
 };
+
+std::unique_ptr<Stream> UvLoop::adopt(OwnedDescriptor socket) {
+  if (socket.get() < 0) return nullptr;
+  UvSocket* adopted = new UvSocket(*this, UvSocket::Kind::kTcp);
+  if (uv_tcp_open(adopted->tcp(), socket.get()) != 0) {
+    adopted->close();
+    return nullptr;
+  }
+  socket.release();
+  return adopted->hand_out("");
+}
 
 UvSocket::UvSocket(UvLoop& loop, Kind kind) : loop_(loop), kind_(kind) {
   CHECK(loop.in_loop_thread());

@@ -7,7 +7,7 @@ namespace litefs {
 namespace {
 
 constexpr std::string_view kHttpAnswer =
-    "HTTP/1.1 501 Not Implemented\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+    "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
 
 // Whether `data` begins like a request line: a method of capital letters, then a space (which may
 // be still to come).
@@ -18,6 +18,18 @@ bool looks_like_http(ByteView data) {
 }
 
 }  // namespace
+
+AcceptConnection accept_on(EventLoop& loop, AcceptConnection accept) {
+  // Each connection on its way holds it, and so they are counted.
+  auto shared = std::make_shared<AcceptConnection>(std::move(accept));
+  return [&loop, shared](std::unique_ptr<Stream> stream, ByteView received) {
+    if (static_cast<size_t>(shared.use_count()) > kUnknownPeersMax) return;
+    const auto socket = std::make_shared<OwnedDescriptor>(stream->detach());
+    loop.post([&loop, shared, socket, first = Bytes(received.begin(), received.end())] {
+      if (std::unique_ptr<Stream> moved = loop.adopt(std::move(*socket))) (*shared)(std::move(moved), first);
+    });
+  };
+}
 
 PeerServer::PeerServer(EventLoop& loop, PrimarySource& source, Clock& clock, const Log& log,
                        const PrimarySessionOptions& options)
@@ -47,8 +59,8 @@ void PeerServer::say_closed(std::string_view why, const Stream& peer) {
 
 void PeerServer::accepted(std::unique_ptr<Stream> stream) {
   if (unknown_.size() >= kUnknownPeersMax) {
-    say_closed("connection closed: too many that have not said what they are", *stream);
-    return;
+    say_closed("connection closed: too many that have not said what they are", *unknown_.front().stream);
+    unknown_.pop_front();
   }
   auto peer = unknown_.emplace(unknown_.end());
   peer->stream = std::move(stream);
@@ -67,21 +79,27 @@ void PeerServer::first_bytes(UnknownPeers::iterator peer, ByteView data) {
     if (n == kBytes) begin_session(peer);
     return;
   }
-  if (accept_other_ && std::equal(other_preface_.data(), other_preface_.data() + n, peer->first.begin())) {
-    if (n < kBytes) return;
-    UnknownPeer other = std::move(*peer);
-    unknown_.erase(peer);
-    return accept_other_(std::move(other.stream), ByteView(other.first).subspan(kBytes));
+  const std::string begin(peer->first.data(), peer->first.data() + n);
+  if (const auto share = shares_.lower_bound(begin); share != shares_.end() && share->first.starts_with(begin)) {
+    if (n == kBytes) hand_over(peer, begin);
+    return;
   }
   ByteView first(peer->first);
   if (looks_like_http(first)) {
     if (first.size() < kBytes) return;
+    if (shares_.contains("")) return hand_over(peer, "");
     peer->stream->write(as_bytes(kHttpAnswer));
     peer->stream->finish();
   } else {
     say_closed("connection closed: not our protocol", *peer->stream);
   }
   unknown_.erase(peer);
+}
+
+void PeerServer::hand_over(UnknownPeers::iterator peer, const std::string& preface) {
+  UnknownPeer other = std::move(*peer);
+  unknown_.erase(peer);
+  shares_.at(preface)(std::move(other.stream), ByteView(other.first).subspan(preface.size()));
 }
 
 void PeerServer::begin_session(UnknownPeers::iterator peer) {
@@ -173,9 +191,10 @@ std::vector<std::string> PeerServer::waiting_urls() const {
 }
 
 void PeerServer::share_port(ByteView preface, Accept accept) {
-  CHECK_EQ(preface.size(), sizeof wire::kPreface);
-  other_preface_.assign(preface.begin(), preface.end());
-  accept_other_ = std::move(accept);
+  CHECK(preface.empty() || preface.size() == sizeof wire::kPreface);
+  const std::string key(preface.begin(), preface.end());
+  shares_.erase(key);
+  if (accept) shares_[key] = std::move(accept);
 }
 
 bool PeerServer::is_sending_logs() const {

@@ -1,11 +1,12 @@
 // Listens for peers, finds out what a connection speaks by its first bytes, and runs a
-// PrimarySession for each replica. What speaks HTTP is answered 501; anything else is closed with a
-// log line. Thread rule: the loop's thread, but for has_peers(). May be destroyed at any time but inside a callback of
-// a session or source.
+// PrimarySession for each replica. Other protocols go to those who share the port; anything else is closed
+// with a log line. Thread rule: the loop's thread, but for has_peers(). May be destroyed at any time but inside a
+// callback of a session or source.
 #pragma once
 
 #include <atomic>
 #include <list>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -16,7 +17,16 @@
 namespace litefs {
 
 inline constexpr size_t kSessionsMax = 256;
-inline constexpr size_t kUnknownPeersMax = 64;  // connections whose first bytes have not come yet
+// Connections whose first bytes have not come yet: more than the kernel's backlog brings at once. The oldest makes
+// room.
+inline constexpr size_t kUnknownPeersMax = 160;
+
+// Takes a connection, and what has been read of it.
+using AcceptConnection = std::function<void(std::unique_ptr<Stream>, ByteView received)>;
+// Makes a function for share_port() that moves each connection to another loop, and calls `accept` there. Connections
+// are closed while kUnknownPeersMax are on their way. Both must live until the share has ended and that loop has
+// stopped.
+AcceptConnection accept_on(EventLoop& loop, AcceptConnection accept);
 
 class PeerServer final : private PrimarySession::Owner {
  public:
@@ -45,8 +55,9 @@ class PeerServer final : private PrimarySession::Owner {
   void admit_waiting();
   // Of the replicas that wait for that.
   std::vector<std::string> waiting_urls() const;
-  // Connections that begin with `preface`, of 8 bytes, are handed to `accept`, with what has come behind it.
-  using Accept = std::function<void(std::unique_ptr<Stream>, ByteView received)>;
+  // Connections that begin with `preface`, of 8 bytes, are handed to `accept`, with what has come behind it. The empty
+  // preface stands for HTTP, which is answered 503 while nobody takes it. A null `accept` ends the share.
+  using Accept = AcceptConnection;
   void share_port(ByteView preface, Accept accept);
   // Whether something of a log is still to be sent to a replica, and will be.
   bool is_sending_logs() const;
@@ -75,6 +86,7 @@ class PeerServer final : private PrimarySession::Owner {
   void reap();
   void accepted(std::unique_ptr<Stream> stream);
   void first_bytes(UnknownPeers::iterator peer, ByteView data);
+  void hand_over(UnknownPeers::iterator peer, const std::string& preface);
   void begin_session(UnknownPeers::iterator peer);
   void tick();
 
@@ -84,8 +96,7 @@ class PeerServer final : private PrimarySession::Owner {
   Log log_;
   RepeatLog repeats_;
   PrimarySessionOptions options_;
-  Bytes other_preface_;
-  Accept accept_other_;
+  std::map<std::string, Accept> shares_;  // by preface
   UnknownPeers unknown_;
   std::list<std::unique_ptr<PrimarySession>> sessions_;  // ended ones too, until reaped
   std::atomic<bool> has_peers_{false};                   // true before a session is made, false when the last is reaped

@@ -201,7 +201,7 @@ TEST_CASE("HTTP on the port is answered, anything else is closed with a log line
     peer.say(as_bytes("GE"));
     peer.say(as_bytes("T / HTTP/1.1\r\nHost: x\r\n\r\n"));
     REQUIRE(peer.wait_closed());
-    CHECK(peer.text().substr(0, 12) == "HTTP/1.1 501");
+    CHECK(peer.text().substr(0, 12) == "HTTP/1.1 503");
   }
   {
     RawPeer peer(primary.address());
