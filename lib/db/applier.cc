@@ -32,6 +32,7 @@ Status add_to_copy(SnapshotLoad& copy, Pgno pgno, ByteView image, Bytes& piece) 
 
 // What one WAL transaction will hold.
 struct Applier::Change {
+  std::vector<TransactionInfo> steps;
   ControlPoint after;
   size_t records = 0;
   size_t bytes = 0;
@@ -241,6 +242,7 @@ Status Applier::apply_record(RecordReader& reader, Change& change, bool streamed
   }
   change.after.position = Position{header.epoch, header.txid_last, reader.after()};
   change.after.size_pages = header.size_after;
+  change.steps.push_back(TransactionInfo::of(header, change.after.position));
   return {};
 }
 
@@ -278,7 +280,7 @@ Status Applier::publish_change(Change& change) {
     if (pgno <= change.after.size_pages) state_.sums().set(pgno, hash);
   }
   state_.sums().shrink(change.after.size_pages);
-  state_.advance(change.after);
+  state_.advance(change.after, 0, change.steps);
   return {};
 }
 

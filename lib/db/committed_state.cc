@@ -53,9 +53,15 @@ Status CommittedState::sync_all() {
   return control_->sync();
 }
 
-void CommittedState::advance(const ControlPoint& point, uint32_t page_size) {
+void CommittedState::advance(const ControlPoint& point, uint32_t page_size, std::span<const TransactionInfo> steps) {
   ControlState state = control();
   if (page_size != 0) state.page_size = page_size;
+  TransactionInfo step;
+  if (steps.empty() && point.position != state.current.position) {
+    const bool is_next = point.position.txid.value == state.current.position.txid.value + 1;
+    step = {point.position, state.page_size, point.size_pages, env.clock.wall_ms(), !is_next};
+    steps = {&step, 1};
+  }
   state.current = point;
   state.planned_kind = PlannedKind::kNone;
   state.sums_in_doubt = false;
@@ -67,7 +73,7 @@ void CommittedState::advance(const ControlPoint& point, uint32_t page_size) {
   state.log_uncommitted = state.log_uncommitted && log().last() && log().last()->position != point.position;
   store(state);
   publish_status();
-  env.observer.moved(paths.name());
+  env.observer.moved(paths.name(), steps);
 }
 
 void CommittedState::doubt_sums() {

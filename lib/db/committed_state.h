@@ -86,8 +86,10 @@ class CommittedState {
   std::shared_ptr<ChangeLog> log_to_read();
 
   // The one function in which the position of a started database changes. A start, and the deletion of a stopped
-  // database, may also set it by store(). `page_size` 0: as it was.
-  void advance(const ControlPoint& point, uint32_t page_size = 0) REQUIRES(capture_mutex);
+  // database, may also set it by store(). `page_size` 0: as it was. `steps`: the transactions that lead there, if
+  // known.
+  void advance(const ControlPoint& point, uint32_t page_size = 0, std::span<const TransactionInfo> steps = {})
+      REQUIRES(capture_mutex);
   // Before page sums are overwritten that no record of the log brings back. It ends with advance().
   void doubt_sums() REQUIRES(capture_mutex);
   // Whether a page, whose local bytes become zero, is the captured one.

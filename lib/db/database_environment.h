@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -19,6 +20,19 @@
 
 namespace litefs {
 
+// A state that a database has come to.
+struct TransactionInfo {
+  Position position;
+  uint32_t page_size = 0;
+  Pgno size_pages = 0;         // 0: the database is deleted, or empty
+  int64_t wall_ms = 0;         // of the capture on the primary; where that is not at hand, of the move here
+  bool is_behind_gap = false;  // it is not the next one after the state before, as after a snapshot
+
+  static TransactionInfo of(const RecordHeader& header, const Position& after) {
+    return {after, header.page_size, header.size_after, header.wall_ms, header.txid_first != header.txid_last};
+  }
+};
+
 // Is told what happens to a database. Some calls come with the capture mutex held: implementations only note and wake.
 class DatabaseObserver {
  public:
@@ -29,8 +43,10 @@ class DatabaseObserver {
   virtual bool has_followers() { return false; }
   // State or detail changed.
   virtual void changed(const std::string& name) = 0;
-  // The position moved (capture mutex held).
-  virtual void moved(const std::string&) {}
+  // The position was set, by these transactions; none where it is the same (capture mutex held).
+  virtual void moved(const std::string&, std::span<const TransactionInfo>) {}
+  // A lost state has been written (lost_state.h).
+  virtual void state_kept() {}
   // DatabaseInfo::permissions changed. Those of a new file are told before its first commit.
   virtual void permissions_changed(const std::string&) {}
   // The node changed files behind the kernel's back, or found that somebody has. file_resized waits until the kernel

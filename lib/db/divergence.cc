@@ -75,6 +75,7 @@ Status Divergence::write_lost(const Lost& lost) {
   }
   TRY(env_.files.write_atomically(manifest, state.encode()));
   TRY(env_.files.sync_directory(paths_.meta()));
+  env_.observer.state_kept();
   env_.log.warning("state kept aside before it is overwritten; 'litefs lost' lists it")
       .kv("database", paths_.name())
       .kv("id", state.id())

@@ -37,6 +37,7 @@ class NoPages final : public PageSource {
 
 void TransactionRecorder::Batch::clear() {
   commits = CommitBatch();
+  steps = std::vector<TransactionInfo>();
   // A table that was large once would be zeroed as a whole each time. (`sums = {}` keeps its buckets.)
   if (sums.bucket_count() > kSumsKeptMax) sums = std::unordered_map<Pgno, Checksum>();
   sums.clear();
@@ -145,6 +146,7 @@ Status TransactionRecorder::commit_record(RecordEncoder& encoder, const RecordHe
   info.txid_first = header.txid_first;
   info.wall_ms = header.wall_ms;
   info.note = note_of(anchor);
+  batch_.steps.push_back(TransactionInfo::of(header, info.position));
   batch_.position = info.position;
   batch_.size_pages = header.size_after;
   if (header.page_size != 0) batch_.page_size = header.page_size;
@@ -198,7 +200,7 @@ Status TransactionRecorder::publish_batch() {
     if (pgno <= batch_.size_pages) state_.sums().set(pgno, hash);
   }
   state_.sums().shrink(batch_.size_pages);
-  state_.advance(ControlPoint{batch_.position, batch_.size_pages, batch_.anchor}, batch_.page_size);
+  state_.advance(ControlPoint{batch_.position, batch_.size_pages, batch_.anchor}, batch_.page_size, batch_.steps);
   CommitBatch commits = std::move(batch_.commits);
   commits.after = batch_.position;
   commits.id = state_.control().id;

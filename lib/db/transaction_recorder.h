@@ -104,6 +104,7 @@ class TransactionRecorder {
     uint32_t page_size = 0;
     WalAnchor anchor;
     CommitBatch commits;
+    std::vector<TransactionInfo> steps;
     std::unordered_map<Pgno, Checksum> sums;  // over the page sums, until the log has the records
     void clear();
   };

@@ -55,10 +55,16 @@ void DatabaseRelay::changed(const std::string& name) {
     changed_.notify_all();
   }
   if (FrontEnd* front_end = front_end_) front_end->database_changed(name);
+  watchers_.tell([&](NodeWatcher& watcher) { watcher.database_changed(name); });
 }
 
-void DatabaseRelay::moved(const std::string& name) {
+void DatabaseRelay::moved(const std::string& name, std::span<const TransactionInfo> steps) {
   if (FrontEnd* front_end = front_end_) front_end->position_moved(name);
+  if (!steps.empty()) watchers_.tell([&](NodeWatcher& watcher) { watcher.position_moved(name, steps); });
+}
+
+void DatabaseRelay::state_kept() {
+  watchers_.tell([](NodeWatcher& watcher) { watcher.state_kept(); });
 }
 
 void DatabaseRelay::permissions_changed(const std::string& name) {

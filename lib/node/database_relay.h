@@ -14,6 +14,7 @@
 #include "db/database.h"
 #include "env/loop.h"
 #include "node/front_end.h"
+#include "node/watchers.h"
 #include "repl/peer_server.h"
 
 namespace litefs {
@@ -24,6 +25,7 @@ class DatabaseRelay final : public DatabaseObserver, public LockProvider {
   void set_front_end(FrontEnd* front_end) { front_end_ = front_end; }
   // Null: there is none yet, or none any more.
   FrontEnd* front_end() const { return front_end_; }
+  NodeWatchers& watchers() { return watchers_; }
 
   // A batch that only commits waits a millisecond, as the database's next record tells the same. This sends those now.
   // For the loop's thread.
@@ -39,7 +41,8 @@ class DatabaseRelay final : public DatabaseObserver, public LockProvider {
   void committed(const std::string& name, CommitBatch batch) override;
   bool has_followers() override { return peers_->has_peers(); }
   void changed(const std::string& name) override;
-  void moved(const std::string& name) override;
+  void moved(const std::string& name, std::span<const TransactionInfo> steps) override;
+  void state_kept() override;
   void permissions_changed(const std::string& name) override;
   Status file_resized(const std::string& file_name) override;
   Status file_written(const std::string& name) override;
@@ -52,6 +55,7 @@ class DatabaseRelay final : public DatabaseObserver, public LockProvider {
   EventLoop* loop_ = nullptr;
   PeerServer* peers_ = nullptr;
   std::atomic<FrontEnd*> front_end_{nullptr};
+  NodeWatchers watchers_;
   std::unique_ptr<Timer> timer_;
   Mutex mutex_;
   CondVar changed_ GUARDED_BY(mutex_);

@@ -1,4 +1,4 @@
-// Writes JSON text, two spaces a level, keys in the order they are given. Output only.
+// Writes JSON text, two spaces a level or in one line, keys in the order they are given. Output only.
 //
 //   JsonWriter json;
 //   json.begin_object().key("role").value("primary").key("lag_ms").value(3).end_object();
@@ -19,6 +19,9 @@ namespace litefs {
 
 class JsonWriter {
  public:
+  enum class Layout { kIndented, kOneLine };
+  explicit JsonWriter(Layout layout = Layout::kIndented) : is_indented_(layout == Layout::kIndented) {}
+
   JsonWriter& begin_object() { return open('{'); }
   JsonWriter& end_object() { return close('}'); }
   JsonWriter& begin_array() { return open('['); }
@@ -27,7 +30,7 @@ class JsonWriter {
   JsonWriter& key(std::string_view name) {
     separate();
     quote(name);
-    out_ += ": ";
+    out_ += is_indented_ ? ": " : ":";
     after_key_ = true;
     return *this;
   }
@@ -90,6 +93,7 @@ class JsonWriter {
   }
 
   void new_line() {
+    if (!is_indented_) return;
     out_ += '\n';
     out_.append(static_cast<size_t>(depth_) * 2, ' ');
   }
@@ -134,6 +138,7 @@ class JsonWriter {
     return bad ? 0 : n;
   }
 
+  bool is_indented_;
   std::string out_;
   int depth_ = 0;
   bool empty_ = true;  // the innermost object or array has no member yet

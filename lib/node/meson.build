@@ -5,7 +5,8 @@ node_lib = static_library('litefs-node', files(
   'node_file.cc', 'node_status.cc', 'other_nodes.cc', 'primary_role.cc', 'removals.cc', 'replica_lag.cc',
   'replica_role.cc', 'replica_source.cc', 'replica_trouble.cc', 'role_machine.cc', 'role_machine_peers.cc',
   'role_machine_primary.cc', 'role_parts.cc', 'role_requests.cc', 'roster.cc', 'roster_keeper.cc', 'start_role.cc',
-  'static_lease.cc', 'status.cc', 'status_view.cc', 'succession.cc', 'survey.cc', 'tail_poller.cc', 'version.cc'),
+  'static_lease.cc', 'status.cc', 'status_view.cc', 'succession.cc', 'survey.cc', 'tail_poller.cc', 'version.cc',
+  'watchers.cc'),
   dependencies: [config_dep, lease_dep, repl_dep, db_dep, env_dep], include_directories: [lib_inc, public_inc],
   cpp_args: room_args + ['-DLITEFS_BUILD_VERSION="' + meson.project_version() + '"'], pic: true)
 node_dep = declare_dependency(link_with: node_lib, dependencies: [config_dep, lease_dep, repl_dep, db_dep, env_dep],

@@ -176,6 +176,7 @@ Status Node::make_roles() {
   settings.configured_primary = configured_primary(configured_);
   settings.changed = [this] {
     if (FrontEnd* front_end = this->front_end()) front_end->role_changed();
+    watchers().tell([](NodeWatcher& watcher) { watcher.role_changed(); });
   };
   settings.ready = [this] { has_caught_up(); };
   settings.before_writes = [this] {
@@ -187,6 +188,10 @@ Status Node::make_roles() {
   roles_ = std::make_unique<RoleMachine>(parts, std::move(settings));
   requests_ = std::make_unique<RoleRequests>(parts, *roles_);
   return roles_->open();
+}
+
+void Node::share_port(ByteView preface, PeerServer::Accept accept) {
+  if (loop_thread_.joinable()) access_.run([&] { server_->share_port(preface, std::move(accept)); });
 }
 
 std::string Node::own_url() const {
@@ -279,6 +284,7 @@ void Node::become_ready() {
   ready_ = true;
   if (ready_callback_) ready_callback_();
   if (FrontEnd* front_end = this->front_end()) front_end->became_ready();
+  watchers().tell([](NodeWatcher& watcher) { watcher.role_changed(); });
 }
 
 void Node::begins_capture(const std::shared_ptr<Database>& database) {

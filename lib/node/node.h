@@ -85,6 +85,12 @@ class Node {
   // Hands off where the lease is elected, ends sessions, drains, syncs. The front end still stands; it goes afterwards.
   void stop();
 
+  // For the node's services. See PeerServer::share_port(); `accept` is called on the loop's thread, and the one that it
+  // replaces is not called any more when this returns. By the thread that made the node; nothing after stop().
+  void share_port(ByteView preface, PeerServer::Accept accept);
+  NodeWatchers& watchers() { return relay_.watchers(); }
+  const NodeEnvironment& environment() const { return env_; }
+
   NodeRole role() const { return roles_->role(); }
   // Whether databases are to be a primary's: a moment before role() says so, and not while the node steps down.
   bool is_primary() const { return databases_.epoch().value != 0; }
@@ -149,6 +155,7 @@ class Node {
   NodeStatus status_on_loop();
   // For the loop's thread.
   LeaseStatus lease_status();
+  NodeId id() const { return node_file_->node(); }
   uint64_t cluster_id() { return node_file_->cluster(); }
 
  private:

@@ -23,32 +23,6 @@ void write_optional(JsonWriter& json, const std::optional<int64_t>& value) {
     json.null();
 }
 
-void write_database(JsonWriter& json, const DatabaseStatus& db) {
-  json.begin_object();
-  json.key("name").value(db.name).key("id").value(hex16(db.id.value));
-  json.key("page_size").value(db.page_size).key("size_bytes").value(db.size_bytes);
-  json.key("epoch").value(db.position.epoch.value);
-  json.key("txid").value(hex16(db.position.txid.value));
-  json.key("checksum").value(hex16(db.position.checksum.value));
-  json.key("position").value(position_text(db.position));
-  json.key("state").value(database_state_name(db.state)).key("detail").value(db.detail);
-  write_optional(json.key("lag_ms"), db.lag_ms);
-  json.key("log_bytes").value(db.log_bytes);
-  json.key("progress");
-  if (db.progress) {
-    json.begin_object();
-    json.key("bytes").value(db.progress->bytes).key("total_bytes").value(db.progress->total_bytes);
-    json.key("bytes_per_s").value(db.progress->bytes_per_s);
-    write_optional(json.key("eta_s"), db.progress->eta_s);
-    json.end_object();
-  } else {
-    json.null();
-  }
-  write_optional(json.key("behind_txids"), db.behind_txids);
-  write_optional(json.key("behind_bytes"), db.behind_bytes);
-  json.end_object();
-}
-
 void write_peer(JsonWriter& json, const PeerStatus& peer) {
   json.begin_object();
   json.key("node_id").value(hex16(peer.node_id.value)).key("hostname").value(peer.hostname);
@@ -206,6 +180,30 @@ const char* node_role_name(NodeRole role) {
   return "?";
 }
 
+void write_database_keys(JsonWriter& json, const DatabaseStatus& db) {
+  json.key("name").value(db.name).key("id").value(hex16(db.id.value));
+  json.key("page_size").value(db.page_size).key("size_bytes").value(db.size_bytes);
+  json.key("epoch").value(db.position.epoch.value);
+  json.key("txid").value(hex16(db.position.txid.value));
+  json.key("checksum").value(hex16(db.position.checksum.value));
+  json.key("position").value(position_text(db.position));
+  json.key("state").value(database_state_name(db.state)).key("detail").value(db.detail);
+  write_optional(json.key("lag_ms"), db.lag_ms);
+  json.key("log_bytes").value(db.log_bytes);
+  json.key("progress");
+  if (db.progress) {
+    json.begin_object();
+    json.key("bytes").value(db.progress->bytes).key("total_bytes").value(db.progress->total_bytes);
+    json.key("bytes_per_s").value(db.progress->bytes_per_s);
+    write_optional(json.key("eta_s"), db.progress->eta_s);
+    json.end_object();
+  } else {
+    json.null();
+  }
+  write_optional(json.key("behind_txids"), db.behind_txids);
+  write_optional(json.key("behind_bytes"), db.behind_bytes);
+}
+
 std::string status_json(const NodeStatus& status) {
   JsonWriter json;
   json.begin_object();
@@ -225,7 +223,10 @@ std::string status_json(const NodeStatus& status) {
   json.key("detail").value(status.detail);
   json.key("waits_for").value(status.waits_for);
   json.key("databases").begin_array();
-  for (const DatabaseStatus& db : status.databases) write_database(json, db);
+  for (const DatabaseStatus& db : status.databases) {
+    write_database_keys(json.begin_object(), db);
+    json.end_object();
+  }
   json.end_array().key("local_files");
   write_local_files(json, status.local_files);
   json.key("peers").begin_array();

@@ -123,6 +123,8 @@ struct NodeStatus {
 const char* node_role_name(NodeRole role);
 
 std::string status_json(const NodeStatus& status);
+// Into an object that is begun.
+void write_database_keys(JsonWriter& json, const DatabaseStatus& db);
 // For a terminal; `now_wall_ms` is what "connected since" is counted from. `others`: lines about databases that are not
 // in `status` (status_view.h).
 std::string status_text(const NodeStatus& status, int64_t now_wall_ms, const std::string& others = "");
