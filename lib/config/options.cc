@@ -55,7 +55,7 @@ class Reader : public ValueReader {
     const char* name;
     Setter set;
   };
-  static const std::array<Key, 21> kKeys;
+  static const std::array<Key, 22> kKeys;
   static constexpr const char* kSections[] = {"fuse",       "data",         "http",        "lease",      "lease.raft",
                                               "lease.etcd", "lease.consul", "replication", "durability", "log"};
 
@@ -188,6 +188,10 @@ class Reader : public ValueReader {
     options_.listen = TRY(parsed(key, value, parse_listen_address));
     return {};
   }
+  Status set_control(const std::string& key, const YamlNode& value) {
+    options_.http_control = static_cast<HttpControl>(TRY(one_of(key, value, {"all", "local", "none"})));
+    return {};
+  }
   Status set_hostname(const std::string& key, const YamlNode& value) {
     options_.hostname = TRY(text(key, value));
     if (options_.hostname.size() > 255) return at(value.line, key, "is longer than 255 characters");
@@ -302,7 +306,7 @@ class Reader : public ValueReader {
   bool debug_ = false;
 };
 
-const std::array<Reader::Key, 21> Reader::kKeys = {{
+const std::array<Reader::Key, 22> Reader::kKeys = {{
     {"exec", &Reader::set_exec},
     {"fuse.dir", &Reader::set_fuse_dir},
     {"fuse.allow-other", &Reader::set_allow_other},
@@ -316,6 +320,7 @@ const std::array<Reader::Key, 21> Reader::kKeys = {{
     {"data.retention-size", &Reader::set_retention_size},
     {"data.retention-monitor-interval", &Reader::set_monitor_interval},
     {"http.addr", &Reader::set_listen},
+    {"http.control", &Reader::set_control},
     {"lease.hostname", &Reader::set_hostname},
     {"lease.advertise-url", &Reader::set_advertise_url},
     {"lease.candidate", &Reader::set_candidate},

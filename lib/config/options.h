@@ -1,10 +1,8 @@
 // A node's configuration: the file litefs.yml, checked whole before anything starts.
 //
-// Keys are LiteFS's own where the meaning is the same, so that its users' files work; those of LiteFS that liblitefs
-// does not have are errors that say so, and any other key is an error with its line. The table of keys is in
-// options.cc and cluster_keys.cc (for readers: lib/config/configuration.md). `$NAME` and `${…}` in values are replaced
-// by values.h's rules; as this is done value by value, after the YAML has been read, a variable cannot change the
-// file's structure.
+// Keys are LiteFS's own where the meaning is the same, so that its users' files work; any other key is an error with
+// its line. The tables of keys are in options.cc and the *_keys.cc (for readers: lib/config/configuration.md). `$NAME`
+// and `${…}` are replaced by values.h's rules before the YAML is read, as LiteFS does it.
 //
 // What is checked: types and values, keys given twice, and that the keys fit each other. What is not: anything that
 // only the machine can tell (whether directories exist, the port is free). Thread rule: plain values, any thread.
@@ -38,9 +36,33 @@ enum class OtherFiles {
   kLocal,  // keeps them, on this node alone
 };
 
+// Which clients may use /import, /export, /promote and /handoff on the node's port.
+enum class HttpControl {
+  kAll,
+  kLocal,  // those on a loopback address
+  kNone,
+};
+
+// When a command that has ended is started again.
+enum class ExecRestart { kNever, kOnFailure, kAlways };
+
 struct ExecCommand {
   std::vector<std::string> argv;  // at least one
   bool if_candidate = false;      // skipped on a node with lease.candidate false
+  ExecRestart restart = ExecRestart::kNever;
+  int64_t restart_delay_ms = 1000;    // the first pause; it doubles while the command keeps ending soon
+  int64_t stop_timeout_ms = 300'000;  // from the signal to stop until the command is killed
+};
+
+// What only the program `litefs mount` heeds, and a node in an application does not.
+struct ProgramOptions {
+  bool exit_on_error = true;  // else a process that could not start stays until a signal comes
+  bool skip_sync = false;     // exec does not wait until a replica has what its primary has
+  bool fuse_debug = false;    // each request of the kernel is logged
+  bool log_json = false;
+  std::string trace_path{};  // of a file that gets the log at level debug; empty: none
+  uint64_t trace_bytes_max = uint64_t{64} << 20;
+  uint32_t trace_files_max = 8;  // full ones that are kept
 };
 
 struct Options {
@@ -60,6 +82,7 @@ struct Options {
   int64_t retention_monitor_interval_ms = 60 * 1000;
 
   HostPort listen = {"", 20202};  // port 0: any free one
+  HttpControl http_control = HttpControl::kAll;
 
   LeaseOptions lease;
   // Whether this node may be the primary. With the static lease the one candidate is it.
@@ -75,6 +98,7 @@ struct Options {
 
   LogLevel log_level = LogLevel::kInfo;
   bool log_timestamps = true;
+  ProgramOptions program;
 
   // Run in order once the databases are readable; each but the last must succeed before the next one starts.
   std::vector<ExecCommand> exec;
@@ -85,10 +109,11 @@ struct OptionsContext {
   VariableLookup variable;        // empty: variables are not replaced
   std::string hostname;           // this machine's; also ${HOSTNAME} where that is not set
   std::string working_directory;  // what relative paths are relative to; absolute
-  bool needs_mount = true;        // else fuse.dir may be missing
+  bool needs_mount = true;        // else fuse.dir has no default
 };
 
-// The error's message is "FILE:LINE: KEY: what is wrong, what is allowed", without LINE where a key is missing.
+// The error's message has a line for each mistake: "FILE:LINE: KEY: what is wrong, what is allowed", without LINE where
+// a key is missing.
 Result<Options> parse_options(const std::string& text, const std::string& file_name, const OptionsContext& context);
 
 // With the static lease any replica can be promoted that gets everything from the primary.
