@@ -1,0 +1,170 @@
+#include "http/message.h"
+
+#include <algorithm>
+#include <charconv>
+
+namespace litefs {
+namespace {
+
+char ascii_lower(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + ('a' - 'A')) : c; }
+
+std::string decode_query_part(std::string_view part) {
+  std::string text(part);
+  std::replace(text.begin(), text.end(), '+', ' ');
+  return percent_decode(text);
+}
+
+// Of the statuses that a node makes itself. The phrase may be empty (RFC 9112 section 4).
+std::string_view usual_reason(int status) {
+  static constexpr std::pair<int, std::string_view> kReasons[] = {{100, "Continue"},
+                                                                  {200, "OK"},
+                                                                  {204, "No Content"},
+                                                                  {304, "Not Modified"},
+                                                                  {400, "Bad Request"},
+                                                                  {401, "Unauthorized"},
+                                                                  {403, "Forbidden"},
+                                                                  {404, "Not Found"},
+                                                                  {405, "Method Not Allowed"},
+                                                                  {408, "Request Timeout"},
+                                                                  {409, "Conflict"},
+                                                                  {410, "Gone"},
+                                                                  {413, "Content Too Large"},
+                                                                  {421, "Misdirected Request"},
+                                                                  {426, "Upgrade Required"},
+                                                                  {429, "Too Many Requests"},
+                                                                  {431, "Request Header Fields Too Large"},
+                                                                  {500, "Internal Server Error"},
+                                                                  {501, "Not Implemented"},
+                                                                  {502, "Bad Gateway"},
+                                                                  {503, "Service Unavailable"},
+                                                                  {504, "Gateway Timeout"},
+                                                                  {507, "Insufficient Storage"},
+                                                                  {508, "Loop Detected"}};
+  for (const auto& [known, reason] : kReasons) {
+    if (known == status) return reason;
+  }
+  return "";
+}
+
+}  // namespace
+
+bool equal_but_for_case(std::string_view a, std::string_view b) {
+  return a.size() == b.size() &&
+         std::equal(a.begin(), a.end(), b.begin(), [](char x, char y) { return ascii_lower(x) == ascii_lower(y); });
+}
+
+std::string_view without_blanks_around(std::string_view text) {
+  const size_t first = text.find_first_not_of(" \t");
+  return first == text.npos ? "" : text.substr(first, text.find_last_not_of(" \t") + 1 - first);
+}
+
+std::vector<std::string_view> split_list(std::string_view text, char separator) {
+  std::vector<std::string_view> parts;
+  for (size_t at = 0; at < text.size();) {
+    const size_t end = std::min(text.find(separator, at), text.size());
+    const std::string_view part = without_blanks_around(text.substr(at, end - at));
+    if (!part.empty()) parts.push_back(part);
+    at = end + 1;
+  }
+  return parts;
+}
+
+std::string percent_decode(std::string_view text) {
+  std::string decoded;
+  for (size_t i = 0; i < text.size(); i++) {
+    const char* digits = text.data() + i + 1;
+    uint8_t byte = 0;
+    if (text[i] == '%' && i + 2 < text.size() && std::from_chars(digits, digits + 2, byte, 16).ptr == digits + 2) {
+      decoded += static_cast<char>(byte);
+      i += 2;
+    } else {
+      decoded += text[i];
+    }
+  }
+  return decoded;
+}
+
+std::string percent_encode(std::string_view text) {
+  constexpr std::string_view kPlain = "abcdefghijklmnopqrstuvwxyz0123456789-._~";
+  constexpr std::string_view kDigits = "0123456789ABCDEF";
+  std::string encoded;
+  for (char c : text) {
+    if (kPlain.find(ascii_lower(c)) != kPlain.npos) {
+      encoded += c;
+    } else {
+      encoded += {'%', kDigits[static_cast<uint8_t>(c) >> 4], kDigits[c & 15]};
+    }
+  }
+  return encoded;
+}
+
+const std::string* HttpHeaders::find(std::string_view name) const {
+  for (const HttpHeader& header : all) {
+    if (equal_but_for_case(header.name, name)) return &header.value;
+  }
+  return nullptr;
+}
+
+std::string_view HttpHeaders::get(std::string_view name) const {
+  const std::string* value = find(name);
+  return value ? std::string_view(*value) : "";
+}
+
+void HttpHeaders::set(std::string name, std::string value) {
+  remove(name);
+  add(std::move(name), std::move(value));
+}
+
+void HttpHeaders::remove(std::string_view name) {
+  std::erase_if(all, [&](const HttpHeader& header) { return equal_but_for_case(header.name, name); });
+}
+
+void HttpHeaders::append_to(std::string& text) const {
+  for (const HttpHeader& header : all) {
+    text.append(header.name).append(": ").append(header.value);
+    std::replace_if(
+        text.end() - std::ssize(header.value), text.end(), [](char c) { return c == '\r' || c == '\n'; }, ' ');
+    text.append("\r\n");
+  }
+}
+
+std::vector<std::string> RequestHead::query_all(std::string_view name) const {
+  std::vector<std::string> values;
+  const size_t mark = target.find('?');
+  if (mark == target.npos) return values;
+  for (std::string_view pair : split_list(std::string_view(target).substr(mark + 1), '&')) {
+    const size_t equals = pair.find('=');
+    if (decode_query_part(pair.substr(0, equals)) != name) continue;
+    values.push_back(equals == pair.npos ? "" : decode_query_part(pair.substr(equals + 1)));
+  }
+  return values;
+}
+
+std::optional<std::string> RequestHead::query(std::string_view name) const {
+  std::vector<std::string> values = query_all(name);
+  if (values.empty()) return std::nullopt;
+  return std::move(values.front());
+}
+
+std::string RequestHead::text() const {
+  std::string text = method;
+  text.append(" ").append(target).append(" HTTP/1.1\r\n");
+  headers.append_to(text);
+  text.append("\r\n");
+  return text;
+}
+
+std::string ResponseHead::text() const {
+  std::string text = "HTTP/1.1 ";
+  text.append(std::to_string(status)).append(" ").append(reason.empty() ? usual_reason(status) : reason).append("\r\n");
+  headers.append_to(text);
+  text.append("\r\n");
+  return text;
+}
+
+std::string chunk_start(size_t bytes) {
+  char digits[16];
+  return std::string(digits, std::to_chars(digits, digits + sizeof digits, bytes, 16).ptr) + "\r\n";
+}
+
+}  // namespace litefs
