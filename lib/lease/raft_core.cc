@@ -93,7 +93,12 @@ void RaftCore::submit(RaftState state) {
                  [](const RaftMember& a, const RaftMember& b) { return a.id == b.id && a.is_voter == b.is_voter; });
   CHECK(keeps_members ? leads() : is_settled());
   image_.log.push_back({image_.term, std::make_shared<const RaftState>(std::move(state))});
-  if (!keeps_members) members_index_ = last_index();
+  if (!keeps_members) {
+    members_index_ = last_index();
+    // Were the entry to outlive this leader only on the node whose vote it takes, that node would neither stand nor
+    // vote for a shorter log, and of two voters none could be elected any more.
+    members_version_ = ++version_;
+  }
   engine_->submit(keeps_members ? nullptr : &latest());
   take_output();
 }
@@ -144,7 +149,7 @@ void RaftCore::hold(RaftMessage message) {
   if (message.type == RaftType::kAppended && message.other_index != 0) {
     held_.push_front({0, std::move(message)});
   } else {
-    held_.push_back({needed_version_, std::move(message)});
+    held_.push_back({std::max(needed_version_, members_version_), std::move(message)});
   }
 }
 

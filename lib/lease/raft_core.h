@@ -1,9 +1,9 @@
 // A node's term, vote and log: what libraft decides, kept in memory and ordered against the disk.
 //
 // A change counts in memory at once, and the messages behind it are held until it is durable. Only a leader's own
-// entries leave while they are written; libraft counts the leader for them afterwards. So a node whose disk fails still
-// learns what is committed, but neither votes nor acknowledges. Entries are dropped as soon as a later one is
-// committed. Every state in the log of a member has that member.
+// entries leave while they are written, unless they change the members; libraft counts the leader for them afterwards.
+// So a node whose disk fails still learns what is committed, but neither votes nor acknowledges. Entries are dropped as
+// soon as a later one is committed. Every state in the log of a member has that member.
 //
 // Knows nothing of time, addresses or the lease. Thread rule: one thread at a time.
 #pragma once
@@ -79,6 +79,7 @@ class RaftCore {
   // Each change of the image has a version.
   uint64_t version_ = 0;
   uint64_t needed_version_ = 0;  // by the next message
+  uint64_t members_version_ = 0;  // needed as well, but the node goes on leading meanwhile
   uint64_t durable_version_ = 0;
   uint64_t writing_version_ = 0;
   uint64_t writing_index_ = 0;

@@ -198,6 +198,21 @@ TEST_CASE("a dead holder is replaced in about 0.7 s and a handoff waits for no t
   CHECK(failovers_ms.back() < 3000);
 }
 
+TEST_CASE("a leader that dies while it takes the other voter's vote is elected again") {
+  for (uint64_t seed = 0; seed < 20; ++seed) {
+    RaftSimulation world(seed, 2);
+    world.start_all();
+    Simulated& leader = world.agreed_holder(2);
+    world.pass(500);
+    leader.disk.dies_in = 1;
+    leader.raft->membership().add(raft_after(leader).self.url, false, nullptr);
+    world.until("the leader dies", [&] { return !leader.raft; });
+    world.pass(100);
+    world.start_all();
+    CHECK_NOTHROW(world.holder());
+  }
+}
+
 TEST_CASE("a holder keeps the lease through short stalls and full disks") {
   RaftSimulation world(test_seed(), 3);
   world.start_all();
