@@ -20,9 +20,11 @@ std::string DatabaseRoles::held_back() {
 Status DatabaseRoles::align() {
   const uint64_t asked = asked_;
   Status all;
-  for (const std::shared_ptr<Database>& database : store_.all()) {
+  if (std::exchange(listed_, asked) != asked) due_ = store_.all();
+  for (const std::shared_ptr<Database>& database : std::exchange(due_, {})) {
     const Status aligned = align(database, epoch());
     if (aligned.ok() || database->state() == DatabaseState::kStopped) continue;
+    due_.push_back(database);
     all = aligned.error().with_context("'" + database->name() + "'");
     const ErrorCode code = aligned.error().code();
     if (code == ErrorCode::kBusy) continue;

@@ -26,7 +26,8 @@ class DatabaseRoles {
   // Whether any database may be capturing.
   bool may_capture() const { return epoch().value != 0 || is_due(); }
 
-  // Tries each database once. The error names one that is not in its role.
+  // Tries each database once that has not been in its role since set_due(). The error names one that is not in its
+  // role.
   Status align();
   // A database that is still a replica's, and does not show all of its log; empty: there is none.
   std::string held_back();
@@ -41,6 +42,8 @@ class DatabaseRoles {
   std::atomic<Epoch> epoch_{};
   std::atomic<uint64_t> asked_{0};
   std::atomic<uint64_t> aligned_{0};
+  std::vector<std::shared_ptr<Database>> due_;  // of all that there were when asked_ was listed_
+  std::optional<uint64_t> listed_;
   RepeatLog repeats_;
 };
 
