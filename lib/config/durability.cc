@@ -9,6 +9,8 @@
 namespace litefs {
 namespace {
 
+// What and_also() makes of a quorum and a number of replicas.
+constexpr const char* kQuorumAnd = "quorum+replicas=";
 constexpr int64_t kCommitTimeoutMaxMs = 3'600'000;
 
 Error is_not(const std::string& value, const std::string& allowed) {
@@ -33,6 +35,7 @@ Status Durability::set(const std::string& key, const std::string& value) {
     if (value.starts_with("replicas:")) return set("replicas", without_spaces(value.substr(value.find(':') + 1)));
     if (value != "async" && value != "quorum") return is_not(value, "async, quorum or 'replicas: N'");
     level = value == "async" ? Level::kAsync : Level::kQuorum;
+    replicas = 0;
   } else if (key == "replicas") {
     const bool is_number = !value.empty() && value.find_first_not_of("0123456789") == std::string::npos;
     if (!is_number || value.size() > 2) return is_not(value, "a number of replicas, 0 to 99");
@@ -56,7 +59,10 @@ Status Durability::set_words(const std::string& words) {
   std::istringstream in(without_spaces(words));
   for (std::string word; std::getline(in, word, ',');) {
     const size_t equals = word.find_first_of("=:");
-    if (equals != std::string::npos) {
+    if (word.starts_with(kQuorumAnd)) {
+      TRY(set("replicas", word.substr(equals + 1)));
+      level = Level::kQuorum;
+    } else if (equals != std::string::npos) {
       TRY(set(word.substr(0, equals), word.substr(equals + 1)));
     } else {
       TRY(word == "durable" ? set(word, "true") : set("level", word));
@@ -67,7 +73,10 @@ Status Durability::set_words(const std::string& words) {
 
 std::string Durability::words() const {
   if (level == Level::kAsync) return "async";
-  return (level == Level::kQuorum ? "quorum" : "replicas=" + std::to_string(replicas)) +
+  const std::string count = std::to_string(replicas);
+  return (level == Level::kReplicas ? "replicas=" + count
+          : replicas == 0           ? "quorum"
+                                    : kQuorumAnd + count) +
          ", durable=" + (durable ? "true" : "false") + ", timeout=" + std::to_string(timeout_ms) +
          "ms, on-timeout=" + (falls_back ? "async" : "refuse");
 }

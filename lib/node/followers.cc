@@ -83,11 +83,10 @@ bool Followers::is_met(const Need& need) {
 
 bool Followers::is_met_locked(const Need& need) const {
   if (!need.durability.waits()) return true;
-  if (need.durability.level == Durability::Level::kReplicas) {
-    uint32_t count = 0;
-    for (const auto& [node, replica] : replicas_) count += has(node, need);
-    return count >= need.durability.replicas;
-  }
+  uint32_t count = 0;
+  for (const auto& [node, replica] : replicas_) count += has(node, need);
+  if (count < need.durability.replicas) return false;
+  if (need.durability.level == Durability::Level::kReplicas) return true;
   for (const Voters& voters : voters_) {
     if (!is_majority(voters, [&](NodeId node) NO_THREAD_SAFETY_ANALYSIS { return has(node, need); })) return false;
   }

@@ -102,6 +102,11 @@ TEST_CASE("while the voters change a commit needs a majority of the old and of t
     followers.acknowledged(replica.node, "a", TxId{5}, TxId{4});
   }
   CHECK(followers.is_met(need));
+  Followers::Need more = need;
+  const Durability both = need.durability.and_also({.level = Durability::Level::kReplicas, .replicas = 3});
+  REQUIRE(more.durability.set_words(both.words()).ok());
+  CHECK(more.durability.level == Durability::Level::kQuorum);
+  CHECK_FALSE(followers.is_met(more));
   need.durability.durable = true;
   CHECK_FALSE(followers.is_met(need));
 }
