@@ -152,6 +152,13 @@ Status Database::start_replica() {
   return Recovery(start_parts()).start_replica();
 }
 
+void Database::start_at_rest(Epoch epoch) {
+  CaptureLock lock(state_.mutex);
+  if (state_.started || state_.resting) return;
+  if (epoch.value != 0) state_.start_epoch = state_.epoch = epoch;
+  rest_.begin_at_start(epoch.value == 0);
+}
+
 Error Database::no_replica_error() const {
   return Error(ErrorCode::kBusy,
                "'" + paths_.name() + "' is a primary's database here, until its transactions have ended");

@@ -58,6 +58,9 @@ class Database {
   Status start_primary(Epoch epoch);
   // After the fence. The log's tail beyond the files is applied by attach().
   Status start_replica();
+  // After the fence. Starts a database that needs no recovery, which then rests; else does nothing. `epoch` 0: as a
+  // replica's.
+  void start_at_rest(Epoch epoch);
   // Starts without a fence, while other processes go on using the files (db/takeover.h). Idempotent.
   Status take_over_as_primary(Epoch epoch);
   // attach() included. What the log has beyond the files may still have to be applied: attach() says. Where the

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "env/process.h"
+#include "env/worker_pool.h"
 #include "sqlite/header.h"
 
 namespace litefs {
@@ -45,13 +46,18 @@ Status Store::open() {
     }
   }
   TRY(find_files("", names));
-  for (const std::string& name : names) {
-    Result<std::shared_ptr<Database>> opened = find_or_create(name);
-    if (!opened.ok()) env_.log.error("cannot open a database").kv("database", name).error(opened.error());
-    if (opened.ok() && env_.locked_elsewhere) opened.value()->wait_closed();
-  }
+  enter_all({names.begin(), names.end()});
   resolve_groups();
   return {};
+}
+
+void Store::enter_all(const std::vector<std::string>& names) {
+  MutexLock opening(opening_);
+  share_out(names.size(), [&](size_t i) {
+    Result<std::shared_ptr<Database>> opened = enter(names[i]);
+    if (!opened.ok()) env_.log.error("cannot open a database").kv("database", names[i]).error(opened.error());
+    if (opened.ok() && env_.locked_elsewhere) opened.value()->wait_closed();
+  });
 }
 
 // Enters the databases of a directory (relative to DATA/db) and of those below it.
@@ -108,6 +114,11 @@ std::shared_ptr<Database> Store::find(const std::string& name) {
 
 Result<std::shared_ptr<Database>> Store::find_or_create(const std::string& name) {
   MutexLock opening(opening_);
+  return enter(name);
+}
+
+// No other thread enters the same name meanwhile.
+Result<std::shared_ptr<Database>> Store::enter(const std::string& name) {
   if (std::shared_ptr<Database> database = find(name)) return database;
   TRY(check_database_name(name));
   const DatabasePaths paths(env_.data_dir, name);

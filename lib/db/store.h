@@ -42,6 +42,8 @@ class Store {
   bool is_foreign(const std::string& name);
 
  private:
+  void enter_all(const std::vector<std::string>& names);
+  Result<std::shared_ptr<Database>> enter(const std::string& name);
   void capture_with_others(const std::string& name);
   void resolve_groups();
   Result<bool> has_whole_group(const OpenGroup& group);

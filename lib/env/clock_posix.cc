@@ -19,7 +19,10 @@ class SystemClock final : public Clock {
   int64_t monotonic_ns() override { return read_ns(CLOCK_MONOTONIC); }
   int64_t wall_ms() override { return read_ns(CLOCK_REALTIME) / 1000000; }
   int64_t boottime_ms() override { return read_ns(CLOCK_BOOTTIME) / 1000000; }
-  std::string boot_id() override {
+  std::string boot_id() override { return boot_id_; }
+
+ private:
+  static std::string read_boot_id() {
     char text[64] = "";
     if (FILE* f = std::fopen("/proc/sys/kernel/random/boot_id", "re")) {
       if (!std::fgets(text, sizeof text, f)) text[0] = 0;
@@ -29,6 +32,8 @@ class SystemClock final : public Clock {
     while (!id.empty() && id.back() == '\n') id.pop_back();
     return id;
   }
+
+  const std::string boot_id_ = read_boot_id();
 };
 
 class SystemRandom final : public Random {

@@ -2,11 +2,26 @@
 
 #include <pthread.h>
 
+#include <algorithm>
+#include <atomic>
 #include <future>
 
 namespace litefs {
 
 void name_thread(const std::string& name) { pthread_setname_np(pthread_self(), name.substr(0, 15).c_str()); }
+
+void share_out(size_t count, const std::function<void(size_t)>& job) {
+  constexpr size_t kJobsForHelper = 64, kHelpersMax = 3;
+  std::atomic<size_t> next{0};
+  const auto work = [&] {
+    for (size_t i = next++; i < count; i = next++) job(i);
+  };
+  const size_t helpers = std::min(count / kJobsForHelper, kHelpersMax);
+  WorkerPool pool("helper", helpers);
+  for (size_t i = 0; i < helpers; ++i) pool.post(work);
+  work();
+  pool.stop();
+}
 
 WorkerPool::WorkerPool(std::string name, size_t threads) : name_(std::move(name)) {
   for (size_t i = 0; i < threads; ++i) threads_.emplace_back([this, i] { run(i); });

@@ -60,6 +60,9 @@ class Strand : public std::enable_shared_from_this<Strand> {
   bool running_ GUARDED_BY(mutex_) = false;
 };
 
+// Calls `job` with each number below `count`, and returns when all are done. Where they are many, other threads help.
+void share_out(size_t count, const std::function<void(size_t)>& job);
+
 // Names the calling thread, for debuggers and ps.
 void name_thread(const std::string& name);
 

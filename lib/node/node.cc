@@ -229,8 +229,13 @@ Status Node::try_to_start(Database& database) {
 Status Node::open_databases(bool live) {
   live_ = live;
   TRY(store_.open());
-  for (const std::shared_ptr<Database>& database : store_.all()) {
-    Status started = start_database(*database);
+  const std::vector<std::shared_ptr<Database>> all = store_.all();
+  // Recoveries follow one after the other, as databases may share a transaction. What fails here fails there again.
+  share_out(options_.fuse_dir.empty() || live ? 0 : all.size(), [&](size_t i) {
+    if (all[i]->fence(!is_primary()).ok()) all[i]->start_at_rest(databases_.epoch());
+  });
+  for (const std::shared_ptr<Database>& database : all) {
+    Status started = database->is_resting() ? Status() : start_database(*database);
     if (started.ok()) {
       if (database->commit().is_open()) commits_.watch(database);
       static_cast<void>(database->rest());
