@@ -6,6 +6,7 @@
 #include <map>
 
 #include "config/cluster_keys.h"
+#include "config/proxy_keys.h"
 
 namespace litefs {
 namespace {
@@ -16,7 +17,6 @@ struct MissingKey {
   const char* what;
 };
 constexpr MissingKey kMissingKeys[] = {
-    {"proxy", "is LiteFS's HTTP proxy, which liblitefs does not have yet"},
     {"backup", "is LiteFS's backup client, which liblitefs does not have yet"},
     {"tracing", "is LiteFS's trace log, which liblitefs does not have"},
 };
@@ -56,8 +56,9 @@ class Reader : public ValueReader {
     Setter set;
   };
   static const std::array<Key, 22> kKeys;
-  static constexpr const char* kSections[] = {"fuse",       "data",         "http",        "lease",      "lease.raft",
-                                              "lease.etcd", "lease.consul", "replication", "durability", "log"};
+  static constexpr const char* kSections[] = {"fuse",       "data",       "http",         "lease",
+                                              "lease.raft", "lease.etcd", "lease.consul", "replication",
+                                              "durability", "log",        "proxy"};
 
   Status section(const std::string& prefix, const YamlNode& node) {
     for (const YamlNode::Entry& entry : node.entries) {
@@ -74,7 +75,7 @@ class Reader : public ValueReader {
   Status one(const std::string& prefix, const std::string& key, const YamlNode::Entry& entry) {
     const YamlNode& value = entry.value;
     for (const MissingKey& missing : kMissingKeys) {
-      // "proxy:" with nothing in it asks for nothing.
+      // "backup:" with nothing in it asks for nothing.
       if (key == missing.key && value.kind == YamlNode::Kind::kNull) return {};
       if (key == missing.key) {
         return at(entry.line, "", "'" + key + "' " + missing.what);
@@ -98,6 +99,9 @@ class Reader : public ValueReader {
     for (const ClusterKeys::Key& known : ClusterKeys::keys()) {
       if (key == known.name) return value.kind == YamlNode::Kind::kNull ? Status() : (cluster_.*known.set)(key, value);
     }
+    for (const ProxyKeys::Key& known : ProxyKeys::keys()) {
+      if (key == known.name) return value.kind == YamlNode::Kind::kNull ? Status() : (proxy_.*known.set)(key, value);
+    }
     return unknown(prefix, key, entry);
   }
 
@@ -105,6 +109,7 @@ class Reader : public ValueReader {
     std::vector<std::string> names, allowed;
     for (const Key& known : kKeys) names.push_back(known.name);
     for (const ClusterKeys::Key& known : ClusterKeys::keys()) names.push_back(known.name);
+    for (const ProxyKeys::Key& known : ProxyKeys::keys()) names.push_back(known.name);
     for (std::string name : names) {
       if (name.rfind(prefix, 0) != 0) continue;
       name = name.substr(prefix.size());
@@ -298,11 +303,13 @@ class Reader : public ValueReader {
       return at(line_of("log.debug"), "log.debug", "contradicts log.level");
     }
     if (debug_) options_.log_level = LogLevel::kDebug;
+    TRY(proxy_.finish());
     return cluster_.finish();
   }
 
   Options options_;
   ClusterKeys cluster_{*this, options_};
+  ProxyKeys proxy_{*this, options_};
   bool debug_ = false;
 };
 

@@ -18,6 +18,7 @@
 #include "base/result.h"
 #include "config/durability.h"
 #include "config/lease_options.h"
+#include "config/proxy_options.h"
 #include "config/values.h"
 
 namespace litefs {
@@ -99,6 +100,7 @@ struct Options {
   LogLevel log_level = LogLevel::kInfo;
   bool log_timestamps = true;
   ProgramOptions program;
+  ProxyOptions proxy;  // a node in an application runs none
 
   // Run in order once the databases are readable; each but the last must succeed before the next one starts.
   std::vector<ExecCommand> exec;

@@ -199,7 +199,6 @@ TEST_CASE("errors name file, line and key, and what is allowed") {
       {"lease: {hostname: $NOPE}", "litefs.yml:3: lease.hostname: the environment variable NOPE is not set"},
       {"lease: {advertise-url: 'primary:1'}", "litefs.yml:3: lease.advertise-url: 'primary:1' is not a URL"},
       {"lease:\n  consul:\n    url: x", "litefs.yml: lease.type: is missing"},
-      {"proxy:\n  addr: x", "litefs.yml:3: 'proxy' is LiteFS's HTTP proxy, which liblitefs does not have yet"},
       {"backup: {type: x}", "litefs.yml:3: 'backup' is LiteFS's backup client"},
       {"tracing: {path: x}", "litefs.yml:3: 'tracing' is LiteFS's trace log"},
       {"exit-on-error: false", "litefs.yml:3: exit-on-error: false is not supported: litefs always ends"},

@@ -1,0 +1,35 @@
+// What the keys below `proxy` say (lib/config/configuration.md). Thread rule: plain values, any thread.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "env/address.h"
+
+namespace litefs {
+
+struct ProxyOptions {
+  HostPort listen{};
+  HostPort target{};
+  std::vector<std::string> databases{};  // names or globs
+  // Patterns of paths, in which `*` stands for any text.
+  std::vector<std::string> passthrough{};
+  std::vector<std::string> always_forward{};
+  bool fly_replay = false;
+  bool debug = false;
+
+  int64_t primary_wait_ms = 5000;
+  int64_t position_wait_ms = 5000;
+  int64_t target_wait_ms = 30'000;
+  // For these 0 is no limit.
+  int64_t lag_max_ms = 10'000;
+  int64_t read_ms = 0;
+  int64_t read_header_ms = 10'000;
+  int64_t write_ms = 0;
+  int64_t idle_ms = 30'000;
+
+  bool is_wanted() const { return target.port != 0; }
+  bool operator==(const ProxyOptions&) const = default;
+};
+
+}  // namespace litefs
