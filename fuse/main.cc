@@ -61,7 +61,8 @@ MountOptions mount_options_of(const Options& options) {
 }
 
 Result<int> run_node(const Options& options, const Log& log, Signals& signals) {
-  std::unique_ptr<FileSystem> files = posix_file_system();
+  NodeMetrics metrics;
+  std::unique_ptr<FileSystem> files = posix_file_system(&metrics.fsync);
   std::unique_ptr<Clock> clock = system_clock();
   std::unique_ptr<Random> random = system_random();
   const rlimit descriptors = TRY(open_files_limit());
@@ -76,13 +77,14 @@ Result<int> run_node(const Options& options, const Log& log, Signals& signals) {
   const std::chrono::milliseconds predecessor_max =
       on_mount_point == MountPointState::kDeadMount ? kPredecessorMax : std::chrono::milliseconds(0);
   std::unique_ptr<Node> node =
-      TRY(Node::create(NodeEnvironment{*files, *clock, *random, log}, options, predecessor_max));
+      TRY(Node::create(NodeEnvironment{*files, *clock, *random, log, metrics}, options, predecessor_max));
   TRY(take_owner(*files, options));
   TRY(node->open_databases());
   tell_of_hidden_files(*files, options, log);
   auto hooks = std::make_shared<DatabaseHooks>(*node, log);
   std::atomic<bool> mount_ended{false};
   MountOptions mount_options = mount_options_of(options);
+  mount_options.metrics = &metrics;
   mount_options.mounting = [&](uint64_t device) { return node->mounting(device); };
   mount_options.ended = [&] {
     mount_ended = true;

@@ -109,7 +109,7 @@ Status Mount::Core::start() {
   device = TRY(Device::open(Operations::table(), operations.get()));
   operations->attach(*device);
   notifier = std::make_unique<Notifier>(*device, nodes, log);
-  serving = std::make_unique<ServingThreads>(*device, log, options.ended);
+  serving = std::make_unique<ServingThreads>(*device, log, options.ended, options.metrics);
 
   detached = TRY(make_mount({device->fd(), options.fs_name, options.allow_other}));
   TRY(serve());

@@ -20,6 +20,7 @@
 #include <string>
 
 #include "base/log.h"
+#include "base/metrics.h"
 #include "base/result.h"
 #include "fuse/hooks.h"
 #include "fuse/mount_client.h"
@@ -46,6 +47,7 @@ struct MountOptions {
   // Called once, on a serving thread, when somebody else has unmounted or aborted the mount. stop()
   // is still due.
   std::function<void()> ended;
+  NodeMetrics* metrics = nullptr;  // null: requests are not timed
 };
 
 class Mount {

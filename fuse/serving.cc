@@ -22,10 +22,58 @@ bool may_block(uint32_t opcode) {
   }
 }
 
+struct TimedRequest {
+  uint32_t opcode;
+  const char* name;
+};
+// The frequent ones come first. The last stands for all that are not named.
+constexpr TimedRequest kTimedRequests[] = {
+    {FUSE_WRITE, "write"},
+    {FUSE_FSYNC, "fsync"},
+    {FUSE_GETATTR, "getattr"},
+    {FUSE_LOOKUP, "lookup"},
+    {FUSE_OPEN, "open"},
+    {FUSE_FLUSH, "flush"},
+    {FUSE_RELEASE, "release"},
+    {FUSE_READ, "read"},
+    {FUSE_CREATE, "create"},
+    {FUSE_UNLINK, "unlink"},
+    {FUSE_SETATTR, "setattr"},
+    {FUSE_FSYNCDIR, "fsyncdir"},
+    {FUSE_OPENDIR, "opendir"},
+    {FUSE_READDIR, "readdir"},
+    {FUSE_RELEASEDIR, "releasedir"},
+    {FUSE_FORGET, "forget"},
+    {FUSE_BATCH_FORGET, "batch_forget"},
+    {FUSE_RENAME, "rename"},
+    {FUSE_RENAME2, "rename2"},
+    {FUSE_MKDIR, "mkdir"},
+    {FUSE_RMDIR, "rmdir"},
+    {FUSE_STATFS, "statfs"},
+    {FUSE_MKNOD, "mknod"},
+    {FUSE_SYMLINK, "symlink"},
+    {FUSE_LINK, "link"},
+    {FUSE_READLINK, "readlink"},
+    {FUSE_FALLOCATE, "fallocate"},
+    {FUSE_INTERRUPT, "interrupt"},
+    {0, "other"},
+};
+static_assert(std::size(kTimedRequests) <= NodeMetrics::kRequestKindsMax);
+
+Histogram* time_of_requests(NodeMetrics* metrics, uint32_t opcode) {
+  if (!metrics) return nullptr;
+  size_t kind = 0;
+  while (kind + 1 < std::size(kTimedRequests) && kTimedRequests[kind].opcode != opcode) ++kind;
+  return &metrics->fuse[kind].time;
+}
+
 }  // namespace
 
-ServingThreads::ServingThreads(Device& device, const Log& log, std::function<void()> ended)
-    : device_(device), log_(log), ended_(std::move(ended)) {}
+ServingThreads::ServingThreads(Device& device, const Log& log, std::function<void()> ended, NodeMetrics* metrics)
+    : device_(device), log_(log), ended_(std::move(ended)), metrics_(metrics) {
+  if (!metrics_) return;
+  for (size_t kind = 0; kind < std::size(kTimedRequests); ++kind) metrics_->fuse[kind].name = kTimedRequests[kind].name;
+}
 
 Status ServingThreads::start() {
   MutexLock lock(mutex_);
@@ -89,6 +137,7 @@ void ServingThreads::serve() {
     if (size >= static_cast<ssize_t>(sizeof(fuse_in_header))) {
       std::memcpy(&opcode, buffer.data() + offsetof(fuse_in_header, opcode), sizeof opcode);
       go_busy(may_block(opcode));
+      const Timed timed(time_of_requests(metrics_, opcode));
       device_.process(buffer.first(static_cast<size_t>(size)));
       continue;
     }

@@ -14,6 +14,7 @@
 #include <list>
 
 #include "base/log.h"
+#include "base/metrics.h"
 #include "base/mutex.h"
 #include "fuse/device.h"
 #include "fuse/quiet_thread.h"
@@ -26,7 +27,8 @@ inline constexpr size_t kServingThreadsMax = 32;
 class ServingThreads {
  public:
   // `ended` is called on the last thread when the kernel has ended the connection without drain().
-  ServingThreads(Device& device, const Log& log, std::function<void()> ended);
+  // `metrics` may be null.
+  ServingThreads(Device& device, const Log& log, std::function<void()> ended, NodeMetrics* metrics);
 
   // An error: not one thread could be started.
   Status start();
@@ -49,6 +51,7 @@ class ServingThreads {
   Device& device_;
   Log log_;
   std::function<void()> ended_;
+  NodeMetrics* const metrics_;
   Mutex mutex_;
   CondVar changed_;
   std::list<QuietThread> threads_ GUARDED_BY(mutex_);

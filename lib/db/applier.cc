@@ -28,10 +28,23 @@ Status add_to_copy(SnapshotLoad& copy, Pgno pgno, ByteView image, Bytes& piece) 
   return copy.add_pages(piece);
 }
 
+// Readers see these transactions from now on.
+void measure_applied(const DatabaseEnvironment& env, std::span<const TransactionInfo> steps, int64_t began_ns) {
+  if (!env.metrics) return;
+  env.metrics->apply.add_since(began_ns, steps.size());
+  // A record's time is another machine's, and may be any number.
+  constexpr int64_t kAgeMaxMs = 86'400'000;
+  const int64_t now_ms = env.clock.wall_ms();
+  for (const TransactionInfo& step : steps) {
+    env.metrics->commit_to_visible.add((now_ms - std::clamp(step.wall_ms, now_ms - kAgeMaxMs, now_ms)) * 1'000'000);
+  }
+}
+
 }  // namespace
 
 // What one WAL transaction will hold.
 struct Applier::Change {
+  const int64_t began_ns = stopwatch_ns();
   std::vector<TransactionInfo> steps;
   ControlPoint after;
   size_t records = 0;
@@ -280,6 +293,7 @@ Status Applier::publish_change(Change& change) {
     if (pgno <= change.after.size_pages) state_.sums().set(pgno, hash);
   }
   state_.sums().shrink(change.after.size_pages);
+  measure_applied(env_, change.steps, change.began_ns);
   state_.advance(change.after, 0, change.steps);
   return {};
 }

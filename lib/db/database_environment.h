@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/log.h"
+#include "base/metrics.h"
 #include "changelog/change_log.h"
 #include "changelog/commit_batch.h"
 #include "env/clock.h"
@@ -97,6 +98,7 @@ struct DatabaseEnvironment {
   // Testing only: leaves out the drains that lib/README.md section 5 asks for, to show that tests notice.
   bool skip_drains = false;
   uint64_t segment_bytes = 16u << 20;
+  NodeMetrics* metrics = nullptr;  // null: nothing is measured
 };
 
 }  // namespace litefs

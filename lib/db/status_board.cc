@@ -72,6 +72,11 @@ void StatusBoard::set_progress(uint64_t bytes, uint64_t total_bytes) {
   info_.progress_total_bytes = total_bytes;
 }
 
+void StatusBoard::count_commits(uint64_t commits) {
+  MutexLock lock(mutex_);
+  info_.commits += commits;
+}
+
 bool StatusBoard::set_permissions(const Permissions& permissions) {
   MutexLock lock(mutex_);
   return std::exchange(info_.permissions, permissions) != permissions;

@@ -24,6 +24,7 @@ struct DatabaseInfo {
   DatabaseState state = DatabaseState::kOpening;
   std::string detail;
   uint64_t log_bytes = 0;
+  uint64_t commits = 0;                    // made on this node since its start
   std::optional<Permissions> permissions;  // of its file, on a primary; nothing: it has had none
   // Of a load, or of a hashing of the whole file; total 0: none is going on.
   uint64_t progress_bytes = 0;
@@ -46,6 +47,7 @@ class StatusBoard {
   // Is shown beside the state, which stays: empty, or until the next change of state.
   void set_detail(const std::string& text);
   void set_progress(uint64_t bytes, uint64_t total_bytes);
+  void count_commits(uint64_t commits);
   // Whether they were others.
   bool set_permissions(const Permissions& permissions);
   void publish(const ControlState& control, const Position& received, uint64_t log_bytes);

@@ -80,6 +80,7 @@ Status TransactionRecorder::record(const ChangedPages& pages, PageSource& source
     TRY(flush());
     state_.give_id();
   }
+  const int64_t began_ns = stopwatch_ns();
   const RecordHeader header = header_of(pages);
   std::optional<RecordEncoder> encoder;
   std::optional<PageEncoders> encoders;  // of a large record
@@ -130,7 +131,19 @@ Status TransactionRecorder::record(const ChangedPages& pages, PageSource& source
   if (encoders) encoders->flush();
   encoder->finish(after);
   if (group_.id != 0 && !large) TRY(write_in_pieces());
+  measure_capture(began_ns);
   return commit_record(*encoder, header, after, changed, anchor, large);
+}
+
+void TransactionRecorder::measure_capture(int64_t began_ns) {
+  if (batch_.steps.empty()) batch_.began_ns = began_ns;
+  if (env_.metrics) env_.metrics->capture.add_since(began_ns);
+}
+
+void TransactionRecorder::measure_commits() {
+  if (!env_.metrics || batch_.steps.empty()) return;
+  env_.metrics->commit.add_since(batch_.began_ns, batch_.steps.size());
+  state_.status.count_commits(batch_.steps.size());
 }
 
 Status TransactionRecorder::commit_record(RecordEncoder& encoder, const RecordHeader& header, Checksum after,
@@ -200,6 +213,7 @@ Status TransactionRecorder::publish_batch() {
     if (pgno <= batch_.size_pages) state_.sums().set(pgno, hash);
   }
   state_.sums().shrink(batch_.size_pages);
+  measure_commits();
   state_.advance(ControlPoint{batch_.position, batch_.size_pages, batch_.anchor}, batch_.page_size, batch_.steps);
   CommitBatch commits = std::move(batch_.commits);
   commits.after = batch_.position;
@@ -298,6 +312,7 @@ Status TransactionRecorder::record_drop_after(const Position& position) {
   header.origin = env_.node;
   RecordEncoder encoder(codec_, header);
   encoder.finish(Checksum{});
+  measure_capture(stopwatch_ns());
   TRY(commit_record(encoder, header, Checksum{}, {}, WalAnchor(), false));
   TRY(flush());
   TRY(state_.log().sync());

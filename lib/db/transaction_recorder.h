@@ -105,6 +105,7 @@ class TransactionRecorder {
     WalAnchor anchor;
     CommitBatch commits;
     std::vector<TransactionInfo> steps;
+    int64_t began_ns = 0;                     // the capture of the first of them
     std::unordered_map<Pgno, Checksum> sums;  // over the page sums, until the log has the records
     void clear();
   };
@@ -119,6 +120,8 @@ class TransactionRecorder {
   Status commit_record(RecordEncoder& encoder, const RecordHeader& header, Checksum after,
                        const std::vector<std::pair<Pgno, Checksum>>& changed, const WalAnchor& anchor, bool large)
       REQUIRES(capture_mutex);
+  void measure_capture(int64_t began_ns) REQUIRES(capture_mutex);
+  void measure_commits() REQUIRES(capture_mutex);
   Checksum pending_sum(Pgno pgno) REQUIRES(capture_mutex);
 
   CommittedState& state_;

@@ -27,7 +27,7 @@ bool went_elsewhere(Database& database, const Position& now, const Position& wan
 Result<std::unique_ptr<EmbeddedNode>> EmbeddedNode::open(const Options& options, const Log& log, NodeListener& listener,
                                                          const StartContext& context) {
   auto self = std::unique_ptr<EmbeddedNode>(new EmbeddedNode(listener, context.files, options.data_dir + "/db"));
-  const NodeEnvironment environment{self->files_, *self->clock_, *self->random_, log};
+  const NodeEnvironment environment{self->files_, *self->clock_, *self->random_, log, context.metrics};
   self->node_ = TRY(Node::create(environment, options));
   const OtherProcesses others = TRY(context.taken());
   self->node_->set_front_end(self.get());

@@ -31,6 +31,7 @@ class EmbeddedNode final : private FrontEnd {
   // the data directory's path is canonical.
   struct StartContext {
     DeferredCloseFileSystem& files;
+    NodeMetrics& metrics;
     // Called when the node has taken the data directory and the port. An error ends the start.
     std::function<Result<OtherProcesses>()> taken{};
   };

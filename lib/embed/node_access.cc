@@ -96,7 +96,7 @@ NodeAccess::~NodeAccess() {
 
 Status NodeAccess::become_owner() {
   std::shared_ptr<IpcServer> server;
-  EmbeddedNode::StartContext context{files_};
+  EmbeddedNode::StartContext context{files_, metrics_};
   context.taken = [&]() -> Result<EmbeddedNode::OtherProcesses> {
     // An owner that ends in order removes its socket, and a mount removes that of a previous owner. So a socket that is
     // there was left by an owner that was killed.

@@ -87,7 +87,8 @@ class NodeAccess final : private NodeListener {
   Options options_;
   const Log log_;
   NodeListener& listener_;
-  const std::unique_ptr<FileSystem> real_files_ = posix_file_system();
+  NodeMetrics metrics_;
+  const std::unique_ptr<FileSystem> real_files_ = posix_file_system(&metrics_.fsync);
   DeferredCloseFileSystem files_{*real_files_};
   std::unique_ptr<DirectoryUse> directory_;
   CurrentOwner owner_;

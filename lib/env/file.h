@@ -18,6 +18,8 @@
 
 namespace litefs {
 
+class Histogram;
+
 struct FileInfo {
   uint64_t size_bytes = 0;
   uint64_t inode = 0;
@@ -126,8 +128,9 @@ class FileSystem {
 // Writes all of `from` into `to`, which is empty. kIo: it became shorter meanwhile.
 Status copy_content(File& from, File& to);
 
-// The operating system's files. Lives as long as the process needs it; stateless.
-std::unique_ptr<FileSystem> posix_file_system();
+// The operating system's files. Lives as long as the process needs it; stateless. `syncs`, unless it is null, is given
+// the duration of each sync of a file, a mapping or a directory.
+std::unique_ptr<FileSystem> posix_file_system(Histogram* syncs = nullptr);
 
 // The directory part of a path: "." where it has none.
 std::string directory_of(const std::string& path);

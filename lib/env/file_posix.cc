@@ -11,6 +11,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "base/metrics.h"
 #include "env/file.h"
 #include "env/owned_descriptor.h"
 #include "env/process.h"
@@ -75,8 +76,8 @@ FileInfo to_info(const struct stat& st) {
 
 class PosixMapping final : public Mapping {
  public:
-  PosixMapping(void* data, size_t size, std::string path)
-      : data_(data), size_(size), path_(std::move(path)), generation_(fork_generation()) {}
+  PosixMapping(void* data, size_t size, std::string path, Histogram* syncs)
+      : data_(data), size_(size), path_(std::move(path)), generation_(fork_generation()), syncs_(syncs) {}
   PosixMapping(const PosixMapping&) = delete;
   PosixMapping& operator=(const PosixMapping&) = delete;
   ~PosixMapping() override {
@@ -87,6 +88,7 @@ class PosixMapping final : public Mapping {
   uint8_t* data() override { return static_cast<uint8_t*>(data_); }
   size_t size() const override { return size_; }
   Status sync() override {
+    const Timed timed(syncs_);
     if (msync(data_, size_, MS_SYNC) != 0) return errno_error(errno, "sync mapping of " + path_);
     return {};
   }
@@ -96,11 +98,13 @@ class PosixMapping final : public Mapping {
   size_t size_;
   std::string path_;
   const uint32_t generation_;
+  Histogram* const syncs_;
 };
 
 class PosixFile final : public File {
  public:
-  PosixFile(OwnedDescriptor fd, std::string path) : fd_(std::move(fd)), path_(std::move(path)) {}
+  PosixFile(OwnedDescriptor fd, std::string path, Histogram* syncs)
+      : fd_(std::move(fd)), path_(std::move(path)), syncs_(syncs) {}
   PosixFile(const PosixFile&) = delete;
   PosixFile& operator=(const PosixFile&) = delete;
 
@@ -158,6 +162,7 @@ class PosixFile final : public File {
   }
 
   Status sync() override {
+    const Timed timed(syncs_);
     if (retry_on_signal([&] { return fdatasync(fd_.get()); }) != 0) return errno_error(errno, "sync " + path_);
     return {};
   }
@@ -178,7 +183,7 @@ class PosixFile final : public File {
       munmap(p, size);
       return errno_error(error, "keep a mapping of " + path_ + " from forked processes");
     }
-    return std::unique_ptr<Mapping>(new PosixMapping(p, size, path_));
+    return std::unique_ptr<Mapping>(new PosixMapping(p, size, path_, syncs_));
   }
 
   Status try_lock(uint64_t start, uint64_t length, LockKind kind) override {
@@ -225,10 +230,13 @@ class PosixFile final : public File {
 
   OwnedDescriptor fd_;
   std::string path_;
+  Histogram* const syncs_;
 };
 
 class PosixFileSystem final : public FileSystem {
  public:
+  explicit PosixFileSystem(Histogram* syncs) : syncs_(syncs) {}
+
   Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override {
     int flags = O_CLOEXEC | (mode == OpenMode::kReadOnly ? O_RDONLY : O_RDWR);
     if (mode == OpenMode::kCreate) flags |= O_CREAT;
@@ -237,7 +245,7 @@ class PosixFileSystem final : public FileSystem {
         OwnedDescriptor::from([&] { return retry_on_signal([&] { return ::open(path.c_str(), flags, 0644); }); });
     if (fd.get() < 0) return errno_error(errno, "open " + path);
     if (!may_keep_descriptor(fd.get(), DescriptorUse::kNode)) return errno_error(EMFILE, "open " + path);
-    return std::unique_ptr<File>(new PosixFile(std::move(fd), path));
+    return std::unique_ptr<File>(new PosixFile(std::move(fd), path, syncs_));
   }
 
   Result<FileInfo> info(const std::string& path) override {
@@ -295,14 +303,18 @@ class PosixFileSystem final : public FileSystem {
     const OwnedDescriptor fd =
         OwnedDescriptor::from([&] { return ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC); });
     if (fd.get() < 0) return errno_error(errno, "open directory " + path);
+    const Timed timed(syncs_);
     if (fsync(fd.get()) != 0) return errno_error(errno, "sync directory " + path);
     return {};
   }
+
+ private:
+  Histogram* const syncs_;
 };
 
 }  // namespace
 
-std::unique_ptr<FileSystem> posix_file_system() { return std::make_unique<PosixFileSystem>(); }
+std::unique_ptr<FileSystem> posix_file_system(Histogram* syncs) { return std::make_unique<PosixFileSystem>(syncs); }
 
 Status copy_content(File& from, File& to) {
   constexpr size_t kPieceBytes = 1u << 20;

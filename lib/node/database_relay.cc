@@ -2,9 +2,10 @@
 
 namespace litefs {
 
-void DatabaseRelay::set_peers(EventLoop& loop, PeerServer& peers) {
+void DatabaseRelay::set_peers(EventLoop& loop, PeerServer& peers, Histogram& sends) {
   loop_ = &loop;
   peers_ = &peers;
+  sends_ = &sends;
   timer_ = loop.timer([this] { send_commits(); });
 }
 
@@ -33,8 +34,10 @@ void DatabaseRelay::committed(const std::string& name, CommitBatch batch) {
     }
     commits_.erase(name);
   }
-  loop_->post([&peers = *peers_, name, commits = std::make_shared<const CommitBatch>(std::move(batch))] {
+  loop_->post([&peers = *peers_, &sends = *sends_, began_ns = stopwatch_ns(), name,
+               commits = std::make_shared<const CommitBatch>(std::move(batch))] {
     peers.committed(name, commits);
+    sends.add_since(began_ns, commits->records.size());
   });
 }
 

@@ -21,7 +21,7 @@ namespace litefs {
 
 class DatabaseRelay final : public DatabaseObserver, public LockProvider {
  public:
-  void set_peers(EventLoop& loop, PeerServer& peers);
+  void set_peers(EventLoop& loop, PeerServer& peers, Histogram& sends);
   void set_front_end(FrontEnd* front_end) { front_end_ = front_end; }
   // Null: there is none yet, or none any more.
   FrontEnd* front_end() const { return front_end_; }
@@ -54,6 +54,7 @@ class DatabaseRelay final : public DatabaseObserver, public LockProvider {
  private:
   EventLoop* loop_ = nullptr;
   PeerServer* peers_ = nullptr;
+  Histogram* sends_ = nullptr;
   std::atomic<FrontEnd*> front_end_{nullptr};
   NodeWatchers watchers_;
   std::unique_ptr<Timer> timer_;

@@ -45,6 +45,7 @@ Status check_no_litefs(FileSystem& files, const std::string& data_dir) {
 DatabaseEnvironment Node::database_environment(Node& node) {
   DatabaseEnvironment environment{node.env_.files,        node.env_.clock,         node.env_.random, node.env_.log,
                                   node.options_.data_dir, node.node_file_->node(), node.relay_,      node.relay_};
+  environment.metrics = &node.env_.metrics;
   environment.dead_mounts = node.dead_mounts_.get();
   environment.run_later = [&jobs = node.deferred_jobs_](std::function<void()> job) { jobs.post(std::move(job)); };
   environment.locked_elsewhere = !node.options_.fuse_dir.empty();
@@ -151,7 +152,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
     return PeerServer::listen(*loop_, *primary_role_, env_.clock, env_.log, PrimarySessionOptions(),
                               options_.listen.text());
   }));
-  relay_.set_peers(*loop_, *server_);
+  relay_.set_peers(*loop_, *server_, env_.metrics.send);
   address_ = server_->address();
   TRY(make_roles());
   local_server_ = std::make_unique<LocalServer>(*this, env_, threads);

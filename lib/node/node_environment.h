@@ -2,6 +2,7 @@
 #pragma once
 
 #include "base/log.h"
+#include "base/metrics.h"
 #include "env/clock.h"
 #include "env/file.h"
 #include "env/loop.h"
@@ -14,6 +15,7 @@ struct NodeEnvironment {
   Clock& clock;
   Random& random;
   Log log;
+  NodeMetrics& metrics;
 };
 
 // Where the node's jobs run, and where their answers go.

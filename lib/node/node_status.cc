@@ -27,6 +27,7 @@ DatabaseStatus status_of(const DatabaseInfo& info, int64_t now_ns) {
   out.state = info.state;
   out.detail = info.detail;
   out.log_bytes = info.log_bytes;
+  out.commits = info.commits;
   if (info.progress_total_bytes != 0) out.progress = progress_of(info, now_ns);
   return out;
 }

@@ -74,6 +74,7 @@ struct DatabaseStatus {
   // On a replica: what it has not got yet.
   std::optional<int64_t> behind_txids;
   std::optional<int64_t> behind_bytes;
+  uint64_t commits = 0;  // made on this node since its start; for metrics alone
 };
 
 struct PrimaryStatus {

@@ -35,13 +35,15 @@ struct Owner {
     options.candidate = true;
     options.hostname = "here";
     options.listen = HostPort{"127.0.0.1", 0};
-    node = Node::create({*files, *clock, *random, Log(std::make_shared<Sink>(), LogLevel::kError)}, options).value();
+    node = Node::create({*files, *clock, *random, Log(std::make_shared<Sink>(), LogLevel::kError), metrics}, options)
+               .value();
     node->set_front_end(&front_end);
   }
   std::unique_ptr<FileSystem> files = posix_file_system();
   std::unique_ptr<Clock> clock = system_clock();
   std::unique_ptr<Random> random = system_random();
   PlainFrontEnd front_end;
+  NodeMetrics metrics;
   std::unique_ptr<Node> node;
 };
 
