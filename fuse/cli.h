@@ -1,21 +1,7 @@
-// The command line of the program `litefs`: subcommands, flags, help, exit codes.
+// The command line of the program `litefs`. Its commands and flags are in cli_table.cc.
 //
-//   litefs mount [-config FILE] [-no-expand-env] [-- COMMAND [ARG…]]
-//   litefs status [-config FILE | -data DIR] [--json]
-//   litefs lost [-config FILE | -data DIR] [--json]
-//   litefs lost export NAME ID FILE [-config FILE | -data DIR]
-//   litefs import [-config FILE | -data DIR] [-wait DURATION] FILE NAME
-//   litefs export [-config FILE | -data DIR] [--force] NAME FILE
-//   litefs delete [-config FILE | -data DIR] NAME
-//   litefs migrate [-config FILE | -data DIR] [-wait DURATION] FROM
-//   litefs migrate [-config FILE | -data DIR] --to-litefs TO
-//   litefs version
-//   litefs help [COMMAND]
-//
-// Flags have one dash or two, values follow as the next word or after "=". Exit codes: 0 success; 1 it could not be
-// done, with one line "litefs: …" that says why; 2 the command line is wrong, with that line and the usage; 3 `litefs
-// status` found a node that is still starting, whose mount does not serve yet; `litefs mount` ends with its
-// application's exit code. Thread rule: the main thread.
+// Exit codes are 0 for success and those below; `litefs mount` ends with its application's. Thread rule: the main
+// thread.
 #pragma once
 
 #include <functional>
@@ -27,6 +13,10 @@
 #include "fuse/signals.h"
 
 namespace litefs {
+
+inline constexpr int kExitFailure = 1;   // it could not be done; a line "litefs: …" says why
+inline constexpr int kExitUsage = 2;     // the command line is wrong; that line is followed by the usage
+inline constexpr int kExitStarting = 3;  // `litefs status` found a node whose mount does not serve yet
 
 // Starts the node, mounts, runs `exec`, stops again. The value is the exit code; an error is shown as
 // "litefs: cannot start: …". Signals are blocked already.

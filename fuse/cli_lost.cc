@@ -71,4 +71,21 @@ std::string lost_as_json(const LostStates& lost) {
   return json.end_array().end_object().take();
 }
 
+Result<int> lost_command(CliCall& call) {
+  const std::vector<std::string>& words = call.words();
+  if (!words.empty() && words[0] != "export") return call.wrong("unexpected '" + words[0] + "'");
+  if (!words.empty() && words.size() != 4) return call.wrong("lost export needs NAME, ID and FILE");
+  const std::string data_dir = TRY(call.data_dir());
+  std::unique_ptr<FileSystem> files = posix_file_system();
+  if (!words.empty()) {
+    TRY(export_lost_state(*files, data_dir, words[1], words[2], words[3]));
+    call.out() << words[3] << " holds '" << words[1] << "' as it was\n";
+    return 0;
+  }
+  const LostStates states = TRY(list_lost_states(*files, data_dir));
+  call.out() << (call.has("json") ? lost_as_json(states) : lost_as_text(states)) << std::flush;
+  for (const Error& error : states.unreadable) call.err() << "litefs: " << error.message() << std::endl;
+  return states.unreadable.empty() ? 0 : kExitFailure;
+}
+
 }  // namespace litefs

@@ -1,10 +1,11 @@
-// What `litefs lost` prints: the states that a node kept before they were overwritten (db/lost_state.h).
-// Thread rule: pure functions.
+// `litefs lost`: the states that a node kept before they were overwritten (db/lost_state.h).
+// Thread rule: the main thread.
 #pragma once
 
 #include <string>
 
 #include "db/lost_state.h"
+#include "fuse/cli_call.h"
 
 namespace litefs {
 
@@ -14,5 +15,7 @@ std::string lost_as_text(const LostStates& lost);
 // page_size, pages, bytes, image}]}; null for what is not known. diverged_at is the earliest that it can be, and
 // transactions the most.
 std::string lost_as_json(const LostStates& lost);
+
+Result<int> lost_command(CliCall& call);
 
 }  // namespace litefs

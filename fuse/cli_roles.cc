@@ -5,28 +5,32 @@
 #include "node/local_requests.h"
 
 namespace litefs {
+namespace {
 
-Result<std::string> cluster_request_of(const std::vector<std::string>& words, const ClusterFlags& flags) {
+// The line for the node.
+Result<std::string> cluster_request_of(CliCall& call) {
+  const std::vector<std::string>& words = call.words();
   const std::map<std::string, size_t> arguments = {{"list", 0}, {"init", 0},   {"join", 2},
                                                    {"add", 1},  {"remove", 1}, {"recover", 0}};
   const std::string verb = words.empty() ? "" : words[0];
-  const auto wrong = [&](const std::string& why) { return Error(ErrorCode::kInvalid, "cluster " + verb + " " + why); };
-  if (!arguments.contains(verb))
-    return Error(ErrorCode::kInvalid, "cluster takes list, init, join, add, remove or recover");
+  const auto wrong = [&](const std::string& why) { return call.wrong("cluster " + verb + " " + why); };
+  if (!arguments.contains(verb)) return call.wrong("cluster takes list, init, join, add, remove or recover");
   if (words.size() != 1 + arguments.at(verb))
     return wrong("takes " + std::to_string(arguments.at(verb)) + " arguments");
-  if (verb == "recover" && !flags.force) {
+  if (verb == "recover" && !call.has("force")) {
     return wrong("needs --force: make sure first that the other voters are stopped, and stay so");
   }
   const bool adds = verb == "join" || verb == "add";
-  if ((flags.json && verb != "list") || (flags.non_voter && !adds) || (flags.force && verb != "recover")) {
+  if ((call.has("json") && verb != "list") || (call.has("non-voter") && !adds) ||
+      (call.has("force") && verb != "recover")) {
     return wrong("has no such flag");
   }
   std::string line;
   for (const std::string& word : words) line += word + " ";
-  return cluster_request(line + (flags.json ? "json" : flags.non_voter ? "non-voter" : ""));
+  return cluster_request(line + (call.has("json") ? "json" : call.has("non-voter") ? "non-voter" : ""));
 }
 
+// Sends a request that may take a while. Answers what the node says it has done.
 Result<std::string> ask_and_wait(const std::string& request, CommandContext& context) {
   std::string answer;
   const auto take = [&](ByteView bytes) {
@@ -37,5 +41,20 @@ Result<std::string> ask_and_wait(const std::string& request, CommandContext& con
   if (answer.ends_with('\n')) answer.pop_back();
   return answer;
 }
+
+Result<int> ask_and_show(CliCall& call, const std::string& request) {
+  return call.work(call.out(), [&](FileSystem&, CommandContext& context) { return ask_and_wait(request, context); });
+}
+
+}  // namespace
+
+Result<int> promote_command(CliCall& call) { return ask_and_show(call, promote_request(call.has("force"))); }
+
+Result<int> handoff_command(CliCall& call) {
+  if (call.words().size() > 1) return call.wrong("handoff takes one node");
+  return ask_and_show(call, handoff_request(call.words().empty() ? "" : call.words()[0]));
+}
+
+Result<int> cluster_command(CliCall& call) { return ask_and_show(call, TRY(cluster_request_of(call))); }
 
 }  // namespace litefs

@@ -1,16 +1,10 @@
-// The words and flags of `litefs status`. Thread rule: any thread.
+// `litefs status`. Thread rule: the main thread.
 #pragma once
 
-#include <string>
-#include <vector>
-
-#include "base/result.h"
+#include "fuse/cli_call.h"
 
 namespace litefs {
 
-extern const char* const kStatusHelp;
-
-// The request to the node. kInvalid: wrong use.
-Result<std::string> status_request_of(bool json, const std::string& page, const std::vector<std::string>& words);
+Result<int> status_command(CliCall& call);
 
 }  // namespace litefs

@@ -413,7 +413,7 @@ TEST_CASE("lost lists what a node kept, and exports it") {
   CHECK(contains(shell.err, "out.db"));
   CHECK(shell.litefs({"lost", "export", "app.db", "1-2", "x.db", "-data", "data"}) == 1);
   CHECK(shell.litefs({"lost", "export", "app.db", "-data", "data"}) == 2);
-  CHECK(shell.litefs({"lost", "export", "a", "b", "c", "--json"}) == 2);
+  CHECK(shell.litefs({"lost", "export", "a", "b", "c", "d"}) == 2);
   CHECK(shell.litefs({"lost", "other"}) == 2);
 
   shell.write("data/meta/app.db/lost/bad.manifest", "nonsense");

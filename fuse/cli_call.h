@@ -1,0 +1,66 @@
+// One call of a command: its words and flags, read by the command's entry in the table (cli_table.h), and what all
+// commands do with them.
+//
+// Flags have one dash or two; a value follows as the next word or after "=". Thread rule: the main thread.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "env/file.h"
+#include "fuse/cli.h"
+#include "fuse/cli_table.h"
+#include "fuse/command.h"
+
+namespace litefs {
+
+class CliCall {
+ public:
+  CliCall(const CliStreams& streams, const MountFunction& mount) : streams_(streams), mount_(mount) {}
+
+  // Reads what follows the command's name. Every command has the flag "help", at which the reading ends.
+  Status parse(const CliCommand& command, const std::vector<std::string>& args);
+
+  const std::vector<std::string>& words() const { return words_; }
+  // Flags are named without their dashes.
+  bool has(const std::string& flag) const { return flags_.contains(flag); }
+  // The last one that is given; empty where there is none.
+  std::string value(const std::string& flag) const { return has(flag) ? flags_.at(flag).back() : ""; }
+  std::vector<std::string> values(const std::string& flag) const;
+  Result<std::chrono::milliseconds> duration(const std::string& flag, std::chrono::milliseconds otherwise);
+  // A decimal number from 1.
+  Result<uint64_t> count(const std::string& flag, uint64_t otherwise);
+
+  // Makes the error for a command line that is wrong. It is shown with the command's help.
+  Error wrong(const std::string& what);
+  bool is_wrong() const { return is_wrong_; }
+  // wrong() where more than one of the flags is given.
+  Status exclude(const std::vector<std::string>& flags);
+
+  const CliStreams& streams() const { return streams_; }
+  std::ostream& out() const { return streams_.out; }
+  std::ostream& err() const { return streams_.err; }
+  const MountFunction& mount() const { return mount_; }
+
+  // The absolute data directory that -data names, or else the configuration.
+  Result<std::string> data_dir();
+
+  // Runs work that takes its time and is to end in order at a signal. Shows the line that it answers on `shown`.
+  using Work = std::function<Result<std::string>(FileSystem& files, CommandContext& context)>;
+  Result<int> work(std::ostream& shown, const Work& work);
+
+ private:
+  // Reads the flag args[*at], and steps over its value.
+  Status parse_flag(const CliCommand& command, const std::vector<std::string>& args, size_t* at);
+
+  const CliStreams& streams_;
+  const MountFunction& mount_;
+  std::vector<std::string> words_;
+  std::map<std::string, std::vector<std::string>> flags_;
+  bool is_wrong_ = false;
+};
+
+}  // namespace litefs

@@ -1,0 +1,237 @@
+#include "fuse/cli_table.h"
+
+#include "fuse/cli_completion.h"
+#include "fuse/cli_help.h"
+#include "fuse/cli_lost.h"
+#include "fuse/cli_mount.h"
+#include "fuse/cli_roles.h"
+#include "fuse/cli_status.h"
+#include "fuse/cli_transfer.h"
+
+namespace litefs {
+namespace {
+
+constexpr CliTerm kConfigFlag{"-config FILE", "the node's configuration (searched for as in 'litefs mount')"};
+constexpr CliTerm kDataFlag{"-data DIR", "the node's data directory, in place of a configuration"};
+constexpr CliTerm kJsonFlag{"--json", "JSON, for programs"};
+constexpr CliTerm kWaitFlag{"-wait DURATION", "how long to wait for applications that are in the way (30s)"};
+constexpr CliTerm kPatternWord{"NAME", "only this database, or those that a pattern names: 'tenant*'"};
+
+CliCommand mount_entry() {
+  return {.name = "mount",
+          .summary = "run a node: mount the directory and replicate",
+          .forms = {"[-- COMMAND [ARG...]]"},
+          .about = R"(Runs a node in the foreground: mounts fuse.dir, replicates its databases, and ends on
+SIGTERM or SIGINT, unmounting first. Log lines go to standard error.)",
+          .terms = {{"COMMAND ...",
+                     "run this once the databases are readable, in place of the configuration's exec; litefs ends with "
+                     "its exit code"},
+                    {"-config FILE",
+                     "the configuration; without it the first of ./litefs.yml, ~/litefs.yml and /etc/litefs.yml"},
+                    {"-no-expand-env", "leave $NAME and ${NAME} in the configuration as they are"}},
+          .notes = R"(A first litefs.yml for the primary; on a replica candidate is false, and advertise-url is
+the primary's on both:
+
+  fuse:
+    dir: /litefs                 # where applications open their databases
+  data:
+    dir: /var/lib/litefs         # where litefs keeps them
+  lease:
+    type: static
+    candidate: true
+    advertise-url: http://primary-host:20202)",
+          .takes = CliCommand::Takes::kProgram,
+          .run = mount_command};
+}
+
+CliCommand status_entry() {
+  return {.name = "status",
+          .summary = "show what the running node does",
+          .forms = {"[NAME]"},
+          .about = R"(Asks the node that runs on this machine for its role, its databases with position and lag,
+and the nodes connected to it. Ends with 0 once its mount serves and, on a replica, has what the primary has;
+with 3 until then, or while the primary refuses the replica; with 1 when no node runs.
+
+Of more than 40 databases it shows a summary, and those that need a look.)",
+          .terms = {kPatternWord,
+                    {"-page N", "40 of all databases, by name"},
+                    kConfigFlag,
+                    kDataFlag,
+                    {"--json", "JSON, for programs: of all databases"}},
+          .run = status_command};
+}
+
+CliCommand lost_entry() {
+  return {.name = "lost",
+          .summary = "list and export overwritten states that only this node had",
+          .forms = {"", "export NAME ID FILE"},
+          .about = R"(When a node's database has gone another way than its primary's, the node keeps the state
+that it had before it takes the primary's. 'lost' lists those states; 'export' writes one of them to a new
+SQLite database. The node may run or not.)",
+          .terms = {{"export NAME ID FILE",
+                     "write the state ID of the database NAME, as listed, to FILE, which must not exist"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kJsonFlag},
+          .notes = R"(Nothing is removed by itself: delete DATA/meta/NAME/lost/ID.* when you need it no more.)",
+          .run = lost_command};
+}
+
+CliCommand import_entry() {
+  return {.name = "import",
+          .summary = "make a SQLite file the content of a database",
+          .forms = {"FILE NAME", "-name NAME FILE"},
+          .about = R"(Makes the SQLite database FILE the content of the database NAME, on the primary, as one
+transaction that replicas get like any other. NAME is made, or replaced as a whole; its journal mode stays, and
+a new one gets FILE's. FILE may be - for standard input. It is checked first (PRAGMA integrity_check) and never
+changed; a -wal or -journal beside it is taken into account.
+
+Applications may have NAME open. In WAL, readers keep their snapshot and then see the new content, and only a
+writer is waited for; in the other modes readers too. Where the page size differs and NAME is in WAL, nobody
+else may have it open.)",
+          .terms = {{"-name NAME", "the database, as LiteFS takes it"}, kWaitFlag, kConfigFlag, kDataFlag},
+          .run = import_command};
+}
+
+CliCommand export_entry() {
+  return {.name = "export",
+          .summary = "copy a database, as of one moment, to a SQLite file",
+          .forms = {"NAME FILE", "-name NAME FILE"},
+          .about = R"(Copies the database NAME to FILE, a plain SQLite file, in the state of one position, which
+is printed (TXID/CHECKSUM). Runs on the primary and on replicas; applications go on meanwhile. FILE may be - for
+standard output.)",
+          .terms = {{"--force", "replace FILE if it exists"},
+                    {"-name NAME", "the database, as LiteFS takes it; as there, FILE is replaced if it exists"},
+                    kConfigFlag,
+                    kDataFlag},
+          .run = export_command};
+}
+
+CliCommand delete_entry() {
+  return {.name = "delete",
+          .summary = "delete a database, here and on the replicas",
+          .forms = {"NAME"},
+          .about = R"(Deletes the database NAME, on the primary and so on every node. Nobody may have it open:
+who has is named. It works for a database that is stopped, too.)",
+          .terms = {kConfigFlag, kDataFlag},
+          .run = delete_command};
+}
+
+CliCommand migrate_entry() {
+  return {
+      .name = "migrate",
+      .summary = "bring in a LiteFS data directory, or write one",
+      .forms = {"DIR", "--to-litefs DIR"},
+      .about = R"(Brings in every database of DIR, the data directory of a LiteFS that does not run, as
+LiteFS committed it last; or makes DIR, a data directory for LiteFS, of the databases of the running node. What
+LiteFS has written is never changed. Each database is checked, and is in as a whole or not at all. This can be
+run again: what is there already is left alone.
+
+The node may run, on the primary, with a mount; where none runs, the next start takes the databases up. Stop the
+applications before you change over.)",
+      .terms = {{"--to-litefs DIR", "write this directory, which must not exist"}, kWaitFlag, kConfigFlag, kDataFlag},
+      .run = migrate_command};
+}
+
+CliCommand promote_entry() {
+  return {.name = "promote",
+          .summary = "make the replica of this machine the primary",
+          .forms = {""},
+          .about = R"(Makes the replica of this machine the primary, while applications go on using its
+databases. It asks the primary for a handoff, so that nothing is lost.
+
+Where the primary has died, or cannot be reached, --force goes on from what this node and those that answer
+have. When the former primary comes back it follows this node. What it alone has is kept there ('litefs lost').
+
+With the static lease the nodes remember this until lease.candidate or lease.advertise-url is changed.)",
+          .terms = {{"--force", "also where another node may have committed more than this one has"},
+                    kConfigFlag,
+                    kDataFlag},
+          .takes = CliCommand::Takes::kNothing,
+          .run = promote_command};
+}
+
+CliCommand handoff_entry() {
+  return {.name = "handoff",
+          .summary = "make another node the primary in place of this machine's",
+          .forms = {"[NODE]"},
+          .about = R"(Makes another node the primary in place of this machine's. Writes pause until it has
+everything; connections stay open. Where a transaction does not end within 5 seconds, this node stays the
+primary.)",
+          .terms = {{"NODE", "its host name, URL or id; without it any candidate that has caught up"},
+                    kConfigFlag,
+                    kDataFlag},
+          .run = handoff_command};
+}
+
+CliCommand cluster_entry() {
+  return {
+      .name = "cluster",
+      .summary = "show and change the nodes that elect the primary",
+      .forms = {"COMMAND"},
+      .about = R"(Shows and changes the nodes that elect the primary. The node of this machine must run.)",
+      .terms =
+          {{"list", "the members, and the cluster's id"},
+           {"init", "begin a cluster with this node as its only voter"},
+           {"join URL CLUSTER-ID", "join the cluster of the node at URL"},
+           {"add URL", "take in the node that runs at URL, or change its vote"},
+           {"remove NODE", "by host name, URL or id; it may be dead"},
+           {"recover --force",
+            "where a majority is lost for good: make this node the only voter. What the others alone had may be lost"},
+           {"--non-voter", "for join and add: the node has no vote"},
+           {"--force", "for recover: the other voters are stopped, and stay so"},
+           kConfigFlag,
+           kDataFlag,
+           kJsonFlag},
+      .notes = R"(Nodes that have lease.raft.peers need neither init nor join. With etcd and Consul there
+are list and remove alone.)",
+      .run = cluster_command};
+}
+
+CliCommand completion_entry() {
+  return {.name = "completion",
+          .summary = "print a shell's script that completes these commands",
+          .forms = {"SHELL"},
+          .about = R"(Prints a script that completes commands, flags and the names of databases. 'meson install'
+puts the three where shells look for them.)",
+          .terms = {{"bash", "source <(litefs completion bash)"},
+                    {"zsh", "source <(litefs completion zsh), after compinit"},
+                    {"fish", "litefs completion fish | source"}},
+          .run = completion_command};
+}
+
+CliCommand version_entry() {
+  return {.name = "version",
+          .summary = "print the version",
+          .forms = {""},
+          .about = R"(Prints the version.)",
+          .terms = {kJsonFlag},
+          .takes = CliCommand::Takes::kNothing,
+          .run = version_command};
+}
+
+CliCommand help_entry() {
+  return {.name = "help",
+          .summary = "show this, or with a command's name its flags",
+          .forms = {"[COMMAND]"},
+          .about = R"(Lists the commands, or explains one.)",
+          .terms = {{"-man DIR", "write the man pages of all commands into DIR instead"}},
+          .run = help_command};
+}
+
+}  // namespace
+
+std::vector<CliCommand> cli_commands() {
+  return {mount_entry(),      status_entry(),  lost_entry(),    import_entry(),  export_entry(),
+          delete_entry(),     migrate_entry(), promote_entry(), handoff_entry(), cluster_entry(),
+          completion_entry(), version_entry(), help_entry()};
+}
+
+Result<CliCommand> find_cli_command(const std::string& name) {
+  for (const CliCommand& command : cli_commands()) {
+    if (command.name == name) return command;
+  }
+  return Error(ErrorCode::kInvalid, "unknown command '" + name + "'");
+}
+
+}  // namespace litefs
