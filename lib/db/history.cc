@@ -27,13 +27,23 @@ Result<bool> History::was_at(const Position& position) {
   return past_.has(position);
 }
 
-bool History::contradicts(const Position& position) {
+std::optional<LogEntryInfo> History::find(TxId txid) {
   const std::shared_ptr<ChangeLog> log = state_.log_to_read();
-  if (!log) return false;
+  if (!log) return std::nullopt;
   // While it is cut or trimmed an entry may be in the way of it.
-  const Result<std::optional<LogEntryInfo>> entry = log->find(position.txid);
-  return entry.ok() && entry.value() && entry.value()->position.txid == position.txid &&
-         entry.value()->position.checksum != position.checksum;
+  const Result<std::optional<LogEntryInfo>> entry = log->find(txid);
+  return entry.ok() ? entry.value() : std::nullopt;
+}
+
+bool History::contradicts(const Position& position) {
+  const std::optional<LogEntryInfo> entry = find(position.txid);
+  return entry && entry->position.txid == position.txid && entry->position.checksum != position.checksum;
+}
+
+bool History::went_elsewhere(const Position& now, const Position& wanted) {
+  if (now.txid < wanted.txid) return true;
+  if (wanted.checksum.value == 0) return false;
+  return now.txid == wanted.txid ? now.checksum != wanted.checksum : contradicts(wanted);
 }
 
 void History::hold(uint64_t key, TxId after) {

@@ -2,7 +2,7 @@
 //
 // The log is held for those who read it: trim() keeps what a reader has not had yet, up to a bound.
 //
-// Thread rule: any thread. contradicts(), hold() and release() never wait for the capture mutex; the others do.
+// Thread rule: any thread. read_after(), oldest(), was_at() and trim() wait for the capture mutex; the others never do.
 #pragma once
 
 #include <memory>
@@ -27,6 +27,11 @@ class History {
   // Whether the log tells that this database, with this TXID, stood elsewhere. Epochs are not compared. It takes the
   // reading of a segment's envelopes.
   bool contradicts(const Position& position);
+  // Whether this database, which is at `now` and not before `wanted`, has never been at `wanted`. A checksum of 0 there
+  // stands for any.
+  bool went_elsewhere(const Position& now, const Position& wanted);
+  // The log's entry that holds a TXID, where it can be read.
+  std::optional<LogEntryInfo> find(TxId txid);
 
   // Keeps the log's entries after this TXID through retention, until released by the same key.
   void hold(uint64_t key, TxId after);

@@ -57,6 +57,7 @@ void HttpExchange::begin(ResponseHead head, BodyLength body_bytes) {
   if (is_over()) return;
   CHECK(!has_begun_);
   has_begun_ = true;
+  for (HttpHeader& header : added_.all) head.headers.all.push_back(std::move(header));
   if (head.status == 101) {
     CHECK(request_.wants_upgrade);
     is_tunnel_ = true;

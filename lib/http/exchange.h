@@ -36,6 +36,8 @@ class HttpExchange {
   void pause_body() { is_paused_ = true; }
   void resume_body();
 
+  // For the response, whichever it will be.
+  void add_header(std::string name, std::string value) { added_.add(std::move(name), std::move(value)); }
   // A whole response.
   void respond(ResponseHead head, std::string_view body);
   void respond(int status, std::string content_type, std::string_view body);
@@ -71,6 +73,7 @@ class HttpExchange {
   HttpConnection* connection_;
   RequestHead request_;
   const std::string peer_;
+  HttpHeaders added_;
   Callbacks callbacks_;
   BodyLength bytes_to_write_;
   bool keeps_alive_;

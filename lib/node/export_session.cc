@@ -4,16 +4,10 @@
 
 namespace litefs {
 
-struct ExportSession::Work {
-  std::shared_ptr<Database> database;
-  uint64_t hold = 0;
-  std::unique_ptr<ExportSource> source;
-
-  Result<Bytes> next() {
-    if (!source) source = TRY(ExportSource::open(database, hold));
-    return source->next();
-  }
-};
+Result<Bytes> ExportWork::next() {
+  if (!source_) source_ = TRY(ExportSource::open(database_, hold_));
+  return source_->next();
+}
 
 ExportSession::ExportSession(const NodeThreads& threads, std::unique_ptr<Stream> stream)
     : threads_(threads), stream_(std::move(stream)) {}
@@ -21,9 +15,7 @@ ExportSession::ExportSession(const NodeThreads& threads, std::unique_ptr<Stream>
 std::shared_ptr<ExportSession> ExportSession::start(const NodeThreads& threads, std::unique_ptr<Stream> stream,
                                                     std::shared_ptr<Database> database, uint64_t hold) {
   std::shared_ptr<ExportSession> session(new ExportSession(threads, std::move(stream)));
-  session->work_ = std::make_shared<Work>();
-  session->work_->database = std::move(database);
-  session->work_->hold = hold;
+  session->work_ = std::make_shared<ExportWork>(std::move(database), hold);
   std::weak_ptr<ExportSession> weak = session;
   auto go_on = [weak] {
     if (std::shared_ptr<ExportSession> self = weak.lock()) self->pump();

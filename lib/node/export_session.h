@@ -13,6 +13,18 @@
 
 namespace litefs {
 
+// An ExportSource that is opened by its first use, which may be kBusy like any other. For one worker at a time.
+class ExportWork {
+ public:
+  ExportWork(std::shared_ptr<Database> database, uint64_t hold) : database_(std::move(database)), hold_(hold) {}
+  Result<Bytes> next();
+
+ private:
+  const std::shared_ptr<Database> database_;
+  const uint64_t hold_;
+  std::unique_ptr<ExportSource> source_;
+};
+
 class ExportSession : public std::enable_shared_from_this<ExportSession> {
  public:
   static constexpr size_t kQueueBytesMax = 2u << 20;
@@ -27,8 +39,6 @@ class ExportSession : public std::enable_shared_from_this<ExportSession> {
   bool ended() const { return !stream_->is_open(); }
 
  private:
-  struct Work;  // what the workers use
-
   ExportSession(const NodeThreads& threads, std::unique_ptr<Stream> stream);
   void pump();
   void take(Result<Bytes> frames);
@@ -36,7 +46,7 @@ class ExportSession : public std::enable_shared_from_this<ExportSession> {
   NodeThreads threads_;
   std::unique_ptr<Stream> stream_;
   std::unique_ptr<Timer> retry_;
-  std::shared_ptr<Work> work_;
+  std::shared_ptr<ExportWork> work_;
   int64_t busy_since_ms_ = 0;  // 0: it is not
   bool working_ = false;
   bool greeted_ = false;

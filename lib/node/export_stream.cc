@@ -37,6 +37,11 @@ Result<std::unique_ptr<ExportSource>> ExportSource::open(std::shared_ptr<Databas
   return source;
 }
 
+Status ExportSource::check_shown(Database& database) {
+  if (!database.exists() || database.shown() || database.state() == DatabaseState::kStopped) return {};
+  return Error(ErrorCode::kBusy, "'" + database.name() + "' is not known to be as on the primary yet");
+}
+
 ExportSource::~ExportSource() { database_->history().release(hold_); }
 
 Bytes ExportSource::failure(const Error& error) {

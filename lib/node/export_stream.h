@@ -41,6 +41,8 @@ class ExportSource {
   // `hold` keeps the log's records for this copy, by a key of its own. kNotFound: the
   // database has no content.
   static Result<std::unique_ptr<ExportSource>> open(std::shared_ptr<Database> database, uint64_t hold);
+  // kBusy: a replica keeps this database from its applications, and so from exports.
+  static Status check_shown(Database& database);
   ~ExportSource();
   ExportSource(const ExportSource&) = delete;
   ExportSource& operator=(const ExportSource&) = delete;

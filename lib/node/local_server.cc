@@ -68,9 +68,9 @@ void LocalServer::answer(Stream* program, const std::string& line, const std::we
   } else if (request.value().kind != LocalRequest::Kind::kExport) {
     return start_task(program, [&](Done done) { ask_roles(request.value(), std::move(done)); });
   } else if (std::shared_ptr<Database> database = node_.store().find(request.value().argument)) {
-    const bool hidden = database->exists() && !database->shown() && database->state() != DatabaseState::kStopped;
-    if (!hidden) return start_export(program, std::move(database));
-    reply = local_error(Error(ErrorCode::kBusy, "'" + database->name() + "' is not known to be as on the primary yet"));
+    const Status shown = ExportSource::check_shown(*database);
+    if (shown.ok()) return start_export(program, std::move(database));
+    reply = local_error(shown.error());
   } else {
     reply = local_error(Error(ErrorCode::kNotFound, "there is no database '" + request.value().argument + "'"));
   }

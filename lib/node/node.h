@@ -151,6 +151,8 @@ class Node {
   // Milliseconds behind the primary; 0 on the primary, nothing while unknown.
   std::optional<int64_t> lag_ms() { return roles_->lag_ms(); }
   NodeStatus status();
+  // What status() has of one database, if anything.
+  std::optional<DatabaseStatus> database_status(const std::shared_ptr<Database>& database);
   // As status(), for the loop's thread.
   NodeStatus status_on_loop();
   // For the loop's thread.
@@ -183,7 +185,8 @@ class Node {
     return reserve_.lend([&] { return dead_mounts_->add(mounted_device_, !writable); });
   }
   void begins_capture(const std::shared_ptr<Database>& database);
-  void add_databases(NodeStatus& status, const ReplicaRole* replica);
+  void add_databases(NodeStatus& status, const std::vector<std::shared_ptr<Database>>& databases,
+                     const ReplicaRole* replica);
 
   const NodeEnvironment env_;
   const Options options_;

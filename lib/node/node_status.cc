@@ -76,6 +76,13 @@ NodeStatus Node::status() {
   return status;
 }
 
+std::optional<DatabaseStatus> Node::database_status(const std::shared_ptr<Database>& database) {
+  NodeStatus status;
+  access_.run([&] { add_databases(status, {database}, role() == NodeRole::kReplica ? roles_->replica() : nullptr); });
+  if (status.databases.empty() || status.databases[0].name != database->name()) return std::nullopt;
+  return status.databases[0];
+}
+
 NodeStatus Node::status_on_loop() {
   NodeStatus status;
   status.version = litefs_version();
@@ -100,7 +107,7 @@ NodeStatus Node::status_on_loop() {
     if (address_check_) status.detail = address_check_->trouble();
   }
   if (status.detail.empty()) status.detail = roles_->trouble();
-  add_databases(status, replica);
+  add_databases(status, store_.all(), replica);
   for (const ReplicaStatus& peer : server_->status()) status.peers.push_back(peer_of(peer));
   status.rejected = list_rejected_files(env_.files, options_.data_dir);
   return status;
@@ -115,11 +122,12 @@ LeaseStatus Node::lease_status() {
           .fallbacks = commits_.fallbacks()};
 }
 
-void Node::add_databases(NodeStatus& status, const ReplicaRole* replica) {
+void Node::add_databases(NodeStatus& status, const std::vector<std::shared_ptr<Database>>& databases,
+                         const ReplicaRole* replica) {
   const int64_t now_ns = env_.clock.monotonic_ns();
   std::map<std::string, std::string> troubles;
   if (replica) troubles = replica->troubles();
-  for (const std::shared_ptr<Database>& database : store_.all()) {
+  for (const std::shared_ptr<Database>& database : databases) {
     const DatabaseInfo info = database->info();
     const auto trouble = troubles.extract(info.name);
     const bool is_there =
