@@ -38,7 +38,7 @@ subdir('vfs')
 version_parts = meson.project_version().split('.')
 liblitefs = both_libraries('litefs',
   link_whole: [base_lib, env_lib, config_lib, changelog_lib, sqlite_room_lib, db_lib, repl_lib, lease_lib, node_lib,
-               embed_lib, vfs_lib],
+               http_lib, web_lib, embed_lib, vfs_lib],
   dependencies: [raft_dep, sqlite_library_dep, threads_dep, uv_dep, xxhash_dep, yaml_dep, zstd_dep], link_language: 'cpp',
   link_args: '-Wl,--version-script=' + (meson.current_source_dir() / 'lib/litefs.map'),
   link_depends: 'lib/litefs.map',

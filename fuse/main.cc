@@ -8,9 +8,11 @@
 #include "fuse/cli.h"
 #include "fuse/database_hooks.h"
 #include "fuse/exec.h"
+#include "fuse/import_process.h"
 #include "fuse/mount.h"
 #include "fuse/mount_point.h"
 #include "node/node.h"
+#include "web/web_service.h"
 
 namespace litefs {
 namespace {
@@ -78,6 +80,7 @@ Result<int> run_node(const Options& options, const Log& log, Signals& signals) {
       on_mount_point == MountPointState::kDeadMount ? kPredecessorMax : std::chrono::milliseconds(0);
   std::unique_ptr<Node> node =
       TRY(Node::create(NodeEnvironment{*files, *clock, *random, log, metrics}, options, predecessor_max));
+  auto web = std::make_unique<WebService>(*node, std::bind_front(import_by_process, options.data_dir));
   TRY(take_owner(*files, options));
   TRY(node->open_databases());
   tell_of_hidden_files(*files, options, log);
@@ -115,6 +118,7 @@ Result<int> run_node(const Options& options, const Log& log, Signals& signals) {
   }
 
   if (mount_ended) log.error("the mount was taken away; stopping");
+  web.reset();
   node->stop();
   node->set_front_end(nullptr);
   Status stopped = mount->stop();

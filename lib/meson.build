@@ -11,6 +11,7 @@ subdir('db')
 subdir('repl')
 subdir('lease')
 subdir('node')
+subdir('web')
 subdir('embed')
 
 install_headers('include/litefs/litefs.h', 'include/litefs/litefs.hpp', subdir: 'litefs')

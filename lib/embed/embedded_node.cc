@@ -14,14 +14,6 @@ Error no_database(const std::string& name) {
   return Error(ErrorCode::kNotFound, "this node has no database '" + name + "'");
 }
 
-// Whether a database that is at `now`, which is not before `wanted`, has never been at `wanted`: its history is another
-// one.
-bool went_elsewhere(Database& database, const Position& now, const Position& wanted) {
-  if (now.txid < wanted.txid) return true;
-  if (wanted.checksum.value == 0) return false;
-  return now.txid == wanted.txid ? now.checksum != wanted.checksum : database.history().contradicts(wanted);
-}
-
 }  // namespace
 
 Result<std::unique_ptr<EmbeddedNode>> EmbeddedNode::open(const Options& options, const Log& log, NodeListener& listener,
@@ -29,6 +21,7 @@ Result<std::unique_ptr<EmbeddedNode>> EmbeddedNode::open(const Options& options,
   auto self = std::unique_ptr<EmbeddedNode>(new EmbeddedNode(listener, context.files, options.data_dir + "/db"));
   const NodeEnvironment environment{self->files_, *self->clock_, *self->random_, log, context.metrics};
   self->node_ = TRY(Node::create(environment, options));
+  self->web_.emplace(*self->node_);
   const OtherProcesses others = TRY(context.taken());
   self->node_->set_front_end(self.get());
   TRY(self->node_->open_databases(others.clients || others.orphans));
@@ -66,8 +59,13 @@ bool EmbeddedNode::has_users() {
 
 EmbeddedNode::~EmbeddedNode() {
   if (!node_) return;
-  node_->stop();
+  stop();
   node_->set_front_end(nullptr);
+}
+
+void EmbeddedNode::stop() {
+  web_.reset();
+  node_->stop();
 }
 
 void EmbeddedNode::cancel_waits() {
@@ -184,7 +182,7 @@ Status EmbeddedNode::wait_position(const std::string& name, const Position& want
     Position target = wanted;
     if (target.epoch.value == 0) target.epoch = now.epoch;
     const bool passed = database && !now.before(target);
-    if (passed && elsewhere != now && !went_elsewhere(*database, now, target)) return {};
+    if (passed && elsewhere != now && !database->history().went_elsewhere(now, target)) return {};
     if (passed) elsewhere = now;
     // A replica with another history is put right by its primary, so it is waited for.
     if ((passed && node_->is_primary()) || !wait_change(seen, until)) {

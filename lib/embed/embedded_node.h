@@ -15,6 +15,7 @@
 #include "embed/node_listener.h"
 #include "env/deferred_close.h"
 #include "node/node.h"
+#include "web/web_service.h"
 
 namespace litefs {
 
@@ -46,6 +47,8 @@ class EmbeddedNode final : private FrontEnd {
 
   // From here on every wait ends with kCancelled.
   void cancel_waits();
+  // Node::stop(), and what has to end before.
+  void stop();
   // Whether any process has this database's -shm mapped.
   Result<bool> index_in_use(const std::string& name);
 
@@ -94,6 +97,7 @@ class EmbeddedNode final : private FrontEnd {
   const std::unique_ptr<Clock> clock_ = system_clock();
   const std::unique_ptr<Random> random_ = system_random();
   std::unique_ptr<Node> node_;
+  std::optional<WebService> web_;
 
   Mutex mutex_;
   CondVar changed_ GUARDED_BY(mutex_);

@@ -79,7 +79,7 @@ void NodeAccess::end() {
   if (owner.node) owner.node->cancel_waits();
   // From here on this process's clients wait for the next owner.
   if (std::shared_ptr<IpcServer> server = this->server()) server->stop();
-  if (owner.node) owner.node->node().stop();
+  if (owner.node) owner.node->stop();
 }
 
 NodeAccess::~NodeAccess() {

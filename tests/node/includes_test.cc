@@ -15,8 +15,8 @@ namespace {
 namespace fs = std::filesystem;
 
 // Bottom up. A room may include itself and what stands before it.
-const std::vector<std::string> kRooms = {"base", "env",  "config", "changelog", "sqlite",
-                                         "db",   "repl", "lease",  "node",      "embed"};
+const std::vector<std::string> kRooms = {"base", "env",   "config", "http",  "changelog", "sqlite", "db",
+                                         "repl", "lease", "node",   "proxy", "web",       "embed"};
 
 // Headers through which a file reaches the operating system or SQLite itself.
 const std::set<std::string> kSystemHeaders = {"dirent.h", "fcntl.h", "netdb.h",  "poll.h", "pthread.h", "signal.h",

@@ -4,3 +4,4 @@ web_settings = {
   'depends': litefs_exe,
   'env': python_env + ['LITEFS_BIN=' + litefs_exe.full_path()],
 }
+test('web-api', python, args: files('api_test.py'), kwargs: web_settings)

@@ -1,0 +1,160 @@
+#include "web/api.h"
+
+#include "node/node.h"
+#include "web/answers.h"
+
+namespace litefs {
+namespace {
+
+constexpr std::string_view kReads = "GET, HEAD";
+constexpr char kOpenApi[] =
+#include <openapi.json.h>
+    ;
+
+// As LiteFS writes ids.
+std::string capital_hex16(uint64_t id) {
+  std::string text = hex16(id);
+  for (char& digit : text) digit = digit >= 'a' ? static_cast<char>(digit - 'a' + 'A') : digit;
+  return text;
+}
+
+bool is_loopback(const std::string& peer) {
+  return peer.starts_with("127.") || peer.starts_with("[::1]") || peer.starts_with("[::ffff:127.");
+}
+
+Status respond_with(HttpExchange& exchange, const char* type, std::string_view body) {
+  exchange.respond(200, type, body);
+  return {};
+}
+
+Status respond_ok(HttpExchange& exchange) { return respond_with(exchange, "text/plain", "OK\n"); }
+
+Status refuse_remote_write(Api&, const HttpExchangePtr&) {
+  return Error(ErrorCode::kUnsupported,
+               "replicas take no writes yet: write on the primary, through the proxy, or by 'litefs run -promote'");
+}
+
+}  // namespace
+
+// A new one goes into openapi.json and README.md, too.
+const Api::Route Api::kRoutes[] = {
+    {"/healthz", kReads, [](Api&, auto& exchange) { return respond_ok(*exchange); }},
+    {"/readyz", kReads, [](Api& api, auto& exchange) { return api.readiness(*exchange); }},
+    {"/info", kReads, [](Api& api, auto& exchange) { return api.info(*exchange); }},
+    {"/status", kReads, [](Api& api, auto& exchange) { return api.status(exchange); }},
+    {"/databases", kReads, [](Api& api, auto& exchange) { return api.databases_.list(exchange); }},
+    {DatabaseApi::kPrefix, kReads, [](Api& api, auto& exchange) { return api.databases_.serve_one(exchange); }},
+    {"/events", kReads, [](Api& api, auto& exchange) { return api.events_.follow(exchange); }},
+    {"/promote", "POST", [](Api& api, auto& exchange) { return api.promote(exchange); }, true},
+    {"/handoff", "POST", [](Api& api, auto& exchange) { return api.hand_off(exchange); }, true},
+    {"/import", "POST", [](Api& api, auto& exchange) { return api.transfers_.begin_import(exchange); }, true},
+    {"/export", kReads, [](Api& api, auto& exchange) { return api.transfers_.begin_export(exchange); }, true},
+    {"/halt", "POST, DELETE", refuse_remote_write},
+    {"/tx", "POST", refuse_remote_write},
+    {"/openapi.json", kReads, [](Api&, auto& exchange) { return respond_with(*exchange, kJsonType, kOpenApi); }},
+};
+
+Api::Api(Node& node, WebThreads& threads, Importer importer)
+    : node_(node),
+      threads_(threads),
+      reporter_(node, threads),
+      databases_(node, threads, reporter_),
+      events_(node, threads),
+      transfers_(node, threads, std::move(importer)) {}
+
+void Api::serve(const HttpExchangePtr& exchange) {
+  exchange->add_header("Litefs-Id", capital_hex16(node_.id().value));
+  if (const uint64_t id = node_.cluster_id()) exchange->add_header("Litefs-Cluster-Id", "LFSC" + capital_hex16(id));
+  std::string_view path = exchange->request().raw_path();
+  if (path.starts_with(DatabaseApi::kPrefix)) path = DatabaseApi::kPrefix;
+  const Route* const route =
+      std::find_if(std::begin(kRoutes), std::end(kRoutes), [path](const Route& each) { return each.path == path; });
+  if (route == std::end(kRoutes)) return exchange->respond_line(404, "404 page not found");
+  const std::vector<std::string_view> methods = split_list(route->methods, ',');
+  if (std::find(methods.begin(), methods.end(), exchange->request().method) == methods.end()) {
+    exchange->add_header("Allow", std::string(route->methods));
+    return exchange->respond_line(405, "method not allowed");
+  }
+  const Status allowed = route->is_control ? check_may_control(*exchange) : Status();
+  if (!allowed.ok()) return exchange->respond_line(403, allowed.error().message());
+  const Status begun = route->serve(*this, exchange);
+  if (!begun.ok()) respond_error(*exchange, begun.error());
+}
+
+Status Api::check_may_control(HttpExchange& exchange) const {
+  // Any site can have its visitors' browsers post to their localhost. Browsers then name the site.
+  if (exchange.request().headers.find("Origin")) return Error(ErrorCode::kInvalid, "a web page may not ask for this");
+  const HttpControl control = node_.options().http_control;
+  if (control == HttpControl::kAll || (control == HttpControl::kLocal && is_loopback(exchange.peer()))) return {};
+  return Error(ErrorCode::kInvalid, "http.control forbids this; run 'litefs' on the node's machine, without -url");
+}
+
+Status Api::info(HttpExchange& exchange) {
+  const bool is_primary = node_.role() == NodeRole::kPrimary;
+  const Options& options = node_.options();
+  JsonWriter json;
+  json.begin_object();
+  if (const uint64_t id = node_.cluster_id()) json.key("clusterID").value("LFSC" + capital_hex16(id));
+  json.key("isPrimary").value(is_primary).key("candidate").value(is_primary || node_.is_configured_candidate());
+  json.key("path").value(options.data_dir).key("primary").begin_object();
+  json.key("hostname").value(is_primary ? options.hostname : node_.primary_hostname());
+  return respond_with(exchange, kJsonType, json.end_object().end_object().take());
+}
+
+Status Api::readiness(HttpExchange& exchange) {
+  const std::optional<int64_t> lag_max_ms = TRY(parameter(exchange, "max-lag", parse_duration_ms));
+  const std::optional<std::string> wanted = exchange.request().query("role");
+  if (wanted && wanted != "primary" && wanted != "replica") {
+    return Error(ErrorCode::kInvalid, "role: is neither primary nor replica");
+  }
+  if (!node_.is_ready()) return Error(ErrorCode::kBusy, "this node is starting; /status says what it waits for");
+  const std::string role = node_role_name(node_.role());
+  if (wanted && wanted != role) return Error(ErrorCode::kBusy, "this node's role is " + role);
+  if (wanted == "primary" && !node_.takes_writes()) return node_.read_only();
+  const std::optional<int64_t> lag_ms = node_.lag_ms();
+  if (!lag_max_ms || (lag_ms && lag_ms <= lag_max_ms)) return respond_ok(exchange);
+  return Error(ErrorCode::kBusy, "this node's lag is " + (lag_ms ? duration_text(*lag_ms) : "not known"));
+}
+
+Status Api::status(const HttpExchangePtr& exchange) {
+  return reporter_.answer(exchange, kJsonType, [&node = node_](const NodeReport& report) {
+    if (node.options().fuse_other_files != OtherFiles::kLocal) return status_json(report.status);
+    NodeStatus status = report.status;
+    status.local_files = count_local_files(node.environment().files, node.options().data_dir);
+    return status_json(status);
+  });
+}
+
+// Never by force, which may lose transactions: that takes the command on the node's machine.
+Status Api::promote(const HttpExchangePtr& exchange) {
+  if (may_be_primary(node_.options())) {
+    node_.requests().promote(false, TRY(begin_role_request(exchange, "handoff failed: ")));
+  } else {
+    exchange->respond_line(409, "not eligible to become primary");
+  }
+  return {};
+}
+
+Status Api::hand_off(const HttpExchangePtr& exchange) {
+  const std::string name = exchange->request().query("nodeID").value_or("");
+  if (name.empty()) return Error(ErrorCode::kInvalid, "invalid node id");
+  const uint64_t id = std::strtoull(name.c_str(), nullptr, 16);
+  node_.requests().hand_off(name == capital_hex16(id) ? hex16(id) : name,
+                            TRY(begin_role_request(exchange, "cannot handoff: ")));
+  return {};
+}
+
+// Answers what is to be called at its end.
+Result<std::function<void(Result<std::string>)>> Api::begin_role_request(const HttpExchangePtr& exchange,
+                                                                         const char* failure) {
+  if (role_requests_ == kRoleRequestsMax) return too_many("changes of the primary");
+  ++role_requests_;
+  const Log& log = node_.environment().log;
+  log.info("change of the primary asked for").kv("request", exchange->request().target).kv("client", exchange->peer());
+  return threads_.reply_to<Result<std::string>>([this, exchange, failure](const Result<std::string>& done) {
+    --role_requests_;
+    done.ok() ? exchange->respond(ResponseHead(), "") : exchange->respond_line(500, failure + done.error().message());
+  });
+}
+
+}  // namespace litefs

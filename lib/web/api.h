@@ -1,0 +1,46 @@
+// The paths of the node's port (lib/web/README.md, openapi.json), and the answers that need no module of their own.
+// Thread rule: the web loop's thread.
+#pragma once
+
+#include "web/database_api.h"
+#include "web/event_feed.h"
+#include "web/transfers.h"
+
+namespace litefs {
+
+class Api {
+ public:
+  Api(Node& node, WebThreads& threads, Importer importer);
+
+  void serve(const HttpExchangePtr& exchange);
+
+ private:
+  struct Route {
+    std::string_view path;
+    std::string_view methods;  // as the header Allow has them
+    // An error is the answer.
+    Status (*serve)(Api& api, const HttpExchangePtr& exchange);
+    bool is_control = false;  // see HttpControl
+  };
+  static const Route kRoutes[];
+  static constexpr size_t kRoleRequestsMax = 8;
+
+  Status check_may_control(HttpExchange& exchange) const;
+  Status info(HttpExchange& exchange);
+  Status readiness(HttpExchange& exchange);
+  Status status(const HttpExchangePtr& exchange);
+  Status promote(const HttpExchangePtr& exchange);
+  Status hand_off(const HttpExchangePtr& exchange);
+  Result<std::function<void(Result<std::string>)>> begin_role_request(const HttpExchangePtr& exchange,
+                                                                      const char* failure);
+
+  Node& node_;
+  WebThreads& threads_;
+  Reporter reporter_;
+  DatabaseApi databases_;
+  EventFeed events_;
+  Transfers transfers_;
+  size_t role_requests_ = 0;  // that are under way
+};
+
+}  // namespace litefs

@@ -1,0 +1,180 @@
+#include "web/transfers.h"
+
+#include "node/export_session.h"
+#include "node/node.h"
+#include "web/answers.h"
+
+namespace litefs {
+namespace {
+
+constexpr size_t kTransferPartBytes = 1u << 20;
+// Keys of holds on a log: replicas count theirs up from 1, and local exports down from the top.
+constexpr uint64_t kFirstTransferHold = uint64_t{1} << 63;
+constexpr const char* kPositionHeader = "Litefs-Position";
+
+}  // namespace
+
+// One transfer's file, which goes with it. For one thread at a time, but for is_abandoned.
+struct Transfers::Spool {
+  Spool(FileSystem& system, std::string database, uint64_t own_number, const std::string& directory)
+      : files(system), name(std::move(database)), number(own_number), path(directory + "/" + std::to_string(number)) {}
+  // SQLite makes the others where it reads a file in WAL mode. The next start removes what stays.
+  ~Spool() {
+    for (const char* suffix : {"-wal", "-shm", ""}) static_cast<void>(files.remove_if_there(path + suffix));
+  }
+
+  Status make(uint64_t expected_bytes) {
+    TRY(files.make_directories(directory_of(path)));
+    const FileInfo directory = TRY(files.info(directory_of(path)));
+    TRY(files.set_owner(directory_of(path), directory.uid, directory.gid, 0700));
+    file = TRY(files.open(path, OpenMode::kCreateNew));
+    return check_room(expected_bytes);
+  }
+
+  Status check_room(uint64_t bytes) {
+    const uint64_t free_bytes = TRY(file->free_bytes());
+    if (free_bytes > kSpareBytes && free_bytes - kSpareBytes >= bytes) return {};
+    return Error(ErrorCode::kNoSpace, "the data directory has " + size_text(free_bytes) +
+                                          " free, which is too little for a copy of '" + name + "'");
+  }
+
+  Status append(ByteView part) {
+    TRY(check_room(part.size()));
+    return file->write_at(std::exchange(size_bytes, size_bytes + part.size()), part);
+  }
+
+  Result<Bytes> read_on() {
+    Bytes part(std::min<uint64_t>(kTransferPartBytes, size_bytes - read_bytes));
+    TRY(file->read_exactly(std::exchange(read_bytes, read_bytes + part.size()), part));
+    return part;
+  }
+
+  FileSystem& files;
+  const std::string name;
+  const uint64_t number;
+  const std::string path;
+  std::unique_ptr<File> file;
+  uint64_t size_bytes = 0;
+  uint64_t read_bytes = 0;
+  std::atomic<bool> is_abandoned{false};  // by its client
+};
+
+Transfers::Transfers(Node& node, WebThreads& threads, Importer importer)
+    : node_(node),
+      threads_(threads),
+      importer_(std::move(importer)),
+      directory_(node.options().data_dir + "/transfer") {
+  FileSystem& files = node.environment().files;
+  const Result<std::vector<std::string>> left = files.list(directory_);
+  if (!left.ok()) return;
+  for (const std::string& name : left.value()) static_cast<void>(files.remove(directory_ + "/" + name));
+}
+
+Result<std::shared_ptr<Transfers::Spool>> Transfers::new_spool(const HttpExchangePtr& exchange) {
+  const std::string name = exchange->request().query("name").value_or("");
+  if (name.empty()) return Error(ErrorCode::kInvalid, "name required");
+  TRY(check_database_name(name));
+  if (node_.role() == NodeRole::kStarting) return Error(ErrorCode::kBusy, "the node is starting");
+  std::erase_if(spools_, [](const std::weak_ptr<Spool>& spool) { return spool.expired(); });
+  if (spools_.size() == kAtOnceMax) return too_many("imports and exports");
+  const auto spool = std::make_shared<Spool>(node_.environment().files, name, next_number_++, directory_);
+  spools_.push_back(spool);
+  exchange->on_gone([spool] { spool->is_abandoned = true; });
+  return spool;
+}
+
+// ---- import ----
+
+Status Transfers::begin_import(const HttpExchangePtr& exchange) {
+  if (!importer_)
+    return Error(ErrorCode::kUnsupported, "this node runs in an application, and has no mount to import by");
+  const std::shared_ptr<Spool> spool = TRY(new_spool(exchange));
+  if (!node_.takes_writes()) return node_.read_only();
+  threads_.work(
+      [spool, bytes = exchange->request().body_bytes] { return spool->make(bytes.value_or(0)); },
+      [=, this](const Status& made) { made.ok() ? receive(exchange, spool) : respond_error(*exchange, made.error()); });
+  return {};
+}
+
+void Transfers::receive(const HttpExchangePtr& exchange, const std::shared_ptr<Spool>& spool) {
+  const auto store = [=, this](ByteView part) {
+    exchange->pause_body();
+    threads_.work([spool, bytes = Bytes(part.begin(), part.end())] { return spool->append(bytes); },
+                  [exchange](const Status& stored) {
+                    stored.ok() ? exchange->resume_body() : respond_error(*exchange, stored.error());
+                  });
+  };
+  exchange->read_body(store, [=, this] { finish_import(exchange, spool); });
+}
+
+void Transfers::finish_import(const HttpExchangePtr& exchange, const std::shared_ptr<Spool>& spool) {
+  node_.environment().log.info("import begins").kv("database", spool->name).kv("client", exchange->peer());
+  threads_.work(
+      [this, spool] {
+        return importer_({spool->path, spool->name, [&] { return spool->is_abandoned || threads_.is_stopping(); }});
+      },
+      [this, exchange, name = spool->name](const Status& imported) {
+        if (!imported.ok()) {
+          node_.environment().log.warning("import failed").kv("database", name).error(imported.error());
+          return exchange->respond_line(500, imported.error().message());
+        }
+        const std::shared_ptr<Database> database = node_.store().find(name);
+        exchange->respond({200, {{{kPositionHeader, position_text(database ? database->position() : Position())}}}},
+                          "");
+      });
+}
+
+// ---- export ----
+
+Status Transfers::begin_export(const HttpExchangePtr& exchange) {
+  const std::shared_ptr<Spool> spool = TRY(new_spool(exchange));
+  const std::shared_ptr<Database> database = node_.store().find(spool->name);
+  if (!database) return database_not_found();
+  TRY(ExportSource::check_shown(*database));
+  threads_.work([=, this] { return copy(database, *spool); },
+                [=, this](const Result<Position>& at) {
+                  if (!at.ok()) return respond_error(*exchange, at.error());
+                  const HttpHeader type{"Content-Type", "application/octet-stream"};
+                  exchange->begin({200, {{type, {kPositionHeader, position_text(at.value())}}}}, spool->size_bytes);
+                  if (exchange->request().method == "HEAD") return exchange->end();
+                  exchange->on_drained([=, this] { send(exchange, spool); });
+                });
+  return {};
+}
+
+Result<Position> Transfers::copy(const std::shared_ptr<Database>& database, Spool& spool) {
+  const DatabaseInfo info = database->info();
+  TRY(spool.make(uint64_t{info.size_pages} * info.page_size));
+  ExportWork source(database, kFirstTransferHold + spool.number);
+  ExportReceiver receiver(spool.files, spool.path);
+  for (int64_t busy_ms = 0; !spool.is_abandoned && !threads_.is_stopping();) {
+    Result<Bytes> next = source.next();
+    if (!next.ok() && next.error().code() == ErrorCode::kBusy && busy_ms < ExportSession::kRetryMaxMs) {
+      std::this_thread::sleep_for(std::chrono::milliseconds(ExportSession::kRetryMs));
+      busy_ms += ExportSession::kRetryMs;
+      continue;
+    }
+    busy_ms = 0;
+    const Bytes frames = TRY(std::move(next));
+    TRY(spool.check_room(frames.size()));
+    TRY(receiver.take(frames));
+    if (!frames.empty()) continue;
+    TRY(receiver.finish());
+    spool.file = TRY(spool.files.open(spool.path, OpenMode::kReadOnly));
+    spool.size_bytes = TRY(spool.file->info()).size_bytes;
+    return receiver.position();
+  }
+  return Error(ErrorCode::kCancelled, "the export is given up");
+}
+
+void Transfers::send(const HttpExchangePtr& exchange, const std::shared_ptr<Spool>& spool) {
+  threads_.work([spool] { return spool->read_on(); },
+                [exchange, spool](Result<Bytes> read) {
+                  if (!read.ok()) return exchange->abort();
+                  const auto part = std::make_shared<const Bytes>(std::move(read).value());
+                  exchange->write(part, *part);
+                  if (spool->read_bytes == spool->size_bytes) exchange->end();
+                });
+}
+
+}  // namespace litefs

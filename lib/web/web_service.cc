@@ -1,0 +1,41 @@
+#include "web/web_service.h"
+
+#include "http/server.h"
+#include "node/node.h"
+#include "web/api.h"
+
+namespace litefs {
+
+struct WebService::Parts {
+  Parts(Node& node, Importer importer)
+      : loop(uv_event_loop(node.environment().log)),
+        threads(*loop),
+        api(node, threads, std::move(importer)),
+        server(*loop, node.environment().log, {}, [this](const HttpExchangePtr& exchange) { api.serve(exchange); }),
+        thread([this] {
+          name_thread("http");
+          loop->run();
+        }) {}
+
+  const std::unique_ptr<EventLoop> loop;
+  WebThreads threads;
+  Api api;
+  HttpServer server;
+  std::thread thread;
+};
+
+WebService::WebService(Node& node, Importer importer)
+    : node_(node), parts_(std::make_unique<Parts>(node, std::move(importer))) {
+  node_.share_port({}, accept_on(*parts_->loop, [this](std::unique_ptr<Stream> stream, ByteView received) {
+                     parts_->server.accept(std::move(stream), received);
+                   }));
+}
+
+WebService::~WebService() {
+  node_.share_port({}, nullptr);
+  parts_->loop->stop();
+  parts_->thread.join();
+  parts_->threads.stop();
+}
+
+}  // namespace litefs

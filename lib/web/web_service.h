@@ -1,0 +1,28 @@
+// Serves the HTTP API (lib/web/README.md) on a node's port, for as long as it lives.
+//
+// Thread rule: the thread that made the node makes it, at any time, and destroys it before Node::stop().
+#pragma once
+
+#include <memory>
+
+#include "web/importer.h"
+
+namespace litefs {
+
+class Node;
+
+class WebService {
+ public:
+  // Without an importer POST /import is answered 501.
+  explicit WebService(Node& node, Importer importer = nullptr);
+  // Ends all connections, and waits for an import to be rolled back.
+  ~WebService();
+
+ private:
+  struct Parts;
+
+  Node& node_;
+  const std::unique_ptr<Parts> parts_;
+};
+
+}  // namespace litefs
