@@ -120,26 +120,38 @@ Status ClusterKeys::keep_coordinator_key(const std::string& key, const YamlNode&
   return {};
 }
 
-Status ClusterKeys::read_coordinator(const std::string& section) {
+Status ClusterKeys::set_coordinator_key(const std::string& key, const YamlNode& value) {
   CoordinatorOptions& coordinator = options_.lease.coordinator;
-  const std::string url = section + ".url", key = section + ".key", ttl = section + ".ttl";
-  for (const auto& [name, value] : coordinator_) {
-    if (name == url) coordinator.urls = TRY(list(name, *value));
-    if (name == key) coordinator.key = TRY(reader_.text(name, *value));
-    if (name == ttl) coordinator.ttl_ms = TRY(reader_.parsed(name, *value, parse_duration_ms));
-    if (name == section + ".lock-delay")
-      coordinator.lock_delay_ms = TRY(reader_.parsed(name, *value, parse_duration_ms));
+  if (key.ends_with(".key")) {
+    coordinator.key = TRY(reader_.text(key, value));
+  } else if (key.ends_with(".lock-delay")) {
+    coordinator.lock_delay_ms = TRY(reader_.parsed(key, value, parse_duration_ms));
+  } else if (key.ends_with(".ttl")) {
+    coordinator.ttl_ms = TRY(reader_.parsed(key, value, parse_duration_ms));
+    const int64_t min_ms = options_.lease.type == LeaseType::kEtcd ? kEtcdTtlMinMs : kConsulTtlMinMs;
+    if (coordinator.ttl_ms >= min_ms && coordinator.ttl_ms <= kTtlMaxMs) return {};
+    return wrong(key, "is not between " + std::to_string(min_ms / 1000) + "s and 24h");
+  } else {
+    coordinator.urls = TRY(list(key, value));
+    for (const std::string& url : coordinator.urls) {
+      // It may hold a password, and is not quoted.
+      if (!url.starts_with("http://") && !url.starts_with("https://"))
+        return wrong(key, "is no http:// or https:// URL");
+    }
   }
-  if (coordinator.urls.empty()) return wrong(url, "is missing; it names the server, as http://host:port");
-  for (const std::string& each : coordinator.urls) {
-    // It may hold a password, and is not quoted.
-    if (!each.starts_with("http://") && !each.starts_with("https://"))
-      return wrong(url, "is no http:// or https:// URL");
+  return {};
+}
+
+void ClusterKeys::read_coordinator(const std::string& section) {
+  for (const auto& [key, value] : coordinator_) {
+    if (key.starts_with(section)) reader_.report(set_coordinator_key(key, *value));
   }
-  if (coordinator.key.empty()) return wrong(key, "is missing; each cluster needs one of its own, as litefs/my-app");
-  const int64_t min_ms = options_.lease.type == LeaseType::kEtcd ? kEtcdTtlMinMs : kConsulTtlMinMs;
-  if (coordinator.ttl_ms >= min_ms && coordinator.ttl_ms <= kTtlMaxMs) return {};
-  return wrong(ttl, "is not between " + std::to_string(min_ms / 1000) + "s and 24h");
+  if (options_.lease.coordinator.urls.empty()) {
+    reader_.report(wrong(section + ".url", "is missing; it names the server, as http://host:port"));
+  }
+  if (options_.lease.coordinator.key.empty()) {
+    reader_.report(wrong(section + ".key", "is missing; each cluster needs one of its own, as litefs/my-app"));
+  }
 }
 
 Status ClusterKeys::set_one(Durability& durability, const std::string& key, const YamlNode& value) {
@@ -184,6 +196,7 @@ Status ClusterKeys::read_rule(const YamlNode& item) {
 }
 
 Status ClusterKeys::check_follower(const std::string& key) {
+  if (reader_.is_wrong("lease.candidate")) return {};
   if (options_.candidate) return wrong(key, "is for a node with lease.candidate: false");
   const std::vector<std::string>& peers = options_.lease.raft.peers;
   const bool votes = std::count(peers.begin(), peers.end(), "http://" + options_.primary.text()) != 0;
@@ -191,21 +204,20 @@ Status ClusterKeys::check_follower(const std::string& key) {
   return wrong(key, "is not for a node of lease.raft.peers: a voter gets all databases, from the primary");
 }
 
-Status ClusterKeys::finish() {
+void ClusterKeys::finish() {
   const LeaseOptions& lease = options_.lease;
-  for (size_t i = 0; rules_ && i < rules_->items.size(); ++i) TRY(read_rule(rules_->items[i]));
-  if (!lease.elects() && options_.durability.has_level(Durability::Level::kQuorum)) {
-    return wrong("durability", kQuorumNeedsVoters);
+  for (size_t i = 0; rules_ && i < rules_->items.size(); ++i) reader_.report(read_rule(rules_->items[i]));
+  if (!lease.elects() && !reader_.is_wrong("lease.type") && options_.durability.has_level(Durability::Level::kQuorum)) {
+    reader_.report(wrong("durability", kQuorumNeedsVoters));
   }
-  if (lease.type == LeaseType::kEtcd) TRY(read_coordinator("lease.etcd"));
-  if (lease.type == LeaseType::kConsul) TRY(read_coordinator("lease.consul"));
+  if (lease.type == LeaseType::kEtcd) read_coordinator("lease.etcd");
+  if (lease.type == LeaseType::kConsul) read_coordinator("lease.consul");
   // Else each node would be a primary by itself.
   if (reader_.line_of("lease.type") == 0 && (!coordinator_.empty() || !lease.raft.peers.empty())) {
-    return wrong("lease.type", "is missing; it says which lease counts: raft, etcd, consul or static");
+    reader_.report(wrong("lease.type", "is missing; it says which lease counts: raft, etcd, consul or static"));
   }
-  if (!options_.filter.takes_all()) TRY(check_follower("lease.databases"));
-  if (!options_.source_url.empty()) TRY(check_follower("replication.source"));
-  return {};
+  if (!options_.filter.takes_all()) reader_.report(check_follower("lease.databases"));
+  if (!options_.source_url.empty()) reader_.report(check_follower("replication.source"));
 }
 
 }  // namespace litefs

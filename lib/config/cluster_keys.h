@@ -18,8 +18,8 @@ class ClusterKeys {
   static const std::vector<Key>& keys();
 
   ClusterKeys(ValueReader& reader, Options& options) : reader_(reader), options_(options) {}
-  // When all keys have been read, and the host's name is known: whether they fit each other.
-  Status finish();
+  // Reports keys that do not fit each other, when all have been read and the host's name is known.
+  void finish();
 
  private:
   Status set_type(const std::string& key, const YamlNode& value);
@@ -36,7 +36,8 @@ class ClusterKeys {
   Result<std::vector<std::string>> list(const std::string& key, const YamlNode& value);
   Status set_one(Durability& durability, const std::string& key, const YamlNode& value);
   Status read_rule(const YamlNode& item);
-  Status read_coordinator(const std::string& section);
+  void read_coordinator(const std::string& section);
+  Status set_coordinator_key(const std::string& key, const YamlNode& value);
   Status check_follower(const std::string& key);
   Error wrong(const std::string& key, const std::string& why) const;
 

@@ -2,141 +2,148 @@
 
 #include <algorithm>
 #include <array>
-#include <filesystem>
-#include <map>
 
 #include "config/cluster_keys.h"
+#include "config/former_keys.h"
+#include "config/program_keys.h"
 #include "config/proxy_keys.h"
+#include "config/variables.h"
 
 namespace litefs {
 namespace {
 
-// Known to LiteFS, and not here yet. A section stands for everything below it.
-struct MissingKey {
-  const char* key;
-  const char* what;
-};
-constexpr MissingKey kMissingKeys[] = {
-    {"backup", "is LiteFS's backup client, which liblitefs does not have yet"},
-    {"tracing", "is LiteFS's trace log, which liblitefs does not have"},
-};
+constexpr const char* kDefaultFuseDir = "/litefs";
+constexpr const char* kDefaultDataDir = "/var/lib/litefs";
 
-// Switches of LiteFS that liblitefs has in one position only: given so they are accepted, else they are errors.
-struct FixedSwitch {
-  const char* key;
-  bool value;
-  const char* why;
-};
-constexpr FixedSwitch kFixedSwitches[] = {
-    {"exit-on-error", true, "litefs always ends when it cannot start"},
-    {"skip-sync", false, "exec always waits until a replica has what its primary has"},
-    {"strict-verify", false, "every page is verified already, and there is no stricter mode"},
-    {"fuse.debug", false, "there is no log of single FUSE requests"},
-    {"data.compress", true, "change records are always compressed"},
-};
+// The default of these, got by a variable that is empty by mistake, makes a second primary or a node without its data.
+bool needs_value(const std::string& key) {
+  return key == "lease.candidate" || key == "lease.type" || key == "data.dir" || key == "fuse.dir";
+}
 
 // It has over 30 functions, as each key has its own.
 class Reader : public ValueReader {
  public:
   using ValueReader::ValueReader;
 
-  Result<Options> read(const YamlNode& root) {
-    if (root.kind != YamlNode::Kind::kNull && root.kind != YamlNode::Kind::kMap) {
-      return at(root.line, "", "the file must hold keys, as in 'fuse:'");
-    }
-    TRY(section("", root));
-    TRY(finish());
-    return std::move(options_);
+  struct Key {
+    const char* name;
+    Status (Reader::*set)(const std::string& key, const YamlNode& value);
+  };
+  static const std::array<Key, 17> kKeys;
+
+  ConfigReport read(const std::string& text) {
+    file_.text = text;
+    if (context_.variable) file_ = expand_file(text, variables());
+    const Result<YamlNode> root = parse_yaml(file_.text, file_name_, file_.source_lines);
+    if (root.ok()) return read_tree(root.value());
+    for (const auto& [line, message] : file_.failures) report(at(line, "", message));
+    report(root.error());
+    return result();
+  }
+
+  ConfigReport read_without_variables(const YamlNode& root) {
+    knows_variables_ = false;
+    return read_tree(root);
   }
 
  private:
-  using Setter = Status (Reader::*)(const std::string& key, const YamlNode& value);
-  struct Key {
-    const char* name;
-    Setter set;
-  };
-  static const std::array<Key, 22> kKeys;
-  static constexpr const char* kSections[] = {"fuse",       "data",       "http",         "lease",
-                                              "lease.raft", "lease.etcd", "lease.consul", "replication",
-                                              "durability", "log",        "proxy"};
-
-  Status section(const std::string& prefix, const YamlNode& node) {
-    for (const YamlNode::Entry& entry : node.entries) {
-      std::string key = prefix + entry.key;
-      auto [first, fresh] = lines_.emplace(key, entry.line);
-      if (!fresh) {
-        return at(entry.line, key, "given twice, first on line " + std::to_string(first->second));
-      }
-      TRY(one(prefix, key, entry));
+  ConfigReport read_tree(const YamlNode& root) {
+    CHECK(!context_.hostname.empty());
+    if (root.kind != YamlNode::Kind::kNull && root.kind != YamlNode::Kind::kMap) {
+      report(at(root.line, "", "the file must hold keys, as in 'fuse:'"));
     }
-    return {};
+    section("", root);
+    report(finish_directories());
+    report(finish_primary());
+    program_.finish();
+    report(proxy_.finish());
+    cluster_.finish();
+    return result();
+  }
+
+  ConfigReport result() {
+    ConfigReport done{file_name_, std::move(options_), std::move(findings_), std::move(values_)};
+    done.sort_findings();
+    return done;
+  }
+
+  void section(const std::string& prefix, const YamlNode& node) {
+    for (const YamlNode::Entry& entry : node.entries) {
+      const std::string key = prefix + as_written(entry.key);
+      auto [first, fresh] = lines_.emplace(key, entry.line);
+      report(fresh ? one(prefix, key, entry)
+                   : at(entry.line, key, "given twice, first on line " + std::to_string(first->second)));
+    }
   }
 
   Status one(const std::string& prefix, const std::string& key, const YamlNode::Entry& entry) {
     const YamlNode& value = entry.value;
-    for (const MissingKey& missing : kMissingKeys) {
-      // "backup:" with nothing in it asks for nothing.
-      if (key == missing.key && value.kind == YamlNode::Kind::kNull) return {};
-      if (key == missing.key) {
-        return at(entry.line, "", "'" + key + "' " + missing.what);
+    const bool is_absent = value.kind == YamlNode::Kind::kNull;
+    if (is_section(key)) {
+      if (value.kind == YamlNode::Kind::kScalar) TRY(text(key, value));  // a variable may be what is wrong
+      if (!is_absent && value.kind != YamlNode::Kind::kMap)
+        return at(entry.line, key, "must hold keys of its own, indented below it");
+      section(key + ".", value);
+      return {};
+    }
+    if (std::find(names_.begin(), names_.end(), key) == names_.end()) return unknown(prefix, key, entry.line);
+    if (is_absent && needs_value(key) && file_.emptied_lines.contains(entry.line)) {
+      return at(entry.line, key, "its variable is empty (${NAME:-text} gives a default)");
+    }
+    // An absent value leaves the default, as in LiteFS.
+    if (is_absent) return {};
+    values_[key] = value.kind == YamlNode::Kind::kScalar ? value.text : yaml_text(value);
+    const auto set_in = [&](auto& owner, const auto& keys) {
+      for (const auto& known : keys) {
+        if (key == known.name) report((owner.*known.set)(key, value));
       }
-    }
-    for (const char* name : kSections) {
-      if (key != name) continue;
-      if (value.kind == YamlNode::Kind::kNull) return {};
-      if (value.kind == YamlNode::Kind::kMap) return section(key + ".", value);
-      return at(entry.line, key, "must hold keys of its own, indented below it");
-    }
-    for (const FixedSwitch& fixed : kFixedSwitches) {
-      if (key == fixed.key) return set_fixed(fixed, value);
-    }
-    for (const Key& known : kKeys) {
-      if (key != known.name) continue;
-      // An absent value leaves the default, as in LiteFS.
-      if (value.kind == YamlNode::Kind::kNull) return {};
-      return (this->*known.set)(key, value);
-    }
-    for (const ClusterKeys::Key& known : ClusterKeys::keys()) {
-      if (key == known.name) return value.kind == YamlNode::Kind::kNull ? Status() : (cluster_.*known.set)(key, value);
-    }
-    for (const ProxyKeys::Key& known : ProxyKeys::keys()) {
-      if (key == known.name) return value.kind == YamlNode::Kind::kNull ? Status() : (proxy_.*known.set)(key, value);
-    }
-    return unknown(prefix, key, entry);
+    };
+    set_in(*this, kKeys);
+    set_in(program_, ProgramKeys::keys());
+    set_in(cluster_, ClusterKeys::keys());
+    set_in(proxy_, ProxyKeys::keys());
+    return {};
   }
 
-  Status unknown(const std::string& prefix, const std::string& key, const YamlNode::Entry& entry) {
-    std::vector<std::string> names, allowed;
-    for (const Key& known : kKeys) names.push_back(known.name);
-    for (const ClusterKeys::Key& known : ClusterKeys::keys()) names.push_back(known.name);
-    for (const ProxyKeys::Key& known : ProxyKeys::keys()) names.push_back(known.name);
-    for (std::string name : names) {
-      if (name.rfind(prefix, 0) != 0) continue;
-      name = name.substr(prefix.size());
-      name = name.substr(0, name.find('.'));
-      if (std::find(allowed.begin(), allowed.end(), name) == allowed.end()) allowed.push_back(name);
+  bool is_section(const std::string& key) const {
+    const std::string prefix = key + ".";
+    for (const FormerKey& former : kFormerKeys) {
+      if (former.name.starts_with(prefix)) return true;
     }
+    return std::any_of(names_.begin(), names_.end(), [&](const std::string& name) { return name.starts_with(prefix); });
+  }
+
+  Status unknown(const std::string& prefix, const std::string& key, int line) {
+    for (const FormerKey& former : kFormerKeys) {
+      if (key != former.name) continue;
+      wrong_keys_.insert(former.now);
+      return at(
+          line, key,
+          "is called " + std::string(former.now) + " since LiteFS 0.3; 'litefs config convert' rewrites the file");
+    }
+    const std::string word = key.substr(prefix.size());
+    std::vector<std::string> allowed, elsewhere;
     std::string list;
-    for (const std::string& name : allowed) list += (list.empty() ? "" : ", ") + name;
-    return at(entry.line, key,
-              "no such key; " + (prefix.empty() ? "at the top level" : "below " + prefix.substr(0, prefix.size() - 1)) +
-                  " there are " + list);
+    for (const std::string& name : names_) {
+      if (name == word || name.ends_with("." + word)) elsewhere.push_back(name);
+      if (!name.starts_with(prefix)) continue;
+      const std::string part = name.substr(prefix.size(), name.find('.', prefix.size()) - prefix.size());
+      if (part == "backup" || std::find(allowed.begin(), allowed.end(), part) != allowed.end()) continue;
+      allowed.push_back(part);
+      list += (list.empty() ? "" : ", ") + part;
+    }
+    std::string meant = key == "mount" ? "fuse" : probably_meant(word, allowed);
+    meant = !meant.empty() ? prefix + meant : elsewhere.size() == 1 ? elsewhere[0] : "";
+    if (!meant.empty() || list.empty()) return at(line, key, "no such key" + did_you_mean(meant));
+    const std::string place = prefix.empty() ? "at the top level" : "below " + prefix.substr(0, prefix.size() - 1);
+    return at(line, key, "no such key; " + place + " there are " + list);
   }
 
   Result<std::string> directory(const std::string& key, const YamlNode& value) {
     std::string plain = TRY(text(key, value));
     if (plain.empty()) return at(value.line, key, "is empty; it names a directory");
-    std::filesystem::path path = std::filesystem::path(context_.working_directory) / plain;
-    std::string normal = path.lexically_normal().string();
-    while (normal.size() > 1 && normal.back() == '/') normal.pop_back();
-    if (normal == "/") return at(value.line, key, "'" + plain + "' is the root directory");
-    return normal;
-  }
-
-  Status set_fixed(const FixedSwitch& fixed, const YamlNode& value) {
-    if (value.kind == YamlNode::Kind::kNull) return {};
-    if (TRY(parsed(fixed.key, value, parse_bool)) == fixed.value) return {};
-    return at(value.line, fixed.key, std::string(fixed.value ? "false" : "true") + " is not supported: " + fixed.why);
+    if (absolute(plain) == "/") return at(value.line, key, "'" + plain + "' is the root directory");
+    return absolute(plain);
   }
 
   Status set_fuse_dir(const std::string& key, const YamlNode& value) {
@@ -176,6 +183,9 @@ class Reader : public ValueReader {
   }
   Status set_retention(const std::string& key, const YamlNode& value) {
     options_.retention_ms = TRY(parsed(key, value, parse_duration_ms));
+    if (options_.retention_ms != 0) return {};
+    remark(ConfigFinding::Severity::kWarning, key,
+           "0 keeps as little as possible, where LiteFS keeps all; for that write 8760h");
     return {};
   }
   Status set_retention_size(const std::string& key, const YamlNode& value) {
@@ -207,6 +217,7 @@ class Reader : public ValueReader {
     return {};
   }
   Status set_advertise_url(const std::string& key, const YamlNode& value) {
+    if (value.kind == YamlNode::Kind::kScalar && value.text.empty()) return {};
     options_.primary = TRY(parsed(key, value, parse_http_url));
     return {};
   }
@@ -218,103 +229,45 @@ class Reader : public ValueReader {
     options_.primary_wait_ms = TRY(parsed(key, value, parse_duration_ms));
     return {};
   }
-  Status set_log_level(const std::string& key, const YamlNode& value) {
-    static constexpr LogLevel kValues[] = {LogLevel::kDebug, LogLevel::kInfo, LogLevel::kWarning, LogLevel::kError};
-    options_.log_level = kValues[TRY(one_of(key, value, {"debug", "info", "warn", "error"}))];
-    return {};
-  }
-  Status set_log_format(const std::string& key, const YamlNode& value) {
-    TRY(one_of(key, value, {"text"}));
-    return {};
-  }
-  Status set_log_debug(const std::string& key, const YamlNode& value) {
-    debug_ = TRY(parsed(key, value, parse_bool));
-    return {};
-  }
-  Status set_log_timestamp(const std::string& key, const YamlNode& value) {
-    options_.log_timestamps = TRY(parsed(key, value, parse_bool));
-    return {};
-  }
 
-  Status set_exec(const std::string& key, const YamlNode& value) {
-    if (value.kind != YamlNode::Kind::kList) return add_command(key, value, false);
-    for (const YamlNode& item : value.items) {
-      if (item.kind != YamlNode::Kind::kMap) {
-        return at(item.line, key, "an item of the list is written '- cmd: …'");
-      }
-      const YamlNode::Entry* cmd = nullptr;
-      const YamlNode::Entry* if_candidate = nullptr;
-      for (const YamlNode::Entry& entry : item.entries) {
-        const YamlNode::Entry** slot = entry.key == "cmd"            ? &cmd
-                                       : entry.key == "if-candidate" ? &if_candidate
-                                                                     : nullptr;
-        if (!slot) {
-          return at(entry.line, key + "." + entry.key, "no such key; an item has cmd and if-candidate");
-        }
-        if (*slot) return at(entry.line, key + "." + entry.key, "given twice in one item");
-        *slot = &entry;
-      }
-      if (!cmd) return at(item.line, key, "an item has no cmd");
-      bool only = if_candidate && if_candidate->value.kind != YamlNode::Kind::kNull &&
-                  TRY(parsed(key + ".if-candidate", if_candidate->value, parse_bool));
-      TRY(add_command(key + ".cmd", cmd->value, only));
-    }
-    return {};
-  }
-
-  Status add_command(const std::string& key, const YamlNode& value, bool if_candidate) {
-    ExecCommand command;
-    command.argv = TRY(parsed(key, value, split_words));
-    command.if_candidate = if_candidate;
-    if (command.argv.empty()) {
-      // `exec: ${CMD:-}` is the way to have a command only where CMD is set.
-      if (key == "exec") return {};
-      return at(value.line, key, "is empty");
-    }
-    options_.exec.push_back(std::move(command));
-    return {};
-  }
-
-  Status finish() {
-    if (options_.fuse_dir.empty() && context_.needs_mount) {
-      return at(line_of("fuse"), "fuse.dir", "is missing; it names the directory to mount on");
-    }
-    if (options_.data_dir.empty()) {
-      return at(line_of("data"), "data.dir", "is missing; it names the directory that keeps the data");
-    }
-    const bool mounts = !options_.fuse_dir.empty();
-    if (mounts && is_inside(options_.data_dir, options_.fuse_dir)) {
+  Status finish_directories() {
+    if (is_wrong("fuse.dir") || is_wrong("data.dir")) return {};
+    if (options_.fuse_dir.empty() && context_.needs_mount) options_.fuse_dir = kDefaultFuseDir;
+    if (options_.data_dir.empty()) options_.data_dir = kDefaultDataDir;
+    if (options_.fuse_dir.empty()) return {};
+    if (is_inside(options_.data_dir, options_.fuse_dir)) {
       return at(line_of("data.dir"), "data.dir",
-                options_.data_dir + " lies in fuse.dir, " + options_.fuse_dir + ", and the mount would hide it");
+                options_.data_dir + " lies in fuse.dir, " + options_.fuse_dir +
+                    ", and the mount would hide it; name a directory apart, as " + options_.fuse_dir + "-data");
     }
-    if (mounts && is_inside(options_.fuse_dir, options_.data_dir)) {
+    if (is_inside(options_.fuse_dir, options_.data_dir)) {
       return at(line_of("fuse.dir"), "fuse.dir",
                 options_.fuse_dir + " lies in data.dir, " + options_.data_dir + "; it must be a directory apart");
     }
-    if (options_.hostname.empty()) options_.hostname = context_.hostname;
-    if (options_.primary.host.empty()) {
-      if (!options_.candidate && !options_.lease.elects() && options_.source_url.empty()) {
-        return at(line_of("lease"), "lease.advertise-url",
-                  "is missing; a replica finds the primary by it, as http://host:20202");
-      }
-      options_.primary = {options_.hostname, options_.listen.port};
-    }
-    if (debug_ && line_of("log.level") != 0 && options_.log_level != LogLevel::kDebug) {
-      return at(line_of("log.debug"), "log.debug", "contradicts log.level");
-    }
-    if (debug_) options_.log_level = LogLevel::kDebug;
-    TRY(proxy_.finish());
-    return cluster_.finish();
+    return {};
   }
 
+  Status finish_primary() {
+    if (options_.hostname.empty()) options_.hostname = context_.hostname;
+    if (!options_.primary.host.empty() || is_wrong("lease.type") || is_wrong("replication.source")) return {};
+    if (!options_.candidate && !options_.lease.elects() && options_.source_url.empty()) {
+      return at(line_of("lease"), "lease.advertise-url",
+                "is missing; a replica finds the primary by it, as http://host:20202");
+    }
+    options_.primary = {options_.hostname, options_.listen.port};
+    return {};
+  }
+
+  const std::vector<std::string> names_ = configuration_keys();
+  ExpandedFile file_;
+  std::map<std::string, std::string> values_;
   Options options_;
+  ProgramKeys program_{*this, options_};
   ClusterKeys cluster_{*this, options_};
   ProxyKeys proxy_{*this, options_};
-  bool debug_ = false;
 };
 
-const std::array<Reader::Key, 22> Reader::kKeys = {{
-    {"exec", &Reader::set_exec},
+const std::array<Reader::Key, 17> Reader::kKeys = {{
     {"fuse.dir", &Reader::set_fuse_dir},
     {"fuse.allow-other", &Reader::set_allow_other},
     {"fuse.uid", &Reader::set_uid},
@@ -332,10 +285,6 @@ const std::array<Reader::Key, 22> Reader::kKeys = {{
     {"lease.advertise-url", &Reader::set_advertise_url},
     {"lease.candidate", &Reader::set_candidate},
     {"lease.primary-wait", &Reader::set_primary_wait},
-    {"log.level", &Reader::set_log_level},
-    {"log.format", &Reader::set_log_format},
-    {"log.debug", &Reader::set_log_debug},
-    {"log.timestamp", &Reader::set_log_timestamp},
 }};
 
 }  // namespace
@@ -345,10 +294,31 @@ bool is_inside(const std::string& path, const std::string& directory) {
                                path.compare(0, directory.size(), directory) == 0);
 }
 
+std::vector<std::string> configuration_keys() {
+  std::vector<std::string> names;
+  const auto add = [&](const auto& keys) {
+    for (const auto& key : keys) names.push_back(key.name);
+  };
+  add(Reader::kKeys);
+  add(ProgramKeys::keys());
+  add(ClusterKeys::keys());
+  add(ProxyKeys::keys());
+  return names;
+}
+
+ConfigReport check_options(const std::string& text, const std::string& file_name, const OptionsContext& context) {
+  return Reader(file_name, context).read(text);
+}
+
+ConfigReport check_without_variables(const YamlNode& root, const std::string& file_name,
+                                     const OptionsContext& context) {
+  return Reader(file_name, context).read_without_variables(root);
+}
+
 Result<Options> parse_options(const std::string& text, const std::string& file_name, const OptionsContext& context) {
-  CHECK(!context.hostname.empty());
-  YamlNode root = TRY(parse_yaml(text, file_name));
-  return Reader(file_name, context).read(root);
+  ConfigReport report = check_options(text, file_name, context);
+  TRY(report.status());
+  return std::move(report.options);
 }
 
 }  // namespace litefs

@@ -2,38 +2,32 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
-#include "config/options.h"
+#include "config/report.h"
 #include "config/yaml_tree.h"
 
 namespace litefs {
+
+// The one of `known` that `word` is a misspelling of; empty: none.
+std::string probably_meant(std::string word, const std::vector<std::string>& known);
 
 class ValueReader {
  public:
   ValueReader(const std::string& file_name, const OptionsContext& context) : file_name_(file_name), context_(context) {}
 
-  Error at(int line, const std::string& key, const std::string& message) const {
-    std::string place = file_name_ + (line > 0 ? ":" + std::to_string(line) : "") + ": ";
-    return Error(ErrorCode::kInvalid, place + (key.empty() ? "" : key + ": ") + message);
-  }
+  Error at(int line, const std::string& key, const std::string& message) const;
+  // Keeps an error of at() or of parse_yaml(), so that reading can go on and find the others.
+  void report(const Status& status);
+  // Keeps a warning or a note about a key.
+  void remark(ConfigFinding::Severity severity, const std::string& key, const std::string& message);
+  // Whether the key is given and its value is not known, so that nothing can be concluded from it.
+  bool is_wrong(const std::string& key) const { return wrong_keys_.contains(key); }
 
-  // A scalar with its variables replaced.
-  Result<std::string> text(const std::string& key, const YamlNode& value) {
-    if (value.kind != YamlNode::Kind::kScalar) {
-      return at(value.line, key, "must be one value, not a list or a section");
-    }
-    if (!context_.variable) return value.text;
-    Result<std::string> expanded = expand_variables(value.text, [this](const std::string& name) {
-      std::optional<std::string> found = context_.variable(name);
-      // As LiteFS: shells set HOSTNAME without exporting it.
-      if (name == "HOSTNAME" && found.value_or("").empty()) return std::optional(context_.hostname);
-      return found;
-    });
-    if (!expanded.ok()) return at(value.line, key, expanded.error().message());
-    return expanded;
-  }
+  // A scalar with the variables replaced that were held back (variables.h).
+  Result<std::string> text(const std::string& key, const YamlNode& value);
 
   // A scalar read by one of values.h's functions.
   template <class T>
@@ -44,15 +38,10 @@ class ValueReader {
     return result;
   }
 
-  Result<size_t> one_of(const std::string& key, const YamlNode& value, const std::vector<std::string>& allowed) {
-    std::string plain = TRY(text(key, value));
-    std::string list;
-    for (size_t i = 0; i < allowed.size(); ++i) {
-      if (plain == allowed[i]) return i;
-      list += (list.empty() ? "" : i + 1 == allowed.size() ? " or " : ", ") + allowed[i];
-    }
-    return at(value.line, key, "'" + plain + "' is not " + list);
-  }
+  Result<size_t> one_of(const std::string& key, const YamlNode& value, const std::vector<std::string>& allowed);
+
+  // Without "." and "..", and without a slash at its end.
+  std::string absolute(const std::string& path) const;
 
   // 0: the key has not been given.
   int line_of(const std::string& key) const {
@@ -61,9 +50,17 @@ class ValueReader {
   }
 
  protected:
+  VariableLookup variables() const;
+
   const std::string& file_name_;
   const OptionsContext& context_;
   std::map<std::string, int> lines_;  // of each key given
+  std::set<std::string> wrong_keys_;
+  std::vector<ConfigFinding> findings_;
+  bool knows_variables_ = true;  // else text() answers kUnavailable for a value with one, which is no finding
+
+ private:
+  void add(ConfigFinding finding);
 };
 
 }  // namespace litefs

@@ -90,7 +90,8 @@ Result<HostPort> parse_host_port(const std::string& text, const std::string& sha
 // The inside of ${…}.
 class Expression {
  public:
-  Expression(const std::string& text, const VariableLookup& lookup) : text_(trim(text)), lookup_(lookup) {}
+  Expression(const std::string& text, const VariableLookup& lookup, std::vector<std::string>* compared_unset = nullptr)
+      : text_(trim(text)), lookup_(lookup), compared_unset_(compared_unset) {}
 
   Result<std::string> evaluate() {
     size_t end = name_end(0);
@@ -115,6 +116,7 @@ class Expression {
     std::string op = text_.substr(at, 2);
     if (op != "==" && op != "!=") return malformed();
     std::string right = trim(text_.substr(at + 2));
+    const std::string left = compared(name);
     std::string operand;
     bool text_operand = right.size() >= 2 && (right[0] == '"' || right[0] == '\'') && right.back() == right[0];
     if (text_operand) {
@@ -123,10 +125,16 @@ class Expression {
       size_t end = 0;
       while (end < right.size() && is_name_char(right[end])) ++end;
       if (end == 0 || end != right.size()) return malformed();
-      operand = lookup_(right).value_or("");
+      operand = compared(right);
     }
-    bool equal = lookup_(name).value_or("") == operand;
+    bool equal = left == operand;
     return std::string(equal == (op == "==") ? "true" : "false");
+  }
+
+  std::string compared(const std::string& name) {
+    const std::optional<std::string> value = lookup_(name);
+    if (!value && compared_unset_) compared_unset_->push_back(name);
+    return value.value_or("");
   }
 
   size_t name_end(size_t at) const {
@@ -142,9 +150,12 @@ class Expression {
 
   std::string text_;
   const VariableLookup& lookup_;
+  std::vector<std::string>* compared_unset_;
 };
 
 }  // namespace
+
+std::string did_you_mean(const std::string& meant) { return meant.empty() ? "" : "; did you mean '" + meant + "'?"; }
 
 Result<int64_t> parse_duration_ms(const std::string& text) {
   const std::string hint = quoted(text) + " is not a duration; one is written 10m, 1h30m or 24h";
@@ -197,7 +208,8 @@ Result<bool> parse_bool(const std::string& text) {
   }
   if (lower == "true" || lower == "yes" || lower == "on") return true;
   if (lower == "false" || lower == "no" || lower == "off") return false;
-  return invalid_value(quoted(text) + " is neither true nor false");
+  const char* meant = lower.find_first_of("yt1") == 0 ? "true" : lower.find_first_of("nf0") == 0 ? "false" : "";
+  return invalid_value(quoted(text) + " is neither true nor false" + did_you_mean(meant));
 }
 
 Result<uint32_t> parse_owner_id(const std::string& text) {
@@ -224,7 +236,10 @@ Result<HostPort> parse_http_url(const std::string& text) {
   if (text.rfind("https://", 0) == 0) {
     return invalid_value(quoted(text) + ": liblitefs does not have TLS yet; use " + kShape);
   }
-  if (text.rfind(kScheme, 0) != 0) return invalid_value(quoted(text) + " is not a URL like " + kShape);
+  if (text.rfind(kScheme, 0) != 0) {
+    const std::string meant = parse_http_url(kScheme + text).ok() ? kScheme + text : "";
+    return invalid_value(quoted(text) + " is not a URL like " + kShape + did_you_mean(meant));
+  }
   std::string rest = text.substr(kScheme.size());
   if (!rest.empty() && rest.back() == '/') rest.pop_back();
   if (rest.find('/') != std::string::npos) {
@@ -236,7 +251,8 @@ Result<HostPort> parse_http_url(const std::string& text) {
   return result;
 }
 
-Result<std::string> expand_variables(const std::string& text, const VariableLookup& lookup) {
+Result<std::string> expand_variables(const std::string& text, const VariableLookup& lookup,
+                                     std::vector<std::string>* compared_unset) {
   std::string out;
   for (size_t at = 0; at < text.size();) {
     char next = at + 1 < text.size() ? text[at + 1] : '\0';
@@ -247,8 +263,8 @@ Result<std::string> expand_variables(const std::string& text, const VariableLook
       at += 2;
     } else if (next == '{') {
       size_t end = text.find('}', at);
-      if (end == std::string::npos) return invalid_value("'${' without '}' in " + quoted(text));
-      out += TRY(Expression(text.substr(at + 2, end - at - 2), lookup).evaluate());
+      if (end == std::string::npos) return invalid_value("'${' without '}'; a dollar sign is written $$");
+      out += TRY(Expression(text.substr(at + 2, end - at - 2), lookup, compared_unset).evaluate());
       at = end + 1;
     } else {
       size_t end = at + 1;

@@ -15,6 +15,9 @@
 
 namespace litefs {
 
+// The end of an error's message that suggests `meant`; empty where that is.
+std::string did_you_mean(const std::string& meant);
+
 // A duration as Go writes it, which is what LiteFS's files hold: one or more decimal numbers, each with a
 // unit (ns, us, µs, ms, s, m, h), for instance "10m", "1h30m", "1.5h"; or "0". Rounded down to whole
 // milliseconds; at most kDurationMsMax.
@@ -50,7 +53,9 @@ using VariableLookup = std::function<std::optional<std::string>(const std::strin
 //   $$                                          one dollar sign
 // A variable that is not set is an error outside of a comparison (LiteFS takes it as empty: a data directory
 // of "/data/$APP" then becomes another application's). A dollar sign before anything else stays as it is.
-Result<std::string> expand_variables(const std::string& text, const VariableLookup& lookup);
+// `compared_unset` gets the names of the variables in comparisons that are not set.
+Result<std::string> expand_variables(const std::string& text, const VariableLookup& lookup,
+                                     std::vector<std::string>* compared_unset = nullptr);
 
 // Splits a command into words as a shell does: spaces divide, '…' and "…" hold together, a backslash takes the
 // next character as it is (within "…" only before " and \). Nothing else is special, as no shell runs; an unquoted

@@ -2,6 +2,9 @@
 
 #include <yaml.h>
 
+#include <algorithm>
+#include <cstdio>
+
 namespace litefs {
 namespace {
 
@@ -19,7 +22,6 @@ class Event {
   }
   const yaml_event_t& operator*() const { return event_; }
   const yaml_event_t* operator->() const { return &event_; }
-  int line() const { return static_cast<int>(event_.start_mark.line) + 1; }
 
  private:
   yaml_event_t event_;
@@ -28,7 +30,8 @@ class Event {
 
 class Parser {
  public:
-  Parser(const std::string& text, const std::string& file_name) : file_name_(file_name) {
+  Parser(const std::string& text, const std::string& file_name, const std::vector<int>& source_lines)
+      : file_name_(file_name), source_lines_(source_lines) {
     CHECK_EQ(yaml_parser_initialize(&parser_), 1);
     yaml_parser_set_input_string(&parser_, reinterpret_cast<const unsigned char*>(text.data()), text.size());
   }
@@ -43,7 +46,7 @@ class Parser {
       Event event;
       if (!event.read(&parser_)) return syntax_error();
       if (event->type == YAML_STREAM_END_EVENT) return root;
-      if (seen) return error(event.line(), "a second document begins; a file holds one");
+      if (seen) return error(line_of(event->start_mark), "a second document begins; a file holds one");
       Event content;
       if (!content.read(&parser_)) return syntax_error();
       root = TRY(node(content, 0));
@@ -52,6 +55,11 @@ class Parser {
   }
 
  private:
+  int line_of(const yaml_mark_t& mark) const {
+    if (source_lines_.empty()) return static_cast<int>(mark.line) + 1;
+    return source_lines_[std::min(mark.line, source_lines_.size() - 1)];
+  }
+
   Error error(int line, const std::string& message) const {
     return Error(ErrorCode::kInvalid, file_name_ + ":" + std::to_string(line) + ": " + message);
   }
@@ -61,7 +69,7 @@ class Parser {
     if (parser_.context) message += std::string(parser_.context) + ": ";
     message += parser_.problem ? parser_.problem : "cannot be read";
     // A reader error (bad UTF-8) has an offset and no mark.
-    return error(static_cast<int>(parser_.problem_mark.line) + 1, message);
+    return error(line_of(parser_.problem_mark), message);
   }
 
   // The parser itself guarantees the shape; only a syntax error can come in between.
@@ -73,21 +81,22 @@ class Parser {
   }
 
   Result<YamlNode> node(const Event& event, int depth) {
-    if (depth > kYamlDepthMax) return error(event.line(), "nested too deeply");
+    if (depth > kYamlDepthMax) return error(line_of(event->start_mark), "nested too deeply");
     switch (event->type) {
       case YAML_SCALAR_EVENT: return scalar(event);
       case YAML_SEQUENCE_START_EVENT: return list(event, depth);
       case YAML_MAPPING_START_EVENT: return map(event, depth);
-      default: return error(event.line(), "aliases (*name) are not supported");
+      default: return error(line_of(event->start_mark), "aliases (*name) are not supported; write the value out");
     }
   }
 
   Result<YamlNode> scalar(const Event& event) {
     const auto& data = event->data.scalar;
     YamlNode result;
-    result.line = event.line();
+    result.line = line_of(event->start_mark);
     result.text.assign(reinterpret_cast<const char*>(data.value), data.length);
     bool plain = data.style == YAML_PLAIN_SCALAR_STYLE;
+    if (!plain) result.opener = data.style == YAML_SINGLE_QUOTED_SCALAR_STYLE ? '\'' : '"';
     bool null = plain && (result.text.empty() || result.text == "~" || result.text == "null");
     result.kind = null ? YamlNode::Kind::kNull : YamlNode::Kind::kScalar;
     return result;
@@ -96,7 +105,8 @@ class Parser {
   Result<YamlNode> list(const Event& start, int depth) {
     YamlNode result;
     result.kind = YamlNode::Kind::kList;
-    result.line = start.line();
+    if (start->data.sequence_start.style == YAML_FLOW_SEQUENCE_STYLE) result.opener = '[';
+    result.line = line_of(start->start_mark);
     for (;;) {
       Event event;
       if (!event.read(&parser_)) return syntax_error();
@@ -108,15 +118,15 @@ class Parser {
   Result<YamlNode> map(const Event& start, int depth) {
     YamlNode result;
     result.kind = YamlNode::Kind::kMap;
-    result.line = start.line();
+    result.line = line_of(start->start_mark);
     for (;;) {
       Event event;
       if (!event.read(&parser_)) return syntax_error();
       if (event->type == YAML_MAPPING_END_EVENT) return result;
-      if (event->type != YAML_SCALAR_EVENT) return error(event.line(), "a key must be a word");
+      if (event->type != YAML_SCALAR_EVENT) return error(line_of(event->start_mark), "a key must be a word");
       YamlNode::Entry entry;
       entry.key = TRY(scalar(event)).text;
-      entry.line = event.line();
+      entry.line = line_of(event->start_mark);
       Event value;
       if (!value.read(&parser_)) return syntax_error();
       entry.value = TRY(node(value, depth + 1));
@@ -125,16 +135,64 @@ class Parser {
   }
 
   const std::string& file_name_;
+  const std::vector<int>& source_lines_;
   yaml_parser_t parser_;
 };
 
+// Keeps the kind of quotes where it can, as they decide what a variable between them may hold.
+std::string scalar_text(const std::string& text, char quote) {
+  const auto is_control = [](char c) { return static_cast<unsigned char>(c) < ' ' || c == 127; };
+  if (std::any_of(text.begin(), text.end(), is_control)) quote = '"';
+  if (quote == 0) return text;
+  std::string out(1, quote);
+  for (char c : text) {
+    char written[8] = {c};
+    if (is_control(c)) std::snprintf(written, sizeof written, "\\x%02x", static_cast<unsigned char>(c));
+    if (c == quote || (c == '\\' && quote == '"')) out += quote == '"' ? '\\' : quote;
+    out += written;
+  }
+  return out + quote;
+}
+
+bool fits_one_line(const YamlNode& node) {
+  return node.entries.empty() &&
+         (node.items.empty() ||
+          (node.opener == '[' && std::all_of(node.items.begin(), node.items.end(), fits_one_line)));
+}
+
+// Each line but the first begins with `indent`.
+std::string node_text(const YamlNode& node, const std::string& indent) {
+  if (node.kind == YamlNode::Kind::kNull) return "null";
+  if (node.kind == YamlNode::Kind::kScalar) return scalar_text(node.text, node.opener);
+  const bool is_short = fits_one_line(node);
+  const std::string inner = indent + "  ";
+  std::string out;
+  const auto add = [&](const std::string& part) { out += (out.empty() ? "" : is_short ? ", " : "\n" + indent) + part; };
+  for (const YamlNode& item : node.items) add((is_short ? "" : "- ") + node_text(item, inner));
+  for (const YamlNode::Entry& entry : node.entries) {
+    add(entry.key + (fits_one_line(entry.value) ? ": " : ":\n" + inner) + node_text(entry.value, inner));
+  }
+  return !is_short ? out : node.kind == YamlNode::Kind::kList ? "[" + out + "]" : "{}";
+}
+
 }  // namespace
 
-Result<YamlNode> parse_yaml(const std::string& text, const std::string& file_name) {
+const YamlNode* YamlNode::find(const std::string& key) const {
+  for (const Entry& entry : entries) {
+    if (key == entry.key) return &entry.value;
+    if (key.starts_with(entry.key + ".")) return entry.value.find(key.substr(entry.key.size() + 1));
+  }
+  return nullptr;
+}
+
+std::string yaml_text(const YamlNode& root) { return node_text(root, "") + "\n"; }
+
+Result<YamlNode> parse_yaml(const std::string& text, const std::string& file_name,
+                            const std::vector<int>& source_lines) {
   if (text.size() > kYamlBytesMax) {
     return Error(ErrorCode::kInvalid, file_name + ":1: longer than " + std::to_string(kYamlBytesMax) + " bytes");
   }
-  return Parser(text, file_name).document();
+  return Parser(text, file_name, source_lines).document();
 }
 
 }  // namespace litefs

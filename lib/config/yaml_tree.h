@@ -23,8 +23,12 @@ struct YamlNode {
   Kind kind = Kind::kNull;
   int line = 1;      // from 1
   std::string text;  // a scalar's
+  char opener = 0;   // a scalar's quote (" for a block too), or the [ of a list that is written so
   std::vector<YamlNode> items;
   std::vector<Entry> entries;  // in the file's order, duplicates included
+
+  // The value of a key such as "a.b" below this node; null: there is none.
+  const YamlNode* find(const std::string& key) const;
 };
 
 struct YamlNode::Entry {
@@ -34,6 +38,11 @@ struct YamlNode::Entry {
 };
 
 // An empty document is kNull. Errors are kInvalid and begin with "FILE:LINE: ".
-Result<YamlNode> parse_yaml(const std::string& text, const std::string& file_name);
+// `source_lines` has the number to be given for each line of `text`, where that is not the file as it was written.
+Result<YamlNode> parse_yaml(const std::string& text, const std::string& file_name,
+                            const std::vector<int>& source_lines = {});
+
+// A document that is read as `root` again.
+std::string yaml_text(const YamlNode& root);
 
 }  // namespace litefs

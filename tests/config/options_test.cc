@@ -4,6 +4,7 @@
 #include <map>
 #include <random>
 
+#include "config/convert.h"
 #include "config/yaml_tree.h"
 #include "seed.h"
 #include "test.h"
@@ -17,7 +18,8 @@ OptionsContext context() {
   context.working_directory = "/work";
   context.variable = [](const std::string& name) -> std::optional<std::string> {
     static const std::map<std::string, std::string> kValues = {
-        {"APP", "shop"}, {"FLY_REGION", "ord"}, {"PRIMARY_REGION", "ord"}, {"EVIL", "x\nproxy: 1"}};
+        {"APP", "shop"},    {"FLY_REGION", "ord"}, {"PRIMARY_REGION", "ord"}, {"LINES", "x\nlog: {level: warn}"},
+        {"LIST", "[a, b]"}, {"EMPTY", ""}};
     auto found = kValues.find(name);
     if (found == kValues.end()) return std::nullopt;
     return found->second;
@@ -32,11 +34,11 @@ std::string error_of(const std::string& text) {
   return options.ok() ? "no error" : options.error().message();
 }
 
-// The two keys that every file needs, then `more`, whose first line is line 3.
+// The two directories, then `more`, whose first line is line 3.
 std::string with(const std::string& more) { return "fuse: {dir: /litefs}\ndata: {dir: /var/lib/litefs}\n" + more; }
 
 TEST_CASE("the smallest file gets every default") {
-  Options options = read(with("")).value();
+  Options options = read("").value();
   CHECK(options.fuse_dir == "/litefs");
   CHECK(options.data_dir == "/var/lib/litefs");
   CHECK_FALSE(options.fuse_allow_other);
@@ -140,12 +142,75 @@ lease:
   CHECK_FALSE(options.exec[1].if_candidate);
 }
 
-TEST_CASE("a variable's value is a value, whatever it holds, and -no-expand-env leaves it alone") {
-  CHECK(read(with("exec: echo '$EVIL'")).value().exec[0].argv[1] == "x\nproxy: 1");
+TEST_CASE("variables are replaced before the YAML is read, and lines keep their numbers") {
+  CHECK(read("exec: $LINES").value().log_level == LogLevel::kWarning);
+  CHECK(read("lease: {type: raft, candidate: ${APP == 'x'}, databases: ${LIST}}").value().filter.globs.size() == 2);
+  CHECK(read("data: {retention: $EMPTY}").value().retention_ms == Options().retention_ms);
+  CHECK(error_of("exec: $LINES\nhttp: 1").starts_with("litefs.yml:2: http: "));
+  CHECK(error_of("exec: $LINES\nhttp: ]").starts_with("litefs.yml:2: not YAML"));
+  CHECK(error_of("exec: a\n$NOPE\nhttp:").starts_with("litefs.yml:2: the environment variable NOPE is not set"));
   OptionsContext plain = context();
   plain.variable = nullptr;
-  Options options = parse_options(with("exec: echo '$EVIL'"), "litefs.yml", plain).value();
-  CHECK(options.exec[0].argv[1] == "$EVIL");
+  CHECK(parse_options("exec: echo '$LINES'", "litefs.yml", plain).value().exec[0].argv[1] == "$LINES");
+}
+
+TEST_CASE("a variable in a comment or in an unused section means nothing") {
+  const ConfigReport report = check_options(
+      "exec: \"a #$APP $$APP\" # $LINES $NOPE ${A == B} ${\n"
+      "lease: {type: static, consul: {url: $NOPE}}",
+      "litefs.yml", context());
+  REQUIRE(report.findings.empty());
+  CHECK(report.options.exec[0].argv == std::vector<std::string>{"a", "#shop", "$APP"});
+  CHECK(report.options.log_level == LogLevel::kInfo);
+}
+
+TEST_CASE("a comparison with a variable that is not set is a warning") {
+  const ConfigReport report = check_options("lease:\n  candidate: ${A == B}", "litefs.yml", context());
+  CHECK(report.status().ok());
+  CHECK(report.options.candidate);
+  REQUIRE(report.findings.size() == 1);
+  CHECK(report.findings[0].text("f").starts_with("f:2: lease.candidate: A and B are not set, so ${A == B} is true"));
+}
+
+TEST_CASE("all mistakes are found at once, and none that only follows from another") {
+  const ConfigReport report = check_options(R"(lease:
+  type: consul
+  candidate: perhaps
+  databases: [a]
+  consul: {url: $NOPE, ttl: 1ms}
+exec: [{cmd: ''}, {cmd: a, restart: often}]
+)",
+                                            "a: b.yml", context());
+  std::string places;
+  for (const ConfigFinding& finding : report.findings)
+    places += std::to_string(finding.line) + " " + finding.key + ", ";
+  CHECK(places ==
+        "3 lease.candidate, 5 lease.consul.ttl, 5 lease.consul.url, 6 exec.cmd, 6 exec.restart, 0 lease.consul.key, ");
+}
+
+TEST_CASE("a file of before LiteFS 0.3 is converted, with its variables and the defaults that it had") {
+  const ConvertedConfig converted = convert_config(R"(mount-dir: '${NOPE}'
+exec: [{cmd: "a \"b\"\t\\c", if-candidate: ${A == "b"}}, {cmd: 'it ''is so'' '}]
+static: {advertise-url: http://a:1}
+lease: {databases: [$A, b]}
+backup: {type: file}
+)",
+                                                   "old.yml", context())
+                                        .value();
+  CHECK(converted.report.status().ok());
+  CHECK(converted.text == R"(exec:
+  - cmd: "a \"b\"\x09\\c"
+    if-candidate: ${A == "b"}
+  - cmd: 'it ''is so'' '
+lease:
+  databases: [$A, b]
+  type: static
+  advertise-url: http://a:1
+  candidate: false
+fuse:
+  dir: '${NOPE}'
+)");
+  CHECK_FALSE(convert_config("mount-dir: /a\nfuse: {dir: /b}", "old.yml", context()).value().report.status().ok());
 }
 
 TEST_CASE("a rule of durability has what it does not say from its section") {
@@ -184,8 +249,11 @@ TEST_CASE("errors name file, line and key, and what is allowed") {
     const char* message;
   };
   const Case cases[] = {
-      {"dta:\n  dir: /x", "litefs.yml:3: dta: no such key; at the top level there are exec, fuse, data, http"},
-      {"http:\n  adr: x", "litefs.yml:4: http.adr: no such key; below http there are addr"},
+      {"dta:\n  dir: /x", "litefs.yml:3: dta: no such key; did you mean 'data'?"},
+      {"http:\n  port: x", "litefs.yml:4: http.port: no such key; below http there are addr"},
+      {"promote: true", "litefs.yml:3: promote: no such key; did you mean 'lease.promote'?"},
+      {"consul:\n  url: x", "litefs.yml:4: consul.url: is called lease.consul.url since LiteFS 0.3"},
+      {"lease:\n  candidate: $EMPTY", "litefs.yml:4: lease.candidate: its variable is empty"},
       {"fuse: {dir: /x}", "litefs.yml:3: fuse: given twice, first on line 1"},
       {"lease:\n  candidate: true\n  candidate: true", "litefs.yml:5: lease.candidate: given twice, first on line 4"},
       {"http: 20202", "litefs.yml:3: http: must hold keys of its own"},
@@ -199,18 +267,18 @@ TEST_CASE("errors name file, line and key, and what is allowed") {
       {"lease: {hostname: $NOPE}", "litefs.yml:3: lease.hostname: the environment variable NOPE is not set"},
       {"lease: {advertise-url: 'primary:1'}", "litefs.yml:3: lease.advertise-url: 'primary:1' is not a URL"},
       {"lease:\n  consul:\n    url: x", "litefs.yml: lease.type: is missing"},
-      {"backup: {type: x}", "litefs.yml:3: 'backup' is LiteFS's backup client"},
-      {"tracing: {path: x}", "litefs.yml:3: 'tracing' is LiteFS's trace log"},
-      {"exit-on-error: false", "litefs.yml:3: exit-on-error: false is not supported: litefs always ends"},
-      {"skip-sync: true", "litefs.yml:3: skip-sync: true is not supported"},
+      {"backup: {type: x}", "litefs.yml:3: backup: liblitefs makes no backups by itself; remove"},
+      {"tracing: {path: /litefs/x}", "litefs.yml:3: tracing.path: /litefs/x lies among the databases"},
+      {"tracing: {max-size: 1MB}", "litefs.yml:3: tracing.max-size: '1MB' is not a number of megabytes"},
+      {"exec: [{cmd: a, restart: always}, {cmd: b}]", "litefs.yml:3: exec.restart: with 'always' the next"},
       {"log: {level: loud}", "litefs.yml:3: log.level: 'loud' is not debug, info, warn or error"},
-      {"log: {format: json}", "litefs.yml:3: log.format: 'json' is not text"},
+      {"log: {format: xml}", "litefs.yml:3: log.format: 'xml' is not text or json"},
       {"log: {level: warn, debug: true}", "litefs.yml:3: log.debug: contradicts log.level"},
       {"exec: 'a | b'", "litefs.yml:3: exec: '|' is a shell's"},
       {"exec:\n  - a b", "litefs.yml:4: exec: an item of the list is written '- cmd: …'"},
       {"exec:\n  - if-candidate: true", "litefs.yml:4: exec: an item has no cmd"},
       {"exec:\n  - cmd: ''", "litefs.yml:4: exec.cmd: is empty"},
-      {"exec:\n  - cmd: a\n    foo: b", "litefs.yml:5: exec.foo: no such key; an item has cmd and if-candidate"},
+      {"exec:\n  - cmd: a\n    foo: b", "litefs.yml:5: exec.foo: no such key; an item has cmd, if-candidate"},
       {"exec:\n  - cmd: a\n    cmd: b", "litefs.yml:5: exec.cmd: given twice in one item"},
       {"http:\n\taddr: x", "litefs.yml:4: not YAML: "},
       {"http: {addr: &a ':1'}\nlease: *a", "litefs.yml:4: aliases (*name) are not supported"},
@@ -225,8 +293,6 @@ TEST_CASE("errors name file, line and key, and what is allowed") {
 }
 
 TEST_CASE("values that only look wrong together are refused") {
-  CHECK(error_of("") == "litefs.yml: fuse.dir: is missing; it names the directory to mount on");
-  CHECK(error_of("fuse: {dir: /a}") == "litefs.yml: data.dir: is missing; it names the directory that keeps the data");
   CHECK(error_of("fuse:\n  dir: ''").rfind("litefs.yml:2: fuse.dir: is empty", 0) == 0);
   CHECK(error_of("fuse: {dir: /}").find("is the root directory") != std::string::npos);
   CHECK(error_of("fuse: {dir: /a}\ndata: {dir: /a}").rfind("litefs.yml:2: data.dir: /a lies in fuse.dir", 0) == 0);
@@ -257,6 +323,7 @@ TEST_CASE("bytes that are no YAML are an error with a line, never a crash") {
     for (uint64_t n = random() % 4 + 1; n > 0; --n) {
       bad[random() % bad.size()] = static_cast<char>(random());
     }
+    if (round % 10 == 0) static_cast<void>(convert_config("backup:\n" + bad, "litefs.yml", context()).ok());
     Result<Options> options = read(bad);
     if (!options.ok()) REQUIRE(options.error().message().rfind("litefs.yml", 0) == 0);
   }

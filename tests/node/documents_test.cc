@@ -4,11 +4,11 @@
 #include <cctype>
 #include <cstring>
 #include <fstream>
-#include <map>
 #include <set>
 #include <sstream>
 #include <vector>
 
+#include "config/report.h"
 #include "test.h"
 
 namespace litefs {
@@ -130,21 +130,6 @@ bool leads_somewhere(const fs::path& document, const std::string& link) {
                      [&](const std::string& heading) { return anchor_of(heading) == link.substr(link.find('#') + 1); });
 }
 
-// The first word in quotes of each line that begins so, by the line with `=` or the heading above it.
-std::map<std::string, std::set<std::string>> keys_below(const std::string& text, const std::string& row, char quote,
-                                                        const std::vector<std::string>& titles) {
-  std::map<std::string, std::set<std::string>> keys;
-  std::istringstream lines(text);
-  std::string title;
-  for (std::string line; std::getline(lines, line);) {
-    for (const std::string& one : titles) {
-      if (line.ends_with(one)) title = one;
-    }
-    if (line.starts_with(row)) keys[title].insert(line.substr(row.size(), line.find(quote, row.size()) - row.size()));
-  }
-  return keys;
-}
-
 std::string in_words(const std::set<std::string>& words) {
   std::string text;
   for (const std::string& word : words) text += word + " ";
@@ -178,17 +163,15 @@ TEST_CASE("every link in a document leads somewhere") {
 }
 
 TEST_CASE("the document of the configuration has exactly the program's keys") {
-  const std::vector<std::string> arrays = {"kKeys = {{", "kFixedSwitches[] = {", "kMissingKeys[] = {", "::keys() {"};
-  const std::vector<std::string> headings = {"## Keys", "## Keys of LiteFS that have one value here",
-                                             "## Keys of LiteFS that are not here", "## Keys of the cluster"};
-  auto known = keys_below(text_of(kTop / "lib/config/options.cc"), "    {\"", '"', arrays);
-  auto told = keys_below(text_of(kTop / "lib/config/configuration.md"), "| `", '`', headings);
-  known.merge(keys_below(text_of(kTop / "lib/config/cluster_keys.cc"), "      {\"", '"', {arrays[3]}));
-  for (size_t i = 0; i < arrays.size(); ++i) {
-    CAPTURE(headings[i]);
-    CHECK(known[arrays[i]].size() >= 3);
-    CHECK(in_words(known[arrays[i]]) == in_words(told[headings[i]]));
+  std::set<std::string> told;
+  std::istringstream lines(text_of(kTop / "lib/config/configuration.md"));
+  bool lists_keys = false;
+  for (std::string line; std::getline(lines, line);) {
+    if (line.starts_with("## ")) lists_keys = line.starts_with("## Keys");
+    if (lists_keys && line.starts_with("| `")) told.insert(line.substr(3, line.find('`', 3) - 3));
   }
+  const std::vector<std::string> known = configuration_keys();
+  CHECK(in_words({known.begin(), known.end()}) == in_words(told));
 }
 
 TEST_CASE("a citation or a link that leads nowhere is found") {

@@ -1,0 +1,111 @@
+#include "config/convert.h"
+
+#include <algorithm>
+
+#include "config/former_keys.h"
+#include "config/variables.h"
+#include "config/yaml_tree.h"
+
+namespace litefs {
+namespace {
+
+auto entry_named(YamlNode& map, std::string_view name) {
+  return std::find_if(map.entries.begin(), map.entries.end(), [&](const auto& entry) { return entry.key == name; });
+}
+
+// Removes a key such as "a.b", and the sections that it leaves empty.
+std::optional<YamlNode::Entry> take_key(YamlNode& map, std::string_view key) {
+  const size_t dot = key.find('.');
+  const auto entry = entry_named(map, key.substr(0, dot));
+  if (entry == map.entries.end()) return std::nullopt;
+  std::optional<YamlNode::Entry> taken = dot == key.npos ? *entry : take_key(entry->value, key.substr(dot + 1));
+  if (taken && (dot == key.npos || entry->value.entries.empty())) map.entries.erase(entry);
+  return taken;
+}
+
+// Adds a key and its sections. What is in its way stays, so that the check names both.
+void put_key(YamlNode& map, std::string_view key, const YamlNode& value) {
+  map.kind = YamlNode::Kind::kMap;
+  const size_t dot = key.find('.');
+  const std::string name(key.substr(0, dot));
+  if (dot == key.npos) return map.entries.push_back({name, value.line, value});
+  auto entry = entry_named(map, name);
+  if (entry == map.entries.end() || entry->value.kind == YamlNode::Kind::kScalar || !entry->value.items.empty()) {
+    entry = map.entries.insert(map.entries.end(), {name, value.line, YamlNode()});
+  }
+  put_key(entry->value, key.substr(dot + 1), value);
+}
+
+class Conversion {
+ public:
+  using Severity = ConfigFinding::Severity;
+  explicit Conversion(YamlNode& root) : root_(root) {}
+
+  // Returns a finding for each change.
+  std::vector<ConfigFinding> run() {
+    const bool was_static = root_.find("static") || root_.find("lease.static");
+    const bool had_consul = root_.find("consul") != nullptr;
+    if (was_static && root_.find("candidate")) leave_out("candidate", "static.primary says which node is the primary");
+    for (const FormerKey& former : kFormerKeys) {
+      const std::optional<YamlNode::Entry> entry = take_key(root_, former.name);
+      if (!entry) continue;
+      changes_.push_back(
+          {Severity::kNote, entry->line, std::string(former.name), std::string("has become ") + former.now});
+      if (former.lease_type) keep_default("lease.type", former.lease_type);
+      if (entry->value.kind != YamlNode::Kind::kNull) put_key(root_, former.now, entry->value);
+    }
+    // The present default would make a primary of each replica.
+    if (was_static) keep_default("lease.candidate", "false");
+    if (had_consul) keep_default("lease.consul.key", "litefs/primary");
+    leave_out("backup", std::string("no backups are made until you ") + kInPlaceOfBackup);
+    return std::move(changes_);
+  }
+
+ private:
+  void keep_default(const std::string& key, const std::string& text) {
+    if (root_.kind != YamlNode::Kind::kMap || root_.find(key)) return;
+    YamlNode value;
+    value.kind = YamlNode::Kind::kScalar;
+    value.text = text;
+    put_key(root_, key, value);
+    changes_.push_back({Severity::kNote, 0, key, "is now written out as " + text + ", which the old file implied"});
+  }
+
+  void leave_out(const std::string& key, const std::string& why) {
+    if (auto entry = take_key(root_, key))
+      changes_.push_back({Severity::kWarning, entry->line, key, "left out: " + why});
+  }
+
+  YamlNode& root_;
+  std::vector<ConfigFinding> changes_;
+};
+
+void note_differences(const YamlNode& root, ConfigReport& report) {
+  const auto note = [&](const std::string& key, const std::string& message) {
+    const YamlNode* value = root.find(key);
+    report.findings.push_back({ConfigFinding::Severity::kNote, value ? value->line : 0, key, message});
+  };
+  note("data.dir", "LiteFS's data has another form: move it aside, then bring it in by 'litefs migrate OLD'");
+  if (report.options.lease.type == LeaseType::kConsul) {
+    note("lease.consul.key", "nodes of LiteFS cannot be in one cluster with these: stop all of them first");
+  } else if (root.find("lease.hostname") && !report.options.lease.elects()) {
+    note("lease.hostname", "is each node's own name here; with LiteFS's static lease it was the primary's");
+  }
+}
+
+}  // namespace
+
+Result<ConvertedConfig> convert_config(const std::string& text, const std::string& file_name,
+                                       const OptionsContext& context) {
+  YamlNode root = TRY(parse_yaml(expand_file(text, nullptr).text, file_name));
+  const std::vector<ConfigFinding> changes = Conversion(root).run();
+  ConvertedConfig converted{changes.empty() ? text : as_written(yaml_text(root)),
+                            check_without_variables(root, file_name, context)};
+  std::vector<ConfigFinding>& findings = converted.report.findings;
+  findings.insert(findings.end(), changes.begin(), changes.end());
+  note_differences(root, converted.report);
+  converted.report.sort_findings();
+  return converted;
+}
+
+}  // namespace litefs

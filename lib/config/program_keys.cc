@@ -1,0 +1,178 @@
+#include "config/program_keys.h"
+
+#include <charconv>
+
+#include "config/former_keys.h"
+
+namespace litefs {
+namespace {
+
+constexpr uint32_t kTraceMegabytesMax = 1'000'000;
+constexpr uint32_t kTraceFilesMax = 1000;
+
+}  // namespace
+
+const std::vector<ProgramKeys::Key>& ProgramKeys::keys() {
+  static const std::vector<Key> kKeys = {
+      {"exec", &ProgramKeys::set_exec},
+      {"exit-on-error", &ProgramKeys::set_switch},
+      {"skip-sync", &ProgramKeys::set_switch},
+      {"strict-verify", &ProgramKeys::set_switch},
+      {"fuse.debug", &ProgramKeys::set_switch},
+      {"data.compress", &ProgramKeys::set_switch},
+      {"http.snapshot-timeout", &ProgramKeys::take_snapshot_timeout},
+      {"log.level", &ProgramKeys::set_log_level},
+      {"log.format", &ProgramKeys::set_log_format},
+      {"log.debug", &ProgramKeys::set_switch},
+      {"log.timestamp", &ProgramKeys::set_switch},
+      {"tracing.enabled", &ProgramKeys::set_switch},
+      {"tracing.path", &ProgramKeys::set_trace_path},
+      {"tracing.max-size", &ProgramKeys::set_trace_limit},
+      {"tracing.max-count", &ProgramKeys::set_trace_limit},
+      {"tracing.compress", &ProgramKeys::set_switch},
+      {"backup", &ProgramKeys::refuse_backup},
+  };
+  return kKeys;
+}
+
+void ProgramKeys::note(const std::string& key, const std::string& message) {
+  reader_.remark(ConfigFinding::Severity::kNote, key, message);
+}
+
+Status ProgramKeys::set_switch(const std::string& key, const YamlNode& value) {
+  const bool on = TRY(reader_.parsed(key, value, parse_bool));
+  if (key == "exit-on-error") options_.program.exit_on_error = on;
+  if (key == "skip-sync") options_.program.skip_sync = on;
+  if (key == "fuse.debug") options_.program.fuse_debug = on;
+  if (key == "log.timestamp") options_.log_timestamps = on;
+  if (key == "log.debug") debug_ = on;
+  if (key == "tracing.enabled") traces_ = on;
+
+  if (key == "skip-sync" && on) note(key, "exec does not wait, but on a replica opens wait until a database is whole");
+  if (key == "strict-verify" && on) note(key, "has no effect: pages are always verified by their checksums");
+  if (key == "data.compress" && !on) note(key, "has no effect: change records are always compressed");
+  if (key == "tracing.compress" && on) note(key, "has no effect: full trace files stay plain text");
+  return {};
+}
+
+Status ProgramKeys::take_snapshot_timeout(const std::string& key, const YamlNode& value) {
+  TRY(reader_.parsed(key, value, parse_duration_ms));
+  note(key, "has no effect: a copy for a replica may take as long as it needs");
+  return {};
+}
+
+// To start without the backups that a file asks for would be found out too late.
+Status ProgramKeys::refuse_backup(const std::string& key, const YamlNode& value) {
+  const YamlNode* type = value.find("type");
+  if (type && type->text.empty()) return {};  // LiteFS's way to say "none"
+  const std::string why = type && type->text == "litefs-cloud" ? "the service LiteFS Cloud has ended"
+                                                               : "liblitefs makes no backups by itself";
+  return reader_.at(reader_.line_of(key), key, why + "; remove this section, and " + kInPlaceOfBackup);
+}
+
+Status ProgramKeys::set_log_level(const std::string& key, const YamlNode& value) {
+  static constexpr LogLevel kValues[] = {LogLevel::kDebug, LogLevel::kInfo, LogLevel::kWarning, LogLevel::kError};
+  options_.log_level = kValues[TRY(reader_.one_of(key, value, {"debug", "info", "warn", "error"}))];
+  return {};
+}
+
+Status ProgramKeys::set_log_format(const std::string& key, const YamlNode& value) {
+  options_.program.log_json = TRY(reader_.one_of(key, value, {"text", "json"})) == 1;
+  return {};
+}
+
+Status ProgramKeys::set_trace_path(const std::string& key, const YamlNode& value) {
+  const std::string path = TRY(reader_.text(key, value));
+  if (!path.empty()) options_.program.trace_path = reader_.absolute(path);
+  return {};
+}
+
+Status ProgramKeys::set_trace_limit(const std::string& key, const YamlNode& value) {
+  const std::string text = TRY(reader_.text(key, value));
+  const bool is_size = key == "tracing.max-size";
+  const uint32_t most = is_size ? kTraceMegabytesMax : kTraceFilesMax;
+  uint32_t number = 0;
+  const char* end = text.data() + text.size();
+  if (std::from_chars(text.data(), end, number).ptr != end || number == 0 || number > most) {
+    return reader_.at(value.line, key,
+                      "'" + text + "' is not a number of " + (is_size ? "megabytes" : "files") + " from 1 to " +
+                          std::to_string(most));
+  }
+  if (is_size) {
+    options_.program.trace_bytes_max = uint64_t{number} << 20;
+  } else {
+    options_.program.trace_files_max = number;
+  }
+  return {};
+}
+
+Status ProgramKeys::set_exec(const std::string& key, const YamlNode& value) {
+  if (value.kind == YamlNode::Kind::kMap) return reader_.at(value.line, key, "is a command, or a list of '- cmd: …'");
+  if (value.kind == YamlNode::Kind::kList) {
+    for (const YamlNode& item : value.items) reader_.report(add_command(item, &item == &value.items.back()));
+    return {};
+  }
+  ExecCommand command;
+  command.argv = TRY(reader_.parsed(key, value, split_words));
+  // `exec: "${CMD:-}"` is the way to have a command only where CMD is set.
+  if (!command.argv.empty()) options_.exec.push_back(std::move(command));
+  return {};
+}
+
+Status ProgramKeys::add_command(const YamlNode& item, bool is_last) {
+  if (item.kind != YamlNode::Kind::kMap) {
+    return reader_.at(item.line, "exec", "an item of the list is written '- cmd: …'");
+  }
+  ExecCommand command;
+  std::set<std::string> seen;
+  for (const YamlNode::Entry& entry : item.entries) {
+    reader_.report(seen.insert(entry.key).second
+                       ? set_in_command(command, entry)
+                       : reader_.at(entry.line, "exec." + entry.key, "given twice in one item"));
+  }
+  if (!seen.contains("cmd")) return reader_.at(item.line, "exec", "an item has no cmd");
+  if (command.restart == ExecRestart::kAlways && !is_last) {
+    return reader_.at(item.line, "exec.restart", "with 'always' the next command would never start; write on-failure");
+  }
+  options_.exec.push_back(std::move(command));
+  return {};
+}
+
+Status ProgramKeys::set_in_command(ExecCommand& command, const YamlNode::Entry& entry) {
+  const std::string key = "exec." + entry.key;
+  const YamlNode& value = entry.value;
+  const bool is_given = value.kind != YamlNode::Kind::kNull;
+  if (entry.key == "cmd") {
+    if (is_given) command.argv = TRY(reader_.parsed(key, value, split_words));
+    if (command.argv.empty()) return reader_.at(entry.line, key, "is empty");
+  } else if (entry.key == "if-candidate") {
+    if (is_given) command.if_candidate = TRY(reader_.parsed(key, value, parse_bool));
+  } else if (entry.key == "restart") {
+    if (!is_given) return {};
+    command.restart = static_cast<ExecRestart>(TRY(reader_.one_of(key, value, {"no", "on-failure", "always"})));
+  } else if (entry.key == "restart-delay" || entry.key == "stop-timeout") {
+    int64_t& ms = entry.key == "restart-delay" ? command.restart_delay_ms : command.stop_timeout_ms;
+    if (is_given) ms = TRY(reader_.parsed(key, value, parse_duration_ms));
+    if (ms < 10) return reader_.at(entry.line, key, "is under 10ms");
+  } else {
+    return reader_.at(entry.line, key,
+                      "no such key; an item has cmd, if-candidate, restart, restart-delay and stop-timeout");
+  }
+  return {};
+}
+
+void ProgramKeys::finish() {
+  if (debug_ && reader_.line_of("log.level") != 0 && options_.log_level != LogLevel::kDebug) {
+    reader_.report(reader_.at(reader_.line_of("log.debug"), "log.debug", "contradicts log.level"));
+  }
+  if (debug_) options_.log_level = LogLevel::kDebug;
+  std::string& trace = options_.program.trace_path;
+  if (!traces_) trace.clear();
+  if (is_inside(trace, options_.data_dir + "/db") ||
+      (!options_.fuse_dir.empty() && is_inside(trace, options_.fuse_dir))) {
+    reader_.report(reader_.at(reader_.line_of("tracing.path"), "tracing.path",
+                              trace + " lies among the databases; name a file elsewhere"));
+  }
+}
+
+}  // namespace litefs

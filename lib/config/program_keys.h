@@ -1,0 +1,44 @@
+// The keys of litefs.yml that are about the process: exec, the log, the trace, and LiteFS's switches.
+//
+// Thread rule: one thread.
+#pragma once
+
+#include <vector>
+
+#include "config/value_reader.h"
+
+namespace litefs {
+
+class ProgramKeys {
+ public:
+  struct Key {
+    const char* name;
+    Status (ProgramKeys::*set)(const std::string& key, const YamlNode& value);
+  };
+  static const std::vector<Key>& keys();
+
+  ProgramKeys(ValueReader& reader, Options& options) : reader_(reader), options_(options) {}
+  // Reports keys that do not fit each other, when all have been read.
+  void finish();
+
+ private:
+  Status set_exec(const std::string& key, const YamlNode& value);
+  Status set_switch(const std::string& key, const YamlNode& value);
+  Status set_log_level(const std::string& key, const YamlNode& value);
+  Status set_log_format(const std::string& key, const YamlNode& value);
+  Status set_trace_path(const std::string& key, const YamlNode& value);
+  Status set_trace_limit(const std::string& key, const YamlNode& value);
+  Status take_snapshot_timeout(const std::string& key, const YamlNode& value);
+  Status refuse_backup(const std::string& key, const YamlNode& value);
+
+  Status add_command(const YamlNode& item, bool is_last);
+  Status set_in_command(ExecCommand& command, const YamlNode::Entry& entry);
+  void note(const std::string& key, const std::string& message);
+
+  ValueReader& reader_;
+  Options& options_;
+  bool debug_ = false;
+  bool traces_ = true;
+};
+
+}  // namespace litefs
