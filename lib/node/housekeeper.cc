@@ -35,7 +35,20 @@ Housekeeper::Housekeeper(const NodeEnvironment& environment, const Options& opti
       start_database_(std::move(start_database)),
       is_primary_(std::move(is_primary)),
       removals_(environment.files, environment.clock, options.data_dir),
-      repeats_(environment.log) {}
+      repeats_(environment.log) {
+  set_retention(options);
+}
+
+void Housekeeper::set_retention(const Options& options) {
+  MutexLock lock(mutex_);
+  retention_ = {options.retention_ms, options.retention_bytes, options.retention_bytes_given,
+                options.retention_monitor_interval_ms};
+}
+
+Housekeeper::Retention Housekeeper::retention() {
+  MutexLock lock(mutex_);
+  return retention_;
+}
 
 void Housekeeper::start() {
   timer_ = threads_.loop.timer([this] { tick(); });
@@ -109,11 +122,12 @@ void Housekeeper::capture_missed_ends() {
 
 void Housekeeper::trim_log(Database& database) {
   if (database.state() != DatabaseState::kReady) return;
-  const int64_t older_than_ms = env_.clock.wall_ms() - options_.retention_ms;
+  const Retention kept = retention();
+  const int64_t older_than_ms = env_.clock.wall_ms() - kept.age_ms;
   const DatabaseInfo info = database.info();
-  History::LogBytes bytes{.max = options_.retention_bytes, .held_max = 2 * options_.retention_bytes};
+  History::LogBytes bytes{.max = kept.bytes, .held_max = 2 * kept.bytes};
   // What a user has asked for is kept, but of a deleted database.
-  if (!options_.retention_bytes_given) bytes.settled_max = worth_keeping(info);
+  if (!kept.bytes_given) bytes.settled_max = worth_keeping(info);
   if (info.size_pages == 0) bytes.max = worth_keeping(info);
   Status trimmed = database.history().trim(older_than_ms, bytes);
   if (!trimmed.ok()) env_.log.warning("retention failed").kv("database", database.name()).error(trimmed.error());
@@ -121,12 +135,12 @@ void Housekeeper::trim_log(Database& database) {
 
 void Housekeeper::trim_logs() {
   const int64_t now_ms = threads_.loop.now_ms();
-  if (now_ms < next_trim_ms_) return;
+  if (last_trim_ms_ && now_ms < *last_trim_ms_ + retention().interval_ms) return;
   const bool begun = post_once("retention", [this] {
     reserve_.fill();
     for (const std::shared_ptr<Database>& database : store_.all()) trim_log(*database);
   });
-  if (begun) next_trim_ms_ = now_ms + options_.retention_monitor_interval_ms;
+  if (begun) last_trim_ms_ = now_ms;
 }
 
 // A small database that is written all the time would have many times its size by the next look at all.

@@ -38,6 +38,7 @@ class Housekeeper {
               std::function<bool()> is_primary);
   void start();
   void stop() { timer_.reset(); }
+  void set_retention(const Options& options);
 
   // Records the deletion of a database whose file is gone; false: there is nothing to record. `seen_ns`: when the file
   // was there for the last time, in ns since 1970.
@@ -49,6 +50,13 @@ class Housekeeper {
   void remember_directory();
 
  private:
+  struct Retention {
+    int64_t age_ms = 0;
+    uint64_t bytes = 0;
+    bool bytes_given = false;
+    int64_t interval_ms = 0;
+  };
+  Retention retention();
   void tick();
   // Posts the job, unless the last one of this name still waits or runs. Then it answers false.
   bool post_once(const std::string& what, std::function<void()> job);
@@ -71,12 +79,13 @@ class Housekeeper {
   Removals removals_;
   Mutex mutex_;                                       // a leaf
   std::set<std::string> at_work_ GUARDED_BY(mutex_);  // what has been posted, and is not done
+  Retention retention_ GUARDED_BY(mutex_);
 
   // On the loop's thread.
   std::unique_ptr<Timer> timer_;
   int ticks_ = 0;
   RepeatLog repeats_;
-  int64_t next_trim_ms_ = 0;
+  std::optional<int64_t> last_trim_ms_;
 };
 
 }  // namespace litefs

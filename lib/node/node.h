@@ -112,6 +112,8 @@ class Node {
   // Where other nodes reach this one: the port that was given, or the free one that was found.
   const std::string& address() const { return address_; }
   const Options& options() const { return options_; }
+  // Takes the keys data.retention* from `options`. What options() says stays as it is.
+  void set_retention(const Options& options) { housekeeper_->set_retention(options); }
   Store& store() { return store_; }
   // A database that an application makes on a primary, ready for its first write.
   Result<std::shared_ptr<Database>> create_database(const std::string& name);
@@ -146,6 +148,8 @@ class Node {
 
   // The primary's hostname as this node knows it; empty on the primary and while unknown.
   std::string primary_hostname() { return roles_->primary_hostname(); }
+  // Whether this is a replica that is connected to the primary, or to its replication.source.
+  bool reaches_primary() const { return roles_->reaches_primary(); }
   // The URL at which this node looks for the primary, or has found it last.
   std::string primary_url() { return roles_->primary_url(); }
   // Milliseconds behind the primary; 0 on the primary, nothing while unknown.

@@ -155,6 +155,7 @@ void RoleMachine::observe() {
     lag_ms_ = follows ? replica_->lag_ms() : std::nullopt;
     is_other = std::exchange(primary_hostname_, hostname) != hostname;
     primary_url_ = primary_.url;
+    reaches_primary_ = follows && replica_->connected();
   }
   if (is_other) settings_.changed();
 }

@@ -54,6 +54,7 @@ class RoleMachine final : public PrimaryRole::Owner, private LeaseListener {
   // Any thread.
   NodeRole role() const { return role_; }
   std::string primary_hostname();
+  bool reaches_primary() const { return reaches_primary_; }
   std::string primary_url();
   std::optional<int64_t> lag_ms();
   // Meanwhile other nodes ask for a handoff in vain.
@@ -176,6 +177,7 @@ class RoleMachine final : public PrimaryRole::Owner, private LeaseListener {
 
   Mutex mutex_;
   std::string primary_hostname_ GUARDED_BY(mutex_);
+  std::atomic<bool> reaches_primary_{false};
   std::string primary_url_ GUARDED_BY(mutex_);
   std::optional<int64_t> lag_ms_ GUARDED_BY(mutex_);
 
