@@ -55,6 +55,9 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   bool is_virtual_name(const std::string& name) override;
   Result<std::optional<std::string>> virtual_file(const std::string& name) override;
   std::optional<size_t> virtual_size(const std::string& name) override;
+  std::optional<int64_t> virtual_time_ms(const std::string& name) override;
+  bool is_lock_file(const std::string& name) override;
+  void lock_file_opened(const std::string& name) override;
   std::vector<std::string> virtual_names() override;
   bool is_visible(const FileName& file) override;
   bool is_settled(const FileName& file) override;
@@ -90,6 +93,7 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   Status before_database_write(Database& database, uint64_t offset_bytes, ByteView data);
   std::shared_ptr<Database> started(const FileName& file, Status* why);
   std::optional<std::string> node_file(const std::string& name);
+  bool shows_lock_file(const std::string& name);
   std::shared_ptr<Database> positioned(const std::string& name);
   Status refused(const FileName& file, Status status);
 
@@ -107,6 +111,7 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   Node& node_;
   Log log_;
   std::atomic<Mount*> mount_{nullptr};
+  std::atomic<bool> told_of_halt_{false};
   CopiesIn copies_;
   Mutex mutex_;
   bool takes_opens_ GUARDED_BY(mutex_) = false;

@@ -1,5 +1,5 @@
 // The files that the mount shows beside the databases: the node's role, which node is the primary, how far this one is
-// behind, and where each database stands.
+// behind, where each database stands, and the file on which LiteFS's clients take the HALT lock.
 #include "fuse/database_hooks.h"
 
 namespace litefs {
@@ -9,6 +9,7 @@ constexpr const char* kPrimaryFile = ".primary";
 constexpr const char* kRoleFile = ".role";
 constexpr const char* kLagFile = ".lag";
 constexpr const char* kPositionSuffix = "-pos";
+constexpr std::string_view kLockSuffix = "-lock";
 
 std::string database_of_position_file(const std::string& name) {
   return name.substr(0, name.size() - std::string(kPositionSuffix).size());
@@ -23,7 +24,35 @@ bool has_position(Database& database) {
 }  // namespace
 
 bool DatabaseHooks::is_virtual_name(const std::string& name) {
-  return name == kPrimaryFile || name == kRoleFile || name == kLagFile || name.ends_with(kPositionSuffix);
+  return name == kPrimaryFile || name == kRoleFile || name == kLagFile || name.ends_with(kPositionSuffix) ||
+         shows_lock_file(name);
+}
+
+bool DatabaseHooks::is_lock_file(const std::string& name) { return name.ends_with(kLockSuffix); }
+
+// The ending is not reserved: a database, a directory or an ordinary file that has the name keeps it.
+bool DatabaseHooks::shows_lock_file(const std::string& name) {
+  if (!is_lock_file(name)) return false;
+  const std::string database = name.substr(0, name.size() - kLockSuffix.size());
+  const auto is_there = [&](const std::string& path) {
+    const Result<bool> there = node_.environment().files.exists(node_.options().data_dir + path);
+    return !there.ok() || there.value();
+  };
+  return node_.store().find(database) && is_there("/db/" + database) && !is_there("/db/" + name) &&
+         !is_there("/local/" + name);
+}
+
+// The lock itself is the kernel's (fuse/DESIGN.md section 1), and gives its holder no right to write.
+void DatabaseHooks::lock_file_opened(const std::string& name) {
+  if (node_.is_primary() || told_of_halt_.exchange(true)) return;
+  log_.warning("the HALT lock does not let a replica write: send writes to the primary, as the proxy does")
+      .kv("file", name);
+}
+
+std::optional<int64_t> DatabaseHooks::virtual_time_ms(const std::string& name) {
+  if (name != kLagFile) return std::nullopt;
+  const std::optional<int64_t> lag_ms = node_.lag_ms();
+  return lag_ms ? node_.environment().clock.wall_ms() - *lag_ms : 0;
 }
 
 bool DatabaseHooks::yields_name(const std::string& name) {
@@ -32,6 +61,7 @@ bool DatabaseHooks::yields_name(const std::string& name) {
 
 // The content of a virtual file that says nothing of a database.
 std::optional<std::string> DatabaseHooks::node_file(const std::string& name) {
+  if (is_lock_file(name)) return "";
   if (name == kRoleFile) return std::string(node_role_name(node_.role())) + "\n";
   if (name == kLagFile) return lag_file_text(node_.lag_ms());
   std::string host = node_.primary_hostname();
@@ -58,13 +88,15 @@ std::optional<size_t> DatabaseHooks::virtual_size(const std::string& name) {
   if (name.ends_with(kPositionSuffix)) {
     return positioned(name) ? position_text(Position()).size() + 1 : std::optional<size_t>();
   }
+  // Not in node_file(): a process that has just opened the file still reads the name.
+  if (name == kPrimaryFile && !node_.reaches_primary()) return std::nullopt;
   const std::optional<std::string> text = node_file(name);
   return text ? text->size() : std::optional<size_t>();
 }
 
 std::vector<std::string> DatabaseHooks::virtual_names() {
   std::vector<std::string> names;
-  if (!node_.primary_hostname().empty()) names.push_back(kPrimaryFile);
+  if (virtual_size(kPrimaryFile)) names.push_back(kPrimaryFile);
   names.push_back(kLagFile);
   names.push_back(kRoleFile);
   for (const std::shared_ptr<Database>& database : node_.store().all()) {

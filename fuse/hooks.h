@@ -115,6 +115,11 @@ class MountHooks {
   virtual Result<std::optional<std::string>> virtual_file(const std::string& name) = 0;
   // How long that content is. Must be quick: each look-up and stat asks.
   virtual std::optional<size_t> virtual_size(const std::string& name) = 0;
+  // When the content was last true, in ms since 1970; nothing: the file has the directory's times. Must be quick.
+  virtual std::optional<int64_t> virtual_time_ms(const std::string&) { return {}; }
+  // Whether a virtual file is "NAME-lock": empty, and opened for writing, as a write lock needs that. Must be quick.
+  virtual bool is_lock_file(const std::string&) { return false; }
+  virtual void lock_file_opened(const std::string&) {}
   // Those that exist now in the root, for its listing. Other directories do not list theirs: `rm -r` would try to
   // remove them.
   virtual std::vector<std::string> virtual_names() = 0;

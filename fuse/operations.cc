@@ -80,7 +80,10 @@ int Operations::virtual_attributes(const FileNode& node, struct stat* info) {
   // Owner and times are the data directory's.
   if (fstat(parts_.directory, info) != 0) return errno;
   info->st_ino = node.id;
-  info->st_mode = S_IFREG | 0444;
+  if (const std::optional<int64_t> ms = parts_.hooks.virtual_time_ms(node.name->text)) {
+    info->st_mtim = {.tv_sec = *ms / 1000, .tv_nsec = *ms % 1000 * 1'000'000};
+  }
+  info->st_mode = S_IFREG | (parts_.hooks.is_lock_file(node.name->text) ? 0666 : 0444);
   info->st_nlink = 1;
   info->st_size = static_cast<off_t>(*size);
   info->st_blocks = 0;
@@ -272,6 +275,8 @@ void Operations::setattr(Request request, uint64_t id, const struct stat& wanted
   } else if (view->node.is_virtual) {
     // It has what it has; but `chown -R` on the mount shall not fail for it.
     error = (which & kSetsPermissions) && !(which & FUSE_SET_ATTR_SIZE) ? 0 : EACCES;
+    // Nor shall an open with O_TRUNC of what is empty.
+    if (parts_.hooks.is_lock_file(view->node.name->text) && wanted.st_size == 0) error = 0;
   } else if (view->node.is_local || (view->node.is_directory && parts_.local)) {
     error = change_local(*view, wanted, which);
   } else {

@@ -73,7 +73,9 @@ void Operations::open(Request request, uint64_t id, int flags) {
     return;
   }
   if (view->node.is_virtual) {
-    if (writes(flags)) {
+    if (parts_.hooks.is_lock_file(view->node.name->text)) {
+      parts_.hooks.lock_file_opened(view->node.name->text);
+    } else if (writes(flags)) {
       fuse_reply_err(request, EACCES);
       return;
     }

@@ -261,7 +261,8 @@ std::string lag_file_text(std::optional<int64_t> lag_ms) {
   constexpr int64_t kMax = std::numeric_limits<int32_t>::max();
   char text[32];
   std::snprintf(text, sizeof text, "%+010" PRId64 "\n", std::min(lag_ms.value_or(kMax), kMax));
-  return text;
+  constexpr size_t kFileBytes = 11;
+  return std::string(text, kFileBytes);
 }
 
 std::string size_text(uint64_t bytes) {

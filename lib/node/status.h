@@ -133,8 +133,8 @@ std::string status_text(const NodeStatus& status, int64_t now_wall_ms, const std
 // The answer to one request line: the rendering (after kStatusStarting, if so), or one line that begins with "error: ".
 std::string status_reply(NodeStatus status, std::string_view request, int64_t now_wall_ms);
 
-// What the file .lag on the mount holds, as LiteFS has it: signed, ten characters or more, and a line end; +2147483647
-// while nothing is known.
+// What the file .lag on the mount holds, as LiteFS has it: 11 bytes, which are a sign, nine digits and a line end, or a
+// sign and ten digits. +2147483647 where the lag is not known.
 std::string lag_file_text(std::optional<int64_t> lag_ms);
 
 // "1.5 GB", "512 KB", "0 B": three digits at most before the unit.

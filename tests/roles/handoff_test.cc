@@ -104,8 +104,10 @@ TEST_CASE("a handoff that a transaction keeps waiting is taken back") {
   until("a handoff", [&] { return nodes.litefs(0, {"handoff"}).code == 0 || nodes.status(0, "role") == "replica"; });
   CHECK(nodes.primary() == 1);
   CHECK(nodes.open(1).value(kCount) == "1");
-  CHECK(run_command({"/bin/cat", nodes.cluster.node(0).path(".role"), nodes.cluster.node(0).path(".primary")}) ==
-        "replica\nnode1\n");
+  until("the former primary to follow", [&] {
+    return run_command({"/bin/sh", "-c", "cat \"$0/.role\" \"$0/.primary\" || true", nodes.cluster.node(0).mount()}) ==
+           "replica\nnode1\n";
+  });
   nodes.check_same("other");
 }
 

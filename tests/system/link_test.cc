@@ -125,7 +125,7 @@ TEST_CASE("a second primary whose URL is the first one's says so") {
 TEST_CASE("the lag of a replica counts the primary's silence, through the end of the connection") {
   Cluster cluster(cluster_options(2));
   cluster.start_replica(1);
-  CHECK(cluster.run_app({"cat", cluster.node(1).path(".lag")}) == "+2147483647\n");
+  CHECK(cluster.run_app({"cat", cluster.node(1).path(".lag")}) == "+2147483647");
   CHECK(status_says(cluster, 1, "refused"));
   cluster.start_primary();
   CHECK(cluster.run_app({"cat", cluster.node(0).path(".lag")}) == "+000000000\n");

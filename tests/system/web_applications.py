@@ -26,7 +26,8 @@ ACCOUNTS = ("SELECT (SELECT sum(balance) FROM accounts), (SELECT count(*) FROM t
 class Applications:
     def __init__(self, directory):
         self.directory = directory
-        self.writes = not os.path.exists(os.path.join(directory, ".primary"))
+        with open(os.path.join(directory, ".role")) as role:
+            self.writes = role.read() == "primary\n"
         if self.writes:
             self.make_tables()
 
