@@ -18,9 +18,11 @@ inline constexpr int kExitFailure = 1;   // it could not be done; a line "litefs
 inline constexpr int kExitUsage = 2;     // the command line is wrong; that line is followed by the usage
 inline constexpr int kExitStarting = 3;  // `litefs status` found a node whose mount does not serve yet
 
+class RunningConfig;
+
 // Starts the node, mounts, runs `exec`, stops again. The value is the exit code; an error is shown as
 // "litefs: cannot start: …". Signals are blocked already.
-using MountFunction = std::function<Result<int>(const Options& options, const Log& log, Signals& signals)>;
+using MountFunction = std::function<Result<int>(RunningConfig& config, Signals& signals)>;
 
 struct CliStreams {
   std::ostream& out;

@@ -49,6 +49,20 @@ Result<std::string> choose_path(FileSystem& files, const std::string& named) {
   return Error(ErrorCode::kNotFound, "no configuration file; looked for " + looked + " (-config FILE names another)");
 }
 
+struct ConfigText {
+  std::string path;
+  std::string text;
+};
+
+Result<ConfigText> read_config_text(const ConfigSource& source) {
+  std::unique_ptr<FileSystem> files = posix_file_system();
+  const std::string path = TRY(choose_path(*files, source.path));
+  const Bytes bytes = TRY(files->read_all(path, kYamlBytesMax));
+  // As after `litefs config convert FILE > FILE`. The defaults would make a primary of any node.
+  if (bytes.empty()) return Error(ErrorCode::kInvalid, path + " is empty, or no regular file; see 'litefs help mount'");
+  return ConfigText{path, std::string(bytes.begin(), bytes.end())};
+}
+
 // Follows symbolic links of everything but the last name: a mount point itself is not touched, since behind it
 // there may be a mount whose process does not answer.
 std::string resolved(const std::string& path) {
@@ -75,20 +89,27 @@ std::string absolute_path(const std::string& path) {
   return text;
 }
 
-Result<LoadedConfig> load_config(const ConfigSource& source) {
-  std::unique_ptr<FileSystem> files = posix_file_system();
-  LoadedConfig config;
-  config.path = TRY(choose_path(*files, source.path));
-  Bytes bytes = TRY(files->read_all(config.path, kYamlBytesMax));
-  std::string text(bytes.begin(), bytes.end());
-  config.options = TRY(parse_options(text, config.path, process_context(source)));
-  if (config.options.fuse_dir.empty()) return config;
-  std::string data = resolved(config.options.data_dir), mount = resolved(config.options.fuse_dir);
+Result<ConfigReport> examine_config(const ConfigSource& source) {
+  const ConfigText file = TRY(read_config_text(source));
+  ConfigReport report = check_options(file.text, file.path, process_context(source));
+  if (!report.status().ok() || report.options.fuse_dir.empty()) return report;
+  std::string data = resolved(report.options.data_dir), mount = resolved(report.options.fuse_dir);
   if (is_inside(data, mount) || is_inside(mount, data)) {
-    return Error(ErrorCode::kInvalid,
-                 config.path + ": data.dir (" + data + ") and fuse.dir (" + mount + ") must be directories apart");
+    report.findings.push_back(
+        {.key = "", .message = "data.dir (" + data + ") and fuse.dir (" + mount + ") must be directories apart"});
   }
-  return config;
+  return report;
+}
+
+Result<LoadedConfig> load_config(const ConfigSource& source) {
+  ConfigReport report = TRY(examine_config(source));
+  TRY(report.status());
+  return LoadedConfig{report.file_name, std::move(report.options)};
+}
+
+Result<ConvertedConfig> convert_config(const ConfigSource& source) {
+  const ConfigText file = TRY(read_config_text(source));
+  return convert_config(file.text, file.path, process_context(source));
 }
 
 }  // namespace litefs

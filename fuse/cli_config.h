@@ -6,14 +6,14 @@
 #include <vector>
 
 #include "base/result.h"
-#include "config/options.h"
+#include "config/convert.h"
 
 namespace litefs {
 
 struct ConfigSource {
   std::string path;  // empty: the first of config_search_paths() that exists
   bool expand_variables = true;
-  bool needs_mount = false;  // else fuse.dir may be missing: the node may run in an application
+  bool needs_mount = false;  // else fuse.dir has no default: the node may run in an application
 };
 
 struct LoadedConfig {
@@ -24,8 +24,12 @@ struct LoadedConfig {
 // litefs.yml in the working directory, in the home directory, in /etc; as LiteFS.
 std::vector<std::string> config_search_paths();
 
+// An error: there is no file to be read.
 // Besides what parse_options checks: that data.dir and fuse.dir are apart also when symbolic links are followed.
+Result<ConfigReport> examine_config(const ConfigSource& source);
+// Fails with all errors of that report.
 Result<LoadedConfig> load_config(const ConfigSource& source);
+Result<ConvertedConfig> convert_config(const ConfigSource& source);
 
 // The absolute form of a path from the command line.
 std::string absolute_path(const std::string& path);

@@ -3,29 +3,50 @@
 #include <time.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
 
+#include "node/json_writer.h"
+
 namespace litefs {
 namespace {
+
+// Takes a value as LogLine has written it, and the space behind it, off the front of `rest`.
+std::string take_log_value(std::string_view& rest) {
+  const bool is_quoted = rest.starts_with('"');
+  std::string value;
+  size_t at = is_quoted ? 1 : 0;
+  for (; at < rest.size() && rest[at] != (is_quoted ? '"' : ' '); ++at) {
+    if (is_quoted && rest[at] == '\\' && at + 1 < rest.size()) ++at;
+    value += rest[at];
+  }
+  rest.remove_prefix(std::min(rest.size(), at + (is_quoted ? 2 : 1)));
+  return value;
+}
+
+// The fixed message ends before the first word with an equals sign.
+void add_log_fields(JsonWriter& json, std::string_view line) {
+  const size_t end = line.find('=') == line.npos ? line.npos : line.rfind(' ', line.find('='));
+  json.key("msg").value(line.substr(0, end));
+  std::string_view rest = end == line.npos ? "" : line.substr(end + 1);
+  for (size_t equals; (equals = rest.find('=')) != rest.npos;) {
+    json.key(rest.substr(0, equals));
+    rest.remove_prefix(equals + 1);
+    json.value(take_log_value(rest));
+  }
+}
 
 class TerminalLogSink final : public LogSink {
  public:
   TerminalLogSink(Clock& clock, const LogSettings& settings)
-      : clock_(clock), settings_(settings), colours_(isatty(settings.fd) == 1 && std::getenv("NO_COLOR") == nullptr) {}
+      : clock_(clock),
+        settings_(settings),
+        colours_(!settings.json && isatty(settings.fd) == 1 && std::getenv("NO_COLOR") == nullptr) {}
 
   void write(LogLevel level, std::string_view line) override {
-    std::string text;
-    if (settings_.timestamps) text = timestamp(clock_.wall_ms()) + " ";
-    text += coloured(level);
-    text.push_back(' ');
-    for (char c : line) {
-      // Names come from users and peers, and must not end the line or steer the terminal.
-      bool control = static_cast<unsigned char>(c) < ' ' || c == 127;
-      text.push_back(control ? '?' : c);
-    }
-    text.push_back('\n');
+    const std::string text = settings_.json ? as_json(level, line) : as_text(level, line);
     std::string_view rest = text;
     while (!rest.empty()) {
       ssize_t n = ::write(settings_.fd, rest.data(), rest.size());
@@ -37,6 +58,28 @@ class TerminalLogSink final : public LogSink {
   }
 
  private:
+  std::string as_text(LogLevel level, std::string_view line) const {
+    std::string text;
+    if (settings_.timestamps) text = timestamp(clock_.wall_ms()) + " ";
+    text += coloured(level);
+    text.push_back(' ');
+    for (char c : line) {
+      // Names come from users and peers, and must not end the line or steer the terminal.
+      bool control = static_cast<unsigned char>(c) < ' ' || c == 127;
+      text.push_back(control ? '?' : c);
+    }
+    return text + '\n';
+  }
+
+  std::string as_json(LogLevel level, std::string_view line) const {
+    JsonWriter json(JsonWriter::Layout::kOneLine);
+    json.begin_object();
+    if (settings_.timestamps) json.key("time").value(timestamp(clock_.wall_ms()));
+    json.key("level").value(coloured(level));
+    add_log_fields(json, line);
+    return json.end_object().take();
+  }
+
   static std::string timestamp(int64_t wall_ms) {
     time_t seconds = static_cast<time_t>(wall_ms / 1000);
     struct tm utc;

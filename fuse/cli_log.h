@@ -16,6 +16,7 @@ namespace litefs {
 struct LogSettings {
   int fd = 2;
   bool timestamps = true;
+  bool json = false;  // an object a line: "time", "level", "msg", and each key with its value as a string
 };
 
 // The clock must outlive the sink. A line that cannot be written is dropped.

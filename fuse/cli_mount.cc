@@ -1,9 +1,6 @@
 #include "fuse/cli_mount.h"
 
-#include "env/clock.h"
-#include "fuse/cli_config.h"
-#include "fuse/cli_log.h"
-#include "litefs/litefs.h"
+#include "fuse/running_config.h"
 
 namespace litefs {
 namespace {
@@ -13,15 +10,14 @@ Result<int> run_mount(CliCall& call) {
   std::unique_ptr<Signals> signals = TRY(Signals::create());
   const ConfigSource source{
       .path = call.value("config"), .expand_variables = !call.has("no-expand-env"), .needs_mount = true};
-  LoadedConfig config = TRY(load_config(source));
-  // Word by word as given; LiteFS joins the words and splits them anew.
-  if (!call.words().empty()) config.options.exec = {ExecCommand{call.words(), false}};
-  std::unique_ptr<Clock> clock = system_clock();
-  LogSettings settings;
-  settings.timestamps = config.options.log_timestamps;
-  Log log(terminal_log_sink(*clock, settings), config.options.log_level);
-  log.info("configuration read").kv("file", config.path).kv("version", litefs_version());
-  return call.mount()(config.options, log, *signals);
+  const std::unique_ptr<RunningConfig> config = TRY(RunningConfig::load(source, call.words()));
+  const Result<int> code = call.mount()(*config, *signals);
+  if (code.ok() || config->options().program.exit_on_error) return code;
+  // So that an operator can log in to a machine which ends with this process.
+  config->log().error("cannot start; waiting for a signal, as exit-on-error is false").error(code.error());
+  while (!signals->wait(std::nullopt).stops()) {
+  }
+  return code;
 }
 
 }  // namespace

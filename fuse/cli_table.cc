@@ -7,6 +7,7 @@
 #include "fuse/cli_roles.h"
 #include "fuse/cli_status.h"
 #include "fuse/cli_transfer.h"
+#include "fuse/config_command.h"
 
 namespace litefs {
 namespace {
@@ -22,7 +23,7 @@ CliCommand mount_entry() {
           .summary = "run a node: mount the directory and replicate",
           .forms = {"[-- COMMAND [ARG...]]"},
           .about = R"(Runs a node in the foreground: mounts fuse.dir, replicates its databases, and ends on
-SIGTERM or SIGINT, unmounting first. Log lines go to standard error.)",
+SIGTERM or SIGINT, unmounting first. SIGHUP reloads the configuration. Log lines go to standard error.)",
           .terms = {{"COMMAND ...",
                      "run this once the databases are readable, in place of the configuration's exec; litefs ends with "
                      "its exit code"},
@@ -42,6 +43,22 @@ the primary's on both:
     advertise-url: http://primary-host:20202)",
           .takes = CliCommand::Takes::kProgram,
           .run = mount_command};
+}
+
+CliCommand config_entry() {
+  return {.name = "config",
+          .summary = "check a configuration, or convert one of LiteFS",
+          .forms = {"check [FILE]", "convert [FILE]"},
+          .about = R"(Reads a configuration and names all that is wrong or doubtful in it, each with its line.
+Ends with 1 where no node would start with it. No node needs to run, and the file is never changed.)",
+          .terms = {{"check FILE", "read it as 'litefs mount' would, with the variables of this environment"},
+                    {"convert FILE",
+                     "print a file of any version of LiteFS as one for this program, and on standard error what has "
+                     "changed or cannot work; variables stay, and need not be set"},
+                    kConfigFlag,
+                    {"-no-expand-env", "for check: as in 'litefs mount'"},
+                    kJsonFlag},
+          .run = config_command};
 }
 
 CliCommand status_entry() {
@@ -222,9 +239,9 @@ CliCommand help_entry() {
 }  // namespace
 
 std::vector<CliCommand> cli_commands() {
-  return {mount_entry(),      status_entry(),  lost_entry(),    import_entry(),  export_entry(),
-          delete_entry(),     migrate_entry(), promote_entry(), handoff_entry(), cluster_entry(),
-          completion_entry(), version_entry(), help_entry()};
+  return {mount_entry(),  status_entry(),     lost_entry(),    import_entry(),  export_entry(),
+          delete_entry(), migrate_entry(),    promote_entry(), handoff_entry(), cluster_entry(),
+          config_entry(), completion_entry(), version_entry(), help_entry()};
 }
 
 Result<CliCommand> find_cli_command(const std::string& name) {

@@ -79,14 +79,14 @@ bool notes_passed_growth(ByteView init_request) {
          minor >= kInitMinorNotesGrowth;
 }
 
-Result<std::unique_ptr<Device>> Device::open(const fuse_lowlevel_ops& operations, void* user) {
+Result<std::unique_ptr<Device>> Device::open(const fuse_lowlevel_ops& operations, void* user, bool debug) {
   Descriptor fd(::open(kDevicePath, O_RDWR | O_CLOEXEC));
   if (!fd.valid()) return device_error(errno);
 
   std::unique_ptr<Device> device(new Device(fd.get(), user));
-  char program[] = "litefs";
-  char* argv[] = {program, nullptr};
-  fuse_args args = FUSE_ARGS_INIT(1, argv);
+  char program[] = "litefs", debug_flag[] = "-d";
+  char* argv[] = {program, debug ? debug_flag : nullptr, nullptr};
+  fuse_args args = FUSE_ARGS_INIT(debug ? 2 : 1, argv);
   device->session_ = fuse_session_new(&args, &operations, sizeof operations, device.get());
   fuse_opt_free_args(&args);
   fuse_custom_io io = {};

@@ -40,8 +40,8 @@ bool notes_passed_growth(ByteView init_request);
 class Device {
  public:
   // `user` is what handlers get from fuse_req_userdata(). kUnavailable when there is no device or no
-  // permission.
-  static Result<std::unique_ptr<Device>> open(const fuse_lowlevel_ops& operations, void* user);
+  // permission. `debug`: libfuse describes each request and reply on standard error.
+  static Result<std::unique_ptr<Device>> open(const fuse_lowlevel_ops& operations, void* user, bool debug = false);
   // Closes the device, which ends the connection.
   ~Device();
   Device(const Device&) = delete;

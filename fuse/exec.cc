@@ -5,16 +5,32 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <csignal>
 
 #include "env/file.h"
 #include "fuse/descriptor.h"
+#include "fuse/service_manager.h"
 
 namespace litefs {
 namespace {
 
 constexpr std::chrono::seconds kKilledMax{10};
+// The pause before a restart doubles up to this. A command that has run for as long begins with the first pause again.
+constexpr std::chrono::milliseconds kRestartPauseMax{30'000};
+
+// As a shell would take it.
+std::string command_line_of(const ExecCommand& command) {
+  std::string line;
+  for (const std::string& word : command.argv) {
+    const char* quote = word.empty() || word.find_first_of(" \t\n'\"\\;&|<>$`*?()#") != std::string::npos ? "'" : "";
+    line.append(line.empty() ? "" : " ").append(quote);
+    for (char c : word) line += c == '\'' ? "'\\''" : std::string(1, c);
+    line += quote;
+  }
+  return line;
+}
 
 // What the new process does before it becomes the application. After fork() in a process with threads, only
 // async-signal-safe calls: everything is prepared.
@@ -51,28 +67,80 @@ class Supervisor {
       : supervision_(supervision), signals_(signals), log_(log) {}
 
   Result<int> run() {
-    const std::vector<ExecCommand>& commands = supervision_.commands;
-    for (size_t i = 0; i < commands.size(); ++i) {
-      if (i + 1 == commands.size()) supervision_.before_last();
-      const std::string& program = commands[i].argv.front();
-      if (commands[i].if_candidate && !supervision_.candidate) {
-        log_.info("exec skipped, this node is not a candidate").kv("program", program);
+    for (const ExecCommand& command : supervision_.commands) {
+      const bool is_last = &command == &supervision_.commands.back();
+      if (is_last) supervision_.before_last();
+      if (command.if_candidate && !supervision_.candidate) {
+        log_.info("exec skipped, this node is not a candidate").kv("command", command_line_of(command));
         continue;
       }
-      child_ = TRY(ChildProcess::start(commands[i].argv, supervision_.descriptors));
-      log_.info("exec started").kv("program", program).kv("pid", child_->pid());
-      int code = wait_for_child();
-      log_.info("exec ended").kv("program", program).kv("exit_code", code);
-      child_.reset();
-      bool last = i + 1 == commands.size();
+      const Result<int> code = run_with_restarts(command, is_last);
       if (node_failed_) return 1;
-      if (stop_asked_ || last || code != 0) return code;
+      if (stop_asked_ || (is_last && code.ok())) return code;
+      if (code.ok() && code.value() == 0) continue;
+      return supervision_.exit_on_error ? code : stay_after(code);
     }
-    while (!stop_asked_ && !node_failed_) handle(signals_.wait(std::nullopt));
+    become_ready();
+    idle(std::nullopt);
     return node_failed_ ? 1 : 0;
   }
 
  private:
+  Result<int> run_with_restarts(const ExecCommand& command, bool is_last) {
+    const std::string line = command_line_of(command);
+    const std::chrono::milliseconds first_pause(command.restart_delay_ms);
+    stop_max_ = std::chrono::milliseconds(command.stop_timeout_ms);
+    for (auto pause = first_pause;; pause = std::max(first_pause, std::min(2 * pause, kRestartPauseMax))) {
+      const auto begun = std::chrono::steady_clock::now();
+      child_ = TRY(ChildProcess::start(command.argv, supervision_.descriptors));
+      log_.info("exec started").kv("command", line).kv("pid", child_->pid());
+      if (is_last && !is_ready_) become_ready();
+      const int code = wait_for_child();
+      log_.info("exec ended").kv("command", line).kv("exit_code", code);
+      child_.reset();
+      const bool again =
+          command.restart == ExecRestart::kAlways || (command.restart == ExecRestart::kOnFailure && code != 0);
+      if (!again || is_ending()) return code;
+      const auto now = std::chrono::steady_clock::now();
+      if (now - begun >= kRestartPauseMax) pause = first_pause;
+      log_.warning("exec will be started again").kv("command", line).kv("pause_ms", pause.count());
+      idle(now + pause);
+      if (is_ending()) return code;
+    }
+  }
+
+  int stay_after(const Result<int>& failure) {
+    supervision_.before_last();
+    log_.error("exec has failed; the node goes on without it, as exit-on-error is false")
+        .kv("error", failure.ok() ? "exit code " + std::to_string(failure.value()) : failure.error().message());
+    idle(std::nullopt);
+    return failure.ok() ? failure.value() : 1;
+  }
+
+  bool is_ending() const { return stop_asked_ || node_failed_; }
+
+  void become_ready() {
+    is_ready_ = true;
+    notify_service_manager("READY=1", log_);
+  }
+
+  // Takes signals while no command runs.
+  void idle(std::optional<std::chrono::steady_clock::time_point> until) {
+    while (!is_ending()) {
+      const Signals::Event event = signals_.wait(until);
+      if (event.kind == Signals::Event::Kind::kTimedOut) return;
+      handle(event);
+    }
+  }
+
+  void reload() {
+    if (!is_ready_ || is_ending()) return supervision_.reload();
+    const auto now_us = std::chrono::steady_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+    notify_service_manager("RELOADING=1\nMONOTONIC_USEC=" + std::to_string(now_us), log_);
+    supervision_.reload();
+    become_ready();
+  }
+
   int wait_for_child() {
     for (;;) {
       // SIGCHLDs are merged, and other children (fusermount3) send them too: only this tells.
@@ -101,9 +169,11 @@ class Supervisor {
 
   void on_signal(const Signals::Event& event) {
     if (event.signal == SIGCHLD) return bury_inherited();
-    bool stops = event.signal == SIGTERM || event.signal == SIGINT;
+    if (event.reloads()) return reload();
+    const bool stops = event.stops();
+    if (stops && !stop_asked_) notify_service_manager("STOPPING=1", log_);
     if (!child_) {
-      stop_asked_ = stop_asked_ || stops || event.signal == SIGHUP;
+      stop_asked_ = stop_asked_ || stops;
       return;
     }
     if (stops && stop_asked_) {
@@ -127,7 +197,7 @@ class Supervisor {
   }
 
   void begin_stop() {
-    if (!act_at_) act_at_ = std::chrono::steady_clock::now() + supervision_.stop_max;
+    if (!act_at_) act_at_ = std::chrono::steady_clock::now() + stop_max_;
   }
 
   // Kills the child; when even that has not ended it (it hangs in the kernel), goes on without it.
@@ -147,6 +217,8 @@ class Supervisor {
   Signals& signals_;
   const Log& log_;
   std::unique_ptr<ChildProcess> child_;
+  std::chrono::milliseconds stop_max_{0};  // of the child
+  bool is_ready_ = false;
   bool stop_asked_ = false;
   bool node_failed_ = false;
   bool killed_ = false;

@@ -50,23 +50,23 @@ class ChildProcess {
   std::optional<int> exit_code_;
 };
 
-// How long an application may take to end after it was asked to; then it is killed.
-inline constexpr std::chrono::seconds kChildStopMax{300};
-
 struct Supervision {
   const std::vector<ExecCommand>& commands;
   bool candidate = false;  // of this node: commands with if_candidate run only then
   // Asked after each Signals::wake(): whether the node has failed, so that the application must stop.
   std::function<bool()> node_failed;
-  std::chrono::milliseconds stop_max = kChildStopMax;
   std::optional<rlimit> descriptors = std::nullopt;  // of the application
-  std::function<void()> before_last = [] {};         // all other commands have ended
+  std::function<void()> before_last = [] {};         // all other commands have ended, or one has failed
+  std::function<void()> reload = [] {};              // SIGHUP has come
+  // Else a command that cannot be started, or one before the last that fails, leaves litefs waiting for a signal.
+  bool exit_on_error = true;
 };
 
-// Runs the commands in order; each but the last must end with 0 before the next one starts. While one runs,
-// signals are forwarded to it. SIGTERM and SIGINT also mean that nothing more is started; a second one of them,
-// or stop_max, kills the application. Without a command (or with the last one skipped) it waits for
-// a signal that stops.
+// Runs the commands in order; each but the last must end with 0 before the next one starts. One that ends is started
+// again where its `restart` says so. While one runs, signals other than SIGHUP are forwarded to it. SIGTERM and SIGINT
+// also mean that nothing more is started; a second one of them, or its stop_timeout_ms, kills the application. Without
+// a command (or with the last one skipped) it waits for a signal that stops. The service manager is told "ready" when
+// the last command runs.
 //
 // As the first process of a container litefs inherits the processes whose parents have ended. It takes their exit
 // codes, so that they do not stay as zombies.

@@ -1,6 +1,8 @@
 // The program `litefs`.
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <cstdio>
 #include <iostream>
 
@@ -11,6 +13,8 @@
 #include "fuse/import_process.h"
 #include "fuse/mount.h"
 #include "fuse/mount_point.h"
+#include "fuse/running_config.h"
+#include "fuse/trace_file.h"
 #include "node/node.h"
 #include "web/web_service.h"
 
@@ -31,14 +35,33 @@ Status take_owner(FileSystem& files, const Options& options) {
   return files.set_owner(directory, options.fuse_uid.value_or(now.uid), options.fuse_gid.value_or(now.gid), now.mode);
 }
 
-// Until applications may begin. False: a signal asks to stop, or the mount has ended.
-bool wait_until_ready(const Node& node, const std::atomic<bool>& mount_ended, Signals& signals) {
-  while (!node.is_ready()) {
+// Without a stat(): what is mounted there may not answer.
+Status make_mount_point(FileSystem& files, const std::string& path) {
+  TRY(files.make_directories(directory_of(path)));
+  if (mkdir(path.c_str(), 0755) == 0 || errno == EEXIST) return {};
+  return errno_error(errno, "make the mount point " + path);
+}
+
+// Waits until applications may begin, and runs `exec` until it ends, a signal asks to stop, or the mount has ended.
+// Answers the exit code.
+Result<int> run_application(Node& node, RunningConfig& config, Signals& signals, Supervision supervision) {
+  const Options& options = config.options();
+  supervision.before_last = [&] { node.requests().keep_lease(false); };
+  supervision.reload = [&] { config.reload([&](const Options& now) { node.set_retention(now); }); };
+  supervision.exit_on_error = options.program.exit_on_error;
+  // With lease.promote the commands are to run on the primary.
+  const bool waits = !options.program.skip_sync || (options.lease.promote && options.candidate);
+  while (waits && !node.is_ready()) {
     const Signals::Event event = signals.wait(std::nullopt);
-    const bool stops = event.signal == SIGTERM || event.signal == SIGINT || event.signal == SIGHUP;
-    if (mount_ended || (event.kind == Signals::Event::Kind::kSignal && stops)) return false;
+    if (supervision.node_failed()) return 1;
+    if (event.stops()) return 0;
+    if (event.reloads()) supervision.reload();
   }
-  return true;
+  if (waits && !options.exec.empty() && !node.wait_readable(kReadableMax)) {
+    config.log().warning("starting the application before every database can be read");
+  }
+  supervision.candidate = node.options().candidate || node.is_primary();
+  return supervise(supervision, signals, config.log());
 }
 
 // An option that has changed must not look like a loss.
@@ -58,16 +81,20 @@ MountOptions mount_options_of(const Options& options) {
   if (options.fuse_other_files == OtherFiles::kLocal) mount.local_dir = options.data_dir + "/local";
   mount.allow_other = options.fuse_allow_other;
   mount.mode = options.fuse_mode;
+  mount.debug = options.program.fuse_debug;
   if (options.fuse_allow_other && !options.fuse_mode) mount.mode = 0777;
   return mount;
 }
 
-Result<int> run_node(const Options& options, const Log& log, Signals& signals) {
+Result<int> run_node(RunningConfig& config, Signals& signals) {
+  const Options& options = config.options();
+  const Log& log = config.log();
   NodeMetrics metrics;
   std::unique_ptr<FileSystem> files = posix_file_system(&metrics.fsync);
   std::unique_ptr<Clock> clock = system_clock();
   std::unique_ptr<Random> random = system_random();
   const rlimit descriptors = TRY(open_files_limit());
+  TRY(make_mount_point(*files, options.fuse_dir));
   MountPointState on_mount_point;
   {
     // Only looked at: a dead mount stays until the new one stands (mount_point.h says why).
@@ -81,6 +108,8 @@ Result<int> run_node(const Options& options, const Log& log, Signals& signals) {
   std::unique_ptr<Node> node =
       TRY(Node::create(NodeEnvironment{*files, *clock, *random, log, metrics}, options, predecessor_max));
   auto web = std::make_unique<WebService>(*node, std::bind_front(import_by_process, options.data_dir));
+  std::optional<TransactionTrace> trace;
+  if (!options.program.trace_path.empty()) trace.emplace(node->watchers(), config.trace());
   TRY(take_owner(*files, options));
   TRY(node->open_databases());
   tell_of_hidden_files(*files, options, log);
@@ -103,19 +132,9 @@ Result<int> run_node(const Options& options, const Log& log, Signals& signals) {
   node->requests().keep_lease(options.lease.promote && options.exec.size() > 1);
   TRY(node->serve());
 
-  Result<int> exit_code = 0;
-  if (options.exec.empty() || wait_until_ready(*node, mount_ended, signals)) {
-    if (!options.exec.empty() && !node->wait_readable(kReadableMax)) {
-      log.warning("starting the application before every database can be read");
-    }
-    Supervision supervision{options.exec, node->options().candidate || node->is_primary(),
-                            [&] { return mount_ended.load(); }};
-    supervision.descriptors = descriptors;
-    supervision.before_last = [&] { node->requests().keep_lease(false); };
-    exit_code = supervise(supervision, signals, log);
-  } else if (mount_ended) {
-    exit_code = 1;
-  }
+  const Supervision supervision{
+      .commands = options.exec, .node_failed = [&] { return mount_ended.load(); }, .descriptors = descriptors};
+  const Result<int> exit_code = run_application(*node, config, signals, supervision);
 
   if (mount_ended) log.error("the mount was taken away; stopping");
   web.reset();

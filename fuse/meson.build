@@ -19,7 +19,8 @@ cli_lib = static_library('litefs-cli',
         'cli_mount.cc', 'cli_roles.cc', 'cli_status.cc', 'cli_table.cc', 'cli_transfer.cc',
         'command.cc', 'delete.cc', 'exec.cc', 'export.cc', 'import.cc', 'import_source.cc', 'litefs_recovery.cc',
         'ltx.cc', 'lz4_frame.cc', 'migrate.cc', 'migrate_to_litefs.cc',
-        'node_client.cc', 'progress.cc', 'signals.cc', 'sqlite_connection.cc'),
+        'node_client.cc', 'progress.cc', 'signals.cc', 'sqlite_connection.cc',
+        'config_command.cc', 'running_config.cc', 'service_manager.cc', 'trace_file.cc'),
   dependencies: [node_dep, sqlite_dep], include_directories: [lib_inc, top_inc])
 cli_dep = declare_dependency(link_with: cli_lib, dependencies: [node_dep, sqlite_dep], include_directories: top_inc)
 

@@ -106,7 +106,7 @@ Status Mount::Core::start() {
   });
   operations = std::make_unique<Operations>(Operations::Parts{directory.get(), nodes, *pending, *jobs, *hooks,
                                                               client->thread_id(), log, options.mode, local.get()});
-  device = TRY(Device::open(Operations::table(), operations.get()));
+  device = TRY(Device::open(Operations::table(), operations.get(), options.debug));
   operations->attach(*device);
   notifier = std::make_unique<Notifier>(*device, nodes, log);
   serving = std::make_unique<ServingThreads>(*device, log, options.ended, options.metrics);

@@ -37,6 +37,7 @@ struct MountOptions {
   // The mount's own permissions; nothing: those of backing_dir.
   std::optional<uint32_t> mode{};
   std::string fs_name = "litefs";
+  bool debug = false;  // each request is described on standard error
   // An open that the hooks have not decided by then is EBUSY.
   std::chrono::milliseconds open_max{10'000};
   std::chrono::milliseconds client_call_max = kClientCallMax;

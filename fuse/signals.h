@@ -4,7 +4,7 @@
 // inherit that. So no handler runs anywhere, and no system call of another thread is interrupted.
 //
 //   SIGTERM, SIGINT   stop
-//   SIGHUP            the application's, if there is one; else stop. Stays ignored where litefs was started so (nohup)
+//   SIGHUP            reload; from a terminal that closes, stop. Stays ignored where litefs was started so (nohup)
 //   SIGUSR1, SIGUSR2  the application's
 //   SIGCHLD           a child may have ended (exec.h)
 //
@@ -36,6 +36,10 @@ class Signals {
     // A key at the terminal or its closing; the kernel has sent it to the whole process group, the
     // application included.
     bool from_terminal = false;
+
+    // What it asks of `litefs mount`.
+    bool reloads() const { return signal == SIGHUP && !from_terminal; }
+    bool stops() const { return signal == SIGTERM || signal == SIGINT || (signal == SIGHUP && from_terminal); }
   };
 
   // The next signal, or a wake(), or the deadline. Without a deadline it waits until one of the others comes.

@@ -12,6 +12,7 @@
 #include "db/lost_state.h"
 #include "fuse/cli_config.h"
 #include "fuse/cli_log.h"
+#include "fuse/running_config.h"
 #include "litefs/litefs.h"
 #include "node/status.h"
 #include "sqlite/header.h"
@@ -43,8 +44,8 @@ class Shell {
     std::ostringstream out_stream, err_stream;
     options.reset();
     int code = run_cli(static_cast<int>(argv.size()), argv.data(), {out_stream, err_stream},
-                       [&](const Options& given, const Log&, Signals& signals) -> Result<int> {
-                         options = given;
+                       [&](RunningConfig& given, Signals& signals) -> Result<int> {
+                         options = given.options();
                          signals.release();
                          if (mount_error) return *mount_error;
                          return 42;

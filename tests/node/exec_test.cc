@@ -100,10 +100,11 @@ class Run {
   Signals& signals() { return *signals_; }
 
   Result<int> result(std::chrono::milliseconds stop_max = 60s) {
+    for (ExecCommand& command : commands_) command.stop_timeout_ms = stop_max.count();
     return supervise({.commands = commands_,
                       .candidate = candidate_,
                       .node_failed = [this] { return node_failed_.load(); },
-                      .stop_max = stop_max},
+                      .reload = [this] { ready_.say(); }},
                      *signals_, Log(null_log_sink()));
   }
 
@@ -227,8 +228,8 @@ TEST_CASE("with the last command skipped the node runs until a signal") {
   CHECK(run.result().value() == 0);
 }
 
-TEST_CASE("without a command SIGTERM, SIGINT and SIGHUP stop, SIGUSR1 does not") {
-  for (int signal : {SIGTERM, SIGINT, SIGHUP}) {
+TEST_CASE("without a command SIGTERM and SIGINT stop, SIGUSR1 does not") {
+  for (int signal : {SIGTERM, SIGINT}) {
     Run run;
     send(SIGUSR1);
     send(signal);
@@ -254,13 +255,13 @@ TEST_CASE("a stop between two commands starts no further one") {
   CHECK(run.contents("out").empty());
 }
 
-TEST_CASE("SIGHUP and SIGUSR1 reach the application, which goes on") {
+TEST_CASE("SIGHUP reloads, and SIGUSR1 reaches the application, which goes on") {
   Run run;
   run.add_waiting("trap 'echo hup >> " + run.file("out") + "; echo > " + run.ready() + "' HUP; trap 'echo usr1 >> " +
                   run.file("out") + "; echo > " + run.ready() + "' USR1; trap 'exit 5' INT");
   run.when_ready({[] { send(SIGHUP); }, [] { send(SIGUSR1); }, [] { send(SIGINT); }});
   CHECK(run.result().value() == 5);
-  CHECK(run.contents("out") == "hup\nusr1\n");
+  CHECK(run.contents("out") == "usr1\n");
 }
 
 TEST_CASE("a second signal kills an application that ignores the first") {

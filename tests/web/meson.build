@@ -5,3 +5,11 @@ web_settings = {
   'env': python_env + ['LITEFS_BIN=' + litefs_exe.full_path()],
 }
 test('web-api', python, args: files('api_test.py'), kwargs: web_settings)
+
+foreach name : ['client_files', 'program']
+  test(name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: web_settings)
+endforeach
+if has_coordinators
+  test('litefs-configs', with_consul, args: with_consul_args + [python.full_path(), files('litefs_configs_test.py')],
+    kwargs: web_settings)
+endif
