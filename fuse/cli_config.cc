@@ -58,8 +58,6 @@ Result<ConfigText> read_config_text(const ConfigSource& source) {
   std::unique_ptr<FileSystem> files = posix_file_system();
   const std::string path = TRY(choose_path(*files, source.path));
   const Bytes bytes = TRY(files->read_all(path, kYamlBytesMax));
-  // As after `litefs config convert FILE > FILE`. The defaults would make a primary of any node.
-  if (bytes.empty()) return Error(ErrorCode::kInvalid, path + " is empty, or no regular file; see 'litefs help mount'");
   return ConfigText{path, std::string(bytes.begin(), bytes.end())};
 }
 

@@ -66,6 +66,7 @@ class Conversion {
     if (root_.kind != YamlNode::Kind::kMap || root_.find(key)) return;
     YamlNode value;
     value.kind = YamlNode::Kind::kScalar;
+    value.line = 0;
     value.text = text;
     put_key(root_, key, value);
     changes_.push_back({Severity::kNote, 0, key, "is now written out as " + text + ", which the old file implied"});
@@ -97,6 +98,7 @@ void note_differences(const YamlNode& root, ConfigReport& report) {
 
 Result<ConvertedConfig> convert_config(const std::string& text, const std::string& file_name,
                                        const OptionsContext& context) {
+  if (text.empty()) return check_options(text, file_name, context).status().error();
   YamlNode root = TRY(parse_yaml(expand_file(text, nullptr).text, file_name));
   const std::vector<ConfigFinding> changes = Conversion(root).run();
   ConvertedConfig converted{changes.empty() ? text : as_written(yaml_text(root)),

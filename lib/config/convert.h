@@ -15,7 +15,7 @@ struct ConvertedConfig {
   ConfigReport report;
 };
 
-// An error: the file is no YAML.
+// An error: the file is empty, or no YAML.
 Result<ConvertedConfig> convert_config(const std::string& text, const std::string& file_name,
                                        const OptionsContext& context);
 

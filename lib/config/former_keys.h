@@ -27,6 +27,7 @@ inline constexpr FormerKey kFormerKeys[] = {
     {"consul.hostname", "lease.hostname", "consul"},
     {"consul.advertise-url", "lease.advertise-url", "consul"},
     {"static.primary", "lease.candidate", "static"},
+    {"static.primary-url", "lease.advertise-url", "static"},
     {"static.hostname", "lease.hostname", "static"},
     {"static.advertise-url", "lease.advertise-url", "static"},
     {"lease.static.primary", "lease.candidate", "static"},

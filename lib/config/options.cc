@@ -15,9 +15,10 @@ namespace {
 constexpr const char* kDefaultFuseDir = "/litefs";
 constexpr const char* kDefaultDataDir = "/var/lib/litefs";
 
-// The default of these, got by a variable that is empty by mistake, makes a second primary or a node without its data.
+// Keys whose default does harm where a variable is empty by mistake: a second primary, no data, a promise not kept.
 bool needs_value(const std::string& key) {
-  return key == "lease.candidate" || key == "lease.type" || key == "data.dir" || key == "fuse.dir";
+  return key == "lease.candidate" || key == "lease.type" || key == "data.dir" || key == "fuse.dir" ||
+         key == "http.control" || key.starts_with("durability.");
 }
 
 // It has over 30 functions, as each key has its own.
@@ -32,6 +33,8 @@ class Reader : public ValueReader {
   static const std::array<Key, 17> kKeys;
 
   ConfigReport read(const std::string& text) {
+    // As after `litefs config convert FILE > FILE`. The defaults would make a primary of any node.
+    if (text.empty()) report(at(0, "", "the file is empty; 'litefs help mount' shows a first one"));
     file_.text = text;
     if (context_.variable) file_ = expand_file(text, variables());
     const Result<YamlNode> root = parse_yaml(file_.text, file_name_, file_.source_lines);

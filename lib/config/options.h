@@ -66,6 +66,7 @@ struct ProgramOptions {
   uint32_t trace_files_max = 8;  // full ones that are kept
 };
 
+// It has over 25 fields: most keys of the file have one.
 struct Options {
   std::string fuse_dir;  // absolute, as data_dir; neither lies in the other. Empty: no mount
   bool fuse_allow_other = false;

@@ -38,7 +38,7 @@ std::string error_of(const std::string& text) {
 std::string with(const std::string& more) { return "fuse: {dir: /litefs}\ndata: {dir: /var/lib/litefs}\n" + more; }
 
 TEST_CASE("the smallest file gets every default") {
-  Options options = read("").value();
+  Options options = read("fuse:").value();
   CHECK(options.fuse_dir == "/litefs");
   CHECK(options.data_dir == "/var/lib/litefs");
   CHECK_FALSE(options.fuse_allow_other);
@@ -251,6 +251,7 @@ TEST_CASE("errors name file, line and key, and what is allowed") {
   const Case cases[] = {
       {"dta:\n  dir: /x", "litefs.yml:3: dta: no such key; did you mean 'data'?"},
       {"http:\n  port: x", "litefs.yml:4: http.port: no such key; below http there are addr"},
+      {"durability:\n  level: $EMPTY", "litefs.yml:4: durability.level: its variable is empty"},
       {"promote: true", "litefs.yml:3: promote: no such key; did you mean 'lease.promote'?"},
       {"consul:\n  url: x", "litefs.yml:4: consul.url: is called lease.consul.url since LiteFS 0.3"},
       {"lease:\n  candidate: $EMPTY", "litefs.yml:4: lease.candidate: its variable is empty"},
@@ -299,6 +300,7 @@ TEST_CASE("values that only look wrong together are refused") {
   CHECK(error_of("fuse: {dir: /a}\ndata: {dir: /x/../a/b}").rfind("litefs.yml:2: data.dir: /a/b lies in", 0) == 0);
   CHECK(error_of("fuse: {dir: /a/b}\ndata: {dir: /a/}").rfind("litefs.yml:1: fuse.dir: /a/b lies in data.dir", 0) == 0);
   CHECK(read("fuse: {dir: /ab}\ndata: {dir: /a}").ok());
+  CHECK(error_of("").starts_with("litefs.yml: the file is empty"));
   CHECK(error_of("just text").rfind("litefs.yml:1: the file must hold keys", 0) == 0);
 }
 
