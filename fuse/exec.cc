@@ -20,13 +20,29 @@ constexpr std::chrono::seconds kKilledMax{10};
 // The pause before a restart doubles up to this. A command that has run for as long begins with the first pause again.
 constexpr std::chrono::milliseconds kRestartPauseMax{30'000};
 
-// As a shell would take it.
+// Published files have commands such as `sh -c "JWT_SECRET=${JWT_SECRET} app"`, and logs travel far.
+std::string without_secrets(std::string word) {
+  constexpr size_t kSecretBytesMin = 6;
+  for (char** entry = environ; *entry; ++entry) {
+    const std::string variable = *entry, name = variable.substr(0, variable.find('='));
+    const auto has = [&](const char* part) { return name.find(part) != std::string::npos; };
+    if (!has("SECRET") && !has("PASS") && !has("TOKEN") && !has("KEY")) continue;
+    if (variable.size() <= name.size() + kSecretBytesMin) continue;
+    const std::string value = variable.substr(name.size() + 1), shown = "${" + name + "}";
+    for (size_t at = 0; (at = word.find(value, at)) != std::string::npos; at += shown.size()) {
+      word.replace(at, value.size(), shown);
+    }
+  }
+  return word;
+}
+
+// For the log, as a shell would take it.
 std::string command_line_of(const ExecCommand& command) {
   std::string line;
   for (const std::string& word : command.argv) {
     const char* quote = word.empty() || word.find_first_of(" \t\n'\"\\;&|<>$`*?()#") != std::string::npos ? "'" : "";
     line.append(line.empty() ? "" : " ").append(quote);
-    for (char c : word) line += c == '\'' ? "'\\''" : std::string(1, c);
+    for (char c : without_secrets(word)) line += c == '\'' ? "'\\''" : std::string(1, c);
     line += quote;
   }
   return line;

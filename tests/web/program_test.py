@@ -27,6 +27,13 @@ class Program(Case):
         self.assertEqual(logged(node, r"pause_ms=(\d+)"), ["10", "20"])
         self.assertIn(f'exec started command="{command}"', node.log.read_text())
 
+    def test_the_log_names_a_secret_in_a_command_by_its_variable(self):
+        node = self.node(exec="test $APP_TOKEN-x != --")
+        node.environment["APP_TOKEN"] = "hunter22"
+        self.assertEqual(node.start(wait=False).end(), 0)
+        self.assertIn("test ${APP_TOKEN}-x", node.log.read_text())
+        self.assertNotIn("hunter22", node.log.read_text())
+
     def test_a_stop_does_not_wait_for_a_restart(self):
         node = self.node(exec=[{"cmd": "true", "restart": "always", "restart-delay": "24h"}]).start()
         logged(node, "will be started again")
