@@ -162,7 +162,8 @@ class DialState : public std::enable_shared_from_this<DialState> {
     if (!target.ok()) return answer_later(target.error());
     if (target.value().host.empty()) target.value().host = "localhost";
     port_ = target.value().port;
-    loop_.resolve([&loop = loop_, host = target.value().host, port = port_, weak = weak_from_this()] {
+    const std::string& host = target.value().host;
+    loop_.resolve(host, [&loop = loop_, host, port = port_, weak = weak_from_this()] {
       if (weak.expired()) return;
       addrinfo hints = tcp_hints();
       addrinfo* list = nullptr;

@@ -130,6 +130,7 @@ UvLoop::UvLoop(const Log& log) : log_(log) {
 UvLoop::~UvLoop() {
   CHECK(in_loop_thread());
   resolver_.reset();  // waits: the system's resolver cannot be interrupted
+  local_resolver_.reset();
   std::vector<std::function<void()>> dropped;
   {
     MutexLock lock(mutex_);
@@ -190,10 +191,12 @@ std::unique_ptr<Timer> UvLoop::timer(std::function<void()> fn) {
   return std::make_unique<UvTimer>(*this, std::move(fn));
 }
 
-void UvLoop::resolve(std::function<void()> job) {
+void UvLoop::resolve(const std::string& host, std::function<void()> job) {
   CHECK(in_loop_thread());
-  if (!resolver_) resolver_ = std::make_unique<WorkerPool>("litefs-names", 1);
-  resolver_->post(std::move(job));
+  const bool is_number = host.find(':') != host.npos || host.find_first_not_of("0123456789.") == host.npos;
+  std::unique_ptr<WorkerPool>& resolver = is_number || host == "localhost" ? local_resolver_ : resolver_;
+  if (!resolver) resolver = std::make_unique<WorkerPool>("litefs-names", 1);
+  resolver->post(std::move(job));
 }
 
 uv_buf_t UvLoop::read_buffer() {

@@ -60,7 +60,7 @@ class UvLoop final : public EventLoop {
   const Log& log() const { return log_; }
   // Runs a job that looks a name up, on a thread of its own. Not on libuv's: in a forked process exit() would wait for
   // its threads, which are not there, and crash.
-  void resolve(std::function<void()> job);
+  void resolve(const std::string& host, std::function<void()> job);
   // For one read at a time: data is handed on before the next read.
   uv_buf_t read_buffer();
   // Calls the socket's turn_end() before this turn of the loop ends.
@@ -86,6 +86,8 @@ class UvLoop final : public EventLoop {
   bool stops_ = false;  // run() returns when none lingers
   Bytes read_buffer_;
   std::unique_ptr<WorkerPool> resolver_;  // from the first name on
+  // For numbers and "localhost", which must not wait behind a name whose server does not answer.
+  std::unique_ptr<WorkerPool> local_resolver_;
   int objects_ = 0;
   std::atomic<std::thread::id> running_thread_{};
 
