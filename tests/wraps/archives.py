@@ -12,6 +12,7 @@ that is printed says which it was.
 import configparser
 import gzip
 import hashlib
+import io
 import lzma
 import pathlib
 import subprocess
@@ -83,12 +84,22 @@ def amalgamation(source, directory):
         return (scratch / "zip").read_bytes()
 
 
-# wrap: (Debian's source package, how upstream's archive comes from Debian's, what this is)
+def installed_llhttp(_source, directory):
+    """Debian's source package has only the generator of the C files."""
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=archive, mode="w:gz", dereference=True) as tar:
+        tar.add("/usr/share/llhttp", f"{directory}/src")
+        tar.add("/usr/share/include/llhttp", f"{directory}/include")
+    return archive.getvalue()
+
+
+# wrap: (Debian's source package if any, how upstream's archive comes from Debian's, what this is)
 WRAPS = {
     "doctest": ("doctest", without_some_files, "content of Debian's, which lacks the generated documentation"),
     "fuse3": ("fuse3", same, "Debian's"),
     "libuv": ("libuv1", other_top, "Debian's, under upstream's name of the directory"),
     "libyaml": ("libyaml", same, "Debian's"),
+    "llhttp": (None, installed_llhttp, "the files of Debian's node-llhttp, which are of an older version"),
     "raft": ("raft", same, "Debian's, from backports"),
     "sqlite3": ("sqlite3", amalgamation, "made from Debian's; sqlite3.c has the hash of SQLite's release notes"),
     "xxhash": ("xxhash", same, "Debian's"),
@@ -101,7 +112,7 @@ def put(sources, wrap, package, make, what):
     config = configparser.ConfigParser(interpolation=None)
     config.read(wrap)
     section = config["wrap-file"]
-    found = list(sources.glob(f"{package}_*.orig.tar.*z"))
+    found = list(sources.glob(f"{package}_*.orig.tar.*z")) if package else [None]
     if len(found) != 1:
         raise SystemExit(f"{package}: one archive of Debian's was expected, not {[file.name for file in found]}")
     archive = make(found[0], section["directory"])
