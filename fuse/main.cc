@@ -16,6 +16,7 @@
 #include "fuse/running_config.h"
 #include "fuse/trace_file.h"
 #include "node/node.h"
+#include "proxy/proxy.h"
 #include "web/web_service.h"
 
 namespace litefs {
@@ -110,6 +111,7 @@ Result<int> run_node(RunningConfig& config, Signals& signals) {
   auto web = std::make_unique<WebService>(*node, std::bind_front(import_by_process, options.data_dir));
   std::optional<TransactionTrace> trace;
   if (!options.program.trace_path.empty()) trace.emplace(node->watchers(), config.trace());
+  std::unique_ptr<Proxy> proxy = TRY(Proxy::create(*node));
   TRY(take_owner(*files, options));
   TRY(node->open_databases());
   tell_of_hidden_files(*files, options, log);
@@ -130,6 +132,7 @@ Result<int> run_node(RunningConfig& config, Signals& signals) {
   node->set_ready_callback([&] { signals.wake(); });
   // The commands before the last are migrations, mostly.
   node->requests().keep_lease(options.lease.promote && options.exec.size() > 1);
+  if (proxy) proxy->serve();
   TRY(node->serve());
 
   const Supervision supervision{
@@ -139,6 +142,7 @@ Result<int> run_node(RunningConfig& config, Signals& signals) {
   if (mount_ended) log.error("the mount was taken away; stopping");
   web.reset();
   node->stop();
+  proxy.reset();
   node->set_front_end(nullptr);
   Status stopped = mount->stop();
   if (!stopped.ok()) {

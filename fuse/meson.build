@@ -27,7 +27,7 @@ cli_dep = declare_dependency(link_with: cli_lib, dependencies: [node_dep, sqlite
 # The program.
 litefs_exe = executable('litefs', files('copies_in.cc', 'database_hooks.cc', 'database_hooks_emptied.cc',
     'database_hooks_role.cc', 'database_hooks_virtual.cc', 'import_process.cc', 'main.cc'),
-  dependencies: [cli_dep, fuse_room_dep, node_dep, web_dep], include_directories: [lib_inc, top_inc], install: true)
+  dependencies: [cli_dep, fuse_room_dep, node_dep, proxy_dep, web_dep], include_directories: [lib_inc, top_inc], install: true)
 
 # The program writes its own man pages and completion scripts, where it can run as a part of the build.
 if meson.can_run_host_binaries() and get_option('b_sanitize') == 'none'

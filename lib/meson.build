@@ -11,6 +11,7 @@ subdir('db')
 subdir('repl')
 subdir('lease')
 subdir('node')
+subdir('proxy')
 subdir('web')
 subdir('embed')
 

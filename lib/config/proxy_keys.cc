@@ -1,5 +1,7 @@
 #include "config/proxy_keys.h"
 
+#include <charconv>
+
 namespace litefs {
 
 template <HostPort ProxyOptions::*field>
@@ -35,6 +37,15 @@ Status ProxyKeys::set_switch(const std::string& key, const YamlNode& value) {
   return {};
 }
 
+Status ProxyKeys::set_connections(const std::string& key, const YamlNode& value) {
+  const std::string text = TRY(reader_.text(key, value));
+  const char* end = text.data() + text.size();
+  size_t count = 0;
+  if (std::from_chars(text.data(), end, count).ptr != end || count == 0) return wrong(key, "must be a number above 0");
+  options_.proxy.connections_max = count;
+  return {};
+}
+
 const std::vector<ProxyKeys::Key>& ProxyKeys::keys() {
   static const std::vector<Key> kKeys = {
       {"proxy.addr", &ProxyKeys::set_address<&ProxyOptions::listen>},
@@ -44,6 +55,7 @@ const std::vector<ProxyKeys::Key>& ProxyKeys::keys() {
       {"proxy.always-forward", &ProxyKeys::set_list<&ProxyOptions::always_forward>},
       {"proxy.fly-replay", &ProxyKeys::set_switch<&ProxyOptions::fly_replay>},
       {"proxy.debug", &ProxyKeys::set_switch<&ProxyOptions::debug>},
+      {"proxy.max-connections", &ProxyKeys::set_connections},
       {"proxy.max-lag", &ProxyKeys::set_time<&ProxyOptions::lag_max_ms>},
       {"proxy.primary-redirect-timeout", &ProxyKeys::set_time<&ProxyOptions::primary_wait_ms>},
       {"proxy.position-timeout", &ProxyKeys::set_time<&ProxyOptions::position_wait_ms>},

@@ -28,6 +28,7 @@ class ProxyKeys {
   Status set_time(const std::string& key, const YamlNode& value);
   template <bool ProxyOptions::*field>
   Status set_switch(const std::string& key, const YamlNode& value);
+  Status set_connections(const std::string& key, const YamlNode& value);
   Error wrong(const std::string& key, const std::string& why) const;
 
   ValueReader& reader_;

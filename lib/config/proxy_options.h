@@ -15,6 +15,7 @@ struct ProxyOptions {
   // Patterns of paths, in which `*` stands for any text.
   std::vector<std::string> passthrough{};
   std::vector<std::string> always_forward{};
+  size_t connections_max = 4096;
   bool fly_replay = false;
   bool debug = false;
 

@@ -162,6 +162,8 @@ class Node {
   // For the loop's thread.
   LeaseStatus lease_status();
   NodeId id() const { return node_file_->node(); }
+  // That this node has heard of.
+  Epoch highest_epoch() { return node_file_->epoch(); }
   uint64_t cluster_id() { return node_file_->cluster(); }
 
  private:

@@ -1,0 +1,263 @@
+// 1. A short body is read.
+// 2. route() decides where the request goes. It runs again whenever something has changed, and last when a connection
+//    is at hand. Up to here no application has seen anything.
+// 3. The request is sent. A node that is not the primary says so, which leads back to 2; a long body waits for that
+//    node's "100 Continue". After any other failure only a read goes back to 2, once.
+// 4. The response to a write is held until its cookie is made, on the node whose application has answered.
+// 5. The response is passed on. A failure from here on cuts the client's connection.
+#include "proxy/passage.h"
+
+#include "proxy/rewrite.h"
+
+namespace litefs {
+namespace {
+
+// Marks a node's own 421, which an application's cannot imitate.
+constexpr const char* kNotPrimaryHeader = "Litefs-Not-Primary";
+
+// With an empty address where none is known.
+Destination primary_of(Node& node) {
+  const Result<HostPort> primary = parse_http_url(node.primary_url());
+  return {primary.ok() ? primary.value().text() : "", true};
+}
+
+}  // namespace
+
+Passage::Passage(ProxyParts& parts, HttpExchangePtr exchange, Kind kind, From from)
+    : parts_(parts),
+      exchange_(std::move(exchange)),
+      request_(exchange_->request()),
+      kind_(kind),
+      from_(from),
+      cookie_(WriteCookie::of_request(request_.headers)),
+      keeps_body_(request_.body_bytes.value_or(UINT64_MAX) <= kKeptBodyBytesMax) {
+  parts_.passage_count++;
+}
+
+void Passage::start() {
+  // This callback owns the passage.
+  exchange_->on_gone([self = shared_from_this()] {
+    const std::shared_ptr<Upstream> upstream = self->release_upstream();
+    if (upstream && self->is_tunnel_) upstream->stream().finish();  // with the client's last words
+  });
+  rewrite_for_next_hop(request_);
+  if (from_ == From::kClient) add_forwarded_headers(request_.headers, exchange_->peer());
+  if (!keeps_body_ || request_.body_bytes == 0u) return route();
+  exchange_->read_body([this](ByteView part) { ByteWriter(kept_body_).bytes(part); },
+                       [this] { shared_from_this()->route(); });
+}
+
+void Passage::route() {
+  if (kind_ == Kind::kPassthrough) return use(parts_.application);
+  const ReadPlace place =
+      kind_ == Kind::kRead ? parts_.positions.place_of_read(cookie_) : ReadPlace{ReadPlace::Kind::kPrimary};
+  if (place.kind == ReadPlace::Kind::kHere && !parts_.is_stopping) return use(parts_.application);
+  if (place.kind != ReadPlace::Kind::kHereLater || parts_.is_stopping) return route_to_primary();
+  release_upstream();
+  const bool was_watched = watched_database_ == place.database;
+  if (!was_watched) trace("waits for " + place.database);
+  wait_for(Awaited::kPosition, place.database);
+  if (!was_watched && !exchange_->is_over()) route();  // the database may have moved just before the wait began
+}
+
+void Passage::route_to_primary() {
+  if (!parts_.is_stopping && parts_.positions.is_on_primary()) return use(parts_.application);
+  if (from_ == From::kNode) {
+    trace("is sent back");
+    return exchange_->respond({.status = 421, .headers = {{{kNotPrimaryHeader, "1"}}}}, "");
+  }
+  if (!parts_.options.fly_replay) {
+    if (const Destination primary = primary_of(parts_.node); !primary.address.empty()) return use(primary);
+  } else if (const std::string host = parts_.node.primary_hostname(); !host.empty()) {
+    trace("is to be replayed on " + host);
+    return exchange_->respond({.headers = {{{"Fly-Replay", "instance=" + host}}}}, "");
+  }
+  release_upstream();
+  wait_for(Awaited::kPrimary);
+}
+
+void Passage::use(const Destination& destination) {
+  if (!upstream_ || upstream_->destination() != destination) {
+    release_upstream();
+    upstream_ = is_repeated_ ? std::make_shared<Upstream>(parts_.loop, destination) : parts_.pool.take(destination);
+    upstream_->set_user(weak_from_this());
+  }
+  if (upstream_->is_ready()) return send();
+  waiting_since_ms_.try_emplace(destination.is_node ? Awaited::kPrimary : Awaited::kApplication, parts_.loop.now_ms());
+  look_again_and_again();
+}
+
+// Has route() called again, or gives up where the time for that is over.
+void Passage::wait_for(Awaited awaited, const std::string& database) {
+  const int64_t now_ms = parts_.loop.now_ms();
+  const int64_t waited_ms = now_ms - waiting_since_ms_.try_emplace(awaited, now_ms).first->second;
+  const ProxyOptions& options = parts_.options;
+  if (awaited == Awaited::kPosition && waited_ms >= options.position_wait_ms) {
+    return fail(504, "Proxy timeout", database + " has not reached the position in the client's cookie");
+  }
+  if (awaited == Awaited::kPrimary && (waited_ms >= options.primary_wait_ms || parts_.is_stopping)) {
+    return fail(503, "Proxy error: no primary available", last_failure_.empty() ? "none is known" : last_failure_);
+  }
+  if (awaited == Awaited::kApplication && waited_ms >= options.target_wait_ms) {
+    return fail(502, "Proxy error: the application takes no connection at proxy.target", last_failure_);
+  }
+  look_again_and_again();
+  if (std::exchange(watched_database_, database) == database) return;
+  if (awaited != Awaited::kPosition)
+    trace(awaited == Awaited::kPrimary ? "waits for a primary" : "waits for the application");
+  wait_ = parts_.waits.wait(database, [this] { shared_from_this()->route(); });
+}
+
+void Passage::look_again_and_again() {
+  if (timer_) return;
+  timer_ = parts_.loop.timer([this] {
+    const auto self = shared_from_this();
+    phase_ == Phase::kUnsent ? route() : watch_primary();
+  });
+  timer_->start(kLookEveryMs, kLookEveryMs);
+}
+
+// A primary that hangs closes no connection. One that has handed off gets some time to answer what it has begun.
+void Passage::watch_primary() {
+  if (primary_of(parts_.node) == upstream_->destination() && !parts_.node.primary_hostname().empty()) {
+    primary_seen_ms_ = parts_.loop.now_ms();
+  } else if (parts_.loop.now_ms() - primary_seen_ms_ > parts_.options.primary_wait_ms) {
+    upstream_failed(Error(ErrorCode::kTimedOut, "that node is not the primary any more, and has not answered"));
+  }
+}
+
+void Passage::send() {
+  const bool is_node = upstream_->destination().is_node;
+  if (parts_.options.debug) trace(is_node ? "goes to the primary" : "goes to the application");
+  phase_ = Phase::kSent;
+  wait_.reset();
+  watched_database_.reset();
+  primary_seen_ms_ = parts_.loop.now_ms();
+  is_node ? look_again_and_again() : timer_.reset();
+  if (kind_ == Kind::kWrite) move_count_ = parts_.positions.move_count();
+  const bool asks_first = is_node && !keeps_body_;
+  if (asks_first) request_.headers.add("Expect", "100-continue");
+  upstream_->send_head(request_);
+  if (asks_first) return request_.headers.remove("Expect");
+  if (!keeps_body_) return stream_body(!request_.body_bytes);
+  upstream_->stream().write(ByteView(kept_body_));
+  is_sent_whole_ = true;
+}
+
+void Passage::stream_body(bool is_chunked) {
+  is_streaming_ = true;
+  // The upstream is gone where its response has ended early, and is held.
+  const auto on_part = [this, is_chunked](ByteView part) {
+    if (!upstream_) return;
+    Stream& stream = upstream_->stream();
+    if (is_chunked) stream.write(as_bytes(chunk_start(part.size())));
+    stream.write(part);
+    if (is_chunked) stream.write(as_bytes(kChunkEnd));
+    if (stream.queued_bytes() > kQueuedBytesMax) exchange_->pause_body();
+  };
+  exchange_->read_body(on_part, [this, is_chunked] {
+    if (upstream_ && is_chunked) upstream_->stream().write(as_bytes(kLastChunk));
+    is_sent_whole_ = true;
+  });
+}
+
+std::shared_ptr<Upstream> Passage::release_upstream() {
+  if (upstream_) upstream_->set_user({});
+  return std::move(upstream_);
+}
+
+void Passage::upstream_failed(const Error& error) {
+  const std::shared_ptr<Upstream> upstream = release_upstream();
+  const bool is_node = upstream->destination().is_node;
+  last_failure_ = upstream->destination().address + ": " + error.message();
+  if (phase_ == Phase::kUnsent) return wait_for(is_node ? Awaited::kPrimary : Awaited::kApplication);
+  const bool is_harmless = kind_ != Kind::kWrite && (request_.method == "GET" || request_.method == "HEAD");
+  if (phase_ == Phase::kSent && is_harmless && !is_streaming_ && (is_node || upstream->may_have_been_stale()) &&
+      !std::exchange(is_repeated_, true)) {
+    phase_ = Phase::kUnsent;
+    return route();
+  }
+  fail(502,
+       std::string("Proxy error: no valid answer from the ") + (is_node ? "primary" : "application") +
+           "; the request may have been carried out",
+       last_failure_);
+}
+
+void Passage::interim_response(ResponseHead head) {
+  if (head.status == 100) {
+    if (!keeps_body_ && !is_streaming_) stream_body(!request_.body_bytes);
+  } else if (exchange_->queued_bytes() <= kQueuedBytesMax) {
+    remove_hop_headers(head.headers, false);
+    exchange_->inform(head);
+  }
+}
+
+void Passage::response_began(ResponseHead head, BodyLength body_bytes) {
+  const bool is_node = upstream_->destination().is_node;
+  if (is_node && head.headers.find(kNotPrimaryHeader) && !is_streaming_) {
+    phase_ = Phase::kUnsent;
+    return upstream_failed(Error(ErrorCode::kReadOnly, "that node is not the primary"));
+  }
+  phase_ = Phase::kAnswered;
+  timer_.reset();
+  is_tunnel_ = head.status == 101;
+  if (is_tunnel_ && !request_.wants_upgrade)
+    return upstream_failed(Error(ErrorCode::kCorrupt, "101 was not asked for"));
+  head.headers.remove(kNotPrimaryHeader);
+  remove_hop_headers(head.headers, is_tunnel_);
+  if (is_node || kind_ != Kind::kWrite) return begin_response(std::move(head), body_bytes);
+  held_ = Held{std::move(head), body_bytes};
+  upstream_->stream().pause_reading();
+  parts_.positions.cookie_after(move_count_, cookie_, [weak = weak_from_this()](const WriteCookie& cookie) {
+    if (const auto self = weak.lock()) self->release_held(cookie);
+  });
+}
+
+void Passage::release_held(const WriteCookie& cookie) {
+  Held held = *std::exchange(held_, std::nullopt);
+  cookie.set_in_response(held.head.headers);
+  begin_response(std::move(held.head), held.body_bytes);
+  exchange_->write(held.body);
+  if (held.has_ended) exchange_->end();
+}
+
+void Passage::begin_response(ResponseHead head, BodyLength body_bytes) {
+  exchange_->begin(std::move(head), body_bytes);
+  exchange_->on_drained([this] {
+    if (upstream_) upstream_->stream().resume_reading();
+  });
+  if (is_tunnel_) stream_body(false);
+}
+
+void Passage::response_part(ByteView part) {
+  if (held_) return ByteWriter(held_->body).bytes(part);
+  exchange_->write(part);
+  if (exchange_->queued_bytes() > kQueuedBytesMax) upstream_->stream().pause_reading();
+}
+
+void Passage::response_ended() {
+  std::shared_ptr<Upstream> upstream = release_upstream();
+  // Some applications send a body for HEAD, a moment later. Some do not read a GET's, and take it for a further
+  // request.
+  const bool may_be_out_of_step =
+      request_.method == "HEAD" || (request_.method == "GET" && request_.body_bytes != 0u) || request_.wants_upgrade;
+  if (is_sent_whole_ && !may_be_out_of_step) parts_.pool.give_back(std::move(upstream));
+  if (!held_) return exchange_->end();
+  held_->has_ended = true;
+}
+
+// The client is not told the detail, which has the cluster's addresses and names.
+void Passage::fail(int status, const std::string& line, const std::string& detail) {
+  parts_.repeats.line(LogLevel::kWarning, "the proxy has failed a request", "proxy", line, parts_.loop.now_ms())
+      .kv("status", status)
+      .kv("path", request_.raw_path())
+      .kv("why", detail);
+  exchange_->has_begun() ? exchange_->abort() : exchange_->respond_line(status, line);
+}
+
+void Passage::trace(const std::string& step) {
+  if (!parts_.options.debug) return;
+  parts_.log.info("proxy request").kv("method", request_.method).kv("path", request_.raw_path()).kv("step", step);
+}
+
+}  // namespace litefs

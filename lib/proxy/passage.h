@@ -1,0 +1,102 @@
+// One request's way through the proxy (lib/proxy/README.md sections 1 and 3). It lives as long as its exchange.
+// Thread rule: the proxy's loop.
+#pragma once
+
+#include "base/repeat_log.h"
+#include "http/exchange.h"
+#include "proxy/positions.h"
+#include "proxy/upstream.h"
+
+namespace litefs {
+
+// What all requests share.
+struct ProxyParts {
+  ProxyParts(Node& its_node, EventLoop& its_loop) : node(its_node), loop(its_loop) {}
+
+  Node& node;
+  EventLoop& loop;
+  const ProxyOptions& options = node.options().proxy;
+  const Log& log = node.environment().log;
+  const Destination application{options.target.text()};
+  RepeatLog repeats{log};
+  ProxyPositions positions{node, loop};
+  DatabaseWaits waits{node.watchers(), loop};
+  UpstreamPool pool{loop};
+  size_t passage_count = 0;
+  bool is_stopping = false;
+};
+
+class Passage final : public UpstreamUser, public std::enable_shared_from_this<Passage> {
+ public:
+  enum class Kind { kPassthrough, kRead, kWrite };
+  enum class From { kClient, kNode };
+
+  Passage(ProxyParts& parts, HttpExchangePtr exchange, Kind kind, From from);
+  ~Passage() override { parts_.passage_count--; }
+  void start();
+
+ private:
+  enum class Phase { kUnsent, kSent, kAnswered };
+  enum class Awaited { kPosition, kPrimary, kApplication };
+  // What has come of a response while its cookie is being made: at most one read from the socket.
+  struct Held {
+    ResponseHead head;
+    BodyLength body_bytes;
+    Bytes body{};
+    bool has_ended = false;
+  };
+
+  // A body up to this length is read before the request is sent, and kept, so that it can be sent to another primary.
+  static constexpr size_t kKeptBodyBytesMax = 64u << 10;
+  // With so much queued for one side, the other side is not read.
+  static constexpr size_t kQueuedBytesMax = 64u << 10;
+  // Nothing tells of a port that begins to listen.
+  static constexpr int64_t kLookEveryMs = 50;
+
+  void route();
+  void route_to_primary();
+  void use(const Destination& destination);
+  void wait_for(Awaited awaited, const std::string& database = "");
+  void look_again_and_again();
+  void watch_primary();
+  void send();
+  void stream_body(bool is_chunked);
+  std::shared_ptr<Upstream> release_upstream();
+  void release_held(const WriteCookie& cookie);
+  void begin_response(ResponseHead head, BodyLength body_bytes);
+  void fail(int status, const std::string& line, const std::string& detail);
+  void trace(const std::string& step);
+
+  void upstream_connected() override { route(); }
+  void upstream_failed(const Error& error) override;
+  void upstream_drained() override { exchange_->resume_body(); }
+  void interim_response(ResponseHead head) override;
+  void response_began(ResponseHead head, BodyLength body_bytes) override;
+  void response_part(ByteView part) override;
+  void response_ended() override;
+
+  ProxyParts& parts_;
+  const HttpExchangePtr exchange_;
+  RequestHead& request_;
+  const Kind kind_;
+  const From from_;
+  const WriteCookie cookie_;
+  const bool keeps_body_;
+  Bytes kept_body_;
+  Phase phase_ = Phase::kUnsent;
+  std::shared_ptr<Upstream> upstream_;
+  std::unique_ptr<Timer> timer_;
+  DatabaseWaits::Wait wait_;
+  std::optional<std::string> watched_database_;
+  std::map<Awaited, int64_t> waiting_since_ms_;
+  std::string last_failure_;
+  int64_t primary_seen_ms_ = 0;
+  uint64_t move_count_ = 0;
+  std::optional<Held> held_;
+  bool is_streaming_ = false;  // the request's body, which then cannot be sent again
+  bool is_sent_whole_ = false;
+  bool is_tunnel_ = false;
+  bool is_repeated_ = false;
+};
+
+}  // namespace litefs

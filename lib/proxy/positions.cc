@@ -1,0 +1,141 @@
+#include "proxy/positions.h"
+
+namespace litefs {
+
+ProxyPositions::ProxyPositions(Node& node, EventLoop& loop) : node_(node), loop_(loop) {
+  for (const std::string& name : node.options().proxy.databases) {
+    (name.find_first_of("*?[") == name.npos ? names_ : globs_.globs).push_back(name);
+  }
+  node_.watchers().add(*this);
+  const std::vector<std::shared_ptr<Database>> databases = node_.store().all();
+  MutexLock lock(mutex_);
+  for (const std::string& name : names_) know(name);
+  for (const std::shared_ptr<Database>& database : databases) know(database->name());
+}
+
+ProxyPositions::~ProxyPositions() { node_.watchers().remove(*this); }
+
+ProxyPositions::Known& ProxyPositions::know(const std::string& name) {
+  const auto [entry, is_new] = known_.try_emplace(database_key(name));
+  if (is_new) entry->second = {name, !globs_.globs.empty() && globs_.takes(name)};
+  return entry->second;
+}
+
+void ProxyPositions::position_moved(const std::string& name, std::span<const TransactionInfo>) {
+  MutexLock lock(mutex_);
+  Known& known = know(name);
+  if (!known.matches_glob) return;
+  by_last_move_.erase(known.last_move);
+  known.last_move = ++move_count_;
+  by_last_move_.emplace(known.last_move, &known);
+}
+
+uint64_t ProxyPositions::move_count() {
+  MutexLock lock(mutex_);
+  return move_count_;
+}
+
+// Empty where this node has never had the database.
+std::string ProxyPositions::name_of(uint64_t key) {
+  MutexLock lock(mutex_);
+  const auto found = known_.find(key);
+  return found == known_.end() ? "" : found->second.name;
+}
+
+ReadPlace ProxyPositions::place_of_read(const WriteCookie& cookie) {
+  if (cookie.marks.empty() && cookie.first_txid.value != 0 && !names_.empty()) {
+    return place_for(names_.front(), std::nullopt, cookie.first_txid);
+  }
+  for (const WriteMark& mark : cookie.marks) {
+    ReadPlace place = place_for(name_of(mark.key), mark.epoch, mark.txid);
+    if (place.kind != ReadPlace::Kind::kHere) return place;
+  }
+  if (cookie.all_s == 0) return {};
+  const std::optional<int64_t> lag_ms = node_.lag_ms();
+  const int64_t had_all_s = lag_ms ? (node_.environment().clock.wall_ms() - *lag_ms - kClockMarginMs) / 1000 : 0;
+  return {std::cmp_greater(had_all_s, cookie.all_s) ? ReadPlace::Kind::kHere : ReadPlace::Kind::kPrimary};
+}
+
+ReadPlace ProxyPositions::place_for(const std::string& name, std::optional<Epoch> epoch, TxId txid) {
+  if (!name.empty() && !node_.options().filter.takes(name)) return {};
+  const std::shared_ptr<Database> database = node_.store().find(name);
+  if (database) {
+    const DatabaseInfo info = database->info();
+    const bool has_it = !info.position.before({epoch.value_or(info.position.epoch), txid, {}});
+    if (has_it && (info.size_pages == 0 || database->readable())) return {};
+  }
+  const Epoch present = node_.highest_epoch();
+  const Epoch written = epoch.value_or(present);
+  // What the primary lacks nobody will get, unless there is a newer primary of which this one has not heard.
+  if (is_on_primary()) return written > present ? ReadPlace{ReadPlace::Kind::kHereLater, name} : ReadPlace{};
+  // These may never come: a database may be deleted again, and a failover may lose commits.
+  if (!database || written < present) return {ReadPlace::Kind::kPrimary};
+  return {ReadPlace::Kind::kHereLater, name};
+}
+
+void ProxyPositions::cookie_after(uint64_t move_count, WriteCookie earlier,
+                                  std::function<void(const WriteCookie&)> done) {
+  after_next_drain_.push_back(
+      [this, move_count, earlier = std::move(earlier), done = std::move(done)](bool is_drained) {
+        const uint64_t now_s = static_cast<uint64_t>(node_.environment().clock.wall_ms() / 1000);
+        WriteCookie cookie = cookie_since(move_count, now_s);
+        if (!is_drained) cookie.all_s = now_s;
+        cookie.add_earlier(earlier, now_s);
+        done(cookie);
+      });
+  begin_drain();
+}
+
+void ProxyPositions::begin_drain() {
+  if (after_next_drain_.empty() || std::exchange(is_draining_, true)) return;
+  worker_.post([this, calls = std::exchange(after_next_drain_, {})]() mutable {
+    loop_.post([this, calls = std::move(calls), is_drained = drain()] {
+      is_draining_ = false;
+      begin_drain();
+      for (const auto& call : calls) call(is_drained);
+    });
+  });
+}
+
+// A commit in a WAL is captured a moment after it has returned to the application.
+bool ProxyPositions::drain() {
+  bool is_drained = true;
+  const auto drain_one = [&](Database& database) {
+    if (!database.captures() || database.is_resting() || database.state() != DatabaseState::kReady) return;
+    // A drain counts as a use, and would keep every database from its rest.
+    const bool was_used = database.take_used();
+    if (!database.wal().drain(false).ok()) is_drained = false;
+    was_used ? database.note_used() : void(database.take_used());
+  };
+  for (const std::string& name : names_) {
+    if (const std::shared_ptr<Database> database = node_.store().find(name)) drain_one(*database);
+  }
+  if (globs_.globs.empty()) return is_drained;
+  for (const std::shared_ptr<Database>& database : node_.store().open_ones()) {
+    if (globs_.takes(database->name())) drain_one(*database);
+  }
+  return is_drained;
+}
+
+WriteCookie ProxyPositions::cookie_since(uint64_t move_count, uint64_t now_s) {
+  WriteCookie cookie;
+  std::vector<std::string> names = names_;
+  {
+    MutexLock lock(mutex_);
+    auto moved = by_last_move_.upper_bound(move_count);
+    for (; moved != by_last_move_.end() && names.size() < WriteCookie::kMarksMax; ++moved) {
+      names.push_back(moved->second->name);
+    }
+    if (moved != by_last_move_.end()) cookie.all_s = now_s;
+  }
+  for (const std::string& name : names) {
+    const std::shared_ptr<Database> database = node_.store().find(name);
+    const Position position = database ? database->position() : Position();
+    if (position.txid.value == 0) continue;
+    cookie.add({database_key(name), position.epoch, position.txid, now_s});
+    if (!names_.empty() && name == names_.front()) cookie.first_txid = position.txid;
+  }
+  return cookie;
+}
+
+}  // namespace litefs

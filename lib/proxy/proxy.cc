@@ -1,0 +1,127 @@
+#include "proxy/proxy.h"
+
+#include "env/process.h"
+#include "http/server.h"
+#include "proxy/passage.h"
+#include "proxy/rewrite.h"
+
+namespace litefs {
+namespace {
+
+class LoopProxy final : public Proxy {
+ public:
+  explicit LoopProxy(Node& node) : node_(node) {}
+  ~LoopProxy() override;
+
+  Status listen();
+  void serve() override;
+
+ private:
+  static constexpr int64_t kStopWaitMs = 2000;
+  static constexpr int64_t kStopLookMs = 20;
+  // Longer than another node keeps a connection idle.
+  static constexpr int64_t kNodeIdleMs = 120'000;
+
+  void handle(const HttpExchangePtr& exchange, Passage::From from);
+  void answer_health(HttpExchange& exchange);
+  void begin_stop();
+
+  Node& node_;
+  const ProxyOptions& options_ = node_.options().proxy;
+  const Log& log_ = node_.environment().log;
+  const std::unique_ptr<EventLoop> loop_ = uv_event_loop(log_);
+  size_t connections_max_ = 0;
+  std::optional<ProxyParts> parts_;
+  std::optional<HttpServer> for_clients_;
+  std::optional<HttpServer> for_nodes_;  // a flood of clients must not close the connections of replicas
+  std::unique_ptr<Listener> listener_;
+  std::unique_ptr<Timer> stop_timer_;
+  std::thread thread_;
+};
+
+Status LoopProxy::listen() {
+  // Two servers, and two descriptors for each connection: a quarter of the process's in all.
+  connections_max_ = std::min<uint64_t>(options_.connections_max, TRY(open_files_limit()).rlim_cur / 16);
+  Result<std::unique_ptr<Listener>> listener = loop_->listen(
+      options_.listen.text(), [this](std::unique_ptr<Stream> stream) { for_clients_->accept(std::move(stream)); });
+  if (!listener.ok()) return listener.error().with_context("proxy.addr");
+  listener_ = std::move(listener).value();
+  return {};
+}
+
+void LoopProxy::serve() {
+  parts_.emplace(node_, *loop_);
+  const HttpLimits client_limits{.connections_max = connections_max_,
+                                 .head_ms = options_.read_header_ms,
+                                 .idle_ms = options_.idle_ms,
+                                 .body_ms = options_.read_ms,
+                                 .response_ms = options_.write_ms};
+  const HttpLimits node_limits{.connections_max = connections_max_, .idle_ms = kNodeIdleMs};
+  for_clients_.emplace(*loop_, log_, client_limits,
+                       [this](const auto& exchange) { handle(exchange, Passage::From::kClient); });
+  for_nodes_.emplace(*loop_, log_, node_limits,
+                     [this](const auto& exchange) { handle(exchange, Passage::From::kNode); });
+  log_.info("proxy listening")
+      .kv("address", listener_->address())
+      .kv("target", options_.target.text())
+      .kv("max_connections", connections_max_);
+  const auto accept_node = [this](std::unique_ptr<Stream> stream, ByteView received) {
+    if (parts_->is_stopping) return;
+    stream->write(ByteView(kProxyGreeting));
+    for_nodes_->accept(std::move(stream), received);
+  };
+  node_.share_port(kProxyPreface, accept_on(*loop_, accept_node));
+  thread_ = std::thread([this] {
+    name_thread("proxy");
+    loop_->run();
+  });
+}
+
+LoopProxy::~LoopProxy() {
+  if (!thread_.joinable()) return;
+  node_.share_port(kProxyPreface, nullptr);
+  loop_->post([this] { begin_stop(); });
+  thread_.join();
+}
+
+void LoopProxy::begin_stop() {
+  listener_.reset();
+  parts_->is_stopping = true;
+  stop_timer_ = loop_->timer([this, until_ms = loop_->now_ms() + kStopWaitMs] {
+    if (parts_->passage_count > 0 && loop_->now_ms() < until_ms) return;
+    stop_timer_->stop();
+    loop_->stop();
+  });
+  stop_timer_->start(0, kStopLookMs);
+}
+
+void LoopProxy::handle(const HttpExchangePtr& exchange, Passage::From from) {
+  const RequestHead& request = exchange->request();
+  const std::string path = request.path();
+  const bool reads = request.method == "GET" || request.method == "HEAD";
+  Passage::Kind kind = Passage::Kind::kWrite;
+  if (from == Passage::From::kClient && matches_path(options_.passthrough, path)) {
+    kind = Passage::Kind::kPassthrough;
+  } else if (reads && path == "/litefs/health") {
+    return answer_health(*exchange);
+  } else if (reads && !matches_path(options_.always_forward, path)) {
+    kind = Passage::Kind::kRead;
+  }
+  std::make_shared<Passage>(*parts_, exchange, kind, from)->start();
+}
+
+void LoopProxy::answer_health(HttpExchange& exchange) {
+  const bool lags = options_.lag_max_ms > 0 && node_.lag_ms().value_or(INT64_MAX) > options_.lag_max_ms;
+  lags ? exchange.respond_line(503, "Replication lag exceeded") : exchange.respond_line(200, "OK");
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Proxy>> Proxy::create(Node& node) {
+  if (!node.options().proxy.is_wanted()) return std::unique_ptr<Proxy>();
+  auto proxy = std::make_unique<LoopProxy>(node);
+  TRY(proxy->listen());
+  return std::unique_ptr<Proxy>(std::move(proxy));
+}
+
+}  // namespace litefs

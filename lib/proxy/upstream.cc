@@ -1,0 +1,110 @@
+#include "proxy/upstream.h"
+
+namespace litefs {
+
+Upstream::Upstream(EventLoop& loop, Destination destination) : destination_(std::move(destination)) {
+  dial_ = loop.connect(destination_.address, kConnectMs, [this](Result<std::unique_ptr<Stream>> stream) {
+    shared_from_this()->connected(std::move(stream));
+  });
+  if (!destination_.is_node) return;
+  greeting_limit_ = loop.timer([this] { shared_from_this()->fail(Error(ErrorCode::kTimedOut, "no answer in time")); });
+  greeting_limit_->start(kConnectMs);
+}
+
+void Upstream::connected(Result<std::unique_ptr<Stream>> stream) {
+  if (!stream.ok()) return fail(stream.error());
+  stream_ = std::move(stream).value();
+  stream_->set_low_water(0);
+  stream_->start({.on_data = [this](ByteView data) { shared_from_this()->received(data); },
+                  .on_closed = [this](const Status& why) { shared_from_this()->closed(why); },
+                  .on_drained =
+                      [this] {
+                        if (const auto user = user_.lock()) user->upstream_drained();
+                      }});
+  destination_.is_node ? stream_->write(ByteView(kProxyPreface)) : become_ready();
+}
+
+void Upstream::become_ready() {
+  dial_.reset();
+  greeting_limit_.reset();
+  phase_ = Phase::kReady;
+  if (const auto user = user_.lock()) user->upstream_connected();
+}
+
+void Upstream::send_head(const RequestHead& request) {
+  CHECK(is_ready());
+  phase_ = Phase::kAsked;
+  read_before_request_ = stream_->bytes_read();
+  parser_.set_answers_head(request.method == "HEAD");
+  stream_->write(as_bytes(request.text()));
+}
+
+void Upstream::received(ByteView data) {
+  if (phase_ == Phase::kConnecting && data.size() == 1 && data[0] == kProxyGreeting[0]) return become_ready();
+  if (phase_ != Phase::kAsked) return fail(Error(ErrorCode::kCorrupt, "an answer has come before the request"));
+  while (const auto user = user_.lock()) {
+    const Result<HttpStep> step = parser_.next(data);
+    if (!step.ok()) return fail(step.error());
+    switch (step.value()) {
+      case HttpStep::kMore: return;
+      case HttpStep::kHead: {
+        ResponseHead& head = parser_.response();
+        if (head.status == 101) parser_.switch_protocols();
+        is_interim_ = head.status < 200 && head.status != 101;
+        is_interim_ ? user->interim_response(std::move(head))
+                    : user->response_began(std::move(head), parser_.body_bytes());
+        break;
+      }
+      case HttpStep::kBody: user->response_part(parser_.body()); break;
+      case HttpStep::kEnd:
+        if (is_interim_) break;
+        // Bytes behind the response would be taken for the answer to another client.
+        phase_ = parser_.keeps_alive() && data.empty() && stream_->queued_bytes() == 0 ? Phase::kReady : Phase::kOver;
+        return user->response_ended();
+    }
+  }
+}
+
+void Upstream::closed(const Status& why) {
+  if (phase_ == Phase::kConnecting) {
+    return fail(Error(ErrorCode::kUnavailable, "that node starts, stops, or has no proxy in its configuration"));
+  }
+  if (!why.ok()) return fail(why.error());
+  if (!parser_.ends_with_connection()) return fail(Error(ErrorCode::kUnavailable, "the connection was closed"));
+  phase_ = Phase::kOver;
+  if (const auto user = user_.lock()) user->response_ended();
+}
+
+void Upstream::fail(const Error& error) {
+  phase_ = Phase::kOver;
+  dial_.reset();
+  greeting_limit_.reset();
+  if (stream_) stream_->close();
+  if (const auto user = user_.lock()) user->upstream_failed(error);
+}
+
+std::shared_ptr<Upstream> UpstreamPool::take(const Destination& destination) {
+  for (auto idle = idle_.rbegin(); idle != idle_.rend(); ++idle) {
+    if (idle->upstream->destination() != destination || !is_usable(*idle)) continue;
+    std::shared_ptr<Upstream> upstream = std::move(idle->upstream);
+    idle_.erase(std::next(idle).base());
+    return upstream;
+  }
+  return std::make_shared<Upstream>(loop_, destination);
+}
+
+void UpstreamPool::give_back(std::shared_ptr<Upstream> upstream) {
+  if (!upstream->is_ready()) return;
+  upstream->stream().resume_reading();
+  if (idle_.empty()) timer_->start(kApplicationIdleMs, kApplicationIdleMs);
+  if (idle_.size() == kIdleMax) idle_.pop_front();
+  const int64_t idle_ms = upstream->destination().is_node ? kNodeIdleMs : kApplicationIdleMs;
+  idle_.push_back({std::move(upstream), loop_.now_ms() + idle_ms});
+}
+
+void UpstreamPool::drop_old() {
+  std::erase_if(idle_, [&](const Idle& idle) { return !is_usable(idle); });
+  if (idle_.empty()) timer_->stop();
+}
+
+}  // namespace litefs
