@@ -24,6 +24,7 @@ python_env = ['PYTHONDONTWRITEBYTECODE=1']
 
 subdir('base')
 subdir('config')
+subdir('http')
 subdir('changelog')
 subdir('sqlite')
 subdir('db')
@@ -36,6 +37,7 @@ subdir('vfs')
 subdir('roles')
 subdir('failover')
 subdir('web')
+subdir('proxy')
 subdir('sqlite_suite')
 subdir('examples')
 # A sanitizer's figures would mean nothing.

@@ -1,0 +1,84 @@
+#include "http/transcript.h"
+#include "test.h"
+
+namespace litefs {
+namespace {
+
+std::string read_in_any_pieces(const std::string& text, HttpParser::Kind kind = HttpParser::Kind::kRequests) {
+  const std::string whole = test::transcript(kind, as_bytes(text));
+  for (size_t piece_bytes : {1, 2, 3, 7, 50}) CHECK(test::transcript(kind, as_bytes(text), piece_bytes) == whole);
+  return whole;
+}
+
+const std::string kPost = "POST / HTTP/1.1\r\n";
+const std::string kChunkedPost = kPost + "Transfer-Encoding: chunked\r\n\r\n";
+
+TEST_CASE("requests follow each other, however their bytes arrive") {
+  CHECK(read_in_any_pieces("GET /a HTTP/1.1\r\nEmpty:\r\nX:  y \r\n\r\n" + kPost + "Content-Length: 3\r\n\r\n\n \r" +
+                           kChunkedPost +
+                           "2;e=f\r\nab\r\n1\r\nc\r\n0\r\nT: u\r\n\r\n\r\nGET http://h?q HTTP/1.1\r\n\r\n") ==
+        "GET /a HTTP/1.1\r\nEmpty: \r\nX: y\r\n\r\n<end>" + kPost + "Content-Length: 3\r\n\r\n\n \r<end>" +
+            kChunkedPost + "abc<end>GET /?q HTTP/1.1\r\nHost: h\r\n\r\n<end>");
+}
+
+TEST_CASE("a response's body ends as its status and its headers say") {
+  const std::string early = "HTTP/1.1 103 Early\r\n\r\n", same = "HTTP/1.1 304 Same\r\nContent-Length: 9\r\n\r\n";
+  const std::string open = "HTTP/1.1 200 OK\r\n\r\nrest";
+  CHECK(read_in_any_pieces(early + same + open, HttpParser::Kind::kResponses) ==
+        early + "<end>" + same + "<end>" + open + "<open>");
+}
+
+TEST_CASE("what two parsers could take differently is refused") {
+  for (const std::string headers : {"Content-Length: 5\r\nTransfer-Encoding: chunked",
+                                    "Transfer-Encoding: chunked\r\nContent-Length: 0",
+                                    "Content-Length: 5\r\nContent-Length: 5",
+                                    "Content-Length: +5",
+                                    "Content-Length: 5, 5",
+                                    "Content-Length:",
+                                    "Content-Length: 18446744073709551621",
+                                    "Content-Length : 5",
+                                    "Transfer-Encoding : chunked",
+                                    "Transfer-Encoding:",
+                                    "Transfer-Encoding: gzip, chunked",
+                                    "Transfer-Encoding: chunkedchunked",
+                                    "Transfer-Encoding: identity",
+                                    "A: b\r\n c",
+                                    "A:\r\n\tc",
+                                    " A: b",
+                                    "A: b\rC: d",
+                                    "A:\rxC: d",
+                                    "A: b\nC: d",
+                                    ": b",
+                                    "A: \x01",
+                                    "Host: a\r\nHost: b"}) {
+    CAPTURE(headers);
+    CHECK(read_in_any_pieces(kPost + headers + "\r\n\r\n0\r\n\r\n") == "<refused>");
+  }
+  for (const std::string chunk :
+       {"1\na\r\n", "1\r\nabc", "1\r\na\n", "0x1\r\na\r\n", "1;\n\r\na\r\n", "10000000000000001\r\na\r\n"}) {
+    CAPTURE(chunk);
+    CHECK(read_in_any_pieces(kChunkedPost + chunk + "0\r\n\r\n") == "<refused>");
+  }
+  for (const std::string head :
+       {"GET /", "GET / HTTP/2.0", "CONNECT a:1 HTTP/1.1", "POST / HTTP/1.0\r\nTransfer-Encoding: chunked"}) {
+    CAPTURE(head);
+    CHECK(read_in_any_pieces(head + "\r\n\r\n") == "<refused>");
+  }
+}
+
+TEST_CASE("all but a body has a largest length") {
+  const std::string filler(HttpParser::kHeadBytesMax, 'a');
+  for (const std::string& start :
+       {std::string("GET /"), kPost, kPost + "A: ", kChunkedPost + "1;", kChunkedPost + "0\r\nA: "}) {
+    CHECK(test::transcript(HttpParser::Kind::kRequests, as_bytes(start + filler), 1000) == "<refused>");
+  }
+  std::string chunks = kChunkedPost, headers = kPost;
+  while (chunks.size() < 2 * HttpParser::kHeadBytesMax) chunks += "1\r\na\r\n";
+  CHECK(test::transcript(HttpParser::Kind::kRequests, as_bytes(chunks + "0\r\n\r\n")).ends_with("a<end>"));
+  for (size_t i = 0; i < HttpParser::kHeadersMax; i++) headers += "A: b\r\n";
+  CHECK(read_in_any_pieces(headers + "\r\n").ends_with("<end>"));
+  CHECK(read_in_any_pieces(headers + "A: b\r\n\r\n") == "<refused>");
+}
+
+}  // namespace
+}  // namespace litefs

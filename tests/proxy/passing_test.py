@@ -1,0 +1,139 @@
+"""What passes through the proxy, and what does not: HTTP's forms, tunnels, broken applications, limits of time."""
+
+import hashlib
+import http.client
+import json
+import random
+import re
+import socket
+
+from proxied import ProxyCase, WebSocket, ask, later, main, read_to_end, response_of, seen, until, until_logged, url
+
+
+class Passing(ProxyCase):
+    def test_bodies_and_headers_arrive_whole_directly_and_forwarded(self):
+        for node in self.proxied(2):
+            for size in 0, 1, 65536, 65537, 3_000_000:
+                body = random.Random(size).randbytes(size)
+                for sent in body, iter([body[:7], body[7:]]):
+                    got = json.loads(ask(node, "/a%20b?c=d", "PUT", sent).body)
+                    self.assertEqual((got["method"], got["url"], got["md5"]),
+                                     ("PUT", "/a%20b?c=d", hashlib.md5(body).hexdigest()))
+            sent = {"Host": "shop", "X-Forwarded-For": "10.0.0.1", "X-Forwarded-Proto": "https", "Cookie": "a=b",
+                    "Connection": "secret, content-length, host", "Secret": "1", "Keep-Alive": "5"}
+            self.assertEqual(json.loads(ask(node, "/", "POST", b"abc", sent).body)["headers"], {
+                "host": "shop", "cookie": "a=b", "accept-encoding": "identity", "content-length": "3",
+                "x-forwarded-for": "10.0.0.1, 127.0.0.1", "x-forwarded-host": "shop", "x-forwarded-proto": "https"})
+
+    def test_a_client_that_expects_100_gets_it_and_an_early_answer_comes_before_the_body(self):
+        for node in self.proxied(2):
+            for size in 5, 100_000:
+                client = self.connect(node)
+                client.sendall(b"POST / HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: %d\r\n\r\n" % size)
+                self.assertEqual(client.recv(25, socket.MSG_WAITALL), b"HTTP/1.1 100 Continue\r\n\r\n")
+                client.sendall(bytes(size))
+                self.assertEqual(json.load(response_of(client))["bytes"], size)
+            answer = read_to_end(self.connect(node, b"POST /refuse HTTP/1.1\r\nContent-Length: 9999999\r\n\r\nabc"))
+            self.assertRegex(answer, b"(?s)^HTTP/1.1 413 .*Connection: close.*too large")
+
+    def test_requests_that_are_sent_ahead_are_answered_in_order(self):
+        _, replica = self.proxied(2)
+        four = (b"GET /%d HTTP/1.1\r\n\r\nHEAD / HTTP/1.1\r\n\r\nPOST /%d HTTP/1.1\r\nContent-Length: 500\r\n\r\n" +
+                bytes(500) + b"GET /litefs/health HTTP/1.0\r\nConnection: keep-alive\r\n\r\n")
+        client = self.connect(replica)
+        requests = b"".join(four % (i, i + 1) for i in range(0, 100, 2))
+        later(client.sendall, requests + b"GET /download?mib=1 HTTP/1.0\r\n\r\n")
+        answers = read_to_end(client)
+        self.assertEqual([int(number) for number in re.findall(rb'"url":"/(\d+)', answers)], list(range(100)))
+        self.assertEqual(answers.count(b"HTTP/1.1 "), 201)
+        self.assertTrue(answers.endswith(b"Connection: close\r\n\r\n" + bytes(1 << 20)))
+
+    def test_websockets_and_events_pass_at_once_and_end_with_either_side(self):
+        primary, replica = self.proxied(2, {"always-forward": ["/chat"]})
+        for node, path, method in (replica, "/socket", b"GET"), (primary, "/chat", b"POST"):
+            tunnel = WebSocket(self.connect(replica), path)
+            self.assertEqual((tunnel.node, tunnel.echo("hello")), (node.name, "hello"))
+            tunnel.connection.close()
+            with self.connect(replica, method + b" /events HTTP/1.1\r\n\r\n") as client, response_of(client) as events:
+                for text in "one", "two":
+                    ask(node, url("/tell", text=text))
+                    self.assertEqual(events.read(11).decode(), f"data: {text}\n\n")
+            until(lambda: seen(node, "closed") == 2)
+        h2c = ask(replica, "/", headers={"Connection": "Upgrade", "Upgrade": "h2c"})
+        self.assertNotIn("upgrade", json.loads(h2c.body)["headers"])
+        tunnel = WebSocket(self.connect(replica), "/chat")
+        primary.app.kill()
+        self.assertEqual(read_to_end(tunnel.connection), b"")
+
+    def test_a_broken_answer_is_never_passed_on_as_a_whole_one(self):
+        primary, replica = self.proxied(2)
+        for method in "GET", "POST":
+            def answer(text):
+                return ask(replica, url("/raw", text=text), method)
+
+            self.assertEqual(answer("HTTP/1.0 200 OK\r\n\r\nuntil the end").text, "until the end")
+            self.assertEqual(answer("HTTP/1.0 421 No\r\nLitefs-Not-Primary: 1\r\n\r\n").status, 421)
+            for text in "", "nonsense", "HTTP/1.1 101 Up\r\nConnection: upgrade\r\nUpgrade: a\r\n\r\n":
+                self.assertEqual(answer(text).status, 502)
+            for rest in "Content-Length: 9\r\n\r\nabc", "Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n":
+                self.assertRaises((http.client.HTTPException, ConnectionError), answer, "HTTP/1.1 200 OK\r\n" + rest)
+            self.assertEqual(answer("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\naHTTP/1.1 500 Extra\r\n").text, "a")
+            self.assertEqual(ask(replica, "/cached", method).text, "cached\n")
+        self.assertEqual(seen(primary, "/raw"), 8)
+
+    def test_on_a_connection_that_the_application_closes_only_a_read_is_repeated(self):
+        node, = self.proxied(1)
+        while not seen(node, "dropped"):
+            self.assertEqual(ask(node, "/stale").status, 200)
+        while seen(node, "dropped") == 1:
+            before, response = seen(node, "/stale"), ask(node, "/stale", "POST")
+        self.assertEqual((response.status, seen(node, "/stale")), (502, before + 1))
+        self.assertIn("may have been carried out", response.text)
+
+    def test_a_request_waits_for_an_application_that_starts(self):
+        node, = self.proxied(1, app=None)
+        waiting = later(ask, node, "/cached", "POST")
+        until_logged(node, "waits for the application")
+        self.start_apps([node])
+        self.assertEqual(waiting.result().text, "cached\n")
+
+    def test_what_is_malformed_reaches_no_application(self):
+        node, = self.proxied(1)
+        for status, headers in ((400, b"Content-Length: 5\r\nTransfer-Encoding: chunked\r\n"), (400, b"A: b\r\n c\r\n"),
+                                (501, b"Transfer-Encoding: gzip, chunked\r\n"), (431, b"A: b\r\n" * 300)):
+            client = self.connect(node, b"POST /bad HTTP/1.1\r\n" + headers + b"\r\nGET /bad HTTP/1.1\r\n\r\n")
+            self.assertEqual(re.findall(rb"HTTP/1.1 (\d+)", read_to_end(client)), [b"%d" % status])
+        self.assertEqual(seen(node, "/bad"), 0)
+
+    def test_each_limit_of_time_ends_its_wait(self):
+        for key, sent, answer in (("read-header", b"GET / HT", b"^(HTTP/1.1 408|$)"),
+                                  ("read", b"POST / HTTP/1.1\r\nContent-Length: 5\r\n\r\nab", b"^HTTP/1.1 408"),
+                                  ("write", b"GET / HTTP/1.1\r\n\r\n", b"^HTTP/1.1 504"),
+                                  ("target", b"GET / HTTP/1.0\r\n\r\n", b"^HTTP/1.1 502"),
+                                  ("idle", b"GET /litefs/health HTTP/1.1\r\n\r\n", b"\r\n\r\nOK\n$")):
+            node, = self.proxied(1, {key + "-timeout": "100ms"}, app=None)
+            self.assertRegex(read_to_end(self.connect(node, sent)), answer)
+
+    def test_at_the_limit_idle_clients_make_room_and_those_that_are_served_do_not(self):
+        node, = self.proxied(1, {"max-connections": 2})
+        tunnels = [WebSocket(self.connect(node))]
+        idle = self.connect(node, b"GET / HT")
+        tunnels.append(WebSocket(self.connect(node)))
+        self.assertEqual(read_to_end(idle), b"")
+        self.assertRegex(read_to_end(self.connect(node)), b"^HTTP/1.1 503")
+        self.assertEqual([tunnel.echo("here") for tunnel in tunnels], ["here", "here"])
+        node.stop()
+        self.assertEqual(read_to_end(tunnels[0].connection), b"")
+
+    def test_a_proxy_that_cannot_work_fails_the_start(self):
+        taken = self.enterContext(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
+        for keys, why in (({"addr": f"127.0.0.1:{taken}"}, "proxy.addr: .* another process has this port"),
+                          ({"addr": ":80", "target": "localhost:80"}, "proxy.target: is the proxy itself"),
+                          ({"addr": ""}, "proxy.addr: is missing"), ({"db": []}, "proxy.db: is missing"),
+                          ({"db": "/else/app.db"}, "is not in fuse.dir"), ({"max-connections": 0}, "a number above 0")):
+            node, = self.proxied(1, keys, app=None, start=False)
+            self.assertNotEqual(node.start(wait=False).end(), 0)
+            self.assertRegex(node.log.read_text(), why)
+
+
+main()

@@ -1,0 +1,144 @@
+"""Which node's application gets a request, and when: writes go to the primary, and reads see the client's writes."""
+
+import json
+import time
+
+from proxied import Browser, ProxyCase, ask, later, main, seen, start_all, until, until_logged
+
+
+def ahead(browser, epochs=0, txids=1):
+    """A browser whose first mark is of a write that has not happened."""
+    all_s, first, *others = browser.cookies["__litefs"].split("-")
+    key, epoch, txid, at_s = first.split(".")
+    mark = f"{key}.{int(epoch, 16) + epochs:x}.{int(txid, 16) + txids:x}.{at_s}"
+    return Browser({"__litefs": "-".join([all_s, mark, *others])})
+
+
+class Routing(ProxyCase):
+    def test_method_and_path_decide_the_node(self):
+        primary, replica = self.proxied(2, {"passthrough": ["*.png", "/a/*/b*/b"], "always-forward": "/admin/*"})
+        primary.sql("app.db", "CREATE TABLE t(x)")
+        for node, requests in ((replica, ["GET /", "HEAD /", "POST /x/y.png?z", "GET /admin/a.png", "PUT /a/1/b/b"]),
+                               (primary, ["POST /", "DELETE /", "GET /%61dmin/", "POST /x?.png", "PUT /a/1/b"])):
+            for method, path in map(str.split, requests):
+                response = ask(replica, path, method)
+                self.assertEqual((response.node, "Set-Cookie" in response.headers), (node.name, node is primary), path)
+
+    def test_node_js_reads_on_a_replica_what_it_has_written(self):
+        primary, replica = self.proxied(2)
+        browser = Browser()
+        browser.sql(replica, "CREATE TABLE t(x)")
+        replica.reach(primary, "app.db")
+        for count in range(1, 11):
+            self.assertEqual(browser.sql(replica, "INSERT INTO t VALUES(1)"), (primary.name, ""))
+            self.assertEqual(browser.sql(replica, "SELECT count(*) FROM t"), (replica.name, str(count)))
+
+    def test_django_keeps_a_session_through_a_replica(self):
+        primary, replica = self.proxied(2, {"always-forward": ["/migrate"]}, app="django_app.py")
+        browser, items = Browser(), []
+        self.assertEqual(browser.ask(replica, "/migrate").status, 200)
+        replica.reach(primary, "app.db")
+        for item in "apple", "pear" * 30_000, "plum", "fig":
+            token = json.loads(browser.ask(replica, "/basket").body)["token"]
+            posted = browser.ask(replica, "/basket", "POST", f"item={item}&csrfmiddlewaretoken={token}",
+                                 {"Content-Type": "application/x-www-form-urlencoded"})
+            items.append(item)
+            page = json.loads(browser.ask(replica, posted.headers["Location"]).body)
+            self.assertEqual((page["node"], page["items"]), (replica.name, items))
+
+    def test_the_cookie_has_the_commit_that_has_just_returned(self):
+        for databases in "app.db", "*.db":
+            node, = self.proxied(1, {"db": databases}, app=None)
+            node.sql("app.db", "PRAGMA journal_mode=WAL", "CREATE TABLE numbers(key PRIMARY KEY, n)")
+            self.start_apps([node], "counter_app.py")
+            browser, first = Browser(), int(node.position("app.db")[:16], 16)
+            for number in range(1, 101):
+                browser.ask(node, f"/1/{number}", "POST")
+                self.assertEqual(int(browser.cookies["__litefs"].split(".")[2], 16), first + number)
+            self.assertEqual(browser.cookies.get("__txid"), f"{first + 100:016x}" if databases == "app.db" else None)
+
+    def test_a_read_waits_for_each_database_that_its_cookie_names(self):
+        primary, replica = self.proxied(2, {"db": ["app.db", "tenant-*"]})
+        browser = Browser()
+        for name in "tenant-a", "tenant-b", "other.db":
+            browser.sql(replica, "CREATE TABLE t(x)", name)
+        self.assertEqual(browser.cookies["__litefs"].count("-"), 2)
+        primary.sql("app.db", "CREATE TABLE t(x)")
+        of_litefs = Browser({"__txid": f"{int(primary.position('app.db')[:16], 16) + 1:016x}"})
+        for name, reader in ("tenant-b", ahead(browser)), ("app.db", of_litefs):
+            replica.reach(primary, "tenant-a")
+            replica.reach(primary, name)
+            waiting = later(reader.sql, replica, "SELECT x FROM t", name)
+            until_logged(replica, f"waits for {name}")
+            primary.sql(name, "INSERT INTO t VALUES(7)")
+            self.assertEqual(waiting.result(), (replica.name, "7"))
+
+    def test_a_position_that_never_comes_keeps_no_read_for_ever(self):
+        primary, replica = self.proxied(2, {"position-timeout": "100ms"})
+        browser = Browser()
+        browser.sql(replica, "CREATE TABLE t(x)")
+        replica.reach(primary, "app.db")
+        lost = ahead(browser, txids=9)
+        late = lost.ask(replica, "/")
+        self.assertEqual((late.status, late.text), (504, "Proxy timeout\n"))
+        self.assertEqual(lost.ask(primary, "/").status, 200)
+        self.assertEqual(ahead(browser, epochs=1).ask(primary, "/").status, 504)
+        self.assertEqual(Browser({"__txid": "x", "__litefs": "1-2"}).ask(replica, "/").node, replica.name)
+        self.assertEqual(Browser({"__litefs": "0-abc.1.1.1"}).ask(replica, "/").node, primary.name)
+        primary.stop()
+        primary.start()  # in a new epoch, as after a failover that has lost commits
+        until(lambda: lost.ask(replica, "/").node == primary.name)
+        (primary.mount / "app.db").unlink()
+        until(lambda: lost.ask(replica, "/").node == replica.name)
+
+    def test_more_databases_than_a_cookie_holds_are_read_on_the_primary_for_a_while(self):
+        primary, replica = self.proxied(2, {"db": "*"})
+        browser, began_s = Browser(), int(time.time())
+        browser.sql(replica, "".join(f"ATTACH 't{i}' AS a; CREATE TABLE a.t(x); DETACH a;" for i in range(26)), "t0")
+        all_s, *marks = browser.cookies["__litefs"].split("-")
+        self.assertEqual(len(marks), 24)
+        self.assertGreaterEqual(int(all_s, 16), began_s)
+        self.assertEqual(browser.sql(replica, "SELECT count(*) FROM t", "t25")[1], "0")
+        self.assertEqual(Browser({"__litefs": f"{began_s + 3600:x}"}).ask(replica, "/").node, primary.name)
+        until(lambda: Browser({"__litefs": f"{began_s - 60:x}"}).ask(replica, "/").node == replica.name)
+
+    def test_writes_wait_for_a_primary_that_comes_back(self):
+        primary, replica = self.proxied(2)
+        primary.stop()
+        waiting = {size: later(ask, replica, f"/{size}", "POST", bytes(size)) for size in (3, 1_000_000)}
+        until(lambda: replica.log.read_text().count("waits for a primary") >= 2)
+        self.assertEqual(ask(replica, "/").node, replica.name)
+        primary.start()
+        for size, response in waiting.items():
+            self.assertEqual((json.loads(response.result().body)["bytes"], seen(primary, f"/{size}")), (size, 1))
+
+    def test_writes_that_no_application_has_seen_follow_a_promotion(self):
+        old, new = self.proxied(2, app=None)
+        self.start_apps([new])
+        waiting = [(size, later(ask, node, "/write", "POST", bytes(size)))
+                   for size in (3, 1_000_000) for node in (old, new)]
+        until(lambda: old.log.read_text().count("waits for the application") >= 4)
+        until(lambda: new.litefs("promote", "-data", new.data).returncode == 0 or new.status()["role"] == "primary")
+        for size, response in waiting:
+            self.assertEqual((response.result().node, json.loads(response.result().body)["bytes"]), (new.name, size))
+        self.assertEqual(seen(new, "/write"), 4)
+        self.assertIn("is sent back", old.log.read_text())
+
+    def test_without_a_primary_writes_and_the_health_check_fail(self):
+        primary, replica = self.proxied(2, {"primary-redirect-timeout": "100ms", "max-lag": "500ms"}, None, start=False)
+        del primary.config["proxy"]
+        start_all([primary, replica])
+        until(lambda: ask(replica, "/litefs/health").text == "OK\n")
+        refused = ask(replica, "/", "POST")
+        self.assertEqual((refused.status, refused.text), (503, "Proxy error: no primary available\n"))
+        primary.stop()
+        until(lambda: ask(replica, "/litefs/health").status == 503)
+
+    def test_fly_replay_names_the_primary(self):
+        primary, replica = self.proxied(2, {"fly-replay": True})
+        response = ask(replica, "/", "POST", b"abc")
+        self.assertEqual((response.status, response.headers["fly-replay"], response.body), (200, "instance=node0", b""))
+        self.assertEqual(ask(primary, "/", "POST").node, primary.name)
+
+
+main()
