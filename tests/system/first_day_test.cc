@@ -220,26 +220,27 @@ TEST_CASE("a new replica whose primary is not there waits, and says so") {
   check_whole(web.wait_for_applications(1), primary);
 }
 
-TEST_CASE("a primary whose databases are gone has them back before its applications start") {
-  Web web;
+// Answers what the replica has, too.
+static Seen write_and_stop_primary(Web& web) {
   web.start_and_wait(0);
   web.write(20);
   web.start_and_wait(1);
   const Seen before = web.now(0);
   web.cluster.wait_for_equal();
   web.stop(0);
+  return before;
+}
+
+TEST_CASE("a primary whose databases are gone has them back before its applications start") {
+  Web web;
+  const Seen before = write_and_stop_primary(web);
   for (const char* part : {"/db", "/meta"}) std::filesystem::remove_all(web.cluster.node(0).data() + part);
   check_whole(web.start_and_wait(0), before);
 }
 
 TEST_CASE("a replica keeps its databases when the primary comes back empty, and becomes the primary by the advice") {
   Web web;
-  web.start_and_wait(0);
-  web.write(20);
-  web.start_and_wait(1);
-  const Seen before = web.now(0);
-  web.cluster.wait_for_equal();
-  web.stop(0);
+  const Seen before = write_and_stop_primary(web);
   const std::string lost = web.cluster.node(0).data();
   std::string said;
   SUBCASE("its whole disk is gone") {
