@@ -1,4 +1,5 @@
 #include <fcntl.h>
+#include <sys/epoll.h>
 
 #include "env/loop_uv.h"
 
@@ -74,6 +75,9 @@ class UvStream final : public Stream {
     if (UvSocket* s = live()) uv_fileno(s->handle(), &fd);
     // libuv gives no descriptor away.
     OwnedDescriptor copy = OwnedDescriptor::from([fd] { return fcntl(fd, F_DUPFD_CLOEXEC, 3); });
+    // libuv 1.45 to 1.48 put this off until behind the close, when it fails: this loop would go on hearing of the
+    // socket.
+    epoll_ctl(uv_backend_fd(loop_.uv()), EPOLL_CTL_DEL, fd, nullptr);
     close();
     return copy;
   }

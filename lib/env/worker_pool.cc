@@ -17,7 +17,8 @@ void share_out(size_t count, const std::function<void(size_t)>& job) {
     for (size_t i = next++; i < count; i = next++) job(i);
   };
   const size_t helpers = std::min(count / kJobsForHelper, kHelpersMax);
-  WorkerPool pool("helper", helpers);
+  WorkerPool pool("helper", 0);
+  pool.grow_to(helpers);
   for (size_t i = 0; i < helpers; ++i) pool.post(work);
   work();
   pool.stop();
@@ -25,6 +26,14 @@ void share_out(size_t count, const std::function<void(size_t)>& job) {
 
 WorkerPool::WorkerPool(std::string name, size_t threads) : name_(std::move(name)) {
   for (size_t i = 0; i < threads; ++i) threads_.emplace_back([this, i] { run(i); });
+}
+
+void WorkerPool::grow_to(size_t threads) {
+  try {
+    for (size_t i = threads_.size(); i < threads; ++i) threads_.emplace_back([this, i] { run(i); });
+  } catch (const std::system_error&) {
+    // Those that there are do the work.
+  }
 }
 
 WorkerPool::~WorkerPool() { stop(); }

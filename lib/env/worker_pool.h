@@ -22,6 +22,9 @@ class WorkerPool {
   WorkerPool(const WorkerPool&) = delete;
   WorkerPool& operator=(const WorkerPool&) = delete;
 
+  // Starts more threads, as far as the system allows. By the owner, before stop().
+  void grow_to(size_t threads);
+
   void post(std::function<void()> job);
   // For a job that somebody waits for: behind stop() it runs on the caller's thread.
   void post_or_run(std::function<void()> job);

@@ -19,6 +19,7 @@ HttpServer::HttpServer(EventLoop& loop, Log log, HttpLimits limits, Handler hand
 HttpServer::~HttpServer() {
   // One by one, as what a dropped callback holds may end other exchanges.
   while (!connections_.empty()) (*connections_.begin())->close();
+  for (const std::unique_ptr<Stream>& stream : lingering_) stream->close();
 }
 
 std::string HttpServer::refusal_text(int status, const std::string& why) {

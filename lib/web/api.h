@@ -13,6 +13,7 @@ class Api {
   Api(Node& node, WebThreads& threads, Importer importer);
 
   void serve(const HttpExchangePtr& exchange);
+  void end_streams() { events_.end_all(); }
 
  private:
   struct Route {

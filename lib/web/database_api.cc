@@ -64,25 +64,34 @@ Status DatabaseApi::serve_one(const HttpExchangePtr& exchange) {
   if (ticket_.use_count() > kWaitsMax) return too_many("requests for databases");
   const std::string_view rest = exchange->request().raw_path().substr(kPrefix.size());
   if (rest.ends_with(kWait)) return wait(exchange, percent_decode(rest.substr(0, rest.size() - kWait.size())));
-  show(exchange, percent_decode(rest));
+  const auto [askers, is_first] = shown_.try_emplace(percent_decode(rest));
+  askers->second.emplace_back(exchange, ticket_);
+  if (is_first) show(askers->first);
   return {};
 }
 
-void DatabaseApi::show(const HttpExchangePtr& exchange, const std::string& name) {
-  threads_.work(
-      [this, name]() -> Result<std::string> {
-        const std::shared_ptr<Database> database = node_.store().find(name);
-        if (!database) return database_not_found();
-        if (database->captures() && !database->is_resting() && database->state() == DatabaseState::kReady) {
-          TRY(database->wal().drain(false));
-        }
-        const NodeReport report = reporter_.of_database(database);
-        if (report.status.databases.empty()) return database_not_found();
-        JsonWriter json;
-        write_reported_database(json, report.status.databases[0], report);
-        return json.take();
-      },
-      [exchange, ticket = ticket_](const Result<std::string>& json) { respond_json(*exchange, json); });
+void DatabaseApi::show(const std::string& name) {
+  threads_.work([this, name] { return database_json(name); },
+                [this, name, askers = std::exchange(shown_[name], {})](const Result<std::string>& json) {
+                  for (const auto& asker : askers) respond_json(*asker.first, json);
+                  if (!shown_[name].empty()) return show(name);
+                  shown_.erase(name);
+                });
+}
+
+// On a worker.
+Result<std::string> DatabaseApi::database_json(const std::string& name) {
+  if (node_.role() == NodeRole::kStarting) return Error(ErrorCode::kBusy, "the node is starting");
+  const std::shared_ptr<Database> database = node_.store().find(name);
+  if (!database) return database_not_found();
+  if (database->captures() && !database->is_resting() && database->state() == DatabaseState::kReady) {
+    TRY(database->wal().drain(false));
+  }
+  const NodeReport report = reporter_.of_database(database);
+  if (report.status.databases.empty()) return database_not_found();
+  JsonWriter json;
+  write_reported_database(json, report.status.databases[0], report);
+  return json.take();
 }
 
 // It lives in its exchange's callback, and so as long as the client waits.

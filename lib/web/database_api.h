@@ -23,7 +23,8 @@ class DatabaseApi {
  private:
   struct Waiter;
 
-  void show(const HttpExchangePtr& exchange, const std::string& name);
+  void show(const std::string& name);
+  Result<std::string> database_json(const std::string& name);
   Status wait(const HttpExchangePtr& exchange, const std::string& name);
   bool answer_if_there(const HttpExchangePtr& exchange, const std::string& name, const Position& wanted);
 
@@ -31,6 +32,8 @@ class DatabaseApi {
   WebThreads& threads_;
   Reporter& reporter_;
   DatabaseWaits waits_;
+  // Each database that a worker looks at, and the requests that have come since. So a busy one takes but one worker.
+  std::map<std::string, std::vector<std::pair<HttpExchangePtr, std::shared_ptr<bool>>>> shown_;
   const std::shared_ptr<bool> ticket_ = std::make_shared<bool>();  // each request that is under way holds it
 };
 

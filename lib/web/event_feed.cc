@@ -30,10 +30,12 @@ struct EventFeed::Client {
   // What it is to get of a round.
   std::string lines_of(const std::vector<Event>& events) {
     std::string lines;
-    for (const Event& event : events) {
-      TransactionInfo transaction = event.transaction;
-      if (filter.takes(event.name) && is_new(event.name, transaction))
-        lines += transaction_line(event.name, transaction);
+    bool is_taken = false;
+    for (size_t i = 0; i < events.size(); ++i) {
+      const std::string& name = events[i].name;
+      if (i == 0 || name != events[i - 1].name) is_taken = filter.takes(name);
+      TransactionInfo transaction = events[i].transaction;
+      if (is_taken && is_new(name, transaction)) lines += transaction_line(name, transaction);
     }
     return lines;
   }
@@ -47,7 +49,8 @@ struct EventFeed::Client {
     }
     const auto found = replayed.find(name);
     if (found == replayed.end()) return true;
-    const Position seen = found->second;
+    Position& seen = found->second;
+    if (seen.epoch == Epoch()) seen.epoch = now.epoch;  // the database has come only now
     const bool differs = now.txid == seen.txid && seen.checksum != Checksum() && now.checksum != seen.checksum;
     if (!seen.before(now) && !differs) return false;
     transaction.is_behind_gap |= now.txid.value != seen.txid.value + 1;
@@ -107,6 +110,12 @@ Status EventFeed::follow(const HttpExchangePtr& exchange) {
   return {};
 }
 
+void EventFeed::end_all() {
+  send_news();
+  for (const std::shared_ptr<Client>& client : clients_) client->exchange->end();
+  drop_ended();
+}
+
 void EventFeed::drop_ended() {
   clients_.remove_if([](const auto& client) { return client->exchange->is_over(); });
   if (clients_.empty()) node_.watchers().remove(*this);
@@ -153,9 +162,30 @@ void EventFeed::run_round() {
     is_round_coming_ = std::exchange(has_news_, false);
     if (!is_round_coming_) return;
   }
+  cut_off_slow_clients();
   send_news();
   drop_ended();
+  replay_next();
   pause_->start(kRoundPauseMsEach * static_cast<int64_t>(clients_.size()));
+}
+
+void EventFeed::cut_off_slow_clients() {
+  size_t unread_bytes = 0;
+  for (const std::shared_ptr<Client>& client : clients_) unread_bytes += client->exchange->queued_bytes();
+  if (unread_bytes <= kUnreadBytesMax) return;
+  for (const std::shared_ptr<Client>& client : clients_) {
+    if (client->exchange->queued_bytes() > kUnreadBytesMax / clients_.size()) client->exchange->abort();
+  }
+}
+
+size_t EventFeed::count_lines(const std::vector<Event>& events) const {
+  std::unordered_map<std::string, size_t> counts;
+  for (const Event& event : events) ++counts[event.name];
+  size_t lines = 0;
+  for (const auto& [name, count] : counts) {
+    for (const std::shared_ptr<Client>& client : clients_) lines += client->filter.takes(name) ? count : 0;
+  }
+  return lines;
 }
 
 std::vector<EventFeed::Event> EventFeed::take_events() {
@@ -167,8 +197,8 @@ std::vector<EventFeed::Event> EventFeed::take_events() {
   const int64_t now_ms = threads_.loop().now_ms();
   const auto passed_ms = static_cast<uint64_t>(now_ms - std::exchange(allowed_ms_, now_ms));
   lines_allowed_ = std::min<uint64_t>(lines_allowed_ + passed_ms * kLinesPerSecond / 1000, kLinesPerSecond);
-  if (events.size() * clients_.size() > lines_allowed_) keep_last_of_each(events);
-  lines_allowed_ -= std::min(lines_allowed_, events.size() * clients_.size());
+  if (count_lines(events) > lines_allowed_) keep_last_of_each(events);
+  lines_allowed_ -= std::min(lines_allowed_, count_lines(events));
   return events;
 }
 
@@ -180,7 +210,6 @@ void EventFeed::send_news() {
   if (events.empty() && change.empty()) return;
   std::shared_ptr<std::string> for_all;
   for (const std::shared_ptr<Client>& client : clients_) {
-    if (client->exchange->queued_bytes() > kUnreadBytesMax) client->exchange->abort();
     const bool is_plain = client->filter.takes_all() && client->to_replay.empty() && client->replayed.empty();
     const auto lines = is_plain && for_all ? for_all : std::make_shared<std::string>(change + client->lines_of(events));
     if (is_plain) for_all = lines;
@@ -197,6 +226,7 @@ std::string EventFeed::role_line(const char* type) const {
 
 // One part at a time, for the clients in turn that have taken all that was sent.
 void EventFeed::replay_next() {
+  if (node_.role() == NodeRole::kStarting) return;  // its databases are not open yet
   const auto next = std::find_if(clients_.begin(), clients_.end(), [](const auto& client) {
     return !client->to_replay.empty() && client->exchange->queued_bytes() == 0;
   });

@@ -20,13 +20,15 @@ class EventFeed final : private NodeWatcher {
  public:
   static constexpr size_t kClientsMax = 256;
   static constexpr size_t kLinesPerSecond = 20'000;
-  // A client with more unread is cut off. It can resume.
-  static constexpr size_t kUnreadBytesMax = 1u << 20;
+  // For all clients together. Beyond it those with more than their share are cut off. They can resume.
+  static constexpr size_t kUnreadBytesMax = 32u << 20;
 
   EventFeed(Node& node, WebThreads& threads);
   ~EventFeed() override;
 
   Status follow(const HttpExchangePtr& exchange);
+  // Sends what waits for a round, and ends the responses.
+  void end_all();
 
  private:
   struct Event {
@@ -41,7 +43,9 @@ class EventFeed final : private NodeWatcher {
   static void keep_last_of_each(std::vector<Event>& events);
 
   void run_round();
+  size_t count_lines(const std::vector<Event>& events) const;
   std::vector<Event> take_events();
+  void cut_off_slow_clients();
   void send_news();
   std::string role_line(const char* type) const;
   void drop_ended();

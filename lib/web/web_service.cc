@@ -11,7 +11,8 @@ struct WebService::Parts {
       : loop(uv_event_loop(node.environment().log)),
         threads(*loop),
         api(node, threads, std::move(importer)),
-        server(*loop, node.environment().log, {}, [this](const HttpExchangePtr& exchange) { api.serve(exchange); }),
+        server(std::in_place, *loop, node.environment().log, HttpLimits(),
+               [this](const HttpExchangePtr& exchange) { api.serve(exchange); }),
         thread([this] {
           name_thread("http");
           loop->run();
@@ -20,20 +21,27 @@ struct WebService::Parts {
   const std::unique_ptr<EventLoop> loop;
   WebThreads threads;
   Api api;
-  HttpServer server;
+  std::optional<HttpServer> server;
   std::thread thread;
 };
 
 WebService::WebService(Node& node, Importer importer)
     : node_(node), parts_(std::make_unique<Parts>(node, std::move(importer))) {
   node_.share_port({}, accept_on(*parts_->loop, [this](std::unique_ptr<Stream> stream, ByteView received) {
-                     parts_->server.accept(std::move(stream), received);
+                     parts_->server->accept(std::move(stream), received);
                    }));
 }
 
 WebService::~WebService() {
   node_.share_port({}, nullptr);
-  parts_->loop->stop();
+  parts_->loop->post([&parts = *parts_] {
+    parts.api.end_streams();
+    // A turn later, when that has been sent. With a server the loop would go on for as long as clients come and go.
+    parts.loop->post([&parts] {
+      parts.server.reset();
+      parts.loop->stop();
+    });
+  });
   parts_->thread.join();
   parts_->threads.stop();
 }

@@ -38,8 +38,8 @@ class WebThreads {
   // Runs `job` on a worker, and then `then` with its answer on the loop's thread.
   template <class Job, class Then>
   void work(Job job, Then then) {
-    if (!workers_) workers_ = std::make_unique<WorkerPool>("http-worker", kWorkers);
-    workers_->post([job = std::optional(std::move(job)), reply = reply_to<decltype(job())>(std::move(then))]() mutable {
+    workers_.grow_to(std::min(awaited_.size() + 1, kWorkersMax));
+    workers_.post([job = std::optional(std::move(job)), reply = reply_to<decltype(job())>(std::move(then))]() mutable {
       auto value = (*job)();
       job.reset();  // what it holds is free before the client has its answer
       reply(std::move(value));
@@ -51,7 +51,7 @@ class WebThreads {
   // When the loop has stopped: waits for the jobs, and drops their answers.
   void stop() {
     is_stopping_ = true;
-    workers_.reset();
+    workers_.stop();
     {
       MutexLock lock(door_->mutex);
       door_->loop = nullptr;
@@ -61,7 +61,7 @@ class WebThreads {
 
  private:
   // More than the long jobs that there can be: a report, a replay of events, and three transfers.
-  static constexpr size_t kWorkers = 6;
+  static constexpr size_t kWorkersMax = 8;
 
   struct Door {
     explicit Door(EventLoop* to) : loop(to) {}
@@ -74,7 +74,7 @@ class WebThreads {
   std::map<uint64_t, std::function<void(void*)>> awaited_;
   uint64_t next_id_ = 0;
   std::atomic<bool> is_stopping_{false};
-  std::unique_ptr<WorkerPool> workers_;  // from the first job on
+  WorkerPool workers_{"http-worker", 1};
 };
 
 }  // namespace litefs

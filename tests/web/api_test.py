@@ -218,11 +218,26 @@ class Events(Api):
         primary, replica = self.cluster(2)
         primary.sql("app.db", TABLE)
         replica.reach(primary, "app.db")
-        events = self.follow(replica, "?since=app.db:3")
+        events, new = (self.follow(replica, f"?match={name}&since={name}:3") for name in ("app.db", "new.db"))
         primary.sql("app.db", *[ROW] * 4)
-        self.assertEqual(self.txids(events, 5), [4, 5])
+        primary.sql("new.db", TABLE, *[ROW] * 4)
+        self.assertEqual((self.txids(events, 5), self.txids(new, 5)), ([4, 5], [4, 5]))
         # No node is ahead of the primary: that history is gone.
         self.assertTrue(self.event(self.follow(primary, "?since=app.db:ff"))["data"]["gap"])
+
+    def test_nothing_is_missed_over_a_restart_however_many_follow_other_databases(self):
+        node = self.node().start()
+        events, *_ = (self.follow(node, "?match=" + name) for name in ["app.db"] + ["other"] * 100)
+        node.sql("app.db", "PRAGMA synchronous=OFF", TABLE, *[ROW] * 249)
+        self.assertEqual(self.txids(events, 250), list(range(1, 251)))
+        node.sql("app.db", ROW, ROW)
+        node.stop()
+        self.assertEqual(len(events.read().splitlines()), 2)
+        node.start(wait=False)
+        while events.isclosed() or events.status != 200:
+            with contextlib.suppress(ConnectionError):
+                events = self.begin(node, "/events?since=app.db:fa").getresponse()
+        self.assertEqual(self.txids(events, 252), [251, 252])
 
     def test_many_clients_of_a_busy_database_get_its_last_position_and_are_told_of_gaps(self):
         node = self.node().start()
