@@ -127,6 +127,7 @@ class Supervisor {
 
   int stay_after(const Result<int>& failure) {
     supervision_.before_last();
+    supervision_.gave_up();
     log_.error("exec has failed; the node goes on without it, as exit-on-error is false")
         .kv("error", failure.ok() ? "exit code " + std::to_string(failure.value()) : failure.error().message());
     idle(std::nullopt);

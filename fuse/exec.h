@@ -60,6 +60,7 @@ struct Supervision {
   std::function<void()> reload = [] {};              // SIGHUP has come
   // Else a command that cannot be started, or one before the last that fails, leaves litefs waiting for a signal.
   bool exit_on_error = true;
+  std::function<void()> gave_up = [] {};  // that wait begins
 };
 
 // Runs the commands in order; each but the last must end with 0 before the next one starts. One that ends is started

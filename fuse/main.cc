@@ -135,8 +135,9 @@ Result<int> run_node(RunningConfig& config, Signals& signals) {
   if (proxy) proxy->serve();
   TRY(node->serve());
 
-  const Supervision supervision{
+  Supervision supervision{
       .commands = options.exec, .node_failed = [&] { return mount_ended.load(); }, .descriptors = descriptors};
+  supervision.gave_up = [&] { proxy.reset(); };  // no health check may pass without an application
   const Result<int> exit_code = run_application(*node, config, signals, supervision);
 
   if (mount_ended) log.error("the mount was taken away; stopping");

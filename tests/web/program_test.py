@@ -5,7 +5,7 @@ import re
 import signal
 import socket
 
-from fixture import Case, main, until
+from fixture import Case, main, new_port, request, until
 
 
 def logged(node, pattern):
@@ -49,8 +49,11 @@ class Program(Case):
 
     def test_without_exit_on_error_a_failed_start_waits_for_a_signal(self):
         for command in "false", "no-such-program":
-            node = self.node(exec=[{"cmd": command}, {"cmd": "echo never"}], **{"exit-on-error": False}).start()
-            logged(node, "exit-on-error is false")
+            node = self.node(exec=[{"cmd": command}, {"cmd": "echo never"}], **{"exit-on-error": False})
+            port = new_port()
+            node.configure(proxy={"addr": f":{port}", "target": f"localhost:{new_port()}", "db": "app.db"})
+            logged(node.start(), "exit-on-error is false")
+            self.assertRaises(ConnectionRefusedError, request, port, "/litefs/health")
             node.sql("app.db", "CREATE TABLE t(x)")
             self.assertEqual(node.end(signal.SIGTERM), 1)
             self.assertNotIn("never", node.log.read_text())
