@@ -62,6 +62,22 @@ class JsonWriter {
     return std::move(out_);
   }
 
+  // The bytes of the character that `text` begins with; 0 when it is none (RFC 3629).
+  static size_t utf8_length(std::string_view text) {
+    auto byte = [&](size_t i) { return static_cast<unsigned char>(text[i]); };
+    unsigned char c = byte(0);
+    if (c < 0x80) return 1;
+    size_t n = c >= 0xc2 && c < 0xe0 ? 2 : c >= 0xe0 && c < 0xf0 ? 3 : c >= 0xf0 && c < 0xf5 ? 4 : 0;
+    if (n == 0 || text.size() < n) return 0;
+    for (size_t i = 1; i < n; ++i) {
+      if ((byte(i) & 0xc0) != 0x80) return 0;
+    }
+    // Overlong forms, surrogates, beyond U+10FFFF.
+    bool bad = (c == 0xe0 && byte(1) < 0xa0) || (c == 0xed && byte(1) > 0x9f) || (c == 0xf0 && byte(1) < 0x90) ||
+               (c == 0xf4 && byte(1) > 0x8f);
+    return bad ? 0 : n;
+  }
+
  private:
   JsonWriter& open(char bracket) {
     separate();
@@ -120,22 +136,6 @@ class JsonWriter {
       }
     }
     out_ += '"';
-  }
-
-  // The bytes of the character that `text` begins with; 0 when it is none (RFC 3629).
-  static size_t utf8_length(std::string_view text) {
-    auto byte = [&](size_t i) { return static_cast<unsigned char>(text[i]); };
-    unsigned char c = byte(0);
-    if (c < 0x80) return 1;
-    size_t n = c >= 0xc2 && c < 0xe0 ? 2 : c >= 0xe0 && c < 0xf0 ? 3 : c >= 0xf0 && c < 0xf5 ? 4 : 0;
-    if (n == 0 || text.size() < n) return 0;
-    for (size_t i = 1; i < n; ++i) {
-      if ((byte(i) & 0xc0) != 0x80) return 0;
-    }
-    // Overlong forms, surrogates, beyond U+10FFFF.
-    bool bad = (c == 0xe0 && byte(1) < 0xa0) || (c == 0xed && byte(1) > 0x9f) || (c == 0xf0 && byte(1) < 0x90) ||
-               (c == 0xf4 && byte(1) > 0x8f);
-    return bad ? 0 : n;
   }
 
   bool is_indented_;

@@ -164,6 +164,8 @@ class Node {
   NodeId id() const { return node_file_->node(); }
   // That this node has heard of.
   Epoch highest_epoch() { return node_file_->epoch(); }
+  // See NodeFile::replicas().
+  std::vector<std::string> known_replicas() { return node_file_->replicas(); }
   uint64_t cluster_id() { return node_file_->cluster(); }
 
  private:

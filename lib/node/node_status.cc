@@ -47,6 +47,7 @@ PeerStatus peer_of(const ReplicaStatus& replica) {
   peer.node_id = replica.replica.node;
   peer.hostname = replica.replica.hostname;
   peer.address = replica.address;
+  peer.url = replica.replica.url;
   peer.connected_since_ms = replica.connected_wall_ms;
   for (const ReplicaStatus::Database& database : replica.databases) {
     const uint64_t latest = database.latest.txid.value, received = database.received.value;

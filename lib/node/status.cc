@@ -204,9 +204,7 @@ void write_database_keys(JsonWriter& json, const DatabaseStatus& db) {
   write_optional(json.key("behind_bytes"), db.behind_bytes);
 }
 
-std::string status_json(const NodeStatus& status) {
-  JsonWriter json;
-  json.begin_object();
+void write_node_keys(JsonWriter& json, const NodeStatus& status) {
   json.key("version").value(status.version).key("role").value(node_role_name(status.role));
   json.key("hostname").value(status.hostname).key("node_id").value(hex16(status.node_id.value));
   json.key("cluster_id").value(hex16(status.cluster_id)).key("epoch").value(status.epoch.value);
@@ -222,6 +220,11 @@ std::string status_json(const NodeStatus& status) {
   write_optional(json.key("lag_ms"), status.lag_ms);
   json.key("detail").value(status.detail);
   json.key("waits_for").value(status.waits_for);
+}
+
+std::string status_json(const NodeStatus& status) {
+  JsonWriter json;
+  write_node_keys(json.begin_object(), status);
   json.key("databases").begin_array();
   for (const DatabaseStatus& db : status.databases) {
     write_database_keys(json.begin_object(), db);

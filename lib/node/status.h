@@ -98,6 +98,7 @@ struct PeerStatus {
   std::string address;
   int64_t connected_since_ms = 0;
   std::vector<PeerDatabaseStatus> databases;
+  std::string url{};  // where it says that it is reached; for the page alone
 };
 
 struct NodeStatus {
@@ -124,7 +125,8 @@ struct NodeStatus {
 const char* node_role_name(NodeRole role);
 
 std::string status_json(const NodeStatus& status);
-// Into an object that is begun.
+// These two write into an object that is begun. The node's keys are those before "databases".
+void write_node_keys(JsonWriter& json, const NodeStatus& status);
 void write_database_keys(JsonWriter& json, const DatabaseStatus& db);
 // For a terminal; `now_wall_ms` is what "connected since" is counted from. `others`: lines about databases that are not
 // in `status` (status_view.h).

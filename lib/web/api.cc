@@ -51,6 +51,11 @@ const Api::Route Api::kRoutes[] = {
     {"/export", kReads, [](Api& api, auto& exchange) { return api.transfers_.begin_export(exchange); }, true},
     {"/halt", "POST, DELETE", refuse_remote_write},
     {"/tx", "POST", refuse_remote_write},
+    {"/metrics", kReads, [](Api& api, auto& exchange) { return api.monitor_.metrics(exchange); }},
+    {"/overview", kReads, [](Api& api, auto& exchange) { return api.monitor_.overview(exchange); }},
+    {"/", kReads, [](Api&, auto& exchange) { return Monitor::page(*exchange); }},
+    {"/page.css", kReads, [](Api&, auto& exchange) { return Monitor::style(*exchange); }},
+    {"/page.js", kReads, [](Api&, auto& exchange) { return Monitor::script(*exchange); }},
     {"/openapi.json", kReads, [](Api&, auto& exchange) { return respond_with(*exchange, kJsonType, kOpenApi); }},
 };
 
@@ -58,6 +63,7 @@ Api::Api(Node& node, WebThreads& threads, Importer importer)
     : node_(node),
       threads_(threads),
       reporter_(node, threads),
+      monitor_(node, reporter_),
       databases_(node, threads, reporter_),
       events_(node, threads),
       transfers_(node, threads, std::move(importer)) {}

@@ -4,6 +4,7 @@
 
 #include "web/database_api.h"
 #include "web/event_feed.h"
+#include "web/monitor.h"
 #include "web/transfers.h"
 
 namespace litefs {
@@ -38,6 +39,7 @@ class Api {
   Node& node_;
   WebThreads& threads_;
   Reporter reporter_;
+  Monitor monitor_;
   DatabaseApi databases_;
   EventFeed events_;
   Transfers transfers_;

@@ -6,13 +6,6 @@
 namespace litefs {
 namespace {
 
-void write_lost_state(JsonWriter& json, const LostState& state) {
-  json.begin_object().key("id").value(state.id()).key("position").value(position_text(state.position));
-  json.key("kept_at_ms").value(state.kept_wall_ms).key("why").value(state.why).key("transactions");
-  state.transactions ? json.value(*state.transactions) : json.null();
-  json.key("size_bytes").value(state.size_bytes()).end_object();
-}
-
 void write_reported_database(JsonWriter& json, const DatabaseStatus& database, const NodeReport& report) {
   write_database_keys(json.begin_object(), database);
   json.key("lost").begin_array();

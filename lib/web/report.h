@@ -23,6 +23,8 @@ struct NodeReport {
   std::map<std::string, std::vector<LostState>> lost;  // by database, the oldest first; also of deleted databases
 };
 
+void write_lost_state(JsonWriter& json, const LostState& state);
+
 class Reporter final : private NodeWatcher {
  public:
   // Called on a worker, one at a time.

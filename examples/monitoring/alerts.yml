@@ -1,0 +1,118 @@
+# Alert rules for Prometheus (lib/web/monitoring.md). They take each `job` for one cluster.
+groups:
+  - name: litefs
+    rules:
+      - alert: LitefsNodeDown
+        expr: up == 0 and on (job) max_over_time(litefs_is_primary[1d])
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          description: "Look at the node's process and its log."
+
+      - alert: LitefsNoPrimary
+        expr: sum by (job) (litefs_lease_held) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} takes writes"
+          description: "`litefs status` on each node says what it waits for."
+
+      - alert: LitefsSeveralPrimaries
+        expr: sum by (job) (litefs_lease_held) > 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Several nodes of {{ $labels.job }} take writes"
+          description: "Their histories diverge. With a static lease only one node may be a candidate."
+
+      - alert: LitefsPrimaryChangesOften
+        expr: max by (job) (changes(litefs_epoch[15m])) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "The primary of {{ $labels.job }} changes often"
+          description: "Look for restarts, a slow disk or a bad network in the nodes' logs."
+
+      - alert: LitefsReplicaBehind
+        expr: litefs_lag_seconds > 10
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is over 10 s behind"
+          description: "What is read there is old. `litefs status` there says whether it reaches the primary."
+
+      - alert: LitefsVoterOutOfSync
+        expr: litefs_lease_voters_in_sync < litefs_lease_voters and litefs_is_primary == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A voter of {{ $labels.job }} is behind or away"
+          description: "One more failure may stop all writes. `litefs status` names the voter."
+
+      - alert: LitefsDatabaseStopped
+        expr: litefs_databases{state="stopped"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A database has stopped on {{ $labels.instance }}"
+          description: "`litefs status` there says why, and the node's log says what to do."
+
+      - alert: LitefsDatabaseTroubled
+        expr: litefs_troubled_databases > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A database needs a look on {{ $labels.instance }}"
+          description: "`litefs status` there says why."
+
+      - alert: LitefsLostState
+        expr: litefs_lost_states > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has kept data that the cluster lacks"
+          description: "See `litefs lost` there. The alert ends when the files in data.dir/meta/NAME/lost are removed."
+
+      - alert: LitefsCommitOutcomeUnknown
+        expr: increase(litefs_commit_unknown_outcomes_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Commits on {{ $labels.instance }} have ended with an unknown outcome"
+          description: "Replicas did not acknowledge them in time. Look at the replicas and the network."
+
+      - alert: LitefsCommitsNotWaiting
+        expr: increase(litefs_commit_fallbacks_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Commits on {{ $labels.instance }} have not waited for replicas"
+          description: "A failover may lose them until the replicas have caught up."
+
+      - alert: LitefsSlowDisk
+        expr: histogram_quantile(0.99, rate(litefs_fsync_seconds_bucket[5m])) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Syncs take over a second on {{ $labels.instance }}"
+          description: "Look at the disk of data.dir."
+
+      - alert: LitefsDiskFillsUp
+        expr: litefs_disk_free_bytes < 100e6 or predict_linear(litefs_disk_free_bytes[1h], 4 * 3600) < 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is nearly full, or will be in four hours"
+          description: "Make room. litefs_log_bytes, litefs_wal_bytes and litefs_lost_bytes show what takes it."
+
+      - alert: LitefsLargeWal
+        expr: litefs_db_wal_bytes > 1e9
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The WAL of {{ $labels.db }} has over 1 GB on {{ $labels.instance }}"
+          description: "A reader that never ends its transaction keeps a WAL growing."
+
+      - alert: LitefsFewFilesLeft
+        expr: process_open_fds / process_max_fds > 0.8 and litefs_is_primary
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} nears its limit of open files"
+          description: "Raise the hard limit (LimitNOFILE, ulimit -Hn)."

@@ -1,0 +1,199 @@
+#include "web/metrics_text.h"
+
+#include <charconv>
+#include <cmath>
+
+#include "env/process_usage.h"
+#include "node/node.h"
+
+namespace litefs {
+namespace {
+
+// One byte that is not UTF-8 would make Prometheus refuse all metrics. Such a byte is spelt out, so that names stay
+// distinct.
+std::string label(const char* name, std::string_view value) {
+  std::string text = std::string(name) + "=\"";
+  while (!value.empty()) {
+    const size_t bytes = JsonWriter::utf8_length(value);
+    if (bytes == 0) {
+      text += "\\\\x" + hex16(static_cast<uint8_t>(value[0])).substr(14);
+    } else if (value[0] == '\n') {
+      text += "\\n";
+    } else {
+      if (value[0] == '"' || value[0] == '\\') text += '\\';
+      text += value.substr(0, bytes);
+    }
+    value.remove_prefix(std::max<size_t>(bytes, 1));
+  }
+  return text + '"';
+}
+
+std::string sample_text(std::integral auto number) { return std::to_string(number); }
+
+// Not by printf, as an application may have set a locale.
+std::string sample_text(double number) {
+  if (std::isinf(number)) return "+Inf";
+  char text[32];
+  return {text, std::to_chars(text, text + sizeof text, number, std::chars_format::general, 15).ptr};
+}
+
+// A lag that is not known is above any threshold.
+double lag_seconds(std::optional<int64_t> lag_ms) { return lag_ms ? static_cast<double>(*lag_ms) / 1e3 : HUGE_VAL; }
+
+// gauge(), counter() and histogram() begin a metric, and add() gives it a series.
+class Exposition {
+ public:
+  Exposition& gauge(const char* name, const char* help) { return begin(name, "gauge", help); }
+  Exposition& counter(const char* name, const char* help) { return begin(name, "counter", help); }
+  Exposition& histogram(const char* name, const char* help) { return begin(name, "histogram", help); }
+
+  void add(const auto& number, const std::string& labels = "") { line("", labels, sample_text(number)); }
+  void add(const std::optional<uint64_t>& number) {
+    if (number) add(*number);
+  }
+  void add(const Histogram& times, const std::string& labels = "") {
+    const Histogram::Reading reading = times.read();
+    for (size_t i = 0; i < reading.at_most.size(); ++i) {
+      const double bound =
+          i < Histogram::kBoundsUs.size() ? static_cast<double>(Histogram::kBoundsUs[i]) / 1e6 : HUGE_VAL;
+      line("_bucket", labels + (labels.empty() ? "" : ",") + label("le", sample_text(bound)),
+           sample_text(reading.at_most[i]));
+    }
+    line("_sum", labels, sample_text(static_cast<double>(reading.sum_ns) / 1e9));
+    line("_count", labels, sample_text(reading.count()));
+  }
+
+  std::string take() { return std::move(text_); }
+
+ private:
+  Exposition& begin(const char* name, const char* type, const char* help) {
+    name_ = name;
+    text_ += "# HELP " + name_ + " " + help + "\n# TYPE " + name_ + " " + type + "\n";
+    return *this;
+  }
+  void line(const char* suffix, const std::string& labels, const std::string& value) {
+    text_.append(name_).append(suffix);
+    if (!labels.empty()) text_.append("{").append(labels).append("}");
+    text_.append(" ").append(value).append("\n");
+  }
+
+  std::string name_;
+  std::string text_;
+};
+
+void expose_role(Exposition& out, Node& node, const NodeStatus& status) {
+  const bool is_primary = status.role == NodeRole::kPrimary;
+  const LeaseStatus& lease = status.lease;
+  out.gauge("litefs_info", "What this node is; always 1.")
+      .add(1, label("version", status.version) + "," + label("hostname", status.hostname) + "," +
+                  label("node_id", hex16(status.node_id.value)) + "," + label("cluster_id", hex16(status.cluster_id)) +
+                  "," + label("lease", kLeaseTypeNames[static_cast<int>(lease.type)]));
+  out.gauge("litefs_uptime_seconds", "Time since the node's start.").add(uptime_ms(node.environment().metrics) / 1000);
+  out.gauge("litefs_is_primary", "Whether this node is the primary.").add(is_primary);
+  out.gauge("litefs_is_ready", "Whether the node's start is over, so that applications can use it.")
+      .add(node.is_ready());
+  out.gauge("litefs_primary_reached", "Whether this node is the primary, or connected to it.")
+      .add(is_primary || (status.primary && status.primary->connected));
+  out.gauge("litefs_epoch", "The highest epoch that this node knows.").add(status.epoch.value);
+  out.gauge("litefs_lease_held", "Whether this node has a lease that allows commits now.").add(node.takes_writes());
+  size_t voters = 0, in_sync = 0;
+  for (const LeaseMemberStatus& member : lease.members) {
+    voters += member.is_voter;
+    in_sync += member.is_voter && member.is_in_sync;
+  }
+  out.gauge("litefs_lease_voters", "Nodes that count for a quorum.").add(voters);
+  out.gauge("litefs_lease_voters_in_sync", "Voters that had everything a few seconds ago.").add(in_sync);
+  out.counter("litefs_commit_unknown_outcomes_total", "Commits that were sent and not acknowledged in time.")
+      .add(lease.unknown_outcomes);
+  out.counter("litefs_commit_fallbacks_total", "Commits that passed by on-timeout: async alone.").add(lease.fallbacks);
+}
+
+void expose_replication(Exposition& out, const NodeStatus& status, const Totals& totals) {
+  out.gauge("litefs_lag_seconds", "Time since this node last had everything.").add(lag_seconds(status.lag_ms));
+  out.gauge("litefs_backlog_transactions", "Transactions that this replica knows to lack.").add(totals.behind_txids);
+  out.gauge("litefs_backlog_bytes", "Bytes that this replica knows to lack.").add(totals.behind_bytes);
+  out.gauge("litefs_subscriber_count", "Connected replicas.").add(status.peers.size());
+  out.gauge("litefs_http_stream_count", "Connected replicas.").add(status.peers.size());
+  // A node may have two connections for a moment, and a series must not come twice.
+  std::map<std::string, uint64_t> backlogs;
+  for (const PeerStatus& peer : status.peers) {
+    backlogs[label("replica", peer.hostname) + "," + label("replica_id", hex16(peer.node_id.value))] =
+        behind_txids(peer);
+  }
+  out.gauge("litefs_replica_backlog_transactions", "Transactions that a connected replica has not acknowledged.");
+  for (const auto& [labels, behind] : backlogs) out.add(behind, labels);
+}
+
+void expose_totals(Exposition& out, const NodeStatus& status, const Totals& totals) {
+  out.gauge("litefs_db_count", "Databases.").add(status.databases.size());
+  out.gauge("litefs_databases", "Databases by their state.");
+  for (DatabaseState state : {DatabaseState::kOpening, DatabaseState::kFenced, DatabaseState::kReady,
+                              DatabaseState::kLoading, DatabaseState::kStopped}) {
+    out.add(count_in_state(status, state), label("state", database_state_name(state)));
+  }
+  out.gauge("litefs_troubled_databases", "Databases that are not ready, or have a note in the status.")
+      .add(totals.troubled);
+  out.gauge("litefs_size_bytes", "Size of all databases.").add(totals.size_bytes);
+  out.gauge("litefs_log_bytes", "Size of all change logs.").add(totals.log_bytes);
+  out.gauge("litefs_wal_bytes", "Size of all WAL files.").add(totals.wal_bytes);
+  out.gauge("litefs_lost_states", "Kept states that this node had alone.").add(totals.lost_states);
+  out.gauge("litefs_lost_bytes", "Size of the lost states.").add(totals.lost_bytes);
+}
+
+void expose_process(Exposition& out, const ProcessUsage& usage) {
+  out.gauge("litefs_disk_free_bytes", "Room on the file system of data.dir.").add(usage.disk_free_bytes);
+  out.gauge("process_resident_memory_bytes", "Resident memory.").add(usage.resident_bytes);
+  out.gauge("process_open_fds", "Open file descriptors.").add(usage.open_files);
+  out.gauge("process_max_fds", "The limit of open file descriptors.").add(usage.open_files_max);
+  out.counter("process_cpu_seconds_total", "User and system time.");
+  if (usage.cpu_us) out.add(static_cast<double>(*usage.cpu_us) / 1e6);
+}
+
+void expose_times(Exposition& out, const NodeMetrics& times) {
+  out.histogram("litefs_capture_seconds", "Reading, comparing and encoding a transaction's pages.").add(times.capture);
+  out.histogram("litefs_commit_seconds", "From the start of a capture until the position moves.").add(times.commit);
+  out.histogram("litefs_send_seconds", "From the change log to the replicas' connections.").add(times.send);
+  out.histogram("litefs_apply_seconds", "From decoding a transaction until readers see it.").add(times.apply);
+  out.histogram("litefs_commit_to_visible_seconds", "From the capture on the primary until readers see it here.")
+      .add(times.commit_to_visible);
+  out.histogram("litefs_fsync_seconds", "The node's own syncs of files and directories.").add(times.fsync);
+  out.histogram("litefs_fuse_request_seconds", "Handling a request of the kernel.");
+  for (const NodeMetrics::RequestKind& kind : times.fuse) {
+    if (kind.name.load() && kind.time.read().count() != 0) out.add(kind.time, label("op", kind.name.load()));
+  }
+}
+
+void expose_databases(Exposition& out, const NodeStatus& status, const WalSizes& wals, const std::string& pattern) {
+  std::vector<std::pair<const DatabaseStatus*, std::string>> matched;
+  for (const DatabaseStatus& db : status.databases) {
+    if (matches_glob(pattern, db.name)) matched.emplace_back(&db, label("db", db.name));
+  }
+  out.gauge("litefs_db_txid", "The TXID of a database's position.");
+  for (const auto& [db, labels] : matched) out.add(db->position.txid.value, labels);
+  out.counter("litefs_db_commit_count", "Transactions that were committed on this node.");
+  for (const auto& [db, labels] : matched) out.add(db->commits, labels);
+  out.gauge("litefs_db_lag_seconds", "Time since this node last had all of a database.");
+  for (const auto& [db, labels] : matched) out.add(lag_seconds(db->lag_ms), labels);
+  out.gauge("litefs_db_size_bytes", "Size of a database.");
+  for (const auto& [db, labels] : matched) out.add(db->size_bytes, labels);
+  out.gauge("litefs_db_ltx_bytes", "Size of a database's change log.");
+  for (const auto& [db, labels] : matched) out.add(db->log_bytes, labels);
+  out.gauge("litefs_db_wal_bytes", "Size of a database's WAL file.");
+  for (const auto& [db, labels] : matched) out.add(wals.of(db->name), labels);
+}
+
+}  // namespace
+
+std::string metrics_text(Node& node, const NodeReport& report, const WalSizes& wals, const std::string& pattern) {
+  const Totals totals = totals_of(report, wals);
+  Exposition out;
+  expose_role(out, node, report.status);
+  expose_replication(out, report.status, totals);
+  expose_totals(out, report.status, totals);
+  expose_process(out, process_usage(node.environment().files, node.options().data_dir));
+  expose_times(out, node.environment().metrics);
+  expose_databases(out, report.status, wals, pattern);
+  return out.take();
+}
+
+}  // namespace litefs

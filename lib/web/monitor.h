@@ -1,0 +1,25 @@
+// The paths for those who watch a node: /metrics, the page at /, and its /overview (lib/web/monitoring.md).
+// Thread rule: the web loop's thread.
+#pragma once
+
+#include "web/totals.h"
+
+namespace litefs {
+
+class Monitor {
+ public:
+  Monitor(Node& node, Reporter& reporter) : node_(node), reporter_(reporter) {}
+
+  Status metrics(const HttpExchangePtr& exchange);
+  Status overview(const HttpExchangePtr& exchange);
+  static Status page(HttpExchange& exchange);
+  static Status style(HttpExchange& exchange);
+  static Status script(HttpExchange& exchange);
+
+ private:
+  Node& node_;
+  Reporter& reporter_;
+  WalSizes wals_;  // for renderings, of which the reporter runs one at a time
+};
+
+}  // namespace litefs

@@ -1,0 +1,479 @@
+// Fills page.html from /overview, which is asked once a second, and from /events (lib/web/monitoring.md).
+//
+// What a node says reaches the document as text only. Elements are kept from one answer to the next, so that focus and
+// selection stay. A page that is hidden or paused asks nothing.
+
+const POLL_MS = 1000;
+const ANSWER_MAX_MS = 5000;
+const GRAPH_SPANS_MS = [30e3, 60e3, 120e3, 300e3];
+const LAG_WARNING_MS = 5000;
+const BEHIND_WARNING = 1000;
+const ROWS = 15;
+const EVENTS_MAX = 100;
+const NODES_MAX = 60;
+const WRITTEN_MAX = 6;
+const STREAM_BYTES_PER_POLL_MAX = 64 * 1024;
+
+const view = {filter: "", sort: "state", offset: 0};
+let overview = null;    // the last answer
+let answeredAt = 0;
+let failure = "";       // why the last request has got no answer
+let isPaused = false;
+let nodes = new Map();  // by id; also those that have gone since the page was opened
+let samples = [];       // for the graphs, the oldest first
+let counted = null;     // the answer that the next sample is counted from; null: the graphs have a gap
+let events = [];        // the newest first, as `written`
+let written = [];
+
+// ---- words ----
+
+const number = value => value.toLocaleString("en", {maximumFractionDigits: value < 10 ? 1 : 0});
+const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
+const transactions = value => `${number(value)} tx`;
+const clock = ms => new Date(ms).toLocaleTimeString("en-GB");
+const facts = (...all) => all.filter(Boolean).join(" · ");
+const shortHex = hex => hex.replace(/^0{1,10}/, "");
+const shellWord = word => /^[\w./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+
+function inUnits(value, units) {
+  const [unit, factor] = Object.entries(units).findLast(([, each], i) => i === 0 || value >= each);
+  return `${number(value / factor)} ${unit}`;
+}
+const size = bytes => inUnits(bytes, {B: 1, KB: 2 ** 10, MB: 2 ** 20, GB: 2 ** 30, TB: 2 ** 40});
+const duration = ms => ms ? inUnits(ms, {"µs": 1e-3, ms: 1, s: 1e3, min: 60e3, h: 3600e3, d: 86400e3}) : "0 ms";
+
+// ---- elements ----
+
+const $ = id => document.getElementById(id);
+
+// `content` is a text, or {text, ...attributes}. An attribute that is null is removed.
+function set(element, content) {
+  const {text, ...attributes} = typeof content === "string" ? {text: content} : content;
+  if (text !== undefined && element.textContent !== text) element.textContent = text;
+  for (const [name, value] of Object.entries(attributes)) {
+    if (value === null) element.removeAttribute(name);
+    else element.setAttribute(name, value);
+  }
+}
+
+const toned = (tone, text) => ({text, "data-tone": tone});
+const badge = role => toned({primary: "good", replica: ""}[role] ?? "warn", role.replace("-", " "));
+
+// Gives `list` a copy of the template for each item. An item has a content for each data-part, and for `self`.
+function setList(list, template, items) {
+  while (list.children.length > items.length) list.lastElementChild.remove();
+  items.forEach((item, i) => {
+    const element = list.children[i] ?? list.appendChild($(template).content.firstElementChild.cloneNode(true));
+    for (const [part, content] of Object.entries(item)) {
+      set(part === "self" ? element : element.querySelector(`[data-part=${part}]`), content);
+    }
+  });
+}
+
+// ---- the cluster ----
+
+// Empty where the node reaches none.
+const primaryOf = answer =>
+  answer.role === "primary" ? answer.hostname : answer.primary?.connected ? answer.primary.hostname : "";
+
+function ownState({role, primary, lag_ms}) {
+  if (role === "primary") return toned("good", "Holds the lease");
+  if (role !== "replica") return toned("warn", "Takes no writes now");
+  if (!primary?.connected) return toned("warn", "Looks for a primary");
+  if (lag_ms === null) return toned("warn", "Catching up");
+  return lag_ms < LAG_WARNING_MS ? toned("good", "Follows the primary") : toned("warn", `${duration(lag_ms)} behind`);
+}
+
+function peerState({detail, behind_txids}) {
+  if (detail) return toned("warn", detail);
+  if (behind_txids === 0) return toned("good", "Up to date");
+  return toned(behind_txids < BEHIND_WARNING ? "good" : "warn", `${count(behind_txids, "transaction")} behind`);
+}
+
+// A primary knows which replicas are connected. A replica knows of the others only what the lease says.
+function nodesOf(answer) {
+  const found = new Map();
+  const add = (id, node) => found.set(id, {role: "replica", ...found.get(id), ...node});
+  const isPrimary = answer.role === "primary";
+  const down = {state: toned("bad", "Not connected"), isDown: true};
+  for (const {node_id, hostname, url, voter, in_sync} of answer.lease.members) {
+    const hearsay = !primaryOf(answer) ? {role: "", state: toned("", "Not known here")}
+                  : {state: in_sync ? toned("good", "In sync") : toned("warn", "Behind, away or filtered")};
+    add(hostname ? node_id : url, {name: hostname || url, url, voter, ...isPrimary ? down : hearsay});
+  }
+  for (const peer of answer.peers) {
+    add(peer.node_id, {name: peer.hostname, url: peer.url, state: peerState(peer), isDown: false});
+  }
+  if (answer.primary) {
+    const {hostname, url, connected} = answer.primary;
+    const [id, member] = [...found].find(([, node]) => node.url === url) ?? [url];
+    // While a replica searches, the URL is only the one that it has tried last.
+    const state = connected ? toned("good", "Connected") : toned("bad", "Not reached");
+    if (connected || !answer.lease.members.length) {
+      add(id, {name: member?.name ?? (hostname || url), url, role: "primary", state});
+    }
+  }
+  add(answer.node_id, {name: answer.hostname, role: answer.role, state: ownState(answer), isSelf: true, isDown: false});
+  const isNew = url => ![...found.values()].some(node => node.url === url);
+  for (const [id, {name, url, isDown}] of isPrimary ? nodes : []) {
+    if (isDown !== undefined && !found.has(id) && isNew(url) && found.size < NODES_MAX) add(id, {name, url, ...down});
+  }
+  // A static lease has no members. A former replica may have been taken away on purpose, and is no reason for a notice.
+  for (const url of answer.lease.type === "static" ? answer.known_replicas.filter(isNew) : []) {
+    const state = isPrimary ? toned("warn", "Not connected any more") : toned("", "Not known here");
+    add(url, {name: url, url, state});
+  }
+  return found;
+}
+
+function showCluster() {
+  const {lease, epoch} = overview;
+  set($("lease"), facts(`${lease.type} lease`, `epoch ${epoch}`, `durability ${lease.durability}`));
+  setList($("nodes"), "node", [...nodes.values()].sort((a, b) => a.name.localeCompare(b.name)).map(node => ({
+    name: {text: node.name, href: !node.isSelf && /^https?:\/\//.test(node.url) ? node.url : null},
+    role: badge(node.role),
+    state: node.isSelf && failure ? toned("bad", "Not reached") : node.state,
+    note: facts(node.isSelf && "this node", node.voter && "votes", node.url !== node.name && node.url?.replace("http://", "")),
+  })));
+}
+
+// ---- what needs a look ----
+
+// Yields [tone, what, why].
+function* notices() {
+  if (failure) {
+    const shown = overview ? `What you see is from ${clock(answeredAt)}. ` : "";
+    return yield ["bad", "This node cannot be reached.", `${failure} ${shown}The page keeps trying.`];
+  }
+  if (!overview) return;
+  const {role, primary, lag_ms, detail, waits_for, totals, lease} = overview;
+  if (role === "replica" && !primary?.connected) {
+    yield ["bad", "No primary is reached.", facts("What is read here may be old", primary?.error)];
+  } else if (lag_ms >= LAG_WARNING_MS) {
+    yield ["warn", "This replica is behind.", "What is read here may be old."];
+  }
+  if (detail) yield ["warn", "The node reports:", detail];
+  if (waits_for) yield ["warn", "Not ready.", `The node waits for ${waits_for}.`];
+  const down = [...nodes.values()].filter(node => node.isDown).map(node => node.name);
+  if (down.length) yield ["warn", `${count(down.length, "replica")} not connected:`, down.join(", ")];
+  if (totals.troubled) yield ["warn", `${count(totals.troubled, "database")} to look at.`, "The list below says why."];
+  if (totals.lost) yield ["warn", `${count(totals.lost, "lost state")}.`, "This node has data that the cluster lacks."];
+  if (lease.unknown_outcomes) {
+    yield ["warn", `${count(lease.unknown_outcomes, "commit")} with an unknown outcome`, "since the node's start."];
+  }
+}
+
+function showHeader() {
+  const all = [...notices()];
+  setList($("notices"), "notice", all.map(([tone, what, why]) => ({self: toned(tone), what, why})));
+  set($("link"), isPaused ? toned("", "Paused") : failure ? toned("bad", "Offline")
+               : overview ? toned("good", "Live") : toned("", "Connecting"));
+  set($("pause"), isPaused ? "Resume" : "Pause");
+  set($("host"), overview?.hostname ?? location.host);
+  document.body.classList.toggle("unreachable", failure !== "");
+  const title = facts($("host").textContent, failure ? "offline" : overview?.role, "litefs");
+  document.title = all.length ? `⚠ ${title}` : title;
+  if (!overview) return;
+  const {role, primary, mount, uptime_ms, version, node_id, cluster_id} = overview;
+  set($("role"), badge(role));
+  set($("summary"), facts(primary?.connected && `follows ${primary.hostname}`, `up ${duration(uptime_ms)}`, mount));
+  set($("about"), facts(`version ${version}`, `node ${node_id}`, `cluster ${cluster_id}`));
+}
+
+// ---- graphs ----
+
+// `floor` is the least that the top of a graph stands for. `none` says why there is no value.
+const RATE = {key: "rate", title: "Commits per second", words: number, floor: 5};
+const PRIMARY_GRAPHS = [
+  RATE,
+  {key: "behind", title: "Lag of the slowest connected replica", words: transactions, floor: 10, none: "no replica"},
+  {key: "commit", title: "Commit time, mean", words: duration, floor: 0.1, none: "no commits"},
+];
+const REPLICA_GRAPHS = [
+  RATE,
+  {key: "lag", title: "Lag behind the primary", words: duration, floor: 100, none: "not known"},
+  {key: "visible", title: "Commit to visible, mean", words: duration, floor: 2, none: "no commits"},
+];
+let picked = null;  // the sample that the pointer or the arrow keys have chosen
+
+// A value that is null is not known.
+function addSample(now) {
+  const before = counted?.uptime_ms <= now.uptime_ms ? counted : null;
+  if (before && now.uptime_ms - before.uptime_ms < POLL_MS / 2) return;
+  const grown = (name, key) => now[name][key] - before[name][key];
+  const mean = name => before && grown(name, "count") > 0 ? grown(name, "sum_us") / grown(name, "count") / 1000 : null;
+  samples = samples.filter(sample => answeredAt - sample.at <= GRAPH_SPANS_MS.at(-1));
+  samples.push({
+    at: answeredAt,
+    follows: before !== null,
+    epoch: now.epoch,
+    rate: before && (grown("commit", "count") + grown("visible", "count")) * 1000 / (now.uptime_ms - before.uptime_ms),
+    behind: now.peers.length ? Math.max(...now.peers.map(peer => peer.behind_txids)) : null,
+    lag: now.lag_ms,
+    commit: mean("commit"),
+    visible: mean("visible"),
+  });
+  counted = now;
+}
+
+const graphSpan = () => GRAPH_SPANS_MS.find(span => span >= samples.at(-1).at - samples[0].at);
+
+function graph({key, title, words, floor, none = "–"}) {
+  const last = samples.at(-1), shown = picked ?? last, span = graphSpan();
+  const peak = Math.max(...samples.map(sample => sample[key]));
+  const least = Math.max(peak, floor);
+  const top = [1, 2, 5, 10].map(step => step * 10 ** Math.floor(Math.log10(least))).find(each => each >= least);
+  const x = sample => (100 - 100 * (last.at - sample.at) / span).toFixed(2);
+  const point = sample => `${x(sample)} ${(100 - 100 * sample[key] / top).toFixed(2)}`;
+  const runs = [];  // of samples with no gap between them
+  samples.forEach((sample, i) => {
+    if (sample[key] === null) return;
+    if (i === 0 || !sample.follows || samples[i - 1][key] === null) runs.push([]);
+    runs.at(-1).push(sample);
+  });
+  const newEpochs = samples.filter((sample, i) => i > 0 && sample.epoch !== samples[i - 1].epoch);
+  return {
+    title,
+    value: shown[key] === null ? {text: shown.follows ? none : "–", class: "quiet"}
+                               : {text: words(shown[key]), class: null},
+    top: words(top),
+    from: isPaused || failure ? clock(last.at - span) : `${duration(span)} ago`,
+    to: picked || isPaused || failure ? clock(shown.at) : "now",
+    plot: {"aria-label": `${title}: at most ${words(peak)} in ${duration(span)}`},
+    line: {d: runs.map(run => `M${run.map(point).join("L")}h0`).join("")},
+    area: {d: runs.map(run => `M${x(run[0])} 100L${run.map(point).join("L")}V100Z`).join("")},
+    marks: {d: newEpochs.map(sample => `M${x(sample)} 0V100`).join("")},
+    point: {d: shown[key] === null ? "" : `M${point(shown)}h0`},
+  };
+}
+
+function showGraphs(sample = picked) {
+  picked = samples.includes(sample) ? sample : null;
+  setList($("charts"), "chart", (overview.role === "primary" ? PRIMARY_GRAPHS : REPLICA_GRAPHS).map(graph));
+}
+
+$("charts").addEventListener("pointermove", event => {
+  const box = event.target.closest("svg")?.getBoundingClientRect();
+  const at = box && samples.at(-1).at - graphSpan() * (box.right - event.clientX) / box.width;
+  showGraphs(samples.find(sample => sample.at >= at - POLL_MS / 2) ?? null);
+});
+$("charts").addEventListener("keydown", event => {
+  const step = {ArrowLeft: -1, ArrowRight: 1}[event.key];
+  if (step) showGraphs(samples[Math.max(0, samples.indexOf(picked ?? samples.at(-1)) + step)] ?? null);
+});
+for (const type of ["pointerleave", "focusout"]) $("charts").addEventListener(type, () => showGraphs(null));
+
+// ---- databases ----
+
+function databaseRow({name, state, detail, progress, txid, checksum, position, lag_ms, size_bytes, log_bytes}) {
+  const loaded = progress && `${size(progress.bytes)} of ${size(progress.total_bytes)}`;
+  return {
+    name: {text: name, href: `databases/${encodeURIComponent(name)}`},
+    progress: progress ? {hidden: null, value: progress.bytes, max: progress.total_bytes} : {hidden: ""},
+    detail: facts(detail, loaded, progress?.eta_s && `${duration(progress.eta_s * 1000)} left`),
+    state: toned(state === "stopped" ? "bad" : state === "ready" && !detail ? "good" : "warn", state),
+    txid: {text: shortHex(txid), title: position},
+    checksum: `/${checksum}`,
+    lag: lag_ms === null ? "–" : duration(lag_ms),
+    size: size(size_bytes),
+    log: size(log_bytes),
+  };
+}
+
+function showDatabases() {
+  const {totals, matched, offset, databases, mount} = overview;
+  set($("totals"), facts(`${number(totals.databases)} with ${size(totals.size_bytes)}`,
+                         `logs ${size(totals.log_bytes)}`, `WALs ${size(totals.wal_bytes)}`));
+  setList($("rows"), "row", databases.map(databaseRow));
+  set($("no-rows"), matched ? "" : totals.databases ? "No database has such a name."
+                  : `No databases yet. Create one with SQLite ${mount ? "in the primary's mount" : "on the primary"}.`);
+  set($("range"), matched ? `${number(offset + 1)}–${number(offset + databases.length)} of ${number(matched)}` : "");
+  set($("previous"), {"aria-disabled": offset === 0});
+  set($("next"), {"aria-disabled": offset + ROWS >= matched});
+  for (const button of document.querySelectorAll("[data-sort]")) {
+    const key = button.dataset.sort.replace("-", "");
+    set(button.parentElement, {"aria-sort": {[key]: "ascending", [`-${key}`]: "descending"}[view.sort] ?? null});
+  }
+}
+
+function showLost() {
+  const {lost, totals} = overview;
+  $("lost").hidden = lost.length === 0;
+  set($("lost-note"), facts("what this node had alone before it took the primary's history",
+                            totals.lost > lost.length && `the newest ${lost.length} of ${number(totals.lost)}`));
+  setList($("lost-states"), "lost-state", lost.map(({database, state}) => ({
+    name: database,
+    facts: facts(state.transactions && `up to ${count(state.transactions, "transaction")}`, size(state.size_bytes),
+                 new Date(state.kept_at_ms).toLocaleString("en-GB", {dateStyle: "medium", timeStyle: "medium"})),
+    why: state.why,
+    command: `litefs lost export ${shellWord(database)} ${state.id} lost.db`,
+  })));
+}
+
+function changeView(change) {
+  Object.assign(view, {offset: 0}, change);
+  poll();
+}
+
+$("filter").addEventListener("input", () => changeView({filter: $("filter").value}));
+$("previous").addEventListener("click", () => changeView({offset: Math.max(0, view.offset - ROWS)}));
+$("next").addEventListener("click", () => changeView({offset: view.offset + ROWS}));
+document.querySelector("thead").addEventListener("click", ({target: {dataset: {sort}}}) => {
+  if (sort) changeView({sort: sort === view.sort ? `-${sort}`.replace("--", "") : sort});
+});
+document.addEventListener("keydown", event => {
+  if (event.key !== "/" || event.target === $("filter") || event.ctrlKey || event.metaKey) return;
+  event.preventDefault();
+  $("filter").focus();
+});
+
+// ---- events ----
+
+function addEvent(tone, text) {
+  events = [{text: toned(tone, text), time: clock(Date.now())}, ...events].slice(0, EVENTS_MAX);
+}
+
+function noteChanges(before, now, nodesNow) {
+  const primary = primaryOf(now);
+  if (now.uptime_ms < before?.uptime_ms) addEvent("warn", `${now.hostname} has restarted`);
+  if (!before || primary !== primaryOf(before) || (primary && now.epoch !== before.epoch)) {
+    if (primary) addEvent("good", `${primary} is the primary, epoch ${now.epoch}`);
+    else addEvent("bad", "No primary is reached");
+  }
+  if (!before) return;
+  for (const [id, {name, isDown}] of now.role === "primary" ? nodesNow : []) {
+    if (isDown === nodes.get(id)?.isDown) continue;
+    addEvent(isDown ? "bad" : "good", `${name} ${isDown ? "is not connected" : "has connected"}`);
+  }
+  const grown = key => now.totals[key] - before.totals[key];
+  if (grown("lost") > 0) addEvent("warn", `A lost state of ${now.lost[0].database} is kept`);
+  if (grown("stopped") > 0) addEvent("bad", `${count(grown("stopped"), "database")} stopped`);
+}
+
+function noteCommit({type, db, data}) {
+  if (type !== "tx") return;
+  const last = {db, txid: data.commit ? shortHex(data.txID) : "deleted", at: data.timestamp};
+  written = [last, ...written.filter(other => other.db !== db)].slice(0, WRITTEN_MAX);
+}
+
+function showEvents() {
+  setList($("events"), "event", events);
+  setList($("commits"), "commit", written.map(({db, txid, at}) => ({text: db, txid, time: clock(at)})));
+  set($("no-commits"), written.length ? "" : "Commits appear here as they come.");
+}
+
+// ---- asking the node ----
+
+let request = null;  // these two are AbortControllers
+let stream = null;
+let streamBytes = 0;
+let timer = 0;
+
+// Reads /events until they end, or until more come than a person could look at. The next poll begins again.
+async function follow() {
+  stream = new AbortController();
+  try {
+    const response = await fetch("events", {signal: stream.signal, cache: "no-store"});
+    const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+    for (let rest = ""; response.ok && streamBytes < STREAM_BYTES_PER_POLL_MAX;) {
+      const {value, done} = await reader.read();
+      if (done) break;
+      streamBytes += value.length;
+      const lines = (rest + value).split("\n");
+      rest = lines.pop();
+      for (const line of lines.filter(Boolean)) noteCommit(JSON.parse(line));
+    }
+  } catch {
+    // The poll tells of a node that has gone.
+  }
+  stream.abort();
+  stream = null;
+}
+
+// Answers {answer} or {why}. A node that has been late gets more time, so that a slow one is shown at all.
+async function ask(controller) {
+  const limit = setTimeout(() => controller.abort(), ANSWER_MAX_MS * (failure ? 6 : 1));
+  try {
+    const query = new URLSearchParams({...view, limit: ROWS});
+    const response = await fetch(`overview?${query}`, {signal: controller.signal, cache: "no-store"});
+    return response.ok ? {answer: await response.json()} : {why: `The answer has the status ${response.status}.`};
+  } catch {
+    return {why: controller.signal.aborted ? "It does not answer in time." : "The connection fails."};
+  } finally {
+    clearTimeout(limit);
+  }
+}
+
+function take(answer) {
+  const nodesNow = nodesOf(answer);
+  if (failure) addEvent("good", `${answer.hostname} answers again`);
+  noteChanges(overview, answer, nodesNow);
+  [overview, nodes, answeredAt, failure] = [answer, nodesNow, Date.now(), ""];
+  view.offset = answer.offset;
+  addSample(answer);
+  streamBytes = 0;
+  if (!stream && isLive()) follow();
+}
+
+function fail(why) {
+  if (!failure) addEvent("bad", "This node cannot be reached");
+  [failure, counted] = [why, null];
+  stream?.abort();
+}
+
+function show() {
+  showHeader();
+  if (!overview) return;
+  set(document.querySelector("main"), {hidden: null, "data-role": overview.role});
+  for (const part of [showGraphs, showCluster, showLost, showDatabases, showEvents]) part();
+}
+
+const isLive = () => !isPaused && !document.hidden;
+
+function cancelPoll() {
+  clearTimeout(timer);
+  request?.abort();
+  request = null;
+}
+
+async function poll() {
+  cancelPoll();
+  const own = request = new AbortController();
+  const {answer, why} = await ask(own);
+  if (own !== request) return;
+  if (isLive()) timer = setTimeout(poll, POLL_MS);
+  if (answer) take(answer);
+  else fail(why);
+  show();
+}
+
+function pauseOrResume() {
+  cancelPoll();
+  stream?.abort();
+  counted = null;
+  if (isLive()) poll();
+  show();
+}
+
+document.addEventListener("visibilitychange", pauseOrResume);
+$("pause").addEventListener("click", () => {
+  isPaused = !isPaused;
+  pauseOrResume();
+});
+
+// ---- dark and light: as the system has it, unless the address ends in #dark or #light ----
+
+const systemIsDark = matchMedia("(prefers-color-scheme: dark)");
+const isDark = () => location.hash === "#dark" || (location.hash !== "#light" && systemIsDark.matches);
+
+function showTheme() {
+  document.documentElement.dataset.theme = isDark() ? "dark" : "light";
+  set($("theme"), isDark() ? "Light" : "Dark");
+}
+
+$("theme").addEventListener("click", () => location.replace(isDark() ? "#light" : "#dark"));
+systemIsDark.addEventListener("change", showTheme);
+addEventListener("hashchange", showTheme);
+
+showTheme();
+poll();

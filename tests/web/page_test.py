@@ -1,0 +1,184 @@
+"""The page at /, in Chromium, against real nodes. LITEFS_DATABASES says how many make a long list."""
+
+import contextlib
+import os
+import random
+import shlex
+import signal
+import sqlite3
+import time
+
+import openapi
+from browser import SHOTS, Browser
+from fixture import Case, main, primary_of, until
+
+DATABASES = int(os.environ.get("LITEFS_DATABASES", 100))
+TABLE, ROW = "CREATE TABLE IF NOT EXISTS t(x)", "INSERT INTO t VALUES(randomblob(500))"
+NAMES = "#rows [data-part=name]"
+
+
+def write(nodes):
+    """Some commits, unless the primary changes just now."""
+    name = random.choice(["orders.db", "sessions.db", "users.db"])
+    with contextlib.suppress(sqlite3.OperationalError):
+        primary_of(nodes).sql(name, TABLE, *[ROW] * random.randint(1, 9))
+
+
+def fill_graphs(nodes):
+    """For screenshots only."""
+    for _ in range(50 if SHOTS else 0):
+        write(nodes)
+        time.sleep(0.2)
+
+
+class Page(Case):
+    @classmethod
+    def setUpClass(cls):
+        cls.browser = Browser()
+        cls.addClassCleanup(cls.browser.close)
+
+    def open(self, node):
+        self.browser.emulate()
+        self.browser.open(node.url)
+        self.addCleanup(self.browser.open, "about:blank")
+        self.browser.shows("#link", "Live")
+        return self.browser
+
+    def check_fits_a_phone(self, name, scheme="light"):
+        self.browser.emulate(360, scheme)
+        until(lambda: self.browser.value("document.documentElement.clientWidth") == 360)
+        self.assertEqual(self.browser.value("document.body.scrollWidth"), 360)
+        self.browser.shot(name)
+        self.browser.emulate()
+
+    def test_commits_are_shown_and_so_is_a_replica_that_is_down(self):
+        primary, _, replica = nodes = self.cluster(3)
+        page = self.open(primary)
+        page.shows("#no-rows", "No databases yet")
+        page.shows("#nodes li", "node2 replica Up to date")
+        page.shot("empty")
+        until(lambda: write(nodes) or (page.texts("#commits li") and page.texts("figure strong")[0] not in "–0"))
+        primary.sql("orders.db", TABLE, ROW)
+        page.shows("#rows tr", "orders.db ready " + primary.position("orders.db")[10:])
+        fill_graphs(nodes)
+        page.shot("primary")
+        replica.kill()
+        page.shows("#nodes li", "node2 replica Not connected")
+        page.shows("#notices li", "1 replica not connected: node2")
+        page.shows("#events li", "node2 is not connected")
+        fill_graphs(nodes)
+        page.shot("replica-down")
+        self.check_fits_a_phone("phone-dark", "dark")
+        self.assertEqual([url for url in page.urls if not url.startswith(("http://127.0.0.1:", "data:", "about:"))], [])
+        self.open(primary).shows("#nodes li", f":{replica.port} replica Not connected any more")
+        replica.start()
+        page.shows("#events li", "node2 has connected")
+        until(lambda: len(page.texts("#nodes li")) == 3 and not page.texts("#notices li"))
+
+    def test_a_failover_is_followed(self):
+        nodes = self.cluster(3, "raft")
+        old = primary_of(nodes)
+        watched, third = [node for node in nodes if node is not old]
+        page = self.open(watched)
+        page.emulate(scheme="dark")
+        fill_graphs(nodes)
+        # Without a majority the failover lasts until the page has shown it.
+        third.kill()
+        old.kill()
+        until(lambda: watched.status().get("role") == "replica")
+        page.shows("#notices li", "No primary is reached")
+        page.shot("failover-during")
+        third.start(wait=False)
+        old.start(wait=False)
+        until(lambda: any(text.startswith(primary_of(nodes).name + " primary") for text in page.texts("#nodes li")))
+        until(lambda: page.value("document.querySelector('[data-part=marks]').getAttribute('d')"))
+        self.assertRegex(" ".join(page.texts("#events li")), "is the primary.*No primary is reached")
+        until(lambda: len(page.texts("#nodes li")) == 3)
+        until(lambda: all(node.is_ready() for node in nodes))
+        fill_graphs(nodes)
+        page.shot("failover-after")
+
+    def test_a_node_that_hangs_or_has_gone_is_said_to_be_unreachable(self):
+        node = self.node().start()
+        node.sql("app.db", TABLE)
+        page = self.open(node)
+        node.process.send_signal(signal.SIGSTOP)
+        page.shows("#notices li", "This node cannot be reached. It does not answer in time.")
+        node.kill()
+        page.shows("#notices li", "The connection fails.")
+        self.assertEqual((page.texts("#link"), page.texts(NAMES)), (["Offline"], ["app.db"]))
+        page.shot("unreachable")
+        node.start()
+        page.shows("#events li", "node0 answers again")
+        until(lambda: node.sql("app.db", ROW) or page.texts("#commits li"))
+
+    def test_the_keyboard_finds_one_of_many_databases(self):
+        node = self.node().start()
+        names = [f"tenant-{i:05}.db" for i in range(DATABASES)]
+        for name in names:
+            node.sql(name, "PRAGMA synchronous=off", TABLE)
+        node.sql(names[42], *[ROW] * 20)
+        self.assertLess(len(node.request("/overview").body), 10_000)
+        page = self.open(node)
+        self.assertEqual(page.texts("#range"), [f"1–15 of {DATABASES:,}"])
+        page.tab_to("#next")
+        page.press("Enter")
+        until(lambda: page.texts(NAMES) == names[15:30])
+        page.tab_to("[data-sort=-size]")
+        page.press("Enter")
+        until(lambda: page.texts(NAMES) == [names[42], *names[:14]])
+        page.shot("many")
+        page.tab_to(NAMES)
+        node.sql(names[42], ROW)
+        page.shows("#rows tr", node.position(names[42])[10:])
+        self.assertEqual(page.value("document.activeElement.textContent"), names[42])
+        page.press(*"/00077")
+        until(lambda: page.texts(NAMES) == [names[77]])
+        page.press("x")
+        page.shows("#no-rows", "No database has such a name")
+
+    def test_the_keyboard_pauses_and_chooses_dark_or_light(self):
+        page = self.open(self.node().start())
+
+        def is_dark():
+            return page.value(r"getComputedStyle(document.body).backgroundColor.match(/\d+/)[0] < 128")
+
+        self.assertFalse(is_dark())
+        page.emulate(scheme="dark")
+        until(is_dark)
+        page.tab_to("#pause")
+        page.press("Enter")
+        page.shows("#link", "Paused")
+        page.press("Enter")
+        page.shows("#link", "Live")
+        page.press("Tab", "Enter")
+        until(lambda: not is_dark())
+        page.press("Tab", "ArrowLeft")
+        page.shows("[data-part=to]", ":")
+
+    def test_a_lost_state_is_shown_and_names_are_never_markup(self):
+        name, host = "<img src=x onerror=alert('1')>" + "w" * 60 + ".db", "<i>new"
+        old, new = self.cluster(2)
+        old.sql(name, TABLE)
+        new.reach(old, name)
+        new.stop()
+        old.sql(name, ROW)
+        old.stop()
+        new.configure(lease={"primary-wait": "0", "hostname": host}).start()
+        self.assertEqual(new.litefs("promote", "--force", "-data", new.data).stderr, "")
+        new.sql(name, ROW)
+        page = self.open(old.start())
+        page.shows("#notices li", "1 lost state")
+        for selector, words in (("#lost li", name), (NAMES, name), ("#nodes li", host)):
+            page.shows(selector, words)
+        self.assertEqual(page.value("document.querySelectorAll('img, i').length"), 0)
+        page.shot("lost")
+        self.check_fits_a_phone("phone-light")
+        *command, file = shlex.split(page.texts("#lost code")[0])
+        self.assertEqual(old.litefs(*command[1:], self.top / file, "-data", old.data).returncode, 0)
+        openapi.check("GET", "/overview", old.request("/overview"))
+        self.assertIn("\nlitefs_lost_states 1\n", old.request("/metrics").text)
+        self.assertIn("default-src 'none'", old.request("/").getheader("Content-Security-Policy"))
+
+
+main()
