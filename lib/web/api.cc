@@ -1,6 +1,7 @@
 #include "web/api.h"
 
 #include "node/node.h"
+#include "node/status_view.h"
 #include "web/answers.h"
 
 namespace litefs {
@@ -123,11 +124,19 @@ Status Api::readiness(HttpExchange& exchange) {
 }
 
 Status Api::status(const HttpExchangePtr& exchange) {
-  return reporter_.answer(exchange, kJsonType, [&node = node_](const NodeReport& report) {
-    if (node.options().fuse_other_files != OtherFiles::kLocal) return status_json(report.status);
+  const std::optional<std::string> view = exchange->request().query("view");
+  if (view) {
+    const std::optional<StatusView> parsed = parse_status_request(*view);
+    if (!parsed) return Error(ErrorCode::kInvalid, "view: is not 'text' or 'json', then a page and a pattern");
+    TRY(parse_pattern(parsed->pattern));
+  }
+  const char* type = view ? "text/plain; charset=utf-8" : kJsonType;
+  return reporter_.answer(exchange, type, [&node = node_, view](const NodeReport& report) {
     NodeStatus status = report.status;
-    status.local_files = count_local_files(node.environment().files, node.options().data_dir);
-    return status_json(status);
+    if (node.options().fuse_other_files == OtherFiles::kLocal) {
+      status.local_files = count_local_files(node.environment().files, node.options().data_dir);
+    }
+    return view ? status_reply(std::move(status), *view, node.environment().clock.wall_ms()) : status_json(status);
   });
 }
 
