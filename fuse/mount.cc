@@ -220,4 +220,13 @@ Result<std::unique_ptr<MountClient::KeptOut>> Mount::keep_out(const std::string&
 size_t Mount::serving_threads() { return core_->serving->threads(); }
 size_t Mount::known_nodes() { return core_->nodes.size(); }
 
+Status try_mounting(const std::string& backing_dir) {
+  const Descriptor directory(open(backing_dir.c_str(), O_PATH | O_CLOEXEC));
+  Descriptor detached;  // ends after the device, so that the kernel waits for no answer
+  const std::unique_ptr<Device> device = TRY(Device::open(fuse_lowlevel_ops{}, nullptr));
+  detached = TRY(make_mount({device->fd(), "litefs"}));
+  TRY(device->handshake(deadline_in(kHandshakeMax)));
+  return check_passthrough(*device, directory.get(), backing_dir);
+}
+
 }  // namespace litefs

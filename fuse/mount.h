@@ -95,4 +95,7 @@ class Mount {
   bool abandoned_ = false;
 };
 
+// Tries all that a mount needs of the kernel, with files of `backing_dir`. The trial mount is put on no path.
+Status try_mounting(const std::string& backing_dir);
+
 }  // namespace litefs
