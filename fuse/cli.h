@@ -1,6 +1,6 @@
 // The command line of the program `litefs`. Its commands and flags are in cli_table.cc.
 //
-// Exit codes are 0 for success and those below; `litefs mount` ends with its application's. Thread rule: the main
+// Exit codes are 0 for success and those below; `mount` and `run` end with their application's. Thread rule: the main
 // thread.
 #pragma once
 
@@ -28,6 +28,7 @@ struct CliStreams {
   std::ostream& out;
   std::ostream& err;
   bool err_is_terminal = false;  // then progress is a bar
+  bool out_takes_colour = false;
   // Where databases come from and go to that are named "-".
   int in_fd = 0;
   int out_fd = 1;

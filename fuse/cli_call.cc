@@ -1,15 +1,16 @@
 #include "fuse/cli_call.h"
 
-#include <algorithm>
-#include <charconv>
-
 #include "config/values.h"
 #include "fuse/cli_config.h"
+#include "fuse/terminal.h"
+#include "node/json_writer.h"
+#include "web/answers.h"
 
 namespace litefs {
 
 Status CliCall::parse(const CliCommand& command, const std::vector<std::string>& args) {
   using Takes = CliCommand::Takes;
+  takes_url_ = command.flag("url") != nullptr;
   for (size_t i = 0; i < args.size() && !has("help"); ++i) {
     const std::string& arg = args[i];
     if (arg == "--" && command.takes != Takes::kNothing) {
@@ -38,9 +39,8 @@ Status CliCall::parse_flag(const CliCommand& command, const std::vector<std::str
     flags_["help"].push_back("");
     return {};
   }
-  const auto flag = std::find_if(command.terms.begin(), command.terms.end(),
-                                 [&](const CliTerm& term) { return term.is_flag() && term.name() == name; });
-  if (flag == command.terms.end()) return wrong("unknown flag '" + arg + "'");
+  const CliTerm* flag = command.flag(name);
+  if (!flag) return wrong("unknown flag '" + arg + "'");
   if (!flag->value().empty()) {
     if (!is_attached && *at + 1 < args.size()) text = args[++*at];
     if (text.empty()) return wrong("-" + name + " needs a value");
@@ -69,9 +69,8 @@ Result<std::chrono::milliseconds> CliCall::duration(const std::string& flag, std
 Result<uint64_t> CliCall::count(const std::string& flag, uint64_t otherwise) {
   if (!has(flag)) return otherwise;
   const std::string text = value(flag);
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error == std::errc() && end == text.data() + text.size() && number > 0) return number;
+  const Result<uint64_t> number = parse_count(text);
+  if (number.ok() && number.value() > 0) return number;
   return wrong("-" + flag + ": '" + text + "' is no number from 1 up");
 }
 
@@ -90,19 +89,59 @@ Status CliCall::exclude(const std::vector<std::string>& flags) {
   return {};
 }
 
-Result<std::string> CliCall::data_dir() {
-  if (has("data")) return absolute_path(value("data"));
-  return absolute_path(TRY(load_config({.path = value("config")})).options.data_dir);
+Result<TxId> CliCall::txid_of(const std::string& word) {
+  const Result<Position> position = parse_txid_or_position(word);
+  if (!position.ok()) return wrong(position.error().message());
+  return position.value().txid;
+}
+
+Result<std::string> CliCall::data_dir() { return TRY(node()).data_dir(); }
+
+bool CliCall::lacks_configuration(const Error& error) const {
+  return error.code() == ErrorCode::kNotFound && !has("config");
+}
+
+Result<NodeClient> CliCall::node() {
+  if (has("data")) return NodeClient(absolute_path(value("data")));
+  if (has("url")) {
+    const Result<HostPort> address = parse_http_url(value("url"));
+    if (!address.ok()) return wrong("-url: " + address.error().message());
+    return NodeClient("", address.value());
+  }
+  const Result<LoadedConfig> config = load_config({.path = value("config")});
+  if (config.ok()) return NodeClient(absolute_path(config.value().options.data_dir), config.value().options.listen);
+  if (takes_url_ && lacks_configuration(config.error())) return NodeClient::guessed(config.error().message());
+  return config.error();
+}
+
+void CliCall::show(const std::string& text) const {
+  out() << (streams_.out_takes_colour && !has("json") ? with_colour(text) : text);
+}
+
+void CliCall::show_done(std::ostream& shown, const std::string& line, const std::vector<Transferred>& databases) const {
+  if (!has("json")) {
+    shown << line << std::endl;
+    return;
+  }
+  JsonWriter json;
+  json.begin_object().key("done").value(line);
+  if (!databases.empty()) json.key("databases").begin_array();
+  for (const Transferred& db : databases) {
+    json.begin_object().key("name").value(db.name).key("size_bytes").value(db.size_bytes);
+    json.key("position").value(db.position).end_object();
+  }
+  if (!databases.empty()) json.end_array();
+  shown << json.end_object().take() << std::flush;
 }
 
 Result<int> CliCall::work(std::ostream& shown, const Work& work) {
-  NodeClient client(TRY(data_dir()));
+  NodeClient client = TRY(node());
   std::unique_ptr<Signals> signals = TRY(Signals::create());
   std::unique_ptr<FileSystem> files = posix_file_system();
   CommandContext context{err(), streams_.err_is_terminal, streams_.in_fd, streams_.out_fd, *signals, client};
   Result<std::string> done = work(*files, context);
   signals->release();
-  shown << TRY(done) << std::endl;
+  show_done(shown, TRY(done), context.transferred);
   return 0;
 }
 

@@ -33,6 +33,8 @@ class CliCall {
   Result<std::chrono::milliseconds> duration(const std::string& flag, std::chrono::milliseconds otherwise);
   // A decimal number from 1.
   Result<uint64_t> count(const std::string& flag, uint64_t otherwise);
+  // Of a word that is TXID or TXID/CHECKSUM.
+  Result<TxId> txid_of(const std::string& word);
 
   // Makes the error for a command line that is wrong. It is shown with the command's help.
   Error wrong(const std::string& what);
@@ -47,6 +49,15 @@ class CliCall {
 
   // The absolute data directory that -data names, or else the configuration.
   Result<std::string> data_dir();
+  // The node that -url or -data names, or else the configuration. Without any, a command that takes -url guesses.
+  Result<NodeClient> node();
+  // Whether this error of load_config() says that no file was named, and none was found.
+  bool lacks_configuration(const Error& error) const;
+
+  // Writes whole lines to the output, in colour where that is wanted.
+  void show(const std::string& text) const;
+  // Says what has been done: the line, or with --json an object.
+  void show_done(std::ostream& shown, const std::string& line, const std::vector<Transferred>& databases = {}) const;
 
   // Runs work that takes its time and is to end in order at a signal. Shows the line that it answers on `shown`.
   using Work = std::function<Result<std::string>(FileSystem& files, CommandContext& context)>;
@@ -60,6 +71,7 @@ class CliCall {
   const MountFunction& mount_;
   std::vector<std::string> words_;
   std::map<std::string, std::vector<std::string>> flags_;
+  bool takes_url_ = false;
   bool is_wrong_ = false;
 };
 

@@ -8,6 +8,7 @@
 #include <cstdio>
 #include <cstdlib>
 
+#include "fuse/terminal.h"
 #include "node/json_writer.h"
 
 namespace litefs {
@@ -41,9 +42,7 @@ void add_log_fields(JsonWriter& json, std::string_view line) {
 class TerminalLogSink final : public LogSink {
  public:
   TerminalLogSink(Clock& clock, const LogSettings& settings)
-      : clock_(clock),
-        settings_(settings),
-        colours_(!settings.json && isatty(settings.fd) == 1 && std::getenv("NO_COLOR") == nullptr) {}
+      : clock_(clock), settings_(settings), colours_(!settings.json && takes_colour(settings.fd)) {}
 
   void write(LogLevel level, std::string_view line) override {
     const std::string text = settings_.json ? as_json(level, line) : as_text(level, line);

@@ -79,7 +79,7 @@ Result<int> lost_command(CliCall& call) {
   std::unique_ptr<FileSystem> files = posix_file_system();
   if (!words.empty()) {
     TRY(export_lost_state(*files, data_dir, words[1], words[2], words[3]));
-    call.out() << words[3] << " holds '" << words[1] << "' as it was\n";
+    call.show_done(call.out(), words[3] + " holds '" + words[1] + "' as it was");
     return 0;
   }
   const LostStates states = TRY(list_lost_states(*files, data_dir));

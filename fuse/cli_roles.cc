@@ -21,40 +21,67 @@ Result<std::string> cluster_request_of(CliCall& call) {
     return wrong("needs --force: make sure first that the other voters are stopped, and stay so");
   }
   const bool adds = verb == "join" || verb == "add";
-  if ((call.has("json") && verb != "list") || (call.has("non-voter") && !adds) ||
-      (call.has("force") && verb != "recover")) {
+  if ((call.has("non-voter") && !adds) || (call.has("force") && verb != "recover")) {
     return wrong("has no such flag");
   }
   std::string line;
   for (const std::string& word : words) line += word + " ";
-  return cluster_request(line + (call.has("json") ? "json" : call.has("non-voter") ? "non-voter" : ""));
+  return cluster_request(line + (call.has("json") && verb == "list" ? "json"
+                                 : call.has("non-voter")            ? "non-voter"
+                                                                    : ""));
 }
 
 // Sends a request that may take a while. Answers what the node says it has done.
-Result<std::string> ask_and_wait(const std::string& request, CommandContext& context) {
+Result<std::string> ask_and_wait(const std::string& request, NodeClient& node) {
   std::string answer;
   const auto take = [&](ByteView bytes) {
     answer.append(bytes.begin(), bytes.end());
     return Status();
   };
-  TRY(context.node.receive(request, take, [&] { return context.check_interrupted(); }));
+  TRY(node.receive(request, take, [] { return Status(); }));
   if (answer.ends_with('\n')) answer.pop_back();
   return answer;
 }
 
-Result<int> ask_and_show(CliCall& call, const std::string& request) {
-  return call.work(call.out(), [&](FileSystem&, CommandContext& context) { return ask_and_wait(request, context); });
-}
-
 }  // namespace
 
-Result<int> promote_command(CliCall& call) { return ask_and_show(call, promote_request(call.has("force"))); }
+Result<int> promote_command(CliCall& call) {
+  NodeClient node = TRY(call.node());
+  if (node.is_remote()) {
+    if (call.has("force"))
+      return call.wrong("--force is not taken over HTTP: give -config or -data, on the node's machine");
+    TRY(node.fetch("POST", "/promote"));
+    call.show_done(call.out(), "that node is the primary");
+  } else {
+    call.show_done(call.out(), TRY(ask_and_wait(promote_request(call.has("force")), node)));
+  }
+  return 0;
+}
 
 Result<int> handoff_command(CliCall& call) {
   if (call.words().size() > 1) return call.wrong("handoff takes one node");
-  return ask_and_show(call, handoff_request(call.words().empty() ? "" : call.words()[0]));
+  const std::string successor = call.words().empty() ? "" : call.words()[0];
+  NodeClient node = TRY(call.node());
+  if (node.is_remote()) {
+    if (successor.empty()) return call.wrong("a handoff over HTTP needs NODE");
+    TRY(node.fetch("POST", "/handoff?nodeID=" + percent_encode(successor)));
+    call.show_done(call.out(), successor + " is the primary");
+  } else {
+    call.show_done(call.out(), TRY(ask_and_wait(handoff_request(successor), node)));
+  }
+  return 0;
 }
 
-Result<int> cluster_command(CliCall& call) { return ask_and_show(call, TRY(cluster_request_of(call))); }
+Result<int> cluster_command(CliCall& call) {
+  const std::string request = TRY(cluster_request_of(call));
+  NodeClient node = TRY(call.node());
+  const std::string answer = TRY(ask_and_wait(request, node));
+  if (call.words()[0] == "list") {
+    call.show(answer + "\n");
+  } else {
+    call.show_done(call.out(), answer);
+  }
+  return 0;
+}
 
 }  // namespace litefs

@@ -9,13 +9,10 @@ Result<int> status_command(CliCall& call) {
   StatusView view{.json = call.has("json")};
   view.page = TRY(call.count("page", 0));
   if (!call.words().empty()) view.pattern = call.words()[0];
-  Result<std::string> reply = NodeClient(TRY(call.data_dir())).ask(status_request(view));
-  if (!reply.ok() && reply.error().code() == ErrorCode::kInvalid) return reply.error().with_context("the node answers");
-  std::string text = TRY(reply);
-  const bool starting = text.starts_with(kStatusStarting);
-  if (starting) text.erase(0, std::string(kStatusStarting).size());
-  call.out() << text;
-  return starting ? kExitStarting : 0;
+  NodeClient node = TRY(call.node());
+  const NodeClient::Report report = TRY(node.status(view));
+  call.show(report.text);
+  return report.is_starting ? kExitStarting : 0;
 }
 
 }  // namespace litefs

@@ -1,19 +1,26 @@
 #include "fuse/cli_table.h"
 
+#include "fuse/cli_change_log.h"
 #include "fuse/cli_completion.h"
+#include "fuse/cli_databases.h"
+#include "fuse/cli_events.h"
 #include "fuse/cli_help.h"
 #include "fuse/cli_lost.h"
 #include "fuse/cli_mount.h"
 #include "fuse/cli_roles.h"
+#include "fuse/cli_run.h"
 #include "fuse/cli_status.h"
 #include "fuse/cli_transfer.h"
 #include "fuse/config_command.h"
+#include "fuse/doctor.h"
 
 namespace litefs {
 namespace {
 
 constexpr CliTerm kConfigFlag{"-config FILE", "the node's configuration (searched for as in 'litefs mount')"};
 constexpr CliTerm kDataFlag{"-data DIR", "the node's data directory, in place of a configuration"};
+constexpr CliTerm kUrlFlag{"-url URL",
+                           "ask the node at this URL instead; http://localhost:20202 where there is no configuration"};
 constexpr CliTerm kJsonFlag{"--json", "JSON, for programs"};
 constexpr CliTerm kWaitFlag{"-wait DURATION", "how long to wait for applications that are in the way (30s)"};
 constexpr CliTerm kPatternWord{"NAME", "only this database, or those that a pattern names: 'tenant*'"};
@@ -65,7 +72,7 @@ CliCommand status_entry() {
   return {.name = "status",
           .summary = "show what the running node does",
           .forms = {"[NAME]"},
-          .about = R"(Asks the node that runs on this machine for its role, its databases with position and lag,
+          .about = R"(Asks the running node for its role, its databases with position and lag,
 and the nodes connected to it. Ends with 0 once its mount serves and, on a replica, has what the primary has;
 with 3 until then, or while the primary refuses the replica; with 1 when no node runs.
 
@@ -74,8 +81,120 @@ Of more than 40 databases it shows a summary, and those that need a look.)",
                     {"-page N", "40 of all databases, by name"},
                     kConfigFlag,
                     kDataFlag,
+                    kUrlFlag,
                     {"--json", "JSON, for programs: of all databases"}},
           .run = status_command};
+}
+
+CliCommand run_entry() {
+  return {.name = "run",
+          .summary = "run a command, on a candidate only or as the primary",
+          .forms = {"-- COMMAND [ARG...]"},
+          .about = R"(Runs COMMAND, such as a migration, once the node is as the flags ask, and ends with its
+exit code.)",
+          .terms = {{"-if-candidate", "where lease.candidate is false, skip COMMAND and end with 0"},
+                    {"-promote", "make the node the primary first, by a handoff"},
+                    {"-with-halt-lock-on FILE",
+                     "LiteFS's way to write the database FILE on a replica, which is refused (501). On the primary "
+                     "COMMAND runs"},
+                    {"-v", "tell each step on standard error"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kUrlFlag},
+          .notes = R"(For example:
+
+  litefs run -if-candidate -promote -- ./manage.py migrate)",
+          .takes = CliCommand::Takes::kProgram,
+          .run = run_command};
+}
+
+CliCommand list_entry() {
+  return {.name = "list",
+          .summary = "list the databases",
+          .forms = {"[NAME]"},
+          .about = R"(Lists all databases of the running node, a line each: size, position, state, lag, the size
+of the change log, and how many states 'litefs lost' has.)",
+          .terms = {kPatternWord, {"-names", "nothing but their names"}, kConfigFlag, kDataFlag, kUrlFlag, kJsonFlag},
+          .run = list_command};
+}
+
+CliCommand position_entry() {
+  return {.name = "position",
+          .summary = "print where a database stands",
+          .forms = {"NAME"},
+          .about = R"(Prints the position of the database NAME, TXID/CHECKSUM in hex, with all that was
+committed on this node before. Equal positions mean equal content.)",
+          .terms = {kConfigFlag, kDataFlag, kUrlFlag, kJsonFlag},
+          .run = position_command};
+}
+
+CliCommand wait_entry() {
+  return {.name = "wait",
+          .summary = "wait for the node, or for a position of a database",
+          .forms = {"", "NAME POSITION"},
+          .about = R"(Waits until applications can use the node; or until they can read POSITION of the database
+NAME there, and prints where that stands then. Neither the node nor the database need be there yet. Ends with 1
+when the time is over.)",
+          .terms = {{"POSITION", "TXID or TXID/CHECKSUM, in hex, as 'litefs position' prints it"},
+                    {"-timeout DURATION", "how long to wait (30s)"},
+                    {"-role ROLE", "until the node is this: primary or replica"},
+                    {"-max-lag DURATION", "until a replica is no further behind than this"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kUrlFlag,
+                    kJsonFlag},
+          .notes = R"(To read on a replica what was just written on db1:
+
+  litefs wait app.db $(litefs position -url http://db1:20202 app.db))",
+          .run = wait_command};
+}
+
+CliCommand events_entry() {
+  return {
+      .name = "events",
+      .summary = "follow transactions and changes of the primary",
+      .forms = {"[NAME]"},
+      .about = R"(Prints a line for each transaction (time, position, the database's size and name) and for
+each change of the primary, until it is interrupted. When the node goes away, it connects again and goes on
+where it was. Where transactions are left out, the next line says 'after a gap'.)",
+      .terms = {kPatternWord,
+                {"-since NAME:POSITION", "begin behind this TXID or position of a database; may be given for several"},
+                {"-n N", "end after N transactions"},
+                kConfigFlag,
+                kDataFlag,
+                kUrlFlag,
+                {"--json", "an object a line, as the node's /events has them"}},
+      .run = events_command};
+}
+
+CliCommand log_entry() {
+  return {.name = "log",
+          .summary = "show the records of a database's change log",
+          .forms = {"list NAME [TXID]", "show NAME TXID"},
+          .about = R"(Shows what the change log of the database NAME holds: a record for each transaction. It
+only reads the log's files, and verifies each record that it shows. The node may run or not.)",
+          .terms = {{"list NAME [TXID]", "the newest records, or those up to TXID (in hex), the newest first"},
+                    {"show NAME TXID", "one record with its pages: number, encoding, encoded size and hash"},
+                    {"-n N", "how many records to list (20)"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kJsonFlag},
+          .run = log_command};
+}
+
+CliCommand doctor_entry() {
+  return {.name = "doctor",
+          .summary = "check the machine, the node and its peers",
+          .forms = {""},
+          .about = R"(Checks the configuration, kernel, capabilities, FUSE, mount point, limits, file system,
+clock, ports, databases and peers, and says what to do about each thing that is wrong. It changes nothing, and
+the node may run or not. Ends with 1 when it has found a problem; warnings do not count.
+
+Capabilities and limits are those of this command: run it as the node is run. With -url it leaves out this
+machine.)",
+          .terms = {kConfigFlag, kDataFlag, kUrlFlag, kJsonFlag},
+          .takes = CliCommand::Takes::kNothing,
+          .run = doctor_command};
 }
 
 CliCommand lost_entry() {
@@ -95,10 +214,11 @@ SQLite database. The node may run or not.)",
 }
 
 CliCommand import_entry() {
-  return {.name = "import",
-          .summary = "make a SQLite file the content of a database",
-          .forms = {"FILE NAME", "-name NAME FILE"},
-          .about = R"(Makes the SQLite database FILE the content of the database NAME, on the primary, as one
+  return {
+      .name = "import",
+      .summary = "make a SQLite file the content of a database",
+      .forms = {"FILE NAME", "-name NAME FILE"},
+      .about = R"(Makes the SQLite database FILE the content of the database NAME, on the primary, as one
 transaction that replicas get like any other. NAME is made, or replaced as a whole; its journal mode stays, and
 a new one gets FILE's. FILE may be - for standard input. It is checked first (PRAGMA integrity_check) and never
 changed; a -wal or -journal beside it is taken into account.
@@ -106,8 +226,9 @@ changed; a -wal or -journal beside it is taken into account.
 Applications may have NAME open. In WAL, readers keep their snapshot and then see the new content, and only a
 writer is waited for; in the other modes readers too. Where the page size differs and NAME is in WAL, nobody
 else may have it open.)",
-          .terms = {{"-name NAME", "the database, as LiteFS takes it"}, kWaitFlag, kConfigFlag, kDataFlag},
-          .run = import_command};
+      .terms =
+          {{"-name NAME", "the database, as LiteFS takes it"}, kWaitFlag, kConfigFlag, kDataFlag, kUrlFlag, kJsonFlag},
+      .run = import_command};
 }
 
 CliCommand export_entry() {
@@ -120,7 +241,9 @@ standard output.)",
           .terms = {{"--force", "replace FILE if it exists"},
                     {"-name NAME", "the database, as LiteFS takes it; as there, FILE is replaced if it exists"},
                     kConfigFlag,
-                    kDataFlag},
+                    kDataFlag,
+                    kUrlFlag,
+                    kJsonFlag},
           .run = export_command};
 }
 
@@ -130,24 +253,27 @@ CliCommand delete_entry() {
           .forms = {"NAME"},
           .about = R"(Deletes the database NAME, on the primary and so on every node. Nobody may have it open:
 who has is named. It works for a database that is stopped, too.)",
-          .terms = {kConfigFlag, kDataFlag},
+          .terms = {kConfigFlag, kDataFlag, kJsonFlag},
           .run = delete_command};
 }
 
 CliCommand migrate_entry() {
-  return {
-      .name = "migrate",
-      .summary = "bring in a LiteFS data directory, or write one",
-      .forms = {"DIR", "--to-litefs DIR"},
-      .about = R"(Brings in every database of DIR, the data directory of a LiteFS that does not run, as
+  return {.name = "migrate",
+          .summary = "bring in a LiteFS data directory, or write one",
+          .forms = {"DIR", "--to-litefs DIR"},
+          .about = R"(Brings in every database of DIR, the data directory of a LiteFS that does not run, as
 LiteFS committed it last; or makes DIR, a data directory for LiteFS, of the databases of the running node. What
 LiteFS has written is never changed. Each database is checked, and is in as a whole or not at all. This can be
 run again: what is there already is left alone.
 
 The node may run, on the primary, with a mount; where none runs, the next start takes the databases up. Stop the
 applications before you change over.)",
-      .terms = {{"--to-litefs DIR", "write this directory, which must not exist"}, kWaitFlag, kConfigFlag, kDataFlag},
-      .run = migrate_command};
+          .terms = {{"--to-litefs DIR", "write this directory, which must not exist"},
+                    kWaitFlag,
+                    kConfigFlag,
+                    kDataFlag,
+                    kJsonFlag},
+          .run = migrate_command};
 }
 
 CliCommand promote_entry() {
@@ -163,7 +289,9 @@ have. When the former primary comes back it follows this node. What it alone has
 With the static lease the nodes remember this until lease.candidate or lease.advertise-url is changed.)",
           .terms = {{"--force", "also where another node may have committed more than this one has"},
                     kConfigFlag,
-                    kDataFlag},
+                    kDataFlag,
+                    kUrlFlag,
+                    kJsonFlag},
           .takes = CliCommand::Takes::kNothing,
           .run = promote_command};
 }
@@ -177,7 +305,9 @@ everything; connections stay open. Where a transaction does not end within 5 sec
 primary.)",
           .terms = {{"NODE", "its host name, URL or id; without it any candidate that has caught up"},
                     kConfigFlag,
-                    kDataFlag},
+                    kDataFlag,
+                    kUrlFlag,
+                    kJsonFlag},
           .run = handoff_command};
 }
 
@@ -238,10 +368,18 @@ CliCommand help_entry() {
 
 }  // namespace
 
+const CliTerm* CliCommand::flag(const std::string& flag_name) const {
+  for (const CliTerm& term : terms) {
+    if (term.is_flag() && term.name() == flag_name) return &term;
+  }
+  return nullptr;
+}
+
 std::vector<CliCommand> cli_commands() {
-  return {mount_entry(),  status_entry(),     lost_entry(),    import_entry(),  export_entry(),
-          delete_entry(), migrate_entry(),    promote_entry(), handoff_entry(), cluster_entry(),
-          config_entry(), completion_entry(), version_entry(), help_entry()};
+  return {mount_entry(),      status_entry(),  run_entry(),     list_entry(),    position_entry(), wait_entry(),
+          events_entry(),     log_entry(),     doctor_entry(),  lost_entry(),    import_entry(),   export_entry(),
+          delete_entry(),     migrate_entry(), promote_entry(), handoff_entry(), cluster_entry(),  config_entry(),
+          completion_entry(), version_entry(), help_entry()};
 }
 
 Result<CliCommand> find_cli_command(const std::string& name) {

@@ -47,6 +47,9 @@ struct CliCommand {
   Takes takes = Takes::kWords;
   // Answers the exit code. An error is shown as "litefs: …", with exit code 1, or 2 if CliCall::wrong() has made it.
   Result<int> (*run)(CliCall& call) = nullptr;
+
+  // By its name without dashes; null where the command has none such.
+  const CliTerm* flag(const std::string& flag_name) const;
 };
 
 // In the order of `litefs help`.

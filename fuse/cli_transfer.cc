@@ -3,6 +3,7 @@
 #include "fuse/cli_config.h"
 #include "fuse/delete.h"
 #include "fuse/export.h"
+#include "fuse/http_transfer.h"
 #include "fuse/import.h"
 #include "fuse/migrate.h"
 
@@ -14,8 +15,10 @@ Result<int> import_command(CliCall& call) {
   if (words.size() != 2) return call.wrong("import takes a file and a database's name");
   ImportRequest request{.file = words[0], .name = words[1]};
   request.wait = TRY(call.duration("wait", request.wait));
-  return call.work(
-      call.out(), [&](FileSystem& files, CommandContext& context) { return import_database(files, request, context); });
+  return call.work(call.out(), [&](FileSystem& files, CommandContext& context) {
+    return context.node.is_remote() ? upload_database(files, request, context)
+                                    : import_database(files, request, context);
+  });
 }
 
 Result<int> export_command(CliCall& call) {
@@ -39,7 +42,8 @@ Result<int> delete_command(CliCall& call) {
 Result<int> migrate_command(CliCall& call) {
   const std::string to = call.value("to-litefs");
   if (call.words().size() != (to.empty() ? 1u : 0u)) return call.wrong("migrate takes one directory");
-  MigrateRequest request{.directory = absolute_path(to.empty() ? call.words()[0] : to), .out = call.out()};
+  MigrateRequest request{.directory = absolute_path(to.empty() ? call.words()[0] : to),
+                         .out = call.has("json") ? call.err() : call.out()};
   request.wait = TRY(call.duration("wait", request.wait));
   return call.work(call.out(), [&](FileSystem& files, CommandContext& context) {
     return to.empty() ? migrate_from_litefs(files, request, context) : migrate_to_litefs(files, request, context);

@@ -1,6 +1,13 @@
 #include "fuse/command.h"
 
+#include "node/status.h"
+
 namespace litefs {
+
+std::string CommandContext::report(const std::string& name, uint64_t size_bytes, const std::string& position) {
+  transferred.push_back({name, size_bytes, position});
+  return name + ": " + size_text(size_bytes) + ", at " + position;
+}
 
 Status CommandContext::wait(std::chrono::milliseconds time_max) {
   const auto until = std::chrono::steady_clock::now() + time_max;

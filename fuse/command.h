@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <ostream>
+#include <vector>
 
 #include "base/result.h"
 #include "fuse/node_client.h"
@@ -12,6 +13,13 @@
 
 namespace litefs {
 
+// A database that has come in or gone out.
+struct Transferred {
+  std::string name;
+  uint64_t size_bytes = 0;
+  std::string position;
+};
+
 struct CommandContext {
   std::ostream& err;
   bool err_is_terminal = false;
@@ -19,7 +27,10 @@ struct CommandContext {
   int out_fd = 1;
   Signals& signals;
   NodeClient& node;
+  std::vector<Transferred> transferred{};  // for --json
 
+  // Takes note of such a database. Answers "NAME: SIZE, at POSITION".
+  std::string report(const std::string& name, uint64_t size_bytes, const std::string& position);
   // kCancelled once a signal has asked this program to end.
   Status check_interrupted() { return wait(std::chrono::milliseconds(0)); }
   // Waits this long. kCancelled, at once, when such a signal comes.

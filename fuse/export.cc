@@ -5,10 +5,10 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <cstdlib>
-#include <utility>
 
 #include "db/paths.h"
+#include "fuse/http_transfer.h"
+#include "fuse/temporary_directory.h"
 #include "node/export_stream.h"
 #include "node/local_requests.h"
 #include "node/status.h"
@@ -22,14 +22,6 @@ constexpr std::chrono::milliseconds kOutputPoll{200};
 constexpr int kTries = 3;
 constexpr std::chrono::seconds kTriesMax{30};
 
-// Nobody else may look into it, or put a file there.
-Result<std::string> make_temporary_directory() {
-  const char* named = std::getenv("TMPDIR");
-  std::string path = std::string(named && *named ? named : "/tmp") + "/litefs-export-XXXXXX";
-  if (!mkdtemp(path.data())) return errno_error(errno, "make " + path);
-  return path;
-}
-
 class Export {
  public:
   Export(FileSystem& files, const ExportRequest& request, CommandContext& context)
@@ -37,22 +29,20 @@ class Export {
   ~Export() {
     // Nothing is left when it has been renamed.
     if (!copy_path_.empty()) static_cast<void>(files_.remove(copy_path_).ok());
-    if (!directory_.empty()) static_cast<void>(files_.remove(directory_).ok());
   }
 
   Result<std::string> run() {
     // Before it is a part of a line that is sent.
     TRY(check_database_name(request_.name));
     if (to_output_) {
-      directory_ = TRY(make_temporary_directory());
-      copy_path_ = directory_ + "/copy";
+      copy_path_ = TRY(directory_.make("export")) + "/copy";
     } else {
       TRY(check_target());
       copy_path_ = request_.file + ".litefs-export-" + std::to_string(getpid());
     }
     const auto began = std::chrono::steady_clock::now();
     for (int i = 1;; ++i) {
-      Status received = receive();
+      Status received = context_.node.is_remote() ? download() : receive();
       if (received.ok()) break;
       // The node's reasons may pass, but those for which it has waited itself; what happened here does not.
       const bool waited = std::chrono::steady_clock::now() - began > kTriesMax;
@@ -66,7 +56,7 @@ class Export {
       TRY(files_.rename(copy_path_, request_.file));
       TRY(files_.sync_directory(directory_of(request_.file)));
     }
-    return summary_;
+    return "exported " + context_.report(request_.name, size_bytes_, position_);
   }
 
  private:
@@ -116,16 +106,22 @@ class Export {
     TRY(context_.node.receive(export_request(request_.name), take, [&] { return context_.check_interrupted(); }));
     TRY(receiver.finish());
     size_bytes_ = static_cast<uint64_t>(receiver.size_pages()) * receiver.page_size();
-    summary_ =
-        "exported " + request_.name + ": " + size_text(size_bytes_) + ", at " + position_text(receiver.position());
+    position_ = position_text(receiver.position());
+    return {};
+  }
+
+  Status download() {
+    TRY(files_.remove_if_there(copy_path_));
+    std::unique_ptr<File> copy = TRY(files_.open(copy_path_, OpenMode::kCreateNew));
+    position_ = TRY(download_database(request_.name, *copy, context_));
+    size_bytes_ = TRY(copy->info()).size_bytes;
     return {};
   }
 
   Status copy_to_output() {
     std::unique_ptr<File> copy = TRY(files_.open(copy_path_, OpenMode::kReadOnly));
     // Its name goes now, so that nothing stays when whoever reads our output leaves.
-    TRY(files_.remove(copy_path_));
-    TRY(files_.remove(std::exchange(directory_, "")));
+    directory_.remove();
     Progress progress(context_.err, context_.err_is_terminal, "writing " + request_.name);
     Bytes buffer(kExportCopyBytes);
     for (uint64_t at = 0;;) {
@@ -155,9 +151,9 @@ class Export {
   const ExportRequest& request_;
   CommandContext& context_;
   const bool to_output_;
-  std::string directory_;  // of the copy, where it is for the output
+  TemporaryDirectory directory_;  // of the copy, where it is for the output
   std::string copy_path_;
-  std::string summary_;
+  std::string position_;
   uint64_t size_bytes_ = 0;
 };
 

@@ -44,8 +44,8 @@ class Import {
                                                 "cannot be had: " +
                                                 position.error().message());
     }
-    return "imported " + source_->shown_name() + " as " + request_.name + ": " + size_text(source_->size_bytes()) +
-           ", at " + position.value();
+    return "imported " + source_->shown_name() + " as " +
+           context_.report(request_.name, source_->size_bytes(), position.value());
   }
 
  private:

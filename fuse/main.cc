@@ -14,6 +14,7 @@
 #include "fuse/mount.h"
 #include "fuse/mount_point.h"
 #include "fuse/running_config.h"
+#include "fuse/terminal.h"
 #include "fuse/trace_file.h"
 #include "node/node.h"
 #include "proxy/proxy.h"
@@ -158,5 +159,6 @@ Result<int> run_node(RunningConfig& config, Signals& signals) {
 }  // namespace litefs
 
 int main(int argc, char** argv) {
-  return litefs::run_cli(argc, argv, litefs::CliStreams{std::cout, std::cerr, isatty(2) == 1}, litefs::run_node);
+  return litefs::run_cli(argc, argv, litefs::CliStreams{std::cout, std::cerr, isatty(2) == 1, litefs::takes_colour(1)},
+                         litefs::run_node);
 }

@@ -19,23 +19,11 @@ namespace litefs {
 namespace {
 
 constexpr size_t kComparedBytes = 1u << 20;
-constexpr int kBackupPages = 256;
 
 // Copies the committed state of a database, page by page.
 Status copy_pages(const std::string& from, const std::string& to, CommandContext& context) {
   std::unique_ptr<SqliteConnection> source = TRY(SqliteConnection::open(from, SqliteConnection::Mode::kReadWrite));
-  std::unique_ptr<SqliteConnection> copy = TRY(SqliteConnection::open(to, SqliteConnection::Mode::kCreate));
-  sqlite3_backup* backup = sqlite3_backup_init(copy->handle(), "main", source->handle(), "main");
-  if (!backup) return copy->error(sqlite3_errcode(copy->handle()));
-  int code = SQLITE_OK;
-  Status interrupted;
-  while (code == SQLITE_OK && interrupted.ok()) {
-    code = sqlite3_backup_step(backup, kBackupPages);
-    interrupted = context.check_interrupted();
-  }
-  sqlite3_backup_finish(backup);
-  TRY(interrupted);
-  return code == SQLITE_DONE ? Status() : Status(source->error(code));
+  return source->copy_to(to, [&](uint64_t) { return context.check_interrupted(); });
 }
 
 // Whether two databases have the same pages. The header tells of the file: journal mode, counters, schema version.

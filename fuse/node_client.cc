@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "config/options.h"
 #include "env/unix_client.h"
+#include "fuse/json_reader.h"
 #include "node/local_requests.h"
 #include "node/status.h"
 
@@ -24,6 +26,9 @@ Error refusal(const std::string& line) {
 std::string NodeClient::socket_path() const { return data_dir_ + "/" + kStatusSocketName; }
 
 Error NodeClient::explained(const Error& error) const {
+  if (error.code() == ErrorCode::kReadOnly) {
+    return Error(error.code(), error.message() + " (users other than the node's need -url)");
+  }
   if (error.code() != ErrorCode::kNotFound) return error;
   return Error(ErrorCode::kNotFound, "no node runs with the data directory " + data_dir_);
 }
@@ -65,6 +70,66 @@ Status NodeClient::receive(const std::string& request, const std::function<Statu
   if (!received.ok()) return explained(received.error());
   if (!greeted) return first.rfind(kLocalError, 0) == 0 ? refusal(first) : stopping();
   return {};
+}
+
+HostPort reachable_here(HostPort listen) {
+  if (listen.host.empty() || listen.host == "0.0.0.0" || listen.host == "::") listen.host = "localhost";
+  return listen;
+}
+
+NodeClient NodeClient::guessed(const std::string& why) {
+  NodeClient client("", reachable_here(Options().listen));
+  client.why_guessed_ = why;
+  return client;
+}
+
+Result<NodeClient::Report> NodeClient::status(const StatusView& view, const HttpPatience& patience) {
+  const std::string request = status_request(view);
+  Result<std::string> reply =
+      is_remote() ? fetch("GET", "/status?view=" + percent_encode(request), patience) : ask(request);
+  if (!reply.ok() && reply.error().code() == ErrorCode::kInvalid) return reply.error().with_context("the node answers");
+  Report report{TRY(std::move(reply))};
+  report.is_starting = report.text.starts_with(kStatusStarting);
+  if (report.is_starting) report.text.erase(0, std::string_view(kStatusStarting).size());
+  return report;
+}
+
+// The node itself knows best: its configuration may name port 0, or a port that another node has taken.
+Result<HostPort> NodeClient::find_address() {
+  if (is_remote()) return address_;
+  const Result<Report> report = status(no_databases());
+  if (!report.ok() && report.error().code() == ErrorCode::kNotFound) {
+    return Error(ErrorCode::kUnavailable, report.error().message());
+  }
+  if (!report.ok()) return address_.port != 0 ? Result<HostPort>(reachable_here(address_)) : report.error();
+  const Result<HostPort> listen = parse_address(TRY(JsonReader().read(report.value().text))["addr"]);
+  if (!listen.ok()) return Error(ErrorCode::kUnavailable, "the node does not listen on a port yet");
+  return reachable_here(listen.value());
+}
+
+Status NodeClient::connect(BlockingHttp& http) {
+  const Status connected = http.connect(TRY(find_address()));
+  if (connected.ok() || why_guessed_.empty()) return connected;
+  return Error(connected.error().code(),
+               why_guessed_ + ", and " + connected.error().message() + " (-url URL names another node)");
+}
+
+Status NodeClient::call(BlockingHttp& http, const std::string& method, const std::string& target) {
+  TRY(connect(http));
+  TRY(http.begin(method, target));
+  return http.answer();
+}
+
+Result<std::string> NodeClient::fetch(const std::string& method, const std::string& target,
+                                      const HttpPatience& patience) {
+  BlockingHttp http(patience);
+  TRY(call(http, method, target));
+  return http.read_all();
+}
+
+bool NodeClient::may_pass(const Error& error) {
+  const ErrorCode code = error.code();
+  return code == ErrorCode::kUnavailable || code == ErrorCode::kBusy || code == ErrorCode::kTimedOut;
 }
 
 }  // namespace litefs

@@ -5,6 +5,8 @@
 namespace litefs {
 namespace {
 
+constexpr int kBackupPages = 256;
+
 ErrorCode code_of(int sqlite_code) {
   switch (sqlite_code & 0xff) {
     case SQLITE_BUSY:
@@ -71,6 +73,22 @@ Result<std::string> SqliteConnection::value(const std::string& sql) {
   std::vector<std::string> found = TRY(rows(sql));
   if (found.size() == 1) return found[0];
   return Error(ErrorCode::kIo, path_ + ": '" + sql + "' has " + std::to_string(found.size()) + " rows");
+}
+
+Status SqliteConnection::copy_to(const std::string& path, const std::function<Status(uint64_t pages)>& go_on) {
+  std::unique_ptr<SqliteConnection> copy = TRY(open(path, Mode::kCreate));
+  sqlite3_backup* backup = sqlite3_backup_init(copy->db_, "main", db_, "main");
+  if (!backup) return copy->error(sqlite3_errcode(copy->db_));
+  int code = SQLITE_OK;
+  Status interrupted;
+  for (uint64_t pages = kBackupPages; code == SQLITE_OK && interrupted.ok(); pages += kBackupPages) {
+    code = sqlite3_backup_step(backup, kBackupPages);
+    interrupted = go_on(pages);
+  }
+  sqlite3_backup_finish(backup);
+  TRY(interrupted);
+  if (code == SQLITE_DONE) return {};
+  return Error(code_of(code), "copy " + path_ + " to " + path + ": " + sqlite3_errstr(code));
 }
 
 }  // namespace litefs

@@ -6,6 +6,8 @@
 // thread.
 #pragma once
 
+#include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -29,6 +31,9 @@ class SqliteConnection {
   Status exec(const std::string& sql);
   // Of a statement with one row, as PRAGMA page_size.
   Result<std::string> value(const std::string& sql);
+  // Copies the committed state to the database `path`, page by page. `go_on` is told now and then how many pages are
+  // done, and its error ends the copy.
+  Status copy_to(const std::string& path, const std::function<Status(uint64_t pages)>& go_on);
 
   // What SQLite says about its last call, which answered `code`.
   Error error(int code) const;

@@ -31,6 +31,10 @@ headers=$(cd "$prefix/include" && find . ! -type d | sort | tr '\n' ' ')
 [ "$headers" = "./litefs/litefs.h ./litefs/litefs.hpp " ] || fail "headers: $headers"
 [ -x "$prefix/bin/litefs" ] || fail "the program litefs is not installed"
 [ "$("$prefix/bin/litefs" version | head -1 | grep -c '[0-9]')" = 1 ] || fail "the installed litefs does not run"
+for file in man/man1/litefs.1 man/man1/litefs-mount.1 bash-completion/completions/litefs.bash \
+  zsh/site-functions/_litefs fish/vendor_completions.d/litefs.fish; do
+  [ -s "$prefix/share/$file" ] || fail "share/$file is not installed"
+done
 if grep -n -F -e "$source" -e "$build" "$pc"; then fail "litefs.pc has a path of the build"; fi
 if grep -q -r -F -e "$source" "$prefix/include"; then fail "a header has a path of the build"; fi
 

@@ -213,7 +213,7 @@ TEST_CASE("status without a node says so and names the data directory") {
   Shell shell;
   CHECK(shell.litefs({"status", "-data", "data/"}) == 1);
   CHECK(shell.err == "litefs: no node runs with the data directory " + shell.path("data") + "\n");
-  CHECK(shell.litefs({"status"}) == 1);
+  CHECK(shell.litefs({"lost"}) == 1);
   CHECK(contains(shell.err, "litefs: no configuration file"));
 }
 

@@ -121,7 +121,7 @@ class Node:
     def litefs(self, *words, **options):
         """Runs a command with this node's configuration, and returns subprocess's result."""
         return subprocess.run([LITEFS, *words], **{"capture_output": True, "text": True, **options},
-                              env={**os.environ, **self.environment, "LITEFS_CONFIG": str(self.config_file)})
+                              env={**os.environ, **self.environment}, cwd=self.directory)
 
     def request(self, path, method="GET", body=None, headers=None):
         return request(self.port, path, method, body, headers)

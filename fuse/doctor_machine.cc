@@ -1,0 +1,233 @@
+// What `litefs doctor` (doctor.h) finds out about this machine. Where it can, it tries what a node would do.
+#include <fcntl.h>
+#include <linux/capability.h>
+#include <linux/magic.h>
+#include <netdb.h>
+#include <sys/socket.h>
+#include <sys/statfs.h>
+#include <sys/syscall.h>
+#include <sys/timex.h>
+#include <sys/utsname.h>
+
+#include <cstdio>
+
+#include "env/process.h"
+#include "env/write_watch.h"
+#include "fuse/doctor.h"
+#include "fuse/mount.h"
+#include "fuse/mount_point.h"
+#include "node/status.h"
+
+namespace litefs {
+namespace {
+
+// fuse/README.md, "Many databases".
+constexpr uint64_t kFilesOfDatabase = 10;
+constexpr uint64_t kOpenFilesAdvised = 8192;
+constexpr uint64_t kFreeBytesAdvised = uint64_t{1} << 30;
+constexpr uint64_t kFreeBytesNeeded = uint64_t{16} << 20;
+constexpr std::chrono::seconds kDoctorProbeMax{10};
+
+struct FileSystemKind {
+  uint32_t magic;
+  const char* name;
+  const char* flaw;  // or null
+};
+constexpr const char* kSharedFlaw = "where locks, mappings and syncs may not hold";
+constexpr FileSystemKind kFileSystemKinds[] = {
+    {EXT4_SUPER_MAGIC, "ext4", nullptr},
+    {XFS_SUPER_MAGIC, "XFS", nullptr},
+    {BTRFS_SUPER_MAGIC, "btrfs", nullptr},
+    {TMPFS_MAGIC, "tmpfs", "which is lost when the machine stops"},
+    {OVERLAYFS_SUPER_MAGIC, "overlayfs", "which is lost with its container"},
+    {NFS_SUPER_MAGIC, "NFS", kSharedFlaw},
+    {SMB2_SUPER_MAGIC, "SMB", kSharedFlaw},
+    {V9FS_MAGIC, "9p", kSharedFlaw},
+    {FUSE_SUPER_MAGIC, "FUSE", kSharedFlaw},
+};
+
+// The directory itself, or the one in which a node would make it.
+std::string nearest_existing(std::string path) {
+  while (path.size() > 1 && access(path.c_str(), F_OK) != 0 && errno == ENOENT) path = directory_of(path);
+  return path;
+}
+
+bool has_capability(int capability) {
+  __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
+  __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {};
+  return syscall(SYS_capget, &header, sets) == 0 &&
+         (sets[CAP_TO_INDEX(capability)].effective & CAP_TO_MASK(capability));
+}
+
+void examine_kernel(Examination& exam) {
+  utsname system{};
+  uname(&system);
+  std::pair<int, int> version;
+  std::sscanf(system.release, "%d.%d", &version.first, &version.second);
+  const std::string name = std::string("Linux ") + system.release;
+  if (version >= std::pair(6, 9)) return exam.ok("kernel", name);
+  exam.problem("kernel", name + " has no FUSE passthrough",
+               "boot Linux 6.9 or newer, or run the node inside the application, which needs no mount");
+}
+
+void examine_capabilities(Examination& exam) {
+  if (!has_capability(CAP_SYS_ADMIN)) {
+    exam.problem("capabilities", "this process lacks CAP_SYS_ADMIN, which mounting needs",
+                 "run litefs as root; give a container --cap-add SYS_ADMIN");
+  } else if (!has_capability(CAP_SYS_PTRACE)) {
+    exam.warning("capabilities", "without CAP_SYS_PTRACE litefs cannot see what other users have open",
+                 "give a container --cap-add SYS_PTRACE");
+  } else {
+    exam.ok("capabilities", "CAP_SYS_ADMIN and CAP_SYS_PTRACE");
+  }
+}
+
+void examine_fuse(Examination& exam) {
+  if (!Descriptor(open("/dev/fuse", O_RDWR | O_CLOEXEC)).valid()) {
+    const std::string why = errno_text(errno);
+    return exam.problem("fuse", "/dev/fuse: " + why,
+                        "run 'modprobe fuse', and litefs as root; give a container --device /dev/fuse");
+  }
+  if (!has_capability(CAP_SYS_ADMIN)) return exam.ok("fuse", "/dev/fuse opens; no mount was tried");
+  const Status tried = try_mounting(nearest_existing(exam.data_dir.empty() ? "/var/lib" : exam.data_dir));
+  if (tried.ok()) return exam.ok("fuse", "a trial mount with passthrough works");
+  exam.problem("fuse", tried.error().message(),
+               "use a kernel with CONFIG_FUSE_PASSTHROUGH and a local disk for data.dir; a container must not be "
+               "rootless, and may need --security-opt apparmor=unconfined");
+}
+
+Status examine_mount_point(Examination& exam, const std::string& directory) {
+  const char* check = "mount point";
+  const Result<std::string> path = canonical_mount_point(directory);
+  std::optional<MountedHere> mounted;
+  if (path.ok()) mounted = TRY(mounted_on(path.value()));
+  const std::unique_ptr<MountClient> client = TRY(MountClient::start(directory));
+  if (exam.status && mounted) {
+    exam.ok(check, directory + " is mounted");
+  } else if (exam.status) {
+    exam.warning(check, "the node's mount " + directory + " cannot be seen from here",
+                 "if applications run in another container than the node, share the directory above it as rshared");
+  } else if (mounted) {
+    if (TRY(client->probe(path.value(), kDoctorProbeMax)).error != ENOTCONN) {
+      return Error(ErrorCode::kExists, mounted->type + " is mounted on " + directory + " already");
+    }
+    exam.warning(check, directory + " has the dead mount of a node that was killed",
+                 "start the node, which takes its place");
+  } else if (nearest_existing(directory) != directory) {
+    exam.ok(check, directory + " will be made");
+  } else {
+    TRY(check_mount_point(TRY(path), *client, Log(nullptr)));
+    exam.ok(check, directory + " is free");
+  }
+  return {};
+}
+
+void examine_limits(Examination& exam) {
+  const Result<rlimit> limit = open_files_limit();
+  const uint64_t files = limit.ok() ? limit.value().rlim_max : 0;
+  const std::string what = std::to_string(files) + " open files, for some " + std::to_string(files / kFilesOfDatabase) +
+                           " databases in use at a time";
+  if (files >= kOpenFilesAdvised) {
+    exam.ok("limits", what);
+  } else {
+    exam.warning("limits", "only " + what,
+                 "raise 'ulimit -Hn', systemd's LimitNOFILE or a container's --ulimit nofile");
+  }
+  if (const auto watch = WriteWatch::create(); !watch.ok()) {
+    exam.problem("limits", watch.error().message(), "raise fs.inotify.max_user_instances with sysctl");
+  }
+}
+
+void examine_file_system(Examination& exam) {
+  const std::string directory = nearest_existing(exam.data_dir);
+  struct statfs info {};
+  if (access((directory + "/.").c_str(), W_OK) != 0 || statfs(directory.c_str(), &info) != 0) {
+    const std::string why = errno_text(errno);
+    return exam.problem("file system", directory + " cannot be written: " + why,
+                        "name a directory in data.dir that the node's user may write");
+  }
+  FileSystemKind kind{0, "a file system that can be written", nullptr};
+  for (const FileSystemKind& known : kFileSystemKinds) {
+    if (known.magic == static_cast<uint32_t>(info.f_type)) kind = known;
+  }
+  const std::string where = exam.data_dir + " is on " + kind.name;
+  if (kind.flaw) {
+    exam.warning("file system", where + ", " + kind.flaw, "put data.dir on a local disk or a volume");
+  } else {
+    exam.ok("file system", where);
+  }
+  const uint64_t free_bytes = info.f_bavail * static_cast<uint64_t>(info.f_frsize);
+  const std::string room = size_text(free_bytes) + " are free";
+  const char* advice = "make room, or lower data.retention-size: a full disk refuses commits";
+  if (info.f_files != 0 && info.f_ffree == 0) return exam.problem("space", "no inode is free", "delete files there");
+  if (free_bytes < kFreeBytesNeeded) return exam.problem("space", "only " + room, advice);
+  if (free_bytes < kFreeBytesAdvised) return exam.warning("space", "only " + room, advice);
+  exam.ok("space", room);
+}
+
+void examine_clock(Examination& exam) {
+  timex state{};
+  const int answer = adjtimex(&state);
+  if (answer >= 0 && answer != TIME_ERROR) return exam.ok("clock", "it is synchronized");
+  exam.warning("clock", "the kernel knows of nothing that keeps it right",
+               "run chrony or systemd-timesyncd: data.retention and the times of transactions go by it");
+}
+
+Status try_binding(const HostPort& address) {
+  addrinfo hints{}, *found = nullptr;
+  hints.ai_socktype = SOCK_STREAM;
+  hints.ai_flags = AI_PASSIVE;
+  const char* host = address.host.empty() ? nullptr : address.host.c_str();
+  const int unresolved = getaddrinfo(host, std::to_string(address.port).c_str(), &hints, &found);
+  if (unresolved != 0) return Error(ErrorCode::kInvalid, address.text() + ": " + gai_strerror(unresolved));
+  const Descriptor trial(socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  // So a node that starts just now can bind it too.
+  const int on = 1;
+  setsockopt(trial.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+  const int error = bind(trial.get(), found->ai_addr, found->ai_addrlen) == 0 ? 0 : errno;
+  freeaddrinfo(found);
+  return error == 0 ? Status() : errno_error(error, address.text());
+}
+
+void examine_port(Examination& exam, const std::string& key, const HostPort& address) {
+  if (address.port == 0) return;
+  const Status tried = exam.status ? BlockingHttp().connect(reachable_here(address)) : try_binding(address);
+  if (tried.ok())
+    return exam.ok("ports", key + " " + address.text() + (exam.status ? " takes connections" : " is free"));
+  exam.problem("ports", key + ": " + tried.error().message(),
+               exam.status ? "restart the node if " + key + " was changed since its start"
+                           : "change " + key + ", or end what listens there ('ss -ltnp' names it)");
+}
+
+void examine_ports(Examination& exam) {
+  examine_port(exam, "http.addr", exam.options->listen);
+  const ProxyOptions& proxy = exam.options->proxy;
+  if (!proxy.is_wanted()) return;
+  examine_port(exam, "proxy.addr", proxy.listen);
+  if (!exam.status) return;
+  const Status reached = BlockingHttp().connect(reachable_here(proxy.target));
+  if (reached.ok()) return exam.ok("ports", "proxy.target " + proxy.target.text() + " takes connections");
+  exam.problem("ports", "proxy.target: " + reached.error().message(), "start the application, or change proxy.target");
+}
+
+}  // namespace
+
+void examine_machine(Examination& exam) {
+  const std::string mount = exam.status ? (*exam.status)["mount"] : exam.options ? exam.options->fuse_dir : "";
+  // A node that runs inside an application needs none of these.
+  if (!exam.status || !mount.empty()) {
+    examine_kernel(exam);
+    examine_capabilities(exam);
+    examine_fuse(exam);
+  }
+  if (const Status usable = mount.empty() ? Status() : examine_mount_point(exam, mount); !usable.ok()) {
+    exam.problem("mount point", usable.error().message(),
+                 "fuse.dir must name an empty directory that nothing is mounted on");
+  }
+  examine_limits(exam);
+  if (!exam.data_dir.empty()) examine_file_system(exam);
+  examine_clock(exam);
+  if (exam.options) examine_ports(exam);
+}
+
+}  // namespace litefs
