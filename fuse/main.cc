@@ -142,9 +142,9 @@ Result<int> run_node(RunningConfig& config, Signals& signals) {
   const Result<int> exit_code = run_application(*node, config, signals, supervision);
 
   if (mount_ended) log.error("the mount was taken away; stopping");
+  proxy.reset();  // requests that are under way still have their databases
   web.reset();
   node->stop();
-  proxy.reset();
   node->set_front_end(nullptr);
   Status stopped = mount->stop();
   if (!stopped.ok()) {

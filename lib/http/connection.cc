@@ -165,7 +165,9 @@ void HttpConnection::check_times() {
 std::optional<int64_t> HttpConnection::dispensable_since_ms() const {
   const bool is_writing = stream_->queued_bytes() > 0;
   if (!is_writing && !exchange_) return reading_since_ms_;
-  if (!is_writing && (exchange_->is_tunnel_ || !wants_input())) return std::nullopt;
+  // While input waits here, the socket may not be read, and nothing would tell that the client has gone.
+  const bool is_served = !wants_input() && unparsed_.empty();
+  if (!is_writing && (exchange_->is_tunnel_ || is_served)) return std::nullopt;
   const int64_t since_ms = is_writing ? writing_since_ms_ : reading_since_ms_;
   if (server_.loop_.now_ms() - since_ms < kDispensableAfterMs) return std::nullopt;
   return since_ms;

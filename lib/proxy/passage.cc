@@ -137,6 +137,9 @@ void Passage::send() {
   if (kind_ == Kind::kWrite) move_count_ = parts_.positions.move_count();
   const bool asks_first = is_node && !keeps_body_;
   if (asks_first) request_.headers.add("Expect", "100-continue");
+  // See response_ended(). Not with a long body: the close would come in its midst, and destroy an early answer.
+  const bool is_last = !is_node && !kept_body_.empty() && !request_.wants_upgrade;
+  if (is_last) request_.headers.set("Connection", "close");
   upstream_->send_head(request_);
   if (asks_first) return request_.headers.remove("Expect");
   if (!keeps_body_) return stream_body(!request_.body_bytes);
@@ -237,10 +240,10 @@ void Passage::response_part(ByteView part) {
 
 void Passage::response_ended() {
   std::shared_ptr<Upstream> upstream = release_upstream();
-  // Some applications send a body for HEAD, a moment later. Some do not read a GET's, and take it for a further
-  // request.
-  const bool may_be_out_of_step =
-      request_.method == "HEAD" || (request_.method == "GET" && request_.body_bytes != 0u) || request_.wants_upgrade;
+  // Some applications send a body for HEAD, a moment later. Some take a body that they do not read for a further
+  // request, whose answer would go to the next client.
+  const bool may_be_out_of_step = request_.method == "HEAD" || request_.wants_upgrade ||
+                                  (request_.body_bytes != 0u && !upstream->destination().is_node);
   if (is_sent_whole_ && !may_be_out_of_step) parts_.pool.give_back(std::move(upstream));
   if (!held_) return exchange_->end();
   held_->has_ended = true;

@@ -90,6 +90,9 @@ void LoopProxy::begin_stop() {
   stop_timer_ = loop_->timer([this, until_ms = loop_->now_ms() + kStopWaitMs] {
     if (parts_->passage_count > 0 && loop_->now_ms() < until_ms) return;
     stop_timer_->stop();
+    // Else the loop would go on for as long as their clients end one after the other.
+    for_clients_.reset();
+    for_nodes_.reset();
     loop_->stop();
   });
   stop_timer_->start(0, kStopLookMs);

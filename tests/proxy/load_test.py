@@ -70,8 +70,7 @@ class Load(ProxyCase):
             for dripper in drippers:
                 with contextlib.suppress(ConnectionError):
                     dripper.send(b"a")
-            with self.connect(node, b"GET /cached HTTP/1.0\r\n\r\n") as client:
-                return read_to_end(client).endswith(b"cached\n")
+            return self.serves(node)
 
         until(is_served)
 

@@ -23,6 +23,7 @@ class Passing(ProxyCase):
                     "Connection": "secret, content-length, host", "Secret": "1", "Keep-Alive": "5"}
             self.assertEqual(json.loads(ask(node, "/", "POST", b"abc", sent).body)["headers"], {
                 "host": "shop", "cookie": "a=b", "accept-encoding": "identity", "content-length": "3",
+                "connection": "close",
                 "x-forwarded-for": "10.0.0.1, 127.0.0.1", "x-forwarded-host": "shop", "x-forwarded-proto": "https"})
 
     def test_a_client_that_expects_100_gets_it_and_an_early_answer_comes_before_the_body(self):
@@ -89,6 +90,18 @@ class Passing(ProxyCase):
             before, response = seen(node, "/stale"), ask(node, "/stale", "POST")
         self.assertEqual((response.status, seen(node, "/stale")), (502, before + 1))
         self.assertIn("may have been carried out", response.text)
+
+    def test_no_client_gets_a_connection_on_which_another_has_sent_a_body(self):
+        node, = self.proxied(1)
+        for size in 3, 100_000:
+            ask(node, "/", "POST", bytes(size))
+            self.assertEqual(ask(node, "/stale", "POST").status, 200)
+
+    def test_a_client_that_has_gone_unseen_makes_room(self):
+        node, = self.proxied(1, {"max-connections": 1})
+        with self.connect(node, b"GET /hang HTTP/1.1\r\n\r\n" + bytes(30_000)):
+            until(lambda: seen(node, "/hang"))
+        until(lambda: self.serves(node))
 
     def test_a_request_waits_for_an_application_that_starts(self):
         node, = self.proxied(1, app=None)

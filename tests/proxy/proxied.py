@@ -152,3 +152,7 @@ class ProxyCase(Case):
         with contextlib.suppress(ConnectionError):
             connection.sendall(sent)
         return connection
+
+    def serves(self, node):
+        with self.connect(node, b"GET /cached HTTP/1.0\r\n\r\n") as client:
+            return read_to_end(client).endswith(b"cached\n")

@@ -17,6 +17,7 @@ import http.client
 import itertools
 import json
 import os
+import resource
 import signal
 import sqlite3
 import subprocess
@@ -206,6 +207,8 @@ def give_up(_, frame):
 
 def run_cases(directory):
     tempfile.tempdir = directory
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, 4096), max(hard, 4096)))
     signal.signal(signal.SIGALRM, give_up)
     signal.alarm(LIMIT_S)
     result = unittest.main(exit=False, verbosity=2).result
