@@ -5,7 +5,9 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <filesystem>
 
+#include "config/options.h"
 #include "db/paths.h"
 #include "fuse/http_transfer.h"
 #include "fuse/temporary_directory.h"
@@ -27,6 +29,7 @@ class Export {
   Export(FileSystem& files, const ExportRequest& request, CommandContext& context)
       : files_(files), request_(request), context_(context), to_output_(request.file == "-") {}
   ~Export() {
+    if (umask_before_) umask(*umask_before_);
     // Nothing is left when it has been renamed.
     if (!copy_path_.empty()) static_cast<void>(files_.remove(copy_path_).ok());
   }
@@ -39,6 +42,7 @@ class Export {
     } else {
       TRY(check_target());
       copy_path_ = request_.file + ".litefs-export-" + std::to_string(getpid());
+      if (replaced_) umask_before_ = umask(077);  // until the copy has that file's permissions
     }
     const auto began = std::chrono::steady_clock::now();
     for (int i = 1;; ++i) {
@@ -53,6 +57,7 @@ class Export {
       TRY(copy_to_output());
     } else {
       TRY(check_target());
+      if (replaced_) keep_permissions();
       TRY(files_.rename(copy_path_, request_.file));
       TRY(files_.sync_directory(directory_of(request_.file)));
     }
@@ -90,8 +95,19 @@ class Export {
       return Error(ErrorCode::kExists,
                    file + " is no regular file, and is not replaced; '-' writes to standard output");
     }
-    if (request_.force) return {};
-    return Error(ErrorCode::kExists, file + " exists; --force replaces it");
+    if (!request_.force) return Error(ErrorCode::kExists, file + " exists; --force replaces it");
+    std::error_code unknown;
+    const std::string databases = std::filesystem::canonical(context_.node.data_dir() + "/db", unknown);
+    if (!context_.node.is_remote() && !unknown && is_inside(std::filesystem::canonical(file, unknown), databases)) {
+      return Error(ErrorCode::kExists, file + " is a database of the node; 'litefs import' replaces one");
+    }
+    replaced_ = there.value().permissions();
+    return {};
+  }
+
+  // A user who may not give the file away keeps it private.
+  void keep_permissions() {
+    static_cast<void>(files_.set_owner(copy_path_, replaced_->uid, replaced_->gid, replaced_->mode));
   }
 
   Status receive() {
@@ -153,6 +169,8 @@ class Export {
   const bool to_output_;
   TemporaryDirectory directory_;  // of the copy, where it is for the output
   std::string copy_path_;
+  std::optional<Permissions> replaced_;  // of the file in whose place the copy comes
+  std::optional<mode_t> umask_before_;
   std::string position_;
   uint64_t size_bytes_ = 0;
 };
