@@ -11,7 +11,7 @@
 namespace litefs {
 namespace {
 
-constexpr int kAnswerMs = 5000;
+constexpr int kAnswerMs = 30'000;
 // A node that copies a database may have to wait for its disk, or for a long transaction's end.
 constexpr int kSilenceMs = 90'000;
 constexpr size_t kAnswerBytesMax = 64 << 20;
@@ -98,10 +98,10 @@ Result<NodeClient::Report> NodeClient::status(const StatusView& view, const Http
 Result<HostPort> NodeClient::find_address() {
   if (is_remote()) return address_;
   const Result<Report> report = status(no_databases());
-  if (!report.ok() && report.error().code() == ErrorCode::kNotFound) {
-    return Error(ErrorCode::kUnavailable, report.error().message());
+  if (!report.ok() && report.error().code() == ErrorCode::kReadOnly) {
+    return address_.port != 0 ? Result<HostPort>(reachable_here(address_)) : report.error();
   }
-  if (!report.ok()) return address_.port != 0 ? Result<HostPort>(reachable_here(address_)) : report.error();
+  if (!report.ok()) return Error(ErrorCode::kUnavailable, report.error().message());
   const Result<HostPort> listen = parse_address(TRY(JsonReader().read(report.value().text))["addr"]);
   if (!listen.ok()) return Error(ErrorCode::kUnavailable, "the node does not listen on a port yet");
   return reachable_here(listen.value());
