@@ -28,11 +28,12 @@ class Browser:
     def __init__(self):
         home = tempfile.mkdtemp()
         self.log = Path(home, "log")
-        # Chromium reads descriptor 3, and writes to 4.
+        # Chromium reads descriptor 3, and writes to 4. It makes a socket in TMPDIR, whose path must be short.
         self.process = subprocess.Popen(
             ["sh", "-c", 'exec chromium "$@" 3<&0 4>&1 </dev/null >"$HOME/log" 2>&1', "sh", *FLAGS,
              f"--user-data-dir={home}/profile", "about:blank"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-            env={"PATH": os.environ["PATH"], "HOME": home, "TMPDIR": home}, start_new_session=True)
+            env={"PATH": os.environ["PATH"], "HOME": home, "TMPDIR": "/proc/self/cwd"}, cwd=home,
+            start_new_session=True)
         self.ids, self.unread, self.session = itertools.count(1), b"", {}
         self.faults, self.urls, self.loaded = [], [], set()
         target = self.call("Target.createTarget", url="about:blank")

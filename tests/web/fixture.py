@@ -85,7 +85,9 @@ class Node:
         return self
 
     def write_config(self):
-        self.config_file.write_text(self.config if isinstance(self.config, str) else json.dumps(self.config, indent=2))
+        new = self.config_file.with_suffix(".new")  # commands may be reading the file
+        new.write_text(self.config if isinstance(self.config, str) else json.dumps(self.config, indent=2))
+        new.replace(self.config_file)
 
     def start(self, wait=True):
         self.write_config()
@@ -100,8 +102,8 @@ class Node:
         """Returns the exit status. Without a signal the node has to end by itself."""
         process, self.process = self.process, None
         if ending:
+            process.send_signal(signal.SIGCONT)  # later it could undo the stop that LeakSanitizer waits for
             process.send_signal(ending)
-            process.send_signal(signal.SIGCONT)
         return process.wait()
 
     def stop(self):

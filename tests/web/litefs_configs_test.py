@@ -122,4 +122,6 @@ class Configurations(Case):
             "'http://primary:20202'?"])
 
 
+for variable in "PORT", "INTERNAL_PORT", "LITEFS_DIR", "FLY_REGION", "PRIMARY_REGION":
+    os.environ.pop(variable, None)
 main()
