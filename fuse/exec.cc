@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <csignal>
+#include <cstring>
 
 #include "env/file.h"
 #include "fuse/descriptor.h"
@@ -25,13 +26,19 @@ std::string without_secrets(std::string word) {
   constexpr size_t kSecretBytesMin = 6;
   for (char** entry = environ; *entry; ++entry) {
     const std::string variable = *entry, name = variable.substr(0, variable.find('='));
-    const auto has = [&](const char* part) { return name.find(part) != std::string::npos; };
+    const auto has = [&](const char* part) { return strcasestr(name.c_str(), part) != nullptr; };
     if (!has("SECRET") && !has("PASS") && !has("TOKEN") && !has("KEY")) continue;
     if (variable.size() <= name.size() + kSecretBytesMin) continue;
     const std::string value = variable.substr(name.size() + 1), shown = "${" + name + "}";
     for (size_t at = 0; (at = word.find(value, at)) != std::string::npos; at += shown.size()) {
       word.replace(at, value.size(), shown);
     }
+  }
+  // What stands before the host of a URL.
+  for (size_t at = 0; (at = word.find("://", at)) != std::string::npos;) {
+    at += 3;
+    const size_t end = word.rfind('@', word.find_first_of("/ ", at));
+    if (end != std::string::npos && end > at) word.replace(at, end - at, "***");
   }
   return word;
 }

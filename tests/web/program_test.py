@@ -28,10 +28,10 @@ class Program(Case):
         self.assertIn(f'exec started command="{command}"', node.log.read_text())
 
     def test_the_log_names_a_secret_in_a_command_by_its_variable(self):
-        node = self.node(exec="test $APP_TOKEN-x != --")
+        node = self.node(exec="test $APP_TOKEN-x != pg://me:pw@host/a")
         node.environment["APP_TOKEN"] = "hunter22"
         self.assertEqual(node.start(wait=False).end(), 0)
-        self.assertIn("test ${APP_TOKEN}-x", node.log.read_text())
+        self.assertIn("test ${APP_TOKEN}-x != pg://***@host/a", node.log.read_text())
         self.assertNotIn("hunter22", node.log.read_text())
 
     def test_a_stop_does_not_wait_for_a_restart(self):
