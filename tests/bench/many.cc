@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <fstream>
 #include <functional>
 #include <iostream>
 #include <sstream>
@@ -50,6 +51,27 @@ void print_rest(const Options& options, test::Cluster& cluster, double databases
         .print("many_rest        " + who + " " + short_number(static_cast<double>(memory.resident_bytes) / 1e6) +
                " MB, " + std::to_string(descriptors) + " descriptors, " + short_number(share * 100) + " % of a core");
   }
+}
+
+// From behind a SIGKILL until the node has its role. Not by its status, which takes long to parse with so many.
+void print_start(test::Cluster& cluster, size_t index, double databases, const std::string& turn) {
+  const std::string who = index == 0 ? "primary" : "replica";
+  cluster.kill9(index);
+  const int64_t start = now_ns();
+  cluster.launch(index);
+  for (std::string role; role != who && cluster.node(index).process()->running(); usleep(5000)) {
+    std::ifstream(cluster.node(index).mount() + "/.role") >> role;
+  }
+  const double took = static_cast<double>(now_ns() - start);
+  cluster.wait_until_up(index);
+  if (cluster.size() > 1) cluster.wait_for_equal(kConvergence);
+  Record("many_start")
+      .text("unit", "ns")
+      .text("node", who)
+      .text("turn", turn)
+      .number("databases", databases)
+      .number("time", took)
+      .print("many_start       " + who + ", " + turn + " " + short_number(took / 1e9) + " s");
 }
 
 }  // namespace
@@ -122,17 +144,9 @@ void run_many(const Options& options) {
   }
   if (cluster.size() > 1) cluster.wait_for_equal(kConvergence);
   print_rest(options, cluster, static_cast<double>(total));
+  // The kernel may have dropped files that have rested for minutes. The second start finds them in memory.
   for (size_t i = 0; i < cluster.size(); ++i) {
-    cluster.kill9(i);
-    const int64_t start = now_ns();
-    cluster.start(i);
-    const double took = static_cast<double>(now_ns() - start);
-    Record("many_start")
-        .text("unit", "ns")
-        .text("node", i == 0 ? "primary" : "replica")
-        .number("databases", static_cast<double>(total))
-        .number("time", took)
-        .print("many_start       " + std::string(i == 0 ? "primary " : "replica ") + short_number(took / 1e9) + " s");
+    for (const char* turn : {"first", "second"}) print_start(cluster, i, static_cast<double>(total), turn);
   }
 }
 
