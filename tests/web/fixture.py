@@ -211,6 +211,7 @@ def run_cases(directory):
     tempfile.tempdir = directory
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, 4096), max(hard, 4096)))
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)  # under nohup nodes would inherit that it is ignored
     signal.signal(signal.SIGALRM, give_up)
     signal.alarm(LIMIT_S)
     result = unittest.main(exit=False, verbosity=2).result
