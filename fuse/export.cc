@@ -7,7 +7,6 @@
 #include <cerrno>
 #include <filesystem>
 
-#include "config/options.h"
 #include "db/paths.h"
 #include "fuse/http_transfer.h"
 #include "fuse/temporary_directory.h"
@@ -23,6 +22,17 @@ constexpr std::chrono::milliseconds kOutputPoll{200};
 // A database that is replaced or whose log is cut in the middle is copied again.
 constexpr int kTries = 3;
 constexpr std::chrono::seconds kTriesMax{30};
+
+// Whether the file is below DATA/db of any node, also of another one than the one that is asked.
+bool lies_in_a_node(const std::string& file) {
+  namespace fs = std::filesystem;
+  std::error_code unknown;
+  for (fs::path path = fs::canonical(file, unknown); path.has_relative_path(); path = path.parent_path()) {
+    if (path.filename() == "db" && fs::exists(path / "../node", unknown) && fs::exists(path / "../meta", unknown))
+      return true;
+  }
+  return false;
+}
 
 class Export {
  public:
@@ -96,11 +106,8 @@ class Export {
                    file + " is no regular file, and is not replaced; '-' writes to standard output");
     }
     if (!request_.force) return Error(ErrorCode::kExists, file + " exists; --force replaces it");
-    std::error_code unknown;
-    const std::string databases = std::filesystem::canonical(context_.node.data_dir() + "/db", unknown);
-    if (!context_.node.is_remote() && !unknown && is_inside(std::filesystem::canonical(file, unknown), databases)) {
-      return Error(ErrorCode::kExists, file + " is a database of the node; 'litefs import' replaces one");
-    }
+    if (lies_in_a_node(file))
+      return Error(ErrorCode::kExists, file + " is a database of a node; 'litefs import' replaces one");
     replaced_ = there.value().permissions();
     return {};
   }

@@ -58,6 +58,7 @@ class Import {
       if (tried.ok() || tried.error().code() != ErrorCode::kBusy) return tried;
       if (SteadyClock::now() >= until) return in_the_way();
       TRY(context_.wait(kLockRetry));
+      TRY(context_.node.ask(import_request(request_.name)));  // a node that has become a replica keeps the lock itself
     }
   }
 

@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <filesystem>
 #include <optional>
 
 #include "env/process.h"
@@ -31,6 +32,14 @@ std::optional<FileInfo> look(FileSystem& files, const std::string& path) {
   return info.ok() ? std::optional<FileInfo>(info.value()) : std::nullopt;
 }
 
+// SQLite has the WAL and the journal beside the file that a link leads to.
+std::string behind_link(const std::string& path) {
+  std::error_code failed;
+  if (!std::filesystem::is_symlink(path, failed)) return path;
+  const std::string target = std::filesystem::canonical(path, failed);
+  return failed ? path : target;
+}
+
 bool same_file_unchanged(const std::optional<FileInfo>& a, const std::optional<FileInfo>& b) {
   if (!a || !b) return !a && !b;
   return a->inode == b->inode && a->size_bytes == b->size_bytes && a->mtime_ns == b->mtime_ns;
@@ -43,11 +52,12 @@ Error ImportSource::locked(const Files& from) {
   return Error(ErrorCode::kBusy, from.database + " is being written" + (who.empty() ? "" : " by " + who));
 }
 
-Result<std::unique_ptr<ImportSource>> ImportSource::open(FileSystem& files, const std::string& file,
+Result<std::unique_ptr<ImportSource>> ImportSource::open(FileSystem& files, const std::string& given,
                                                          const std::string& staging_dir, std::chrono::milliseconds wait,
                                                          CommandContext& context) {
   std::unique_ptr<ImportSource> source(new ImportSource(files, context));
-  source->shown_name_ = file == "-" ? "standard input" : file;
+  source->shown_name_ = given == "-" ? "standard input" : given;
+  const std::string file = given == "-" || litefs_files_at(files, given) ? given : behind_link(given);
   TRY(source->take_staging(staging_dir));
   struct stat info = {};
   if (file == "-") {
@@ -229,6 +239,12 @@ Status ImportSource::begin(const std::string& path, SqliteConnection::Mode mode)
   is_wal_ = TRY(connection_->value("PRAGMA journal_mode")) == "wal";
   // Of a file without a page SQLite says that it is an empty database.
   if (size_pages_ == 0) return Error(ErrorCode::kInvalid, shown_name_ + " is empty");
+  // SQLite reads the missing end of a page as zeros, which no check of its own finds.
+  const std::optional<FileInfo> file = look(files_, path), wal = look(files_, path + "-wal");
+  if (file && file->size_bytes % page_size_ != 0 && file->size_bytes < size_bytes() && S_ISREG(file->mode) &&
+      (!wal || wal->size_bytes == 0)) {
+    return Error(ErrorCode::kCorrupt, shown_name_ + " is damaged: it ends in the middle of a page");
+  }
   return {};
 }
 

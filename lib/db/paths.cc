@@ -63,7 +63,7 @@ Status check_database_name(const std::string& name) {
     return Error(ErrorCode::kInvalid, "'" + shown + "' cannot be a database's name: it " + why);
   };
   if (name.empty()) return invalid("is empty");
-  if (name == ".primary" || name == ".lag") return invalid("is a file of litefs in the mount");
+  if (name == ".primary" || name == ".lag" || name == ".role") return invalid("is a file of litefs in the mount");
   if (has_control_characters(name)) return invalid("has a control character, as a line end or a tab");
   if (escape_database_name(name).size() > kFileNameBytesMax) {
     return invalid("is longer than 255 bytes, of which a slash or percent sign takes 3");

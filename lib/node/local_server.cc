@@ -86,6 +86,7 @@ void LocalServer::answer_status(Stream* program, const std::string& line, std::o
 }
 
 Error LocalServer::not_the_primary(const std::string& what) {
+  if (node_.primary_url().empty()) return node_.read_only();
   const std::string hostname = node_.primary_hostname();
   return Error(ErrorCode::kReadOnly, "this node is a replica; " + what + " on the primary, " +
                                          (hostname.empty() ? "" : hostname + " ") + "(" + node_.primary_url() + ")");

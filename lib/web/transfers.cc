@@ -35,7 +35,7 @@ struct Transfers::Spool {
     const uint64_t free_bytes = TRY(file->free_bytes());
     if (free_bytes > kSpareBytes && free_bytes - kSpareBytes >= bytes) return {};
     return Error(ErrorCode::kNoSpace, "the data directory has " + size_text(free_bytes) +
-                                          " free, which is too little for a copy of '" + name + "'");
+                                          " free, which is too little for a transfer of '" + name + "'");
   }
 
   Status append(ByteView part) {
@@ -90,6 +90,8 @@ Status Transfers::begin_import(const HttpExchangePtr& exchange) {
     return Error(ErrorCode::kUnsupported, "this node runs in an application, and has no mount to import by");
   const std::shared_ptr<Spool> spool = TRY(new_spool(exchange));
   if (!node_.takes_writes()) return node_.read_only();
+  if (!importing_.expired()) return Error(ErrorCode::kBusy, "another import is under way; try again later");
+  importing_ = spool;
   threads_.work(
       [spool, bytes = exchange->request().body_bytes] { return spool->make(bytes.value_or(0)); },
       [=, this](const Status& made) { made.ok() ? receive(exchange, spool) : respond_error(*exchange, made.error()); });
@@ -110,13 +112,18 @@ void Transfers::receive(const HttpExchangePtr& exchange, const std::shared_ptr<S
 void Transfers::finish_import(const HttpExchangePtr& exchange, const std::shared_ptr<Spool>& spool) {
   node_.environment().log.info("import begins").kv("database", spool->name).kv("client", exchange->peer());
   threads_.work(
-      [this, spool] {
+      [this, spool]() -> Status {
+        // The new pages go into the database or its WAL, and into the log; the old ones into a journal.
+        const std::shared_ptr<Database> database = node_.store().find(spool->name);
+        const DatabaseInfo before = database ? database->info() : DatabaseInfo();
+        TRY(spool->check_room(2 * spool->size_bytes + uint64_t{before.size_pages} * before.page_size));
         return importer_({spool->path, spool->name, [&] { return spool->is_abandoned || threads_.is_stopping(); }});
       },
       [this, exchange, name = spool->name](const Status& imported) {
         if (!imported.ok()) {
           node_.environment().log.warning("import failed").kv("database", name).error(imported.error());
-          return exchange->respond_line(500, imported.error().message());
+          if (node_.is_primary()) return respond_error(*exchange, imported.error());
+          return exchange->respond_line(503, "the primary has changed meanwhile: " + imported.error().message());
         }
         const std::shared_ptr<Database> database = node_.store().find(name);
         exchange->respond({200, {{{kPositionHeader, position_text(database ? database->position() : Position())}}}},

@@ -40,6 +40,7 @@ class Transfers {
   const Importer importer_;
   const std::string directory_;
   std::vector<std::weak_ptr<Spool>> spools_;
+  std::weak_ptr<Spool> importing_;  // one at a time
   uint64_t next_number_ = 0;
 };
 

@@ -29,10 +29,10 @@ class Api(Case):
         openapi.check(method, path, response)
         return response
 
-    def begin(self, node, path):
+    def begin(self, node, path, method="GET", body=None):
         connection = http.client.HTTPConnection("127.0.0.1", node.port)
         self.addCleanup(connection.close)
-        connection.request("GET", path)
+        connection.request(method, path, body)
         return connection
 
     def follow(self, node, query=""):
@@ -254,8 +254,9 @@ class Events(Api):
 
 
 class Transfers(Api):
-    def image(self, rows):
+    def image(self, rows, page_size=4096):
         with contextlib.closing(sqlite3.connect(":memory:")) as database:
+            database.execute(f"PRAGMA page_size={page_size}")
             database.executescript(f"{TABLE}; WITH RECURSIVE n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n LIMIT {rows}) "
                                    "INSERT INTO t SELECT randomblob(10000) FROM n")
             return database.serialize()
@@ -289,7 +290,7 @@ class Transfers(Api):
         node = self.node().start()
         node.sql("app.db", TABLE, ROW)
         position, image = node.position("app.db"), self.image(20)
-        for body in (b"", b"hello" * 1000, image[:-4096]):
+        for body in (b"", b"hello" * 1000, image[:-4096], image[:-1]):
             self.assertNotIn("transfer", self.ask(node, "/import?name=app.db", 500, "POST", body=body).text)
         self.ask(node, "/import?name=app.db", 507, "POST", headers={"Content-Length": str(1 << 60)})
         for _ in range(4):
@@ -298,8 +299,28 @@ class Transfers(Api):
                 client.sendall(b"POST /import?name=app.db HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s"
                                % (len(image) + 1, image))
                 until(lambda: [file for file in node.data.glob("transfer/*") if file.stat().st_size == len(image)])
+                self.assertIn("another import", self.ask(node, "/import?name=b.db", 503, "POST").text)
         self.wait_tidy(node)
         self.assertEqual(node.position("app.db"), position)
+
+    def test_an_import_that_would_fill_the_disk_is_refused(self):
+        node = self.node()
+        node.data.mkdir()
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "small", node.data], check=True)
+        self.ask(node.start(), "/import?name=app.db", 507, "POST", body=self.image(1200))
+        self.assertFalse((node.mount / "app.db").exists())
+
+    def test_an_import_that_waits_for_a_lock_ends_with_the_role(self):
+        old, new = self.cluster(2)
+        old.sql("app.db", TABLE, "PRAGMA journal_mode=WAL")
+        with contextlib.closing(old.connect("app.db")) as reader:
+            reader.execute("SELECT * FROM t").fetchall()  # another page size needs the database alone
+            client = self.begin(old, "/import?name=app.db", "POST", self.image(1, page_size=8192))
+            until(lambda: "import begins" in old.log.read_text())
+            until(lambda: new.request("/promote", "POST").status == 200)
+            answer = client.getresponse()
+        # On a very slow machine the import has given up before the promotion.
+        self.assertRegex(f"{answer.status} {answer.read().decode()}", "^503 (?!.*is in use)|^500 ")
 
     def test_a_node_stops_while_an_import_waits_for_a_lock_and_an_export_is_not_read(self):
         node = self.node().start()
@@ -308,9 +329,7 @@ class Transfers(Api):
         position = node.position("app.db")
         with contextlib.closing(node.connect("app.db")) as holder:
             holder.execute("BEGIN IMMEDIATE")
-            client = http.client.HTTPConnection("127.0.0.1", node.port)
-            self.addCleanup(client.close)
-            client.request("POST", "/import?name=app.db", self.image(1))
+            self.begin(node, "/import?name=app.db", "POST", self.image(1))
             until(lambda: len(re.findall("import begins", node.log.read_text())) == 2)
             node.stop()
         self.assertEqual(node.start().position("app.db"), position)

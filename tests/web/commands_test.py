@@ -205,10 +205,11 @@ class Transfers(CommandCase):
         # All of its content is in the WAL.
         source = self.enterContext(contextlib.closing(sqlite3.connect(self.top / "in.db")))
         source.executescript(f"PRAGMA journal_mode=WAL; PRAGMA wal_autocheckpoint=0; {TABLE}; {LARGE_ROW}")
+        (self.top / "link.db").symlink_to("in.db")
         for name, way in ((ODD_NAME, lambda node: ["-url", node.url]), ("b.db", lambda node: ["-data", node.data])):
             (self.top / "out.db").write_text("last night's")
             (self.top / "out.db").chmod(0o640)
-            [told] = self.json(None, "import", *way(primary), "-name", name, "in.db")["databases"]
+            [told] = self.json(None, "import", *way(primary), "-name", name, "link.db")["databases"]
             self.assertEqual((told["name"], told["position"]), (name, primary.position(name)))
             self.assertEqual(primary.sql(name, "PRAGMA journal_mode"), [("wal",)])
             replica.reach(primary, name)
@@ -216,7 +217,7 @@ class Transfers(CommandCase):
             self.assertEqual(self.json(None, "export", *way(replica), "-name", name, "out.db")["databases"], [told])
             self.assertTrue(self.rows("out.db") == self.rows("in.db"))
             self.assertEqual((self.top / "out.db").stat().st_mode & 0o777, 0o640)
-        self.refused("database of the node", primary, "export", "-name", "b.db", primary.data / "db/b.db")
+        self.refused("database of a node", None, "export", "-url", replica.url, "-name", "b.db", primary.data / "db/b.db")
         piped = self.begin(None, "export", "-url", replica.url, "b.db", "-")
         self.out(None, "import", "-url", primary.url, "-", "c.db", stdin=piped.stdout)
         self.finish(piped)
