@@ -12,6 +12,8 @@ namespace {
 
 // Between rounds. To write to a client and to wake it takes some 20 us: so all rounds take under 1 % of a core.
 constexpr int64_t kRoundPauseMsEach = 4;
+// A replica hears of its primary's positions by heartbeats, so it takes some of them to know that it has had all.
+constexpr int64_t kAheadMaxMs = 3000;
 
 std::string transaction_line(const std::string& name, const TransactionInfo& transaction) {
   JsonWriter json(JsonWriter::Layout::kOneLine);
@@ -65,6 +67,7 @@ struct EventFeed::Client {
     exchange->write(as_bytes(lines));
     if (!part.transactions.empty()) seen = part.transactions.back().position;
     if (seen.txid < part.present.txid || part.present.before(passed_by)) return;
+    if (part.present.txid < seen.txid) ahead.push_back(name);
     // What a later epoch brings is told in any case: it may replace what the client has seen on another node.
     seen.epoch = part.present.epoch;
     replayed.insert(to_replay.extract(to_replay.begin()));
@@ -75,19 +78,26 @@ struct EventFeed::Client {
   DatabaseFilter filter;
   // What it has seen of each database for which it resumes: until its replay ends, and then until a round has more.
   std::map<std::string, Position> to_replay, replayed;
+  std::vector<std::string> ahead;  // those of which it has seen more than this node had
+  bool may_be_ahead = true;
+  int64_t since_ms = 0;
   // Of the first in to_replay.
   std::shared_ptr<EventReplay> replay;
   Position passed_by;  // in a round, since the reading of the last part began
 };
 
 EventFeed::EventFeed(Node& node, WebThreads& threads)
-    : node_(node), threads_(threads), pause_(threads.loop().timer([this] { run_round(); })) {}
+    : node_(node),
+      threads_(threads),
+      pause_(threads.loop().timer([this] { run_round(); })),
+      second_look_(threads.loop().timer([this] { look_at_clients_ahead(); })) {}
 
 EventFeed::~EventFeed() { node_.watchers().remove(*this); }
 
 Status EventFeed::follow(const HttpExchangePtr& exchange) {
   const auto client = std::make_shared<Client>();
   client->exchange = exchange;
+  client->since_ms = threads_.loop().now_ms();
   if (const auto pattern = TRY(parameter(*exchange, "match", parse_pattern))) client->filter.globs = {*pattern};
   for (const std::string& since : exchange->request().query_all("since")) {
     const size_t colon = since.rfind(':');
@@ -224,6 +234,24 @@ std::string EventFeed::role_line(const char* type) const {
   return json.end_object().end_object().take();
 }
 
+// What a client has seen, and this node lacks though it has had all since the client came, a failover has lost.
+void EventFeed::look_at_clients_ahead() {
+  const std::optional<int64_t> lag_ms = node_.lag_ms();
+  is_second_look_due_ = false;
+  for (const std::shared_ptr<Client>& client : clients_) {
+    if (client->ahead.empty()) continue;
+    if (!lag_ms || threads_.loop().now_ms() - *lag_ms < client->since_ms + kAheadMaxMs || !client->to_replay.empty()) {
+      is_second_look_due_ = true;
+      continue;
+    }
+    client->may_be_ahead = false;
+    for (const std::string& name : std::exchange(client->ahead, {}))
+      client->to_replay.insert(client->replayed.extract(name));
+  }
+  if (is_second_look_due_) second_look_->start(kAheadMaxMs);
+  replay_next();
+}
+
 // One part at a time, for the clients in turn that have taken all that was sent.
 void EventFeed::replay_next() {
   if (node_.role() == NodeRole::kStarting) return;  // its databases are not open yet
@@ -236,13 +264,14 @@ void EventFeed::replay_next() {
   if (!client->replay) client->replay = std::make_shared<EventReplay>();
   client->passed_by = Position();
   threads_.work(
-      [&node = node_, replay = client->replay, seen = *client->to_replay.begin()] {
-        const std::shared_ptr<Database> database = node.store().find(seen.first);
-        if (!database) return EventReplay::Part();
-        return replay->read(*database, seen.second, node.environment().clock.wall_ms());
+      [&node = node_, replay = client->replay, seen = *client->to_replay.begin(),
+       may_come = client->may_be_ahead && !role_.first] {
+        return replay->read(node.store().find(seen.first).get(), seen.second, may_come,
+                            node.environment().clock.wall_ms());
       },
       [this, client](const EventReplay::Part& part) {
         client->take(part);
+        if (!client->ahead.empty() && !std::exchange(is_second_look_due_, true)) second_look_->start(kAheadMaxMs);
         is_replaying_ = false;
         replay_next();
       });

@@ -49,11 +49,14 @@ class EventFeed final : private NodeWatcher {
   void send_news();
   std::string role_line(const char* type) const;
   void drop_ended();
+  void look_at_clients_ahead();
   void replay_next();
 
   Node& node_;
   WebThreads& threads_;
   const std::unique_ptr<Timer> pause_;
+  const std::unique_ptr<Timer> second_look_;
+  bool is_second_look_due_ = false;
   std::list<std::shared_ptr<Client>> clients_;  // the one whose replay is next comes first
   std::pair<bool, std::string> role_;           // whether this is the primary, else which node is; as last told
   size_t lines_allowed_ = kLinesPerSecond;

@@ -11,11 +11,11 @@ bool may_be_at(const Position& position, const Position& seen) {
 
 }  // namespace
 
-EventReplay::Part EventReplay::read(Database& database, const Position& seen, int64_t wall_ms) {
-  const DatabaseInfo info = database.info();
+EventReplay::Part EventReplay::read(Database* database, const Position& seen, bool may_come, int64_t wall_ms) {
+  const DatabaseInfo info = database ? database->info() : DatabaseInfo();
   Part part{.present = info.position};
-  if (may_be_at(info.position, seen) || (info.position.txid < seen.txid && !database.captures())) return part;
-  if (info.position.txid <= seen.txid || !read_log(database, seen, part).ok()) {
+  if (may_be_at(info.position, seen) || (info.position.txid < seen.txid && may_come)) return part;
+  if (info.position.txid <= seen.txid || !read_log(*database, seen, part).ok()) {
     cursor_.reset();
     part.transactions.push_back({info.position, info.page_size, info.size_pages, wall_ms, true});
   }

@@ -14,9 +14,9 @@ class EventReplay {
   };
 
   // The next transactions behind `seen`, whose checksum may be 0. Where the log has none that follows `seen`, the
-  // present state, behind a gap and as of `wall_ms`. None where the database stands at `seen`, or is a replica's and
-  // may still come there.
-  Part read(Database& database, const Position& seen, int64_t wall_ms);
+  // present state, behind a gap and as of `wall_ms`. None where the database stands at `seen`, or before it and more
+  // `may_come`. A database that is null counts as empty.
+  Part read(Database* database, const Position& seen, bool may_come, int64_t wall_ms);
 
  private:
   Status read_log(Database& database, const Position& seen, Part& part);

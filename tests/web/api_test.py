@@ -221,9 +221,19 @@ class Events(Api):
         events, new = (self.follow(replica, f"?match={name}&since={name}:3") for name in ("app.db", "new.db"))
         primary.sql("app.db", *[ROW] * 4)
         primary.sql("new.db", TABLE, *[ROW] * 4)
-        self.assertEqual((self.txids(events, 5), self.txids(new, 5)), ([4, 5], [4, 5]))
-        # No node is ahead of the primary: that history is gone.
-        self.assertTrue(self.event(self.follow(primary, "?since=app.db:ff"))["data"]["gap"])
+        for stream in events, new:
+            first = self.event(stream)["data"]
+            if "gap" not in first:  # else the machine is so slow that the replica has taken the client's state for lost
+                self.assertEqual((int(first["txID"], 16), self.txids(stream, 5)), (4, [5]))
+
+    def test_a_client_is_told_where_the_cluster_has_lost_what_it_has_seen(self):
+        nodes = self.cluster(2)
+        nodes[0].sql("app.db", TABLE)
+        nodes[1].reach(nodes[0], "app.db")
+        for events in [self.follow(node, "?since=app.db:ff&since=gone.db:1") for node in nodes]:
+            told = [self.event(events)["data"] for _ in range(2)]
+            self.assertEqual([(int(data["txID"], 16), data["commit"], data["gap"]) for data in told],
+                             [(1, 2, True), (0, 0, True)])
 
     def test_nothing_is_missed_over_a_restart_however_many_follow_other_databases(self):
         node = self.node().start()
