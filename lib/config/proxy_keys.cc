@@ -94,6 +94,7 @@ Status ProxyKeys::finish() {
   }
   for (std::string& name : proxy.databases) {
     if (name.starts_with(options_.fuse_dir + "/")) name.erase(0, options_.fuse_dir.size() + 1);
+    if (name.starts_with("./")) name.erase(0, 2);
     if (name.starts_with('/')) return wrong("proxy.db", name + " is not in fuse.dir; give its name there, as app.db");
   }
   return {};

@@ -30,6 +30,13 @@ void ProxyPositions::position_moved(const std::string& name, std::span<const Tra
   by_last_move_.emplace(known.last_move, &known);
 }
 
+bool ProxyPositions::has_stopped_database() {
+  return std::any_of(names_.begin(), names_.end(), [this](const std::string& name) {
+    const std::shared_ptr<Database> database = node_.store().find(name);
+    return database && database->state() == DatabaseState::kStopped;
+  });
+}
+
 uint64_t ProxyPositions::move_count() {
   MutexLock lock(mutex_);
   return move_count_;
@@ -130,6 +137,11 @@ WriteCookie ProxyPositions::cookie_since(uint64_t move_count, uint64_t now_s) {
   }
   for (const std::string& name : names) {
     const std::shared_ptr<Database> database = node_.store().find(name);
+    if (!database && told_missing_.insert(name).second) {
+      node_.environment()
+          .log.warning("proxy.db names a database that is not there, so no read waits for it")
+          .kv("database", name);
+    }
     const Position position = database ? database->position() : Position();
     if (position.txid.value == 0) continue;
     cookie.add({database_key(name), position.epoch, position.txid, now_s});

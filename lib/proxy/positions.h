@@ -29,6 +29,8 @@ class ProxyPositions final : private NodeWatcher {
   uint64_t move_count();
   // Calls `done` in a later turn, with a cookie for all that was committed between move_count() and this call.
   void cookie_after(uint64_t move_count, WriteCookie earlier, std::function<void(const WriteCookie&)> done);
+  // Among those that proxy.db has by name.
+  bool has_stopped_database();
 
  private:
   // What two nodes' clocks may differ by, and what a replica's lag may be wrong by, together.
@@ -52,6 +54,7 @@ class ProxyPositions final : private NodeWatcher {
   Node& node_;
   EventLoop& loop_;
   std::vector<std::string> names_;  // proxy.db is these two
+  std::set<std::string> told_missing_;
   DatabaseFilter globs_;
   // One drain serves all writes that have ended while the last one ran.
   std::vector<std::function<void(bool is_drained)>> after_next_drain_;

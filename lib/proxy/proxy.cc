@@ -114,6 +114,7 @@ void LoopProxy::handle(const HttpExchangePtr& exchange, Passage::From from) {
 }
 
 void LoopProxy::answer_health(HttpExchange& exchange) {
+  if (parts_->positions.has_stopped_database()) return exchange.respond_line(503, "Database stopped");
   const bool lags = options_.lag_max_ms > 0 && node_.lag_ms().value_or(INT64_MAX) > options_.lag_max_ms;
   lags ? exchange.respond_line(503, "Replication lag exceeded") : exchange.respond_line(200, "OK");
 }

@@ -134,6 +134,16 @@ class Routing(ProxyCase):
         primary.stop()
         until(lambda: ask(replica, "/litefs/health").status == 503)
 
+    def test_a_named_database_that_is_missing_is_logged_and_one_that_is_stopped_is_unhealthy(self):
+        node, = self.proxied(1, {"db": ["./app.db", "typo.db"]})
+        browser = Browser()
+        browser.sql(node, "CREATE TABLE t(x)")
+        self.assertIn("__txid", browser.cookies)
+        until_logged(node, "no read waits for it database=typo.db")
+        node.stop()
+        (node.data / "db/app.db").write_text("overwritten" * 100)
+        self.assertEqual(ask(node.start(), "/litefs/health").text, "Database stopped\n")
+
     def test_fly_replay_names_the_primary(self):
         primary, replica = self.proxied(2, {"fly-replay": True})
         response = ask(replica, "/", "POST", b"abc")
