@@ -8,6 +8,7 @@
 #include <cstdio>
 #include <cstdlib>
 
+#include "base/time_text.h"
 #include "fuse/terminal.h"
 #include "node/json_writer.h"
 
@@ -59,7 +60,7 @@ class TerminalLogSink final : public LogSink {
  private:
   std::string as_text(LogLevel level, std::string_view line) const {
     std::string text;
-    if (settings_.timestamps) text = timestamp(clock_.wall_ms()) + " ";
+    if (settings_.timestamps) text = rfc3339_text(clock_.wall_ms()) + " ";
     text += coloured(level);
     text.push_back(' ');
     for (char c : line) {
@@ -73,20 +74,10 @@ class TerminalLogSink final : public LogSink {
   std::string as_json(LogLevel level, std::string_view line) const {
     JsonWriter json(JsonWriter::Layout::kOneLine);
     json.begin_object();
-    if (settings_.timestamps) json.key("time").value(timestamp(clock_.wall_ms()));
+    if (settings_.timestamps) json.key("time").value(rfc3339_text(clock_.wall_ms()));
     json.key("level").value(coloured(level));
     add_log_fields(json, line);
     return json.end_object().take();
-  }
-
-  static std::string timestamp(int64_t wall_ms) {
-    time_t seconds = static_cast<time_t>(wall_ms / 1000);
-    struct tm utc;
-    gmtime_r(&seconds, &utc);
-    char date[32], text[48];
-    strftime(date, sizeof date, "%Y-%m-%dT%H:%M:%S", &utc);
-    std::snprintf(text, sizeof text, "%s.%03dZ", date, static_cast<int>(wall_ms % 1000));
-    return text;
   }
 
   std::string coloured(LogLevel level) const {
