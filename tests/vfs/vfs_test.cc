@@ -144,7 +144,7 @@ TEST_CASE("a database that is just being opened is not deleted from under its co
       }
     });
     int lost = 0;
-    for (int i = 0; i < 600; ++i) {
+    const auto write_and_read = [&](int i) {
       Sql writer = f.open("a.db");
       writer.exec("PRAGMA journal_mode=" + mode + "; CREATE TABLE IF NOT EXISTS t(v); INSERT INTO t VALUES(" +
                   std::to_string(i) + ")");
@@ -152,7 +152,9 @@ TEST_CASE("a database that is just being opened is not deleted from under its co
       Sql reader = f.open("a.db");
       const bool has_table = reader.integer("SELECT count(*) FROM sqlite_master") == 1;
       if (!has_table || reader.integer("SELECT max(v) FROM t") != i) ++lost;
-    }
+    };
+    // An exception that passed the running thread would end the program without its message.
+    for (int i = 0; i < 600; ++i) CHECK_NOTHROW(write_and_read(i));
     ended = true;
     deleter.join();
     CHECK(lost == 0);
