@@ -1,5 +1,7 @@
 #include <fcntl.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
 
 #include "env/loop_uv.h"
 
@@ -14,6 +16,14 @@ constexpr size_t kWriteBytesMax = 1u << 20;
 // So much is not kept back until the end of the turn.
 constexpr size_t kFlushBytes = 256u << 10;
 constexpr unsigned kKeepaliveSeconds = 30;
+
+// Not by F_DUPFD_CLOEXEC: clang 14's thread sanitizer does not see that, and crashes when the number is used again.
+int copy_descriptor(int fd) {
+  const int copy = eventfd(0, EFD_CLOEXEC);
+  if (copy < 0 || dup3(fd, copy, O_CLOEXEC) >= 0) return copy;
+  ::close(copy);
+  return -1;
+}
 
 std::string peer_text(const uv_tcp_t* tcp) {
   struct sockaddr_storage address;
@@ -74,7 +84,7 @@ class UvStream final : public Stream {
     uv_os_fd_t fd = -1;
     if (UvSocket* s = live()) uv_fileno(s->handle(), &fd);
     // libuv gives no descriptor away.
-    OwnedDescriptor copy = OwnedDescriptor::from([fd] { return fcntl(fd, F_DUPFD_CLOEXEC, 3); });
+    OwnedDescriptor copy = OwnedDescriptor::from([fd] { return copy_descriptor(fd); });
     // libuv 1.45 to 1.48 put this off until behind the close, when it fails: this loop would go on hearing of the
     // socket.
     epoll_ctl(uv_backend_fd(loop_.uv()), EPOLL_CTL_DEL, fd, nullptr);
