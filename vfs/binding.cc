@@ -19,7 +19,13 @@ Result<Binding::DatabasePath> Binding::database_path(const std::string& name) co
   const std::filesystem::path asked = absolute ? name : access_.root() + "/" + name;
   // Links are followed here, so that one name leads to one database, and none out of the directory.
   std::error_code error;
-  const std::string path = std::filesystem::weakly_canonical(asked, error).string();
+  std::string path;
+  // It fails where the file is deleted between its look for the file and its resolving of the path.
+  constexpr int kTriesMax = 100;
+  for (int tries = 0; tries < kTriesMax; ++tries) {
+    path = std::filesystem::weakly_canonical(asked, error).string();
+    if (error != std::errc::no_such_file_or_directory) break;
+  }
   std::optional<FileName> file = error ? std::nullopt : file_at(path);
   if (!file) {
     return Error(ErrorCode::kInvalid, "it does not lie in " + access_.root() + ", where this node's databases are");
