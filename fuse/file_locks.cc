@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
+#include <unistd.h>
 
 #include <cstdio>
 #include <fstream>
@@ -47,6 +48,11 @@ pid_t process_of(pid_t thread) {
     if (word == "Tgid:" && status >> process) return process;
   }
   return 0;
+}
+
+bool is_same_process(pid_t thread, pid_t other) {
+  if (thread == other) return true;
+  return access(("/proc/" + std::to_string(thread) + "/task/" + std::to_string(other)).c_str(), F_OK) == 0;
 }
 
 namespace {

@@ -44,6 +44,8 @@ pid_t writer_of(const std::optional<std::vector<FileLock>>& locks);
 
 // The process that has a thread; 0: it has ended.
 pid_t process_of(pid_t thread);
+// Whether two threads are of one process, and have not ended. Those that cannot be seen are all 0, and count as one.
+bool is_same_process(pid_t thread, pid_t other);
 
 // Whether the thread is being ended, so that it no longer sees what its requests answer.
 bool is_ending(pid_t thread);

@@ -83,6 +83,8 @@ struct NameState {
   // Over all nodes that have or had this name; of databases only the one that has it.
   uint64_t open_files GUARDED_BY(mutex) = 0;
   CondVar closed;  // open_files has become 0
+  // Of a -shm: for each file that an application has open, the thread that opened it.
+  std::multiset<pid_t> openers GUARDED_BY(mutex);
   CommitFrameWatch commit_frames;  // of a -wal, whose writes the kernel sends one at a time
 };
 

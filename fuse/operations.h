@@ -30,7 +30,7 @@
 // not: zeros in the header (PERSIST, EXCLUSIVE; the mode may change in mid-transaction) must be seen before they take
 // effect.
 //
-// File handles carry no state, but for whether the node itself has opened the file; a directory's is the number of a
+// File handles carry no state, but for who has opened the file; a directory's is the number of a
 // listing, which is taken when it is read from its start.
 //
 // Thread rule: serving threads and those of PendingOpens and DatabaseJobs; attach() before any of them.

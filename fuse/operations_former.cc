@@ -22,6 +22,23 @@ namespace litefs {
 
 namespace {
 
+// The kernel tells of a close before it asks for the unlinking that follows, but another thread may serve that.
+constexpr std::chrono::milliseconds kCloseTold{5};
+
+bool is_closed_soon(NameState& name) {
+  const Deadline deadline = deadline_in(kCloseTold);
+  MutexLock lock(name.mutex);
+  while (name.open_files != 0 && name.closed.wait_until(name.mutex, deadline)) {
+  }
+  return name.open_files == 0;
+}
+
+bool is_opened_by_other_process(NameState& index, pid_t thread) {
+  MutexLock lock(index.mutex);
+  return std::any_of(index.openers.begin(), index.openers.end(),
+                     [&](pid_t opener) { return !is_same_process(thread, opener); });
+}
+
 bool has_open(const std::vector<OpenDescriptor>& files, uint64_t inode, bool write = false) {
   return std::any_of(files.begin(), files.end(),
                      [&](const OpenDescriptor& file) { return file.inode == inode && (file.write || !write); });
@@ -79,10 +96,18 @@ bool Operations::is_needed_by_others(Request request, const FileName& companion)
   const uint64_t database = parts_.nodes.id_of(companion.database);
   const uint64_t node = parts_.nodes.id_of(companion.text());
   const std::optional<NodeView> view = parts_.nodes.find(node);
-  // SQLite closes a journal before it unlinks it.
-  if (database == 0 || !view || (companion.kind == FileKind::kJournal && !view->file)) return false;
-  const pid_t process = process_of(fuse_req_ctx(request)->pid);
-  // SQLite has the database locked for itself when it unlinks one. To see that is quick, and the directory is locked.
+  if (database == 0 || !view) return false;
+  // SQLite closes a journal before it unlinks it, and is the last user of an index. That is known here: what /proc
+  // tells takes the longer the more files and sockets the process has open, and the directory is locked.
+  const pid_t thread = fuse_req_ctx(request)->pid;
+  const std::string index = FileName{companion.database, FileKind::kShm}.text();
+  if (companion.kind == FileKind::kJournal) {
+    if (!view->file || is_closed_soon(*view->node.name)) return false;
+  } else if (!is_opened_by_other_process(*parts_.nodes.name(index), thread)) {
+    return false;
+  }
+  const pid_t process = process_of(thread);
+  // SQLite has the database locked for itself when it unlinks one. To see that is quicker than to read all locks.
   pid_t writer = writer_of(locks_of(process, mounted_as_, database));
   if (writer != 0) writer = process;  // by whatever number it calls itself
   if (writer == 0) writer = writer_of(file_locks(mounted_as_, database));
@@ -90,7 +115,6 @@ bool Operations::is_needed_by_others(Request request, const FileName& companion)
     return writer != 0 && (writer != process || has_open(open_descriptors(process, mounted_as_), node, true));
   }
   if (writer != 0 && writer == process) return false;  // the last one to close a WAL has the database for itself
-  const std::string index = FileName{companion.database, FileKind::kShm}.text();
   const std::optional<std::vector<FileLock>> users = file_locks(mounted_as_, parts_.nodes.id_of(index));
   return users &&
          std::any_of(users->begin(), users->end(), [&](const FileLock& lock) { return lock.process != process; });

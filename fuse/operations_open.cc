@@ -22,8 +22,10 @@ namespace {
 
 bool writes(int flags) { return (flags & O_ACCMODE) != O_RDONLY; }
 bool only_writes(int flags) { return (flags & O_ACCMODE) == O_WRONLY; }
-// The handle of a file that the node itself has open; others have 0.
+// The handle of a file that the node itself has open. An application's has the thread that opened it in the other bits.
 constexpr uint64_t kOwnHandle = 1;
+uint64_t handle_of(pid_t thread) { return static_cast<uint64_t>(thread) << 1; }
+pid_t opener_of(uint64_t handle) { return static_cast<pid_t>(handle >> 1); }
 
 bool has_no_name(const BackingFile& file) {
   struct stat info;
@@ -145,9 +147,10 @@ void Operations::finish_open(const OpenRequest& open, const Status& admitted) {
     fuse_reply_err(open.request, open_errno_of(admitted.error(), kind));
     return;
   }
+  const uint64_t handle = handle_of(fuse_req_ctx(open.request)->pid);
   if (open.node != 0) {
     OpenReply reply = {};
-    reply.fh = is_own(open.request) ? kOwnHandle : 0;
+    reply.fh = is_own(open.request) ? kOwnHandle : handle;
     int error = open_node(open, &reply);
     if (error) {
       refuse_admitted(open, error);
@@ -158,12 +161,13 @@ void Operations::finish_open(const OpenRequest& open, const Status& admitted) {
     return;
   }
   CreateReply reply = {};
+  reply.open.fh = handle;
   uint64_t id = 0;
   int error = create_node(open, &reply, &id);
   if (error) {
     refuse_admitted(open, error);
   } else if (!send_reply(open.request, reply)) {
-    close_one(id, open.flags);
+    close_one(id, open.flags, handle);
     forget(id, 1);
   }
 }
@@ -239,6 +243,7 @@ int Operations::open_locked(NameState& name, NodeView view, int flags, OpenReply
   if (!keep_cache) return ESTALE;
   if (!view.is_deleted_database()) {
     ++name.open_files;
+    if (name.file.kind == FileKind::kShm && reply->fh != kOwnHandle) name.openers.insert(opener_of(reply->fh));
     parts_.hooks.opened(name.file, {.write = writes(flags),
                                     .write_only = only_writes(flags),
                                     .as_sqlite = opens_as_sqlite(flags),
@@ -326,6 +331,7 @@ void Operations::close_one(uint64_t id, int flags, uint64_t handle) {
   if (!view) return;
   view->file = nullptr;  // so that it is closed before the hooks hear of it
   if (!parts_.nodes.remove_open(id) || view->is_deleted_database()) return;
+  if (handle != kOwnHandle) name.openers.extract(opener_of(handle));
   if (--name.open_files != 0) {
     if (handle != kOwnHandle) {
       parts_.hooks.one_closed(name.file, {.write = writes(flags),

@@ -53,6 +53,9 @@ constexpr LocalBench kBenches[] = {
     {"connect_read", "connect_read", "small", 1, true},
     {"connect_insert_delete", "connect_insert", "small_delete", 1, true},
     {"connect_read_delete", "connect_read", "small_delete", 1, true},
+    // In a process that has 5,000 other files open.
+    {"connect_read_server", "connect_read_server", "small", 1, true},
+    {"connect_insert_delete_server", "connect_insert_server", "small_delete", 1, true},
 };
 
 struct Target {

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <sched.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -26,6 +27,7 @@ using test::Statement;
 constexpr unsigned kWorkerSecondsMax = 600;
 constexpr int64_t kBuildRowsPerTransaction = 20000;
 constexpr int64_t kMediumBytes = 30'000'000;
+constexpr rlim_t kServerFiles = 5000;
 constexpr test::Millis kWorkerEnd{5000};
 constexpr useconds_t kFirstReadPauseUs = 1000;
 
@@ -235,12 +237,24 @@ int run_operations(const std::string& kind, const std::string& path, const std::
   return 0;
 }
 
+// As a server with many clients has.
+void open_many_files() {
+  rlimit limit;
+  getrlimit(RLIMIT_NOFILE, &limit);
+  limit.rlim_cur = limit.rlim_max;
+  setrlimit(RLIMIT_NOFILE, &limit);
+  for (rlim_t i = 0; i < std::min(kServerFiles, limit.rlim_cur / 2); i++) {
+    if (dup(STDERR_FILENO) < 0) throw std::runtime_error("cannot open many files");
+  }
+}
+
 // Each operation opens the database, reads or writes one row, and closes it, as scripts and web pages do. Nobody else
 // has it open, so that SQLite makes and removes -wal and -shm each time.
 int run_connections(const std::string& kind, const std::string& path) {
   const int64_t rows = Sql(path, SQLITE_OPEN_READWRITE).integer("PRAGMA user_version");
   std::mt19937_64 random{std::random_device()()};
-  const bool writes = kind == "connect_insert";
+  const bool writes = kind.starts_with("connect_insert");
+  if (kind.ends_with("_server")) open_many_files();
   auto operation = [&] {
     Sql db(path, SQLITE_OPEN_READWRITE);
     if (writes) {
