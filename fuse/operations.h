@@ -222,9 +222,10 @@ class Operations {
   // With the name's mutex held.
   void wal_written(Request request, const NodeView& view, ByteView data, off_t offset, size_t written);
   int open_locked(NameState& name, NodeView view, int flags, OpenReply* reply) REQUIRES(name.mutex);
-  // `wanted`: nothing is as the file's kind and header say.
-  int open_backing(const NodeView& view, std::optional<IoMode> wanted, std::shared_ptr<const BackingFile>* file);
-  int make_file(const OpenRequest& open, struct stat* info);
+  // In the mode that the file's kind and header ask for.
+  int open_backing(const NodeView& view, std::shared_ptr<const BackingFile>* file);
+  int keep_backing(const NameState& name, Descriptor fd, IoMode mode, std::shared_ptr<const BackingFile>* file);
+  int make_file(const OpenRequest& open, Descriptor* made, struct stat* info);
   void close_one(uint64_t id, int flags, uint64_t handle = 0);
   void read_virtual(Request request, const std::string& name, size_t size, off_t offset);
 

@@ -199,13 +199,15 @@ int Operations::create_node(const OpenRequest& open, CreateReply* reply, uint64_
   const FileKind kind = name->file.kind;
   if (kind == FileKind::kDatabase) remove_left_over(open.name);
   struct stat info;
-  int error = make_file(open, &info);
+  Descriptor fd;
+  int error = make_file(open, &fd, &info);
   if (error) return error;
   NodeView view = parts_.nodes.look_up(name, info);
   *id = view.node.id;
   const bool passes = (kind == FileKind::kDatabase && opens_as_sqlite(open.flags)) ||
                       (kind == FileKind::kJournal && parts_.hooks.may_pass_through(name->file));
-  if (passes) error = open_backing(view, IoMode::kPassthrough, &view.file);
+  const IoMode mode = passes ? IoMode::kPassthrough : mode_for(kind, fd.get());
+  error = keep_backing(*name, std::move(fd), mode, &view.file);
   if (!error) error = open_locked(*name, view, open.flags, &reply->open);
   if (error) {
     // Else a refused journal would be left beside its database. ESTALE: the name is another file's by now.
@@ -220,15 +222,15 @@ int Operations::create_node(const OpenRequest& open, CreateReply* reply, uint64_
 }
 
 // The creator's, whatever this process runs as and whatever its umask is.
-int Operations::make_file(const OpenRequest& open, struct stat* info) {
-  Descriptor fd(openat(parts_.directory, open.name.c_str(), O_CREAT | O_EXCL | O_RDWR | O_NOFOLLOW | O_CLOEXEC, 0600));
-  if (!fd.valid()) return errno == EEXIST && !(open.flags & O_EXCL) ? ESTALE : errno;
+int Operations::make_file(const OpenRequest& open, Descriptor* made, struct stat* info) {
   Owner owner{open.uid, open.gid};
-  int error = give_owner(open.name, &owner);
-  const bool ok = !error && fchown(fd.get(), owner.uid, owner.gid) == 0 && fchmod(fd.get(), open.mode & 07777) == 0 &&
-                  fstat(fd.get(), info) == 0;
-  if (ok) return 0;
-  if (!error) error = errno;
+  if (const int error = give_owner(open.name, &owner)) return error;
+  *made =
+      Descriptor(openat(parts_.directory, open.name.c_str(), O_CREAT | O_EXCL | O_RDWR | O_NOFOLLOW | O_CLOEXEC, 0600));
+  if (!made->valid()) return errno == EEXIST && !(open.flags & O_EXCL) ? ESTALE : errno;
+  const int fd = made->get();
+  if (fchown(fd, owner.uid, owner.gid) == 0 && fchmod(fd, open.mode & 07777) == 0 && fstat(fd, info) == 0) return 0;
+  const int error = errno;
   unlinkat(parts_.directory, open.name.c_str(), 0);
   return error;
 }
@@ -236,7 +238,7 @@ int Operations::make_file(const OpenRequest& open, struct stat* info) {
 int Operations::open_locked(NameState& name, NodeView view, int flags, OpenReply* reply) {
   if (!view.file) {
     if (view.unlinked) return ESTALE;
-    int error = open_backing(view, std::nullopt, &view.file);
+    int error = open_backing(view, &view.file);
     if (error) return error;
   }
   std::optional<bool> keep_cache = parts_.nodes.add_open(view.node.id, view.file);
@@ -269,21 +271,24 @@ int Operations::open_locked(NameState& name, NodeView view, int flags, OpenReply
   return 0;
 }
 
-int Operations::open_backing(const NodeView& view, std::optional<IoMode> wanted,
-                             std::shared_ptr<const BackingFile>* file) {
+int Operations::open_backing(const NodeView& view, std::shared_ptr<const BackingFile>* file) {
   const NameState& name = *view.node.name;
   // Read-write whatever the application wants: others will open it through the same descriptor and
   // id.
   Descriptor fd(openat(parts_.directory, name.text.c_str(), O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
   struct stat info;
   if (!fd.valid() || fstat(fd.get(), &info) != 0) return errno == ENOENT ? ESTALE : errno;
+  if (FileIdentity::of(info) != view.node.identity) return ESTALE;
+  const IoMode mode = mode_for(name.file.kind, fd.get());
+  return keep_backing(name, std::move(fd), mode, file);
+}
+
+int Operations::keep_backing(const NameState& name, Descriptor fd, IoMode mode,
+                             std::shared_ptr<const BackingFile>* file) {
   // The database of a journal has been admitted, and goes on.
   const FileKind kind = name.file.kind;
   const bool is_journal = kind == FileKind::kJournal || kind == FileKind::kSuperJournal;
   if (!may_keep_descriptor(fd.get(), is_journal ? DescriptorUse::kNode : DescriptorUse::kApplications)) return EMFILE;
-  if (FileIdentity::of(info) != view.node.identity) return ESTALE;
-
-  IoMode mode = wanted ? *wanted : mode_for(kind, fd.get());
   int id = 0;
   if (mode == IoMode::kPassthrough) {
     id = device_->register_backing(fd.get());

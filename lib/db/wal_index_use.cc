@@ -47,8 +47,10 @@ Status WalIndexUse::begins(uint64_t size_bytes) {
   CaptureLock lock(state_.mutex);
   if (state_.is_replica || !(state_.started || state_.resting)) return {};
   TRY(state_.usable());
-  std::unique_ptr<File> index = TRY(env_.files.open(paths_.shm(), OpenMode::kReadWrite));
-  TRY(index->truncate(size_bytes));
+  if (TRY(env_.files.info(paths_.shm())).size_bytes > size_bytes) {
+    const std::unique_ptr<File> index = TRY(env_.files.open(paths_.shm(), OpenMode::kReadWrite));
+    TRY(index->truncate(size_bytes));
+  }
   TRY(files_.tail.refresh());
   // An answer from before this, that no process has it locked, is of the time before its user had.
   ++opens_;
