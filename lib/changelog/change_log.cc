@@ -459,7 +459,7 @@ class SegmentedChangeLog final : public ChangeLog {
 Status LogSync::finish() {
   MutexLock lock(mutex_);
   begun_ = true;
-  if (!synced_) synced_ = file_->sync();
+  if (!synced_) synced_ = std::exchange(file_, nullptr)->sync();
   return *synced_;
 }
 

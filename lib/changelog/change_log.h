@@ -115,9 +115,9 @@ class LogSync {
   bool begun() const { return begun_; }
 
  private:
-  const std::shared_ptr<File> file_;
   std::atomic<bool> begun_{false};
   Mutex mutex_;
+  std::shared_ptr<File> file_ GUARDED_BY(mutex_);  // until it is synced: its database may rest by then
   std::optional<Status> synced_ GUARDED_BY(mutex_);
 };
 
