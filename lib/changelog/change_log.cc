@@ -13,6 +13,8 @@ namespace {
 
 // Above this the buffer of a batch is given back after it.
 constexpr size_t kBufferKeptBytes = 1u << 20;
+// A large record goes to the device in such steps while it is made, so that its sync finds little to do.
+constexpr uint64_t kWriteBehindBytes = 4u << 20;
 
 // It has over 30 functions: a third of them is ChangeLog's interface, and the others are the steps of an append, a cut
 // and an opening, which share the last segment's file.
@@ -77,6 +79,8 @@ class SegmentedChangeLog final : public ChangeLog {
       return written;
     }
     large_->record_bytes += piece.size();
+    const uint64_t begin = offset_bytes / kWriteBehindBytes, end = (offset_bytes + piece.size()) / kWriteBehindBytes;
+    if (begin != end) large_file().start_writeback(begin * kWriteBehindBytes, (end - begin) * kWriteBehindBytes);
     return {};
   }
 

@@ -7,6 +7,8 @@
 namespace litefs {
 namespace {
 constexpr size_t kPartBytes = 256u << 10;
+// For the other thread: enough for the time in which the caller encodes one part, and fills the next.
+constexpr size_t kPostedMax = 3;
 }  // namespace
 
 // The caller may be an application's thread in the middle of a commit, with SQLite's frames below it: no exception may
@@ -21,7 +23,7 @@ PageEncoders::PageEncoders(RecordEncoder& record) : record_(record) {
   }
 }
 
-void PageEncoders::Part::encode() {
+void PageEncoders::Part::encode(PageCodec& codec) {
   const uint8_t* image = images.data();
   for (Page& page : pages) {
     const size_t before = encoded.size();
@@ -30,30 +32,40 @@ void PageEncoders::Part::encode() {
     page.encoded_bytes = encoded.size() - before;
     image += page_size + page.previous_bytes;
   }
+  is_encoded = true;
 }
 
 void PageEncoders::add_page(Pgno pgno, ByteView page, Checksum hash, ByteView previous) {
-  Part& part = first_is_full_ ? second_ : first_;
+  Part& part = this->part(filled_);
   part.page_size = page.size();
   part.pages.push_back({{pgno, PageEncoding::kRaw, hash, {}}, previous.size(), 0});
   part.images.insert(part.images.end(), page.begin(), page.end());
   part.images.insert(part.images.end(), previous.begin(), previous.end());
   if (part.pages.size() * page.size() < kPartBytes) return;
-  if (first_is_full_ || !other_) return flush();
-  first_is_full_ = true;
-  other_->post([this] { first_.encode(); });
+  ++filled_;
+  if (other_ && posted_ < kPostedMax) {
+    ++posted_;
+    other_->post([this, &part] {
+      part.encode(other_codec_);
+      --posted_;
+    });
+  } else {
+    part.encode(own_codec_);
+  }
+  take_encoded();
+  if (filled_ - taken_ < parts_.size()) return;
+  other_->wait_idle();
+  take_encoded();
 }
 
 void PageEncoders::flush() {
-  if (first_is_full_) {
-    second_.encode();
-    other_->wait_idle();
-  } else {
-    first_.encode();
-  }
-  take(first_);
-  take(second_);
-  first_is_full_ = false;
+  part(filled_++).encode(own_codec_);
+  if (other_) other_->wait_idle();
+  take_encoded();
+}
+
+void PageEncoders::take_encoded() {
+  while (taken_ != filled_ && part(taken_).is_encoded) take(part(taken_++));
 }
 
 void PageEncoders::take(Part& part) {
@@ -66,6 +78,7 @@ void PageEncoders::take(Part& part) {
   part.pages.clear();
   part.images.clear();
   part.encoded.clear();
+  part.is_encoded = false;
 }
 
 }  // namespace litefs

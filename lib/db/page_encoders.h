@@ -1,9 +1,14 @@
 // Encodes the pages of a large record on two threads, the caller's and one of its own, or on the caller's alone where
 // the system has no room for another. The record gets the bytes that RecordEncoder::add_page() would give it.
 //
-// Memory: 256 KB of pages for each thread, their previous images, and what is made of them. Thread rule: one thread.
+// The caller also reads the pages and writes the record. So it encodes a part only when the other thread has enough to
+// do.
+//
+// Memory: up to six parts of 256 KB of pages, their previous images, and what is made of them. Thread rule: one thread.
 #pragma once
 
+#include <array>
+#include <atomic>
 #include <memory>
 #include <vector>
 
@@ -29,19 +34,23 @@ class PageEncoders {
       size_t previous_bytes;
       size_t encoded_bytes;
     };
-    PageCodec codec;
     std::vector<Page> pages;
     Bytes images;  // of each page, followed by its previous one, where there is one
     size_t page_size = 0;
     Bytes encoded;
+    std::atomic<bool> is_encoded{false};
 
-    void encode();
+    void encode(PageCodec& codec);
   };
+  Part& part(size_t number) { return parts_[number % parts_.size()]; }
+  void take_encoded();
   void take(Part& part);
 
   RecordEncoder& record_;
-  Part first_, second_;  // the first is for the other thread, as soon as it is full
-  bool first_is_full_ = false;
+  PageCodec own_codec_, other_codec_;
+  std::array<Part, 6> parts_;         // a ring
+  size_t filled_ = 0, taken_ = 0;     // parts, since the beginning
+  std::atomic<size_t> posted_{0};     // to the other thread, and not encoded yet
   std::unique_ptr<WorkerPool> pool_;  // null: there is no other thread
   std::shared_ptr<Strand> other_;
 };
