@@ -231,8 +231,7 @@ Status Adoption::copy_to_load(const std::string& path) {
 }
 
 // A crash after the file has been renamed leaves one that the log does not know, which a start records.
-Status Adoption::become_copy_of(const std::string& path) {
-  CaptureLock lock(state_.mutex);
+Status Adoption::record_copy_of(const std::string& path) {
   TRY(state_.writable());
   TRY(check_alone());
   const bool replaces = state_.current().size_pages != 0;
@@ -242,6 +241,7 @@ Status Adoption::become_copy_of(const std::string& path) {
   }
   TRY(copy_to_load(path));
   TRY(env_.files.rename(paths_.load(), paths_.database()));
+  files_.end_guard();
   TRY(env_.files.sync_directory(directory_of(paths_.database())));
   files_.file.reset();
   if (replaces) {
@@ -259,9 +259,17 @@ Status Adoption::become_copy_of(const std::string& path) {
   return adopted;
 }
 
+Status Adoption::become_copy_of(const std::string& path) {
+  CaptureLock lock(state_.mutex);
+  TRY(record_copy_of(path));
+  files_.end_guard();  // the original is about to take the copy's place
+  return {};
+}
+
 void Adoption::file_replaced() {
   CaptureLock lock(state_.mutex);
   if (!state_.usable().ok()) return;
+  files_.end_guard();
   files_.file.reset();
   files_.note_at_rest(files_.sync());
 }

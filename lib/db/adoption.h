@@ -74,6 +74,7 @@ class Adoption {
  private:
   Status check_alone() REQUIRES(capture_mutex);
   Status check_emptiable() REQUIRES(capture_mutex);
+  Status record_copy_of(const std::string& path) REQUIRES(capture_mutex);
   Status copy_to_load(const std::string& path) REQUIRES(capture_mutex);
   Status adopt_file() REQUIRES(capture_mutex);
   Status begin_copy_mark() REQUIRES(capture_mutex);

@@ -21,6 +21,7 @@ Result<FileInfo> OpenFiles::open() {
     return Error(ErrorCode::kNotFound, paths_.database() + " is no file");
   }
   if (file && file_at_open_.is_same_file(there.value())) return there;
+  if (replaces_guarded(there.value()) && state_.current().size_pages != 0) return stop_as_replaced();
   file.reset();
   std::unique_ptr<File> opened = TRY(env_.files.open(paths_.database(), OpenMode::kReadOnly));
   file_at_open_ = TRY(opened->info());
@@ -39,15 +40,16 @@ Status OpenFiles::try_guard() {
   if (!env_.locked_elsewhere || !state_.started) return {};
   const Result<FileInfo> there = env_.files.info(paths_.database());
   if (!there.ok() || !S_ISREG(there.value().mode)) {
-    guard_.reset();
+    end_guard();
     return {};
   }
-  if (guard_ && guarded_.is_same_file(there.value())) return {};
+  if (guarded_inode_ == there.value().inode) return {};
+  end_guard();
   std::unique_ptr<File> file = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
   const Status locked = file->try_lock(kPendingByte, kSharedFirst + kSharedSize - kPendingByte, LockKind::kExclusive);
   if (!locked.ok()) return locked.error().with_context("a program uses the file itself, past the mount");
   guard_ = std::move(file);
-  guarded_ = there.value();
+  guarded_inode_ = there.value().inode;
   return {};
 }
 
@@ -60,6 +62,31 @@ void OpenFiles::guard() {
           "mount may fail")
       .kv("database", paths_.name())
       .error(locked.error());
+}
+
+// The guard has its file open, so no other one gets its number.
+bool OpenFiles::replaces_guarded(const FileInfo& there) const {
+  const uint64_t guarded = guarded_inode_;
+  return guarded != 0 && S_ISREG(there.mode) && there.inode != guarded;
+}
+
+void OpenFiles::stop_if_replaced() {
+  if (guarded_inode_ == 0) return;
+  const Result<FileInfo> there = env_.files.info(paths_.database());
+  if (!there.ok() || !replaces_guarded(there.value())) return;
+  CaptureLock lock(state_.mutex);
+  if (guard_) static_cast<void>(open().ok());  // which looks again, and stops it
+}
+
+Error OpenFiles::stop_as_replaced() {
+  ControlState state = state_.control();
+  (state_.is_replica ? state.sums_in_doubt : state.file_suspect) = true;
+  state_.store(state);
+  if (const Status running = state_.status.not_stopped(); !running.ok()) return running.error();
+  return state_.stop_with(
+      Error(ErrorCode::kIo,
+            paths_.database() +
+                " was replaced past the mount while the node had it open (to replace a database use 'litefs import')"));
 }
 
 Result<bool> OpenFiles::read_current_page(Pgno pgno, MutableByteView page) {

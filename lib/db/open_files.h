@@ -7,6 +7,7 @@
 // Thread rule: under the capture mutex, but for the functions without REQUIRES, which any thread may call.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <optional>
 
@@ -41,7 +42,14 @@ class OpenFiles {
   Status try_guard() REQUIRES(capture_mutex);
   // Tries that lock for a database that is in use. A failure is logged, and the database goes on without.
   void guard() REQUIRES(capture_mutex);
-  void end_guard() REQUIRES(capture_mutex) { guard_.reset(); }
+  void end_guard() REQUIRES(capture_mutex) {
+    guard_.reset();
+    guarded_inode_ = 0;
+  }
+  // Stops the database where somebody has put another file in the place of the guarded one: page sums, WAL and open
+  // connections are all of the former. The next start takes it as after a change while the node was stopped. Waits for
+  // the capture mutex only then. Who replaces the file within the node ends the guard first.
+  void stop_if_replaced();
 
   // Lets go of everything but what `writer` has.
   void close() REQUIRES(capture_mutex) {
@@ -91,6 +99,8 @@ class OpenFiles {
   DatabaseDirectories directories();
 
  private:
+  bool replaces_guarded(const FileInfo& there) const;
+  Error stop_as_replaced() REQUIRES(capture_mutex);
   std::optional<uint32_t> read_change_counter() REQUIRES(capture_mutex);
 
   CommittedState& state_;
@@ -98,7 +108,7 @@ class OpenFiles {
   const DatabasePaths& paths_;
   FileInfo file_at_open_ GUARDED_BY(capture_mutex);  // its inode stays its own while `file` has it open
   std::unique_ptr<File> guard_ GUARDED_BY(capture_mutex);
-  FileInfo guarded_ GUARDED_BY(capture_mutex);
+  std::atomic<uint64_t> guarded_inode_{0};  // 0: none. Written under the capture mutex
 };
 
 }  // namespace litefs

@@ -116,7 +116,9 @@ Status ReplicaFiles::try_put_file_in_place(const FileInfo* like) {
   // After a crash the primary has not told yet who may read a new one.
   TRY(files_.permissions.give_to(paths_.load(), like ? like->permissions() : Permissions{above.uid, above.gid, 0600}));
   TRY(make_parents(files_.directories(), paths_.name(), TRY(env_.files.info(paths_.load())).uid));
-  return env_.files.rename(paths_.load(), paths_.database());
+  TRY(env_.files.rename(paths_.load(), paths_.database()));
+  files_.end_guard();
+  return {};
 }
 
 Status ReplicaFiles::remove_companions() {

@@ -80,6 +80,11 @@ void Housekeeper::tick() {
   if (store_.open_databases().are_too_many()) {
     post_once("rest", [this] { store_.open_databases().make_room(kRestLooks); });
   }
+  if (ticks_ % kQuietTicks == 0) {
+    post_once("replaced files", [this] {
+      for (const std::shared_ptr<Database>& database : store_.open_ones()) database->files().stop_if_replaced();
+    });
+  }
   if (is_primary_() || ticks_ % kSecondTicks != 0) return;
   post_once("lost files", [this] { recreate_missing_files(); });
   if (ticks_ % kQuietTicks != 0) return;

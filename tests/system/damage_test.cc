@@ -207,3 +207,26 @@ TEST_CASE("a database that its primary cannot open stays on the replicas") {
   pair.cluster.start_primary();
   pair.check_goes_on();
 }
+
+TEST_CASE("a file that is moved over a database below the data directory is read by nobody until a start") {
+  Pair pair;
+  size_t node = 0;
+  SUBCASE("on the primary") {}
+  SUBCASE("in a rollback mode") {
+    App app = pair.cluster.open(0, "a.db");
+    app.sql("PRAGMA journal_mode=DELETE");
+    app.close();
+  }
+  SUBCASE("on a replica") { node = 1; }
+  const std::string other = pair.cluster.scratch("other.db");
+  App maker(pair.cluster.spawn_app({"sql", other}));
+  maker.sql("CREATE TABLE t(x, y); INSERT INTO t VALUES(1, zeroblob(20000))");
+  maker.close();
+  fs::rename(other, pair.file(node));
+  REQUIRE(pair.cluster.open(node, "a.db").try_sql("SELECT * FROM t").error != 0);
+  REQUIRE(pair.cluster.status(node).find("a.db")->state == "stopped");
+  CHECK(pair.cluster.log_contains(node, "was replaced past the mount"));
+  CHECK(pair.cluster.open(1 - node, "a.db").value("SELECT count(*) FROM t") == "4");
+  pair.cluster.restart(node);
+  pair.check_goes_on(node == 0 ? "2" : "5");
+}
