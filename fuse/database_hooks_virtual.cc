@@ -78,8 +78,7 @@ Result<std::optional<std::string>> DatabaseHooks::virtual_file(const std::string
   if (!name.ends_with(kPositionSuffix)) return node_file(name);
   std::shared_ptr<Database> database = positioned(name);
   if (!database) return std::optional<std::string>();
-  // Who asks right after a commit gets the position of that commit. One that rests has none that is not captured.
-  if (database->captures() && !database->is_resting()) TRY(database->wal().drain(false));
+  TRY(database->update_position());
   return std::optional<std::string>(position_text(database->position()) + "\n");
 }
 

@@ -91,6 +91,14 @@ Status Database::wake() {
   return state_.usable();
 }
 
+Status Database::update_position() {
+  if (!captures() || is_resting()) return {};
+  const bool was_used = take_used();
+  const Status drained = wal_.drain(false);
+  state_.used = was_used;
+  return drained;
+}
+
 Status Database::wake_locked() {
   const Status opened = end_rest();
   state_.awake = !state_.resting;

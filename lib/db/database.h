@@ -102,6 +102,9 @@ class Database {
   // Whether anything was asked of the database since the last call.
   bool take_used() { return state_.used.exchange(false); }
   void note_used() { state_.used = true; }
+  // Captures what was committed before this call, so that the position is exact. That is no use: it neither ends a
+  // rest, nor puts one off.
+  Status update_position();
   // Whether the file is open on the mount, which tells. On a primary only applications open it.
   void set_file_open(bool open) { rest_.set_file_open(open); }
   bool is_file_open() const { return rest_.is_file_open(); }

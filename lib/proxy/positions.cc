@@ -108,11 +108,7 @@ void ProxyPositions::begin_drain() {
 bool ProxyPositions::drain() {
   bool is_drained = true;
   const auto drain_one = [&](Database& database) {
-    if (!database.captures() || database.is_resting() || database.state() != DatabaseState::kReady) return;
-    // A drain counts as a use, and would keep every database from its rest.
-    const bool was_used = database.take_used();
-    if (!database.wal().drain(false).ok()) is_drained = false;
-    was_used ? database.note_used() : void(database.take_used());
+    if (database.state() == DatabaseState::kReady && !database.update_position().ok()) is_drained = false;
   };
   for (const std::string& name : names_) {
     if (const std::shared_ptr<Database> database = node_.store().find(name)) drain_one(*database);

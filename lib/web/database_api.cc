@@ -77,9 +77,7 @@ Result<std::string> DatabaseApi::database_json(const std::string& name) {
   if (node_.role() == NodeRole::kStarting) return Error(ErrorCode::kBusy, "the node is starting");
   const std::shared_ptr<Database> database = node_.store().find(name);
   if (!database) return database_not_found();
-  if (database->captures() && !database->is_resting() && database->state() == DatabaseState::kReady) {
-    TRY(database->wal().drain(false));
-  }
+  if (database->state() == DatabaseState::kReady) TRY(database->update_position());
   const NodeReport report = reporter_.of_database(database);
   if (report.status.databases.empty()) return database_not_found();
   JsonWriter json;
