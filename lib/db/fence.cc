@@ -34,7 +34,7 @@ Status Fence::close(bool as_replica) {
 Status Fence::check_users() {
   for (const std::string& path : {paths_.database(), paths_.wal(), paths_.journal()}) {
     Result<FileInfo> info = env_.files.info(path);
-    if (info.ok() && !S_ISREG(info.value().mode)) continue;
+    if (info.ok() ? !S_ISREG(info.value().mode) : info.error().code() == ErrorCode::kNotFound) continue;
     const std::unique_ptr<File> file = TRY(env_.files.open_if_there(path, OpenMode::kReadOnly));
     if (!file) continue;
     Status free = file->check_no_writers();
