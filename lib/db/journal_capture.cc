@@ -3,7 +3,7 @@
 // A transaction ends when its journal is made final: unlinked, cut to nothing, or its header zeroed. Before that takes
 // effect the pages that it may have changed are compared with the captured state, and what differs is a record. These
 // are the pages whose writes we saw; or, where the mount passes the database through, the journaled pages, those beyond
-// the old size and the leaves of the old free list: SQLite writes no others (lib/README.md section 5). The record is in
+// the old size and leaves of the old free list: SQLite writes no others (lib/README.md section 5). The record is in
 // the log, and durable where SQLite synced the transaction, before the journal goes: so the log decides after a crash.
 //
 // The end of a rolled back transaction is looked at in the same way. It may have left other bytes in free pages, which
@@ -114,6 +114,26 @@ Result<bool> JournalCapture::transaction_decided() {
 Status JournalCapture::add_unseen_writes(const JournalIndex& journal, Pgno size_after, PageSet& pages) {
   for (const auto& [pgno, offset] : journal.places()) pages.add(pgno);
   for (Pgno pgno = journal.header().original_size + 1; pgno <= size_after; ++pgno) pages.add(pgno);
+  Bytes page(journal.header().page_size);
+  if (!TRY(journal.original(1, page)) || !has_reached_commit(page)) return add_free_leaves(journal, pages);
+  if (!has_free_pages(page)) return {};
+  // SQLite journals a trunk before it takes one of its leaves into use (allocateBtreePage).
+  for (const auto& [pgno, offset] : journal.places()) {
+    TRY(journal.original(pgno, page));
+    visit_trunk_leaves(page, journal.header().original_size, [&](Pgno leaf) { pages.add(leaf); });
+  }
+  return {};
+}
+
+// The first page is never spilled. So the file has another change counter only when a commit has synced all of the
+// journal. Before that a leaf may be written whose trunk is in a part of the journal that does not count yet.
+bool JournalCapture::has_reached_commit(ByteView first_page_before) {
+  const Result<DatabaseHeader> before = DatabaseHeader::parse(first_page_before);
+  const Result<std::optional<DatabaseHeader>> now = files_.read_header();
+  return before.ok() && now.ok() && now.value() && now.value()->change_counter != before.value().change_counter;
+}
+
+Status JournalCapture::add_free_leaves(const JournalIndex& journal, PageSet& pages) {
   size_t leaves = 0;
   auto read_old = [&](Pgno pgno, MutableByteView page) NO_THREAD_SAFETY_ANALYSIS -> Status {
     if (TRY(journal.original(pgno, page))) return {};
@@ -127,8 +147,8 @@ Status JournalCapture::add_unseen_writes(const JournalIndex& journal, Pgno size_
     warned_of_leaves_ = true;
     env_.log
         .warning(
-            "each transaction compares all free pages, as the database was opened in WAL mode, or is open since it was "
-            "made, and is passed through; close all connections once to end this")
+            "all free pages are compared after a rollback, and after commits in locking_mode=EXCLUSIVE, where the node "
+            "does not see the writes: VACUUM ends this")
         .kv("database", paths_.name())
         .kv("pages", leaves);
   }

@@ -122,6 +122,8 @@ class JournalCapture {
   void note_written(uint64_t offset_bytes, uint64_t size_bytes) REQUIRES(capture_mutex);
   Result<bool> transaction_recorded() REQUIRES(capture_mutex);
   bool missed_transaction(const DatabaseHeader& header) REQUIRES(capture_mutex);
+  bool has_reached_commit(ByteView first_page_before) REQUIRES(capture_mutex);
+  Status add_free_leaves(const JournalIndex& journal, PageSet& pages) REQUIRES(capture_mutex);
   Status note_unseen_super() REQUIRES(capture_mutex);
   Status capture_at_rest() REQUIRES(capture_mutex);
 

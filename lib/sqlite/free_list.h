@@ -14,6 +14,12 @@
 
 namespace litefs {
 
+// Whether a database with this first page has free pages.
+bool has_free_pages(ByteView first_page);
+
+// Visits the leaves of one trunk. False: the page cannot be one. A page of another kind may look like one.
+bool visit_trunk_leaves(ByteView page, Pgno size_pages, const std::function<void(Pgno pgno)>& visit);
+
 // Visits the leaves, in the list's order. `read` reads a page. What is damaged ends the list: no error.
 Status visit_free_leaves(uint32_t page_size, Pgno size_pages,
                          const std::function<Status(Pgno pgno, MutableByteView page)>& read,

@@ -23,6 +23,10 @@ test_rollback = executable('test_rollback',
   override_options: test_options, cpp_args: test_args)
 test('rollback', test_rollback, suite: 'one-thread', timeout: test_seconds)
 
+test_free_pages = executable('test_free_pages', files('free_pages_test.cc'), link_with: [capture_vfs_lib, log_replay_lib],
+  dependencies: [db_dep, test_main_dep, sqlite_dep], override_options: test_options, cpp_args: test_args)
+test('free-pages', test_free_pages, suite: 'one-thread', timeout: test_seconds)
+
 test_power_cut = executable('test_power_cut', files('power_cut_test.cc', 'quick_start_test.cc'),
   link_with: [capture_vfs_lib, log_replay_lib], dependencies: [random_application_dep, db_dep, test_main_dep, sqlite_dep],
   override_options: test_options, cpp_args: test_args)
