@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "env/held_blocks.h"
 #include "fuse/attributes.h"
 #include "fuse/errno_table.h"
 #include "fuse/operations_cache.h"
@@ -328,9 +329,8 @@ void Operations::unlink(Request request, uint64_t parent, const std::string& ent
     fuse_reply_err(request, errno_of(allowed.error()));
     return;
   }
-  // The file system frees the blocks at the last close: after the answer, where the directory is not locked any more.
-  const bool is_transient = state->file.kind != FileKind::kDatabase;
-  const Descriptor last(is_transient ? openat(parts_.directory, name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC) : -1);
+  // Until the answer, up to which the directory is locked.
+  const OwnedDescriptor blocks = hold_blocks(parts_.directory, name);
   {
     // No OPEN of the old node may find the real file of a new one under this name.
     MutexLock lock(state->mutex);

@@ -1,8 +1,11 @@
 #include "embed/ipc_server.h"
 
+#include <fcntl.h>
+
 #include <chrono>
 
 #include "embed/ipc_handlers.h"
+#include "env/held_blocks.h"
 #include "env/worker_pool.h"
 #include "node/node_file.h"
 
@@ -133,6 +136,8 @@ void IpcServer::answer_calls(Connection& connection, EmbeddedNode& node) {
     Result<Bytes> message = connection.channel->receive(kIpcRequestBytesMax);
     if (!message.ok()) return;
     Result<IpcRequest> request = decode_ipc_request(message.value());
+    const ipc::Unlink* unlink = request.ok() ? std::get_if<ipc::Unlink>(&request.value().message) : nullptr;
+    const OwnedDescriptor blocks = unlink ? hold_blocks(AT_FDCWD, node.root() + "/" + unlink->file) : OwnedDescriptor();
     const Result<Bytes> answered =
         request.ok() ? answer(node, request.value(), client) : Result<Bytes>(request.error());
     if (!connection.channel->send(encode_reply(answered)).ok()) return;
