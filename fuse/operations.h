@@ -21,14 +21,13 @@
 // rollback mode asks for the database's size. The kernel has dropped that at the write, and its request fails. So the
 // application gets an error, not half a transaction.
 //
-// Modes. NAME: passed through when its header says WAL at the first open, or when SQLite makes it, else cached, until
-// the last close; who writes past SQLite what others pass through has it direct. -wal, -shm: passed through. -journal,
-// super-journals: direct, as SQLite writes it once from front to end and reads it only to roll back: a cache would copy
-// every page once more, and split a refused write into pieces.
-// A journal that an application makes is passed through where the hooks expect its end to be an UNLINK, as SQLite
-// writes three times a page: of a transaction of 200 pages they are three quarters of the requests. Elsewhere it is
-// not: zeros in the header (PERSIST, EXCLUSIVE; the mode may change in mid-transaction) must be seen before they take
-// effect.
+// Modes. NAME: passed through when its header says WAL at the first open, or when SQLite finds it empty, else cached,
+// until the last close; who writes past SQLite what others pass through has it direct. -wal, -shm: passed through.
+// -journal, super-journals: direct, as SQLite writes it once from front to end and reads it only to roll back: a cache
+// would copy every page once more, and split a refused write into pieces. A journal that an application makes is passed
+// through where the hooks expect its end to be an UNLINK, as SQLite writes three times a page: of a transaction of 200
+// pages they are three quarters of the requests. Elsewhere it is not: zeros in the header (PERSIST, EXCLUSIVE; the mode
+// may change in mid-transaction) must be seen before they take effect.
 //
 // File handles carry no state, but for who has opened the file; a directory's is the number of a
 // listing, which is taken when it is read from its start.
@@ -223,7 +222,7 @@ class Operations {
   void wal_written(Request request, const NodeView& view, ByteView data, off_t offset, size_t written);
   int open_locked(NameState& name, NodeView view, int flags, OpenReply* reply) REQUIRES(name.mutex);
   // In the mode that the file's kind and header ask for.
-  int open_backing(const NodeView& view, std::shared_ptr<const BackingFile>* file);
+  int open_backing(const NodeView& view, bool by_sqlite, std::shared_ptr<const BackingFile>* file);
   int keep_backing(const NameState& name, Descriptor fd, IoMode mode, std::shared_ptr<const BackingFile>* file);
   int make_file(const OpenRequest& open, Descriptor* made, struct stat* info);
   void close_one(uint64_t id, int flags, uint64_t handle = 0);

@@ -238,7 +238,7 @@ int Operations::make_file(const OpenRequest& open, Descriptor* made, struct stat
 int Operations::open_locked(NameState& name, NodeView view, int flags, OpenReply* reply) {
   if (!view.file) {
     if (view.unlinked) return ESTALE;
-    int error = open_backing(view, &view.file);
+    int error = open_backing(view, opens_as_sqlite(flags) && reply->fh != kOwnHandle, &view.file);
     if (error) return error;
   }
   std::optional<bool> keep_cache = parts_.nodes.add_open(view.node.id, view.file);
@@ -271,7 +271,7 @@ int Operations::open_locked(NameState& name, NodeView view, int flags, OpenReply
   return 0;
 }
 
-int Operations::open_backing(const NodeView& view, std::shared_ptr<const BackingFile>* file) {
+int Operations::open_backing(const NodeView& view, bool by_sqlite, std::shared_ptr<const BackingFile>* file) {
   const NameState& name = *view.node.name;
   // Read-write whatever the application wants: others will open it through the same descriptor and
   // id.
@@ -279,7 +279,9 @@ int Operations::open_backing(const NodeView& view, std::shared_ptr<const Backing
   struct stat info;
   if (!fd.valid() || fstat(fd.get(), &info) != 0) return errno == ENOENT ? ESTALE : errno;
   if (FileIdentity::of(info) != view.node.identity) return ESTALE;
-  const IoMode mode = mode_for(name.file.kind, fd.get());
+  // Made by touch or mkstemp: as new as one that SQLite makes.
+  const bool is_new = by_sqlite && name.file.kind == FileKind::kDatabase && info.st_size == 0;
+  const IoMode mode = is_new ? IoMode::kPassthrough : mode_for(name.file.kind, fd.get());
   return keep_backing(name, std::move(fd), mode, file);
 }
 

@@ -57,6 +57,14 @@ TEST_CASE("hooks are told of each request, and opened and closed once each") {
   CHECK(mount.count("write", "a.db-wal") == 0);
 }
 
+TEST_CASE("a file that SQLite finds empty is passed through, as one that it makes") {
+  MountProcess mount;
+  write_file(mount.at("a.db"), "");
+  REQUIRE(eventually([&] { return mount.count("closed", "a.db") == 1; }));
+  REQUIRE(App(mount.at("a.db")).run("CREATE TABLE t(v); INSERT INTO t VALUES(1)") == SQLITE_OK);
+  CHECK(mount.count("write", "a.db") == 0);
+}
+
 TEST_CASE("a refused request is the error that SQLite documents, and nothing has changed") {
   MountProcess mount;
   // Made by another connection: then its writes are seen.
