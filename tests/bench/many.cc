@@ -64,7 +64,7 @@ void print_start(test::Cluster& cluster, size_t index, double databases, const s
   }
   const double took = static_cast<double>(now_ns() - start);
   cluster.wait_until_up(index);
-  if (cluster.size() > 1) cluster.wait_for_equal(kConvergence);
+  if (cluster.size() > 1) cluster.wait_for_equal_status(kConvergence);
   Record("many_start")
       .text("unit", "ns")
       .text("node", who)
@@ -142,7 +142,7 @@ void run_many(const Options& options) {
     measure("many_life", what, total, options.rounds, same);
     measure("many_turn", what, total, options.rounds, spread);
   }
-  if (cluster.size() > 1) cluster.wait_for_equal(kConvergence);
+  if (cluster.size() > 1) cluster.wait_for_equal_status(kConvergence);
   print_rest(options, cluster, static_cast<double>(total));
   // The kernel may have dropped files that have rested for minutes. The second start finds them in memory.
   for (size_t i = 0; i < cluster.size(); ++i) {

@@ -332,13 +332,17 @@ NodeStatus Cluster::status(size_t index) {
 }
 
 void Cluster::wait_for_equal(Millis timeout) {
-  Deadline deadline(timeout);
   // NAME-pos drains, so that the answer holds what applications have committed up to now.
   if (node(primary_).process_) {
     for (const DatabaseStatus& d : status(primary_).databases) {
       if (d.state == "ready") position(primary_, d.name);
     }
   }
+  wait_for_equal_status(timeout);
+}
+
+void Cluster::wait_for_equal_status(Millis timeout) {
+  Deadline deadline(timeout);
   std::string seen;
   while (!deadline.passed()) {
     std::vector<NodeStatus> all;

@@ -147,6 +147,8 @@ class Cluster {
   // Sleeps until every running node shows the same databases, all ready, at the same positions, not
   // before what the primary's NAME-pos files say now. Throws with the positions at the deadline.
   void wait_for_equal(Millis timeout = wait_max());
+  // The same where all is captured already: starts no process for each database.
+  void wait_for_equal_status(Millis timeout);
   // Sleeps until a database is in the given state.
   void wait_for_state(size_t index, const std::string& database, const std::string& state, Millis timeout = wait_max());
   // The line in NAME-pos, read by an application.
