@@ -59,7 +59,7 @@ void DatabaseHooks::before_open(const Opening& opening, std::function<void(Statu
   if (node_.is_stopping()) return done(Error(ErrorCode::kBusy, "the node stops"));
   const bool brings_file = opening.file.kind == FileKind::kDatabase && (opening.create || opening.write_only);
   const std::shared_ptr<Database> database = node_.store().find(opening.file.database);
-  if (database && opening.file.kind == FileKind::kDatabase) database->files().stop_if_replaced();
+  if (database && opening.file.kind == FileKind::kDatabase && !opening.create) database->files().stop_if_replaced();
   if (database && !brings_file ? node_.captures(*database) : node_.takes_writes()) {
     open_on_primary(opening, std::move(done));
   } else {

@@ -48,8 +48,8 @@ Status OpenFiles::try_guard() {
   std::unique_ptr<File> file = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
   const Status locked = file->try_lock(kPendingByte, kSharedFirst + kSharedSize - kPendingByte, LockKind::kExclusive);
   if (!locked.ok()) return locked.error().with_context("a program uses the file itself, past the mount");
+  guarded_inode_ = TRY(file->info()).inode;  // on overlayfs the open may have made it a copy
   guard_ = std::move(file);
-  guarded_inode_ = there.value().inode;
   return {};
 }
 
