@@ -69,7 +69,7 @@ class Pair {
   }
 
  private:
-  static constexpr int kLoads = 3;
+  static constexpr int kLoads = 5;
 
   int64_t bytes() const { return 2 * options_.big_bytes(); }
   std::string suffix() const { return with_replica_ ? "  with a replica" : ""; }

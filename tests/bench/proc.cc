@@ -6,6 +6,7 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -107,11 +108,10 @@ Memory memory_of(const std::vector<pid_t>& processes) {
 int64_t cpu_ns(const std::vector<pid_t>& processes) {
   int64_t total = 0;
   for (pid_t process : processes) {
-    std::string tasks = "/proc/" + std::to_string(process) + "/task";
-    for (int task : numbers_in(tasks)) {
-      // The first number of schedstat is the time on a CPU, ns.
-      total += std::atoll(test::read_text_file(tasks + "/" + std::to_string(task) + "/schedstat").c_str());
-    }
+    clockid_t clock;
+    timespec time;
+    if (clock_getcpuclockid(process, &clock) != 0 || clock_gettime(clock, &time) != 0) continue;
+    total += time.tv_sec * int64_t{1'000'000'000} + time.tv_nsec;
   }
   return total;
 }

@@ -17,7 +17,7 @@ struct Memory {
 };
 Memory memory_of(const std::vector<pid_t>& processes);
 
-// CPU time of all threads, ns.
+// CPU time of all threads, also of those that have ended, ns.
 int64_t cpu_ns(const std::vector<pid_t>& processes);
 
 // Bytes of TCP payload that the process's connections on its listening port have sent and got
