@@ -150,6 +150,11 @@ ssize_t Device::read(MutableByteView buffer) {
   return n < 0 ? -errno : n;
 }
 
+bool Device::has_request() const {
+  pollfd device = {fd_, POLLIN, 0};
+  return poll(&device, 1, 0) > 0;
+}
+
 void Device::process(MutableByteView request) {
   fuse_buf buf = {};
   buf.mem = request.data();

@@ -59,6 +59,8 @@ class Device {
   // -errno.
   static constexpr size_t kRequestBytesMax = (1u << 20) + 8192;
   ssize_t read(MutableByteView buffer);
+  // Whether read() would not wait now.
+  bool has_request() const;
   // Has a request served by the session's handlers.
   void process(MutableByteView request);
 

@@ -1,7 +1,10 @@
 #include "fuse/serving.h"
 
+#include <sys/resource.h>
+
 #include <cerrno>
 #include <cstring>
+#include <utility>
 
 #include "env/file.h"
 #include "fuse/protocol.h"
@@ -17,6 +20,18 @@ bool may_block(uint32_t opcode) {
     case FUSE_BATCH_FORGET:
     case FUSE_INTERRUPT:
     case FUSE_STATFS:
+    case FUSE_RELEASEDIR: return false;
+    default: return true;
+  }
+}
+
+// The kernel sends the others by itself, while the application goes on.
+bool is_waited_for(uint32_t opcode) {
+  switch (opcode) {
+    case FUSE_FORGET:
+    case FUSE_BATCH_FORGET:
+    case FUSE_INTERRUPT:
+    case FUSE_RELEASE:
     case FUSE_RELEASEDIR: return false;
     default: return true;
   }
@@ -67,6 +82,32 @@ Histogram* time_of_requests(NodeMetrics* metrics, uint32_t opcode) {
   return &metrics->fuse[kind].time;
 }
 
+// One thread's polls of the device.
+class DevicePolls {
+ public:
+  explicit DevicePolls(const Device& device) : device_(device) {}
+
+  // Whether a request has come. Where the thread was preempted since its last poll it does not look: the processor is
+  // needed, perhaps by the caller.
+  bool poll() {
+    rusage usage = {};
+    getrusage(RUSAGE_THREAD, &usage);
+    const std::optional<long> before = std::exchange(preemptions_, usage.ru_nivcsw);
+    if (before && before != preemptions_) return false;
+    const Deadline until = std::chrono::steady_clock::now() + PollBackoff::kPollMax;
+    while (!device_.has_request()) {
+      if (std::chrono::steady_clock::now() >= until) return false;
+    }
+    return true;
+  }
+  // The thread waits without a poll.
+  void skip() { preemptions_.reset(); }
+
+ private:
+  const Device& device_;
+  std::optional<long> preemptions_;
+};
+
 }  // namespace
 
 ServingThreads::ServingThreads(Device& device, const Log& log, std::function<void()> ended, NodeMetrics* metrics)
@@ -101,24 +142,48 @@ Status ServingThreads::grow() {
   return started;
 }
 
-// False: this thread is to leave.
-bool ServingThreads::go_idle(bool first) {
+ServingThreads::Next ServingThreads::go_idle(Last last) {
   MutexLock lock(mutex_);
-  if (first) --begun_;
+  if (last == Last::kBegun) --begun_;
+  if (last == Last::kServedCaller) --serving_callers_;
   bool spare = idle_ >= kServingThreadsAtRest && std::chrono::steady_clock::now() - grown_ > kLinger;
-  if (!draining_ && !spare) {
-    ++idle_;
-    return true;
+  if (draining_ || spare) {
+    --running_;
+    changed_.notify_all();
+    return Next::kLeave;
   }
-  --running_;
-  changed_.notify_all();
-  return false;
+  const bool is_device_watched = idle_++ > standing_by_;
+  if (!callers_.is_one()) return Next::kRead;
+  if (!is_device_watched) return backoff_.may_poll() ? Next::kPollAndRead : Next::kRead;
+  stand_by();
+  return Next::kRead;
 }
 
-void ServingThreads::go_busy(bool blocking) {
+void ServingThreads::stand_by() {
+  ++standing_by_;
+  uint64_t seen;
+  do {
+    seen = taken_;
+    called_back_.wait_until(mutex_, deadline_in(kStandby));
+  } while (taken_ != seen && callers_.is_one());
+  --standing_by_;
+}
+
+ServingThreads::Last ServingThreads::go_busy(const fuse_in_header* request, std::optional<bool> found) {
   MutexLock lock(mutex_);
   --idle_;
-  if (!blocking || idle_ + begun_ > 0 || draining_) return;
+  if (!request) return Last::kNothing;
+  ++taken_;
+  if (found) backoff_.polled(*found);
+  if (may_block(request->opcode)) keep_one_idle();
+  if (!is_waited_for(request->opcode)) return Last::kNothing;
+  callers_.note(request->pid, serving_callers_++ > 0, std::chrono::steady_clock::now());
+  if (standing_by_ > 0 && !callers_.is_one()) called_back_.notify_all();
+  return Last::kServedCaller;
+}
+
+void ServingThreads::keep_one_idle() {
+  if (idle_ + begun_ > 0 || draining_) return;
   if (running_ < kServingThreadsMax) {
     static_cast<void>(grow().ok());  // logged
   } else if (!full_logged_) {
@@ -131,17 +196,25 @@ void ServingThreads::serve() {
   // Not zeroed: only the pages that requests really fill are ever touched.
   auto memory = std::make_unique_for_overwrite<uint8_t[]>(Device::kRequestBytesMax);
   MutableByteView buffer(memory.get(), Device::kRequestBytesMax);
-  for (bool first = true; go_idle(first); first = false) {
+  DevicePolls polls(device_);
+  Last last = Last::kBegun;
+  for (Next next; (next = go_idle(last)) != Next::kLeave;) {
+    std::optional<bool> found;
+    if (next == Next::kPollAndRead) {
+      found = polls.poll();
+    } else {
+      polls.skip();
+    }
     ssize_t size = device_.read(buffer);
-    uint32_t opcode = 0;
     if (size >= static_cast<ssize_t>(sizeof(fuse_in_header))) {
-      std::memcpy(&opcode, buffer.data() + offsetof(fuse_in_header, opcode), sizeof opcode);
-      go_busy(may_block(opcode));
-      const Timed timed(time_of_requests(metrics_, opcode));
+      fuse_in_header request;
+      std::memcpy(&request, buffer.data(), sizeof request);
+      last = go_busy(&request, found);
+      const Timed timed(time_of_requests(metrics_, request.opcode));
       device_.process(buffer.first(static_cast<size_t>(size)));
       continue;
     }
-    go_busy(false);
+    last = go_busy(nullptr, found);
     // ENOENT: the request was taken back before it could be read.
     if (size == -EINTR || size == -ENOENT || size == -EAGAIN) continue;
     if (size != -ENODEV) {

@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -409,6 +410,25 @@ TEST_CASE("where the system has no room for another thread the mount goes on wit
   CHECK(read_file(mount.at("other")) == "content");
   mount.ask("let");
   for (pid_t writer : writers) CHECK(wait_process(writer) == 0);
+}
+
+TEST_CASE("an application that was alone, and is held in a handler, keeps no other one waiting") {
+  MountProcess mount;
+  write_file(mount.at("a.db"), "content");
+  write_file(mount.at("b.db"), "other");
+  for (int round = 0; round < 10; ++round) {
+    mount.ask("hold write a.db");
+    const pid_t alone = fork_process([&] {
+      const int fd = open(mount.at("a.db").c_str(), O_RDWR);
+      struct statfs info;
+      for (int i = 0; i < 1000; ++i) fstatfs(fd, &info);  // a request each
+      return pwrite(fd, "held", 4, 0) == 4 ? 0 : errno;
+    });
+    CHECK(mount.ask("held 1") == "ok");
+    CHECK(read_file(mount.at("b.db")) == "other");
+    mount.ask("let");
+    CHECK(wait_process(alone) == 0);
+  }
 }
 
 TEST_CASE("threads grow with the handlers that block, and leave when they are not needed") {

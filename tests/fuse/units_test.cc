@@ -17,6 +17,7 @@
 #include "fuse/mount_point.h"
 #include "fuse/node_table.h"
 #include "fuse/quiet_thread.h"
+#include "fuse/serving_policy.h"
 #include "mount_process.h"
 #include "test.h"
 
@@ -206,4 +207,39 @@ TEST_CASE("the client's descriptors are nobody else's, and it has none of ours")
   CHECK(client->lock_client("a.db").error().code() == ErrorCode::kCancelled);
   close(shm);
   close(mine);
+}
+
+TEST_CASE("callers are one while a thread sends request after request, and none has overlapped another's lately") {
+  Callers callers;
+  Deadline now = std::chrono::steady_clock::now();
+  auto is_one_after = [&](uint32_t thread, bool others_served) {
+    for (unsigned i = 0; i < Callers::kRequestsInRow; ++i) callers.note(thread, others_served && i == 0, now);
+    return callers.is_one();
+  };
+  CHECK(is_one_after(7, false));
+  CHECK(is_one_after(7, true));  // its last request is answered, and still served
+  callers.note(8, false, now);
+  CHECK_FALSE(callers.is_one());
+  CHECK(is_one_after(8, false));
+  CHECK_FALSE(is_one_after(7, true));
+  CHECK_FALSE(is_one_after(7, false));
+  now += Callers::kCrowdedFor;
+  CHECK(is_one_after(7, false));
+  CHECK_FALSE(is_one_after(0, false));  // any number of another container's
+}
+
+TEST_CASE("polls become rare where they find nothing, and go on between bursts") {
+  PollBackoff backoff;
+  auto polls_in = [&](unsigned waits, unsigned vain_each) {
+    unsigned polls = 0;
+    for (unsigned i = 1; i <= waits; ++i) {
+      if (!backoff.may_poll()) continue;
+      backoff.polled(i % vain_each != 0);
+      ++polls;
+    }
+    return polls;
+  };
+  CHECK(polls_in(1000, 10) == 1000);
+  CHECK(polls_in(100 * PollBackoff::kSkipsMax, 1) < 110);
+  CHECK(polls_in(1000, 10) > 1000 - 3 * PollBackoff::kSkipsMax);
 }
