@@ -17,6 +17,7 @@ struct Options {
   int rounds = 9;
   int slice_ms = 300;
   int64_t databases = 2000;  // how many the benchmark of many makes
+  int soak_minutes = 2;      // how long the benchmark soak takes
   bool quick = false;        // fewer rounds, smaller databases: to see that it works, not for figures
   std::string litefs;
   std::string baseline;  // another litefs, to compare with; empty: none
@@ -36,6 +37,7 @@ std::vector<std::string> history_names();
 std::vector<std::string> replication_names();
 std::vector<std::string> restart_names();
 std::vector<std::string> many_names();
+std::vector<std::string> soak_names();
 
 // Applications on native files, on the bare pass-through and on the mount, in interleaved slices.
 void run_local(const Options& options, bool with_replica);
@@ -48,5 +50,7 @@ void run_restart(const Options& options);
 // Many databases: creation, short connections, memory, descriptors, CPU at rest, start.
 void run_many(const Options& options);
 int run_lives(const std::string& directory);
+// The nodes' memory and disk, each minute of a mixed load.
+void run_soak(const Options& options);
 
 }  // namespace litefs::bench

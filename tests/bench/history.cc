@@ -1,5 +1,7 @@
 // What an operation costs follows what it changes, not what once was: the same operations before and after a large
 // history, each as a ratio to native SQLite with the same history. And what makes such a history: a bulk load.
+#include <unistd.h>
+
 #include <filesystem>
 #include <iterator>
 
@@ -13,6 +15,13 @@ constexpr test::Millis kSettle{120000};
 constexpr const char* kJournalModes[] = {"wal", "delete", "truncate", "persist"};
 constexpr const char* kLoadModes[] = {"wal", "delete"};
 constexpr const char* kOperations[] = {"point_read", "one_row_normal", "position", "connect"};
+
+// The first is one transaction of a program; the others are what the sqlite3 shell offers.
+constexpr const char* kLoadWays[] = {"", "dump", "csv", "restore"};
+
+std::string load_name(const std::string& way, const std::string& journal_mode) {
+  return "load_" + (way.empty() ? "" : way + "_") + journal_mode;
+}
 
 class Pair {
  public:
@@ -44,34 +53,60 @@ class Pair {
     }
   }
 
-  void load(const std::string& journal_mode) {
+  void load(const std::string& way, const std::string& journal_mode) {
+    const std::string name = load_name(way, journal_mode);
+    if (!way.empty()) make_inputs();
     std::vector<std::vector<double>> seconds(2);
     std::vector<double> paired;
     for (int round = 0; round < kLoads; round++) {
       for (size_t i = 0; i < directories_.size(); i++) {
+        const std::string path = directories_[i] + "/" + name + std::to_string(round);
         const int64_t start = now_ns();
-        run_builder("load", directories_[i] + "/load_" + journal_mode + std::to_string(round), bytes(), journal_mode);
+        run_load(way, path, journal_mode);
         seconds[i].push_back(static_cast<double>(now_ns() - start) / 1e9);
         settle();
+        test::run_command({"rm", path}, kSettle);
+        settle();
+        sync();  // what is left to do for this load is not to slow the next one
       }
       paired.push_back(seconds[0].back() / seconds[1].back());
     }
-    Record("load_" + journal_mode)
+    Record(name)
         .number("replica", with_replica_)
         .text("unit", "s")
-        .number("bytes", static_cast<double>(bytes()))
+        .number("bytes", static_cast<double>(way.empty() ? bytes() : input_bytes()))
         .number("native", median(seconds[0]))
         .number("median", median(seconds[1]))
         .number("ratio_paired", median(paired))
         .numbers("rounds", seconds[1])
-        .print("load_" + journal_mode + "  " + short_number(median(seconds[1])) + " s, natively " +
-               short_number(median(seconds[0])) + " s  ratio " + short_number(median(paired)) + suffix());
+        .print(name + "  " + short_number(median(seconds[1])) + " s, natively " + short_number(median(seconds[0])) +
+               " s  ratio " + short_number(median(paired)) + suffix());
   }
 
  private:
   static constexpr int kLoads = 5;
 
   int64_t bytes() const { return 2 * options_.big_bytes(); }
+  int64_t input_bytes() const { return options_.big_bytes() / 2; }
+  std::string input(const std::string& way) const { return directories_[0] + "/input." + way; }
+
+  void make_inputs() {
+    if (std::filesystem::exists(input("restore"))) return;
+    run_builder("load", input("restore"), input_bytes(), "delete");
+    test::run_command({"sqlite3", input("restore"), ".once '" + input("dump") + "'", ".dump", ".headers on",
+                       ".mode csv", ".once '" + input("csv") + "'", "SELECT * FROM bulk"},
+                      kSettle);
+  }
+
+  void run_load(const std::string& way, const std::string& path, const std::string& journal_mode) {
+    if (way.empty()) return run_builder("load", path, bytes(), journal_mode);
+    const std::string file = "'" + input(way) + "'";
+    const std::string command = way == "dump"  ? ".read " + file
+                                : way == "csv" ? ".import --csv " + file + " bulk"
+                                               : ".restore " + file;
+    test::run_command({"sqlite3", "-bail", path, "PRAGMA journal_mode=" + journal_mode, command}, kSettle);
+  }
+
   std::string suffix() const { return with_replica_ ? "  with a replica" : ""; }
   // A replica that still applies would take CPU from what is measured next.
   void settle() {
@@ -122,7 +157,9 @@ class Pair {
 
 std::vector<std::string> history_names() {
   std::vector<std::string> names;
-  for (const char* journal_mode : kLoadModes) names.push_back(std::string("load_") + journal_mode);
+  for (const char* way : kLoadWays) {
+    for (const char* journal_mode : kLoadModes) names.push_back(load_name(way, journal_mode));
+  }
   for (const char* journal_mode : kJournalModes) names.push_back(std::string("history_") + journal_mode);
   return names;
 }
@@ -131,8 +168,10 @@ void run_history(const Options& options) {
   for (bool with_replica : {false, true}) {
     if (options.replica == (with_replica ? "no" : "yes")) continue;
     Pair pair(options, with_replica);
-    for (const char* journal_mode : kLoadModes) {
-      if (options.wants(std::string("load_") + journal_mode)) pair.load(journal_mode);
+    for (const char* way : kLoadWays) {
+      for (const char* journal_mode : kLoadModes) {
+        if (options.wants(load_name(way, journal_mode))) pair.load(way, journal_mode);
+      }
     }
     for (const char* journal_mode : kJournalModes) {
       if (options.wants(std::string("history_") + journal_mode)) pair.history(journal_mode);

@@ -14,6 +14,7 @@
 #include <stdexcept>
 
 #include "bench/bench.h"
+#include "bench/proc.h"
 #include "system/janitor.h"
 
 namespace litefs::bench {
@@ -61,6 +62,14 @@ constexpr LocalBench kBenches[] = {
 struct Target {
   std::string name;
   std::string directory;
+  pid_t server = 0;  // the process behind the mount
+};
+
+// Of all rounds together.
+struct CpuTime {
+  double operations = 0;
+  double application_ns = 0;
+  double server_ns = 0;
 };
 
 // Round by round.
@@ -81,6 +90,7 @@ class Passthrough {
     std::optional<std::string> line = process_->read_line(test::Millis(10000));
     if (!line || *line != "ready") throw std::runtime_error("the pass-through does not start");
   }
+  pid_t pid() const { return process_->pid(); }
   ~Passthrough() {
     process_->signal(SIGTERM);
     process_->wait(test::Millis(5000));
@@ -99,7 +109,7 @@ class LocalRun {
     if (!options.passthrough.empty()) {
       std::string directory = cluster_.directory() + "/passthrough";
       passthrough_ = std::make_unique<Passthrough>(options.passthrough, directory);
-      targets_.push_back({"passthrough", directory + "/mount"});
+      targets_.push_back({"passthrough", directory + "/mount", passthrough_->pid()});
     }
     if (!options.baseline.empty()) {
       test::ClusterOptions baseline = options.cluster(with_replica ? 2 : 1);
@@ -126,19 +136,20 @@ class LocalRun {
       }
     }
     std::map<std::string, std::vector<double>> rates;
+    std::map<std::string, CpuTime> cpu;
     std::vector<size_t> order(targets_.size());
     std::iota(order.begin(), order.end(), 0);
     for (int round = -1; round < options_.rounds; round++) {
       // Each round has another order, so that no target always follows the same, whose writes the disk still has to do.
       std::next_permutation(order.begin(), order.end());
       for (size_t t : order) {
-        double rate = slice(workers[t]);
+        double rate = slice(targets_[t], workers[t], cpu[targets_[t].name]);
         settle();
         // The first round warms caches.
         if (round >= 0) rates[targets_[t].name].push_back(rate);
       }
     }
-    report(bench.name, rates);
+    report(bench.name, rates, cpu);
   }
 
   // The disk's own noise, by the same rounds.
@@ -165,7 +176,7 @@ class LocalRun {
   void add_target(const std::string& name, test::Cluster& cluster) {
     cluster.start_primary();
     if (with_replica_) cluster.start_replica(1);
-    targets_.push_back({name, cluster.node(0).mount()});
+    targets_.push_back({name, cluster.node(0).mount(), cluster.node(0).process()->pid()});
   }
 
   void build(const std::string& database) {
@@ -188,23 +199,37 @@ class LocalRun {
     if (baseline_) baseline_->wait_for_equal(kSettle);
   }
 
-  double slice(std::vector<Worker>& workers) {
+  double slice(const Target& target, std::vector<Worker>& workers, CpuTime& cpu) {
+    std::vector<pid_t> applications, servers;
+    for (Worker& worker : workers) applications.push_back(worker.process().pid());
+    if (target.server != 0) servers.push_back(target.server);
+    const int64_t application_ns = cpu_ns(applications), server_ns = cpu_ns(servers);
     for (Worker& worker : workers) worker.command("run " + std::to_string(options_.slice_ms));
     double rate = 0;
-    for (Worker& worker : workers) rate += worker.slice_answer().rate();
+    for (Worker& worker : workers) {
+      const Slice done = worker.slice_answer();
+      rate += done.rate();
+      cpu.operations += done.operations;
+    }
+    cpu.application_ns += static_cast<double>(cpu_ns(applications) - application_ns);
+    cpu.server_ns += static_cast<double>(cpu_ns(servers) - server_ns);
     return rate;
   }
 
-  void report(const std::string& name, const std::map<std::string, std::vector<double>>& rates) {
+  void report(const std::string& name, const std::map<std::string, std::vector<double>>& rates,
+              const std::map<std::string, CpuTime>& cpu) {
     const std::vector<double>& native = rates.at("native");
     for (const Target& target : targets_) {
       const std::vector<double>& own = rates.at(target.name);
       const std::vector<double> paired = ratios(own, native);
       double ratio = median(own) / median(native);
-      char summary[160];
-      snprintf(summary, sizeof summary, "%-20s %-12s %10s/s  ratio %.2f  (paired %.2f, %.2f to %.2f)%s", name.c_str(),
+      const CpuTime& time = cpu.at(target.name);
+      const double application_ns = time.application_ns / time.operations, server_ns = time.server_ns / time.operations;
+      char summary[200];
+      snprintf(summary, sizeof summary,
+               "%-20s %-12s %10s/s  ratio %.2f  (paired %.2f, %.2f to %.2f)  CPU %.0f + %.0f us%s", name.c_str(),
                target.name.c_str(), short_number(median(own)).c_str(), ratio, median(paired), percentile(paired, 0),
-               percentile(paired, 1), with_replica_ ? "  with a replica" : "");
+               percentile(paired, 1), application_ns / 1e3, server_ns / 1e3, with_replica_ ? "  with a replica" : "");
       Record(name)
           .number("replica", with_replica_)
           .text("target", target.name)
@@ -212,6 +237,8 @@ class LocalRun {
           .number("median", median(own))
           .number("ratio", ratio)
           .number("ratio_paired", median(paired))
+          .number("application_cpu_ns", application_ns)
+          .number("server_cpu_ns", server_ns)
           .numbers("rounds", own)
           .print(summary);
     }

@@ -26,7 +26,7 @@ std::string joined(const std::vector<std::string>& words) {
 
 std::vector<std::string> all_names() {
   std::vector<std::string> names = local_names();
-  for (const auto& more : {history_names(), replication_names(), restart_names(), many_names()}) {
+  for (const auto& more : {history_names(), replication_names(), restart_names(), many_names(), soak_names()}) {
     names.insert(names.end(), more.begin(), more.end());
   }
   return names;
@@ -36,7 +36,7 @@ void usage() {
   std::cerr << "usage: litefs-bench [--only NAME[,NAME]…] [--replica no|yes|both] [--rounds N] "
                "[--slice-ms N]\n"
                "                    [--quick] [--databases N] [--litefs PATH] [--passthrough PATH]\n"
-               "                    [--baseline PATH] [--directory DIR]\n"
+               "                    [--baseline PATH] [--directory DIR] [--soak-minutes N]\n"
                "Without --litefs and --passthrough the programs of the same build are taken.\n"
                "--baseline: the litefs of another build, which takes turns with this one in each round.\n"
                "names: "
@@ -84,6 +84,8 @@ Options parse(const std::vector<std::string>& words) {
       options.slice_ms = std::stoi(value);
     else if (word == "--databases")
       options.databases = std::stoll(value);
+    else if (word == "--soak-minutes")
+      options.soak_minutes = std::stoi(value);
     else if (word == "--litefs")
       options.litefs = value;
     else if (word == "--baseline")
@@ -130,6 +132,7 @@ void run(const Options& options) {
   if (wants_any(options, replication_names())) run_replication(options);
   if (wants_any(options, restart_names())) run_restart(options);
   if (wants_any(options, many_names())) run_many(options);
+  if (wants_any(options, soak_names())) run_soak(options);
 }
 
 }  // namespace

@@ -36,8 +36,7 @@ void print_rest(const Options& options, test::Cluster& cluster, double databases
     const pid_t node = cluster.node(i).process()->pid();
     const std::vector<pid_t> processes = process_tree(node);
     const std::string who = i == 0 ? "primary" : "replica";
-    const std::filesystem::path files = "/proc/" + std::to_string(node) + "/fd";
-    const auto descriptors = std::distance(std::filesystem::directory_iterator(files), {});
+    const int64_t descriptors = descriptors_of(node);
     const Memory memory = memory_of(processes);
     const int64_t before = cpu_ns(processes), start = now_ns();
     sleep(options.quick ? 2 : 10);

@@ -99,10 +99,16 @@ Memory memory_of(const std::vector<pid_t>& processes) {
   Memory memory;
   for (pid_t process : processes) {
     std::string directory = "/proc/" + std::to_string(process);
-    memory.resident_bytes += kilobytes_line(test::read_text_file(directory + "/status"), "VmRSS");
+    const std::string status = test::read_text_file(directory + "/status");
+    memory.resident_bytes += kilobytes_line(status, "VmRSS");
+    memory.anonymous_bytes += kilobytes_line(status, "RssAnon");
     memory.proportional_bytes += kilobytes_line(test::read_text_file(directory + "/smaps_rollup"), "Pss");
   }
   return memory;
+}
+
+int64_t descriptors_of(pid_t process) {
+  return std::distance(std::filesystem::directory_iterator("/proc/" + std::to_string(process) + "/fd"), {});
 }
 
 int64_t cpu_ns(const std::vector<pid_t>& processes) {

@@ -14,8 +14,11 @@ std::vector<pid_t> process_tree(pid_t root);
 struct Memory {
   int64_t resident_bytes = 0;      // VmRSS, added up: pages shared between the processes count several times
   int64_t proportional_bytes = 0;  // Pss
+  int64_t anonymous_bytes = 0;     // heap and stacks: what the kernel cannot drop
 };
 Memory memory_of(const std::vector<pid_t>& processes);
+
+int64_t descriptors_of(pid_t process);
 
 // CPU time of all threads, also of those that have ended, ns.
 int64_t cpu_ns(const std::vector<pid_t>& processes);
