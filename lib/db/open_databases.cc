@@ -6,7 +6,10 @@ void OpenDatabases::opened(std::shared_ptr<Database> database) {
   const std::string& name = database->name();
   MutexLock lock(mutex_);
   if (places_.contains(name)) return;
-  places_[name] = queue_.insert(queue_.end(), {std::move(database), clock_.monotonic_ns()});
+  const int64_t now_ns = clock_.monotonic_ns();
+  const auto unused = unused_ns_.extract(database.get());
+  const bool came_back = unused && now_ns - unused.mapped() < kUnusedNs;
+  places_[name] = queue_.insert(queue_.end(), {std::move(database), now_ns, came_back});
 }
 
 void OpenDatabases::closed(const std::string& name) {
@@ -36,7 +39,9 @@ OpenDatabases::Look OpenDatabases::next() {
   const bool was_used = open.database->take_used();
   if (was_used) open.used_ns = now_ns;
   // One that was used since the last look has another round in any case.
-  const bool is_unused = !was_used && (queue_.size() > recent_max_ || now_ns - open.used_ns >= kUnusedNs);
+  const bool is_kept = open.came_back && queue_.size() <= recent_max_ && now_ns - open.used_ns < kUnusedNs;
+  const bool is_unused = !was_used && !is_kept;
+  if (is_unused) unused_ns_[open.database.get()] = now_ns;
   return {open.database, is_unused};
 }
 

@@ -1,9 +1,10 @@
 // The databases of a node that hold files open. Those that nobody uses give them back (db/rest.h): so a node can have
 // more databases than files open, and what it does for all that are open takes no longer for those that rest.
 //
-// There are as many as were used last, up to a number that set_limits() gives. Beyond it there are those that were used
-// a moment ago, so that the ones that get a commit now and then are not closed and opened again each time; and where
-// descriptors are short only those that are in use.
+// There are as many as were used last, up to a number that set_limits() gives. Beyond it there are those that were
+// needed again soon after they had been made to rest, so that the ones that get a commit now and then are not closed
+// and opened again each time; and where descriptors are short only those that are in use. So to make or to read
+// thousands of databases, each once, keeps none of them open.
 //
 // Thread rule: any thread. The mutex is a leaf.
 #pragma once
@@ -23,7 +24,8 @@ class OpenDatabases {
  public:
   // How many stay open though nobody uses them, where the limit of open files allows for it.
   static constexpr size_t kMax = 200;
-  // And how many for kUnusedNs. Each has some mappings, of which a process may have 65,530 (vm.max_map_count).
+  // And how many for kUnusedNs, of those that came back within that time. Each has some mappings, of which a process
+  // may have 65,530 (vm.max_map_count).
   static constexpr size_t kRecentMax = 5000;
   // What one of them holds at most.
   static constexpr size_t kFilesEach = 10;
@@ -49,6 +51,7 @@ class OpenDatabases {
   struct Open {
     std::shared_ptr<Database> database;
     int64_t used_ns;  // as was seen at a look
+    bool came_back;
   };
   struct Look {
     std::shared_ptr<Database> database;  // null: there is room
@@ -63,6 +66,8 @@ class OpenDatabases {
   Mutex mutex_;
   std::list<Open> queue_ GUARDED_BY(mutex_);
   std::unordered_map<std::string, std::list<Open>::iterator> places_ GUARDED_BY(mutex_);
+  // When those that rest were last found unused. A database lives as long as its store.
+  std::unordered_map<const Database*, int64_t> unused_ns_ GUARDED_BY(mutex_);
 };
 
 }  // namespace litefs

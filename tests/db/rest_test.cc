@@ -391,7 +391,7 @@ TEST_CASE("a start that finds too many files open is tried again, and holds none
   CHECK(db->exists());
 }
 
-TEST_CASE("where many are open those rest that were not used for a while; and others only if files are short") {
+TEST_CASE("where many are open those stay for a while that were soon needed again, unless files are short") {
   TempDir dir;
   Outside outside = behind_a_mount();
   auto ahead = std::make_unique<AheadClock>();
@@ -405,6 +405,10 @@ TEST_CASE("where many are open those rest that were not used for a while; and ot
   }
   const auto resting = [&] { return std::count_if(all.begin(), all.end(), [](auto& db) { return db->is_resting(); }); };
   OpenDatabases& open = node.store().open_databases();
+  open.set_limits(0, all.size());
+  for (int round = 0; round < 3; ++round) open.make_room(all.size());
+  CHECK(resting() == 4);  // used once
+  for (const std::shared_ptr<Database>& database : all) CHECK(database->wake().ok());
   open.set_limits(1, all.size());
   for (int round = 0; round < 3; ++round) open.make_room(all.size());
   CHECK(resting() == 0);
