@@ -18,11 +18,14 @@ CommittedState::CommittedState(const DatabaseEnvironment& environment, const std
 
 Status CommittedState::open() {
   TRY(env.files.make_directories(paths.meta()));
-  control_ = TRY(Control::open(env.files, paths.control()));
+  control_ = TRY(Control::open_closed(env.files, paths.control()));
   const Result<FileInfo> sums = env.files.info(paths.sums());
-  const uint64_t sums_bytes = static_cast<uint64_t>(current().size_pages) * 8;
-  if (sums_bytes != 0 && (!sums.ok() || sums.value().size_bytes < sums_bytes)) doubt_sums();  // they were lost
-  sums_ = TRY(PageSums::open(env.files, paths.sums()));
+  const uint64_t sums_bytes = sums.ok() ? sums.value().size_bytes : 0;
+  if (sums_bytes < uint64_t{current().size_pages} * 8) {  // they were lost
+    TRY(control_->reopen());
+    doubt_sums();
+  }
+  sums_ = TRY(PageSums::open_closed(env.files, paths.sums(), sums_bytes));
   return {};
 }
 

@@ -61,7 +61,7 @@ class CommittedState {
   // On a replica whose control says log_uncommitted: the log's records through this one may be applied.
   TxId commit_through GUARDED_BY(capture_mutex);
 
-  // Opens (or makes) control file and page sums. The log follows by take_log().
+  // Reads (or makes) control file and page sums. The log follows by take_log(), and open_files() before any change.
   Status open() REQUIRES(capture_mutex);
   bool is_open() REQUIRES(capture_mutex) { return control_ && sums_ && log_; }
   // Of a database that could not be made, as far as they have come. What stays is found at the next start.

@@ -108,12 +108,21 @@ Result<Slot> decode(ByteView slot) {
 }  // namespace
 
 Result<std::unique_ptr<Control>> Control::open(FileSystem& files, const std::string& path) {
+  std::unique_ptr<Control> control = TRY(open_closed(files, path));
+  TRY(control->reopen());
+  return control;
+}
+
+Result<std::unique_ptr<Control>> Control::open_closed(FileSystem& files, const std::string& path) {
   auto control = std::unique_ptr<Control>(new Control(files, path));
   std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kCreate));
-  TRY(file->allocate(0, kControlBytes));
-  control->mapping_ = TRY(file->map(0, kControlBytes, true));
+  uint8_t page[kControlBytes] = {};
+  if (TRY(file->read_at(0, page)) < kControlBytes) {
+    TRY(file->allocate(0, kControlBytes));
+    control->is_allocated_ = true;
+  }
   for (size_t i = 0; i < 2; ++i) {
-    Result<Slot> slot = decode(ByteView(control->mapping_->data() + i * kSlotBytes, kSlotBytes));
+    Result<Slot> slot = decode(ByteView(page + i * kSlotBytes, kSlotBytes));
     if (!slot.ok() || slot.value().sequence < control->sequence_) continue;
     control->state_ = slot.value().state;
     control->sequence_ = slot.value().sequence;
@@ -125,7 +134,11 @@ Result<std::unique_ptr<Control>> Control::open(FileSystem& files, const std::str
 Status Control::reopen() {
   if (mapping_) return {};
   std::unique_ptr<File> file = TRY(files_.open(path_, OpenMode::kReadWrite));
-  if (TRY(file->info()).size_bytes < kControlBytes) return Error(ErrorCode::kCorrupt, path_ + " has become shorter");
+  const FileInfo info = TRY(file->info());
+  if (info.size_bytes < kControlBytes) return Error(ErrorCode::kCorrupt, path_ + " has become shorter");
+  // A copy of the data directory may have holes, and a store into one finds the disk full by SIGBUS.
+  if (!is_allocated_ && info.may_have_holes) TRY(file->allocate(0, kControlBytes));
+  is_allocated_ = true;
   mapping_ = TRY(file->map(0, kControlBytes, true));
   existed_ = sequence_ != 0;  // what was stored since open() counts, too
   return {};

@@ -77,6 +77,8 @@ class Control {
  public:
   // Opens or creates. A file without a valid slot is an empty state (and `existed` false).
   static Result<std::unique_ptr<Control>> open(FileSystem& files, const std::string& path);
+  // As open() and close(). It neither maps nor changes a file that is whole.
+  static Result<std::unique_ptr<Control>> open_closed(FileSystem& files, const std::string& path);
 
   const ControlState& state() const { return state_; }
   bool existed() const { return existed_; }
@@ -97,6 +99,7 @@ class Control {
   ControlState state_;
   uint64_t sequence_ = 0;
   bool existed_ = false;
+  bool is_allocated_ = false;
 };
 
 }  // namespace litefs

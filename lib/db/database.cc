@@ -8,14 +8,16 @@
 namespace litefs {
 
 Result<std::shared_ptr<Database>> Database::open(const DatabaseEnvironment& environment, const std::string& name,
-                                                 bool is_new) {
+                                                 How how) {
   TRY(check_database_name(name));
   auto database = std::shared_ptr<Database>(new Database(environment, name));
   database->state_.self = std::shared_ptr<CommittedState>(database, &database->state_);
   CaptureLock lock(database->state_.mutex);
   database->state_.wake = [d = database.get()]() NO_THREAD_SAFETY_ANALYSIS { return d->wake_locked(); };
   Status opened = LogRepair(database->state_, database->files_, database->applier_).open_own_files();
-  if (!opened.ok() && is_new) {
+  if (opened.ok() && how != How::kClosed) opened = database->state_.open_files();
+  if (how == How::kClosed && database->state_.is_open()) database->state_.close_files();
+  if (!opened.ok() && how == How::kNew) {
     database->state_.remove_files();
     return opened.error();
   }
@@ -52,11 +54,6 @@ Status Database::stop() {
   state_.started = false;
   files_.end_guard();
   return captured;
-}
-
-void Database::wait_closed() {
-  CaptureLock lock(state_.mutex);
-  if (state_.is_open() && !state_.started) state_.close_files();
 }
 
 void Database::wait_free(const Error& why) {

@@ -35,9 +35,11 @@ namespace litefs {
 class Database {
  public:
   // Opens (or makes) the node's own files of this database. Touches no SQLite file. Where they cannot be opened the
-  // database is stopped; one that is new has never been, and leaves nothing but the error.
+  // database is stopped; one that is new has never been, and leaves nothing but the error. kClosed: it holds no
+  // files until its start, and has mapped none, which would be half of the time that a start with many takes.
+  enum class How { kNew, kExisting, kClosed };
   static Result<std::shared_ptr<Database>> open(const DatabaseEnvironment& environment, const std::string& name,
-                                                bool is_new = false);
+                                                How how);
 
   const std::string& name() const { return paths_.name(); }
   const DatabasePaths& paths() const { return paths_; }
@@ -83,8 +85,6 @@ class Database {
   bool is_replica() const { return state_.is_replica; }
   // Drains or finishes, syncs the log, records a clean stop.
   Status stop();
-  // Between open() and the start, where there are many: the database holds no files until then.
-  void wait_closed();
   // After a start that has failed for something that passes (kBusy): holds no files until it is tried again, and says
   // why.
   void wait_free(const Error& why);

@@ -6,34 +6,46 @@
 namespace litefs {
 namespace {
 constexpr Pgno kCapacityMin = 1024;
-}
+constexpr Pgno kCapacityMax = 0xfffffffe;
+}  // namespace
 
 Result<std::unique_ptr<PageSums>> PageSums::open(FileSystem& files, const std::string& path) {
   std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kCreate));
-  FileInfo info = TRY(file->info());
-  auto sums = std::unique_ptr<PageSums>(new PageSums(files, path));
-  uint64_t pages = std::max<uint64_t>(info.size_bytes / 8, kCapacityMin);
-  TRY(sums->map(*file, static_cast<Pgno>(std::min<uint64_t>(pages, 0xfffffffe))));
-  sums->highest_ = sums->capacity_;
+  auto sums = std::unique_ptr<PageSums>(new PageSums(files, path, TRY(file->info()).size_bytes));
+  TRY(sums->map(*file, sums->capacity_));
   return sums;
 }
 
+Result<std::unique_ptr<PageSums>> PageSums::open_closed(FileSystem& files, const std::string& path,
+                                                        uint64_t size_bytes) {
+  if (size_bytes >= uint64_t{kCapacityMin} * 8) return std::unique_ptr<PageSums>(new PageSums(files, path, size_bytes));
+  std::unique_ptr<PageSums> sums = TRY(open(files, path));
+  sums->close();
+  return sums;
+}
+
+PageSums::PageSums(FileSystem& files, std::string path, uint64_t size_bytes)
+    : files_(files),
+      path_(std::move(path)),
+      capacity_(static_cast<Pgno>(std::clamp<uint64_t>(size_bytes / 8, kCapacityMin, kCapacityMax))),
+      highest_(capacity_) {}
+
 Status PageSums::map(File& file, Pgno capacity) {
-  const uint64_t have_bytes = static_cast<uint64_t>(capacity_) * 8;
-  TRY(file.allocate(have_bytes, static_cast<uint64_t>(capacity) * 8 - have_bytes));
+  if (capacity > allocated_) TRY(file.allocate(uint64_t{allocated_} * 8, uint64_t{capacity - allocated_} * 8));
   mapping_ = TRY(file.map(0, static_cast<size_t>(capacity) * 8, true));
-  capacity_ = capacity;
+  capacity_ = allocated_ = capacity;
   return {};
 }
 
 Status PageSums::reopen() {
   if (mapping_) return {};
   std::unique_ptr<File> file = TRY(files_.open(path_, OpenMode::kReadWrite));
-  const size_t size_bytes = static_cast<size_t>(capacity_) * 8;
-  // Never a mapping beyond the file's end.
-  if (TRY(file->info()).size_bytes < size_bytes) return Error(ErrorCode::kCorrupt, path_ + " has become shorter");
-  mapping_ = TRY(file->map(0, size_bytes, true));
-  return {};
+  const FileInfo info = TRY(file->info());
+  // Zeros in place of what was cut off would be taken for sums.
+  if (info.size_bytes < uint64_t{capacity_} * 8) return Error(ErrorCode::kCorrupt, path_ + " has become shorter");
+  // On a full disk XFS refuses to allocate even what a file has.
+  if (!info.may_have_holes) allocated_ = capacity_;
+  return map(*file, capacity_);
 }
 
 Checksum PageSums::combined(Pgno size_pages) const {
@@ -46,7 +58,7 @@ Status PageSums::reserve(Pgno size_pages) {
   if (size_pages <= capacity_) return {};
   uint64_t want = std::bit_ceil(static_cast<uint64_t>(size_pages));
   std::unique_ptr<File> file = TRY(files_.open(path_, OpenMode::kReadWrite));
-  return map(*file, static_cast<Pgno>(std::min<uint64_t>(want, 0xfffffffe)));
+  return map(*file, static_cast<Pgno>(std::min<uint64_t>(want, kCapacityMax)));
 }
 
 void PageSums::set(Pgno pgno, Checksum hash) {

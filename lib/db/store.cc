@@ -54,24 +54,29 @@ Status Store::open() {
 void Store::enter_all(const std::vector<std::string>& names) {
   MutexLock opening(opening_);
   share_out(names.size(), [&](size_t i) {
-    Result<std::shared_ptr<Database>> opened = enter(names[i]);
+    Result<std::shared_ptr<Database>> opened = enter(names[i], env_.locked_elsewhere);
     if (!opened.ok()) env_.log.error("cannot open a database").kv("database", names[i]).error(opened.error());
-    if (opened.ok() && env_.locked_elsewhere) opened.value()->wait_closed();
   });
 }
 
 // Enters the databases of a directory (relative to DATA/db) and of those below it.
 Status Store::find_files(const std::string& directory, std::set<std::string>& names) {
   const std::string root = env_.data_dir + "/db/";
-  for (const std::string& entry : TRY(env_.files.list(root + directory))) {
-    const std::string name = directory.empty() ? entry : directory + "/" + entry;
+  std::vector<std::string> entries = TRY(env_.files.list(root + directory));
+  std::vector<uint32_t> modes(entries.size());
+  share_out(entries.size(), [&](size_t i) {
+    if (!directory.empty()) entries[i].insert(0, directory + "/");
+    if (!check_database_name(entries[i]).ok()) return;
+    if (const Result<FileInfo> info = env_.files.info(root + entries[i]); info.ok()) modes[i] = info.value().mode;
+  });
+  for (size_t i = 0; i < entries.size(); ++i) {
+    const std::string& name = entries[i];
     if (has_control_characters(name)) {
       leave_alone(name, "a control character is in its name");
       continue;
     }
     if (!check_database_name(name).ok()) continue;
-    Result<FileInfo> info = env_.files.info(root + name);
-    if (info.ok() && S_ISDIR(info.value().mode)) {
+    if (S_ISDIR(modes[i])) {
       TRY(find_files(name, names));
     } else if (names.contains(name)) {
       continue;
@@ -114,18 +119,20 @@ std::shared_ptr<Database> Store::find(const std::string& name) {
 
 Result<std::shared_ptr<Database>> Store::find_or_create(const std::string& name) {
   MutexLock opening(opening_);
-  return enter(name);
+  return enter(name, false);
 }
 
 // No other thread enters the same name meanwhile.
-Result<std::shared_ptr<Database>> Store::enter(const std::string& name) {
+Result<std::shared_ptr<Database>> Store::enter(const std::string& name, bool closed) {
   if (std::shared_ptr<Database> database = find(name)) return database;
   TRY(check_database_name(name));
   const DatabasePaths paths(env_.data_dir, name);
   const bool is_new = !TRY(env_.files.exists(paths.meta())) && !TRY(env_.files.exists(paths.database()));
   if (is_new) TRY(check_descriptors());
   // Not under mutex_: a database calls its observer, who may look for it here.
-  std::shared_ptr<Database> database = TRY(Database::open(env_, name, is_new));
+  using How = Database::How;
+  const How how = is_new ? How::kNew : closed ? How::kClosed : How::kExisting;
+  std::shared_ptr<Database> database = TRY(Database::open(env_, name, how));
   open_.opened(database);
   MutexLock lock(mutex_);
   databases_[name] = database;

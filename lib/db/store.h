@@ -43,7 +43,7 @@ class Store {
 
  private:
   void enter_all(const std::vector<std::string>& names);
-  Result<std::shared_ptr<Database>> enter(const std::string& name);
+  Result<std::shared_ptr<Database>> enter(const std::string& name, bool closed);
   void capture_with_others(const std::string& name);
   void resolve_groups();
   Result<bool> has_whole_group(const OpenGroup& group);

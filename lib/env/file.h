@@ -30,6 +30,7 @@ struct FileInfo {
   uint32_t uid = 0;
   uint32_t gid = 0;
   uint32_t links = 0;
+  bool may_have_holes = false;  // it takes less room than its size
 
   Permissions permissions() const { return {.uid = uid, .gid = gid, .mode = mode & Permissions::kModeBits}; }
   bool is_same_file(const FileInfo& other) const { return inode == other.inode && device == other.device; }

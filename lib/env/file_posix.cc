@@ -63,6 +63,7 @@ auto retry_on_signal(F call) {
 FileInfo to_info(const struct stat& st) {
   FileInfo info;
   info.size_bytes = static_cast<uint64_t>(st.st_size);
+  info.may_have_holes = st.st_blocks * 512 < st.st_size;
   info.inode = st.st_ino;
   info.device = st.st_dev;
   info.mtime_ns = st.st_mtim.tv_sec * 1000000000LL + st.st_mtim.tv_nsec;

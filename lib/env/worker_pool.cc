@@ -11,7 +11,8 @@ namespace litefs {
 void name_thread(const std::string& name) { pthread_setname_np(pthread_self(), name.substr(0, 15).c_str()); }
 
 void share_out(size_t count, const std::function<void(size_t)>& job) {
-  constexpr size_t kJobsForHelper = 64, kHelpersMax = 3;
+  constexpr size_t kJobsForHelper = 64;
+  constexpr size_t kHelpersMax = 7;  // more than processors, as jobs wait for the disk
   std::atomic<size_t> next{0};
   const auto work = [&] {
     for (size_t i = next++; i < count; i = next++) job(i);

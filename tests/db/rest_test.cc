@@ -359,6 +359,25 @@ TEST_CASE("a start finds what rested, and lets it rest") {
   pair.replicate();
 }
 
+TEST_CASE("a start changes no file of a database that rested; holes in its own are filled when it wakes") {
+  RestingPair pair;
+  REQUIRE(pair.db->rest());
+  const std::string sums = pair.db->paths().sums();
+  const auto real = posix_file_system();
+  // As cp and rsync leave zeros.
+  const uint64_t size_bytes = std::filesystem::file_size(sums);
+  std::filesystem::resize_file(sums, size_bytes / 2);
+  std::filesystem::resize_file(sums, size_bytes);
+  if (!real->info(sums).value().may_have_holes) return;  // blocks of over 4 KiB
+  pair.primary.restart();
+  pair.db = pair.primary.start_primary("app.db", 2);
+  CHECK(pair.db->is_resting());
+  CHECK(real->info(sums).value().may_have_holes);
+  REQUIRE(pair.db->wake().ok());
+  CHECK_FALSE(real->info(sums).value().may_have_holes);
+  pair.replicate();
+}
+
 TEST_CASE("a database that was stopped while it rested can be deleted") {
   RestingPair pair;
   REQUIRE(pair.db->rest());
