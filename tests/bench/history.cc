@@ -65,7 +65,7 @@ class Pair {
         run_load(way, path, journal_mode);
         seconds[i].push_back(static_cast<double>(now_ns() - start) / 1e9);
         settle();
-        test::run_command({"rm", path}, kSettle);
+        test::run_command({"/bin/rm", path}, kSettle);
         settle();
         sync();  // what is left to do for this load is not to slow the next one
       }
@@ -93,8 +93,8 @@ class Pair {
   void make_inputs() {
     if (std::filesystem::exists(input("restore"))) return;
     run_builder("load", input("restore"), input_bytes(), "delete");
-    test::run_command({"sqlite3", input("restore"), ".once '" + input("dump") + "'", ".dump", ".headers on",
-                       ".mode csv", ".once '" + input("csv") + "'", "SELECT * FROM bulk"},
+    test::run_command({"/usr/bin/env", "sqlite3", input("restore"), ".once '" + input("dump") + "'", ".dump",
+                       ".headers on", ".mode csv", ".once '" + input("csv") + "'", "SELECT * FROM bulk"},
                       kSettle);
   }
 
@@ -104,7 +104,8 @@ class Pair {
     const std::string command = way == "dump"  ? ".read " + file
                                 : way == "csv" ? ".import --csv " + file + " bulk"
                                                : ".restore " + file;
-    test::run_command({"sqlite3", "-bail", path, "PRAGMA journal_mode=" + journal_mode, command}, kSettle);
+    test::run_command({"/usr/bin/env", "sqlite3", "-bail", path, "PRAGMA journal_mode=" + journal_mode, command},
+                      kSettle);
   }
 
   std::string suffix() const { return with_replica_ ? "  with a replica" : ""; }

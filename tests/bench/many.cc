@@ -17,7 +17,8 @@ namespace litefs::bench {
 namespace {
 
 constexpr test::Millis kConvergence{600000};
-constexpr int kBatch = 50;  // databases in a slice
+constexpr int kBatch = 50;              // databases in a slice
+constexpr unsigned kQuietSeconds = 12;  // for each node: after twice that a replica has made its last checkpoints
 
 std::string name_of(int64_t i) { return "many-" + std::to_string(i) + ".db"; }
 const char* mode_of(int64_t i) { return i % 2 == 0 ? "WAL" : "DELETE"; }
@@ -38,6 +39,7 @@ void print_rest(const Options& options, test::Cluster& cluster, double databases
     const std::string who = i == 0 ? "primary" : "replica";
     const int64_t descriptors = descriptors_of(node);
     const Memory memory = memory_of(processes);
+    if (!options.quick) sleep(kQuietSeconds);
     const int64_t before = cpu_ns(processes), start = now_ns();
     sleep(options.quick ? 2 : 10);
     const double share = static_cast<double>(cpu_ns(processes) - before) / static_cast<double>(now_ns() - start);

@@ -41,7 +41,7 @@ void run_minute(const Options& options, test::Cluster& cluster) {
   const int64_t until_ns = now_ns() + (options.quick ? kMinuteNs / 20 : kMinuteNs);
   const std::string loaded = cluster.node(0).path("loaded");
   run_builder("load", loaded, options.big_bytes() / 10, "wal");
-  test::run_command({"rm", loaded});
+  test::run_command({"/bin/rm", loaded});
   Worker tenants("lives", cluster.node(0).mount());
   std::vector<Worker> workers;
   for (const Load& load : kLoads) workers.emplace_back(load.worker, cluster.node(load.node).path(load.database));
