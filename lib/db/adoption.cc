@@ -261,15 +261,15 @@ Status Adoption::record_copy_of(const std::string& path) {
 
 Status Adoption::become_copy_of(const std::string& path) {
   CaptureLock lock(state_.mutex);
-  TRY(record_copy_of(path));
-  files_.end_guard();  // the original is about to take the copy's place
-  return {};
+  files_.expect_file(TRY(env_.files.info(path)).inode);  // the original is about to take the copy's place
+  return record_copy_of(path);
 }
 
 void Adoption::file_replaced() {
   CaptureLock lock(state_.mutex);
   if (!state_.usable().ok()) return;
   files_.end_guard();
+  files_.expect_file(0);
   files_.file.reset();
   files_.note_at_rest(files_.sync());
 }

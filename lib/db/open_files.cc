@@ -67,7 +67,7 @@ void OpenFiles::guard() {
 // The guard has its file open, so no other one gets its number.
 bool OpenFiles::replaces_guarded(const FileInfo& there) const {
   const uint64_t guarded = guarded_inode_;
-  return guarded != 0 && S_ISREG(there.mode) && there.inode != guarded;
+  return guarded != 0 && S_ISREG(there.mode) && there.inode != guarded && there.inode != expected_inode_;
 }
 
 void OpenFiles::stop_if_replaced() {

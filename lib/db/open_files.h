@@ -50,6 +50,8 @@ class OpenFiles {
   // connections are all of the former. The next start takes it as after a change while the node was stopped. Waits for
   // the capture mutex only then. Who replaces the file within the node ends the guard first.
   void stop_if_replaced();
+  // The file with this inode has the guarded one's content, and may take its place; 0: none may.
+  void expect_file(uint64_t inode) REQUIRES(capture_mutex) { expected_inode_ = inode; }
 
   // Lets go of everything but what `writer` has.
   void close() REQUIRES(capture_mutex) {
@@ -109,6 +111,7 @@ class OpenFiles {
   FileInfo file_at_open_ GUARDED_BY(capture_mutex);  // its inode stays its own while `file` has it open
   std::unique_ptr<File> guard_ GUARDED_BY(capture_mutex);
   std::atomic<uint64_t> guarded_inode_{0};  // 0: none. Written under the capture mutex
+  std::atomic<uint64_t> expected_inode_{0};
 };
 
 }  // namespace litefs

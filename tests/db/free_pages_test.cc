@@ -48,7 +48,8 @@ struct Emptied {
 
 }  // namespace
 
-TEST_CASE("a commit does not read the free pages that it has left alone") {
+TEST_CASE("a commit does not read the free pages that it has left alone" *
+          doctest::skip(!std::ifstream("/proc/thread-self/io"))) {
   Emptied emptied;
   emptied.make("");
   for (const char* sql : {"UPDATE t SET v = 2", "INSERT INTO t VALUES(randomblob(3000))", "DELETE FROM t"}) {

@@ -378,6 +378,21 @@ TEST_CASE("a start changes no file of a database that rested; holes in its own a
   pair.replicate();
 }
 
+TEST_CASE("the target of a renaming is guarded until the original takes its place, which does not stop it") {
+  RestingPair pair;
+  const std::string original = pair.primary.file("other.db"), target = pair.primary.file("app.db");
+  write_past_mount(original, "CREATE TABLE other(v);");
+  REQUIRE(pair.db->adoption().become_copy_of(original).ok());
+  CHECK(posix_file_system()->open(target, OpenMode::kReadOnly).value()->is_locked(kPendingByte, 1).value());
+  REQUIRE(pair.db->rest());
+  REQUIRE(pair.db->wake().ok());
+  std::filesystem::rename(original, target);
+  pair.db->files().stop_if_replaced();
+  pair.db->adoption().file_replaced();
+  CHECK(pair.db->state() == DatabaseState::kReady);
+  pair.replicate();
+}
+
 TEST_CASE("a database that was stopped while it rested can be deleted") {
   RestingPair pair;
   REQUIRE(pair.db->rest());
