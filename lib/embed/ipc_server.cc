@@ -1,7 +1,5 @@
 #include "embed/ipc_server.h"
 
-#include <fcntl.h>
-
 #include <chrono>
 
 #include "embed/ipc_handlers.h"
@@ -137,7 +135,7 @@ void IpcServer::answer_calls(Connection& connection, EmbeddedNode& node) {
     if (!message.ok()) return;
     Result<IpcRequest> request = decode_ipc_request(message.value());
     const ipc::Unlink* unlink = request.ok() ? std::get_if<ipc::Unlink>(&request.value().message) : nullptr;
-    const OwnedDescriptor blocks = unlink ? hold_blocks(AT_FDCWD, node.root() + "/" + unlink->file) : OwnedDescriptor();
+    const OwnedDescriptor blocks = unlink ? hold_blocks(node.root() + "/" + unlink->file) : OwnedDescriptor();
     const Result<Bytes> answered =
         request.ok() ? answer(node, request.value(), client) : Result<Bytes>(request.error());
     if (!connection.channel->send(encode_reply(answered)).ok()) return;

@@ -14,4 +14,6 @@ OwnedDescriptor hold_blocks(int directory, const std::string& path) {
   return file;
 }
 
+OwnedDescriptor hold_blocks(const std::string& path) { return hold_blocks(AT_FDCWD, path); }
+
 }  // namespace litefs
