@@ -20,7 +20,8 @@ Status DatabaseHooks::before_emptying(const FileName& file, uint32_t pid) {
   copies_.forget_writer(name);
   if (database->exists()) return refused(file, empty_database(*database));
   Mount* mount = mount_;
-  if (!mount || copies_.has(name) || mount->writer_of(name) == process_of(static_cast<pid_t>(pid))) {
+  const pid_t process = process_of(static_cast<pid_t>(pid));
+  if (!mount || copies_.has(name) || mount->writer_of(name, process) == process) {
     return before_resize(file, 0);  // SQLite takes back a database's first transaction so
   }
   const Result<std::unique_ptr<MountClient::KeptOut>> kept_out = mount->keep_out(name);
@@ -45,9 +46,10 @@ Status DatabaseHooks::may_write(const FileName& file, const Writer& writer) {
   }
   Mount* mount = mount_;
   if (!mount || database->exists() || copies_.is_writer(name, writer.pid)) return {};
-  const pid_t process = mount->writer_of(name);
+  const pid_t asking = process_of(static_cast<pid_t>(writer.pid));
+  const pid_t process = mount->writer_of(name, asking);
   if (process == 0) return {};
-  if (process != process_of(static_cast<pid_t>(writer.pid))) return refused(file, in_transaction(name));
+  if (process != asking) return refused(file, in_transaction(name));
   copies_.note_writer(name, writer.pid);
   return {};
 }

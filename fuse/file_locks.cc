@@ -6,6 +6,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <fstream>
 #include <limits>
@@ -132,12 +133,16 @@ std::vector<FileLock> locks_of(pid_t process, dev_t device, uint64_t inode) {
   return locks;
 }
 
-pid_t writer_of(const std::optional<std::vector<FileLock>>& locks) {
-  if (!locks) return 0;
-  auto covers = [](const FileLock& lock, uint64_t byte) { return lock.first <= byte && lock.last >= byte; };
-  for (const FileLock& lock : *locks) {
+pid_t writer_of(dev_t device, uint64_t inode, pid_t likely) {
+  const auto writes = [](const FileLock& lock) {
+    const auto covers = [&](uint64_t byte) { return lock.first <= byte && lock.last >= byte; };
     // Who plays a journal back has the second alone.
-    if (lock.exclusive && (covers(lock, kReservedByte) || covers(lock, kSharedFirst))) return lock.process;
+    return lock.exclusive && (covers(kReservedByte) || covers(kSharedFirst));
+  };
+  const std::vector<FileLock> own = locks_of(likely, device, inode);
+  if (std::any_of(own.begin(), own.end(), writes)) return likely;  // by whatever number it calls itself
+  for (const FileLock& lock : file_locks(device, inode).value_or(std::vector<FileLock>())) {
+    if (writes(lock)) return lock.process;
   }
   return 0;
 }

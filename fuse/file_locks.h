@@ -33,14 +33,17 @@ struct FileLock {
 };
 
 // Those of the processes that this one can see: of its PID namespace or one below it. Nothing: it cannot be found out.
+// The kernel's table of all locks comes in pieces: where any lock of the machine ends between two, others are left out.
+// So what a process itself holds is asked of locks_of().
 std::optional<std::vector<FileLock>> file_locks(dev_t device, uint64_t inode);
 
 // Those of one process alone; none where it cannot be seen. To read the table of all waits for every core where the
 // machine has been quiet: milliseconds.
 std::vector<FileLock> locks_of(pid_t process, dev_t device, uint64_t inode);
 
-// The process that may be writing a database in a rollback mode, by these locks on its file; 0: none.
-pid_t writer_of(const std::optional<std::vector<FileLock>>& locks);
+// The process that may be writing a database in a rollback mode, by the locks on its file; 0: none. Those of `likely`
+// are looked at first.
+pid_t writer_of(dev_t device, uint64_t inode, pid_t likely);
 
 // The process that has a thread; 0: it has ended.
 pid_t process_of(pid_t thread);

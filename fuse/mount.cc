@@ -205,8 +205,8 @@ Status Mount::stop() {
 const std::string& Mount::path() const { return core_->path; }
 MountClient& Mount::client() { return *core_->client; }
 Notifier& Mount::notifier() { return *core_->notifier; }
-pid_t Mount::writer_of(const std::string& name) {
-  return litefs::writer_of(file_locks(core_->mounted_device, core_->nodes.id_of(name)));
+pid_t Mount::writer_of(const std::string& name, pid_t likely) {
+  return litefs::writer_of(core_->mounted_device, core_->nodes.id_of(name), likely);
 }
 bool Mount::is_written(const std::string& name) {
   return is_open_write_only(core_->mounted_device, core_->nodes.id_of(name));

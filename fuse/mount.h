@@ -74,8 +74,8 @@ class Mount {
   MountClient& client();
   Notifier& notifier();
   // The process that may be writing this database in a rollback mode; 0: none that this one can see. No request,
-  // either.
-  pid_t writer_of(const std::string& name);
+  // either. `likely`: a process that is looked at first.
+  pid_t writer_of(const std::string& name, pid_t likely = 0);
   // Whether somebody has the database's file open for writing alone.
   bool is_written(const std::string& name);
   // Makes a database's file, which nobody has open, an ordinary one. False: the mount has none, or one of this name.

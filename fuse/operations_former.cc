@@ -80,7 +80,8 @@ bool Operations::is_former_user(Request request, const FileName& companion, bool
   }
   if (!former || current == 0) return former;
   const bool is_journal = companion.kind == FileKind::kJournal;
-  const std::optional<std::vector<FileLock>> locks = file_locks(mounted_as_, current);
+  const std::optional<std::vector<FileLock>> locks =
+      files.empty() ? file_locks(mounted_as_, current) : locks_of(process, mounted_as_, current);
   if (locks && !has_locked(locks, process, is_journal || unlinks)) return true;
   // Each connection opens the journal and -wal for itself, and the writer alone the journal. All connections of a
   // process to one file share one -shm.
@@ -107,10 +108,8 @@ bool Operations::is_needed_by_others(Request request, const FileName& companion)
     return false;
   }
   const pid_t process = process_of(thread);
-  // SQLite has the database locked for itself when it unlinks one. To see that is quicker than to read all locks.
-  pid_t writer = writer_of(locks_of(process, mounted_as_, database));
-  if (writer != 0) writer = process;  // by whatever number it calls itself
-  if (writer == 0) writer = writer_of(file_locks(mounted_as_, database));
+  // SQLite has the database locked for itself when it unlinks one.
+  const pid_t writer = writer_of(mounted_as_, database, process);
   if (companion.kind == FileKind::kJournal) {
     return writer != 0 && (writer != process || has_open(open_descriptors(process, mounted_as_), node, true));
   }

@@ -148,6 +148,32 @@ TEST_CASE("a connection to a deleted database leaves the journal of the next one
   }
 }
 
+TEST_CASE("beside a connection to a deleted database the next one is written, whatever else the machine locks") {
+  constexpr const char* kBesideLocks = R"py(
+import fcntl, os, sqlite3, subprocess, sys, tempfile
+path, source = sys.argv[1:]
+parent = os.getpid()
+if os.fork() == 0:
+  os.closerange(0, 3)
+  while os.getppid() == parent:
+    with tempfile.TemporaryFile() as file:
+      for i in range(500): fcntl.lockf(file, fcntl.LOCK_EX, 1, 2 * i)
+  os._exit(0)
+old = sqlite3.connect(path, isolation_level=None)
+old.execute('SELECT count(*) FROM t').fetchall()
+subprocess.check_call(['sh', '-ec', f'rm {path}; cp {source} {path}'])
+new = sqlite3.connect(path, isolation_level=None)
+new.execute('PRAGMA journal_mode=DELETE')
+new.execute('PRAGMA synchronous=OFF')
+for i in range(500): new.execute("INSERT INTO t(v) VALUES('more')")
+print(new.execute('SELECT count(*) FROM t').fetchone()[0])
+)py";
+  Pair pair;
+  shell("cp " + pair.source + " " + pair.path);
+  CHECK(run_command({std::getenv("LITEFS_PYTHON"), "-c", kBesideLocks, pair.path, pair.source}) == "1000\n");
+  pair.cluster.check_same("app.db");
+}
+
 TEST_CASE("a connection to a deleted database does not read the next one's WAL, in the same process, too") {
   Pair pair;
   const std::string next = pair.cluster.scratch("next.db"), &primary = pair.path;
