@@ -123,6 +123,8 @@ TEST_CASE("at the limit of open files the databases in use go on, and the others
   }
   for (size_t i : {size_t{0}, users.size() - 1}) {
     const std::string position = cluster.position(0, name_of(i));
+    const std::string there = cluster.node(1).path(name_of(i) + "-pos");
+    for (Deadline deadline(wait_max()); !fs::exists(there);) REQUIRE_FALSE(deadline.passed());
     for (Deadline deadline(wait_max()); cluster.position(1, name_of(i)) != position;) REQUIRE_FALSE(deadline.passed());
   }
   for (App& user : users) user.close();
