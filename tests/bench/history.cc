@@ -1,5 +1,6 @@
-// What an operation costs follows what it changes, not what once was: the same operations before and after a large
-// history, each as a ratio to native SQLite with the same history. And what makes such a history: a bulk load.
+// What an operation costs follows what it changes, not what once was: the same operations on a database without and on
+// one with a large history, each as a ratio to native SQLite with the same history. And what makes such a history: a
+// bulk load.
 #include <unistd.h>
 
 #include <filesystem>
@@ -35,22 +36,21 @@ class Pair {
 
   void history(const std::string& journal_mode) {
     const std::string kind = journal_mode == "wal" ? "build_small" : "build_small_delete";
-    for (const std::string& directory : directories_) {
-      const std::string path = directory + "/" + journal_mode;
-      run_builder(kind, path);
-      // In PERSIST each read looks at the journal that is left.
-      Worker writer("update", path, journal_mode);
-      writer.command("update 1 0");
-      writer.times_answer();
+    std::vector<std::string> paths;  // without a history and with one; of each, native and on the mount
+    for (const bool has_history : {false, true}) {
+      for (const std::string& directory : directories_) {
+        const std::string& path = paths.emplace_back(directory + (has_history ? "/old_" : "/new_") + journal_mode);
+        run_builder(kind, path);
+        if (has_history) run_builder("history", path, bytes(), journal_mode);
+        // In PERSIST each read looks at the journal that is left.
+        Worker writer("update", path, journal_mode);
+        writer.command("update 1 0");
+        writer.times_answer();
+      }
     }
-    std::vector<double> before;
-    for (const char* operation : kOperations) before.push_back(ratio(operation, journal_mode));
-    for (const std::string& directory : directories_) {
-      run_builder("history", directory + "/" + journal_mode, bytes(), journal_mode);
-    }
-    for (size_t i = 0; i < std::size(kOperations); i++) {
-      report(kOperations[i], journal_mode, before[i], ratio(kOperations[i], journal_mode));
-    }
+    settle();
+    sync();
+    for (const char* operation : kOperations) compare(operation, journal_mode, paths);
   }
 
   void load(const std::string& way, const std::string& journal_mode) {
@@ -114,13 +114,11 @@ class Pair {
     if (with_replica_) cluster_.wait_for_equal(kSettle);
   }
 
-  // To native, by slices in turn.
-  double ratio(const std::string& operation, const std::string& journal_mode) {
+  // By slices in turn: the machine's speed changes from minute to minute by more than is looked for here.
+  void compare(const std::string& operation, const std::string& journal_mode, const std::vector<std::string>& paths) {
     std::vector<Worker> workers;
-    for (const std::string& directory : directories_) {
-      workers.emplace_back(operation, directory + "/" + journal_mode, journal_mode);
-    }
-    std::vector<double> ratios;
+    for (const std::string& path : paths) workers.emplace_back(operation, path, journal_mode);
+    std::vector<double> before, after;
     for (int round = -1; round < options_.rounds; round++) {
       std::vector<double> rates;
       for (Worker& worker : workers) {
@@ -128,10 +126,11 @@ class Pair {
         rates.push_back(worker.slice_answer().rate());
         settle();
       }
-      // The first round warms caches.
-      if (round >= 0) ratios.push_back(rates[1] / rates[0]);
+      if (round < 0) continue;  // it warms caches
+      before.push_back(rates[1] / rates[0]);
+      after.push_back(rates[3] / rates[2]);
     }
-    return median(ratios);
+    report(operation, journal_mode, median(before), median(after));
   }
 
   void report(const std::string& operation, const std::string& journal_mode, double before, double after) {
