@@ -1,6 +1,7 @@
 #include "db/committed_state.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "changelog/page_codec.h"
 #include "sqlite/header.h"
@@ -84,6 +85,17 @@ void CommittedState::doubt_sums() {
   state.sums_in_doubt = true;
   state.file_suspect = false;  // all of it is read
   store(state);
+}
+
+void CommittedState::check_sums() {
+  if (std::exchange(sums_checked_, true)) return;
+  const ControlState& state = control();
+  // Else a crash may have left them ahead or behind, which the recovery knows.
+  const bool are_exact = state.boot == boot_hash && !state.sums_in_doubt && state.planned_kind == PlannedKind::kNone &&
+                         state.current.size_pages != 0 && received() == state.current.position;
+  if (!are_exact || sums_->combined(state.current.size_pages) == state.current.position.checksum) return;
+  env.log.error("the page sums are damaged, and are made anew").kv("database", paths.name()).kv("file", paths.sums());
+  doubt_sums();
 }
 
 bool CommittedState::agrees(Pgno pgno, MutableByteView page) {

@@ -92,6 +92,9 @@ class CommittedState {
       REQUIRES(capture_mutex);
   // Before page sums are overwritten that no record of the log brings back. It ends with advance().
   void doubt_sums() REQUIRES(capture_mutex);
+  // Doubts the page sums where they should give the position's checksum, and do not: their file was damaged. Reads
+  // all of them, the first time that it is called.
+  void check_sums() REQUIRES(capture_mutex);
   // Whether a page, whose local bytes become zero, is the captured one.
   bool agrees(Pgno pgno, MutableByteView page) REQUIRES(capture_mutex);
   void publish_status() REQUIRES(capture_mutex);
@@ -125,6 +128,7 @@ class CommittedState {
   std::shared_ptr<ChangeLog> log_ GUARDED_BY(capture_mutex);
   Mutex log_mutex_;  // a leaf
   std::shared_ptr<ChangeLog> log_to_read_ GUARDED_BY(log_mutex_);
+  bool sums_checked_ GUARDED_BY(capture_mutex) = false;
 };
 
 }  // namespace litefs

@@ -114,11 +114,11 @@ Status Recovery::start_replica() {
 }
 
 Status Recovery::recover_files() {
+  state_.check_sums();
   TRY(adoption_.reject_unfinished_copy());
   TRY(finish_planned_file_change());
   // One that was cut off; the other waits for a directory that has the database's name.
-  if (state_.control().planned_kind != PlannedKind::kRename)
-    TRY(SnapshotLoad::remove_files(env_.files, paths_.load()));
+  if (state_.control().planned_kind != PlannedKind::kRename) TRY(SnapshotLoad::remove_files(env_.files, paths_.load()));
   TRY(adoption_.recover_former());
   // Whether position and page sums are what the last run had, and so tell what has become of the files since.
   const ControlState& state = state_.control();
@@ -152,8 +152,7 @@ Status Recovery::recover_files() {
   }
   // A WAL that this node captured may be one whose removal the power cut has undone: all of it is in the file already.
   // Control stands in that one no more.
-  const bool may_be_at_rest =
-      state.applied_last || disk.end.frame == 0 || disk.end.salts == state.current.anchor.salts;
+  const bool may_be_at_rest = state.applied_last || disk.end.frame == 0 || disk.end.salts == state.current.anchor.salts;
   const bool trusted = sums_hold || (may_be_at_rest && at_rest_with_sums());
   if (current.size_pages != 0 && state.applied_last) {
     // A file that is not as a clean stop left it was written by another process, which may have checkpointed and

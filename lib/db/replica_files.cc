@@ -135,6 +135,7 @@ Status ReplicaFiles::remove_files(const Position& after) {
   state_.store(state);
   TRY(remove_companions());
   files_.end_guard();
+  files_.file.reset();  // else its blocks stay
   TRY(files_.remove_file());
   state_.sums().shrink(0);
   state_.advance(state.planned);

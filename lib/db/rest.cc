@@ -151,7 +151,11 @@ Status Rest::end() {
   // Before files are opened, so that no other database is taken for the one to make room for this one.
   if (env_.holds_files) env_.holds_files(paths_.name(), true);
   Status opened = state_.open_files();
+  const bool are_lost =
+      !opened.ok() && (opened.error().code() == ErrorCode::kNotFound || opened.error().code() == ErrorCode::kCorrupt);
+  if (are_lost) return state_.stop_with(go_on(opened.error()));
   if (opened.ok()) {
+    state_.check_sums();
     state_.started = true;
     // A program that uses the real file and the mount's applications would not see each other's locks.
     opened = files_.try_guard();
@@ -216,7 +220,7 @@ Status Rest::open_as_replica() {
   const ControlPoint current = state_.current();
   if (current.size_pages == 0) return {};
   const Error changed(ErrorCode::kDiverged, "the files were changed past the mount");
-  if (!files_.at_rest_as_noted()) {
+  if (state_.control().sums_in_doubt || !files_.at_rest_as_noted()) {
     in_file_.reset();
     TRY(env_.observer.file_resized(paths_.name()));
     return changed;

@@ -129,6 +129,7 @@ Status TransactionRecorder::record(const ChangedPages& pages, PageSource& source
   }
   if (!encoder) encoder.emplace(codec_, header);
   if (encoders) encoders->flush();
+  if (pages.size_after == 0) after = Checksum{};  // whatever has become of the page sums
   encoder->finish(after);
   if (group_.id != 0 && !large) TRY(write_in_pieces());
   measure_capture(began_ns);

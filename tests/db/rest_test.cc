@@ -5,31 +5,13 @@
 #include <thread>
 
 #include "faulty_file_system.h"
-#include "node_fixture.h"
+#include "resting_pair.h"
 #include "share.h"
 
 using namespace litefs;
 using namespace litefs::test;
 
 namespace {
-
-Outside behind_a_mount() {
-  Outside outside;
-  outside.mounted = true;
-  return outside;
-}
-
-// How many files this process has open below a directory, or mapped.
-size_t files_held(const std::string& directory) {
-  size_t held = 0;
-  for (const char* list : {"/proc/self/fd", "/proc/self/map_files"}) {
-    for (const auto& entry : std::filesystem::directory_iterator(list)) {
-      std::error_code gone;
-      if (std::filesystem::read_symlink(entry.path(), gone).string().starts_with(directory)) ++held;
-    }
-  }
-  return held;
-}
 
 class AheadClock final : public Clock {
  public:
@@ -42,35 +24,6 @@ class AheadClock final : public Clock {
 
  private:
   std::unique_ptr<Clock> real_ = system_clock();
-};
-
-void write_past_mount(const std::string& file, const std::string& sql) {
-  Shell shell(file);
-  CHECK(shell.run(sql) == "");
-}
-
-struct RestingPair {
-  TempDir a, b;
-  TestNode primary{a.path(), nullptr, NodeId{1}, false, behind_a_mount()};
-  TestNode replica{b.path(), nullptr, NodeId{2}, false, behind_a_mount()};
-  std::shared_ptr<Database> db, copy;
-
-  RestingPair() {
-    write_past_mount(primary.file("app.db"), "CREATE TABLE t(v); INSERT INTO t VALUES(1);");
-    db = primary.start_primary("app.db", 1);
-    copy = replica.start_replica("app.db");
-    replicate();
-  }
-  void replicate() {
-    for (; !primary.batches().empty(); primary.batches().pop_front()) {
-      for (const CommitBatch::Record& record : primary.batches().front().records) {
-        const Status applied = copy->records().apply({record.bytes});
-        INFO((applied.ok() ? "" : applied.error().message()));
-        REQUIRE(applied.ok());
-      }
-    }
-    CHECK(copy->position() == db->position());
-  }
 };
 
 }  // namespace
@@ -359,25 +312,6 @@ TEST_CASE("a start finds what rested, and lets it rest") {
   pair.replicate();
 }
 
-TEST_CASE("a start changes no file of a database that rested; holes in its own are filled when it wakes") {
-  RestingPair pair;
-  REQUIRE(pair.db->rest());
-  const std::string sums = pair.db->paths().sums();
-  const auto real = posix_file_system();
-  // As cp and rsync leave zeros.
-  const uint64_t size_bytes = std::filesystem::file_size(sums);
-  std::filesystem::resize_file(sums, size_bytes / 2);
-  std::filesystem::resize_file(sums, size_bytes);
-  if (!real->info(sums).value().may_have_holes) return;  // blocks of over 4 KiB
-  pair.primary.restart();
-  pair.db = pair.primary.start_primary("app.db", 2);
-  CHECK(pair.db->is_resting());
-  CHECK(real->info(sums).value().may_have_holes);
-  REQUIRE(pair.db->wake().ok());
-  CHECK_FALSE(real->info(sums).value().may_have_holes);
-  pair.replicate();
-}
-
 TEST_CASE("the target of a renaming is guarded until the original takes its place, which does not stop it") {
   RestingPair pair;
   const std::string original = pair.primary.file("other.db"), target = pair.primary.file("app.db");
@@ -391,6 +325,18 @@ TEST_CASE("the target of a renaming is guarded until the original takes its plac
   pair.db->adoption().file_replaced();
   CHECK(pair.db->state() == DatabaseState::kReady);
   pair.replicate();
+}
+
+TEST_CASE("to trim a deleted database's log is no use of it, and a replica does not hold its file") {
+  RestingPair pair;
+  REQUIRE(pair.copy->rest());
+  REQUIRE(pair.copy->wake().ok());
+  REQUIRE(pair.db->removal().drop().ok());
+  pair.replicate();
+  CHECK(files_held(pair.replica.file("app.db")) == 0);
+  pair.copy->take_used();
+  REQUIRE(pair.copy->history().trim(0, {.max = 1, .held_max = 2}).ok());
+  CHECK_FALSE(pair.copy->take_used());
 }
 
 TEST_CASE("a database that was stopped while it rested can be deleted") {
