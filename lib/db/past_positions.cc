@@ -34,12 +34,21 @@ Status PastPositions::add(const std::vector<Position>& positions) {
   return file->write_at(entries * kEntryBytes, bytes);
 }
 
+// In pieces: the allocator would keep 12 MB for each thread that has ever done it at once.
 Status PastPositions::drop_older_half(uint64_t entries) {
-  std::unique_ptr<File> file = TRY(files_.open(path_, OpenMode::kReadOnly));
-  const uint64_t kept = kPastEntriesMax / 2;
-  Bytes bytes(static_cast<size_t>(kept) * kEntryBytes);
-  TRY(file->read_exactly((entries - kept) * kEntryBytes, bytes));
-  return files_.write_atomically(path_, bytes);
+  constexpr uint64_t kKept = kPastEntriesMax / 2, kPieceEntries = 4096;
+  static_assert(kKept % kPieceEntries == 0);
+  const std::unique_ptr<File> file = TRY(files_.open(path_, OpenMode::kReadOnly));
+  const std::unique_ptr<File> next = TRY(files_.open(path_ + ".new", OpenMode::kCreate));
+  TRY(next->truncate(0));
+  Bytes piece(kPieceEntries * kEntryBytes);
+  for (uint64_t done = 0; done < kKept; done += kPieceEntries) {
+    TRY(file->read_exactly((entries - kKept + done) * kEntryBytes, piece));
+    TRY(next->write_at(done * kEntryBytes, piece));
+  }
+  TRY(next->sync());
+  TRY(files_.rename(next->path(), path_));
+  return files_.sync_directory(directory_of(path_));
 }
 
 Result<bool> PastPositions::has(const Position& position) {
