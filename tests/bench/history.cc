@@ -119,10 +119,12 @@ class Pair {
     std::vector<Worker> workers;
     for (const std::string& path : paths) workers.emplace_back(operation, path, journal_mode);
     std::vector<double> before, after;
+    // A mount's cache has nothing of a file that was passed through for its maker.
+    const int warming_ms = operation == "point_read" && !options_.quick ? 2000 : options_.slice_ms;
     for (int round = -1; round < options_.rounds; round++) {
       std::vector<double> rates;
       for (Worker& worker : workers) {
-        worker.command("run " + std::to_string(options_.slice_ms));
+        worker.command("run " + std::to_string(round < 0 ? warming_ms : options_.slice_ms));
         rates.push_back(worker.slice_answer().rate());
         settle();
       }
