@@ -403,6 +403,8 @@ App Cluster::open(size_t index, const std::string& database) {
 }
 
 void Cluster::check_same(const std::string& database, Millis timeout) {
+  // A copy becomes a database a moment after `cp` has ended. Until then no node shows it, so that all are equal.
+  if (node(primary_).process_) wait_for_state(primary_, database, "ready", timeout);
   wait_for_equal(timeout);
   std::string first_content;
   std::string first_pages;

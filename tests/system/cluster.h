@@ -160,8 +160,8 @@ class Cluster {
   std::string run_app(const std::vector<std::string>& words);
   App open(size_t index, const std::string& database);
 
-  // Waits until equal, then compares the database on all running nodes: integrity_check, sha256 of
-  // its content, page checksum by our own reckoning and as status has it. Throws where any differs.
+  // Waits until the primary has the database and all are equal, then compares it on all running nodes: integrity_check,
+  // sha256 of its content, page checksum by our own reckoning and as status has it. Throws where any differs.
   void check_same(const std::string& database, Millis timeout = wait_max());
 
  private:

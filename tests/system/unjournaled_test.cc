@@ -126,6 +126,9 @@ TEST_CASE("a journal that its writer's death left unsynced protects nobody's wri
     App maker = pair.cluster.open(0, "other");
     maker.sql("PRAGMA journal_mode=delete; CREATE TABLE t(id INTEGER PRIMARY KEY, v)");
     maker.close();
+    // The maker's file was passed through, and so is the next one's if the node has not heard of that close yet.
+    pair.cluster.stop(0);
+    pair.cluster.start_primary();
     App killed = pair.cluster.open(0, "other");
     for (int i = 0; i < transactions; i++) killed.sql("INSERT INTO t(v) VALUES('kept')");
     killed.sql("BEGIN; INSERT INTO t(v) VALUES('lost')");
