@@ -14,6 +14,7 @@
 #include <sstream>
 #include <string>
 
+#include "fuse/descriptor.h"
 #include "sqlite/locks.h"
 
 namespace litefs {
@@ -38,6 +39,16 @@ std::vector<FileLock> read_locks(std::istream& table, dev_t device, uint64_t ino
     locks.push_back(lock);
   }
   return locks;
+}
+
+std::vector<pid_t> all_processes() {
+  std::vector<pid_t> processes;
+  const std::unique_ptr<DIR, DirectoryCloser> directory(opendir("/proc"));
+  while (const dirent* entry = directory ? readdir(directory.get()) : nullptr) {
+    const pid_t process = static_cast<pid_t>(std::strtol(entry->d_name, nullptr, 10));
+    if (process > 0) processes.push_back(process);
+  }
+  return processes;
 }
 
 }  // namespace
@@ -81,10 +92,29 @@ bool is_failing(pid_t thread) {
   return is_ending(thread) && stat_number(thread, kExitCodeWord).value_or(1) != 0;
 }
 
+// The kernel gives its table of all locks a page at a time, and goes on by the number of an entry. Where any lock of
+// the machine has ended in between, others are left out. So a table that may have had more than one piece is completed
+// by what each process says of itself.
 std::optional<std::vector<FileLock>> file_locks(dev_t device, uint64_t inode) {
-  std::ifstream table("/proc/locks");
-  if (!table) return std::nullopt;
-  return read_locks(table, device, inode);
+  constexpr size_t kOnePieceBytesMax = 3072;  // a page, less an entry with those that wait for it
+  const Descriptor table(open("/proc/locks", O_RDONLY | O_CLOEXEC));
+  if (!table.valid()) return std::nullopt;
+  std::string text;
+  size_t pieces = 0;
+  char piece[4096];
+  for (ssize_t size; (size = read(table.get(), piece, sizeof piece)) != 0; ++pieces) {
+    if (size < 0) return std::nullopt;
+    text.append(piece, static_cast<size_t>(size));
+  }
+  std::istringstream lines(text);
+  std::vector<FileLock> locks = read_locks(lines, device, inode);
+  if (pieces <= 1 && text.size() <= kOnePieceBytesMax) return locks;
+  for (const pid_t process : all_processes()) {
+    for (const FileLock& lock : locks_of(process, device, inode)) {
+      if (std::find(locks.begin(), locks.end(), lock) == locks.end()) locks.push_back(lock);
+    }
+  }
+  return locks;
 }
 
 std::vector<OpenDescriptor> open_descriptors(pid_t process, dev_t device) {
@@ -111,10 +141,7 @@ std::vector<OpenDescriptor> open_descriptors(pid_t process, dev_t device) {
 }
 
 bool is_open_write_only(dev_t device, uint64_t inode) {
-  std::unique_ptr<DIR, int (*)(DIR*)> processes(opendir("/proc"), closedir);
-  while (const dirent* entry = processes ? readdir(processes.get()) : nullptr) {
-    const pid_t process = static_cast<pid_t>(std::strtol(entry->d_name, nullptr, 10));
-    if (process <= 0) continue;
+  for (const pid_t process : all_processes()) {
     for (const OpenDescriptor& file : open_descriptors(process, device)) {
       if (file.inode == inode && file.write && !file.read) return true;
     }

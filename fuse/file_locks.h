@@ -30,11 +30,12 @@ struct FileLock {
   bool exclusive = false;
   uint64_t first = 0;  // bytes of the file
   uint64_t last = 0;
+  bool operator==(const FileLock&) const = default;
 };
 
 // Those of the processes that this one can see: of its PID namespace or one below it. Nothing: it cannot be found out.
-// The kernel's table of all locks comes in pieces: where any lock of the machine ends between two, others are left out.
-// So what a process itself holds is asked of locks_of().
+// On a machine with more than some 50 locks it looks at every process's descriptors. A lock of a process whose
+// descriptors it may not see can be missing there.
 std::optional<std::vector<FileLock>> file_locks(dev_t device, uint64_t inode);
 
 // Those of one process alone; none where it cannot be seen. To read the table of all waits for every core where the

@@ -8,10 +8,12 @@
 #include <atomic>
 #include <cerrno>
 #include <cstring>
+#include <set>
 #include <thread>
 
 #include "fuse/device.h"
 #include "fuse/errno_table.h"
+#include "fuse/file_locks.h"
 #include "fuse/hooks.h"
 #include "fuse/mount_client.h"
 #include "fuse/mount_point.h"
@@ -242,4 +244,38 @@ TEST_CASE("polls become rare where they find nothing, and go on between bursts")
   CHECK(polls_in(1000, 10) == 1000);
   CHECK(polls_in(100 * PollBackoff::kSkipsMax, 1) < 110);
   CHECK(polls_in(1000, 10) > 1000 - 3 * PollBackoff::kSkipsMax);
+}
+
+// The kernel's table of locks comes in pieces, by their numbers in a list that changes meanwhile.
+TEST_CASE("a lock is found while other locks of the machine come and go") {
+  TempDir directory;
+  const Descriptor held(open((directory.path() + "/held").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+  const Descriptor other(open((directory.path() + "/other").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+  const auto set_lock = [](const Descriptor& file, short type, off_t first, off_t bytes) {
+    struct flock lock = {.l_type = type, .l_whence = SEEK_SET, .l_start = first, .l_len = bytes, .l_pid = 0};
+    return fcntl(file.get(), F_SETLK, &lock) == 0;
+  };
+  // Apart, so that they stay entries of their own.
+  constexpr size_t kLocks = 100;
+  for (size_t i = 0; i < kLocks; ++i) REQUIRE(set_lock(held, F_RDLCK, static_cast<off_t>(2 * i), 1));
+  std::atomic<bool> done{false};
+  std::thread changer([&] {
+    while (!done) {
+      for (off_t i = 0; i < 20; ++i) set_lock(other, F_WRLCK, 2 * i, 1);
+      set_lock(other, F_UNLCK, 0, 0);
+    }
+  });
+  struct stat info = {};
+  CHECK(fstat(held.get(), &info) == 0);
+  size_t wrong = 0;
+  for (int i = 0; i < 40; ++i) {
+    std::set<uint64_t> found;
+    for (const FileLock& lock : file_locks(info.st_dev, info.st_ino).value_or(std::vector<FileLock>())) {
+      if (lock.process == getpid() && !lock.exclusive) found.insert(lock.first);
+    }
+    if (found.size() != kLocks) ++wrong;
+  }
+  done = true;
+  changer.join();
+  CHECK(wrong == 0);
 }
