@@ -178,7 +178,9 @@ bool NodeTable::remove_open(uint64_t id) {
   auto it = nodes_.find(id);
   if (it == nodes_.end() || it->second.opens == 0) return false;
   Entry& entry = it->second;
+  closed_.notify_all();
   if (--entry.opens == 0) {
+    entry.stays_open = false;
     last = std::move(entry.file);
     names_[entry.node.name->text].open.erase(id);
     const bool were_dropped = std::exchange(entry.pages_dropped, false);

@@ -14,6 +14,7 @@
 
 #include <sys/stat.h>
 
+#include <chrono>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -33,6 +34,11 @@
 namespace litefs {
 
 inline constexpr uint64_t kRootNode = 1;
+
+// The kernel tells of a close after the application has gone on, and another thread may serve its next request first.
+// So who finds a file open, and would decide otherwise if it were not, waits as long. Short, as the kernel may have the
+// directory locked meanwhile.
+inline constexpr std::chrono::milliseconds kCloseMax{500};
 
 // How the kernel reads and writes an open file (fuse/DESIGN.md section 2). One inode has one mode at a
 // time.
@@ -135,6 +141,10 @@ class NodeTable {
     bool keep_cache = false;
   };
   std::optional<LocalOpen> add_local_open(uint64_t id, std::shared_ptr<const BackingFile> file);
+  // Waits up to kCloseMax until no more than `opens` files are open on an ordinary file's node; with no name's mutex
+  // held. After a wait in vain nobody waits until the node's last close.
+  enum class Closes { kDone, kMissing, kMissedBefore };
+  Closes wait_for_closes(uint64_t id, uint64_t opens);
   // The ordinary file has become its name's database; `begun`: by SQLite. How many files are open on it.
   uint64_t become_database(uint64_t id, const std::shared_ptr<NameState>& name, bool begun) REQUIRES(name->mutex);
 
@@ -169,6 +179,7 @@ class NodeTable {
     bool unlinked = false;
     bool pages_doubtful = false;  // the kernel may have cached ones from before the file was written without it
     bool pages_dropped = false;   // by an open since they became so
+    bool stays_open = false;      // a wait for its closes was in vain
   };
   struct Name {
     std::weak_ptr<NameState> state;
@@ -186,6 +197,7 @@ class NodeTable {
   void give_name(uint64_t id, const std::string& name) REQUIRES(mutex_);
 
   Mutex mutex_;
+  CondVar closed_;  // a file, of any node
   uint64_t next_id_ GUARDED_BY(mutex_) = kRootNode + 1;
   std::unordered_map<uint64_t, Entry> nodes_ GUARDED_BY(mutex_);
   std::unordered_map<std::string, Name> names_ GUARDED_BY(mutex_);

@@ -163,6 +163,9 @@ class Operations {
   static bool writes_past_sqlite(const BackingFile& file, const FileName& name, int flags);
   int before_local_write(const NodeView& view, ByteView data, off_t offset);
   int become_database(const std::shared_ptr<NameState>& name, uint64_t id, bool copied);
+  bool may_become_database(const std::string& path);
+  // Before an open of an ordinary file that is a whole database, and that its writer has not closed as far as is known.
+  void wait_for_writer(const NodeView& view);
   // Whether a closed ordinary file was a database's, and is one now.
   bool take_if_database(const std::string& path, uint64_t id);
 

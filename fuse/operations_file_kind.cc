@@ -91,7 +91,9 @@ int Operations::before_local_write(const NodeView& view, ByteView data, off_t of
   if (info.st_size != 0) return 0;
   const FileKind kind = name->file.kind;
   if (kind == FileKind::kDatabase) {
-    return DatabaseHeader::parse(data).ok() ? become_database(name, view.node.id, true) : 0;
+    if (!DatabaseHeader::parse(data).ok()) return 0;
+    parts_.nodes.wait_for_closes(view.node.id, 1);  // a copy is refused where others have the file open
+    return become_database(name, view.node.id, true);
   }
   // What it holds would be lost to the database, which SQLite will look for under another one's name.
   Result<std::optional<WalHeader>> wal = WalHeader::parse(data);
@@ -135,9 +137,22 @@ int Operations::become_database(const std::shared_ptr<NameState>& name, uint64_t
   return 0;
 }
 
+bool Operations::may_become_database(const std::string& path) {
+  return FileName::parse(path).kind == FileKind::kDatabase && !is_dotted(path) && parts_.hooks.takes_databases();
+}
+
+// A connection that opened it now would keep it an ordinary file for as long as it lives, and nothing that it commits
+// would be replicated until then.
+void Operations::wait_for_writer(const NodeView& view) {
+  const std::string& path = view.node.name->text;
+  if (!view.file || view.unlinked || !may_become_database(path) || !holds_database(view.file->fd())) return;
+  if (parts_.nodes.wait_for_closes(view.node.id, 0) != NodeTable::Closes::kMissing) return;
+  parts_.log.warning("a database stays on this node alone until all have closed it: it was open when it came to be one")
+      .kv("file", path);
+}
+
 bool Operations::take_if_database(const std::string& path, uint64_t id) {
-  const FileName file = FileName::parse(path);
-  if (file.kind != FileKind::kDatabase || is_dotted(path) || !parts_.hooks.takes_databases()) return false;
+  if (!may_become_database(path)) return false;
   std::optional<NodeView> view = parts_.nodes.find(id);
   if (!view || !view->node.is_local || view->file) return false;
   std::shared_ptr<NameState> name = parts_.nodes.name(path);

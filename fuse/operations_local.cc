@@ -201,8 +201,10 @@ void Operations::create_local(const OpenRequest& open) {
 }
 
 void Operations::open_local(Request request, const NodeView& view, int flags) {
+  wait_for_writer(view);
+  const std::optional<NodeView> now = parts_.nodes.find(view.node.id);
   OpenReply reply = {};
-  if (int error = open_local_node(view, flags, &reply)) {
+  if (int error = now && now->node.is_local ? open_local_node(*now, flags, &reply) : ESTALE) {
     fuse_reply_err(request, error);
   } else if (!send_reply(request, reply)) {
     parts_.nodes.doubt_pages(view.node.id);

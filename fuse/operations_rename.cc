@@ -12,10 +12,6 @@ namespace litefs {
 
 namespace {
 
-// The kernel tells of a close a moment after it, and `mv` often follows at once. Short, as the
-// kernel has the directory locked meanwhile.
-constexpr std::chrono::milliseconds kCloseMax{500};
-
 bool wait_closed(NameState& name) REQUIRES(name.mutex) {
   Deadline deadline = deadline_in(kCloseMax);
   while (name.open_files != 0) {

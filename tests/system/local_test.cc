@@ -177,6 +177,49 @@ TEST_CASE("a backup takes the place of a removed database that is still open, be
   }
 }
 
+// The node hears of a close after the application has gone on. Here a child keeps the file for as long.
+TEST_CASE("a database that is closed, renamed and opened at once is replicated, or the log says that it is not") {
+  Cluster cluster(with_local_files(2));
+  cluster.start_primary();
+  cluster.start_replica(1);
+  const std::string made = cluster.scratch("made.db");
+  run_command({"/usr/bin/env", "sqlite3", made, "CREATE TABLE t(v)"});
+  const std::string kSaid = "stays on this node alone until";
+  SpawnOptions options;
+  options.argv = {"/bin/sh", "-ec",
+                  "cd " + cluster.node(0).mount() + "; exec 3> .next; cat " + made +
+                      " >&3; mv .next a.db; echo renamed; read line; sleep 0.1"};
+  const std::unique_ptr<Process> writer = Process::spawn(options);
+  REQUIRE(writer->read_line() == "renamed");
+  bool is_kept_open = false;
+  SUBCASE("its writer's close comes late") { writer->write_line("close"); }
+  SUBCASE("its writer keeps it open") { is_kept_open = true; }
+  App app = cluster.open(0, "a.db");
+  app.sql("INSERT INTO t VALUES(1)");
+  const bool is_replicated = cluster.status(0).find("a.db") != nullptr;
+  CHECK(is_replicated != cluster.log_contains(0, kSaid));
+  if (is_kept_open) {
+    CHECK_FALSE(is_replicated);
+    writer->write_line("close");
+  }
+  writer->join();
+  app.close();
+  cluster.check_same("a.db");
+}
+
+TEST_CASE("a database that is copied over an ordinary file waits for the close of the last writer") {
+  Cluster cluster(with_local_files(1));
+  cluster.start_primary();
+  const std::string made = cluster.scratch("made.db");
+  run_command({"/usr/bin/env", "sqlite3", made, "CREATE TABLE t(v)"});
+  const auto begun = std::chrono::steady_clock::now();
+  const std::string said = run(cluster.node(0), "exec 3> over.db; sleep 0.1 >&- & exec 3>&-; cp " + made +
+                                                    " over.db 2>&1 || true; wait");
+  // A machine that is too slow for the mount's patience refuses it.
+  CHECK((said.empty() || std::chrono::steady_clock::now() - begun >= Millis(500)));
+  if (said.empty()) cluster.check_same("over.db");
+}
+
 TEST_CASE("a local file with the name of a database's wal-index is not taken for it") {
   Cluster cluster(with_local_files(2));
   cluster.start_primary();
