@@ -77,7 +77,6 @@ void WalTail::forget() {
   holds_commit_ = false;
   ahead_.clear();
   map_ = WalMap();
-  buffer_ = Bytes();
   map_valid_ = true;
   header_ = WalHeader();
 }
@@ -171,7 +170,7 @@ Result<WalTail::Outcome> WalTail::drain(const Deliver& deliver, const DrainOptio
 }
 
 Result<WalTail::Outcome> WalTail::deliver_published(const TailDecision& decision, const Deliver& deliver) {
-  Frames frames(*wal_, header_, buffer_);
+  Frames frames(*wal_, header_, decision.to_frame - decision.from.frame);
   WalChecksum running = decision.from.checksum;
   uint32_t first = decision.from.frame + 1;  // of the transaction being read
   std::vector<Transaction::Page> pages;

@@ -181,7 +181,6 @@ class WalTail {
   WalMap map_;              // delivered pages of the anchor's generation
   bool map_valid_ = false;  // false: build it from the WAL when first needed
   FramesAhead ahead_;       // of this drain, or since it
-  Bytes buffer_;
   ChainTrust trust_;
   bool holds_commit_ = false;
   int64_t chain_not_before_ns_ = 0;  // impatient drains leave a long unfinished chain alone until then

@@ -40,7 +40,7 @@ Result<WalTail::Outcome> WalTail::deliver_chain(const WalAnchor& from, const Del
   size_t n = TRY(wal_->read_at(header_.frame_offset(from.frame + 1), header));
   if (n != sizeof header || load_salts(header + 8) != header_.salts) return Outcome::kIdle;
 
-  Frames frames(*wal_, header_, buffer_);
+  Frames frames(*wal_, header_, std::nullopt);
   WalChecksum running = from.checksum;
   uint32_t first = from.frame + 1;  // of the transaction being read
   std::vector<Transaction::Page> pages;

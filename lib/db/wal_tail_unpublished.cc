@@ -35,7 +35,7 @@ Status WalTail::peek(const WalAnchor& end, const Deliver& deliver) {
   if (is_new) forget_frames();
   const uint32_t first = is_new ? 1 : anchor_.frame + 1;
   if (first > end.frame) return {};  // the chain of checksums has delivered it
-  Frames frames(*wal_, *header, buffer_);
+  Frames frames(*wal_, *header, end.frame - first + 1);
   std::vector<Transaction::Page> pages;
   Pgno size_after = 0;
   for (uint32_t at = first; at <= end.frame; ++at) {
