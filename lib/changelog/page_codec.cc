@@ -2,6 +2,10 @@
 
 #include <xxhash.h>
 #include <zstd.h>
+#ifdef LITEFS_HAS_XXH_DISPATCH
+#define XXH_DISPATCH_DISABLE_REPLACE
+#include <xxh_x86dispatch.h>
+#endif
 
 #include <algorithm>
 #include <bit>
@@ -131,7 +135,14 @@ PageCodec::PageCodec() = default;
 PageCodec::~PageCodec() = default;
 void PageCodec::release() { contexts_.reset(); }
 
-Checksum page_hash(Pgno pgno, ByteView page) { return Checksum{XXH3_64bits_withSeed(page.data(), page.size(), pgno)}; }
+Checksum page_hash(Pgno pgno, ByteView page) {
+#ifdef LITEFS_HAS_XXH_DISPATCH
+  // The same value, in a third of the time where there is AVX2.
+  return Checksum{XXH3_64bits_withSeed_dispatch(page.data(), page.size(), pgno)};
+#else
+  return Checksum{XXH3_64bits_withSeed(page.data(), page.size(), pgno)};
+#endif
+}
 
 PageEncoding PageCodec::encode(ByteView page, ByteView previous, Bytes& out) {
   CHECK(std::has_single_bit(page.size()));
