@@ -39,16 +39,14 @@ Status PastPositions::drop_older_half(uint64_t entries) {
   constexpr uint64_t kKept = kPastEntriesMax / 2, kPieceEntries = 4096;
   static_assert(kKept % kPieceEntries == 0);
   const std::unique_ptr<File> file = TRY(files_.open(path_, OpenMode::kReadOnly));
-  const std::unique_ptr<File> next = TRY(files_.open(path_ + ".new", OpenMode::kCreate));
-  TRY(next->truncate(0));
-  Bytes piece(kPieceEntries * kEntryBytes);
-  for (uint64_t done = 0; done < kKept; done += kPieceEntries) {
-    TRY(file->read_exactly((entries - kKept + done) * kEntryBytes, piece));
-    TRY(next->write_at(done * kEntryBytes, piece));
-  }
-  TRY(next->sync());
-  TRY(files_.rename(next->path(), path_));
-  return files_.sync_directory(directory_of(path_));
+  return files_.replace_atomically(path_, [&](File& next) -> Status {
+    Bytes piece(kPieceEntries * kEntryBytes);
+    for (uint64_t done = 0; done < kKept; done += kPieceEntries) {
+      TRY(file->read_exactly((entries - kKept + done) * kEntryBytes, piece));
+      TRY(next.write_at(done * kEntryBytes, piece));
+    }
+    return {};
+  });
 }
 
 Result<bool> PastPositions::has(const Position& position) {

@@ -8,6 +8,7 @@
 
 #include <sys/types.h>
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -124,6 +125,8 @@ class FileSystem {
   Result<Bytes> read_all(const std::string& path, size_t bytes_max);
   // Writes beside, syncs, renames into place, syncs the directory: after a crash it is the old or the new.
   Status write_atomically(const std::string& path, ByteView data);
+  // Replaces a file as write_atomically() does, by what `write` puts into an empty one.
+  Status replace_atomically(const std::string& path, const std::function<Status(File&)>& write);
 };
 
 // Writes all of `from` into `to`, which is empty. kIo: it became shorter meanwhile.

@@ -396,11 +396,15 @@ Result<Bytes> FileSystem::read_all(const std::string& path, size_t bytes_max) {
 }
 
 Status FileSystem::write_atomically(const std::string& path, ByteView data) {
+  return replace_atomically(path, [&](File& file) { return file.write_at(0, data); });
+}
+
+Status FileSystem::replace_atomically(const std::string& path, const std::function<Status(File&)>& write) {
   std::string beside = path + ".new";
   {
     std::unique_ptr<File> file = TRY(open(beside, OpenMode::kCreate));
     TRY(file->truncate(0));
-    TRY(file->write_at(0, data));
+    TRY(write(*file));
     TRY(file->sync());
   }
   TRY(rename(beside, path));
