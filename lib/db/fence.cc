@@ -43,7 +43,8 @@ Status Fence::check_users() {
       env_.log.warning("cannot tell whether old processes still write this database").error(free.error());
       continue;
     }
-    return held_by(left_over(), free.error().message());
+    // The kernel closes the files of a killed node's mount some time after its end.
+    return held_by(left_over(), free.error().message() + ", or had until it was killed a moment ago");
   }
   const std::vector<ProcessName> holders = left_over();
   return holders.empty() ? Status() : held_by(holders, "");

@@ -13,6 +13,8 @@ namespace {
 constexpr size_t kWorkers = 3;
 constexpr std::chrono::milliseconds kTakePause{20};
 constexpr int64_t kDeadMountFilesMaxNs = 1'000'000'000;
+// In the log of a start. After a kill all databases that were open may wait for a moment.
+constexpr size_t kWaitingNamedMax = 10;
 // How long a primary that stops sends to replicas what they do not have yet.
 constexpr std::chrono::milliseconds kSendRestMax{2000};
 constexpr std::chrono::milliseconds kSendRestPause{5};
@@ -235,6 +237,7 @@ Status Node::open_databases(bool live) {
   share_out(options_.fuse_dir.empty() || live ? 0 : all.size(), [&](size_t i) {
     if (all[i]->fence(!is_primary()).ok()) all[i]->start_at_rest(databases_.epoch());
   });
+  size_t waiting = 0;
   for (const std::shared_ptr<Database>& database : all) {
     Status started = database->is_resting() ? Status() : start_database(*database);
     if (started.ok()) {
@@ -244,12 +247,16 @@ Status Node::open_databases(bool live) {
     }
     if (started.error().code() == ErrorCode::kNotFound && housekeeper_->was_removed(*database)) continue;
     if (started.error().code() == ErrorCode::kBusy) {
+      if (++waiting > kWaitingNamedMax) continue;
       env_.log.warning("database waits for the processes that have it open")
           .kv("database", database->name())
           .error(started.error());
     } else if (database->info().state != DatabaseState::kStopped) {
       database->stop_for(started.error());
     }
+  }
+  if (waiting > kWaitingNamedMax) {
+    env_.log.warning("more databases wait so; 'litefs status' names them").kv("databases", waiting - kWaitingNamedMax);
   }
   housekeeper_->remember_directory();
   roles_->look_for_lost_transactions();
