@@ -98,6 +98,7 @@ int LocalFiles::stat(const std::string& path, struct stat* info) const {
   struct stat of_databases;
   const int error = stat_in(files_.get(), path, info);
   const bool shared = stat_in(databases_, path, &of_databases) == 0;
+  if (shared && S_ISREG(of_databases.st_mode)) return ENOENT;  // a database has come from the primary just now
   if (error && !shared) return error;
   if (error || (shared && !S_ISDIR(info->st_mode))) *info = of_databases;
   if (!S_ISDIR(info->st_mode)) return 0;
