@@ -229,6 +229,12 @@ bool CopiesIn::has(const std::string& database) {
   return copies_.contains(database);
 }
 
+bool CopiesIn::is_pending(const std::string& database) {
+  MutexLock lock(mutex_);
+  const auto open = open_.find(database);
+  return copies_.contains(database) || (open != open_.end() && open->second.former);
+}
+
 bool CopiesIn::one_closed(const std::string& name, const MountHooks::HowOpened& was, std::shared_ptr<void>* kept_out) {
   End how;
   bool copied = false, ends_turn = false;

@@ -49,6 +49,8 @@ class CopiesIn {
   void unlinked(const std::string& database);
   // A file of this name is being copied in: its changes are asked of the copy alone.
   bool has(const std::string& database);
+  // A copy has begun, or a database was emptied for one.
+  bool is_pending(const std::string& database);
   // How often the database's file is open, but for the node's own opens.
   size_t count_open(const std::string& database);
   // Whether any database's is.
@@ -65,7 +67,6 @@ class CopiesIn {
   // The thread by which SQLite writes a database's first transaction, or another program a copy, as far as it is known;
   // 0: it is not.
   uint32_t writer(const std::string& database);
-  bool is_writer(const std::string& database, uint32_t thread) { return writer(database) == thread; }
   void note_writer(const std::string& database, uint32_t thread);
   void forget_writer(const std::string& database) { note_writer(database, 0); }
   // kUnsupported: what is written is no database.

@@ -34,6 +34,7 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   void not_opened(const Opening& opening) override;
   void opened(const FileName& file, const HowOpened& how) override;
   Status before_close(const FileName& file, uint32_t pid) override;
+  bool is_being_copied(const FileName& file) override { return copies_.is_pending(file.database); }
   void one_closed(const FileName& file, const HowOpened& how) override;
   void closed(const FileName& file) override;
   Status before_write(const FileName& file, uint64_t offset_bytes, ByteView data) override;
@@ -116,7 +117,7 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   Mutex mutex_;
   bool takes_opens_ GUARDED_BY(mutex_) = false;
   std::vector<std::function<void()>> early_opens_ GUARDED_BY(mutex_);
-  std::map<std::string, Opens> waiting_ GUARDED_BY(mutex_);  // by database
+  std::map<std::string, Opens> waiting_ GUARDED_BY(mutex_);      // by database
   std::map<std::string, Deadline> refusals_ GUARDED_BY(mutex_);  // when each was last
 };
 

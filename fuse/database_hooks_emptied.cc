@@ -45,7 +45,7 @@ Status DatabaseHooks::may_write(const FileName& file, const Writer& writer) {
     return refused(file, begin_copy_over(*database));
   }
   Mount* mount = mount_;
-  if (!mount || database->exists() || copies_.is_writer(name, writer.pid)) return {};
+  if (!mount || database->exists() || copies_.writer(name) == writer.pid) return {};
   const pid_t asking = process_of(static_cast<pid_t>(writer.pid));
   const pid_t process = mount->writer_of(name, asking);
   if (process == 0) return {};

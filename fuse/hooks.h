@@ -58,6 +58,8 @@ class MountHooks {
   // An application closes a descriptor of a database's file that can only write; it may have others of the same open
   // file. An error is what close() answers. `pid` as in Opening.
   virtual Status before_close(const FileName&, uint32_t /*pid*/) { return {}; }
+  // Whether a close of this database's file may end a copy, and so change what the file is or holds.
+  virtual bool is_being_copied(const FileName&) { return false; }
   // One was closed, while others of this name are open.
   virtual void one_closed(const FileName&, const HowOpened&) {}
   // The last open file of this name was closed; those that were unlinked under this name count too, but

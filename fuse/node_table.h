@@ -89,6 +89,9 @@ struct NameState {
   // Over all nodes that have or had this name; of databases only the one that has it.
   uint64_t open_files GUARDED_BY(mutex) = 0;
   CondVar closed;  // open_files has become 0
+  // How often the file of a database's name has become another thing without a request that asked for it: a copy has
+  // ended, or an ordinary file has become a database. See Operations::until_settled().
+  uint64_t remakes GUARDED_BY(mutex) = 0;
   // Of a -shm: for each file that an application has open, the thread that opened it.
   std::multiset<pid_t> openers GUARDED_BY(mutex);
   CommitFrameWatch commit_frames;  // of a -wal, whose writes the kernel sends one at a time
@@ -142,9 +145,10 @@ class NodeTable {
   };
   std::optional<LocalOpen> add_local_open(uint64_t id, std::shared_ptr<const BackingFile> file);
   // Waits up to kCloseMax until no more than `opens` files are open on an ordinary file's node; with no name's mutex
-  // held. After a wait in vain nobody waits until the node's last close.
-  enum class Closes { kDone, kMissing, kMissedBefore };
-  Closes wait_for_closes(uint64_t id, uint64_t opens);
+  // held. False: more are open.
+  bool wait_for_closes(uint64_t id, uint64_t opens);
+  // Ends such waits until the node's last close. False: that was done before.
+  bool give_up_closes(uint64_t id);
   // The ordinary file has become its name's database; `begun`: by SQLite. How many files are open on it.
   uint64_t become_database(uint64_t id, const std::shared_ptr<NameState>& name, bool begun) REQUIRES(name->mutex);
 
@@ -179,7 +183,7 @@ class NodeTable {
     bool unlinked = false;
     bool pages_doubtful = false;  // the kernel may have cached ones from before the file was written without it
     bool pages_dropped = false;   // by an open since they became so
-    bool stays_open = false;      // a wait for its closes was in vain
+    bool stays_open = false;      // give_up_closes()
   };
   struct Name {
     std::weak_ptr<NameState> state;

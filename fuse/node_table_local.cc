@@ -92,17 +92,20 @@ std::optional<NodeTable::LocalOpen> NodeTable::add_local_open(uint64_t id, std::
   return LocalOpen{entry.file, may_keep_pages(entry)};
 }
 
-NodeTable::Closes NodeTable::wait_for_closes(uint64_t id, uint64_t opens) {
+bool NodeTable::wait_for_closes(uint64_t id, uint64_t opens) {
   const auto deadline = std::chrono::steady_clock::now() + kCloseMax;
   MutexLock lock(mutex_);
   for (bool has_time = true;; has_time = closed_.wait_until(mutex_, deadline)) {
     const auto it = nodes_.find(id);
-    if (it == nodes_.end() || !it->second.node.is_local || it->second.opens <= opens) return Closes::kDone;
-    if (it->second.stays_open) return Closes::kMissedBefore;
-    if (has_time) continue;
-    it->second.stays_open = true;
-    return Closes::kMissing;
+    if (it == nodes_.end() || !it->second.node.is_local || it->second.opens <= opens) return true;
+    if (it->second.stays_open || !has_time) return false;
   }
+}
+
+bool NodeTable::give_up_closes(uint64_t id) {
+  MutexLock lock(mutex_);
+  const auto it = nodes_.find(id);
+  return it != nodes_.end() && it->second.opens != 0 && !std::exchange(it->second.stays_open, true);
 }
 
 uint64_t NodeTable::become_database(uint64_t id, const std::shared_ptr<NameState>& name, bool begun) {

@@ -172,7 +172,7 @@ void Operations::lookup(Request request, uint64_t parent, const std::string& ent
       timeout_s = 0;
       break;
     case NameClass::kPlain:
-      if (is_local(name)) return look_up_local(request, name);
+      if (is_local(name) && look_up_local(request, name)) return;
       break;
   }
   struct stat info;
@@ -190,6 +190,8 @@ void Operations::lookup(Request request, uint64_t parent, const std::string& ent
     }
   }
   if (error == ENOENT) {
+    // A copy that was not whole has just become an ordinary file.
+    if (timeout_s != 0 && is_local(name) && look_up_local(request, name)) return;
     return reply_no_entry(request, parts_.hooks.made_behind_mount(FileName::parse(name)) ? 0 : timeout_s);
   }
   fuse_reply_err(request, error);
@@ -232,7 +234,30 @@ int Operations::change_root(const struct stat& wanted, int which) {
   return 0;
 }
 
-int Operations::change_attributes(const NodeView& view, const struct stat& wanted, int which, uint32_t pid) {
+int Operations::until_settled(NameState& name, const std::function<int(uint64_t remakes)>& attempt) {
+  constexpr int kAttemptsMax = 10;
+  if (name.file.kind != FileKind::kDatabase) return attempt(0);
+  const auto remakes_now = [&] {
+    MutexLock lock(name.mutex);
+    return name.remakes;
+  };
+  for (int i = 0; i < kAttemptsMax; ++i) {
+    const uint64_t remakes = remakes_now();
+    const int error = attempt(remakes);
+    if (error == 0 || remakes_now() == remakes) return error;
+  }
+  return EBUSY;
+}
+
+int Operations::resize(NameState& name, uint64_t remakes, int fd, off_t size_bytes) {
+  if (name.file.kind != FileKind::kDatabase) return ftruncate(fd, size_bytes) == 0 ? 0 : errno;
+  MutexLock lock(name.mutex);
+  if (name.remakes != remakes) return EBUSY;
+  return ftruncate(fd, size_bytes) == 0 ? 0 : errno;
+}
+
+int Operations::change_attributes(const NodeView& view, const struct stat& wanted, int which, uint32_t pid,
+                                  uint64_t remakes) {
   Descriptor opened;
   int fd = view.file ? view.file->fd() : -1;
   if (fd < 0) {
@@ -258,7 +283,7 @@ int Operations::change_attributes(const NodeView& view, const struct stat& wante
       allowed = parts_.hooks.before_resize(view.node.name->file, static_cast<uint64_t>(wanted.st_size));
     }
     if (!allowed) return errno_of(allowed.error());
-    if (ftruncate(fd, wanted.st_size) != 0) return errno;
+    if (int error = resize(*view.node.name, remakes, fd, wanted.st_size)) return error;
     if (!is_void) parts_.hooks.after_resize(view.node.name->file, static_cast<uint64_t>(wanted.st_size));
   }
   const int error = set_attributes(fd, wanted, which);
@@ -278,10 +303,18 @@ void Operations::setattr(Request request, uint64_t id, const struct stat& wanted
     error = (which & kSetsPermissions) && !(which & FUSE_SET_ATTR_SIZE) ? 0 : EACCES;
     // Nor shall an open with O_TRUNC of what is empty.
     if (parts_.hooks.is_lock_file(view->node.name->text) && wanted.st_size == 0) error = 0;
-  } else if (view->node.is_local || (view->node.is_directory && parts_.local)) {
-    error = change_local(*view, wanted, which);
   } else {
-    error = change_attributes(*view, wanted, which, static_cast<uint32_t>(fuse_req_ctx(request)->pid));
+    const std::shared_ptr<NameState> name = view->node.name;
+    const auto change = [&](uint64_t remakes) {
+      view = parts_.nodes.find(id);
+      if (!view) return ESTALE;
+      view->node.name = name;  // whose count that is: an ordinary file may have several
+      const bool is_ordinary = view->node.is_local || (view->node.is_directory && parts_.local);
+      const auto pid = static_cast<uint32_t>(fuse_req_ctx(request)->pid);
+      return is_ordinary ? change_local(*view, wanted, which, remakes)
+                         : change_attributes(*view, wanted, which, pid, remakes);
+    };
+    error = which & FUSE_SET_ATTR_SIZE ? until_settled(*name, change) : change(0);
   }
   struct stat info;
   if (!error) error = view ? attributes(*view, &info) : root_attributes(&info);
@@ -293,55 +326,46 @@ void Operations::setattr(Request request, uint64_t id, const struct stat& wanted
 }
 
 void Operations::unlink(Request request, uint64_t parent, const std::string& entry) {
-  struct stat info;
-  std::string name;
-  int error = path_of(parent, entry, &name);
-  if (!error) {
-    switch (classify(name)) {
-      case NameClass::kVirtual: error = EACCES; break;
-      case NameClass::kPlain:
-        if (is_local(name)) {
-          fuse_reply_err(request, unlink_local(name));
-          return;
-        }
-        error = stat_file(name, &info);
-        break;
-      case NameClass::kHidden: error = ENOENT; break;
-    }
-  }
-  if (error) {
-    fuse_reply_err(request, error);
-    return;
-  }
-  std::shared_ptr<NameState> state = parts_.nodes.name(name);
-  // Where no database has the name, what is left of the last one may go.
-  if (is_former_user(request, state->file, true) && stat_file(state->file.database, &info) == 0) {
-    fuse_reply_err(request, ENOENT);
-    return;
-  }
-  if (is_needed_by_others(request, state->file)) {
-    parts_.log.warning("a file that SQLite still needs was not removed").kv("file", name);
-    fuse_reply_err(request, EBUSY);
-    return;
-  }
-  Status allowed = parts_.hooks.before_unlink(state->file);
-  if (!allowed) {
-    fuse_reply_err(request, errno_of(allowed.error()));
-    return;
-  }
+  std::string path;
+  int error = path_of(parent, entry, &path);
   // Until the answer, up to which the directory is locked.
-  const OwnedDescriptor blocks = hold_blocks(parts_.directory, name);
+  std::optional<OwnedDescriptor> blocks;
+  if (!error) {
+    const std::shared_ptr<NameState> name = parts_.nodes.name(path);
+    error = until_settled(*name, [&](uint64_t remakes) { return unlink_name(request, *name, remakes, &blocks); });
+  }
+  fuse_reply_err(request, error);
+}
+
+int Operations::unlink_name(Request request, NameState& name, uint64_t remakes,
+                            std::optional<OwnedDescriptor>* blocks) {
+  switch (classify(name.text)) {
+    case NameClass::kVirtual: return EACCES;
+    case NameClass::kHidden: return ENOENT;
+    case NameClass::kPlain: break;
+  }
+  if (is_local(name.text)) return unlink_local(name.text);
+  struct stat info;
+  if (int error = stat_file(name.text, &info)) return error;
+  // Where no database has the name, what is left of the last one may go.
+  if (is_former_user(request, name.file, true) && stat_file(name.file.database, &info) == 0) return ENOENT;
+  if (is_needed_by_others(request, name.file)) {
+    parts_.log.warning("a file that SQLite still needs was not removed").kv("file", name.text);
+    return EBUSY;
+  }
+  const Status allowed = parts_.hooks.before_unlink(name.file);
+  if (!allowed) return errno_of(allowed.error());
+  blocks->emplace(hold_blocks(parts_.directory, name.text));
   {
     // No OPEN of the old node may find the real file of a new one under this name.
-    MutexLock lock(state->mutex);
-    if (unlinkat(parts_.directory, name.c_str(), 0) != 0) {
-      error = errno;
-    } else {
-      parts_.nodes.unlink(*state);
-    }
+    MutexLock lock(name.mutex);
+    // Else a copy that has become a database since before_unlink() would stay one on the replicas.
+    if (name.remakes != remakes) return EBUSY;
+    if (unlinkat(parts_.directory, name.text.c_str(), 0) != 0) return errno;
+    parts_.nodes.unlink(name);
   }
-  if (!error) parts_.hooks.after_unlink(state->file);
-  fuse_reply_err(request, error);
+  parts_.hooks.after_unlink(name.file);
+  return 0;
 }
 
 void Operations::statfs(Request request) {

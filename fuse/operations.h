@@ -47,6 +47,7 @@
 
 #include "base/log.h"
 #include "base/mutex.h"
+#include "env/owned_descriptor.h"
 #include "fuse/device.h"
 #include "fuse/hooks.h"
 #include "fuse/local_files.h"
@@ -63,6 +64,8 @@ struct CreateReply;
 struct OpenReply;
 
 inline constexpr size_t kListingsMax = 1024;
+// The handle of a file that was an ordinary one when it was opened. (operations_open.cc has the others.)
+inline constexpr uint64_t kLocalHandle = uint64_t{1} << 62;
 
 // It has over 30 functions, as each request of FUSE has its own.
 class Operations {
@@ -104,6 +107,13 @@ class Operations {
   void getattr(Request request, uint64_t id);
   void setattr(Request request, uint64_t id, const struct stat& wanted, int which);
   void unlink(Request request, uint64_t parent, const std::string& name);
+  int unlink_name(Request request, NameState& name, uint64_t remakes, std::optional<OwnedDescriptor>* blocks);
+  // A close is served beside the requests that follow it, and may remake the file that they are about
+  // (NameState::remakes). `attempt` gets that count, and answers an errno. Before it changes the file it compares the
+  // count under the name's mutex, and fails where that differs. What has failed beside a remaking is tried again.
+  int until_settled(NameState& name, const std::function<int(uint64_t remakes)>& attempt);
+  // ftruncate() for such an attempt; an errno.
+  int resize(NameState& name, uint64_t remakes, int fd, off_t size_bytes);
   struct RenameRequest {
     uint64_t parent = 0;
     std::string name;
@@ -128,7 +138,7 @@ class Operations {
   void flush(Request request, uint64_t id);
   void release(Request request, uint64_t id, int flags, uint64_t handle);
   void read(Request request, uint64_t id, size_t size, off_t offset);
-  void write(Request request, uint64_t id, ByteView data, off_t offset, int flags);
+  void write(Request request, uint64_t id, ByteView data, off_t offset, const fuse_file_info& info);
   void fsync(Request request, uint64_t id, bool data_only);
 
   // operations_local.cc: ordinary files, and what a file is
@@ -138,7 +148,8 @@ class Operations {
   void readlink(Request request, uint64_t id);
   void fallocate(Request request, uint64_t id, int mode, off_t offset, off_t size);
   bool is_local(const std::string& path) const { return parts_.local && !parts_.local->is_database(path); }
-  void look_up_local(Request request, const std::string& path);
+  // False: the request is not answered, as the file has just become a database.
+  bool look_up_local(Request request, const std::string& path);
   double local_entry_timeout_s(const std::string& path);
   using MakeLocal =
       std::function<int(const std::string& path, const LocalFiles::Creation& creation, struct stat* info)>;
@@ -147,10 +158,11 @@ class Operations {
   int begins_local(const std::string& path, int flags, bool* local);
   void create_local(const OpenRequest& open);
   void open_local(Request request, const NodeView& view, int flags);
+  void finish_local_open(Request request, uint64_t id, int flags);
   int open_local_node(const NodeView& view, int flags, OpenReply* reply);
   void close_local(const NodeView& view, int flags);
   int local_attributes(const NodeView& view, struct stat* info);
-  int change_local(const NodeView& view, const struct stat& wanted, int which);
+  int change_local(const NodeView& view, const struct stat& wanted, int which, uint64_t remakes);
   int unlink_local(const std::string& path);
   int rename_local(const std::string& from, const std::string& to, unsigned flags);
   // A closed database gets a name that no database can have.
@@ -161,11 +173,14 @@ class Operations {
   static bool opens_as_sqlite(int flags);
   // Whether what this open writes must be seen though the database is passed through.
   static bool writes_past_sqlite(const BackingFile& file, const FileName& name, int flags);
-  int before_local_write(const NodeView& view, ByteView data, off_t offset);
-  int become_database(const std::shared_ptr<NameState>& name, uint64_t id, bool copied);
+  int before_local_write(Request request, const NodeView& view, ByteView data, off_t offset, int flags);
+  int become_database(const std::shared_ptr<NameState>& name, uint64_t id, bool copied) REQUIRES(name->mutex);
   bool may_become_database(const std::string& path);
-  // Before an open of an ordinary file that is a whole database, and that its writer has not closed as far as is known.
+  // Whether an ordinary file is a whole database that only its being open keeps from becoming one.
+  bool awaits_close(const NodeView& view);
+  // Waits for that close, up to kCloseMax.
   void wait_for_writer(const NodeView& view);
+  void warn_stays_local(const NodeView& view);
   // Whether a closed ordinary file was a database's, and is one now.
   bool take_if_database(const std::string& path, uint64_t id);
 
@@ -198,9 +213,11 @@ class Operations {
   double attribute_timeout_s(const FileNode& node);
   int root_attributes(struct stat* info);
   int change_root(const struct stat& wanted, int which);
-  int change_attributes(const NodeView& view, const struct stat& wanted, int which, uint32_t pid);
+  int change_attributes(const NodeView& view, const struct stat& wanted, int which, uint32_t pid, uint64_t remakes);
   int rename_file(const RenameRequest& rename);
-  int rename_closed(const MountHooks::Renaming& renaming, NameState& from, const std::shared_ptr<NameState>& to);
+  int rename_path(const std::string& old_path, const std::string& new_path, unsigned flags, uint64_t remakes);
+  int rename_closed(const MountHooks::Renaming& renaming, NameState& from, const std::shared_ptr<NameState>& to,
+                    uint64_t remakes);
   // With the database's mutex held; companions' mutexes come after it.
   int check_closed(NameState& database) REQUIRES(database.mutex);
   struct Listing {

@@ -5,13 +5,14 @@
 //   1. when its -journal or -wal is made while it is empty and open: SQLite begins its first transaction. Where there
 //      are such files already it is a database from the start;
 //   2. when what is first written begins as a database does: a program puts one in. Where that is not whole when it is
-//      closed, it is an ordinary file again (copies_in.h);
+//      closed, it is an ordinary file again (copies_in.h). SQLite without a journal is told by its locks, and refused;
 //   3. when it is closed, or is to be opened, or gets its name, and is a whole one: what came in pieces, was written
 //      over other content, or came with the renaming of a directory.
 // Where the hooks refuse that (a replica), the application gets the refusal. A file with a dot in front of its name, or
 // of a directory on its way, stays ordinary, SQLite's too.
 
 #include <fcntl.h>
+#include <fuse_lowlevel.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -20,6 +21,7 @@
 
 #include "env/file.h"
 #include "fuse/errno_table.h"
+#include "fuse/file_locks.h"
 #include "fuse/operations.h"
 #include "sqlite/header.h"
 #include "sqlite/journal.h"
@@ -76,25 +78,35 @@ int Operations::begins_local(const std::string& path, int flags, bool* local) {
     // SQLite asks for a companion of a database that has just been deleted, or another thread has just made it one.
     const bool orphan = opens_as_sqlite(flags) && parts_.local->stat(file.database, &info) != 0;
     *local = !orphan && is_local(path);
+    if (*local && view && opens_as_sqlite(flags) && may_become_database(file.database)) warn_stays_local(*view);
     return 0;
   }
-  const int error = become_database(parts_.nodes.name(file.database), id, false);
+  const std::shared_ptr<NameState> database = parts_.nodes.name(file.database);
+  MutexLock lock(database->mutex);
+  const int error = become_database(database, id, false);
   // errno_table.h says why.
   return error == EROFS && file.kind == FileKind::kJournal ? EACCES : error;
 }
 
-int Operations::before_local_write(const NodeView& view, ByteView data, off_t offset) {
+int Operations::before_local_write(Request request, const NodeView& view, ByteView data, off_t offset, int flags) {
   struct stat info;
   std::shared_ptr<NameState> name = view.node.name;
-  if (offset != 0 || view.unlinked || is_dotted(name->text)) return 0;
+  if ((offset != 0 && !opens_as_sqlite(flags)) || view.unlinked || is_dotted(name->text)) return 0;
   if (fstat(view.file->fd(), &info) != 0) return errno;
   if (info.st_size != 0) return 0;
   const FileKind kind = name->file.kind;
   if (kind == FileKind::kDatabase) {
-    if (!DatabaseHeader::parse(data).ok()) return 0;
-    parts_.nodes.wait_for_closes(view.node.id, 1);  // a copy is refused where others have the file open
+    // Without a journal SQLite may begin with any page. Its locks tell that it is SQLite.
+    const pid_t process = offset == 0 ? 0 : process_of(fuse_req_ctx(request)->pid);
+    const bool is_database = offset == 0 ? DatabaseHeader::parse(data).ok()
+                                         : process != 0 && writer_of(mounted_as_, view.node.id, process) == process;
+    if (!is_database) return 0;
+    // A copy is refused where others have the file open.
+    if (!opens_as_sqlite(flags)) parts_.nodes.wait_for_closes(view.node.id, 1);
+    MutexLock lock(name->mutex);
     return become_database(name, view.node.id, true);
   }
+  if (offset != 0) return 0;
   // What it holds would be lost to the database, which SQLite will look for under another one's name.
   Result<std::optional<WalHeader>> wal = WalHeader::parse(data);
   const bool of_sqlite =
@@ -107,7 +119,6 @@ int Operations::before_local_write(const NodeView& view, ByteView data, off_t of
 }
 
 int Operations::become_database(const std::shared_ptr<NameState>& name, uint64_t id, bool copied) {
-  MutexLock lock(name->mutex);
   std::optional<NodeView> view = parts_.nodes.find(id);
   if (!view || view->unlinked) return ESTALE;
   if (!view->node.is_local) return 0;  // by another thread
@@ -130,6 +141,7 @@ int Operations::become_database(const std::shared_ptr<NameState>& name, uint64_t
     parts_.hooks.not_opened(opening);
     return error;
   }
+  ++name->remakes;
   const uint64_t opens = parts_.nodes.become_database(id, name, !copied);
   name->open_files += opens;
   const bool passes = view->file && view->file->mode() == IoMode::kPassthrough;
@@ -141,21 +153,31 @@ bool Operations::may_become_database(const std::string& path) {
   return FileName::parse(path).kind == FileKind::kDatabase && !is_dotted(path) && parts_.hooks.takes_databases();
 }
 
+bool Operations::awaits_close(const NodeView& view) {
+  struct stat info;
+  return view.node.is_local && view.file && !view.unlinked && may_become_database(view.node.name->text) &&
+         holds_database(view.file->fd()) && fstat(view.file->fd(), &info) == 0 && info.st_nlink == 1;
+}
+
 // A connection that opened it now would keep it an ordinary file for as long as it lives, and nothing that it commits
 // would be replicated until then.
 void Operations::wait_for_writer(const NodeView& view) {
-  const std::string& path = view.node.name->text;
-  if (!view.file || view.unlinked || !may_become_database(path) || !holds_database(view.file->fd())) return;
-  if (parts_.nodes.wait_for_closes(view.node.id, 0) != NodeTable::Closes::kMissing) return;
-  parts_.log.warning("a database stays on this node alone until all have closed it: it was open when it came to be one")
-      .kv("file", path);
+  if (!parts_.nodes.wait_for_closes(view.node.id, 0)) warn_stays_local(view);
+}
+
+void Operations::warn_stays_local(const NodeView& view) {
+  if (!view.node.is_local || !parts_.nodes.give_up_closes(view.node.id)) return;
+  parts_.log.warning("a database stays on this node alone until all have closed it (or while it has hard links)")
+      .kv("file", view.node.name->text);
 }
 
 bool Operations::take_if_database(const std::string& path, uint64_t id) {
   if (!may_become_database(path)) return false;
+  // To the end: the last close and the next open both come here.
+  std::shared_ptr<NameState> name = parts_.nodes.name(path);
+  MutexLock lock(name->mutex);
   std::optional<NodeView> view = parts_.nodes.find(id);
   if (!view || !view->node.is_local || view->file) return false;
-  std::shared_ptr<NameState> name = parts_.nodes.name(path);
   Descriptor fd;
   struct stat about;
   if (parts_.local->open(path, O_RDONLY | O_NONBLOCK, &fd) != 0 || fstat(fd.get(), &about) != 0) return false;
@@ -177,7 +199,6 @@ bool Operations::take_if_database(const std::string& path, uint64_t id) {
   const ByteView beginning(reinterpret_cast<const uint8_t*>(kBeginning), sizeof kBeginning);
   Status noted = parts_.hooks.before_write(name->file, 0, beginning);
   if (!noted.ok()) parts_.log.error("a database is taken in at the next start").kv("file", path).error(noted.error());
-  MutexLock lock(name->mutex);
   if (name->open_files != 0) return true;
   parts_.hooks.opened(name->file, {.write = true, .passed_through = false});
   parts_.hooks.closed(name->file);

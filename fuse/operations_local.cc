@@ -18,23 +18,24 @@ namespace litefs {
 
 // ---- names ----
 
-void Operations::look_up_local(Request request, const std::string& path) {
+bool Operations::look_up_local(Request request, const std::string& path) {
   std::shared_ptr<NameState> state = parts_.nodes.name(path);
   MutexLock lock(state->mutex);
   struct stat info;
   const int error = parts_.local->stat(path, &info);
-  // A virtual file may take the name, or a database that comes from the primary.
   if (error == ENOENT) {
+    if (!is_local(path)) return false;
+    // A virtual file may take the name, or a database that comes from the primary.
     const bool is_for_long = !parts_.hooks.is_virtual_name(path) && !parts_.hooks.made_behind_mount(state->file);
-    return reply_no_entry(request, is_for_long ? kCacheSeconds : 0);
-  }
-  if (error) {
+    reply_no_entry(request, is_for_long ? kCacheSeconds : 0);
+  } else if (error) {
     fuse_reply_err(request, error);
-    return;
+  } else {
+    NodeView view = S_ISDIR(info.st_mode) ? parts_.nodes.look_up(state, info) : parts_.nodes.look_up_local(state, info);
+    info.st_ino = view.node.id;
+    reply_entry(request, view, info, local_entry_timeout_s(path));
   }
-  NodeView view = S_ISDIR(info.st_mode) ? parts_.nodes.look_up(state, info) : parts_.nodes.look_up_local(state, info);
-  info.st_ino = view.node.id;
-  reply_entry(request, view, info, local_entry_timeout_s(path));
+  return true;
 }
 
 // A virtual file may take the name; and as soon as there is a database, the -wal that the kernel knows is not its own.
@@ -54,11 +55,7 @@ void Operations::make_local(Request request, uint64_t parent, const std::string&
     struct stat info;
     error = make(path, {mode, caller->uid, caller->gid}, &info);
   }
-  if (error) {
-    fuse_reply_err(request, error);
-  } else {
-    look_up_local(request, path);
-  }
+  if (error || !look_up_local(request, path)) fuse_reply_err(request, error ? error : EEXIST);
 }
 
 void Operations::mknod(Request request, uint64_t parent, const std::string& name, mode_t mode) {
@@ -119,6 +116,11 @@ int Operations::rename_local(const std::string& from, const std::string& to, uns
   if (flags & ~static_cast<unsigned>(RENAME_NOREPLACE)) return EINVAL;
   int error = 0;
   if (parts_.local->is_database(to)) {
+    // One database may replace another: until_settled() tries again where the file has become one.
+    if (const std::optional<NodeView> view = parts_.nodes.find(parts_.nodes.id_of(from))) {
+      if (awaits_close(*view)) wait_for_writer(*view);
+      if (take_if_database(from, view->node.id) || !is_local(from)) return EBUSY;
+    }
     parts_.log.warning("request refused").kv("file", from).kv("reason", "'" + to + "' is a database's name");
     return EPERM;
   }
@@ -151,7 +153,7 @@ int Operations::local_attributes(const NodeView& view, struct stat* info) {
   return 0;
 }
 
-int Operations::change_local(const NodeView& view, const struct stat& wanted, int which) {
+int Operations::change_local(const NodeView& view, const struct stat& wanted, int which, uint64_t remakes) {
   const std::string& path = view.node.name->text;
   const bool resizes = which & FUSE_SET_ATTR_SIZE;
   if (view.node.is_directory) return resizes ? EISDIR : parts_.local->change_directory(path, wanted, which);
@@ -159,13 +161,15 @@ int Operations::change_local(const NodeView& view, const struct stat& wanted, in
   int file = view.file ? view.file->fd() : -1;
   if (file < 0) {
     if (view.unlinked) return ESTALE;
-    if (int error = parts_.local->open(path, resizes ? O_WRONLY | O_NONBLOCK : O_PATH, &opened)) return error;
+    if (int error = parts_.local->open(path, resizes ? O_WRONLY | O_NONBLOCK : O_PATH, &opened)) {
+      return error == ENOENT ? ESTALE : error;
+    }
     file = opened.get();
     struct stat info;
     if (fstat(file, &info) != 0) return errno;
     if (FileIdentity::of(info) != view.node.identity) return ESTALE;
   }
-  if (resizes && ftruncate(file, wanted.st_size) != 0) return errno;
+  if (int error = resizes ? resize(*view.node.name, remakes, file, wanted.st_size) : 0) return error;
   return set_attributes(file, wanted, which);
 }
 
@@ -201,14 +205,24 @@ void Operations::create_local(const OpenRequest& open) {
 }
 
 void Operations::open_local(Request request, const NodeView& view, int flags) {
-  wait_for_writer(view);
-  const std::optional<NodeView> now = parts_.nodes.find(view.node.id);
+  const uint64_t id = view.node.id;
+  if (!awaits_close(view)) return finish_local_open(request, id, flags);
+  // On no serving thread: the close needs one, however many opens wait for it.
+  const Status posted = parts_.jobs.post(view.node.name->text, [=, this] {
+    if (const std::optional<NodeView> now = parts_.nodes.find(id)) wait_for_writer(*now);
+    finish_local_open(request, id, flags);
+  });
+  if (!posted.ok()) fuse_reply_err(request, errno_of(posted.error()));
+}
+
+void Operations::finish_local_open(Request request, uint64_t id, int flags) {
+  const std::optional<NodeView> view = parts_.nodes.find(id);
   OpenReply reply = {};
-  if (int error = now && now->node.is_local ? open_local_node(*now, flags, &reply) : ESTALE) {
+  if (int error = view && view->node.is_local ? open_local_node(*view, flags, &reply) : ESTALE) {
     fuse_reply_err(request, error);
   } else if (!send_reply(request, reply)) {
-    parts_.nodes.doubt_pages(view.node.id);
-    close_one(view.node.id, flags);
+    parts_.nodes.doubt_pages(id);
+    close_one(id, flags);
   }
 }
 
@@ -237,6 +251,7 @@ int Operations::open_local_node(const NodeView& view, int flags, OpenReply* repl
   std::optional<NodeTable::LocalOpen> opened = parts_.nodes.add_local_open(view.node.id, file);
   if (!opened) return ESTALE;
   fill_open_reply(*opened->file, opened->keep_cache, reply);
+  reply->fh = kLocalHandle;
   return 0;
 }
 

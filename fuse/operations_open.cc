@@ -87,8 +87,14 @@ void Operations::open(Request request, uint64_t id, int flags) {
     return;
   }
   if (view->node.is_local) return open_local(request, *view, flags);
-  // A -journal may be looked at: it is asked whether it is hot.
   const FileName& file = view->node.name->file;
+  // A copy that was not whole has become an ordinary file, which gets its node when the kernel looks it up again.
+  if (struct stat info; parts_.local && file.kind == FileKind::kDatabase && !view->file &&
+                        parts_.local->stat(file.database, &info) == 0) {
+    fuse_reply_err(request, ESTALE);
+    return;
+  }
+  // A -journal may be looked at: it is asked whether it is hot.
   if ((writes(flags) || file.kind != FileKind::kJournal) && is_former_user(request, file)) {
     fuse_reply_err(request, ENOENT);
     return;
@@ -339,6 +345,7 @@ void Operations::close_one(uint64_t id, int flags, uint64_t handle) {
   view->file = nullptr;  // so that it is closed before the hooks hear of it
   if (!parts_.nodes.remove_open(id) || view->is_deleted_database()) return;
   if (handle != kOwnHandle) name.openers.extract(opener_of(handle));
+  if (name.file.kind == FileKind::kDatabase && parts_.hooks.is_being_copied(name.file)) ++name.remakes;
   if (--name.open_files != 0) {
     if (handle != kOwnHandle) {
       parts_.hooks.one_closed(name.file, {.write = writes(flags),
@@ -383,20 +390,20 @@ void Operations::read(Request request, uint64_t id, size_t size, off_t offset) {
   }
 }
 
-void Operations::write(Request request, uint64_t id, ByteView data, off_t offset, int flags) {
+void Operations::write(Request request, uint64_t id, ByteView data, off_t offset, const fuse_file_info& info) {
   std::optional<NodeView> view = parts_.nodes.find(id);
   if (!view || !view->file) {
     fuse_reply_err(request, EBADF);
     return;
   }
   if (view->node.is_local) {
-    if (int error = before_local_write(*view, data, offset)) {
+    if (int error = before_local_write(request, *view, data, offset, info.flags)) {
       fuse_reply_err(request, error);
       return;
     }
     view = parts_.nodes.find(id);
   }
-  if (view->node.was_local && (flags & O_ACCMODE) == O_WRONLY) {
+  if (view->node.was_local && info.fh == kLocalHandle && only_writes(info.flags)) {
     // Another program has opened the file before it was a database, and SQLite's journal would cover for it.
     fuse_reply_err(request, EROFS);
     return;
@@ -408,7 +415,7 @@ void Operations::write(Request request, uint64_t id, ByteView data, off_t offset
   Status allowed;
   if (!is_void && file.kind == FileKind::kDatabase) {
     const uint32_t pid = static_cast<uint32_t>(fuse_req_ctx(request)->pid);
-    allowed = parts_.hooks.may_write(file, {.pid = pid, .write_only = only_writes(flags)});
+    allowed = parts_.hooks.may_write(file, {.pid = pid, .write_only = only_writes(info.flags)});
   }
   if (!is_void && allowed.ok()) allowed = parts_.hooks.before_write(file, static_cast<uint64_t>(offset), data);
   if (!allowed) {

@@ -51,6 +51,12 @@ int Operations::rename_file(const RenameRequest& rename) {
   std::string old_path, new_path;
   if (int error = path_of(rename.parent, rename.name, &old_path)) return error;
   if (int error = path_of(rename.new_parent, rename.new_name, &new_path)) return error;
+  const std::shared_ptr<NameState> from = parts_.nodes.name(old_path);
+  return until_settled(*from, [&](uint64_t remakes) { return rename_path(old_path, new_path, rename.flags, remakes); });
+}
+
+int Operations::rename_path(const std::string& old_path, const std::string& new_path, unsigned flags,
+                            uint64_t remakes) {
   switch (classify(old_path)) {
     case NameClass::kVirtual: return EACCES;
     case NameClass::kHidden: return ENOENT;
@@ -61,7 +67,7 @@ int Operations::rename_file(const RenameRequest& rename) {
     case NameClass::kHidden: return EBUSY;
     case NameClass::kPlain: break;
   }
-  if (is_local(old_path)) return rename_local(old_path, new_path, rename.flags);
+  if (is_local(old_path)) return rename_local(old_path, new_path, flags);
   if (parts_.local && is_dotted(new_path)) return rename_to_local(old_path, new_path);
   if (parts_.local) {
     if (int error = parts_.local->make_way_for_database(new_path)) return error;
@@ -78,7 +84,7 @@ int Operations::rename_file(const RenameRequest& rename) {
   struct stat info;
   if (int error = stat_file(old_path, &info)) return error == EISDIR ? EPERM : error;
   renaming.exists = stat_name(new_path, &info) == 0;
-  if (int error = rename_closed(renaming, *from, to)) return error;
+  if (int error = rename_closed(renaming, *from, to, remakes)) return error;
   // An ordinary file that had the name.
   if (parts_.local) parts_.local->unlink(new_path, &info);
   parts_.hooks.after_rename(renaming);
@@ -88,12 +94,14 @@ int Operations::rename_file(const RenameRequest& rename) {
 // No OPEN of either name comes in between. Names are made and removed under the lock of the directory, which the kernel
 // holds, so that no other renaming takes these two mutexes.
 int Operations::rename_closed(const MountHooks::Renaming& renaming, NameState& from,
-                              const std::shared_ptr<NameState>& to) {
+                              const std::shared_ptr<NameState>& to, uint64_t remakes) {
   MutexLock from_lock(from.mutex);
   MutexLock to_lock(to->mutex);
   Status allowed = parts_.hooks.may_rename(renaming);
   if (!allowed) return errno_of(allowed.error());
   if (int error = check_closed(from)) return error;
+  // A copy that was not whole has gone. It would be taken for an empty database, and delete the one that it replaces.
+  if (from.remakes != remakes) return EBUSY;
   if (int error = renaming.exists ? check_closed(*to) : 0) return error;
   if (!renaming.exists) remove_left_over(to->text);
   allowed = parts_.hooks.before_rename(renaming);

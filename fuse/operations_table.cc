@@ -60,7 +60,7 @@ struct OperationsTable {
       self(r).read(r, id, size, offset);
     };
     ops.write = [](fuse_req_t r, fuse_ino_t id, const char* data, size_t size, off_t offset, fuse_file_info* info) {
-      self(r).write(r, id, ByteView(reinterpret_cast<const uint8_t*>(data), size), offset, info->flags);
+      self(r).write(r, id, ByteView(reinterpret_cast<const uint8_t*>(data), size), offset, *info);
     };
     ops.fsync = [](fuse_req_t r, fuse_ino_t id, int data_only, fuse_file_info*) {
       self(r).fsync(r, id, data_only != 0);

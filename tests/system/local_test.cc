@@ -213,11 +213,47 @@ TEST_CASE("a database that is copied over an ordinary file waits for the close o
   const std::string made = cluster.scratch("made.db");
   run_command({"/usr/bin/env", "sqlite3", made, "CREATE TABLE t(v)"});
   const auto begun = std::chrono::steady_clock::now();
-  const std::string said = run(cluster.node(0), "exec 3> over.db; sleep 0.1 >&- & exec 3>&-; cp " + made +
-                                                    " over.db 2>&1 || true; wait");
+  const std::string said =
+      run(cluster.node(0), "exec 3> over.db; sleep 0.1 >&- & exec 3>&-; cp " + made + " over.db 2>&1 || true; wait");
   // A machine that is too slow for the mount's patience refuses it.
   CHECK((said.empty() || std::chrono::steady_clock::now() - begun >= Millis(500)));
   if (said.empty()) cluster.check_same("over.db");
+}
+
+TEST_CASE("a database that SQLite has made can be copied over") {
+  Cluster cluster(with_local_files(2));
+  cluster.start_primary();
+  cluster.start_replica(1);
+  const std::string made = cluster.scratch("made.db");
+  run_command({"/usr/bin/env", "sqlite3", made, "CREATE TABLE t(v); INSERT INTO t VALUES('copied')"});
+  App maker = cluster.open(0, "a.db");
+  maker.sql("CREATE TABLE t(v); INSERT INTO t VALUES('made')");
+  SUBCASE("when it is closed") { maker.close(); }
+  SUBCASE("while its maker has it open") {}
+  run(cluster.node(0), "cp " + made + " a.db");
+  cluster.check_same("a.db");
+  CHECK(cluster.open(1, "a.db").value("SELECT v FROM t") == "copied");
+}
+
+TEST_CASE("SQLite writes no database on this node alone without a word") {
+  Cluster cluster(with_local_files(1));
+  cluster.start_primary();
+  SUBCASE("without a journal, beginning with another page than the first") {
+    App app = cluster.open(0, "a.db");
+    CHECK(app.value("PRAGMA journal_mode=off") == "off");
+    CHECK(app.try_sql("BEGIN; CREATE TABLE t(v); INSERT INTO t VALUES(randomblob(5000000)); COMMIT").error != 0);
+    CHECK(cluster.log_contains(0, "without a rollback journal"));
+  }
+  SUBCASE("by a connection from before the file was one") {
+    const std::string made = cluster.scratch("made.db");
+    run_command({"/usr/bin/env", "sqlite3", made, "CREATE TABLE t(v)"});
+    run(cluster.node(0), "echo text > a.db");
+    App app = cluster.open(0, "a.db");
+    app.sql("PRAGMA busy_timeout=1000");
+    run(cluster.node(0), "dd status=none conv=notrunc of=a.db if=" + made);
+    app.sql("INSERT INTO t VALUES(1)");
+    CHECK(cluster.log_contains(0, "stays on this node alone until"));
+  }
 }
 
 TEST_CASE("a local file with the name of a database's wal-index is not taken for it") {

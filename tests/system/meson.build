@@ -27,7 +27,7 @@ system_test_dep = declare_dependency(link_with: system_test_lib,
 system_tests = {}
 foreach name : ['end_to_end', 'remake', 'replaced', 'resync', 'import_export', 'exclusive', 'names', 'start', 'damage',
     'unjournaled', 'full_disk', 'fossil', 'programs', 'elsewhere', 'unseen', 'link', 'first_day', 'users', 'local',
-    'delete', 'migrate', 'replica', 'files_in', 'reset', 'many', 'promote', 'torture', 'kill']
+    'delete', 'migrate', 'replica', 'files_in', 'reset', 'many', 'promote', 'torture', 'kill', 'at_once']
   system_tests += {name: executable('test_' + name, files(name + '_test.cc'), dependencies: system_test_dep,
     override_options: test_options, cpp_args: test_args)}
 endforeach
@@ -42,6 +42,7 @@ if is_variable('litefs_exe')
   system_env = ['LITEFS_BIN=' + litefs_exe.full_path(), 'LITEFS_APP=' + system_app.full_path(),
     'LITEFS_FOLDER=' + system_folder.full_path(),
     'LITEFS_WEB_APPLICATIONS=' + meson.current_source_dir() / 'web_applications.py',
+    'LITEFS_AT_ONCE=' + meson.current_source_dir() / 'at_once.py',
     'LITEFS_PYTHON=' + find_program('/usr/bin/python3', 'python3').full_path(),
     'LITEFS_DIRECTORY_TOOL=' + meson.current_source_dir() / 'litefs_directory.py']
   system_programs = [litefs_exe, system_app, system_folder]
@@ -61,6 +62,7 @@ if is_variable('litefs_exe')
     ['unjournaled', 'unjournaled', 'fast', []],
     ['unseen', 'unseen', 'fast', []],
     ['local', 'local', 'fast', []],
+    ['at-once', 'at_once', 'fast', []],
     ['full-disk', 'full_disk', 'fast', []],
     ['fossil', 'fossil', 'fast', []],
     ['programs', 'programs', 'fast', []],
