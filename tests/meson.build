@@ -40,6 +40,7 @@ subdir('web')
 subdir('proxy')
 subdir('sqlite_suite')
 subdir('examples')
+subdir('lint')
 # A sanitizer's figures would mean nothing.
 if get_option('b_sanitize') == 'none'
   subdir('bench')
