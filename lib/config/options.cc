@@ -37,8 +37,11 @@ class Reader : public ValueReader {
     if (text.empty()) report(at(0, "", "the file is empty; 'litefs help mount' shows a first one"));
     file_.text = text;
     if (context_.variable) file_ = expand_file(text, variables());
-    const Result<YamlNode> root = parse_yaml(file_.text, file_name_, file_.source_lines);
-    if (root.ok()) return read_tree(root.value());
+    Result<YamlNode> root = parse_yaml(file_.text, file_name_, file_.source_lines);
+    if (root.ok()) {
+      put_values_back(file_, root.value());
+      return read_tree(root.value());
+    }
     for (const auto& [line, message] : file_.failures) report(at(line, "", message));
     report(root.error());
     return result();

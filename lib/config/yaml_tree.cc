@@ -139,6 +139,44 @@ class Parser {
   yaml_parser_t parser_;
 };
 
+// The end of a text as libyaml's scanner sees it, which does not mind open brackets as the parser does.
+struct ScannedEnd {
+  std::string failure;    // what was being scanned at an error; empty: there was none
+  std::string scalar;     // the last one
+  bool is_plain = false;  // it has no quotes, and is no block
+  std::string brackets;   // those that are open
+  int key_line = 0;       // as in YamlPlace, for the last scalar
+};
+
+ScannedEnd scan_to_end(const std::string& text) {
+  yaml_parser_t parser;
+  CHECK_EQ(yaml_parser_initialize(&parser), 1);
+  yaml_parser_set_input_string(&parser, reinterpret_cast<const unsigned char*>(text.data()), text.size());
+  ScannedEnd end;
+  int key_line = 0;
+  for (yaml_token_type_t type = YAML_NO_TOKEN; type != YAML_STREAM_END_TOKEN;) {
+    yaml_token_t token;
+    if (yaml_parser_scan(&parser, &token) != 1) {
+      end.failure = parser.context ? parser.context : "the text";
+      break;
+    }
+    type = token.type;
+    if (type == YAML_SCALAR_TOKEN) {
+      end.scalar.assign(reinterpret_cast<const char*>(token.data.scalar.value), token.data.scalar.length);
+      end.is_plain = token.data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
+      end.key_line = key_line;
+    }
+    if (type == YAML_FLOW_SEQUENCE_START_TOKEN) end.brackets += '[';
+    if (type == YAML_FLOW_MAPPING_START_TOKEN) end.brackets += '{';
+    const bool closes = type == YAML_FLOW_SEQUENCE_END_TOKEN || type == YAML_FLOW_MAPPING_END_TOKEN;
+    if (closes && !end.brackets.empty()) end.brackets.pop_back();
+    key_line = type == YAML_VALUE_TOKEN ? static_cast<int>(token.start_mark.line) + 1 : 0;
+    yaml_token_delete(&token);
+  }
+  yaml_parser_delete(&parser);
+  return end;
+}
+
 // Keeps the kind of quotes where it can, as they decide what a variable between them may hold.
 std::string scalar_text(const std::string& text, char quote) {
   const auto is_control = [](char c) { return static_cast<unsigned char>(c) < ' ' || c == 127; };
@@ -183,6 +221,23 @@ const YamlNode* YamlNode::find(const std::string& key) const {
     if (key.starts_with(entry.key + ".")) return entry.value.find(key.substr(entry.key.size() + 1));
   }
   return nullptr;
+}
+
+YamlPlace yaml_place_after(const std::string& beginning) {
+  using Kind = YamlPlace::Kind;
+  const std::string word = "\uE001";  // a character for private use
+  const ScannedEnd end = scan_to_end(beginning + word);
+  if (end.failure.ends_with("quoted scalar")) {
+    return {scan_to_end(beginning + word + '"').scalar.ends_with(word) ? Kind::kDoubleQuoted : Kind::kSingleQuoted};
+  }
+  const std::string line = beginning.substr(beginning.rfind('\n') + 1);
+  const bool begins_line = line.find_first_not_of("- ") == std::string::npos && !line.ends_with('-');
+  // The scanner misses the colon behind a word that is indented as the keys before it.
+  if (end.failure.ends_with("simple key")) return {begins_line ? Kind::kLineStart : Kind::kText};
+  if (!end.failure.empty() || !end.is_plain || end.scalar != word) return {};
+  if (end.brackets.empty()) return {begins_line ? Kind::kLineStart : Kind::kValue, false, end.key_line};
+  if (end.key_line != 0) return {Kind::kValue, true, end.key_line};
+  return {end.brackets.back() == '[' ? Kind::kListItem : Kind::kMapKey, true};
 }
 
 std::string yaml_text(const YamlNode& root) { return node_text(root, "") + "\n"; }

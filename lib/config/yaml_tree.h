@@ -42,6 +42,25 @@ struct YamlNode::Entry {
 Result<YamlNode> parse_yaml(const std::string& text, const std::string& file_name,
                             const std::vector<int>& source_lines = {});
 
+// What a word would be that is appended to the beginning of a document.
+struct YamlPlace {
+  enum class Kind {
+    kText,          // a part of a comment or of a scalar that has begun; also behind a syntax error
+    kSingleQuoted,  // a part of such a scalar
+    kDoubleQuoted,
+    kLineStart,  // the first word of a line, or the first behind "- "; outside of brackets
+    kValue,      // the first word behind "key: "
+    kListItem,   // the first word of an item between [ and ]
+    kMapKey,     // the first word of a key between { and }
+  };
+  Kind kind = Kind::kText;
+  bool in_brackets = false;
+  int key_line = 0;  // from 1, of the key whose value the word would begin; 0: of none
+
+  bool begins_node() const { return kind != Kind::kText && kind != Kind::kSingleQuoted && kind != Kind::kDoubleQuoted; }
+};
+YamlPlace yaml_place_after(const std::string& beginning);
+
 // A document that is read as `root` again.
 std::string yaml_text(const YamlNode& root);
 

@@ -18,7 +18,7 @@ OptionsContext context() {
   context.working_directory = "/work";
   context.variable = [](const std::string& name) -> std::optional<std::string> {
     static const std::map<std::string, std::string> kValues = {
-        {"APP", "shop"},    {"FLY_REGION", "ord"}, {"PRIMARY_REGION", "ord"}, {"LINES", "x\nlog: {level: warn}"},
+        {"APP", "shop"},    {"FLY_REGION", "ord"}, {"PRIMARY_REGION", "ord"}, {"LINES", "exec: x\nlog: {level: warn}"},
         {"LIST", "[a, b]"}, {"EMPTY", ""}};
     auto found = kValues.find(name);
     if (found == kValues.end()) return std::nullopt;
@@ -143,11 +143,11 @@ lease:
 }
 
 TEST_CASE("variables are replaced before the YAML is read, and lines keep their numbers") {
-  CHECK(read("exec: $LINES").value().log_level == LogLevel::kWarning);
+  CHECK(read("$LINES").value().log_level == LogLevel::kWarning);
   CHECK(read("lease: {type: raft, candidate: ${APP == 'x'}, databases: ${LIST}}").value().filter.globs.size() == 2);
   CHECK(read("data: {retention: $EMPTY}").value().retention_ms == Options().retention_ms);
-  CHECK(error_of("exec: $LINES\nhttp: 1").starts_with("litefs.yml:2: http: "));
-  CHECK(error_of("exec: $LINES\nhttp: ]").starts_with("litefs.yml:2: not YAML"));
+  CHECK(error_of("$LINES\nhttp: 1").starts_with("litefs.yml:2: http: "));
+  CHECK(error_of("$LINES\nhttp: ]").starts_with("litefs.yml:2: not YAML"));
   CHECK(error_of("exec: a\n$NOPE\nhttp:").starts_with("litefs.yml:2: the environment variable NOPE is not set"));
   OptionsContext plain = context();
   plain.variable = nullptr;
