@@ -1,0 +1,53 @@
+"""The table of releases, and their files in git's history.
+
+A new release needs a line in RELEASES, then `build_release`, `record_data` and `record_interface` with its commit.
+"""
+
+import subprocess
+from pathlib import Path
+from typing import NamedTuple
+
+HERE = Path(__file__).resolve().parent
+TOP = HERE.parents[1]
+
+
+class Release(NamedTuple):
+    commit: str
+    version: str
+    soname: str
+    leases: tuple = ("static", "raft")  # those of which stored data is kept
+    builds_as_unity: bool = True
+
+    def _git(self, *words, **options):
+        # Tests run as root, also in a checkout that another user owns.
+        return subprocess.run(["git", "-c", f"safe.directory={TOP}", "-C", TOP, *words], **options)
+
+    def why_absent(self):
+        """None where this checkout's history has the release."""
+        try:
+            if self._git("cat-file", "-e", self.commit + "^{commit}", capture_output=True).returncode == 0:
+                return None
+        except FileNotFoundError:
+            return f"release {self.commit} is taken from the history, and git is not installed"
+        return f"this checkout's history lacks release {self.commit}; a full clone has it"
+
+    def extract(self, directory, *paths):
+        """Writes the release's tree, or those paths of it, below `directory`."""
+        directory.mkdir(parents=True, exist_ok=True)
+        archive = self._git("archive", self.commit, *paths, stdout=subprocess.PIPE, check=True).stdout
+        subprocess.run(["tar", "-x", "--no-same-owner", "-C", directory], input=archive, check=True)
+
+
+# The oldest first.
+RELEASES = [
+    Release("c887370", "0.1.0", "liblitefs.so.0.1", leases=("static",), builds_as_unity=False),
+    Release("0bef75e", "0.1.0", "liblitefs.so.0.1"),
+]
+LAST = RELEASES[-1]
+
+
+def release_of(commit):
+    for release in RELEASES:
+        if release.commit == commit:
+            return release
+    raise SystemExit(f"{commit} is not in the table of {HERE / 'releases.py'}")
