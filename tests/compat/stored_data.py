@@ -1,0 +1,82 @@
+"""The data directories that releases have left, as `record_data` keeps them under data/COMMIT/.
+
+NAME.tar.xz has a directory for each node of one cluster, and NAME.json says what they hold. NAME is LEASE-ENDING.
+
+    class Story(Case):
+        def test_it_opens(self):
+            primary, replica = StoredCluster("0bef75e", "static", "stopped").restore(self)
+            primary.start()                       # primary.data is its directory
+"""
+
+import contextlib
+import json
+import subprocess
+import tempfile
+
+from any_release import sandbox
+from releases import HERE, RELEASES
+
+NODES = {"static": 2, "raft": 3}
+ENDINGS = ("stopped", "killed")
+# Raft's file names the members' URLs. The sandbox has a network of its own, so these ports are free.
+FIRST_PORT = 20301
+BOOT_ID = "00000000-0000-4000-8000-000000000001"
+BOOT_ID_FILE = "/proc/sys/kernel/random/boot_id"
+
+
+@contextlib.contextmanager
+def boot_of_the_recording():
+    """Within it the sandbox has the boot id under which the data was stored. Outside, the machine has rebooted."""
+    with tempfile.NamedTemporaryFile("w") as boot_id:
+        print(BOOT_ID, file=boot_id, flush=True)
+        sandbox.command("mount", "--bind", boot_id.name, BOOT_ID_FILE)
+        try:
+            yield
+        finally:
+            sandbox.command("umount", "--lazy", BOOT_ID_FILE)
+
+
+def rows_of(node, database):
+    return [list(row) for row in node.sql(database, "SELECT n, text FROM t ORDER BY n")]
+
+
+class StoredCluster:
+    def __init__(self, commit, lease, ending):
+        self.commit, self.lease, self.ending = commit, lease, ending
+        self.archive = HERE / "data" / commit / f"{lease}-{ending}.tar.xz"
+        self.record_file = self.archive.with_name(f"{lease}-{ending}.json")
+
+    def record(self):
+        return json.loads(self.record_file.read_text())
+
+    def empty_nodes(self, case):
+        """With the static lease the first is the primary. None is started."""
+        nodes = [case.node() for _ in range(NODES[self.lease])]
+        for port, node in enumerate(nodes, FIRST_PORT):
+            node.port, node.url = port, f"http://127.0.0.1:{port}"
+            node.configure(http={"addr": f"127.0.0.1:{port}"}, lease={"advertise-url": node.url})
+        for node in nodes:
+            if self.lease == "raft":
+                node.configure(lease={"type": "raft", "raft": {"peers": [peer.url for peer in nodes]}},
+                               durability={"level": "quorum"})
+            else:
+                node.configure(lease={"advertise-url": nodes[0].url, "candidate": node is nodes[0]})
+        return nodes
+
+    def unpack(self, number, data_dir):
+        """Makes `data_dir` the data directory of the cluster's node of that number, from 0."""
+        data_dir.mkdir()
+        subprocess.run(["tar", "-xJf", self.archive, "-C", data_dir, "--strip-components=1", f"node{number}"],
+                       check=True)
+
+    def restore(self, case):
+        """Returns the cluster's nodes, configured and with their data. None is started."""
+        nodes = self.empty_nodes(case)
+        for number, node in enumerate(nodes):
+            self.unpack(number, node.data)
+        return nodes
+
+
+def stored_clusters(releases=RELEASES):
+    return [StoredCluster(release.commit, lease, ending)
+            for release in releases for lease in release.leases for ending in ENDINGS]

@@ -1,0 +1,102 @@
+"""What a release has stored opens whole in today's program. stored_data.py has the data."""
+
+import contextlib
+import json
+import sqlite3
+
+from any_release import Case, main, primary_of, until
+from stored_data import boot_of_the_recording, rows_of, stored_clusters
+
+
+class Stored(Case):
+    """The cases are added below, for each stored cluster."""
+
+    def check_content(self, node, record):
+        for name, expected in record["databases"].items():
+            self.assertEqual({"rows": rows_of(node, name), "position": node.position(name)}, expected,
+                             (node.name, name))
+            self.assertEqual(node.sql(name, "PRAGMA integrity_check"), [("ok",)], (node.name, name))
+        self.assertEqual({database["name"]: database["state"] for database in node.status()["databases"]},
+                         dict.fromkeys(record["databases"], "ready"))
+        self.assertFalse((node.mount / record["deleted"]).exists())
+        self.assertEqual(node.status()["cluster_id"], record["cluster_id"])
+
+    def check_lost_states(self, node, expected):
+        found = {}
+        for state in json.loads(node.litefs("lost", "--json").stdout)["lost"]:
+            copy = node.directory / f"lost-{len(found)}.db"
+            self.assertEqual(node.litefs("lost", "export", state["database"], state["id"], copy).returncode, 0)
+            with contextlib.closing(sqlite3.connect(copy)) as image:
+                found[f"{state['database']} {state['id']}"] = [list(row) for row in image.execute("SELECT * FROM t")]
+        self.assertEqual(found, expected, node.name)
+
+    def logged_positions(self, node, database):
+        """Those of the change log. A fresh copy of the database would begin another log."""
+        done = node.litefs("log", "list", database, "-n", "1000", "--json", "-data", node.data)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return {record["position"] for record in json.loads(done.stdout)["records"]}
+
+    def write(self, nodes, database):
+        """Returns the node that has taken the write. On a busy machine raft may elect another one meanwhile."""
+        def attempt():
+            primary = primary_of(nodes)
+            try:
+                primary.sql(database, "CREATE TABLE IF NOT EXISTS t(n INTEGER PRIMARY KEY, text)",
+                            "INSERT OR REPLACE INTO t VALUES(1000, 'today')")
+            except sqlite3.OperationalError:
+                if primary.config["lease"]["type"] == "static":
+                    raise
+                return None
+            return primary
+        return until(attempt)
+
+    def goes_on(self, stored):
+        record, nodes = stored.record(), stored.restore(self)
+        logged = {(node, name): self.logged_positions(node, name) for node in nodes for name in record["databases"]}
+        for node in nodes:
+            node.start(wait=False)
+        until(lambda: all(node.is_ready() for node in nodes))
+        for node, expected in zip(nodes, record["nodes"]):
+            self.check_content(node, record)
+            self.assertEqual(node.status()["node_id"], expected["node_id"])
+        rows = {name: expected["rows"] for name, expected in record["databases"].items()} | {record["deleted"]: []}
+        for name in rows:
+            primary = self.write(nodes, name)
+            for node in nodes:
+                node.reach(primary, name)
+                self.assertEqual(rows_of(node, name), rows[name] + [[1000, "today"]], (node.name, name))
+        for (node, name), before in logged.items():
+            self.assertTrue(before, (node.name, name))
+            self.assertLess(before, self.logged_positions(node, name), f"{node.name} has copied {name} anew")
+        for node, expected in zip(nodes, record["nodes"]):
+            self.check_lost_states(node, expected["lost"])
+
+    def goes_on_in_the_same_boot(self, stored):
+        self.enterContext(boot_of_the_recording())
+        self.goes_on(stored)
+
+    def replica_serves_alone(self, stored):
+        replica = stored.restore(self)[1].configure(lease={"primary-wait": "0"}).start(wait=False)
+
+        # The node has decided once it has opened its databases, and has found the primary unreachable.
+        def has_decided():
+            status = replica.status()
+            return (status.get("role") == "replica" and (status["primary"] or {}).get("error")
+                    and all(database["state"] != "opening" for database in status["databases"]))
+        until(has_decided)
+        self.check_content(replica, stored.record())
+        until(replica.is_ready)
+
+
+def add_case(story, stored):
+    name = f"test_{stored.commit}_{stored.lease}_{stored.ending}_{story.__name__}"
+    setattr(Stored, name, lambda case: story(case, stored))
+
+
+for cluster in stored_clusters():
+    add_case(Stored.goes_on, cluster)
+    add_case(Stored.goes_on_in_the_same_boot, cluster)
+    if cluster.lease == "static":
+        add_case(Stored.replica_serves_alone, cluster)
+
+main()
