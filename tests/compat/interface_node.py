@@ -1,0 +1,159 @@
+"""Gathers what running nodes offer: files, routes, JSON, metrics. interface.py says what a gatherer is."""
+
+import contextlib
+import http.client
+import json
+import re
+
+from any_release import primary_of, start_all, until
+from fixture import new_port, request
+from interface_program import command_names
+from releases import RELEASES
+from stored_data import StoredCluster
+
+LAG_UNKNOWN = 2**31 - 1
+
+
+def has_http(node):
+    """The first release has no HTTP API, proxy or raft. They came together with the command `list`."""
+    return "list" in command_names(node)
+
+
+def static_pair(case):
+    """A primary and a replica that has a lost state, both with a recent transaction."""
+    primary, replica = StoredCluster(RELEASES[0].commit, "static", "stopped").restore(case)
+    if has_http(primary):
+        primary.configure(fuse={"other-files": "local"}, proxy={
+            "addr": f"127.0.0.1:{new_port()}", "target": f"127.0.0.1:{replica.port}", "db": "wal.db"})
+    primary.start()
+    replica.start()
+    primary.sql("wal.db", "INSERT INTO t(text) VALUES('today')")
+    replica.reach(primary, "wal.db")
+    return primary, replica
+
+
+def ask_proxy(node, path):
+    return request(int(node.config["proxy"]["addr"].rpartition(":")[2]), path)
+
+
+def mount_files(case, product):
+    """Each with the form of its content."""
+    forms = ((r"[0-9a-f]{16}/[0-9a-f]{16}", "TXID/CHECKSUM"), (r"node\d", "HOST"), (r"\d", "9"))
+    for role, node in zip(("primary", "replica"), static_pair(case)):
+        until(lambda: int((node.mount / ".lag").read_text()) != LAG_UNKNOWN)
+        for name in {path.name for path in node.mount.glob(".*")} | {".primary", "wal.db-pos", "wal.db-lock"}:
+            item = f"on a {role}: {name.replace('wal.db', 'NAME')}"
+            try:
+                content = (node.mount / name).read_text()
+            except FileNotFoundError:
+                yield from [f"{item} is absent"] * (name == ".primary")
+                continue
+            for pattern, form in forms:
+                content = re.sub(pattern, form, content)
+            yield item
+            yield f"{item} holds {content!r}"
+
+
+@contextlib.contextmanager
+def opened(node, method, path):
+    """The response, of which only the head has been read."""
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.port)) as connection:
+        connection.request(method, path)
+        yield connection.getresponse()
+
+
+def routes(case, product):
+    """Those that the node describes and does not answer with 404 or 405, with their parameters and statuses."""
+    primary, _ = static_pair(case)
+    if not has_http(primary):
+        return
+    for path, operations in primary.json("/openapi.json")["paths"].items():
+        for method, operation in operations.items():
+            route = f"{method.upper()} {path}"
+            with opened(primary, method.upper(), path.replace("{name}", "wal.db")) as response:
+                if response.status in (404, 405):
+                    continue
+            yield route
+            yield from (f"{route} takes {parameter['name']}" for parameter in operation.get("parameters", ()))
+            yield from (f"{route} may answer {status}" for status in operation["responses"])
+    if primary.request("/export?name=wal.db").getheader("Litefs-Position"):
+        yield "GET /export answers with the header Litefs-Position"
+    if ask_proxy(primary, "/litefs/health").status == 200:
+        yield "proxy: GET /litefs/health"
+
+
+def key_paths(value, path=""):
+    if isinstance(value, list):
+        for item in value:
+            yield from key_paths(item, path + "[]")
+    elif isinstance(value, dict):
+        for key, item in value.items():
+            yield f"{path}.{key}"
+            yield from key_paths(item, f"{path}.{key}")
+
+
+def described_paths(schema, path):
+    """Also the keys that only a rare state shows. tests/web holds the answers against the same schemas."""
+    for key, inner in schema.get("properties", {}).items():
+        yield f"{path}.{key}"
+        yield from described_paths(inner, f"{path}.{key}")
+    if "items" in schema:
+        yield from described_paths(schema["items"], path + "[]")
+    for inner in (*schema.get("oneOf", ()), *schema.get("anyOf", ()), *schema.get("allOf", ())):
+        yield from described_paths(inner, path)
+
+
+def keys_of_commands(node, *lines):
+    known = command_names(node)
+    for words in map(str.split, lines):
+        if words[0] in known and "--json" in node.litefs("help", words[0]).stdout:
+            name = " ".join(word for word in words if word.isalpha())
+            done = node.litefs(*words, "--json")
+            assert done.stdout, f"litefs {name}: {done.stderr}"
+            yield from key_paths(json.loads(done.stdout), f"litefs {name} --json: ")
+
+
+def keys_of_routes(node):
+    for path in ("/info", "/status", "/overview", "/databases", "/databases/wal.db", "/databases/wal.db/wait?txid=1"):
+        yield from key_paths(node.json(path), f"GET {path.partition('?')[0].replace('wal.db', '{name}')}: ")
+    with opened(node, "GET", "/events?since=wal.db:1") as events:
+        for _ in range(2):
+            event = json.loads(events.readline())
+            yield from key_paths(event, f"GET /events, {event['type']}: ")
+
+
+def raft_cluster(case):
+    nodes = start_all(case.cluster(3, "raft", start=False))
+    return primary_of(nodes)
+
+
+def json_keys(case, product):
+    primary, replica = static_pair(case)
+    for node in (primary, replica):
+        yield from keys_of_commands(node, "status", "lost", "list")
+    (primary.directory / "wrong.yml").write_text("wrong: 1")
+    yield from keys_of_commands(
+        primary, "version", "position wal.db", "wait", "wait wal.db 1", "log list wal.db", "log show wal.db 1",
+        f"doctor -url {primary.url}", "config check wrong.yml", "config convert wrong.yml", "export wal.db copy.db",
+        "import copy.db new.db", "delete new.db")
+    if not has_http(primary):
+        return
+    for node in (primary, replica):
+        yield from keys_of_routes(node)
+    for name, schema in primary.json("/openapi.json")["components"]["schemas"].items():
+        yield from described_paths(schema, f"schema {name}: ")
+    yield from keys_of_commands(raft_cluster(case), "status", "cluster list")
+
+
+def metrics(case, product):
+    primary, replica = static_pair(case)
+    if not has_http(primary):
+        return
+    ask_proxy(primary, "/healthz")
+    for node in (primary, replica, raft_cluster(case)):
+        for line in node.request("/metrics").text.splitlines():
+            if line.startswith("# TYPE "):
+                yield "{}: {}".format(*line.split()[2:])
+            elif not line.startswith("#"):
+                name = re.match(r"\w+", line)[0]
+                yield from (f"{name} has the label {label}" for label in re.findall(r'[{,](\w+)="', line))
