@@ -1,0 +1,171 @@
+"""Nodes of the last release and of today in one raft cluster, under a writer whose commits wait for a quorum.
+
+LITEFS_RELEASES names the directory in which `build_release` builds that release, unless it has before. Each step prints
+the longest pause between two commits. That is a timing, and so no assertion.
+"""
+
+import contextlib
+import os
+import shutil
+import sqlite3
+import subprocess
+import sys
+from pathlib import Path
+
+from any_release import LITEFS, Case, main, primary_of, start_all, until
+from quorum_writer import QuorumWriter
+from releases import HERE, TOP
+
+COMMITS_A_STEP = 10
+TABLE = "CREATE TABLE IF NOT EXISTS t(n INTEGER PRIMARY KEY)"
+# An empty replica gets a snapshot of a database whose log is much larger than its content.
+LARGE_LOG = ("CREATE TABLE IF NOT EXISTS noise(x)", "INSERT INTO noise VALUES(randomblob(2000000))",
+             "DELETE FROM noise", "VACUUM")
+
+
+def build_last_release():
+    directory = os.environ.get("LITEFS_RELEASES", TOP / "build/releases")
+    done = subprocess.run([sys.executable, "-B", HERE / "build_release", directory], stdout=subprocess.PIPE, text=True)
+    if done.returncode != 0:
+        print(done.stdout, end="")
+        sys.exit(done.returncode)
+    return str(Path(done.stdout.strip(), "litefs"))
+
+
+OLD, NEW = build_last_release(), LITEFS
+
+
+class RollingUpgrade(Case):
+    """On a busy machine raft may elect another primary at any time. So each verb makes sure of the one it needs."""
+
+    def begin(self, *programs):
+        """Starts a node for each program, the first as the primary, and the writer."""
+        self.nodes = self.cluster(3, "raft", start=False, durability={"level": "quorum"})
+        for node, program in zip(self.nodes, programs):
+            node.program = program
+        start_all(self.nodes)
+        self.databases = []
+        self.create(self.nodes[0], "app.db", "WAL")
+        self.running = self.enterContext(contextlib.ExitStack())
+        self.writer = self.running.enter_context(QuorumWriter(self.nodes, "app.db"))
+        self.writes_on(self.nodes[0])
+        print()
+        return self.nodes
+
+    def promote(self, node):
+        until(lambda: node.status().get("role") == "primary" or node.litefs("promote").returncode == 0)
+
+    def create(self, primary, database, mode, *statements):
+        def attempt():
+            self.promote(primary)
+            with contextlib.suppress(sqlite3.OperationalError):
+                primary.sql(database, f"PRAGMA journal_mode={mode}", TABLE, *statements,
+                            "INSERT OR IGNORE INTO t VALUES(0)")
+                return True
+        until(attempt)
+        self.databases.append(database)
+        for node in self.nodes:
+            until(lambda: self.has(node, database, 0))
+
+    def has(self, node, database, number):
+        with contextlib.suppress(sqlite3.OperationalError):
+            return node.position(database) and node.sql(database, f"SELECT n FROM t WHERE n = {number}")
+
+    def writes_on(self, primary=None):
+        """Returns when that node, or any, has taken some commits, and each running node shows them."""
+        count = len(self.writer.acknowledged)
+
+        def enough():
+            if primary:
+                self.promote(primary)
+            commits = [commit for commit in self.writer.since(count) if primary in (None, commit.node)]
+            return commits[COMMITS_A_STEP:]
+        number = until(enough)[0].number
+        for node in self.nodes:
+            until(lambda: not node.process or self.has(node, "app.db", number))
+
+    def all_may_fail(self):
+        def in_sync():
+            members = primary_of(self.nodes).status()["lease"]["members"]
+            return sum(member["voter"] and member["in_sync"] for member in members) == len(self.nodes)
+        until(lambda: all(node.is_ready() for node in self.nodes) and in_sync())
+
+    @contextlib.contextmanager
+    def step(self, what):
+        count = len(self.writer.acknowledged)
+        yield
+        self.writes_on()
+        mix = " ".join(("new" if node.program == NEW else "old") + "*" * (node is self.writer.acknowledged[-1].node)
+                       for node in self.nodes)
+        print(f"longest pause {self.writer.longest_pause_s(count):6.3f} s: {what}; then {mix}")
+
+    def upgrade(self, node):
+        with self.step(f"upgrade of {'the primary' if node is primary_of(self.nodes) else 'a replica'}"):
+            node.stop()
+            node.program = NEW
+            node.start()
+            self.all_may_fail()
+
+    def hand_off(self, successor):
+        with self.step("handoff"):
+            self.writes_on(successor)
+
+    def finish(self):
+        self.running.close()
+        for database in self.databases:
+            until(lambda: len({node.position(database) for node in self.nodes}) == 1)
+            self.assertEqual([node.sql(database, "PRAGMA integrity_check") for node in self.nodes], [[("ok",)]] * 3)
+            first, *others = (node.sql(database, "SELECT n FROM t") for node in self.nodes)
+            self.assertEqual(others, [first, first], database)
+        acknowledged = {(commit.number,) for commit in self.writer.acknowledged}
+        for node in self.nodes:
+            self.assertEqual(acknowledged - set(node.sql("app.db", "SELECT n FROM t")), set(), f"lost on {node.name}")
+
+    def test_replicas_first(self):
+        primary, *replicas = self.begin(OLD, OLD, OLD)
+        for replica in replicas:
+            self.upgrade(replica)
+            self.writes_on(primary)
+        self.upgrade(primary)
+        self.finish()
+
+    def test_primary_first(self):
+        primary, *replicas = self.begin(OLD, OLD, OLD)
+        self.upgrade(primary)
+        self.hand_off(primary)
+        for replica in replicas:
+            self.upgrade(replica)
+            self.writes_on(primary)
+        self.finish()
+
+    def live_together(self, primary, replica, _):
+        """Each quorum, and each election after the primary's death, needs nodes of both versions."""
+        with self.step("new databases"):
+            self.create(primary, "wal.db", "WAL", *LARGE_LOG)
+            self.create(primary, "delete.db", "DELETE")
+        with self.step("a replica comes back empty"):
+            replica.stop()
+            shutil.rmtree(replica.data)
+            replica.log.write_text("")
+            self.writes_on(primary)
+            replica.start()
+            self.all_may_fail()
+        self.assertIn("copy from the primary complete database=wal.db", replica.log.read_text())
+        self.hand_off(replica)
+        self.hand_off(primary)
+        self.all_may_fail()
+        with self.step("SIGKILL of the primary"):
+            primary.kill()
+            self.writes_on()
+            primary.start()
+            self.all_may_fail()
+        self.finish()
+
+    def test_an_old_primary_with_new_replicas(self):
+        self.live_together(*self.begin(OLD, NEW, NEW))
+
+    def test_a_new_primary_with_old_replicas(self):
+        self.live_together(*self.begin(NEW, OLD, OLD))
+
+
+main()
