@@ -1,0 +1,27 @@
+# What the releases have stored, offered and sent holds in this build (releases.py).
+test('compat-wire', executable('test_compat_wire', files('wire_golden_test.cc'),
+  dependencies: [repl_dep, lease_dep, test_main_dep], override_options: test_options, cpp_args: test_args),
+  suite: 'one-thread', timeout: test_seconds)
+
+# old_programs_test.py compiles it with each release's headers. This target tells the linters how to read it.
+executable('old_program', files('old_program.cc'), link_with: liblitefs.get_shared_lib(), build_by_default: false,
+  include_directories: public_inc, dependencies: [sqlite_dep, threads_dep], cpp_args: '-DHAS_LITEFS_DELETE')
+
+compat_settings = {
+  'timeout': test_seconds,
+  'depends': [litefs_exe, liblitefs.get_shared_lib(), litefs_extension],
+  'env': python_env + [
+    'LITEFS_BIN=' + litefs_exe.full_path(),
+    'LITEFS_LIBRARY=' + liblitefs.get_shared_lib().full_path(),
+    'LITEFS_EXTENSION=' + litefs_extension.full_path(),
+    'LITEFS_RELEASES=' + meson.project_build_root() / 'releases',
+  ],
+}
+test('compat-stored-data', python, args: files('stored_data_test.py'), kwargs: compat_settings)
+
+# A sanitized library cannot be loaded by other programs, and each build directory would build the release again.
+if get_option('b_sanitize') == 'none'
+  foreach name : ['interface', 'old_programs', 'rolling_upgrade']
+    test('compat-' + name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: compat_settings)
+  endforeach
+endif
