@@ -1,5 +1,5 @@
 project('liblitefs', 'cpp',
-  version: '0.1.0',
+  version: '0.2.0',
   license: 'Apache-2.0',
   meson_version: '>=1.0',
   default_options: ['cpp_std=c++20', 'warning_level=3', 'buildtype=debugoptimized',
@@ -35,16 +35,15 @@ public_inc = include_directories('lib/include')
 subdir('lib')
 subdir('vfs')
 
-version_parts = meson.project_version().split('.')
 liblitefs = both_libraries('litefs',
   link_whole: [base_lib, env_lib, config_lib, changelog_lib, sqlite_room_lib, db_lib, repl_lib, lease_lib, node_lib,
-               http_lib, web_lib, embed_lib, vfs_lib],
+               build_commit_lib, http_lib, web_lib, embed_lib, vfs_lib],
   dependencies: [raft_dep, sqlite_library_dep, threads_dep, uv_dep, xxhash_dep, yaml_dep, zstd_dep], link_language: 'cpp',
   link_args: '-Wl,--version-script=' + (meson.current_source_dir() / 'lib/litefs.map'),
   link_depends: 'lib/litefs.map',
-  # Until 1.0 each minor version may change the interface, so its name carries the minor version.
   version: meson.project_version(),
-  soversion: '@0@.@1@'.format(version_parts[0], version_parts[1]),
+  # Programs load the library by this name. Releases only add to the interface, so the name stays.
+  soversion: '0.1',
   install: true)
 import('pkgconfig').generate(liblitefs, name: 'litefs', description: 'Replicated SQLite',
   requires: 'sqlite3 >=3.40', libraries_private: '-lstdc++', variables: {'extension': '${libdir}/litefs_vfs'})

@@ -7,6 +7,7 @@
 #include "fuse/cli_config.h"
 #include "litefs/litefs.h"
 #include "node/json_writer.h"
+#include "node/version.h"
 
 namespace litefs {
 namespace {
@@ -157,9 +158,11 @@ Result<int> help_command(CliCall& call) {
 
 Result<int> version_command(CliCall& call) {
   if (call.has("json")) {
-    call.out() << JsonWriter().begin_object().key("version").value(litefs_version()).end_object().take();
+    JsonWriter json;
+    json.begin_object().key("version").value(litefs_version()).key("git_commit").value(build_commit());
+    call.out() << json.end_object().take();
   } else {
-    call.out() << "litefs " << litefs_version() << "\n";
+    call.out() << "litefs " << software_text(this_software()) << "\n";
   }
   return 0;
 }

@@ -76,6 +76,7 @@ Result<RecoveredLog> recover_log(FileSystem& files, const std::string& directory
     Segment& segment = recovered.segments.back();
     const std::string path = directory + "/" + segment.name.file();
     std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kReadWrite));
+    TRY(check_segment_version(*file));  // else it would be taken for torn, and removed
     SegmentReader reader(*file, segment.size_bytes);
     std::optional<SegmentEntry> known;
     if (known_end) known = TRY(entry_at_known_end(reader, segment.name, *known_end));

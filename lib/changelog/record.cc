@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <bit>
 
+#include "base/stored_format.h"
+
 namespace litefs {
 
 namespace {
@@ -67,7 +69,7 @@ Result<RecordHeader> decode_header(ByteReader& in) {
   if (std::memcmp(magic.data(), kRecordMagic, kRecordMagicBytes) != 0) return corrupt_record("wrong magic");
   uint8_t version = TRY(in.u8());
   if (version != kVersion) {
-    return Error(ErrorCode::kUnsupported, "change record of format version " + std::to_string(version));
+    return written_by_later_release("a change record (format version " + std::to_string(version) + ")");
   }
   RecordHeader header;
   header.flags = TRY(u32_varint(in, "flags"));

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "base/stored_format.h"
+
 namespace litefs {
 
 namespace {
@@ -62,6 +64,12 @@ void encode_envelope(const Envelope& envelope, uint64_t offset_bytes, uint8_t* o
   store_le64(out + 72, static_cast<uint64_t>(info.wall_ms));
   std::memcpy(out + 80, info.note.data(), info.note.size());
   store_le64(out + kHashOffset, XXH3_64bits_withSeed(out, kHashOffset, offset_bytes));
+}
+
+Status check_segment_version(File& segment) {
+  uint8_t magic[kEnvelopeMagicBytes] = {};
+  TRY(segment.read_at(0, magic));
+  return check_not_later(magic, kEnvelopeMagic, segment.path());
 }
 
 Result<Envelope> decode_envelope(ByteView bytes, uint64_t offset_bytes) {

@@ -42,6 +42,9 @@ void encode_envelope(const Envelope& envelope, uint64_t offset_bytes, uint8_t* o
 // kCorrupt for anything that encode_envelope would not write at that offset.
 Result<Envelope> decode_envelope(ByteView bytes, uint64_t offset_bytes);
 
+// kUnsupported: the segment begins with an entry of a later release.
+Status check_segment_version(File& segment);
+
 // Reads of a segment's first `limit_bytes` bytes through a window, forwards or backwards. The bytes
 // below the limit must not change.
 class SegmentReader {

@@ -1,5 +1,6 @@
 #include "db/control.h"
 
+#include "base/stored_format.h"
 #include "changelog/page_codec.h"
 
 namespace litefs {
@@ -117,7 +118,9 @@ Result<std::unique_ptr<Control>> Control::open_closed(FileSystem& files, const s
   auto control = std::unique_ptr<Control>(new Control(files, path));
   std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kCreate));
   uint8_t page[kControlBytes] = {};
-  if (TRY(file->read_at(0, page)) < kControlBytes) {
+  const size_t size_bytes = TRY(file->read_at(0, page));
+  for (size_t at : {size_t{0}, kSlotBytes}) TRY(check_not_later(ByteView(page).subspan(at), "lflctrl3", path));
+  if (size_bytes < kControlBytes) {
     TRY(file->allocate(0, kControlBytes));
     control->is_allocated_ = true;
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/stored_format.h"
 #include "changelog/page_codec.h"
 #include "sqlite/header.h"
 
@@ -124,6 +125,7 @@ Bytes LostState::encode() const {
 
 Result<LostState> LostState::parse(ByteView manifest) {
   std::string_view text(reinterpret_cast<const char*>(manifest.data()), manifest.size());
+  TRY(check_not_later(manifest, "litefs-lost 1", "the manifest"));
   if (text.substr(0, std::string_view(kFirstLine).size()) != kFirstLine) {
     return Error(ErrorCode::kCorrupt, "manifest: it does not begin with 'litefs-lost 1'");
   }

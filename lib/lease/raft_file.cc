@@ -2,6 +2,8 @@
 
 #include <xxhash.h>
 
+#include "base/stored_format.h"
+
 namespace litefs {
 namespace {
 
@@ -18,6 +20,7 @@ uint64_t raft_slot_sum(const Bytes& slot) { return XXH3_64bits(slot.data() + 8, 
 Result<Bytes> read_raft_slot(File& file, uint64_t offset_bytes) {
   Bytes slot(kRaftSlotHeadBytes);
   TRY(file.read_at(offset_bytes, slot));
+  TRY(check_not_later(ByteView(slot).subspan(8), "LFR1", file.path()));
   const size_t size = load_le32(&slot[12]);
   if (load_le32(&slot[8]) != kRaftSlotMagic || size < slot.size() || size > RaftFile::kSlotBytes) return Bytes();
   slot.resize(size);

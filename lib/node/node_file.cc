@@ -4,7 +4,9 @@
 #include <sstream>
 #include <utility>
 
+#include "base/stored_format.h"
 #include "env/process.h"
+#include "node/data_formats.h"
 
 namespace litefs {
 namespace {
@@ -37,17 +39,19 @@ Result<std::unique_ptr<NodeFile>> NodeFile::open(FileSystem& files, const std::s
     return Error(ErrorCode::kBusy, holder_of(*lock_file) + " runs on the data directory " + data_dir);
   }
   node->lock_ = std::move(lock_file);
+  TRY(check_data_formats(files, data_dir));
+  const bool is_new = !TRY(files.exists(node->path_));
+  if (!is_new) {
+    MutexLock lock(node->mutex_);
+    Bytes text = TRY(files.read_all(node->path_, kNodeFileBytesMax));
+    node->identity_ = TRY(parse(std::string(text.begin(), text.end()), node->path_));
+  }
   // The process id is only for messages of other processes. On a full disk it may be missing.
   const std::string pid = std::to_string(process_id()) + "\n";
   Status noted = node->lock_->truncate(0);
   if (noted.ok()) static_cast<void>(node->lock_->write_at(0, as_bytes(pid)).ok());
-  if (TRY(files.exists(node->path_))) {
-    MutexLock lock(node->mutex_);
-    Bytes text = TRY(files.read_all(node->path_, kNodeFileBytesMax));
-    node->identity_ = TRY(parse(std::string(text.begin(), text.end()), node->path_));
-    return node;
-  }
-  TRY(node->change([&](Identity& identity) { identity.node = NodeId{random.nonzero_u64()}; }));
+  if (is_new) TRY(node->change([&](Identity& identity) { identity.node = NodeId{random.nonzero_u64()}; }));
+  TRY(upgrade_data_formats(files, data_dir));
   return node;
 }
 
@@ -64,7 +68,7 @@ Result<NodeFile::Identity> NodeFile::parse(const std::string& text, const std::s
   auto corrupt = [&](const std::string& why) { return Error(ErrorCode::kCorrupt, path + ": " + why); };
   while (in >> key >> value) {
     if (key == "litefs-node") {
-      if (value != "1") return Error(ErrorCode::kUnsupported, path + " is of a newer litefs");
+      if (value != "1") return written_by_later_release(path + " (format version " + value + ")");
       known = true;
     } else if (key == "node") {
       identity.node.value = TRY(parse_hex16(value));

@@ -42,6 +42,7 @@ class NodeFile {
   static constexpr size_t kReplicasMax = 16;
 
   // Makes the directory, takes its lock (kBusy: another litefs runs on it, and which), reads or makes the identity.
+  // Checks and upgrades the directory's formats (data_formats.h).
   static Result<std::unique_ptr<NodeFile>> open(FileSystem& files, const std::string& data_dir, Random& random);
   ~NodeFile();
 

@@ -48,6 +48,7 @@ PeerStatus peer_of(const ReplicaStatus& replica) {
   peer.hostname = replica.replica.hostname;
   peer.address = replica.address;
   peer.url = replica.replica.url;
+  peer.software = replica.replica.software;
   peer.connected_since_ms = replica.connected_wall_ms;
   for (const ReplicaStatus::Database& database : replica.databases) {
     const uint64_t latest = database.latest.txid.value, received = database.received.value;
@@ -65,6 +66,7 @@ std::optional<PrimaryStatus> primary_of(const ReplicaRole& replica, const std::s
   primary.connected = replica.connected();
   primary.refused = replica.is_refused();
   primary.hostname = hostname;
+  if (primary.connected) primary.software = replica.connector_status().software;
   if (!primary.connected) primary.error = replica.connector_status().last_error;
   return primary;
 }
@@ -87,6 +89,7 @@ std::optional<DatabaseStatus> Node::database_status(const std::shared_ptr<Databa
 NodeStatus Node::status_on_loop() {
   NodeStatus status;
   status.version = litefs_version();
+  status.commit = build_commit();
   status.role = role();
   status.hostname = options_.hostname;
   status.node_id = node_file_->node();

@@ -1,5 +1,7 @@
 #include "node/primary_role.h"
 
+#include "node/version.h"
+
 namespace litefs {
 namespace {
 
@@ -34,7 +36,9 @@ std::optional<PrimaryDatabase> describe(const DatabaseInfo& info) {
 
 NodeIdentity PrimaryRole::identity() {
   // Not the highest epoch seen: what this run writes is in its own.
-  return NodeIdentity{node_.cluster(), node_.node(), epoch_, options_.hostname, options_.url};
+  NodeIdentity self{node_.cluster(), node_.node(), epoch_, options_.hostname, options_.url};
+  self.software = this_software();
+  return self;
 }
 
 bool PrimaryRole::is_primary(std::string* primary_url) {

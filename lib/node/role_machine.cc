@@ -5,6 +5,7 @@
 #include "lease/coordinator_lease.h"
 #include "lease/raft_lease.h"
 #include "node/candidacy.h"
+#include "node/version.h"
 
 namespace litefs {
 namespace {
@@ -114,6 +115,7 @@ void RoleMachine::make_replica(int64_t primary_wait_ms) {
   ReplicaRoleOptions replica;
   replica.self.hostname = options.hostname;
   replica.self.url = settings_.url;
+  replica.self.software = this_software();
   replica.self.is_candidate = may_be_primary(options);
   replica.self.takes_replica = has_source;
   replica.self.filter = options.filter;

@@ -2,6 +2,8 @@
 
 #include <sstream>
 
+#include "base/stored_format.h"
+
 namespace litefs {
 namespace {
 
@@ -23,7 +25,7 @@ const Roster::Node* Roster::find(NodeId node) const {
 }
 
 std::string Roster::text() const {
-  std::string out = "epoch " + std::to_string(epoch.value) + " " + hex16(primary.value) + "\nquorum " +
+  std::string out = "litefs-roster 1\nepoch " + std::to_string(epoch.value) + " " + hex16(primary.value) + "\nquorum " +
                     (has_quorum_commits ? "1" : "0") + "\n";
   for (NodeId voter : voters) out += "voter " + hex16(voter.value) + "\n";
   for (const Node& node : nodes) {
@@ -34,6 +36,7 @@ std::string Roster::text() const {
 }
 
 Result<Roster> Roster::parse(const std::string& text) {
+  TRY(check_not_later(as_bytes(text), "litefs-roster 1", "the lease's list of nodes"));
   Roster roster;
   std::istringstream lines(text);
   for (std::string line; std::getline(lines, line);) {

@@ -3,6 +3,7 @@
 //
 // FORMAT: one "key values" a line; lines of other keys are passed over.
 //
+//   litefs-roster 1, as the first line: the format's version. A text without it is of version 1
 //   epoch   decimal: of the primary that wrote it, then that node's id
 //   quorum  1: commits may have waited for a majority of the voters, and rely on that
 //   voter   16 hex digits: a node's id; 0 stands for a voter that has not been seen yet

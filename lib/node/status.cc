@@ -23,11 +23,16 @@ void write_optional(JsonWriter& json, const std::optional<int64_t>& value) {
     json.null();
 }
 
+void write_software(JsonWriter& json, const wire::Software& software) {
+  json.key("version").value(software.version).key("git_commit").value(software.commit);
+}
+
 void write_peer(JsonWriter& json, const PeerStatus& peer) {
   json.begin_object();
   json.key("node_id").value(hex16(peer.node_id.value)).key("hostname").value(peer.hostname);
   json.key("address").value(peer.address);
   json.key("connected_since_ms").value(peer.connected_since_ms);
+  write_software(json, peer.software);
   json.key("databases").begin_array();
   for (const PeerDatabaseStatus& db : peer.databases) {
     json.begin_object().key("name").value(db.name).key("txid").value(hex16(db.txid.value));
@@ -72,7 +77,11 @@ std::string heading_text(const NodeStatus& status) {
   }
   if (!status.detail.empty()) out += "\n  " + printable(status.detail);
   out += "\n  " + (status.mount.empty() ? "no mount" : "mount " + printable(status.mount)) + "   address " +
-         printable(status.addr) + "   epoch " + std::to_string(status.epoch.value) + "   version " + status.version;
+         printable(status.addr) + "   epoch " + std::to_string(status.epoch.value) + "   version " +
+         software_text({status.version, status.commit});
+  if (status.primary && !status.primary->software.version.empty()) {
+    out += "\n  the primary runs version " + printable(software_text(status.primary->software));
+  }
   if (!status.waits_for.empty()) out += "\n  not ready: it waits for " + printable(status.waits_for);
   out += "\n  node " + hex16(status.node_id.value) + "   cluster " + hex16(status.cluster_id) + "\n";
   return out;
@@ -107,7 +116,7 @@ std::string peers_text(const NodeStatus& status, int64_t now_wall_ms) {
   if (status.peers.empty()) {
     return status.role == NodeRole::kPrimary ? "\nno replica is connected\n" : "";
   }
-  Table table({"REPLICA", "ADDRESS", "CONNECTED", "BEHIND"});
+  Table table({"REPLICA", "ADDRESS", "CONNECTED", "BEHIND", "VERSION"});
   for (const PeerStatus& peer : status.peers) {
     std::string behind;
     size_t named = 0, others = 0;
@@ -124,7 +133,7 @@ std::string peers_text(const NodeStatus& status, int64_t now_wall_ms) {
     // A peer's and this machine's clocks may differ, or be set back.
     int64_t connected_ms = std::max<int64_t>(0, now_wall_ms - peer.connected_since_ms);
     table.row({printable(peer.hostname), printable(peer.address), duration_text(connected_ms),
-               behind.empty() ? "-" : behind});
+               behind.empty() ? "-" : behind, printable(software_text(peer.software))});
   }
   std::string notes;
   for (const PeerStatus& peer : status.peers) {
@@ -205,7 +214,8 @@ void write_database_keys(JsonWriter& json, const DatabaseStatus& db) {
 }
 
 void write_node_keys(JsonWriter& json, const NodeStatus& status) {
-  json.key("version").value(status.version).key("role").value(node_role_name(status.role));
+  write_software(json, {status.version, status.commit});
+  json.key("role").value(node_role_name(status.role));
   json.key("hostname").value(status.hostname).key("node_id").value(hex16(status.node_id.value));
   json.key("cluster_id").value(hex16(status.cluster_id)).key("epoch").value(status.epoch.value);
   json.key("mount").value(status.mount).key("addr").value(status.addr).key("primary");
@@ -213,6 +223,7 @@ void write_node_keys(JsonWriter& json, const NodeStatus& status) {
     json.begin_object().key("hostname").value(status.primary->hostname);
     json.key("url").value(status.primary->url).key("connected").value(status.primary->connected);
     json.key("error").value(status.primary->error);
+    write_software(json, status.primary->software);
     json.end_object();
   } else {
     json.null();

@@ -9,16 +9,16 @@
 //
 // The JSON, of which keys are only ever added ("id" and the like are 16 lower-case hex digits):
 //
-//   {"version", "role": "primary" | "replica" | "starting" | "catching-up" | "stepping-down",
+//   {"version", "git_commit", "role": "primary" | "replica" | "starting" | "catching-up" | "stepping-down",
 //    "hostname", "node_id", "cluster_id", "epoch", "mount",
-//    "addr", "primary": {"hostname", "url", "connected", "error"} | null, "lag_ms",
+//    "addr", "primary": {"hostname", "url", "connected", "error", "version", "git_commit"} | null, "lag_ms",
 //    "detail", "waits_for", "databases": [{"name", "id", "page_size", "size_bytes", "epoch", "txid", "checksum",
 //                   "position": "TXID/CHECKSUM", "state": "ready" | "loading" | "fenced" | "stopped" | "opening",
 //                   "detail", "lag_ms", "log_bytes",
 //                   "progress": {"bytes", "total_bytes", "bytes_per_s", "eta_s"} | null,
 //                   "behind_txids", "behind_bytes"}],
 //    "local_files": {"files", "size_bytes", "names": [...]} | null,
-//    "peers": [{"node_id", "hostname", "address", "connected_since_ms",
+//    "peers": [{"node_id", "hostname", "address", "connected_since_ms", "version", "git_commit",
 //               "databases": [{"name", "txid", "behind_txids", "detail"}]}],
 //    "rejected": [{"path", "size_bytes"}], "would_lose_txids", "lease": see lease_status.h}
 //
@@ -28,7 +28,8 @@
 // connection. "waits_for" says why a replica is not ready for applications, and is empty when it is. "local_files" are
 // those beside the databases, on this node alone (the first kLocalNamesMax names); null where the mount has none.
 // "rejected" are files that were put among the databases and are none. "would_lose_txids": how many transactions
-// the primary had at its last heartbeat that this replica has not; null where it has heard none.
+// the primary had at its last heartbeat that this replica has not; null where it has heard none. The primary's
+// "version" is empty while there is no connection, and a "git_commit" is empty if it is not known.
 //
 // A new field of a database also goes into db/status_board.h, node_status.cc, embed/ipc_protocol.cc (with another
 // number in its hello), embed/c_api.cc, litefs.h, litefs.hpp and vfs/tables.cc. Thread rule: plain values, any thread.
@@ -45,6 +46,7 @@
 #include "db/rejected_files.h"
 #include "node/lease_status.h"
 #include "node/local_files_status.h"
+#include "node/version.h"
 
 namespace litefs {
 
@@ -83,6 +85,7 @@ struct PrimaryStatus {
   bool connected = false;
   std::string error;     // why not
   bool refused = false;  // it answers, and does not agree that this node follows it
+  wire::Software software{.version = ""};
 };
 
 struct PeerDatabaseStatus {
@@ -99,10 +102,12 @@ struct PeerStatus {
   int64_t connected_since_ms = 0;
   std::vector<PeerDatabaseStatus> databases;
   std::string url{};  // where it says that it is reached; for the page alone
+  wire::Software software{};
 };
 
 struct NodeStatus {
   std::string version;
+  std::string commit;
   NodeRole role = NodeRole::kStarting;
   std::string hostname;
   NodeId node_id;

@@ -9,6 +9,7 @@ repl_sources = files(
   'wire.cc',
   'wire_cluster.cc',
   'wire_stream.cc',
+  'wire_version.cc',
 )
 repl_lib = static_library('litefs-repl', repl_sources,
   dependencies: [changelog_dep, env_dep], include_directories: lib_inc, cpp_args: room_args, pic: true)

@@ -66,6 +66,10 @@ Status PrimarySession::dispatch(const wire::Frame& frame) {
       if (frame.type == FrameType::kDatabaseWanted) {
         return on_database_wanted(TRY(wire::DatabaseWanted::parse(frame.payload)));
       }
+      if (frame.type == FrameType::kSoftware) {
+        replica_.software = TRY(wire::Software::parse(frame.payload));
+        return {};
+      }
       if (frame.type == FrameType::kSynced) {
         source_.replica_synced(replica_.node);
         return {};

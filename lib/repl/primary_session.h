@@ -148,7 +148,7 @@ class PrimarySession final : private SenderContext {
   void send(const F& frame) {
     scratch_.clear();
     frame.append_to(scratch_);
-    stream_->write(ByteView(scratch_));
+    if (wire::is_known_in(version_, scratch_)) stream_->write(ByteView(scratch_));
   }
   void end(const Status& why);
 
@@ -161,6 +161,7 @@ class PrimarySession final : private SenderContext {
   Phase phase_ = Phase::kHello;
   wire::FrameReader reader_{wire::FrameReader::Preface::kSeen};
   NodeIdentity replica_;
+  uint64_t version_ = wire::kVersionMin;  // of the protocol, on this connection
   std::optional<wire::Hello> waiting_;
   Epoch fed_epoch_;
   std::unordered_set<std::string> fetched_;  // the databases of a fetch

@@ -33,8 +33,10 @@ Status PrimarySession::on_hello(const wire::Hello& hello) {
                           .takes_replica = hello.takes_replica,
                           .filter = hello.filter};
   NodeIdentity self = source_.identity();
-  if (hello.version_max < wire::kVersionMin || hello.version_min > wire::kVersionMax) {
-    refuse(RefuseCode::kVersion, "this node speaks protocol version " + std::to_string(wire::kVersionMax), "");
+  if (hello.version_max < wire::kVersionMin) {
+    refuse(RefuseCode::kVersion, wire::no_common_version(hello.hostname, self.hostname), "");
+  } else if (hello.version_min > wire::kVersionMax) {
+    refuse(RefuseCode::kVersion, wire::no_common_version(self.hostname, hello.hostname), "");
   } else if (hello.kind == wire::kKindWhoIsThere) {
     welcome(hello, self);
     stream_->finish();
@@ -150,7 +152,8 @@ void PrimarySession::hear_of_primary(const wire::Hello& hello, const NodeIdentit
 
 void PrimarySession::welcome(const wire::Hello& hello, const NodeIdentity& self) {
   const EpochsSeen epochs = source_.epochs_seen();
-  send(wire::Welcome{.version = std::min(wire::kVersionMax, hello.version_max),
+  version_ = std::min(wire::kVersionMax, hello.version_max);
+  send(wire::Welcome{.version = version_,
                      .cluster_id = self.cluster_id,
                      .node = self.node,
                      .epoch = self.epoch,
@@ -160,6 +163,8 @@ void PrimarySession::welcome(const wire::Hello& hello, const NodeIdentity& self)
                      .seen = epochs.seen,
                      .seen_of = epochs.seen_of,
                      .synced = epochs.synced});
+  // A replica that feeds another one names its primary in `self`.
+  if (hello.kind == wire::kKindReplication) send(source_.identity().software);
 }
 
 void PrimarySession::refuse(RefuseCode code, const std::string& text, const std::string& primary_url) {

@@ -62,6 +62,7 @@ void ReplicaConnector::follow(const std::string& primary) {
 ReplicaConnector::Status ReplicaConnector::status() const {
   Status out = status_;
   out.connected = session_ && session_->is_welcomed();
+  if (out.connected) out.software = session_->primary_software();
   return out;
 }
 

@@ -30,12 +30,13 @@ Result<std::string> address_of_url(const std::string& url);
 class ReplicaConnector final : private ReplicaSession::Owner {
  public:
   struct Status {
-    std::string primary;     // what follow() was given
-    bool connected = false;  // and welcomed
-    uint64_t attempts = 0;   // dials, in all
-    uint64_t failures = 0;   // in a row
-    std::string last_error;  // why the last attempt or session ended
-    bool refused = false;    // it was reached then, and the two nodes do not agree
+    std::string primary;        // what follow() was given
+    bool connected = false;     // and welcomed
+    uint64_t attempts = 0;      // dials, in all
+    uint64_t failures = 0;      // in a row
+    std::string last_error;     // why the last attempt or session ended
+    bool refused = false;       // it was reached then, and the two nodes do not agree
+    wire::Software software{};  // of the node that it is connected to
   };
 
   ReplicaConnector(EventLoop& loop, ReplicaSink& sink, Clock& clock, Random& random, const Log& log,

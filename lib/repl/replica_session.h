@@ -73,6 +73,7 @@ class ReplicaSession {
   bool is_welcomed() const { return phase_ == Phase::kStreaming; }
   bool is_ended() const { return phase_ == Phase::kEnded; }
   const wire::Welcome& primary() const { return primary_; }
+  const wire::Software& primary_software() const { return primary_software_; }
   const std::string& address() const { return stream_->peer(); }
   // Milliseconds since anything was heard from the primary, as of the last tick.
   int64_t unheard_ms() const { return watch_.unheard_ms(); }
@@ -134,6 +135,7 @@ class ReplicaSession {
   bool processing_ = false;
   wire::FrameReader reader_{wire::FrameReader::Preface::kExpected};
   wire::Welcome primary_;
+  wire::Software primary_software_;
 
   int64_t now_ms_ = 0;
   int64_t heartbeat_sent_ms_ = 0;

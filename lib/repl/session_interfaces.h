@@ -18,6 +18,7 @@
 #include "changelog/commit_batch.h"
 #include "changelog/page_ranges.h"
 #include "repl/wire_cluster.h"
+#include "repl/wire_version.h"
 
 namespace litefs {
 
@@ -33,6 +34,7 @@ struct NodeIdentity {
   bool is_candidate = false;
   bool takes_replica = false;
   DatabaseFilter filter{};
+  wire::Software software{};
 };
 
 // What a node has stored of epochs, as wire::Welcome has it.

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "repl/wire_inside.h"
+#include "repl/wire_version.h"
 
 namespace litefs::wire {
 namespace {
@@ -28,6 +29,7 @@ Result<size_t> frame_payload_max(uint8_t type) {
     case FrameType::kDatabaseEnd:
     case FrameType::kDatabaseRefused:
     case FrameType::kDatabaseWanted:
+    case FrameType::kSoftware:
     case FrameType::kPermissions:
     case FrameType::kCommit:
     case FrameType::kHandoff:
@@ -111,7 +113,10 @@ Result<Hello> Hello::parse(ByteView payload) {
   h.url = TRY(r.string(kTextBytesMax));
   if (h.version_min > h.version_max) return bad("HELLO", "the version range is empty");
   if (h.node.value == 0) return bad("HELLO", "the node id is missing");
-  if (r.at_end()) return h;
+  if (r.at_end()) {
+    h.version_min = h.version_max = kVersionUnnumbered;
+    return h;
+  }
   const uint8_t flags = TRY(r.u8());
   h.is_candidate = flags & kHelloCandidate;
   h.takes_replica = flags & kHelloTakesReplica;
@@ -197,12 +202,13 @@ Result<Welcome> Welcome::parse(ByteView payload) {
   h.hostname = TRY(r.string(kTextBytesMax));
   h.url = TRY(r.string(kTextBytesMax));
   h.wall_ms = TRY(get_time(r, "WELCOME"));
+  if (h.version < kVersionMin || h.version > kVersionMax) return bad("WELCOME", "unknown version");
+  if (r.at_end()) h.version = kVersionUnnumbered;
   if (!r.at_end()) h.seen.value = TRY(r.varint());
   if (!r.at_end()) {
     h.seen_of.value = TRY(r.le64());
     h.synced.value = TRY(r.varint());
   }
-  if (h.version < kVersionMin || h.version > kVersionMax) return bad("WELCOME", "unknown version");
   // A node that has joined no cluster yet says so to who asks what it is.
   const bool is_new = h.cluster_id == 0 && h.epoch.value == 0;
   if ((h.cluster_id == 0 && !is_new) || h.node.value == 0) return bad("WELCOME", "an id is missing");

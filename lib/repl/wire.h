@@ -1,5 +1,5 @@
-// The replication protocol, version 1: what a replica and its primary say to each other, byte by
-// byte.
+// The replication protocol: what a replica and its primary say to each other, byte by byte. wire_version.h has its
+// versions, and how two nodes agree on one.
 //
 // Notation: u8, u32, u64 little-endian; v a varint (base/bytes.h); str = v length, that many bytes;
 // pos = v epoch, v txid, u64 checksum. A frame's fields stand in the order given, without padding.
@@ -67,6 +67,7 @@
 //        v stream id, str text
 //   11 DATABASE_WANTED r→p
 //        str name, u64 database id, pos
+//   12 SOFTWARE (+) both ways: wire_version.h
 //   80 PERMISSIONS (+) p→r
 //        v stream id, u32 uid, u32 gid, u32 mode (to 0777) of the primary's file; behind DATABASE, and when they change
 //   81 to 83, and the kinds 4 and 5: wire_cluster.h
@@ -131,7 +132,7 @@ namespace litefs::wire {
 
 inline constexpr uint8_t kPreface[8] = {0xf1, 'l', 'i', 't', 'e', 'f', 's', '\n'};
 inline constexpr uint64_t kVersionMin = 1;
-inline constexpr uint64_t kVersionMax = 1;
+inline constexpr uint64_t kVersionMax = 2;
 inline constexpr uint8_t kKindReplication = 1;
 inline constexpr uint8_t kKindWhoIsThere = 2;
 inline constexpr uint8_t kKindPrimary = 3;
@@ -175,6 +176,7 @@ enum class FrameType : uint8_t {
   kSums = 0x0f,
   kDatabaseRefused = 0x10,
   kDatabaseWanted = 0x11,
+  kSoftware = 0x12,
   kPermissions = 0x80,
   kCommit = 0x81,
   kHandoff = 0x82,

@@ -17,7 +17,9 @@ compat_settings = {
     'LITEFS_RELEASES=' + meson.project_build_root() / 'releases',
   ],
 }
-test('compat-stored-data', python, args: files('stored_data_test.py'), kwargs: compat_settings)
+foreach name : ['stored_data', 'later_data', 'versions']
+  test('compat-' + name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: compat_settings)
+endforeach
 
 # A sanitized library cannot be loaded by other programs, and each build directory would build the release again.
 if get_option('b_sanitize') == 'none'

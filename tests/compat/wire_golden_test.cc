@@ -6,6 +6,7 @@
 
 #include "lease/raft_message.h"
 #include "repl/wire_cluster.h"
+#include "repl/wire_version.h"
 #include "test.h"
 
 namespace litefs::test {
@@ -96,6 +97,17 @@ TEST_CASE("codes on the wire have the numbers of the release") {
   }
   check_numbers<uint8_t>(
       {0, wire::kKindReplication, wire::kKindWhoIsThere, wire::kKindPrimary, wire::kKindSurvey, wire::kKindFetch});
+}
+
+TEST_CASE("the introductions have the bytes of the release") {
+  const wire::Hello hello{1, 1, wire::kKindSurvey, 0xc1c2, NodeId{0xd1d2}, Epoch{300}, "a", "u", true, false, {{"x*"}}};
+  check_frame(hello, "1e00000001010104c2c1000000000000d2d1000000000000ac0201610175010102782a");
+  const wire::Welcome welcome{1, 0xc1c2, NodeId{0xd1d2}, Epoch{3}, "a", "u", 77, Epoch{5}, NodeId{0xe1e2}, Epoch{4}};
+  check_frame(welcome, "210000000301c2c1000000000000d2d100000000000003016101754d05e2e100000000000004");
+}
+
+TEST_CASE("the frames of wire version 2 keep their bytes") {
+  check_frame(wire::Software{"0.2.0", "1a2b3c4"}, "0e0000001205302e322e300731613262336334");
 }
 
 TEST_CASE("the frames of a connection have the bytes of the release") {

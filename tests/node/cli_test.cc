@@ -15,6 +15,7 @@
 #include "fuse/running_config.h"
 #include "litefs/litefs.h"
 #include "node/status.h"
+#include "node/version.h"
 #include "sqlite/header.h"
 #include "unix_server.h"
 
@@ -112,7 +113,7 @@ TEST_CASE("help goes to the output, a wrong command line to the errors with exit
 TEST_CASE("the version is the library's") {
   Shell shell;
   CHECK(shell.litefs({"version"}) == 0);
-  CHECK(shell.out == std::string("litefs ") + litefs_version() + "\n");
+  CHECK(shell.out == std::string("litefs ") + software_text({litefs_version(), build_commit()}) + "\n");
   CHECK(shell.litefs({"--version"}) == 0);
 }
 

@@ -30,7 +30,7 @@ std::vector<fs::path> files_of_tree() {
   for (const fs::directory_entry& entry : fs::directory_iterator(kTop)) {
     if (entry.is_regular_file()) found.push_back(entry.path());
   }
-  for (const char* directory : {".ci", "examples", "fuse", "lib", "tests", "vfs"}) {
+  for (const char* directory : {".ci", "docs", "examples", "fuse", "lib", "tests", "vfs"}) {
     for (fs::recursive_directory_iterator it(kTop / directory), end; it != end; ++it) {
       const std::string name = it->path().filename().string();
       if (it->is_directory() && (name == "node_modules" || name == "__pycache__")) it.disable_recursion_pending();

@@ -11,7 +11,8 @@ namespace {
 
 NodeStatus primary() {
   NodeStatus status;
-  status.version = "0.1.0";
+  status.version = "0.2.0";
+  status.commit = "1a2b3c4";
   status.role = NodeRole::kPrimary;
   status.hostname = "a";
   status.node_id = {0x11};
@@ -43,6 +44,7 @@ NodeStatus loading_replica() {
   status.role = NodeRole::kReplica;
   status.peers.clear();
   status.primary = PrimaryStatus{"p", "http://p:20202", true, {}};
+  status.primary->software = {"0.3.0", "5d6e7f8"};
   status.lag_ms = 12;
   DatabaseStatus& db = status.databases[0];
   db.state = DatabaseState::kLoading;
@@ -75,13 +77,13 @@ TEST_CASE("the JSON is the documented one, key by key") {
   std::string json = status_json(primary());
   CHECK(json_query(json, "json_valid(?1)") == "1");
   CHECK(json_query(json, "(SELECT group_concat(key) FROM json_each(?1))") ==
-        "version,role,hostname,node_id,cluster_id,epoch,mount,addr,primary,lag_ms,detail,waits_for,databases,"
-        "local_files,peers,rejected,would_lose_txids,lease");
+        "version,git_commit,role,hostname,node_id,cluster_id,epoch,mount,addr,primary,lag_ms,detail,waits_for,"
+        "databases,local_files,peers,rejected,would_lose_txids,lease");
   CHECK(json_query(json, "(SELECT group_concat(key) FROM json_each(?1, '$.databases[0]'))") ==
         "name,id,page_size,size_bytes,epoch,txid,checksum,position,state,detail,lag_ms,log_bytes,progress,"
         "behind_txids,behind_bytes");
   CHECK(json_query(json, "(SELECT group_concat(key) FROM json_each(?1, '$.peers[0]'))") ==
-        "node_id,hostname,address,connected_since_ms,databases");
+        "node_id,hostname,address,connected_since_ms,version,git_commit,databases");
   CHECK(at(json, "$.role") == "primary");
   CHECK(at(json, "$.node_id") == "0000000000000011");
   CHECK(at(json, "$.epoch") == "3");
@@ -146,20 +148,21 @@ TEST_CASE("any bytes in a name still make JSON") {
 TEST_CASE("the text says who is behind and what is loading") {
   CHECK(status_text(primary(), 1'090'000) ==
         "a is the primary\n"
-        "  mount /litefs   address :20202   epoch 3   version 0.1.0\n"
+        "  mount /litefs   address :20202   epoch 3   version 0.2.0 (1a2b3c4)\n"
         "  node 0000000000000011   cluster 0000000000000022\n"
         "\n"
         "DATABASE  SIZE    POSITION                           STATE  LAG  LOG\n"
         "app.db    3.0 MB  000000000000001f/fedcba9876543210  ready  -    2.0 KB\n"
         "\n"
-        "REPLICA  ADDRESS        CONNECTED  BEHIND\n"
-        "b        10.0.0.2:4711  1 min      app.db 2 tx\n");
+        "REPLICA  ADDRESS        CONNECTED  BEHIND       VERSION\n"
+        "b        10.0.0.2:4711  1 min      app.db 2 tx  0.1.0\n");
   NodeStatus in_process = primary();
   in_process.mount.clear();
   CHECK(status_text(in_process, 0).find("\n  no mount   address") != std::string::npos);
   CHECK(status_text(loading_replica(), 0) ==
         "a is a replica of p (http://p:20202), lag 12 ms\n"
-        "  mount /litefs   address :20202   epoch 3   version 0.1.0\n"
+        "  mount /litefs   address :20202   epoch 3   version 0.2.0 (1a2b3c4)\n"
+        "  the primary runs version 0.3.0 (5d6e7f8)\n"
         "  node 0000000000000011   cluster 0000000000000022\n"
         "\n"
         "DATABASE  SIZE    POSITION                           STATE    LAG    LOG\n"

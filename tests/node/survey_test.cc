@@ -33,6 +33,8 @@ Roster three_voters(bool has_quorum_commits) {
 TEST_CASE("a roster is read as it was written, and a damaged line is named") {
   const Roster roster = three_voters(true);
   CHECK((Roster::parse(roster.text() + "later 1\n").value() == roster));
+  CHECK(Roster::parse("epoch 2 1\n").value().epoch == Epoch{2});
+  CHECK(Roster::parse("litefs-roster 2\nepoch 2 1\n").error().code() == ErrorCode::kUnsupported);
   CHECK(Roster::parse("voter xyz\n").error().message().find("voter_xyz") != std::string::npos);
 }
 

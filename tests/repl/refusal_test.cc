@@ -117,7 +117,7 @@ TEST_CASE("a primary refuses who does not belong to it, and says why") {
     expected = wire::RefuseCode::kOwnNode;
   }
   SUBCASE("a newer protocol") {
-    hello.version_min = hello.version_max = 2;
+    hello.version_min = hello.version_max = wire::kVersionMax + 1;
     expected = wire::RefuseCode::kVersion;
   }
   SUBCASE("another kind of stream") { hello.kind = 77; }
@@ -138,6 +138,39 @@ TEST_CASE("a primary refuses who does not belong to it, and says why") {
                                 "copy. To go on from"));
   }
   if (expected == wire::RefuseCode::kHigherEpoch) CHECK(primary.epoch_seen == 4);
+}
+
+TEST_CASE("a primary speaks the highest version that its replica knows, and sends no frame of a later one") {
+  TempDir dir;
+  TestPrimary primary(dir.path());
+  for (const uint64_t theirs : {uint64_t{1}, uint64_t{2}, wire::kVersionMax + 5}) {
+    CAPTURE(theirs);
+    wire::Hello hello = stranger();
+    hello.version_max = theirs;
+    RawPeer peer(primary.address());
+    peer.say_hello(hello);
+    REQUIRE(peer.wait_frame(wire::FrameType::kHeartbeat));
+    const uint64_t agreed = wire::Welcome::parse(*peer.payload(wire::FrameType::kWelcome)).value().version;
+    CHECK(agreed == std::min(theirs, wire::kVersionMax));
+    CHECK(peer.payload(wire::FrameType::kSoftware).has_value() == (theirs >= 2));
+  }
+}
+
+TEST_CASE("a replica of the release whose protocol had no number is told to upgrade") {
+  TempDir dir;
+  TestPrimary primary(dir.path());
+  Bytes hello;
+  wire::Hello old = stranger();
+  old.version_max = 1;
+  old.append_to(hello);
+  hello.resize(hello.size() - 2);  // it has neither flags nor globs
+  store_le32(hello.data(), static_cast<uint32_t>(hello.size() - wire::kFrameHeaderBytes));
+  RawPeer peer(primary.address());
+  peer.say(wire::kPreface);
+  peer.say(hello);
+  const wire::Refuse refuse = peer.refuse();
+  CHECK(refuse.code == wire::RefuseCode::kVersion);
+  CHECK(refuse.text.starts_with("the liblitefs of node 'raw' is too old to talk to that of node 'one': stop 'raw'"));
 }
 
 TEST_CASE("a node hears of another primary of its cluster, and where that is") {

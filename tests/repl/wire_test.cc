@@ -69,6 +69,7 @@ std::vector<Bytes> sample_frames() {
   add(wire::Commit{.stream_id = 1, .commit = TxId{299}, .sync = TxId{300}});
   add(wire::Handoff{.step = wire::Handoff::Step::kRefused, .text = "busy"});
   add(wire::Synced{});
+  add(wire::Software{.version = "0.2.0", .commit = "1a2b3c4"});
   return out;
 }
 
@@ -107,6 +108,7 @@ Result<Bytes> parse_again(const wire::Frame& frame) {
     case wire::FrameType::kDatabaseWanted: return again(wire::DatabaseWanted::parse(frame.payload));
     case wire::FrameType::kCommit: return again(wire::Commit::parse(frame.payload));
     case wire::FrameType::kHandoff: return again(wire::Handoff::parse(frame.payload));
+    case wire::FrameType::kSoftware: return again(wire::Software::parse(frame.payload));
     case wire::FrameType::kSynced: return again(Result<wire::Synced>(wire::Synced()));
   }
   return Error(ErrorCode::kCorrupt, "unknown type");
@@ -173,7 +175,7 @@ TEST_CASE("a frame cut at any byte is an error, unless later versions may append
     bool may_grow = type == wire::FrameType::kHello || type == wire::FrameType::kWelcome ||
                     type == wire::FrameType::kRefuse || type == wire::FrameType::kHeartbeat ||
                     type == wire::FrameType::kGoodbye || type == wire::FrameType::kPermissions ||
-                    type >= wire::FrameType::kCommit || ends_in_bytes;
+                    type == wire::FrameType::kSoftware || type >= wire::FrameType::kCommit || ends_in_bytes;
     CHECK(parse_again({.type = type, .payload = longer}).ok() == may_grow);
   }
 }

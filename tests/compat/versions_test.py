@@ -1,0 +1,50 @@
+"""Nodes say which version they run, and what to do about a peer that is too old."""
+
+import json
+import socket
+import struct
+
+from any_release import Case, main, until
+
+PREFACE = b"\xf1litefs\n"
+
+
+def welcome_of_c887370(hostname):
+    """Version 1, a cluster, a node, epoch 1, the host name, no URL, the time 0; later releases add to it."""
+    payload = b"\x01" + struct.pack("<QQ", 7, 9) + b"\x01" + bytes([len(hostname)]) + hostname.encode() + b"\x00\x00"
+    return PREFACE + struct.pack("<IB", len(payload), 3) + payload
+
+
+class Versions(Case):
+    def test_status_shows_the_version_and_commit_of_each_peer(self):
+        primary, replica = self.cluster(2)
+        own = json.loads(primary.litefs("version", "--json").stdout)
+        self.assertRegex(own["git_commit"], "^([0-9a-f]{7,})?$")
+        text = own["version"] + (f" ({own['git_commit']})" if own["git_commit"] else "")
+        self.assertEqual(primary.litefs("version").stdout, f"litefs {text}\n")
+        until(lambda: primary.status()["peers"][0]["version"] == own["version"])
+        for said in (primary.status(), primary.status()["peers"][0], replica.status()["primary"]):
+            self.assertEqual({key: said[key] for key in own}, own)
+        self.assertEqual(primary.litefs("status").stdout.count(text), 2)
+        self.assertIn("the primary runs version " + text, replica.litefs("status").stdout)
+
+    def test_a_replica_of_a_primary_that_is_too_old_says_what_to_do(self):
+        old, replica = self.cluster(2, start=False)
+        with socket.create_server(("127.0.0.1", old.port)) as listener:
+            listener.setblocking(False)
+            replica.start(wait=False)
+
+            def refusal():
+                try:
+                    self.enterContext(listener.accept()[0]).sendall(welcome_of_c887370("old"))
+                except BlockingIOError:
+                    pass
+                status = replica.litefs("status")
+                return "too old" in status.stdout and status
+            status = until(refusal)
+        self.assertIn("the liblitefs of node 'old' is too old to talk to that of node 'node1': stop 'old', install the "
+                      "newer release there, and start it again on the same data directory", status.stdout)
+        self.assertEqual(status.returncode, 3)
+
+
+main()
