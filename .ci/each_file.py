@@ -1,7 +1,8 @@
 """Compiles each source file of lib, fuse and vfs by itself, for its warnings only.
 
-Argument: a build directory that is configured without unity. A unity build hides that a file lacks an #include which
-the file before it has. Exit status 1 when a file fails; what the compiler says is printed.
+Arguments: a build directory that is configured without unity, and N to compile one file in N, chosen by
+LITEFS_TEST_SEED. A unity build hides that a file lacks an #include which the file before it has.
+Exit status 1 when a file fails; what the compiler says is printed.
 """
 
 import concurrent.futures
@@ -32,7 +33,7 @@ def check(entry):
     return subprocess.run(command_of(entry), cwd=entry["directory"], capture_output=True, text=True)
 
 
-def main(build):
+def main(build, share):
     with open(os.path.join(build, "compile_commands.json"), encoding="utf-8") as file:
         entries = json.load(file)
     top = os.path.realpath(os.path.join(os.path.dirname(__file__), ".."))
@@ -41,6 +42,7 @@ def main(build):
         path = os.path.relpath(os.path.realpath(os.path.join(entry["directory"], entry["file"])), top)
         if path.split(os.sep)[0] in ("lib", "fuse", "vfs"):
             chosen.append(entry)
+    chosen = chosen[int(os.environ.get("LITEFS_TEST_SEED", 0)) // 2 % share::share]
     failed = 0
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         for entry, result in zip(chosen, pool.map(check, chosen)):
@@ -52,4 +54,4 @@ def main(build):
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1]))
+    sys.exit(main(sys.argv[1], int(sys.argv[2]) if len(sys.argv) > 2 else 1))

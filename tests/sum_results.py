@@ -4,8 +4,12 @@ Arguments: the JSON logs that `meson test` writes. A program of doctest counts w
 count each; one that fails without saying so (it crashed, ran into its time limit) with one failure more, and any other
 program as one test. The slowest programs are named, as their time is everybody's. The last line is "N passed, N failed",
 with ", N skipped" when some were. Exit status 1 when a test failed or a log is missing.
+
+--passed NAME and --failed NAME count a check that has no log. With --must-mount a program has failed that was skipped
+as it could not mount.
 """
 
+import argparse
 import json
 import os
 import re
@@ -21,6 +25,7 @@ SLOWEST = 10
 # The lines in which doctest, a sanitizer or SQLite's suite say what went wrong.
 REASON = re.compile(r"^TEST CASE:|ERROR: |^  values: |^SUMMARY: |runtime error: |^FAILED")
 REASONS_MAX = 4
+CANNOT_MOUNT = re.compile(r"skipped: .*(mount|fuse|root|CAP_SYS_ADMIN|Linux 6)", re.IGNORECASE)
 
 
 def count(test):
@@ -52,10 +57,10 @@ def name_slowest(durations):
         print(f"{seconds:7.1f} s  {name}  ({build})")
 
 
-def main(logs):
-    total = [0, 0, 0]
+def main(logs, passed, failed, must_mount):
+    total = [len(passed), len(failed), 0]
     durations = []
-    failures = []
+    failures = [f"failed: {name}; see above" for name in failed]
     broken = False
     for log in logs:
         try:
@@ -72,6 +77,8 @@ def main(logs):
         for test in tests:
             durations.append((test.get("duration") or 0, test["name"], build))
             counts = count(test)
+            if must_mount and not counts[1] and CANNOT_MOUNT.search(test.get("stdout") or ""):
+                counts = (counts[0], max(counts[2], 1), 0)
             total = [a + b for a, b in zip(total, counts)]
             if counts[1]:
                 failures.append(in_short(test, build))
@@ -93,4 +100,9 @@ def main(logs):
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("logs", nargs="*")
+    parser.add_argument("--passed", action="append", default=[], metavar="NAME")
+    parser.add_argument("--failed", action="append", default=[], metavar="NAME")
+    parser.add_argument("--must-mount", action="store_true")
+    sys.exit(main(**vars(parser.parse_args())))

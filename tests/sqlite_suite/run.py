@@ -133,9 +133,18 @@ def listed_files():
     return files
 
 
+def share_of(files):
+    """One file in LITEFS_TEST_SHARE, chosen by LITEFS_TEST_SEED."""
+    share = max(1, int(os.environ.get("LITEFS_TEST_SHARE", 1)))
+    seed = int(os.environ.get("LITEFS_TEST_SEED", time.time()))
+    if share > 1:
+        print(f"one file in {share}, seed {seed}")
+    return files[seed % share::share]
+
+
 def run_all(options, work):
     suite = Suite(options, work)
-    files = [(file, None) for file in options.files] or listed_files()
+    files = [(file, None) for file in options.files] or share_of(listed_files())
     with contextlib.ExitStack() as stack:
         opened = []
         skipped = 0
