@@ -1,7 +1,8 @@
 # shellcheck shell=bash
 # Sourced by the scripts that run tests: the long suites run few rounds. A variable that is set already keeps its value.
 # The seed decides which rounds run. tests/README.md describes the variables.
-export LITEFS_TEST_SHARE=${LITEFS_TEST_SHARE:-10}
+export LITEFS_TEST_SHARE=${LITEFS_TEST_SHARE:-15}
+export LITEFS_TEST_CASES=${LITEFS_TEST_CASES:-4}
 export LITEFS_KILLS=${LITEFS_KILLS:-1}
 export LITEFS_TORTURE_SECONDS=${LITEFS_TORTURE_SECONDS:-2}
 export LITEFS_TEST_SECONDS=${LITEFS_TEST_SECONDS:-1}

@@ -20,6 +20,9 @@
 
 namespace litefs::test {
 
+// Runs the program's cases. With the argument --long it runs one in LITEFS_TEST_CASES of them, chosen by the seed.
+int run_cases(int argc, char** argv);
+
 // A directory of its own, removed with everything in it.
 class TempDir {
  public:

@@ -6,7 +6,7 @@ trap 'rm -rf "$scratch"' EXIT
 mkdir "$scratch/.ci" "$scratch/build" "$scratch/bin"
 cp "$1" "$scratch/.ci/setup"
 # A test installs nothing.
-printf '#!/bin/sh\necho install ok installed\n' > "$scratch/bin/dpkg-query"
+printf '#!/bin/sh\necho install ok installed 1.0\n' > "$scratch/bin/dpkg-query"
 chmod +x "$scratch/bin/dpkg-query"
 
 builds_by() {

@@ -24,5 +24,5 @@ if is_variable('litefs_exe') and is_variable('example_kv')
     timeout: test_seconds)
   # With mounts where this machine can have them.
   test('demo', find_program('bash'), args: demo, suite: 'slow', env: demo_env, depends: [litefs_exe, example_kv],
-    timeout: test_seconds)
+    priority: 1, timeout: test_seconds)
 endif

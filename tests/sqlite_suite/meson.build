@@ -1,7 +1,7 @@
 # SQLite's own test files, by the VFS and on a mount. SQLite's programs are built when the test runs, as that fetches
 # their source.
 if is_variable('litefs_exe')
-  test('sqlite-suite', find_program('run.py'), suite: 'slow', timeout: 2 * test_seconds, is_parallel: false,
+  test('sqlite-suite', find_program('run.py'), suite: 'slow', timeout: 2 * test_seconds, priority: 2,
     args: ['--cache', meson.current_build_dir() / 'cache', '--library', liblitefs.get_shared_lib().full_path(),
       '--litefs', litefs_exe.full_path()], depends: [liblitefs.get_shared_lib(), litefs_exe])
 endif

@@ -33,6 +33,7 @@ from results import END, Differences, compare, parse
 
 HERE = pathlib.Path(__file__).resolve().parent
 SHOWN = 8
+SHARE = max(1, int(os.environ.get("LITEFS_TEST_SHARE", 1)))
 
 
 def run(command, directory, place, timeout):
@@ -135,11 +136,10 @@ def listed_files():
 
 def share_of(files):
     """One file in LITEFS_TEST_SHARE, chosen by LITEFS_TEST_SEED."""
-    share = max(1, int(os.environ.get("LITEFS_TEST_SHARE", 1)))
     seed = int(os.environ.get("LITEFS_TEST_SEED", time.time()))
-    if share > 1:
-        print(f"one file in {share}, seed {seed}")
-    return files[seed % share::share]
+    if SHARE > 1:
+        print(f"one file in {SHARE}, seed {seed}")
+    return files[seed % SHARE::SHARE]
 
 
 def run_all(options, work):
@@ -182,6 +182,10 @@ def main():
     parser.add_argument("--verbose", action="store_true")
     parser.add_argument("files", nargs="*")
     options = parser.parse_args()
+    if SHARE > 1:
+        # For a few files, optimising SQLite takes longer than it saves.
+        options.cache += "-unoptimised"
+        os.environ["CFLAGS"] = os.environ.get("CFLAGS", "") + " -O0"
     if subprocess.run([str(HERE / "build"), options.cache, options.library], check=False).returncode != 0:
         return 1
     work = pathlib.Path(options.work or tempfile.mkdtemp(prefix="litefs-sqlite-")).resolve()

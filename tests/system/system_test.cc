@@ -129,6 +129,5 @@ int main(int argc, char** argv) {
   // A child that is gone shows as an error of the write, not as our end.
   signal(SIGPIPE, SIG_IGN);
   alarm(static_cast<unsigned>(litefs::test::program_limit().count()) + 60);
-  doctest::Context context(argc, argv);
-  return context.run();
+  return litefs::test::run_cases(argc, argv);
 }

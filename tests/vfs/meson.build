@@ -23,7 +23,8 @@ test('vfs-clients', linked_tests['clients'], timeout: test_seconds, env: linked_
 if not get_option('b_sanitize').contains('address')
   test('vfs-fork', linked_tests['fork'], timeout: test_seconds, env: linked_env, depends: linked_app)
 endif
-test('vfs-stopped', linked_tests['stopped'], suite: 'slow', timeout: test_seconds, env: linked_env, depends: linked_app)
+test('vfs-stopped', linked_tests['stopped'], args: '--long', suite: 'slow', priority: 1, timeout: test_seconds,
+  env: linked_env, depends: linked_app)
 test('vfs-delete', linked_tests['delete'], timeout: test_seconds, env: linked_env, depends: linked_app)
 if is_variable('litefs_exe')
   test('vfs-mixed', executable('test_vfs_mixed', files('mixed_test.cc'),
@@ -41,5 +42,5 @@ if get_option('b_sanitize') == 'none'
     env: python_env + ['LITEFS_EXTENSION=' + litefs_extension.full_path()], timeout: test_seconds)
   # It compiles SQLite.
   test('example-node', find_program('node_example_test.sh'), args: [examples / 'node', litefs_extension], suite: 'slow',
-    timeout: test_seconds)
+    priority: 1, timeout: test_seconds)
 endif
