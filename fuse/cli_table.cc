@@ -33,10 +33,14 @@ CliCommand mount_entry() {
 SIGTERM or SIGINT, unmounting first. SIGHUP reloads the configuration. Log lines go to standard error.)",
           .terms = {{"COMMAND ...",
                      "run this once the databases are readable, in place of the configuration's exec; litefs ends with "
-                     "its exit code"},
+                     "its exit code. COMMAND may be a whole command line in quotes"},
                     {"-config FILE",
                      "the configuration; without it the first of ./litefs.yml, ~/litefs.yml and /etc/litefs.yml"},
-                    {"-no-expand-env", "leave $NAME and ${NAME} in the configuration as they are"}},
+                    {"-no-expand-env", "leave $NAME and ${NAME} in the configuration as they are"},
+                    {"-debug", "log at level debug, whatever the configuration says"},
+                    {"-fuse.debug", "describe each request of the kernel on standard error"},
+                    {"-tracing", "write the trace to standard output: the debug log, and a line for each transaction"},
+                    {"-skip-unmount", "has no effect: a live mount is never unmounted at a start"}},
           .notes = R"(A first litefs.yml for the primary; on a replica candidate is false, and advertise-url is
 the primary's on both:
 

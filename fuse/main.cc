@@ -111,7 +111,7 @@ Result<int> run_node(RunningConfig& config, Signals& signals) {
       TRY(Node::create(NodeEnvironment{*files, *clock, *random, log, metrics}, options, predecessor_max));
   auto web = std::make_unique<WebService>(*node, std::bind_front(import_by_process, options.data_dir));
   std::optional<TransactionTrace> trace;
-  if (!options.program.trace_path.empty()) trace.emplace(node->watchers(), config.trace());
+  if (config.has_trace()) trace.emplace(node->watchers(), config.trace());
   std::unique_ptr<Proxy> proxy = TRY(Proxy::create(*node));
   TRY(take_owner(*files, options));
   TRY(node->open_databases());

@@ -24,17 +24,24 @@ std::string changed_keys(const KeyValues& before, const KeyValues& now, bool rel
   return keys;
 }
 
+void apply_flags(const MountFlags& flags, Options& options) {
+  if (!flags.command.empty()) options.exec = {ExecCommand{flags.command, false}};
+  if (flags.debug) options.log_level = LogLevel::kDebug;
+  if (flags.fuse_debug) options.program.fuse_debug = true;
+}
+
 }  // namespace
 
 // The level is kept here, as each part of the node has a copy of the Log.
 class RunningConfig::Sink final : public LogSink {
  public:
-  explicit Sink(const Options& options) {
+  Sink(const Options& options, bool traces_to_output) {
     configure(options);
+    if (traces_to_output) trace_ = trace_output_sink(*clock_, trace_);
     if (options.program.trace_path.empty()) return;
     const Result<std::shared_ptr<LogSink>> opened = trace_file_sink(*clock_, options.program);
     if (opened.ok()) {
-      trace_ = opened.value();
+      trace_ = traces_to_output ? trace_output_sink(*clock_, opened.value()) : opened.value();
     } else {
       Log(terminal()).warning("no trace is written").error(opened.error());
     }
@@ -66,21 +73,20 @@ class RunningConfig::Sink final : public LogSink {
   std::shared_ptr<LogSink> terminal_ GUARDED_BY(mutex_);
 };
 
-Result<std::unique_ptr<RunningConfig>> RunningConfig::load(ConfigSource source,
-                                                           const std::vector<std::string>& command) {
+Result<std::unique_ptr<RunningConfig>> RunningConfig::load(ConfigSource source, const MountFlags& flags) {
   ConfigReport report = TRY(examine_config(source));
   TRY(report.status());
-  // Word by word as given; LiteFS joins the words and splits them anew.
-  if (!command.empty()) report.options.exec = {ExecCommand{command, false}};
+  apply_flags(flags, report.options);
   source.path = report.file_name;  // a reload does not search again
-  return std::unique_ptr<RunningConfig>(new RunningConfig(std::move(source), std::move(report)));
+  return std::unique_ptr<RunningConfig>(new RunningConfig(std::move(source), flags, std::move(report)));
 }
 
-RunningConfig::RunningConfig(ConfigSource source, ConfigReport report)
+RunningConfig::RunningConfig(ConfigSource source, MountFlags flags, ConfigReport report)
     : source_(std::move(source)),
+      flags_(std::move(flags)),
       started_(std::move(report)),
       values_(started_.values),
-      sink_(std::make_shared<Sink>(started_.options)),
+      sink_(std::make_shared<Sink>(started_.options, flags_.tracing)),
       log_(sink_, LogLevel::kDebug),
       trace_(std::shared_ptr<LogSink>(sink_, sink_->trace()), LogLevel::kDebug) {
   log_.info("configuration read").kv("file", source_.path).kv("version", litefs_version());
@@ -105,7 +111,8 @@ void RunningConfig::reload(const std::function<void(const Options&)>& apply) {
     log_.error(kKept).error(read.error());
     return;
   }
-  const ConfigReport& report = read.value();
+  ConfigReport report = read.value();
+  apply_flags(flags_, report.options);
   log_findings(report);
   if (!report.status().ok()) {
     log_.error(kKept).kv("file", source_.path);

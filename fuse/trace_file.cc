@@ -1,7 +1,9 @@
 #include "fuse/trace_file.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <cerrno>
 #include <cstdio>
@@ -60,7 +62,30 @@ class TraceFileSink final : public LogSink {
   std::shared_ptr<LogSink> lines_ GUARDED_BY(mutex_);
 };
 
+class TraceOutputSink final : public LogSink {
+ public:
+  TraceOutputSink(Clock& clock, std::shared_ptr<LogSink> next)
+      : lines_(terminal_log_sink(clock, {.fd = STDOUT_FILENO})), next_(std::move(next)) {}
+
+  void write(LogLevel level, std::string_view line) override {
+    next_->write(level, line);
+    // A pipe that nobody reads must not hold a commit. O_NONBLOCK would also apply to the application's output.
+    MutexLock lock(mutex_);
+    pollfd output{.fd = STDOUT_FILENO, .events = POLLOUT, .revents = 0};
+    if (poll(&output, 1, 0) == 1 && output.revents == POLLOUT) lines_->write(level, line);
+  }
+
+ private:
+  const std::shared_ptr<LogSink> lines_;
+  const std::shared_ptr<LogSink> next_;
+  Mutex mutex_;  // a leaf
+};
+
 }  // namespace
+
+std::shared_ptr<LogSink> trace_output_sink(Clock& clock, std::shared_ptr<LogSink> next) {
+  return std::make_shared<TraceOutputSink>(clock, std::move(next));
+}
 
 Result<std::shared_ptr<LogSink>> trace_file_sink(Clock& clock, const ProgramOptions& options) {
   auto sink = std::make_shared<TraceFileSink>(clock, options);

@@ -15,6 +15,9 @@ namespace litefs {
 // Makes the directory where it is missing. The clock must outlive the sink. A line that cannot be written is dropped.
 Result<std::shared_ptr<LogSink>> trace_file_sink(Clock& clock, const ProgramOptions& options);
 
+// Writes each line to standard output, and hands it to `next`. A line is dropped while the output is full.
+std::shared_ptr<LogSink> trace_output_sink(Clock& clock, std::shared_ptr<LogSink> next);
+
 // Writes a line for each transaction while it lives. It does so within the watcher's call, so that a crash loses none.
 class TransactionTrace final : private NodeWatcher {
  public:
