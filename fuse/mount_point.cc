@@ -11,6 +11,7 @@
 #include <cerrno>
 #include <climits>
 #include <cstdlib>
+#include <filesystem>
 #include <fstream>
 #include <memory>
 #include <sstream>
@@ -71,6 +72,11 @@ bool is_empty_and_closed(int directory_fd, const std::string& path, const char* 
   return !is_open(file.get(), path + "/" + name);
 }
 
+bool is_empty_directory(const std::string& path) {
+  std::error_code error;
+  return std::filesystem::is_directory(path, error) && std::filesystem::is_empty(path, error);
+}
+
 // Files without content may be hidden: SQLite makes one where it is only asked to read a database.
 Status check_empty_directory(const std::string& path, const Log& log) {
   struct stat info;
@@ -89,6 +95,8 @@ Status check_empty_directory(const std::string& path, const Log& log) {
   while (const dirent* entry = readdir(directory.get())) {
     const std::string name = entry->d_name;
     if (name == "." || name == "..") continue;
+    // mkfs makes it on a new volume.
+    if (name == "lost+found" && is_empty_directory(path + "/" + name)) continue;
     (is_empty_and_closed(dirfd(directory.get()), path, entry->d_name) ? empty : names).push_back(name);
   }
   if (names.empty()) {
@@ -151,10 +159,8 @@ Result<std::vector<MountLine>> mounts_on(const std::string& path) {
   }
 }
 
-bool is_fuse(const MountedHere& mounted) { return mounted.type.starts_with("fuse"); }
-
-bool is_dead(const MountedHere& mounted, const std::string& path, MountClient& client) {
-  if (!is_fuse(mounted)) return false;
+// Of the topmost mount, which is one of FUSE.
+bool is_dead(const std::string& path, MountClient& client) {
   Result<MountClient::Answer> answer = client.probe(path, kProbeMax);
   return answer && (answer.value().error == ENOTCONN || answer.value().error == ECONNABORTED);
 }
@@ -207,21 +213,27 @@ Result<std::string> canonical_mount_point(const std::string& path) {
   return Error(ErrorCode::kInvalid, "the mount point " + path + " is a loop of symbolic links");
 }
 
+Result<MountPointState> inspect_mount_point(const std::string& path, MountClient& client, const Log& log) {
+  const std::optional<MountedHere> top = TRY(mounted_on(path));
+  if (!top || !top->is_fuse()) {
+    TRY(check_empty_directory(path, log));
+    return MountPointState::kEmpty;
+  }
+  if (is_dead(path, client)) return MountPointState::kDeadMount;
+  return Error(ErrorCode::kExists, top->type + " is mounted on " + path +
+                                       " already: another litefs, or a FUSE file system of another program");
+}
+
 Result<MountPointState> check_mount_point(const std::string& path, MountClient& client, const Log& log) {
   for (int i = 0; i < kDeadMountsMax; ++i) {
-    std::vector<MountLine> stack = TRY(mounts_on(path));
-    if (stack.empty()) {
-      TRY(check_empty_directory(path, log));
-      return MountPointState::kEmpty;
-    }
-    if (!is_dead(stack.back().mounted, path, client)) break;
-    if (stack.size() == 1) return MountPointState::kDeadMount;
-    // Something else beneath it would be ours to hide no more than when it lies on top.
-    if (!is_fuse(stack[stack.size() - 2].mounted)) break;
+    const MountPointState state = TRY(inspect_mount_point(path, client, log));
+    const std::vector<MountLine> stack = TRY(mounts_on(path));
+    // A FUSE mount beneath a dead one can be asked only when it is on top.
+    const bool covers_fuse = stack.size() > 1 && stack[stack.size() - 2].mounted.is_fuse();
+    if (state != MountPointState::kDeadMount || !covers_fuse) return state;
     TRY(remove_dead_mount(path, log));
   }
-  return Error(ErrorCode::kExists,
-               "something is mounted on " + path + " already: another litefs, or a file system of somebody else");
+  return Error(ErrorCode::kExists, "too many dead mounts are stacked on " + path + ": unmount them");
 }
 
 Result<Descriptor> make_mount(const MountRequest& request) {

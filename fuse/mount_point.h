@@ -20,6 +20,8 @@ namespace litefs {
 struct MountedHere {
   dev_t device = 0;
   std::string type;  // "fuse.litefs"
+
+  bool is_fuse() const { return type.starts_with("fuse"); }
 };
 
 // What is mounted on `path`, topmost (not always the newest: attach_mount); `path` as canonical_mount_point gives it.
@@ -36,11 +38,13 @@ Result<std::string> canonical_mount_point(const std::string& path);
 // mounting. It does no harm either: a mount whose probe answers ENOTCONN has no connection any more,
 // so nobody, a dying predecessor included, can be waiting in it.
 enum class MountPointState {
-  kEmpty,      // an empty directory
+  kEmpty,      // an empty directory, which may be the top of a volume
   kDeadMount,  // a FUSE mount whose daemon has died
 };
-// kNotFound, kInvalid (not a directory, not empty), or kExists (something lives there).
+// kNotFound, kInvalid (not a directory, not empty), or kExists (a live FUSE mount is there).
 Result<MountPointState> check_mount_point(const std::string& path, MountClient& client, const Log& log);
+// Makes those checks for the topmost mount alone, and changes nothing.
+Result<MountPointState> inspect_mount_point(const std::string& path, MountClient& client, const Log& log);
 
 // Whether nobody but root can use the mount: then there are no permissions to check.
 inline bool is_roots_alone(bool allow_other) { return !allow_other && geteuid() == 0; }

@@ -170,7 +170,6 @@ TEST_CASE("what cannot be a mount point is refused with the reason") {
                             "while no node ran? end whoever has it open, move it away, then start again)");
   for (const char* name : {"a", "b", "c"}) write_file(top + "/" + name, "x");
   CHECK(refusal(top).find("hidden: a, b, c, ... (") != std::string::npos);
-  CHECK(refusal("/proc").find("is mounted on /proc already") != std::string::npos);
 }
 
 TEST_CASE("a thread that does not end is left at the deadline") {
