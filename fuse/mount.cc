@@ -107,8 +107,8 @@ Status Mount::Core::start() {
   operations = std::make_unique<Operations>(Operations::Parts{directory.get(), nodes, *pending, *jobs, *hooks,
                                                               client->thread_id(), log, options.mode, local.get()});
   device = TRY(Device::open(Operations::table(), operations.get(), options.debug));
-  operations->attach(*device);
   notifier = std::make_unique<Notifier>(*device, nodes, log);
+  operations->attach(*device, *notifier);
   serving = std::make_unique<ServingThreads>(*device, log, options.ended, options.metrics);
 
   detached = TRY(make_mount({device->fd(), options.fs_name, options.allow_other}));

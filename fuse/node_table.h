@@ -14,6 +14,7 @@
 
 #include <sys/stat.h>
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <map>
@@ -92,6 +93,9 @@ struct NameState {
   // How often the file of a database's name has become another thing without a request that asked for it: a copy has
   // ended, or an ordinary file has become a database. See Operations::until_settled().
   uint64_t remakes GUARDED_BY(mutex) = 0;
+  // Of a database: how many files beside it were removed unasked while the kernel may still have their names cached.
+  // See Operations::getattr_when_told().
+  std::atomic<uint64_t> untold_removals{0};
   // Of a -shm: for each file that an application has open, the thread that opened it.
   std::multiset<pid_t> openers GUARDED_BY(mutex);
   CommitFrameWatch commit_frames;  // of a -wal, whose writes the kernel sends one at a time

@@ -123,7 +123,7 @@ double Operations::attribute_timeout_s(const FileNode& node) {
   if (node.is_virtual || node.is_local) return 0;
   if (node.is_directory) return kCacheSeconds;
   const FileName& file = node.name->file;
-  if (!parts_.hooks.is_settled(file)) return 0;
+  if (!parts_.hooks.is_settled(file) || node.name->untold_removals != 0) return 0;
   // On a replica the node writes them. Elsewhere SQLite does, which would take no notice of a WAL whose size is old.
   if (file.kind == FileKind::kWal || file.kind == FileKind::kShm) {
     return parts_.hooks.made_behind_mount(file) || !device_->notes_passed_growth() ? 0 : kCacheSeconds;
@@ -198,6 +198,12 @@ void Operations::lookup(Request request, uint64_t parent, const std::string& ent
 }
 
 void Operations::getattr(Request request, uint64_t id) {
+  const std::optional<NodeView> view = parts_.nodes.find(id);
+  const bool waits = view && !view->unlinked && view->node.name->untold_removals != 0 && !is_own(request);
+  waits ? getattr_when_told(request, view->node) : reply_attributes(request, id);
+}
+
+void Operations::reply_attributes(Request request, uint64_t id) {
   struct stat info;
   std::optional<NodeView> view;
   int error = 0;

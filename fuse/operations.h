@@ -52,6 +52,7 @@
 #include "fuse/hooks.h"
 #include "fuse/local_files.h"
 #include "fuse/node_table.h"
+#include "fuse/notifier.h"
 #include "fuse/pending_opens.h"
 
 struct fuse_conn_info;
@@ -89,7 +90,10 @@ class Operations {
       : parts_(std::move(parts)), root_mode_(parts_.root_mode ? static_cast<int>(*parts_.root_mode) : -1) {}
 
   static const fuse_lowlevel_ops& table();
-  void attach(Device& device) { device_ = &device; }
+  void attach(Device& device, Notifier& notifier) {
+    device_ = &device;
+    notifier_ = &notifier;
+  }
   // The mount's device, as stat has it; before applications can find the mount.
   void mounted_as(dev_t device) { mounted_as_ = device; }
 
@@ -105,6 +109,7 @@ class Operations {
   void lookup(Request request, uint64_t parent, const std::string& name);
   void forget(uint64_t id, uint64_t lookups) { parts_.nodes.forget(id, lookups); }
   void getattr(Request request, uint64_t id);
+  void reply_attributes(Request request, uint64_t id);
   void setattr(Request request, uint64_t id, const struct stat& wanted, int which);
   void unlink(Request request, uint64_t parent, const std::string& name);
   int unlink_name(Request request, NameState& name, uint64_t remakes, std::optional<OwnedDescriptor>* blocks);
@@ -193,6 +198,8 @@ class Operations {
   // A database is to get this name, which no other has: removes what the last one has left beside it. SQLite does so
   // itself for one that it makes; one that a program puts in would be taken for another's content.
   void remove_left_over(const std::string& database);
+  // Answers a GETATTR of that database once the kernel has forgotten the names of those files.
+  void getattr_when_told(Request request, const FileNode& node);
   enum class NameClass { kPlain, kVirtual, kHidden };
   NameClass classify(const std::string& path);
   // The path of a name in a directory, or of a directory ("" is the root); an errno.
@@ -250,6 +257,7 @@ class Operations {
 
   Parts parts_;
   Device* device_ = nullptr;
+  Notifier* notifier_ = nullptr;
   std::atomic<dev_t> mounted_as_{0};
   std::atomic<int> root_mode_;  // -1: the data directory's own
   Mutex mutex_;

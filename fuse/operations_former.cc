@@ -24,6 +24,8 @@ namespace {
 
 // The kernel tells of a close before it asks for the unlinking that follows, but another thread may serve that.
 constexpr std::chrono::milliseconds kCloseTold{5};
+// The notifier needs the directory's lock, which a commit in a rollback mode may hold for seconds.
+constexpr std::chrono::milliseconds kRemovalToldMax{5000};
 
 bool is_closed_soon(NameState& name) {
   const Deadline deadline = deadline_in(kCloseTold);
@@ -132,7 +134,24 @@ void Operations::remove_left_over(const std::string& database) {
     }
     parts_.hooks.after_unlink(companion->file);
     parts_.hooks.removed_unasked(companion->file);
+    ++parts_.nodes.name(database)->untold_removals;
   }
+}
+
+// remove_left_over() runs while the kernel has the directory locked, so the kernel is told only after the database has
+// got its name. Until then stat() finds a -wal that unlink() and open() do not, and SQLite fails with an I/O error.
+// SQLite asks for the attributes of a database before it looks beside it, and the kernel holds no lock for that
+// request. So this is where SQLite waits.
+void Operations::getattr_when_told(Request request, const FileNode& node) {
+  const auto answer = [this, request, node] {
+    uint64_t removals = node.name->untold_removals;
+    // After the deadline nobody waits again: a notifier that is stuck must not slow each transaction down.
+    if (removals != 0) notifier_->wait_told(deadline_in(kRemovalToldMax));
+    node.name->untold_removals.compare_exchange_strong(removals, 0);
+    reply_attributes(request, node.id);
+  };
+  // Not on a serving thread, and not in the queue of the database: the notifier may be waiting for a request of either.
+  if (!parts_.jobs.post(node.name->text + "/", answer).ok()) reply_attributes(request, node.id);
 }
 
 }  // namespace litefs
