@@ -6,6 +6,8 @@
 #include <charconv>
 #include <map>
 
+#include "node/text_table.h"
+
 namespace litefs {
 namespace {
 
@@ -61,8 +63,13 @@ std::string select_databases(const StatusView& view, NodeStatus& status) {
   std::vector<DatabaseStatus>& databases = status.databases;
   if (!view.pattern.empty()) {
     std::erase_if(databases, [&](const DatabaseStatus& database) {
-      return fnmatch(view.pattern.c_str(), database.name.c_str(), 0) != 0;
+      return database.name != view.pattern && fnmatch(view.pattern.c_str(), database.name.c_str(), 0) != 0;
     });
+    if (databases.empty() && !view.json) {
+      const bool is_pattern = view.pattern.find_first_of("*?[") != std::string::npos;
+      return (is_pattern ? "\nno database matches '" : "\nthere is no database '") + printable(view.pattern) +
+             "'; 'litefs list' shows all\n";
+    }
   }
   const size_t count = databases.size();
   if (view.json || (count <= kStatusRowsMax && view.page <= 1)) return "";

@@ -267,7 +267,7 @@ TEST_CASE("of many databases those are shown that need a look, a page, or what a
   CHECK(says({.page = 3}, "page 3 of 3"));
   CHECK(says({.pattern = "tenant11?"}, "\ntenant119  "));
   CHECK_FALSE(says({.pattern = "tenant11?"}, "tenant120"));
-  CHECK(says({.pattern = "other"}, "no databases"));
+  CHECK(says({.pattern = "other"}, "there is no database 'other'"));
   const std::string json = status_reply(many, status_request({.json = true}), 0);
   CHECK(at(json, "$.databases[99].name") == "tenant199");
   CHECK_FALSE(parse_status_request("text tenant1"));
