@@ -4,8 +4,8 @@
 #include <cstdlib>
 #include <future>
 
-#include "db/litefs_layout.h"
 #include "env/process.h"
+#include "node/start_checks.h"
 
 namespace litefs {
 namespace {
@@ -33,15 +33,6 @@ auto take_within(std::chrono::milliseconds time_max, Take take) -> decltype(take
   }
 }
 
-// Its databases would not be seen, and the node would begin without any.
-Status check_no_litefs(FileSystem& files, const std::string& data_dir) {
-  if (TRY(files.exists(data_dir + "/node")) || !is_litefs_data_dir(files, data_dir)) return {};
-  return Error(ErrorCode::kExists, data_dir +
-                                       " is a data directory of LiteFS. Name another one in data.dir, then 'litefs "
-                                       "migrate " +
-                                       data_dir + "' brings its databases in");
-}
-
 }  // namespace
 
 DatabaseEnvironment Node::database_environment(Node& node) {
@@ -61,7 +52,7 @@ DatabaseEnvironment Node::database_environment(Node& node) {
 
 Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, const Options& options,
                                            std::chrono::milliseconds predecessor_max) {
-  TRY(check_no_litefs(environment.files, options.data_dir));
+  TRY(check_data_path(environment.files, options.data_dir));
   std::unique_ptr<NodeFile> node_file = TRY(take_within(
       predecessor_max, [&] { return NodeFile::open(environment.files, options.data_dir, environment.random); }));
   Reserve reserve(environment.files, options.data_dir);

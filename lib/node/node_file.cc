@@ -55,6 +55,14 @@ Result<std::unique_ptr<NodeFile>> NodeFile::open(FileSystem& files, const std::s
   return node;
 }
 
+Status NodeFile::check(FileSystem& files, const std::string& data_dir) {
+  const std::string path = data_dir + "/node";
+  if (!TRY(files.exists(path))) return {};
+  const Bytes text = TRY(files.read_all(path, kNodeFileBytesMax));
+  TRY(parse(std::string(text.begin(), text.end()), path));
+  return {};
+}
+
 // Closing would leave the lock to a forked process that has a copy of the descriptor.
 NodeFile::~NodeFile() {
   if (lock_) static_cast<void>(lock_->try_lock(0, 1, LockKind::kNone).ok());

@@ -45,6 +45,8 @@ class NodeFile {
   // Checks and upgrades the directory's formats (data_formats.h).
   static Result<std::unique_ptr<NodeFile>> open(FileSystem& files, const std::string& data_dir, Random& random);
   ~NodeFile();
+  // Reads the identity as open() does, without the lock. Changes nothing.
+  static Status check(FileSystem& files, const std::string& data_dir);
 
   NodeId node();
   uint64_t cluster();

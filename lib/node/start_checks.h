@@ -1,0 +1,27 @@
+// The checks by which a node refuses its data directory or its lease, for programs that ask before a start.
+//
+// They run the code that a start runs. They change nothing and take no lock, so a node may be running on the directory.
+// They do not open the databases: a damaged one stops itself, not the node.
+//
+// Thread rule: any thread that may wait for a disk.
+#pragma once
+
+#include <string>
+
+#include "config/options.h"
+#include "env/file.h"
+
+namespace litefs {
+
+// Checks that a node can keep its files at this path. It need not exist. kInvalid: it is no directory, or too long.
+// kExists: it is a data directory of LiteFS.
+Status check_data_path(FileSystem& files, const std::string& data_dir);
+
+// Makes that check, and reads the files that a start reads before its databases. kUnsupported: they are of a later
+// release. kCorrupt: one is damaged. kReadOnly: this user may not read them.
+Status check_data_directory(FileSystem& files, const std::string& data_dir);
+
+// Makes the configured lease from its options and its files, without starting it.
+Status check_lease(FileSystem& files, const Options& options);
+
+}  // namespace litefs
