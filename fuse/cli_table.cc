@@ -62,7 +62,9 @@ CliCommand config_entry() {
           .forms = {"check [FILE]", "convert [FILE]"},
           .about = R"(Reads a configuration and names all that is wrong or doubtful in it, each with its line.
 Ends with 1 where no node would start with it. No node needs to run, and the file is never changed.)",
-          .terms = {{"check FILE", "read it as 'litefs mount' would, with the variables of this environment"},
+          .terms = {{"check FILE",
+                     "read it as 'litefs mount' would, with the variables of this environment, and check the data "
+                     "directory, the mount point and this machine as a start does"},
                     {"convert FILE",
                      "print a file of any version of LiteFS as one for this program, and on standard error what has "
                      "changed or cannot work; variables stay, and need not be set"},
@@ -191,11 +193,11 @@ CliCommand doctor_entry() {
           .summary = "check the machine, the node and its peers",
           .forms = {""},
           .about = R"(Checks the configuration, kernel, capabilities, FUSE, mount point, limits, file system,
-clock, ports, databases and peers, and says what to do about each thing that is wrong. It changes nothing, and
+clock, ports, data directory, databases and peers, and says what to do about each thing that is wrong. It changes nothing, and
 the node may run or not. Ends with 1 when it has found a problem; warnings do not count.
 
-Capabilities and limits are those of this command: run it as the node is run. With -url it leaves out this
-machine.)",
+Capabilities and limits are those of the running node. Without one they are those of this command: run it as
+the node will be run. With -url it leaves out this machine.)",
           .terms = {kConfigFlag, kDataFlag, kUrlFlag, kJsonFlag},
           .takes = CliCommand::Takes::kNothing,
           .run = doctor_command};

@@ -1,6 +1,7 @@
 #include "fuse/config_command.h"
 
 #include "fuse/cli_config.h"
+#include "fuse/doctor.h"
 #include "node/json_writer.h"
 
 namespace litefs {
@@ -39,8 +40,22 @@ std::string configured_node_text(const Options& options) {
          ", and keeps its data in " + options.data_dir;
 }
 
+// What only this user or this moment lacks is a warning: a file is often checked elsewhere than it is used, as while an
+// image is built.
+void add_start_findings(ConfigReport& report) {
+  using Severity = ConfigFinding::Severity;
+  for (const Examination::Finding& found : examine_start(report.options).findings) {
+    const bool is_unchecked = found.level == "warning" && (found.check == "data directory" || found.check == "lease");
+    if (found.level != "problem" && !is_unchecked) continue;
+    report.findings.push_back({.severity = found.is_refusal ? Severity::kError : Severity::kWarning,
+                               .key = "",
+                               .message = found.check + ": " + found.what});
+  }
+}
+
 Result<ConfigReport> show_config_check(CliCall& call, const ConfigSource& source) {
   ConfigReport report = TRY(examine_config(source));
+  if (report.status().ok()) add_start_findings(report);
   if (call.has("json")) {
     call.out() << config_findings_json(report).end_object().take();
     return report;

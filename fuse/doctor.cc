@@ -31,6 +31,7 @@ Status find_running_node(CliCall& call, Examination& exam) {
   const Result<NodeClient::Report> report = node.value().status({.json = true});
   if (report.ok()) {
     exam.status = TRY(JsonReader().read(report.value().text));
+    if (!exam.data_dir.empty()) exam.node_process = find_node_process(exam.data_dir);
   } else if (call.has("url")) {
     exam.problem("node", report.error().message(), "run 'litefs doctor' on its machine");
   } else if (exam.data_dir.empty() || report.error().code() == ErrorCode::kNotFound) {
@@ -78,6 +79,13 @@ Result<int> doctor_command(CliCall& call) {
   TRY(find_running_node(call, exam));
   // The mount and the ports of a mute node would look like another program's, and in its way.
   if (!call.has("url") && !exam.is_node_mute) examine_machine(exam);
+  if (exam.status) {
+    NodeClient node = TRY(call.node());
+    examine_limits(exam, &node);
+  } else if (!call.has("url") && !exam.is_node_mute) {
+    examine_limits(exam, nullptr);
+  }
+  if (!exam.data_dir.empty()) examine_data_directory(exam);
   TRY(examine_cluster(exam));
   call.show(call.has("json") ? findings_json(exam) : findings_text(exam));
   return count_findings(exam, "problem") == 0 ? 0 : kExitFailure;

@@ -57,6 +57,22 @@ void examine_lost_states(Examination& exam) {
                "see with 'litefs lost' whether you need them");
 }
 
+// Without a running node the voters are those that the configuration names.
+Status examine_voters(Examination& exam, JsonReader& json) {
+  size_t voters = 0;
+  if (exam.status) {
+    const JsonMembers lease = TRY(json.read((*exam.status)["lease"]));
+    if (lease["type"] != "raft") return {};
+    for (const JsonMembers& member : TRY(json.read_items(lease["members"]))) voters += member.is_true("voter") ? 1 : 0;
+  } else if (exam.options && exam.options->lease.type == LeaseType::kRaft) {
+    voters = exam.options->lease.raft.peers.size();
+  }
+  if (voters != 2) return {};
+  exam.warning("lease", "the cluster has two voters: when either one is down, there is no primary",
+               "add a third with 'litefs cluster add URL', or before the first start to lease.raft.peers");
+  return {};
+}
+
 Result<JsonMembers> status_of_peer(const std::string& url, JsonReader& json) {
   NodeClient peer("", TRY(parse_http_url(url)));
   return json.read(TRY(peer.status(NodeClient::no_databases(), {.silence_max = kDoctorPeerMax})).text);
@@ -128,6 +144,7 @@ Status examine_cluster(Examination& exam) {
     TRY(examine_databases(exam, json));
   }
   if (!exam.data_dir.empty()) examine_lost_states(exam);
+  TRY(examine_voters(exam, json));
   for (const std::string& url : TRY(urls_to_examine(exam, json))) examine_peer(exam, url, json);
   if (!exam.options || !exam.options->lease.elects()) return {};
   for (const std::string& url : exam.options->lease.coordinator.urls) examine_coordinator(exam, url);

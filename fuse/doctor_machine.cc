@@ -15,7 +15,6 @@
 #include "env/write_watch.h"
 #include "fuse/doctor.h"
 #include "fuse/mount.h"
-#include "fuse/mount_point.h"
 #include "node/status.h"
 
 namespace litefs {
@@ -52,8 +51,9 @@ std::string nearest_existing(std::string path) {
   return path;
 }
 
-bool has_capability(int capability) {
-  __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
+// Process 0 is this one.
+bool has_capability(int capability, pid_t process = 0) {
+  __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, process};
   __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {};
   return syscall(SYS_capget, &header, sets) == 0 &&
          (sets[CAP_TO_INDEX(capability)].effective & CAP_TO_MASK(capability));
@@ -82,6 +82,19 @@ void examine_capabilities(Examination& exam) {
   }
 }
 
+// It has mounted, so it has CAP_SYS_ADMIN.
+void examine_node_capabilities(Examination& exam) {
+  const pid_t process = exam.node_process.value_or(0);
+  if (process == 0) {
+    exam.ok("capabilities", "the node has CAP_SYS_ADMIN; its others cannot be seen from this process namespace");
+  } else if (!has_capability(CAP_SYS_PTRACE, process)) {
+    exam.warning("capabilities", "without CAP_SYS_PTRACE the node cannot see what other users have open",
+                 "give its container --cap-add SYS_PTRACE");
+  } else {
+    exam.ok("capabilities", "the node has CAP_SYS_ADMIN and CAP_SYS_PTRACE");
+  }
+}
+
 void examine_fuse(Examination& exam) {
   if (!Descriptor(open("/dev/fuse", O_RDWR | O_CLOEXEC)).valid()) {
     const std::string why = errno_text(errno);
@@ -96,47 +109,17 @@ void examine_fuse(Examination& exam) {
                "rootless, and may need --security-opt apparmor=unconfined");
 }
 
-Status examine_mount_point(Examination& exam, const std::string& directory) {
-  const char* check = "mount point";
-  const Result<std::string> path = canonical_mount_point(directory);
-  std::optional<MountedHere> mounted;
-  if (path.ok()) mounted = TRY(mounted_on(path.value()));
-  const std::unique_ptr<MountClient> client = TRY(MountClient::start(directory));
-  if (exam.status && mounted) {
-    exam.ok(check, directory + " is mounted");
-  } else if (exam.status) {
-    exam.warning(check, "the node's mount " + directory + " cannot be seen from here",
-                 "if applications run in another container than the node, share the directory above it as rshared");
-  } else if (mounted) {
-    if (TRY(client->probe(path.value(), kDoctorProbeMax)).error != ENOTCONN) {
-      return Error(ErrorCode::kExists, mounted->type + " is mounted on " + directory + " already");
-    }
-    exam.warning(check, directory + " has the dead mount of a node that was killed",
-                 "start the node, which takes its place");
-  } else if (nearest_existing(directory) != directory) {
-    exam.ok(check, directory + " will be made");
-  } else {
-    TRY(check_mount_point(TRY(path), *client, Log(nullptr)));
-    exam.ok(check, directory + " is free");
-  }
-  return {};
+// The limits of this command say nothing of a node that systemd or a container has started.
+Result<uint64_t> open_files_max_of(NodeClient& node) {
+  const std::string metrics = TRY(node.fetch("GET", "/metrics?match=", {.silence_max = kDoctorProbeMax}));
+  const std::string name = "\nprocess_max_fds ";
+  const size_t at = metrics.find(name);
+  if (at == std::string::npos) return Error(ErrorCode::kUnsupported, "its metrics do not have them");
+  return uint64_t{std::strtoull(metrics.c_str() + at + name.size(), nullptr, 10)};
 }
 
-void examine_limits(Examination& exam) {
-  const Result<rlimit> limit = open_files_limit();
-  const uint64_t files = limit.ok() ? limit.value().rlim_max : 0;
-  const std::string what = std::to_string(files) + " open files, for some " + std::to_string(files / kFilesOfDatabase) +
-                           " databases in use at a time";
-  if (files >= kOpenFilesAdvised) {
-    exam.ok("limits", what);
-  } else {
-    exam.warning("limits", "only " + what,
-                 "raise 'ulimit -Hn', systemd's LimitNOFILE or a container's --ulimit nofile");
-  }
-  if (const auto watch = WriteWatch::create(); !watch.ok()) {
-    exam.problem("limits", watch.error().message(), "raise fs.inotify.max_user_instances with sysctl");
-  }
-}
+// A start raises the soft limit to this.
+Result<uint64_t> own_open_files_max() { return uint64_t{TRY(open_files_limit()).rlim_max}; }
 
 void examine_file_system(Examination& exam) {
   const std::string directory = nearest_existing(exam.data_dir);
@@ -212,19 +195,39 @@ void examine_ports(Examination& exam) {
 
 }  // namespace
 
+void examine_limits(Examination& exam, NodeClient* node) {
+  const Result<uint64_t> limit = node ? open_files_max_of(*node) : own_open_files_max();
+  if (!limit.ok()) {
+    return exam.warning("limits", "those of the node are not known: " + limit.error().message(),
+                        "run this where the node's http.addr can be reached");
+  }
+  const uint64_t files = limit.value();
+  const std::string what = std::to_string(files) + " open files for " + (node ? "the node" : "this process") +
+                           ": some " + std::to_string(files / kFilesOfDatabase) + " databases in use at a time";
+  if (files >= kOpenFilesAdvised) {
+    exam.ok("limits", what);
+  } else {
+    exam.warning("limits", "only " + what,
+                 "raise 'ulimit -Hn', systemd's LimitNOFILE or a container's --ulimit nofile");
+  }
+  if (node) return;  // it has its instance of inotify
+  if (const auto watch = WriteWatch::create(); !watch.ok()) {
+    exam.problem("limits", watch.error().message(), "raise fs.inotify.max_user_instances with sysctl");
+  }
+}
+
 void examine_machine(Examination& exam) {
   const std::string mount = exam.status ? (*exam.status)["mount"] : exam.options ? exam.options->fuse_dir : "";
-  // A node that runs inside an application needs none of these.
-  if (!exam.status || !mount.empty()) {
+  if (!exam.status) {
     examine_kernel(exam);
     examine_capabilities(exam);
     examine_fuse(exam);
+  } else if (!mount.empty()) {  // a node that runs inside an application needs none of these
+    examine_kernel(exam);
+    examine_node_capabilities(exam);
+    exam.ok("fuse", "the node has mounted with passthrough");
   }
-  if (const Status usable = mount.empty() ? Status() : examine_mount_point(exam, mount); !usable.ok()) {
-    exam.problem("mount point", usable.error().message(),
-                 "fuse.dir must name an empty directory that nothing is mounted on");
-  }
-  examine_limits(exam);
+  if (!mount.empty()) examine_mount_point(exam, mount);
   if (!exam.data_dir.empty()) examine_file_system(exam);
   examine_clock(exam);
   if (exam.options) examine_ports(exam);

@@ -1,0 +1,118 @@
+// What `litefs doctor` (doctor.h) and `litefs config check` find out by the checks that a start makes.
+#include <fcntl.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+
+#include <cerrno>
+
+#include "fuse/doctor.h"
+#include "fuse/mount_point.h"
+#include "node/start_checks.h"
+#include "node/status.h"
+
+namespace litefs {
+namespace {
+
+void note_start_error(Examination& exam, const std::string& check, const Error& error, const std::string& advice) {
+  if (error.code() == ErrorCode::kReadOnly) {
+    exam.warning(check, "it cannot be checked: " + error.message(), "run this as the node's user");
+  } else {
+    exam.refusal(check, error.message(), advice);
+  }
+}
+
+Status examine_running_mount(Examination& exam, const std::string& directory) {
+  const Result<std::string> path = canonical_mount_point(directory);
+  std::optional<MountedHere> mounted;
+  if (path.ok()) mounted = TRY(mounted_on(path.value()));
+  if (mounted && mounted->is_fuse()) {
+    exam.ok("mount point", directory + " is mounted");
+  } else {
+    exam.warning("mount point", "the node's mount " + directory + " cannot be seen from here",
+                 "if applications run in another container than the node, share the directory above it as rshared");
+  }
+  return {};
+}
+
+Status examine_unused_mount_point(Examination& exam, const std::string& directory) {
+  // Only the directory above is looked at: what is mounted on this one may not answer.
+  if (access((directory_of(directory) + "/.").c_str(), F_OK) != 0 && errno == ENOTDIR) {
+    return Error(ErrorCode::kInvalid, "the mount point " + directory + " cannot be made: a file is in its path");
+  }
+  const std::unique_ptr<MountClient> client = TRY(MountClient::start(directory));
+  const Result<std::string> path = canonical_mount_point(directory);
+  const Result<MountPointState> state =
+      path.ok() ? inspect_mount_point(path.value(), *client, Log(nullptr)) : Result<MountPointState>(path.error());
+  if (!state.ok() && state.error().code() != ErrorCode::kNotFound) return state.error();
+  if (!state.ok()) {
+    exam.ok("mount point", directory + " will be made");
+  } else if (state.value() == MountPointState::kDeadMount) {
+    exam.warning("mount point", directory + " has the dead mount of a node that was killed",
+                 "start the node, which takes its place");
+  } else {
+    exam.ok("mount point", directory + " is free");
+  }
+  return {};
+}
+
+}  // namespace
+
+// The kernel names the process that listens, by its number in this process's namespace. The node need not answer.
+std::optional<pid_t> find_node_process(const std::string& data_dir) {
+  const std::string path = data_dir + "/" + kStatusSocketName;
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  if (path.size() >= sizeof address.sun_path) return std::nullopt;
+  path.copy(address.sun_path, path.size());
+  const Descriptor connection(socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  if (connect(connection.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
+    // The socket is another user's, or has too many waiting.
+    return errno == EACCES || errno == EAGAIN ? std::optional<pid_t>(0) : std::nullopt;
+  }
+  ucred peer{};
+  socklen_t size = sizeof peer;
+  return getsockopt(connection.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 ? peer.pid : 0;
+}
+
+void examine_data_directory(Examination& exam) {
+  const std::unique_ptr<FileSystem> files = posix_file_system();
+  if (const Status usable = check_data_directory(*files, exam.data_dir); !usable.ok()) {
+    return note_start_error(exam, "data directory", usable.error(), "no node starts on it: mend it, or change data.dir");
+  }
+  exam.ok("data directory", "a node can start on " + exam.data_dir);
+  if (!exam.options) return;
+  if (const Status usable = check_lease(*files, *exam.options); !usable.ok()) {
+    note_start_error(exam, "lease", usable.error(), "no node starts with it: mend it, or change the keys below 'lease'");
+  }
+}
+
+void examine_mount_point(Examination& exam, const std::string& directory) {
+  const Status usable =
+      exam.status ? examine_running_mount(exam, directory) : examine_unused_mount_point(exam, directory);
+  if (usable.ok()) return;
+  const std::string advice = "fuse.dir must name an empty directory or volume, without a FUSE mount on it";
+  if (usable.error().code() == ErrorCode::kInvalid) {
+    exam.refusal("mount point", usable.error().message(), advice);
+  } else {
+    exam.problem("mount point", usable.error().message(), advice);
+  }
+}
+
+Examination examine_start(const Options& options) {
+  Examination exam;
+  exam.options = options;
+  exam.data_dir = options.data_dir;
+  exam.node_process = find_node_process(exam.data_dir);
+  examine_data_directory(exam);
+  if (!exam.node_process) {
+    examine_machine(exam);
+    examine_limits(exam, nullptr);
+    return exam;
+  }
+  // The mount and the ports of the running node are free at its next start. A new fuse.dir may still be wrong.
+  examine_mount_point(exam, options.fuse_dir);
+  std::erase_if(exam.findings, [](const Examination::Finding& one) { return one.level == "problem" && !one.is_refusal; });
+  return exam;
+}
+
+}  // namespace litefs
