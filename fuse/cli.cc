@@ -1,14 +1,18 @@
 #include "fuse/cli.h"
 
+#include <unistd.h>
+
 #include <string>
 #include <vector>
 
 #include "fuse/cli_call.h"
 #include "fuse/cli_help.h"
+#include "fuse/terminal.h"
 
 namespace litefs {
+namespace {
 
-int run_cli(int argc, const char* const* argv, const CliStreams& streams, const MountFunction& mount) {
+int run_command_line(int argc, const char* const* argv, const CliStreams& streams, const MountFunction& mount) {
   if (argc < 2) {
     streams.err << overview_help();
     return kExitUsage;
@@ -35,6 +39,16 @@ int run_cli(int argc, const char* const* argv, const CliStreams& streams, const 
   if (!call.is_wrong()) return kExitFailure;
   streams.err << "\n" << command_help(command.value()) << std::flush;
   return kExitUsage;
+}
+
+}  // namespace
+
+int run_cli(int argc, const char* const* argv, const CliStreams& streams, const MountFunction& mount) {
+  EscapingStream out(streams.out), err(streams.err);
+  // A program that reads the output gets names as they are.
+  const CliStreams escaping{isatty(streams.out_fd) == 1 ? out : streams.out, err, streams.err_is_terminal,
+                            streams.out_takes_colour, streams.in_fd, streams.out_fd};
+  return run_command_line(argc, argv, escaping, mount);
 }
 
 }  // namespace litefs

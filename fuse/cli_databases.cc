@@ -74,7 +74,10 @@ Result<int> list_command(CliCall& call) {
   }
   const std::vector<JsonMembers> databases = TRY(json.read_items(listing["databases"]));
   if (call.has("names")) {
-    for (const JsonMembers& db : databases) call.out() << printable(db["name"]) << "\n";
+    // Scripts pass these names on, so they get their bytes. run_cli() escapes them for a terminal.
+    for (const JsonMembers& db : databases) {
+      call.out() << (has_control_characters(db["name"]) ? printable(db["name"]) : db["name"]) << "\n";
+    }
   } else {
     call.show(TRY(databases_table(databases, json)));
   }

@@ -11,6 +11,7 @@
 #include "base/time_text.h"
 #include "fuse/terminal.h"
 #include "node/json_writer.h"
+#include "node/text_table.h"
 
 namespace litefs {
 namespace {
@@ -63,12 +64,7 @@ class TerminalLogSink final : public LogSink {
     if (settings_.timestamps) text = rfc3339_text(clock_.wall_ms()) + " ";
     text += coloured(level);
     text.push_back(' ');
-    for (char c : line) {
-      // Names come from users and peers, and must not end the line or steer the terminal.
-      bool control = static_cast<unsigned char>(c) < ' ' || c == 127;
-      text.push_back(control ? '?' : c);
-    }
-    return text + '\n';
+    return text + printable(std::string(line)) + '\n';
   }
 
   std::string as_json(LogLevel level, std::string_view line) const {

@@ -40,7 +40,7 @@ std::string lost_as_text(const LostStates& lost) {
            "; " + transactions_text(s) + "\n";
     out += "  size          " + size_text(s.size_bytes()) + "\n";
   }
-  return out;
+  return escape_for_terminal(out);
 }
 
 std::string lost_as_json(const LostStates& lost) {

@@ -6,6 +6,8 @@
 #include <cstdlib>
 #include <sstream>
 
+#include "node/utf8.h"
+
 namespace litefs {
 namespace {
 
@@ -50,6 +52,15 @@ std::string with_colour(const std::string& text) {
   std::string out;
   for (std::string line; std::getline(lines, line);) out += coloured_line(line) + "\n";
   return out;
+}
+
+std::streamsize EscapingStream::xsputn(const char* text, std::streamsize size) {
+  return target_ << escape_for_terminal({text, static_cast<size_t>(size)}) ? size : 0;
+}
+
+int EscapingStream::overflow(int c) {
+  const char byte = static_cast<char>(c);
+  return c == EOF || xsputn(&byte, 1) == 1 ? 0 : EOF;
 }
 
 }  // namespace litefs

@@ -5,7 +5,8 @@
 //   json.take();
 //
 // Commas, newlines and escapes are its business; that begins and ends match is the caller's (CHECKed in take()).
-// Bytes that are not UTF-8 are replaced, so that the result always is JSON. Thread rule: one thread.
+// A byte that is not UTF-8 becomes U+FFFD and its two hex digits, so the result is always JSON, and different texts stay
+// different. Thread rule: one thread.
 #pragma once
 
 #include <concepts>
@@ -14,6 +15,7 @@
 #include <string_view>
 
 #include "base/check.h"
+#include "node/utf8.h"
 
 namespace litefs {
 
@@ -62,22 +64,6 @@ class JsonWriter {
     return std::move(out_);
   }
 
-  // The bytes of the character that `text` begins with; 0 when it is none (RFC 3629).
-  static size_t utf8_length(std::string_view text) {
-    auto byte = [&](size_t i) { return static_cast<unsigned char>(text[i]); };
-    unsigned char c = byte(0);
-    if (c < 0x80) return 1;
-    size_t n = c >= 0xc2 && c < 0xe0 ? 2 : c >= 0xe0 && c < 0xf0 ? 3 : c >= 0xf0 && c < 0xf5 ? 4 : 0;
-    if (n == 0 || text.size() < n) return 0;
-    for (size_t i = 1; i < n; ++i) {
-      if ((byte(i) & 0xc0) != 0x80) return 0;
-    }
-    // Overlong forms, surrogates, beyond U+10FFFF.
-    bool bad = (c == 0xe0 && byte(1) < 0xa0) || (c == 0xed && byte(1) > 0x9f) || (c == 0xf0 && byte(1) < 0x90) ||
-               (c == 0xf4 && byte(1) > 0x8f);
-    return bad ? 0 : n;
-  }
-
  private:
   JsonWriter& open(char bracket) {
     separate();
@@ -115,25 +101,23 @@ class JsonWriter {
   }
 
   void quote(std::string_view text) {
-    static constexpr char kHex[] = "0123456789abcdef";
     out_ += '"';
-    for (size_t at = 0; at < text.size();) {
-      unsigned char c = static_cast<unsigned char>(text[at]);
-      if (size_t n = utf8_length(text.substr(at)); n == 0) {
-        out_ += "\\ufffd";
-        ++at;
-      } else if (n > 1 || (c >= 0x20 && c != '"' && c != '\\')) {
-        out_ += text.substr(at, n);
-        at += n;
+    while (!text.empty()) {
+      const char c = text[0];
+      // Text that reads as an escaped byte is escaped itself: its first byte here, and the next two as they are left.
+      const size_t bytes = begins_with_escaped_byte(text, kReplacementCharacter) ? 0 : utf8_length(text);
+      if (bytes == 0) {
+        out_ += "\\ufffd" + hex_of_byte(c);
+      } else if (c == '"' || c == '\\') {
+        (out_ += '\\') += c;
+      } else if (c == '\n') {
+        out_ += "\\n";
+      } else if (static_cast<unsigned char>(c) < 0x20 || c == 0x7f || begins_with_c1_control(text)) {
+        out_ += "\\u00" + hex_of_byte(text[bytes - 1]);
       } else {
-        if (c == '"' || c == '\\')
-          (out_ += '\\') += static_cast<char>(c);
-        else if (c == '\n')
-          out_ += "\\n";
-        else
-          ((out_ += "\\u00") += kHex[c >> 4]) += kHex[c & 15];
-        ++at;
+        out_ += text.substr(0, bytes);
       }
+      text.remove_prefix(bytes == 0 ? 1 : bytes);
     }
     out_ += '"';
   }

@@ -5,6 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "node/utf8.h"
+
 namespace litefs {
 
 // Columns as wide as their widest cell, two spaces apart; the first row is the heading.
@@ -44,7 +46,7 @@ class Table {
 
 // Names come from users and peers: no control character of theirs reaches a terminal.
 inline std::string printable(const std::string& text) {
-  std::string out = text;
+  std::string out = escape_for_terminal(text);
   for (char& c : out) {
     if (static_cast<unsigned char>(c) < ' ' || c == 127) c = '?';
   }

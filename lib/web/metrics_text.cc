@@ -5,18 +5,19 @@
 
 #include "env/process_usage.h"
 #include "node/node.h"
+#include "node/utf8.h"
 
 namespace litefs {
 namespace {
 
 // One byte that is not UTF-8 would make Prometheus refuse all metrics. Such a byte is spelt out, so that names stay
-// distinct.
+// distinct. So is a backslash that would read as the start of such a byte.
 std::string label(const char* name, std::string_view value) {
   std::string text = std::string(name) + "=\"";
   while (!value.empty()) {
-    const size_t bytes = JsonWriter::utf8_length(value);
+    const size_t bytes = begins_with_escaped_byte(value, "\\x") ? 0 : utf8_length(value);
     if (bytes == 0) {
-      text += "\\\\x" + hex16(static_cast<uint8_t>(value[0])).substr(14);
+      text += "\\\\x" + hex_of_byte(value[0]);
     } else if (value[0] == '\n') {
       text += "\\n";
     } else {

@@ -268,7 +268,7 @@ for (const type of ["pointerleave", "focusout"]) $("charts").addEventListener(ty
 function databaseRow({name, state, detail, progress, txid, checksum, position, lag_ms, size_bytes, log_bytes}) {
   const loaded = progress && `${size(progress.bytes)} of ${size(progress.total_bytes)}`;
   return {
-    name: {text: name, href: `databases/${encodeURIComponent(name)}`},
+    name: {text: name, href: `databases/${encodeURIComponent(name).replace(/%EF%BF%BD([0-9a-f]{2})/g, "%$1")}`},
     progress: progress ? {hidden: null, value: progress.bytes, max: progress.total_bytes} : {hidden: ""},
     detail: facts(detail, loaded, progress?.eta_s && `${duration(progress.eta_s * 1000)} left`),
     state: toned(state === "stopped" ? "bad" : state === "ready" && !detail ? "good" : "warn", state),

@@ -16,6 +16,7 @@ from fixture import LITEFS, Case, main, new_port, until
 TABLE, ROW = "CREATE TABLE t(x)", "INSERT INTO t VALUES (randomblob(100))"
 LARGE_ROW = "INSERT INTO t VALUES (randomblob(3000000))"
 ODD_NAME = 'a b&c:"ü\x85%41+.db'
+ODD_SHOWN = ODD_NAME.replace("\x85", r"\xc2\x85")
 
 
 class CommandCase(Case):
@@ -130,7 +131,7 @@ class Looking(CommandCase):
                               [(ODD_NAME, second)] + made)
         self.assertIn("connecting again", self.finish(follower)[1])
         self.assertRegex(self.out(node, "events", "-n", 1, "-since", f"{ODD_NAME}:{first}"),
-                         rf"^this node is the primary\n\S+Z  {second}  8.0 KB   {re.escape(ODD_NAME)}\n$")
+                         rf"^this node is the primary\n\S+Z  {second}  8.0 KB   {re.escape(ODD_SHOWN)}\n$")
         self.assertIn("after a gap", self.out(node, "events", "-n", 1, "-since", "quiet.db:1/1"))
 
     def test_log_shows_records_and_pages_and_changes_nothing(self):
