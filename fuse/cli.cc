@@ -35,7 +35,9 @@ int run_command_line(int argc, const char* const* argv, const CliStreams& stream
   const Result<int> code = parsed.ok() ? command.value().run(call) : Result<int>(parsed.error());
   streams.out << std::flush;
   if (code.ok()) return code.value();
-  streams.err << "litefs: " << code.error().message() << std::endl;
+  const bool may_be_verb = parsed.ok() && call.is_wrong() && !call.words().empty();
+  const std::string suggestion = may_be_verb ? command.value().suggest_verb(call.words()[0]) : "";
+  streams.err << "litefs: " << code.error().message() << suggestion << std::endl;
   if (!call.is_wrong()) return kExitFailure;
   streams.err << "\n" << command_help(command.value()) << std::flush;
   return kExitUsage;

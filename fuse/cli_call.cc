@@ -40,7 +40,7 @@ Status CliCall::parse_flag(const CliCommand& command, const std::vector<std::str
     return {};
   }
   const CliTerm* flag = command.flag(name);
-  if (!flag) return wrong("unknown flag '" + arg + "'");
+  if (!flag) return wrong("unknown flag '" + arg + "'" + command.suggest_flag(name));
   if (!flag->value().empty()) {
     if (!is_attached && *at + 1 < args.size()) text = args[++*at];
     if (text.empty()) return wrong("-" + name + " needs a value");

@@ -1,5 +1,7 @@
 #include "fuse/cli_table.h"
 
+#include "config/value_reader.h"
+#include "config/values.h"
 #include "fuse/cli_change_log.h"
 #include "fuse/cli_completion.h"
 #include "fuse/cli_databases.h"
@@ -381,6 +383,25 @@ const CliTerm* CliCommand::flag(const std::string& flag_name) const {
   return nullptr;
 }
 
+std::string CliCommand::suggest_flag(const std::string& flag_name) const {
+  std::vector<std::string> names = {"help"};
+  for (const CliTerm& term : terms) {
+    if (term.is_flag()) names.push_back(term.name());
+  }
+  const std::string meant = probably_meant(flag_name, names);
+  if (meant.empty()) return "";
+  return did_you_mean(flag(meant) ? flag(meant)->first_word() : "-" + meant);
+}
+
+std::string CliCommand::suggest_verb(const std::string& word) const {
+  std::vector<std::string> verbs;
+  for (const CliTerm& term : terms) {
+    if (term.is_verb()) verbs.push_back(term.first_word());
+  }
+  const std::string meant = probably_meant(word, verbs);
+  return meant == word ? "" : did_you_mean(meant);
+}
+
 std::vector<CliCommand> cli_commands() {
   return {mount_entry(),      status_entry(),  run_entry(),     list_entry(),    position_entry(), wait_entry(),
           events_entry(),     log_entry(),     doctor_entry(),  lost_entry(),    import_entry(),   export_entry(),
@@ -389,10 +410,14 @@ std::vector<CliCommand> cli_commands() {
 }
 
 Result<CliCommand> find_cli_command(const std::string& name) {
+  std::vector<std::string> names;
   for (const CliCommand& command : cli_commands()) {
     if (command.name == name) return command;
+    names.push_back(command.name);
   }
-  return Error(ErrorCode::kInvalid, "unknown command '" + name + "'");
+  const std::string hint =
+      name.starts_with('-') ? "; flags come after the command" : did_you_mean(probably_meant(name, names));
+  return Error(ErrorCode::kInvalid, "unknown command '" + name + "'" + hint);
 }
 
 }  // namespace litefs

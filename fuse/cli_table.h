@@ -50,6 +50,9 @@ struct CliCommand {
 
   // By its name without dashes; null where the command has none such.
   const CliTerm* flag(const std::string& flag_name) const;
+  // The end of an error's message that names the flag or verb which was probably meant; empty where there is none.
+  std::string suggest_flag(const std::string& flag_name) const;
+  std::string suggest_verb(const std::string& word) const;
 };
 
 // In the order of `litefs help`.

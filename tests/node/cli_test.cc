@@ -85,7 +85,7 @@ TEST_CASE("help goes to the output, a wrong command line to the errors with exit
   const Wrong wrongs[] = {
       {{"mnt"}, "litefs: unknown command 'mnt'\n"},
       {{"help", "mnt"}, "litefs: unknown command 'mnt'\n"},
-      {{"mount", "-confg", "x"}, "litefs: unknown flag '-confg'\n"},
+      {{"mount", "-confg", "x"}, "litefs: unknown flag '-confg'; did you mean '-config'?\n"},
       {{"mount", "x"}, "litefs: unexpected 'x'\n"},
       {{"mount", "-config"}, "litefs: -config needs a value\n"},
       {{"mount", "-config="}, "litefs: -config needs a value\n"},
