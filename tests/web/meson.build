@@ -9,6 +9,9 @@ test('web-api', python, args: files('api_test.py'), kwargs: web_settings)
 foreach name : ['client_files', 'commands', 'help', 'program']
   test(name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: web_settings)
 endforeach
+foreach name : ['command_line', 'odd_names', 'recreate', 'start_checks']
+  test(name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: web_settings)
+endforeach
 if has_coordinators
   test('litefs-configs', with_consul, args: with_consul_args + [python.full_path(), files('litefs_configs_test.py')],
     kwargs: web_settings)
