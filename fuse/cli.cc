@@ -48,8 +48,12 @@ int run_command_line(int argc, const char* const* argv, const CliStreams& stream
 int run_cli(int argc, const char* const* argv, const CliStreams& streams, const MountFunction& mount) {
   EscapingStream out(streams.out), err(streams.err);
   // A program that reads the output gets names as they are.
-  const CliStreams escaping{isatty(streams.out_fd) == 1 ? out : streams.out, err, streams.err_is_terminal,
-                            streams.out_takes_colour, streams.in_fd, streams.out_fd};
+  const CliStreams escaping{isatty(streams.out_fd) == 1 ? out : streams.out,
+                            err,
+                            streams.err_is_terminal,
+                            streams.out_takes_colour,
+                            streams.in_fd,
+                            streams.out_fd};
   return run_command_line(argc, argv, escaping, mount);
 }
 

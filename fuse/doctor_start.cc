@@ -77,12 +77,14 @@ std::optional<pid_t> find_node_process(const std::string& data_dir) {
 void examine_data_directory(Examination& exam) {
   const std::unique_ptr<FileSystem> files = posix_file_system();
   if (const Status usable = check_data_directory(*files, exam.data_dir); !usable.ok()) {
-    return note_start_error(exam, "data directory", usable.error(), "no node starts on it: mend it, or change data.dir");
+    return note_start_error(exam, "data directory", usable.error(),
+                            "no node starts on it: mend it, or change data.dir");
   }
   exam.ok("data directory", "a node can start on " + exam.data_dir);
   if (!exam.options) return;
   if (const Status usable = check_lease(*files, *exam.options); !usable.ok()) {
-    note_start_error(exam, "lease", usable.error(), "no node starts with it: mend it, or change the keys below 'lease'");
+    note_start_error(exam, "lease", usable.error(),
+                     "no node starts with it: mend it, or change the keys below 'lease'");
   }
 }
 
@@ -111,7 +113,8 @@ Examination examine_start(const Options& options) {
   }
   // The mount and the ports of the running node are free at its next start. A new fuse.dir may still be wrong.
   examine_mount_point(exam, options.fuse_dir);
-  std::erase_if(exam.findings, [](const Examination::Finding& one) { return one.level == "problem" && !one.is_refusal; });
+  std::erase_if(exam.findings,
+                [](const Examination::Finding& one) { return one.level == "problem" && !one.is_refusal; });
   return exam;
 }
 

@@ -107,8 +107,8 @@ Status check_empty_directory(const std::string& path, const Log& log) {
     }
     return {};
   }
-  return Error(ErrorCode::kInvalid, "the mount point " + path + " is not empty, and what it holds would be hidden: " +
-                                        some_of(names) +
+  return Error(ErrorCode::kInvalid, "the mount point " + path +
+                                        " is not empty, and what it holds would be hidden: " + some_of(names) +
                                         " (made while no node ran? end whoever has it open, move it away, then start "
                                         "again)");
 }

@@ -5,8 +5,8 @@
 //   json.take();
 //
 // Commas, newlines and escapes are its business; that begins and ends match is the caller's (CHECKed in take()).
-// A byte that is not UTF-8 becomes U+FFFD and its two hex digits, so the result is always JSON, and different texts stay
-// different. Thread rule: one thread.
+// A byte that is not UTF-8 becomes U+FFFD and its two hex digits, so the result is always JSON, and different texts
+// stay different. Thread rule: one thread.
 #pragma once
 
 #include <concepts>

@@ -52,7 +52,8 @@ Status try_making_lease(FileSystem& files, const Options& options) {
   const std::unique_ptr<Random> random = system_random();
   const std::unique_ptr<EventLoop> loop = uv_event_loop(log);
   // A port of 0 is replaced at the start, by the one that the node listens on.
-  const HostPort address{options.primary.host, options.primary.port != 0 ? options.primary.port : Options().listen.port};
+  const HostPort address{options.primary.host,
+                         options.primary.port != 0 ? options.primary.port : Options().listen.port};
   const LeasePeer self{NodeId{random->nonzero_u64()}, options.hostname, "http://" + address.text()};
   auto make = raft_lease;
   if (options.lease.type == LeaseType::kEtcd) make = etcd_lease;

@@ -27,7 +27,8 @@ inline size_t utf8_length(std::string_view text) {
                                                   {0xf1, 0xf3, 0x80, 0xbf, 4},
                                                   {0xf4, 0xf4, 0x80, 0x8f, 4}}};
   const auto is_within = [&](size_t at, unsigned min, unsigned max) {
-    return at < text.size() && static_cast<unsigned char>(text[at]) >= min && static_cast<unsigned char>(text[at]) <= max;
+    return at < text.size() && static_cast<unsigned char>(text[at]) >= min &&
+           static_cast<unsigned char>(text[at]) <= max;
   };
   if (is_within(0, 0, 0x7f)) return 1;
   for (const Form& form : kForms) {
