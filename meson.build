@@ -39,7 +39,8 @@ liblitefs = both_libraries('litefs',
   link_whole: [base_lib, env_lib, config_lib, changelog_lib, sqlite_room_lib, db_lib, repl_lib, lease_lib, node_lib,
                build_commit_lib, http_lib, web_lib, embed_lib, vfs_lib],
   dependencies: [raft_dep, sqlite_library_dep, threads_dep, uv_dep, xxhash_dep, yaml_dep, zstd_dep], link_language: 'cpp',
-  link_args: '-Wl,--version-script=' + (meson.current_source_dir() / 'lib/litefs.map'),
+  # nodelete: the thread of a name's look-up may outlive its node.
+  link_args: ['-Wl,-z,nodelete', '-Wl,--version-script=' + (meson.current_source_dir() / 'lib/litefs.map')],
   link_depends: 'lib/litefs.map',
   version: meson.project_version(),
   # Programs load the library by this name. Releases only add to the interface, so the name stays.

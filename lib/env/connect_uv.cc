@@ -1,6 +1,5 @@
-// Listening and connecting.
+// Listening for connections.
 
-#include <netdb.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -24,34 +23,19 @@ std::string socket_address_text(const struct sockaddr* address) {
   return HostPort{.host = host, .port = ntohs(port)}.text();
 }
 
+sockaddr_storage with_port(sockaddr_storage address, uint16_t port) {
+  if (address.ss_family == AF_INET) {
+    reinterpret_cast<sockaddr_in&>(address).sin_port = htons(port);
+  } else {
+    reinterpret_cast<sockaddr_in6&>(address).sin6_port = htons(port);
+  }
+  return address;
+}
+
 namespace {
 
-constexpr int kBacklog = 128;
-
-// A host's addresses, copied out of the resolver's list.
-std::vector<sockaddr_storage> copy_addresses(const addrinfo* list, uint16_t port) {
-  std::vector<sockaddr_storage> out;
-  for (const addrinfo* a = list; a; a = a->ai_next) {
-    if (a->ai_family != AF_INET && a->ai_family != AF_INET6) continue;
-    sockaddr_storage& to = out.emplace_back();
-    std::memcpy(&to, a->ai_addr, a->ai_addrlen);
-    if (a->ai_family == AF_INET) {
-      reinterpret_cast<sockaddr_in&>(to).sin_port = htons(port);
-    } else {
-      reinterpret_cast<sockaddr_in6&>(to).sin6_port = htons(port);
-    }
-  }
-  return out;
-}
-
-constexpr addrinfo tcp_hints() {
-  addrinfo hints{};
-  hints.ai_family = AF_UNSPEC;
-  hints.ai_socktype = SOCK_STREAM;
-  return hints;
-}
-
-const sockaddr* as_sockaddr(const sockaddr_storage& address) { return reinterpret_cast<const sockaddr*>(&address); }
+// The kernel lowers it to net.core.somaxconn.
+constexpr int kBacklog = 65535;
 
 sockaddr_storage any_address(const char* number, uint16_t port) {
   sockaddr_storage out{};
@@ -113,6 +97,8 @@ class UvListener final : public Listener {
   uint16_t port() const override { return port_; }
   const std::string& address() const override { return handle_->address; }
 
+  void show_host_as(const std::string& host) { handle_->address = HostPort{.host = host, .port = port_}.text(); }
+
   // A libuv code.
   int listen_tcp(const sockaddr_storage& address) {
     int code = open_handle(&handle_->uv.any, [&] { return uv_tcp_bind(&handle_->uv.tcp, as_sockaddr(address), 0); });
@@ -146,144 +132,6 @@ class UvListener final : public Listener {
   uint16_t port_ = 0;
 };
 
-// One attempt to connect. Requests under way keep it alive; once given up nothing is called.
-class DialState : public std::enable_shared_from_this<DialState> {
- public:
-  DialState(UvLoop& loop, std::string what, EventLoop::OnConnected done)
-      : loop_(loop), what_(std::move(what)), done_(std::move(done)) {
-    loop_.count_object(1);
-  }
-  DialState(const DialState&) = delete;
-  DialState& operator=(const DialState&) = delete;
-
-  void begin_tcp(const std::string& address, int64_t deadline_ms) {
-    start_deadline(deadline_ms);
-    Result<HostPort> target = parse_address(address);
-    if (!target.ok()) return answer_later(target.error());
-    if (target.value().host.empty()) target.value().host = "localhost";
-    port_ = target.value().port;
-    const std::string& host = target.value().host;
-    loop_.resolve(host, [&loop = loop_, host, port = port_, weak = weak_from_this()] {
-      if (weak.expired()) return;
-      addrinfo hints = tcp_hints();
-      addrinfo* list = nullptr;
-      const int code = getaddrinfo(host.c_str(), nullptr, &hints, &list);
-      std::vector<sockaddr_storage> found = copy_addresses(list, port);
-      if (list) freeaddrinfo(list);
-      loop.post([weak, code, found = std::move(found)] {
-        if (auto self = weak.lock()) self->resolved(code, found);
-      });
-    });
-  }
-
-  void begin_unix(const std::string& path, int64_t deadline_ms) {
-    path_ = path;
-    start_deadline(deadline_ms);
-    if (path.size() >= sizeof(sockaddr_un::sun_path)) {
-      return answer_later(Error(ErrorCode::kInvalid, what_ + ": the path is too long"));
-    }
-    socket_ = new UvSocket(loop_, UvSocket::Kind::kPipe);
-    connect_.data = new std::shared_ptr<DialState>(shared_from_this());
-    open_handle(socket_->handle(), [&] {
-      uv_pipe_connect(&connect_, socket_->pipe(), path.c_str(), connected);
-      return 0;
-    });
-  }
-
-  void give_up() {
-    if (!done_) return;
-    release();
-  }
-
- private:
-  static std::shared_ptr<DialState> take(void* data) {
-    auto* holder = static_cast<std::shared_ptr<DialState>*>(data);
-    std::shared_ptr<DialState> self = std::move(*holder);
-    delete holder;
-    return self;
-  }
-
-  void start_deadline(int64_t deadline_ms) {
-    deadline_ = loop_.timer([this] {
-      auto self = shared_from_this();
-      answer(Error(ErrorCode::kTimedOut, what_ + ": no answer in time"));
-    });
-    deadline_->start(deadline_ms);
-  }
-
-  void resolved(int code, const std::vector<sockaddr_storage>& found) {
-    if (!done_) return;
-    addresses_ = found;
-    if (code != 0) last_ = Error(ErrorCode::kUnavailable, what_ + ": " + gai_strerror(code));
-    try_next();
-  }
-
-  void try_next() {
-    while (next_ < addresses_.size()) {
-      const sockaddr_storage& address = addresses_[next_++];
-      socket_ = new UvSocket(loop_, UvSocket::Kind::kTcp);
-      connect_.data = new std::shared_ptr<DialState>(shared_from_this());
-      int code = open_handle(socket_->handle(), [&] {
-        return uv_tcp_connect(&connect_, socket_->tcp(), as_sockaddr(address), connected);
-      });
-      if (code == 0) return;
-      take(connect_.data);
-      std::exchange(socket_, nullptr)->close();
-      last_ = uv_error(code, what_);
-    }
-    answer(last_);
-  }
-
-  static void connected(uv_connect_t* request, int status) {
-    std::shared_ptr<DialState> self = take(request->data);
-    if (!self->done_) return;
-    UvSocket* socket = std::exchange(self->socket_, nullptr);
-    if (status == 0) return self->answer(socket->hand_out(self->path_));
-    socket->close();
-    self->last_ = uv_error(status, self->what_);
-    self->try_next();
-  }
-
-  void answer_later(Error error) {
-    loop_.post([self = shared_from_this(), error] { self->answer(error); });
-  }
-
-  void answer(Result<std::unique_ptr<Stream>> result) {
-    if (!done_) return;
-    EventLoop::OnConnected done = release();
-    done(std::move(result));
-  }
-
-  EventLoop::OnConnected release() {
-    EventLoop::OnConnected done = std::exchange(done_, nullptr);
-    loop_.count_object(-1);
-    deadline_.reset();
-    if (socket_) std::exchange(socket_, nullptr)->close();
-    return done;
-  }
-
-  UvLoop& loop_;
-  std::string what_;
-  EventLoop::OnConnected done_;  // null: answered or given up
-  std::string path_;
-  uint16_t port_ = 0;
-  uv_connect_t connect_;
-  std::vector<sockaddr_storage> addresses_;
-  size_t next_ = 0;
-  UvSocket* socket_ = nullptr;
-  std::unique_ptr<Timer> deadline_;
-  Error last_{ErrorCode::kUnavailable, what_ + ": the name has no address"};
-};
-
-class UvDial final : public Dial {
- public:
-  explicit UvDial(std::shared_ptr<DialState> state) : state_(std::move(state)) {}
-  ~UvDial() override { state_->give_up(); }
-
- private:
-  std::shared_ptr<DialState> state_;
-};
-
 // Removes the socket of a dead process. kBusy: a living one listens.
 Status clear_stale_socket(const std::string& path) {
   struct stat info;
@@ -313,23 +161,23 @@ Result<std::unique_ptr<Listener>> UvLoop::listen(const std::string& address, OnA
   HostPort target = TRY(parse_address(address));
   std::string what = "listening on " + address;
   std::vector<sockaddr_storage> candidates;
-  if (target.host.empty()) {
-    // One IPv6 socket takes IPv4 too; a machine without IPv6 gets an IPv4 one.
+  const bool is_ipv4_wildcard = target.host == "0.0.0.0";
+  if (target.host.empty() || is_ipv4_wildcard) {
+    // One IPv6 socket takes IPv4 too; a machine without IPv6 gets an IPv4 one. Go, and so LiteFS, reads 0.0.0.0 so too.
     candidates = {any_address("::", target.port), any_address("0.0.0.0", target.port)};
   } else {
-    uv_getaddrinfo_t request;
-    addrinfo hints = tcp_hints();
-    int code = uv_getaddrinfo(&loop_, &request, nullptr, target.host.c_str(), nullptr, &hints);
-    if (code != 0) return Error(ErrorCode::kInvalid, what + ": " + uv_strerror(code));
-    candidates = copy_addresses(request.addrinfo, target.port);
-    uv_freeaddrinfo(request.addrinfo);
+    const NameRecord found = find_addresses(target.host, 0);
+    if (!found.failure.empty()) return Error(ErrorCode::kInvalid, what + ": " + found.failure);
+    for (const sockaddr_storage& one : found.addresses) candidates.push_back(with_port(one, target.port));
   }
   int code = UV_EADDRNOTAVAIL;
   for (const sockaddr_storage& candidate : candidates) {
     auto listener = std::make_unique<UvListener>(*this, UvSocket::Kind::kTcp, on_accept);
     code = listener->listen_tcp(candidate);
+    if (code == 0 && is_ipv4_wildcard) listener->show_host_as(target.host);
     if (code == 0) return std::unique_ptr<Listener>(std::move(listener));
-    if (code != UV_EADDRNOTAVAIL && code != UV_EAFNOSUPPORT) break;
+    // For 0.0.0.0 IPv4 alone will do: another program may have the port for IPv6.
+    if (code != UV_EADDRNOTAVAIL && code != UV_EAFNOSUPPORT && !is_ipv4_wildcard) break;
   }
   if (code == UV_EADDRINUSE) {
     return Error(ErrorCode::kBusy, what + ": another process has this port");
@@ -347,20 +195,6 @@ Result<std::unique_ptr<Listener>> UvLoop::listen_unix(const std::string& path, O
   int code = listener->listen_pipe(path);
   if (code != 0) return uv_error(code, what);
   return std::unique_ptr<Listener>(std::move(listener));
-}
-
-std::unique_ptr<Dial> UvLoop::connect(const std::string& address, int64_t deadline_ms, OnConnected done) {
-  CHECK(in_loop_thread());
-  auto state = std::make_shared<DialState>(*this, "connecting to " + address, std::move(done));
-  state->begin_tcp(address, deadline_ms);
-  return std::make_unique<UvDial>(std::move(state));
-}
-
-std::unique_ptr<Dial> UvLoop::connect_unix(const std::string& path, int64_t deadline_ms, OnConnected done) {
-  CHECK(in_loop_thread());
-  auto state = std::make_shared<DialState>(*this, "connecting to " + path, std::move(done));
-  state->begin_unix(path, deadline_ms);
-  return std::make_unique<UvDial>(std::move(state));
 }
 
 }  // namespace litefs

@@ -5,9 +5,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <map>
 
+#include "env/name_resolver.h"
 #include "env/owned_descriptor.h"
 #include "env/quiet_signals.h"
 #include "env/worker_pool.h"
@@ -81,15 +83,61 @@ int close_curl_socket(void*, curl_socket_t fd) {
   return close(fd);
 }
 
+std::string url_part(CURLU* url, CURLUPart part, unsigned flags) {
+  char* text = nullptr;
+  std::string value = curl().url_get(url, part, &text, flags) == CURLUE_OK ? text : "";
+  curl().free(text);
+  return value;
+}
+
+// A request's server, where its name is for NameResolver to look up.
+struct NamedServer {
+  std::string host;
+  std::string port;
+
+  // Nothing where libcurl needs no name server, or has to encode the name first (IDNA).
+  static std::optional<NamedServer> of(const std::string& text) {
+    const std::unique_ptr<CURLU, void (*)(CURLU*)> url(curl().url(), curl().url_cleanup);
+    if (curl().url_set(url.get(), CURLUPART_URL, text.c_str(), 0) != CURLUE_OK) return std::nullopt;
+    const std::string host = url_part(url.get(), CURLUPART_HOST, 0);
+    const bool is_number = host.starts_with('[') || host.find_first_not_of("0123456789.") == host.npos;
+    const bool is_ascii = std::all_of(host.begin(), host.end(), [](unsigned char c) { return c < 128; });
+    if (is_number || !is_ascii || ("." + host).ends_with(".localhost")) return std::nullopt;
+    return NamedServer{host, url_part(url.get(), CURLUPART_PORT, CURLU_DEFAULT_PORT)};
+  }
+
+  // For CURLOPT_RESOLVE.
+  std::string entry(const NameRecord& record) const {
+    std::string list;
+    for (const sockaddr_storage& address : record.addresses) {
+      const std::string number = numeric_host(address);
+      list += (list.empty() ? "" : ",") + (address.ss_family == AF_INET6 ? "[" + number + "]" : number);
+    }
+    return host + ":" + port + ":" + list;
+  }
+};
+
+// What an HttpCall owns.
+struct CurlCall {
+  HttpEvents events;
+  // While the request waits for its server's first address:
+  NameResolver::Wait look_up{};
+  std::unique_ptr<Timer> limit{};
+};
+
 // One request. Thread rule: made on the loop's thread, then the client's thread alone.
 class CurlTransfer {
  public:
-  CurlTransfer(EventLoop& loop, HttpRequest request, const HttpCall& call)
-      : loop_(loop), request_(std::move(request)), call_(call), streams_(call->on_part != nullptr) {}
+  // `addresses` is an entry for CURLOPT_RESOLVE, or empty.
+  CurlTransfer(EventLoop& loop, HttpRequest request, const HttpCall& call, const std::string& addresses)
+      : loop_(loop), request_(std::move(request)), call_(call), streams_(call->on_part != nullptr) {
+    if (!addresses.empty()) addresses_ = curl().slist_append(nullptr, addresses.c_str());
+  }
   ~CurlTransfer() {
     if (easy_) curl().multi_remove_handle(multi_, easy_);
     curl().easy_cleanup(easy_);
     curl().slist_free_all(headers_);
+    curl().slist_free_all(addresses_);
   }
   CurlTransfer(const CurlTransfer&) = delete;
   CurlTransfer& operator=(const CurlTransfer&) = delete;
@@ -105,6 +153,7 @@ class CurlTransfer {
     curl().easy_setopt(easy_, CURLOPT_URL, request_.url.c_str());
     curl().easy_setopt(easy_, CURLOPT_CUSTOMREQUEST, request_.method.c_str());
     curl().easy_setopt(easy_, CURLOPT_HTTPHEADER, headers_);
+    curl().easy_setopt(easy_, CURLOPT_RESOLVE, addresses_);
     if (request_.method != "GET") {
       curl().easy_setopt(easy_, CURLOPT_POSTFIELDSIZE, static_cast<long>(request_.body.size()));
       curl().easy_setopt(easy_, CURLOPT_POSTFIELDS, request_.body.data());
@@ -167,13 +216,14 @@ class CurlTransfer {
   CURLM* multi_ = nullptr;
   CURL* easy_ = nullptr;
   curl_slist* headers_ = nullptr;
+  curl_slist* addresses_ = nullptr;
   std::string body_;
   size_t received_bytes_ = 0;
 };
 
 class CurlClient final : public HttpClient {
  public:
-  CurlClient(EventLoop& loop, CURLM* multi) : loop_(loop), multi_(multi) {
+  CurlClient(EventLoop& loop, CURLM* multi) : loop_(loop), multi_(multi), names_(loop, Log(null_log_sink())) {
     if (const char* path = secure_getenv("SSL_CERT_FILE")) authorities_path_ = path;
     QuietSignals quiet;
     thread_ = std::thread([this] { run(); });
@@ -189,16 +239,52 @@ class CurlClient final : public HttpClient {
 
   HttpCall send(HttpRequest request, HttpEvents events) override {
     CHECK_GT(request.limit_ms, 0);
-    HttpCall call = std::make_shared<const HttpEvents>(std::move(events));
-    MutexLock lock(mutex_);
-    queued_.push_back(std::make_unique<CurlTransfer>(loop_, std::move(request), call));
-    curl().multi_wakeup(multi_);
+    const auto owner = std::make_shared<CurlCall>(CurlCall{.events = std::move(events)});
+    HttpCall call(owner, &owner->events);
+    const std::optional<NamedServer> server = NamedServer::of(request.url);
+    if (!server) {
+      enqueue(std::move(request), call, "");
+    } else if (const NameRecord known = names_.known(server->host); known.addresses.empty()) {
+      await_address(request, *server, owner);
+    } else {
+      // No trouble of the name server costs a lease: the last known addresses serve until there are others.
+      if (!known.is_fresh) names_.refresh(server->host);
+      enqueue(std::move(request), call, server->entry(known));
+    }
     return call;
   }
 
  private:
   // How long a request that was given up may keep its connection.
   static constexpr int kSweepMs = 5000;
+
+  void enqueue(HttpRequest request, const HttpCall& call, const std::string& addresses) {
+    MutexLock lock(mutex_);
+    queued_.push_back(std::make_unique<CurlTransfer>(loop_, std::move(request), call, addresses));
+    curl().multi_wakeup(multi_);
+  }
+
+  // The wait counts against the request's limit. An answer that comes later serves the next request.
+  void await_address(const HttpRequest& request, const NamedServer& server, const std::shared_ptr<CurlCall>& owner) {
+    const auto stop_waiting = [weak = std::weak_ptr(owner)] {
+      const std::shared_ptr<CurlCall> call = weak.lock();
+      call->look_up.reset();
+      call->limit.reset();
+      return HttpCall(call, &call->events);
+    };
+    const std::string what = "the look-up of the name " + server.host;
+    const Error late(ErrorCode::kTimedOut, what + " has not ended within " + std::to_string(request.limit_ms) + " ms");
+    owner->limit = loop_.timer([stop_waiting, late] { stop_waiting()->on_end(late); });
+    owner->limit->start(request.limit_ms);
+    const int64_t end_ms = loop_.now_ms() + request.limit_ms;
+    owner->look_up = names_.look_up(server.host, [=, this](const NameRecord& record) {
+      const HttpCall call = stop_waiting();
+      if (record.addresses.empty()) return call->on_end(Error(ErrorCode::kUnavailable, what + ": " + record.failure));
+      HttpRequest rest = request;
+      rest.limit_ms = std::max<int64_t>(end_ms - loop_.now_ms(), 1);
+      enqueue(std::move(rest), call, server.entry(record));
+    });
+  }
 
   void run() {
     name_thread("litefs-http");
@@ -236,6 +322,7 @@ class CurlClient final : public HttpClient {
 
   EventLoop& loop_;
   CURLM* const multi_;
+  NameResolver names_;
   std::string authorities_path_;
   std::map<CURL*, std::unique_ptr<CurlTransfer>> running_;  // the client's thread alone
   Mutex mutex_;
@@ -243,13 +330,6 @@ class CurlClient final : public HttpClient {
   bool stops_ GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };
-
-std::string url_part(CURLU* url, CURLUPart part, unsigned flags) {
-  char* text = nullptr;
-  std::string value = curl().url_get(url, part, &text, flags) == CURLUE_OK ? text : "";
-  curl().free(text);
-  return value;
-}
 
 }  // namespace
 

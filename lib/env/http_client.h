@@ -5,6 +5,9 @@
 // file that SSL_CERT_FILE names. Built only with the option `coordinators`. libcurl is loaded once in a process, at
 // its first use; kUnsupported says that the machine has none.
 //
+// Names are looked up beside the requests (name_resolver.h). Only a request to a name that has never had an address
+// waits for that. Calls are dropped before their client.
+//
 // Thread rule: the loop's thread. Callbacks come there, in a later turn.
 #pragma once
 

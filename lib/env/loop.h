@@ -52,8 +52,8 @@ class EventLoop {
   using OnAccept = std::function<void(std::unique_ptr<Stream>)>;
   using OnConnected = std::function<void(Result<std::unique_ptr<Stream>>)>;
 
-  // Closes what it still holds itself. Functions posted and never run are destroyed. Waits for a
-  // name resolution that is under way, as the resolver cannot be interrupted.
+  // Closes what it still holds itself. Functions posted and never run are destroyed. A look-up of a
+  // name that is under way is not waited for.
   virtual ~EventLoop() = default;
 
   // Runs until stop(). May be called again afterwards.
@@ -68,11 +68,11 @@ class EventLoop {
 
   virtual std::unique_ptr<Timer> timer(std::function<void()> fn) = 0;
 
-  // Listens on "host:port" or ":port" (all addresses, IPv6 and IPv4); port 0 takes any free one. A
+  // Listens on "host:port"; with no host or 0.0.0.0 on all addresses, IPv6 and IPv4. Port 0 takes any free one. A
   // name is resolved at once, waiting for the resolver. kBusy: the port is taken; kInvalid: the
   // address is malformed or not this machine's.
   virtual Result<std::unique_ptr<Listener>> listen(const std::string& address, OnAccept on_accept) = 0;
-  // Tries every address of the host in turn until `deadline_ms` from now have passed.
+  // Tries the host's addresses until `deadline_ms` from now have passed; the last known ones while a look-up is late.
   virtual std::unique_ptr<Dial> connect(const std::string& address, int64_t deadline_ms, OnConnected done) = 0;
   // Goes on with a TCP connection of another loop (Stream::detach). Null: it is lost.
   virtual std::unique_ptr<Stream> adopt(OwnedDescriptor socket) = 0;

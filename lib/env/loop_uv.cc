@@ -129,8 +129,7 @@ UvLoop::UvLoop(const Log& log) : log_(log) {
 
 UvLoop::~UvLoop() {
   CHECK(in_loop_thread());
-  resolver_.reset();  // waits: the system's resolver cannot be interrupted
-  local_resolver_.reset();
+  names_.reset();  // from here on no look-up posts its answer
   std::vector<std::function<void()>> dropped;
   {
     MutexLock lock(mutex_);
@@ -189,14 +188,6 @@ bool UvLoop::in_loop_thread() const {
 
 std::unique_ptr<Timer> UvLoop::timer(std::function<void()> fn) {
   return std::make_unique<UvTimer>(*this, std::move(fn));
-}
-
-void UvLoop::resolve(const std::string& host, std::function<void()> job) {
-  CHECK(in_loop_thread());
-  const bool is_number = host.find(':') != host.npos || host.find_first_not_of("0123456789.") == host.npos;
-  std::unique_ptr<WorkerPool>& resolver = is_number || host == "localhost" ? local_resolver_ : resolver_;
-  if (!resolver) resolver = std::make_unique<WorkerPool>("litefs-names", 1);
-  resolver->post(std::move(job));
 }
 
 uv_buf_t UvLoop::read_buffer() {

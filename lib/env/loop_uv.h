@@ -15,8 +15,8 @@
 
 #include "base/mutex.h"
 #include "env/loop.h"
+#include "env/name_resolver.h"
 #include "env/owned_descriptor.h"
-#include "env/worker_pool.h"
 
 namespace litefs {
 
@@ -25,6 +25,10 @@ Error uv_error(int code, const std::string& what);
 
 // "address:port" of an IPv4 or IPv6 address.
 std::string socket_address_text(const struct sockaddr* address);
+sockaddr_storage with_port(sockaddr_storage address, uint16_t port);
+inline const sockaddr* as_sockaddr(const sockaddr_storage& address) {
+  return reinterpret_cast<const sockaddr*>(&address);
+}
 
 // A handle's descriptor is noted (owned_descriptor.h) while it has one. Runs what may give it one.
 template <class Open>
@@ -58,9 +62,7 @@ class UvLoop final : public EventLoop {
 
   uv_loop_t* uv() { return &loop_; }
   const Log& log() const { return log_; }
-  // Runs a job that looks a name up, on a thread of its own. Not on libuv's: in a forked process exit() would wait for
-  // its threads, which are not there, and crash.
-  void resolve(const std::string& host, std::function<void()> job);
+  NameResolver& names() { return *names_; }
   // For one read at a time: data is handed on before the next read.
   uv_buf_t read_buffer();
   // Calls the socket's turn_end() before this turn of the loop ends.
@@ -85,9 +87,7 @@ class UvLoop final : public EventLoop {
   std::set<UvSocket*> lingering_;
   bool stops_ = false;  // run() returns when none lingers
   Bytes read_buffer_;
-  std::unique_ptr<WorkerPool> resolver_;  // from the first name on
-  // For numbers and "localhost", which must not wait behind a name whose server does not answer.
-  std::unique_ptr<WorkerPool> local_resolver_;
+  std::unique_ptr<NameResolver> names_ = std::make_unique<NameResolver>(*this, log_);
   int objects_ = 0;
   std::atomic<std::thread::id> running_thread_{};
 
@@ -95,7 +95,8 @@ class UvLoop final : public EventLoop {
   std::vector<std::function<void()>> posted_ GUARDED_BY(mutex_);
 };
 
-// A socket's handle, queue and callbacks. Freed in its close callback.
+// A socket's handle, queue and callbacks. Freed in its close callback. It has over 25 fields, as libuv's requests and
+// all that their callbacks read must live exactly as long as the handle.
 class UvSocket {
  public:
   enum class Kind { kTcp, kPipe };
@@ -113,6 +114,9 @@ class UvSocket {
   // Once connected: sets the socket's options and makes the object that its user owns.
   std::unique_ptr<Stream> hand_out(const std::string& path);
   void close();
+  // Ends the connection at the end of this turn, and tells its user why.
+  void abort(const Error& why);
+  void keep_while_open(std::shared_ptr<void> companion) { companion_ = std::move(companion); }
   void turn_end();
 
  private:
@@ -162,6 +166,7 @@ class UvSocket {
   size_t in_flight_bytes_ = 0;  // of write_request_; 0: none
   uv_shutdown_t shutdown_request_;
   std::unique_ptr<Timer> linger_;
+  std::shared_ptr<void> companion_;
   std::optional<Status> end_at_turn_end_;
   bool reading_ = false;
   bool paused_ = false;

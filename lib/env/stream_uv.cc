@@ -155,10 +155,16 @@ void UvSocket::close() {
   if (closing_) return;
   closing_ = true;
   linger_.reset();
+  companion_.reset();
   if (owner_) owner_->let_go();
   owner_ = nullptr;
   loop_.forget_lingering(this);
   close_handle(&handle_.any, [](uv_handle_t* h) { delete static_cast<UvSocket*>(h->data); });
+}
+
+void UvSocket::abort(const Error& why) {
+  end_at_turn_end_ = why;
+  mark();
 }
 
 void UvSocket::mark() {
