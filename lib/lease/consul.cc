@@ -1,6 +1,7 @@
 // A Coordinator by Consul's HTTP interface. A version is a key's ModifyIndex. Sessions and the catalog's node have
 // LiteFS's names, as tokens are issued for those.
 #include <algorithm>
+#include <cstdlib>
 
 #include "lease/coordinator.h"
 #include "lease/coordinator_lease.h"
@@ -10,12 +11,34 @@
 namespace litefs {
 namespace {
 
+// The token for URLs that have none, from where Consul's own clients take it. Empty: there is none.
+Result<std::string> consul_token_of_environment(FileSystem& files) {
+  constexpr size_t kTokenBytesMax = 4096;
+  const char* path = secure_getenv("CONSUL_HTTP_TOKEN_FILE");
+  const bool has_file = path && *path;
+  const char* source = has_file ? "CONSUL_HTTP_TOKEN_FILE" : "CONSUL_HTTP_TOKEN";
+  std::string token;
+  if (has_file) {
+    const Result<Bytes> bytes = files.read_all(path, kTokenBytesMax);
+    if (!bytes) return Error(ErrorCode::kInvalid, bytes.error().message()).with_context(source);
+    token.assign(bytes.value().begin(), bytes.value().end());
+  } else if (const char* value = secure_getenv(source)) {
+    token = value;
+  }
+  token.erase(token.find_last_not_of(" \t\r\n") + 1).erase(0, token.find_first_not_of(" \t\r\n"));
+  if (std::none_of(token.begin(), token.end(), [](unsigned char c) { return c < ' '; })) return token;
+  return Error(ErrorCode::kInvalid, "the token has several lines, or a control character").with_context(source);
+}
+
 class Consul final : public Coordinator {
  public:
-  Consul(CoordinatorLink link, const CoordinatorOptions& options)
+  Consul(CoordinatorLink link, const CoordinatorOptions& options, std::string default_token)
       : link_(std::move(link)),
+        default_token_(std::move(default_token)),
         session_ttl_ms_(std::max(options.ttl_ms, kSessionTtlMinMs)),
-        lock_delay_ms_(options.lock_delay_ms) {}
+        lock_delay_ms_(options.lock_delay_ms) {
+    link_.advise_on("it answers 403", needed_rights());
+  }
 
   // Two requests: one for all that begins with the lock's key would bring other clusters' keys too.
   void read(OnRead done) override {
@@ -31,14 +54,13 @@ class Consul final : public Coordinator {
     });
   }
 
-  // With a prefix, sessions belong to a node of the catalog that is named after it, else to the agent's.
+  // Sessions belong to a node of the catalog that is no agent's: an agent that leaves takes its sessions along. Without
+  // a prefix LiteFS has no such node, so a token may not allow it. The agent's node has to do then.
   void begin_session(LeaseDone done) override {
-    if (link_.prefix().empty()) return create_session("", done);
-    const std::string node = link_.prefix() + "/litefs";
-    const Json entry = Json::object({{"Node", node}, {"Address", "localhost"}});
-    put("/v1/catalog/register", entry.dump(), 200, [this, node, done](Result<HttpAnswer> answer) {
+    const Json entry = Json::object({{"Node", catalog_node()}, {"Address", "localhost"}});
+    put("/v1/catalog/register", entry.dump(), tolerated_refusal(), [this, done](Result<HttpAnswer> answer) {
       if (!answer) return done(answer.error());
-      create_session(node, done);
+      create_session(answer.value().status == 200 ? catalog_node() : "", done);
     });
   }
 
@@ -55,7 +77,9 @@ class Consul final : public Coordinator {
       if (!answer) return done(answer.error());
       const Json json = Json::parse(answer.value().body);
       if (answer.value().status == 409) {
-        return done(Error(ErrorCode::kBusy, "Consul refuses: " + link_.quote(json["Errors"].at(0)["What"].text())));
+        const std::string why = "Consul refuses: " + link_.quote(json["Errors"].at(0)["What"].text());
+        if (why.find("Permission denied") == std::string::npos) return done(Error(ErrorCode::kBusy, why));
+        return done(Error(ErrorCode::kUnavailable, why + "; " + needed_rights()));
       }
       if (json["Results"].size() == 0) return done(link_.reject(answer.value()));
       done({});
@@ -70,6 +94,15 @@ class Consul final : public Coordinator {
   static constexpr const char* kIndexHeader = "X-Consul-Index";
 
   static std::string key_path(const std::string& key) { return "/v1/kv/" + escape_url_path(key); }
+
+  std::string catalog_node() const { return (link_.prefix().empty() ? link_.lock_key() : link_.prefix()) + "/litefs"; }
+  long tolerated_refusal() const { return link_.prefix().empty() ? 403 : 200; }
+
+  std::string needed_rights() const {
+    return "the token (the URL's password, CONSUL_HTTP_TOKEN_FILE or CONSUL_HTTP_TOKEN) needs write access to key \"" +
+           link_.lock_key() + "\", key_prefix \"" + link_.directory() + "\", node \"" + catalog_node() +
+           "\" and session \"" + catalog_node() + "\"";
+  }
 
   static CoordinatorEntry find(const Json& list, const std::string& key) {
     for (size_t i = 0; i < list.size(); ++i) {
@@ -111,8 +144,10 @@ class Consul final : public Coordinator {
                                  {"Checks", Json::array({})},
                                  {"NodeChecks", Json::array({})}});
     if (!node.empty()) session.set("Node", node);
-    put("/v1/session/create", session.dump(), 200, [this, done](Result<HttpAnswer> answer) {
+    const long other_status = node.empty() ? 200 : tolerated_refusal();
+    put("/v1/session/create", session.dump(), other_status, [this, done](Result<HttpAnswer> answer) {
       if (!answer) return done(answer.error());
+      if (answer.value().status != 200) return create_session("", done);
       session_ = Json::parse(answer.value().body)["ID"].text();
       if (session_.empty()) return done(link_.reject(answer.value()));
       done({});
@@ -148,11 +183,13 @@ class Consul final : public Coordinator {
   }
 
   CoordinatorLink& authorized() {
-    link_.set_token("X-Consul-Token", link_.server().password);
+    const std::string& password = link_.server().password;
+    link_.set_token("X-Consul-Token", password.empty() ? default_token_ : password);
     return link_;
   }
 
   CoordinatorLink link_;
+  const std::string default_token_;
   const int64_t session_ttl_ms_;
   const int64_t lock_delay_ms_;
   std::string session_;
@@ -162,7 +199,12 @@ class Consul final : public Coordinator {
 
 Result<std::unique_ptr<Lease>> consul_lease(const LeaseEnvironment& environment, const LeaseOptions& options) {
   CoordinatorLink link = TRY(CoordinatorLink::open(environment.loop, "Consul", options.coordinator));
-  return coordinator_lease(environment, options, std::make_unique<Consul>(std::move(link), options.coordinator));
+  TRY(link.resolve_dot_segments());
+  const std::vector<std::string>& urls = options.coordinator.urls;
+  const bool lacks_token = std::any_of(
+      urls.begin(), urls.end(), [](const std::string& url) { return parse_server_url(url).value().password.empty(); });
+  const std::string token = lacks_token ? TRY(consul_token_of_environment(environment.files)) : "";
+  return coordinator_lease(environment, options, std::make_unique<Consul>(std::move(link), options.coordinator, token));
 }
 
 }  // namespace litefs

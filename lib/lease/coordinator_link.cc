@@ -1,6 +1,7 @@
 #include "lease/coordinator_link.h"
 
 #include <algorithm>
+#include <filesystem>
 
 #include "lease/coordinator.h"
 
@@ -45,6 +46,17 @@ Result<CoordinatorLink> CoordinatorLink::open(EventLoop& loop, const std::string
   return link;
 }
 
+Status CoordinatorLink::resolve_dot_segments() {
+  key_ = tidy_key(std::filesystem::path(key_).lexically_normal().string());
+  if (key_ != "." && !(key_ + "/").starts_with("../")) return {};
+  return Error(ErrorCode::kInvalid, "the " + name_ + " lease needs a key, and '" + key_ + "' is none");
+}
+
+void CoordinatorLink::advise_on(const std::string& words, const std::string& advice) {
+  advised_words_ = words;
+  advice_ = advice;
+}
+
 void CoordinatorLink::set_token(const std::string& header, const std::string& token) {
   token_header_ = header;
   token_ = token;
@@ -53,7 +65,8 @@ void CoordinatorLink::set_token(const std::string& header, const std::string& to
 void CoordinatorLink::call(HttpRequest request, long other_status, OnAnswer done) {
   const auto on_end = [this, other_status, done](Result<HttpAnswer> answer) {
     if (!answer) return done(leave_server(answer.error()));
-    if (answer.value().status != 200 && answer.value().status != other_status) return done(reject(answer.value()));
+    const long status = answer.value().status;
+    if (status != 200 && status != other_status && other_status != kAnyStatus) return done(reject(answer.value()));
     done(std::move(answer));
   };
   request.limit_ms = call_limit_ms_;
@@ -69,13 +82,14 @@ void CoordinatorLink::watch(HttpRequest request, HttpEvents events) {
 HttpCall CoordinatorLink::send(HttpRequest request, HttpEvents events) {
   request.url = server().origin + request.url;
   request.headers.push_back("Content-Type: application/json");
-  if (has_token()) request.headers.push_back(token_header_ + ": " + token_);
+  if (!token_.empty()) request.headers.push_back(token_header_ + ": " + token_);
   return client_->send(std::move(request), std::move(events));
 }
 
 Error CoordinatorLink::reject(const HttpAnswer& answer) {
-  return leave_server(
-      Error(ErrorCode::kUnavailable, "it answers " + std::to_string(answer.status) + " " + quote(answer.body)));
+  std::string said = "it answers " + std::to_string(answer.status) + " " + quote(answer.body);
+  if (!advice_.empty() && said.find(advised_words_) != std::string::npos) said += "; " + advice_;
+  return leave_server(Error(ErrorCode::kUnavailable, said));
 }
 
 std::string CoordinatorLink::quote(std::string text) const {
@@ -91,6 +105,7 @@ std::string CoordinatorLink::quote(std::string text) const {
 Error CoordinatorLink::leave_server(const Error& why) {
   Error error = why.with_context(name_ + " at " + server().origin);
   current_ = (current_ + 1) % servers_.size();
+  token_header_.clear();
   token_.clear();
   return error;
 }

@@ -12,9 +12,16 @@ namespace litefs {
 class CoordinatorLink {
  public:
   using OnAnswer = std::function<void(Result<HttpAnswer>)>;
+  // For call(): the caller judges every answer itself.
+  static constexpr long kAnyStatus = -1;
 
   // `name` is the coordinator's, for messages. kInvalid: the options cannot work.
   static Result<CoordinatorLink> open(EventLoop& loop, const std::string& name, const CoordinatorOptions& options);
+
+  // Resolves "." and ".." in the keys, as a server does that has keys in its URLs. kInvalid: no key is left.
+  Status resolve_dot_segments();
+  // Adds `advice` to the errors of reject() that have these words.
+  void advise_on(const std::string& words, const std::string& advice);
 
   // The URLs' path, without slashes at its ends.
   const std::string& prefix() const { return prefix_; }
@@ -24,9 +31,9 @@ class CoordinatorLink {
   std::string note_key() const { return directory() + "note"; }
 
   const HttpUrl& server() const { return servers_[current_]; }
-  // Sends this header with each request, until one fails.
+  // Sends this header with each request, until one fails. An empty token says that the server wants none.
   void set_token(const std::string& header, const std::string& token);
-  bool has_token() const { return !token_.empty(); }
+  bool has_token() const { return !token_header_.empty(); }
 
   // The request's URL begins with the path. Any status but 200 and `other_status` is an error.
   void call(HttpRequest request, long other_status, OnAnswer done);
@@ -51,6 +58,8 @@ class CoordinatorLink {
   std::string prefix_;
   std::string key_;
   int64_t call_limit_ms_ = 0;
+  std::string advised_words_;
+  std::string advice_;
   std::string token_header_;
   std::string token_;
   std::unique_ptr<HttpClient> client_;

@@ -9,7 +9,10 @@ namespace {
 
 class Etcd final : public Coordinator {
  public:
-  Etcd(CoordinatorLink link, int64_t ttl_ms) : link_(std::move(link)), ttl_ms_(ttl_ms) {}
+  Etcd(CoordinatorLink link, int64_t ttl_ms) : link_(std::move(link)), ttl_ms_(ttl_ms) {
+    link_.advise_on("404 page not found",
+                    "etcd's gRPC gateway may be off: its configuration file needs 'enable-grpc-gateway: true'");
+  }
 
   void read(OnRead done) override {
     std::vector<Json> ranges;
@@ -89,13 +92,19 @@ class Etcd final : public Coordinator {
     return Json::object({{"key", Json::base64(key)}, {"target", target}, {"result", "EQUAL"}, {field, value}});
   }
 
-  // Logs in first where that is needed. A token that has expired fails one call, at which the link forgets it.
+  // Logs in first where that is needed. A login that has expired fails one call, at which the link forgets it. That is
+  // also what happens when etcd's authentication is switched on or off.
   void call(const std::string& path, const Json& body, const OnJson& done) {
     if (link_.server().user.empty() || link_.has_token()) return post(path, body, done);
     const Json login = Json::object({{"name", link_.server().user}, {"password", link_.server().password}});
-    post("/v3/auth/authenticate", login, [this, path, body, done](Result<Json> answer) {
+    const HttpRequest request{.method = "POST", .url = "/v3/auth/authenticate", .body = login.dump()};
+    link_.call(request, CoordinatorLink::kAnyStatus, [this, path, body, done](Result<HttpAnswer> answer) {
       if (!answer) return done(answer.error());
-      link_.set_token("Authorization", answer.value()["token"].text());
+      const std::string token = Json::parse(answer.value().body)["token"].text();
+      // etcd's own client goes on without a token after this answer, too. Its status is 400 or 412, by etcd's build.
+      const bool needs_none = answer.value().body.find("authentication is not enabled") != std::string::npos;
+      if (token.empty() && !needs_none) return done(link_.reject(answer.value()));
+      link_.set_token("Authorization", token);
       post(path, body, done);
     });
   }
