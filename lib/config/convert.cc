@@ -43,30 +43,38 @@ class Conversion {
 
   // Returns a finding for each change.
   std::vector<ConfigFinding> run() {
-    const bool was_static = root_.find("static") || root_.find("lease.static");
-    const bool had_consul = root_.find("consul") != nullptr;
+    const int static_line = std::max(line_of("static"), line_of("lease.static"));
+    const int consul_line = line_of("consul");
+    const bool was_static = static_line != 0;
     if (was_static && root_.find("candidate")) leave_out("candidate", "static.primary says which node is the primary");
     for (const FormerKey& former : kFormerKeys) {
       const std::optional<YamlNode::Entry> entry = take_key(root_, former.name);
       if (!entry) continue;
       changes_.push_back(
           {Severity::kNote, entry->line, std::string(former.name), std::string("has become ") + former.now});
-      if (former.lease_type) keep_default("lease.type", former.lease_type);
+      if (former.lease_type) keep_default("lease.type", former.lease_type, entry->line);
       if (entry->value.kind != YamlNode::Kind::kNull) put_key(root_, former.now, entry->value);
     }
     // The present default would make a primary of each replica.
-    if (was_static) keep_default("lease.candidate", "false");
-    if (had_consul) keep_default("lease.consul.key", "litefs/primary");
+    if (was_static) keep_default("lease.candidate", "false", static_line);
+    if (consul_line != 0) keep_default("lease.consul.key", "litefs/primary", consul_line);
     leave_out("backup", std::string("no backups are made until you ") + kInPlaceOfBackup);
     return std::move(changes_);
   }
 
  private:
-  void keep_default(const std::string& key, const std::string& text) {
+  // 0: there is no such key.
+  int line_of(const std::string& key) const {
+    const YamlNode* value = root_.find(key);
+    return value ? value->line : 0;
+  }
+
+  // `line` is that of what has implied the default. The check takes a key without a line for one that is missing.
+  void keep_default(const std::string& key, const std::string& text, int line) {
     if (root_.kind != YamlNode::Kind::kMap || root_.find(key)) return;
     YamlNode value;
     value.kind = YamlNode::Kind::kScalar;
-    value.line = 0;
+    value.line = line;
     value.text = text;
     put_key(root_, key, value);
     changes_.push_back({Severity::kNote, 0, key, "is now written out as " + text + ", which the old file implied"});

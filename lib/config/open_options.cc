@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "config/hostname.h"
 #include "config/values.h"
 #include "config/yaml_tree.h"
 #include "env/file.h"
@@ -61,11 +62,10 @@ Result<Options> from_members(const litefs_options& given) {
   while (options.data_dir.size() > 1 && options.data_dir.back() == '/') options.data_dir.pop_back();
   if (given.listen) options.listen = TRY(parsed("listen", given.listen, parse_listen_address));
   options.hostname = given.hostname ? given.hostname : machine_hostname();
-  for (char c : options.hostname) {
-    if (c <= ' ' || c == 127) return invalid_options("hostname has a space or a control character");
-  }
   if (options.hostname.empty() || options.hostname.size() > 255)
     return invalid_options("hostname has not 1 to 255 characters");
+  if (const Status fits = check_hostname(options.hostname); !fits.ok())
+    return invalid_options("hostname " + fits.error().message());
   options.candidate = given.candidate != 0;
   if (given.primary_url) {
     options.primary = TRY(parsed("primary_url", given.primary_url, parse_http_url));

@@ -5,6 +5,7 @@
 
 #include "config/cluster_keys.h"
 #include "config/former_keys.h"
+#include "config/hostname.h"
 #include "config/program_keys.h"
 #include "config/proxy_keys.h"
 #include "config/variables.h"
@@ -93,7 +94,8 @@ class Reader : public ValueReader {
       return {};
     }
     if (std::find(names_.begin(), names_.end(), key) == names_.end()) return unknown(prefix, key, entry.line);
-    if (is_absent && needs_value(key) && file_.emptied_lines.contains(entry.line)) {
+    const bool is_emptied = file_.emptied_lines.contains(entry.line) || file_.emptied_lines.contains(value.line);
+    if (is_absent && needs_value(key) && is_emptied) {
       return at(entry.line, key, "its variable is empty (${NAME:-text} gives a default)");
     }
     // An absent value leaves the default, as in LiteFS.
@@ -215,12 +217,8 @@ class Reader : public ValueReader {
   }
   Status set_hostname(const std::string& key, const YamlNode& value) {
     options_.hostname = TRY(text(key, value));
-    if (options_.hostname.size() > 255) return at(value.line, key, "is longer than 255 characters");
-    for (char c : options_.hostname) {
-      // It is shown in `.primary`, one line, and in tables.
-      if (c <= ' ' || c == 127) return at(value.line, key, "has a space or a control character");
-    }
-    return {};
+    const Status fits = check_hostname(options_.hostname);
+    return fits.ok() ? fits : at(value.line, key, fits.error().message());
   }
   Status set_advertise_url(const std::string& key, const YamlNode& value) {
     if (value.kind == YamlNode::Kind::kScalar && value.text.empty()) return {};

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <map>
+#include <set>
 
 namespace litefs {
 namespace {
@@ -46,10 +48,13 @@ class Parser {
       Event event;
       if (!event.read(&parser_)) return syntax_error();
       if (event->type == YAML_STREAM_END_EVENT) return root;
-      if (seen) return error(line_of(event->start_mark), "a second document begins; a file holds one");
       Event content;
       if (!content.read(&parser_)) return syntax_error();
-      root = TRY(node(content, 0));
+      // A closing "---" begins an empty one.
+      if (seen && (content->type != YAML_SCALAR_EVENT || content->data.scalar.length != 0)) {
+        return error(line_of(event->start_mark), "a second document begins; a file holds one");
+      }
+      if (!seen) root = TRY(node(content, 0));
       TRY(expect(YAML_DOCUMENT_END_EVENT));
     }
   }
@@ -83,11 +88,44 @@ class Parser {
   Result<YamlNode> node(const Event& event, int depth) {
     if (depth > kYamlDepthMax) return error(line_of(event->start_mark), "nested too deeply");
     switch (event->type) {
-      case YAML_SCALAR_EVENT: return scalar(event);
-      case YAML_SEQUENCE_START_EVENT: return list(event, depth);
-      case YAML_MAPPING_START_EVENT: return map(event, depth);
-      default: return error(line_of(event->start_mark), "aliases (*name) are not supported; write the value out");
+      case YAML_SCALAR_EVENT: return anchored(event->data.scalar.anchor, TRY(scalar(event)));
+      case YAML_SEQUENCE_START_EVENT: return anchored(event->data.sequence_start.anchor, TRY(list(event, depth)));
+      case YAML_MAPPING_START_EVENT: return anchored(event->data.mapping_start.anchor, TRY(map(event, depth)));
+      default: return alias(event, depth);
     }
+  }
+
+  // An anchor counts from the end of its node, so no node can hold itself.
+  Result<YamlNode> anchored(const yaml_char_t* anchor, YamlNode value) {
+    if (!anchor) return value;
+    TRY(count_copy(value, 0, value.line));
+    anchors_[reinterpret_cast<const char*>(anchor)] = value;
+    return value;
+  }
+
+  Result<YamlNode> alias(const Event& event, int depth) {
+    CHECK(event->type == YAML_ALIAS_EVENT);
+    const std::string name = reinterpret_cast<const char*>(event->data.alias.anchor);
+    const int line = line_of(event->start_mark);
+    const auto found = anchors_.find(name);
+    if (found == anchors_.end()) {
+      return error(line, "the alias *" + name + " has no anchor before it; text that begins with * needs quotes");
+    }
+    TRY(count_copy(found->second, depth, line));
+    return found->second;
+  }
+
+  // Aliases of aliases could make a small file fill all memory.
+  Status count_copy(const YamlNode& value, int depth, int line) {
+    if (depth > kYamlDepthMax) return error(line, "nested too deeply");
+    copied_bytes_ += sizeof value + value.text.size();
+    if (copied_bytes_ > kYamlBytesMax) return error(line, "anchors and aliases repeat too much");
+    for (const YamlNode& item : value.items) TRY(count_copy(item, depth + 1, line));
+    for (const YamlNode::Entry& entry : value.entries) {
+      copied_bytes_ += entry.key.size();
+      TRY(count_copy(entry.value, depth + 1, line));
+    }
+    return {};
   }
 
   Result<YamlNode> scalar(const Event& event) {
@@ -97,7 +135,8 @@ class Parser {
     result.text.assign(reinterpret_cast<const char*>(data.value), data.length);
     bool plain = data.style == YAML_PLAIN_SCALAR_STYLE;
     if (!plain) result.opener = data.style == YAML_SINGLE_QUOTED_SCALAR_STYLE ? '\'' : '"';
-    bool null = plain && (result.text.empty() || result.text == "~" || result.text == "null");
+    const std::string& text = result.text;
+    bool null = plain && (text.empty() || text == "~" || text == "null" || text == "Null" || text == "NULL");
     result.kind = null ? YamlNode::Kind::kNull : YamlNode::Kind::kScalar;
     return result;
   }
@@ -111,7 +150,10 @@ class Parser {
       Event event;
       if (!event.read(&parser_)) return syntax_error();
       if (event->type == YAML_SEQUENCE_END_EVENT) return result;
-      result.items.push_back(TRY(node(event, depth + 1)));
+      YamlNode& item = result.items.emplace_back(TRY(node(event, depth + 1)));
+      // What an alias brings between brackets may need quotes there.
+      const bool is_bare_alias = event->type == YAML_ALIAS_EVENT && item.opener == 0;
+      if (is_bare_alias && item.text.find_first_of(",[]{}") != std::string::npos) item.opener = '"';
     }
   }
 
@@ -119,10 +161,11 @@ class Parser {
     YamlNode result;
     result.kind = YamlNode::Kind::kMap;
     result.line = line_of(start->start_mark);
+    std::vector<YamlNode> merged;
     for (;;) {
       Event event;
       if (!event.read(&parser_)) return syntax_error();
-      if (event->type == YAML_MAPPING_END_EVENT) return result;
+      if (event->type == YAML_MAPPING_END_EVENT) return with_merged(std::move(result), merged);
       if (event->type != YAML_SCALAR_EVENT) return error(line_of(event->start_mark), "a key must be a word");
       YamlNode::Entry entry;
       entry.key = TRY(scalar(event)).text;
@@ -130,13 +173,39 @@ class Parser {
       Event value;
       if (!value.read(&parser_)) return syntax_error();
       entry.value = TRY(node(value, depth + 1));
-      result.entries.push_back(std::move(entry));
+      if (entry.key != "<<" || event->data.scalar.style != YAML_PLAIN_SCALAR_STYLE) {
+        result.entries.push_back(std::move(entry));
+      } else if (entry.value.kind == YamlNode::Kind::kList) {
+        merged.insert(merged.end(), entry.value.items.begin(), entry.value.items.end());
+      } else {
+        merged.push_back(std::move(entry.value));
+      }
     }
+  }
+
+  // The merge key, "<<": the map's own keys go first, then those of the earlier source.
+  Result<YamlNode> with_merged(YamlNode map, const std::vector<YamlNode>& sources) const {
+    if (sources.empty()) return map;
+    std::set<std::string> keys;
+    for (const YamlNode::Entry& entry : map.entries) keys.insert(entry.key);
+    for (const YamlNode& source : sources) {
+      if (source.kind == YamlNode::Kind::kScalar || source.kind == YamlNode::Kind::kList) {
+        return error(source.line, "'<<' takes a map, or a list of maps");
+      }
+      // A key that a source has twice stays twice, for the reader to refuse.
+      for (const YamlNode::Entry& entry : source.entries) {
+        if (!keys.contains(entry.key)) map.entries.push_back(entry);
+      }
+      for (const YamlNode::Entry& entry : source.entries) keys.insert(entry.key);
+    }
+    return map;
   }
 
   const std::string& file_name_;
   const std::vector<int>& source_lines_;
   yaml_parser_t parser_;
+  std::map<std::string, YamlNode> anchors_;
+  size_t copied_bytes_ = 0;
 };
 
 // The end of a text as libyaml's scanner sees it, which does not mind open brackets as the parser does.

@@ -1,8 +1,9 @@
 // A YAML document as a tree, with the line of each node, for messages that point at it.
 //
-// Only what a configuration file needs: mappings, lists and scalars. Anchors and aliases, several documents in
-// one file, nesting over kYamlDepthMax and text over kYamlBytesMax are errors. Scalars are kept as text; what
-// they mean is the reader's business. Thread rule: values, any thread.
+// Only what a configuration file needs: mappings, lists and scalars. Aliases and merge keys are replaced by copies,
+// which keep their lines. A second document that is not empty, nesting over kYamlDepthMax, and text or copies over
+// kYamlBytesMax are errors. Scalars are kept as text; what they mean is the reader's business. Thread rule: values, any
+// thread.
 #pragma once
 
 #include <memory>

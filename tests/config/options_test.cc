@@ -5,6 +5,7 @@
 #include <random>
 
 #include "config/convert.h"
+#include "config/hostname.h"
 #include "config/yaml_tree.h"
 #include "seed.h"
 #include "test.h"
@@ -213,6 +214,61 @@ fuse:
   CHECK_FALSE(convert_config("mount-dir: /a\nfuse: {dir: /b}", "old.yml", context()).value().report.status().ok());
 }
 
+TEST_CASE("what a conversion writes out does not count as missing") {
+  for (const char* old : {"consul: {url: 'http://a:1', key: k}", "consul: {url: 'http://a:1'}",
+                          "static: {primary: true}", "lease: {static: {primary: true}}"}) {
+    CAPTURE(old);
+    const ConvertedConfig converted = convert_config(old, "old.yml", context()).value();
+    CHECK(converted.report.status().ok());
+    CHECK(read(converted.text).ok());
+  }
+}
+
+TEST_CASE("aliases, merge keys, Null and a closing --- are read as YAML means them") {
+  const std::string text = R"(---
+lease: {hostname: &name köln, databases: Null, candidate: NULL}
+exec:
+  - &first {cmd: a, if-candidate: true}
+  - {cmd: *name, <<: [*first, {if-candidate: false}]}
+proxy:
+  addr: ':1'
+  target: 'a:2'
+  db: &db a,b
+  passthrough: [*db]
+---
+)";
+  const std::string plain = R"(
+lease: {hostname: köln}
+exec: [{cmd: a, if-candidate: true}, {cmd: köln, if-candidate: true}]
+proxy: {addr: ':1', target: 'a:2', db: 'a,b', passthrough: ["a,b"]}
+)";
+  const ConfigReport report = check_options(text, "litefs.yml", context());
+  REQUIRE(report.status().ok());
+  CHECK(report.options.hostname == "köln");
+  CHECK(report.values == check_options(plain, "litefs.yml", context()).values);
+  const std::string written = yaml_text(parse_yaml(text, "litefs.yml").value());
+  CHECK(report.values == check_options(written, "litefs.yml", context()).values);
+  CHECK(error_of("exec: &a ${EMPTY}\nlease: {candidate: *a}").find("its variable is empty") != std::string::npos);
+}
+
+TEST_CASE("aliases of aliases fill neither the memory nor the stack") {
+  std::string wide = "- &a x\n", deep = wide;
+  for (int i = 0; i < 40; ++i) {
+    wide += "- &a [*a, *a, *a, *a, *a, *a, *a, *a]\n";
+    deep += "- &a [*a]\n";
+  }
+  CHECK(error_of(wide).find("repeat too much") != std::string::npos);
+  CHECK(error_of(deep).find("nested too deeply") != std::string::npos);
+}
+
+TEST_CASE("a node's name is one word of UTF-8") {
+  for (const char* name : {"db-1", "köln", "東京", "\xf0\x9f\x90\x98"}) CHECK(check_hostname(name).ok());
+  for (const char* name : {"a b", "a\x7f", "a\xc2\x85", "k\xf6ln", "\xc3", "\x80", "\xc1\x81", "\xed\xa0\x80",
+                           "\xf4\x90\x80\x80", "\xff"}) {
+    CHECK_FALSE(check_hostname(name).ok());
+  }
+}
+
 TEST_CASE("a rule of durability has what it does not say from its section") {
   const Options options = read(with("lease: {type: raft, raft: {peers: 'http://a:1, http://b:2'}}\n"
                                     "durability:\n"
@@ -282,7 +338,9 @@ TEST_CASE("errors name file, line and key, and what is allowed") {
       {"exec:\n  - cmd: a\n    foo: b", "litefs.yml:5: exec.foo: no such key; an item has cmd, if-candidate"},
       {"exec:\n  - cmd: a\n    cmd: b", "litefs.yml:5: exec.cmd: given twice in one item"},
       {"http:\n\taddr: x", "litefs.yml:4: not YAML: "},
-      {"http: {addr: &a ':1'}\nlease: *a", "litefs.yml:4: aliases (*name) are not supported"},
+      {"lease: &a {raft: *a}", "litefs.yml:3: the alias *a has no anchor before it"},
+      {"lease: {<<: text}", "litefs.yml:3: '<<' takes a map"},
+      {"lease: {hostname: \"a\\u009bb\"}", "litefs.yml:3: lease.hostname: has a space or a control character"},
       {"---\nhttp: {addr: ':1'}", "litefs.yml:3: a second document begins"},
       {"? [a]\n: b", "litefs.yml:3: a key must be a word"},
   };
