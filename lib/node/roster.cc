@@ -3,6 +3,7 @@
 #include <sstream>
 
 #include "base/stored_format.h"
+#include "config/hostname.h"
 
 namespace litefs {
 namespace {
@@ -11,6 +12,7 @@ constexpr size_t kRosterWordBytesMax = 300;
 
 // Other nodes say their names themselves.
 std::string roster_word(const std::string& text) {
+  if (!text.empty() && check_hostname(text).ok()) return text;
   std::string word = text.empty() ? "-" : text.substr(0, kRosterWordBytesMax);
   std::replace_if(
       word.begin(), word.end(), [](unsigned char c) { return c <= ' ' || c >= 127; }, '_');
