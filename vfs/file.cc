@@ -201,8 +201,10 @@ int check_reserved(sqlite3_file* f, int* out) {
 // What of a pragma's words is the journal mode that cannot be captured; null: none.
 const char* uncapturable(const char* pragma, const char* value) {
   if (!pragma || !value || sqlite3_stricmp(pragma, "journal_mode") != 0) return nullptr;
+  // SQLite takes any beginning of a mode's name. No other mode begins with the same letter.
+  const int length = static_cast<int>(std::strlen(value));
   for (const char* mode : {"memory", "off"}) {
-    if (sqlite3_stricmp(value, mode) == 0) return mode;
+    if (length > 0 && sqlite3_strnicmp(value, mode, length) == 0) return mode;
   }
   return nullptr;
 }

@@ -262,7 +262,7 @@ TEST_CASE("journals that cannot be captured are refused when they are asked for"
   Fixture f;
   Sql db = f.open("a.db");
   db.exec("CREATE TABLE t(v)");
-  for (const std::string mode : {"MEMORY", "off", "Memory"}) {
+  for (const std::string mode : {"MEMORY", "off", "Memory", "mem", "M", "o"}) {
     CAPTURE(mode);
     CHECK(error_of(db, "PRAGMA journal_mode=" + mode).find("captured") != std::string::npos);
     CHECK(error_of(db, "PRAGMA main.journal_mode='" + mode + "'").find("captured") != std::string::npos);
