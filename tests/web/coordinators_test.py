@@ -1,0 +1,152 @@
+"""A real Consul and a real etcd as operators set them up: tokens, policies, users, configuration files, names.
+
+LITEFS_CONSUL names Consul (tests/lease/with_consul). The servers have their usual ports, as the sandbox is private.
+"""
+
+import base64
+import contextlib
+import json
+import subprocess
+
+from fixture import Case, main, primary_of, request, until
+from leases import server_program
+from name_server import NameServer
+
+CONSUL_PORT, ETCD_PORT, ROOT = 8500, 2379, "root-secret"
+
+
+def until_logged(node, words):
+    until(lambda: words in node.log.read_text())
+
+
+class Coordinated(Case):
+    def serve(self, lease, *arguments):
+        if not server_program(lease):
+            self.skipTest(f"{lease} is not installed")
+        server = subprocess.Popen([server_program(lease), *arguments], stdout=subprocess.DEVNULL,
+                                  stderr=subprocess.DEVNULL)
+        self.addCleanup(server.wait)
+        self.addCleanup(server.kill)
+        return server
+
+    def until_served(self, server, ask):
+        def is_served():
+            self.assertIsNone(server.poll())
+            with contextlib.suppress(ConnectionError):
+                return ask().status == 200
+        until(is_served)
+
+    def candidate(self, lease, url, key, ttl, **environment):
+        node = self.node(lease={"type": lease, lease: {"url": url, "key": key, "ttl": ttl}})
+        node.environment = environment
+        return node.start(wait=False)
+
+
+class Consul(Coordinated):
+    def setUp(self):
+        server = self.serve("consul", "agent", "-dev", "-node=agent", "-hcl=disable_update_check = true\n"
+                            "connect { enabled = false }\n"
+                            f'acl {{ enabled = true, default_policy = "deny", tokens {{ master = "{ROOT}" }} }}')
+        self.until_served(server, lambda: self.ask("PUT", "/v1/session/create", {}))
+
+    def ask(self, method, path, body=None):
+        return request(CONSUL_PORT, path, method, None if body is None else json.dumps(body), {"X-Consul-Token": ROOT})
+
+    def token(self, *rules):
+        text = "\n".join(rule + ' { policy = "write" }' for rule in rules)
+        name = f"policy{hash(text)}"
+        self.assertEqual(self.ask("PUT", "/v1/acl/policy", {"Name": name, "Rules": text}).status, 200)
+        return json.loads(self.ask("PUT", "/v1/acl/token", {"Policies": [{"Name": name}]}).body)["SecretID"]
+
+    def lock(self, key):
+        return json.loads(self.ask("GET", f"/v1/kv/{key}").body)[0]
+
+    def with_token(self, key, user="", **environment):
+        # What happens within this TTL has waited for no expiry.
+        return self.candidate("consul", f"http://{user}127.0.0.1:{CONSUL_PORT}", key, "1h", **environment)
+
+    def test_the_token_is_the_urls_else_the_files_else_the_variables(self):
+        right, wrong = self.top / "right", self.top / "wrong"
+        right.write_text(ROOT + "\n")
+        wrong.write_text("two\nlines")
+        for node in (self.with_token("a", CONSUL_HTTP_TOKEN=ROOT),
+                     self.with_token("b", CONSUL_HTTP_TOKEN="wrong", CONSUL_HTTP_TOKEN_FILE=str(right)),
+                     self.with_token("c", f":{ROOT}@", CONSUL_HTTP_TOKEN_FILE=str(wrong))):
+            primary_of([node])
+            self.assertNotIn(ROOT, node.log.read_text())
+        for file in wrong, self.top / "absent":
+            node = self.with_token("d", CONSUL_HTTP_TOKEN_FILE=str(file))
+            self.assertEqual(node.end(), 1)
+            self.assertIn("CONSUL_HTTP_TOKEN_FILE: ", node.log.read_text())
+
+    def test_a_refusal_names_the_rules_that_are_needed(self):
+        of_litefs = self.token('key "a"', 'key "a/clusterid"', 'session_prefix ""')
+        for node in self.with_token("a"), self.with_token("a", CONSUL_HTTP_TOKEN=of_litefs):
+            until(lambda: 'key_prefix "a/lease/"' in node.log.read_text().replace("\\", ""))
+
+    def test_a_token_without_rights_to_the_catalogs_node_uses_the_agents(self):
+        for key, more in ("a", []), ("b", ['node_prefix ""']):
+            token = self.token(f'key_prefix "{key}"', 'session "agent"', *more)
+            primary_of([self.with_token(key, CONSUL_HTTP_TOKEN=token)])
+
+    def test_the_lock_outlives_the_agents_node(self):
+        token = self.token('key "x/app"', 'key_prefix "x/app/lease/"', 'node "x/app/litefs"', 'session "x/app/litefs"')
+        primary_of([self.with_token("./x/y/../app", CONSUL_HTTP_TOKEN=token)])
+        session = self.lock("x/app")["Session"]
+        # As the servers do when an agent leaves.
+        self.assertEqual(self.ask("PUT", "/v1/catalog/deregister", {"Node": "agent"}).status, 200)
+        self.assertEqual(self.lock("x/app")["Session"], session)
+
+
+class Etcd(Coordinated):
+    def start_etcd(self):
+        server = self.serve("etcd", f"--data-dir={self.top}/etcd", "--heartbeat-interval=20", "--election-timeout=100",
+                            "--bcrypt-cost=4", "--unsafe-no-fsync")
+        self.until_served(server, lambda: self.ask("lease/grant", TTL=1))
+
+    def ask(self, path, token=None, **body):
+        return request(ETCD_PORT, f"/v3/{path}", "POST", json.dumps(body), {"Authorization": token} if token else {})
+
+    def until_renewed(self, token=None):
+        """Waits for two more writes of the record: the first may have been under way."""
+        def version():
+            found = self.ask("kv/range", token, key=base64.b64encode(b"app/lease/record").decode())
+            return int(json.loads(found.body)["kvs"][0]["version"])
+        before = version()
+        until(lambda: version() >= before + 2)
+
+    def test_authentication_is_switched_on_and_off_under_a_node_with_a_user(self):
+        self.start_etcd()
+        primary_of([self.candidate("etcd", f"http://root:{ROOT}@127.0.0.1:{ETCD_PORT}", "app", "2s")])
+        self.ask("auth/user/add", name="root", password=ROOT)
+        self.ask("auth/user/grant", user="root", role="root")
+        self.assertEqual(self.ask("auth/enable").status, 200)
+        token = json.loads(self.ask("auth/authenticate", name="root", password=ROOT).body)["token"]
+        self.until_renewed(token)
+        self.assertEqual(self.ask("auth/disable", token).status, 200)
+        self.until_renewed()
+
+    def test_a_gateway_that_is_off_is_named(self):
+        (self.top / "etcd.yml").write_text(f"data-dir: {self.top}/etcd\nenable-grpc-gateway: false\n"
+                                           "heartbeat-interval: 20\nelection-timeout: 100\n")
+        server = self.serve("etcd", f"--config-file={self.top}/etcd.yml")
+        self.until_served(server, lambda: request(ETCD_PORT, "/version"))
+        until_logged(self.candidate("etcd", f"http://127.0.0.1:{ETCD_PORT}", "app", "2s"), "enable-grpc-gateway: true")
+
+    def test_one_late_answer_of_the_name_server_is_enough(self):
+        self.start_etcd()
+        dns = NameServer(self)
+        dns.names["etcd.test"] = ["127.0.0.1"]
+        dns.hold("etcd.test")
+        node = self.candidate("etcd", f"http://etcd.test:{ETCD_PORT}", "app", "2s")
+        until_logged(node, "the look-up of the name etcd.test has not ended")
+        until(lambda: dns.is_asked("etcd.test"))
+        dns.answer_held("etcd.test")
+        primary_of([node])
+        until(lambda: dns.is_asked("etcd.test"))
+        del dns.names["etcd.test"]
+        dns.release("etcd.test")
+        self.until_renewed()
+
+
+main()
