@@ -93,6 +93,8 @@ class Membership {
   virtual ~Membership() = default;
   // As far as this node knows. Empty: it is of no cluster yet.
   virtual std::vector<Member> members() = 0;
+  // Whether this node is of a cluster of which it hears no majority.
+  virtual bool lacks_majority() const = 0;
   // Begins a cluster whose only voter is this node. kExists: the node is of one already.
   virtual void init(LeaseDone done) = 0;
   // Makes this node a member of the cluster of the node at `url`, whose notes must have `cluster_id`.

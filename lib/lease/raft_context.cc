@@ -6,7 +6,7 @@ namespace litefs {
 
 bool RaftContext::is_voter() const {
   const RaftMember* member = core.latest().with_id(core.image().id);
-  return member && member->is_voter;
+  return member && member->is_voter && !claim;
 }
 
 bool RaftContext::is_configured(const std::string& url) const {
@@ -34,8 +34,11 @@ void RaftContext::heard(const RaftSender& sender) {
     const auto is_older = [](const auto& a, const auto& b) { return a.second.heard_ms < b.second.heard_ms; };
     contacts.erase(std::min_element(contacts.begin(), contacts.end(), is_older));
   }
-  RaftContact& contact = contacts[sender.token];
+  RaftContact& contact = contacts.try_emplace(sender.token, RaftContact{.first_heard_ms = now_ms}).first->second;
+  // A claimant's requests do not repeat its claim.
+  const uint64_t claims = sender.id == 0 && sender.claims == 0 ? contact.said.claims : sender.claims;
   contact.said = sender;
+  contact.said.claims = claims;
   contact.heard_ms = now_ms;
 }
 
@@ -59,8 +62,8 @@ void RaftContext::send(const std::string& url, RaftMessage message) {
   message.from = {.cluster = state.cluster,
                   .seed = state.seed,
                   .generation = state.generation,
-                  .token = core.image().token,
-                  .id = core.image().id,
+                  .token = token(),
+                  .id = claim ? 0 : core.image().id,
                   .term = core.image().term,
                   .commit = core.commit_index(),
                   .peer = self,
@@ -68,6 +71,9 @@ void RaftContext::send(const std::string& url, RaftMessage message) {
                   .can_write = disk_trouble.empty(),
                   .seeks = !options.peers.empty(),
                   .wants_vote = is_configured(self.url)};
+  if (claim && (message.type == RaftType::kHello || message.type == RaftType::kHere)) {
+    message.value = core.image().token;
+  }
   packets.push_back({url, encode_raft_message(message)});
 }
 

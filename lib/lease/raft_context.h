@@ -24,6 +24,7 @@ struct RaftCall {
 struct RaftContact {
   RaftSender said{};
   int64_t heard_ms = 0;
+  int64_t first_heard_ms = 0;
 };
 
 struct RaftContext {
@@ -37,6 +38,14 @@ struct RaftContext {
     int64_t heard_ms = 0;
   };
 
+  // Of a node whose file is another node's (raft_claims.h).
+  struct Claim {
+    uint64_t token = 0;  // under which this node speaks meanwhile
+    int64_t waits_since_ms = 0;
+    int64_t leader_until_ms = 0;   // another node has named a leader
+    int64_t vouched_until_ms = 0;  // another node has said that there can be none
+  };
+
   RaftCore core;
   const LeasePeer self;
   const RaftOptions options;
@@ -47,7 +56,9 @@ struct RaftContext {
   int64_t promised_until_ms = 0;   // this node elects nobody before, itself included
   int64_t durable_promise_ms = 0;  // as the file has it; 0: there is no file yet
   int64_t yields_until_ms = 0;     // this node is about to lose its vote, and leaves leading to others
+  int64_t leads_since_ms = 0;
   bool is_candidate = false;
+  std::optional<Claim> claim{};
   std::string disk_trouble{};
   std::optional<Leader> leader{};              // another node, heard within the timeout
   std::string leader_hint{};                   // a URL, from a node that has heard a leader
@@ -56,6 +67,7 @@ struct RaftContext {
   std::deque<RaftCall> calls{};
 
   int64_t timeout_ms() const { return options.election_timeout_ms; }
+  uint64_t token() const { return claim ? claim->token : core.image().token; }
   bool is_voter() const;
   bool is_self(const RaftMember& member) const { return member.id == core.image().id; }
   bool is_configured(const std::string& url) const;

@@ -54,8 +54,9 @@ void RaftCore::receive(RaftMessage message) {
     case RaftType::kAppended:
       // A refusal that an acknowledgement has overtaken would set libraft's next index below its match index.
       if (!engine_->is_leader() || message.term != image_.term) return;
-      if (message.index < engine_->match_index(message.from.id)) return;
-      break;
+      if (message.index >= engine_->match_index(message.from.id)) break;
+      if (message.other_index != 0) send_whole_log(message.from.id);
+      return;
     case RaftType::kVote:
       if (!engine_->is_candidate() || message.term != image_.term + message.is_trial) return;
       break;
@@ -151,6 +152,18 @@ void RaftCore::hold(RaftMessage message) {
   } else {
     held_.push_back({std::max(needed_version_, members_version_), std::move(message)});
   }
+}
+
+// libraft never sends again what a member has acknowledged. One whose disk was put back to a snapshot lacks some of it.
+void RaftCore::send_whole_log(uint64_t id) {
+  hold({.type = RaftType::kSnapshot, .to_id = id, .term = image_.term, .index = commit_index_});
+  hold({.type = RaftType::kAppend,
+        .to_id = id,
+        .term = image_.term,
+        .index = commit_index_,
+        .index_term = entry(commit_index_).term,
+        .other_index = commit_index_,
+        .value = last_index() - commit_index_});
 }
 
 void RaftCore::commit() {

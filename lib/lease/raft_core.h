@@ -65,6 +65,7 @@ class RaftCore {
   bool fit_to_log(RaftMessage& message) const;
   void take_output(const RaftMessage* received = nullptr);
   void hold(RaftMessage message);
+  void send_whole_log(uint64_t id);
   void commit();
   void drop_entries_before(uint64_t index);
 

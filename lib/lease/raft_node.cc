@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "lease/raft_claims.h"
 #include "lease/raft_roster.h"
 
 namespace litefs {
@@ -45,6 +46,7 @@ RaftNode::RaftNode(const Setup& setup, const RaftImage& image)
   if (image.token == core_.image().token) context_.durable_promise_ms = image.promise_ms;
   // The last run may have made a promise in its last moment.
   context_.promised_until_ms = old_promises_end_ms_ = context_.now_ms + core_.image().promise_ms;
+  RaftClaims(context_).begin();
   put_off_election();
 }
 
@@ -81,6 +83,10 @@ std::string RaftNode::trouble() const {
     return "nobody holds the lease: no raft voter that answers is a candidate";
   }
   if (is_removed_) return "this node was removed from its raft cluster; `litefs cluster add` or `join` brings it back";
+  if (context_.claim) {
+    return "this node's data directory was copied, restored or moved, and it waits for a raft leader to admit it. If a "
+           "majority of the voters is lost for good, run 'litefs cluster recover --force' on one node";
+  }
   if (core_.image().id == 0 && context_.options.peers.empty()) {
     return "this node is of no raft cluster: it waits for `litefs cluster init` or `join`";
   }
@@ -101,14 +107,15 @@ std::string RaftNode::trouble() const {
 Status RaftNode::receive(ByteView bytes) {
   RaftMessage message = TRY(decode_raft_message(bytes));
   const RaftSender& from = message.from;
-  if (from.token == core_.image().token) return {};
+  if (from.token == context_.token()) return {};
+  if (message.type == RaftType::kHello || message.type == RaftType::kHere) message.from.claims = message.value;
   context_.now_ms = clock_.boottime_ms();
   context_.heard(from);
   if (from.cluster != 0) knows_of_cluster_ = true;
 
   // A sender that this node does not know may be of a later part of the log. It may lead and stand, but does not count.
   const RaftMember* member = core_.latest().with_id(from.id);
-  const bool may_be_member = context_.shares_log(from) && from.id != core_.image().id;
+  const bool may_be_member = context_.shares_log(from) && from.id != core_.image().id && !context_.claim;
   const bool counts = may_be_member && member && member->token == from.token;
   const bool founds = may_be_member && member && member->token == 0 && core_.committed().cluster == 0;
   // The answer to a pre-vote has no term of its own, so a candidate that is behind learns the term only here.
@@ -133,6 +140,7 @@ void RaftNode::receive_of_membership(const RaftMessage& message) {
   switch (message.type) {
     case RaftType::kHello: return say_here(message.from);
     case RaftType::kHere:
+      RaftClaims(context_).receive_here(message);
       if (message.text.empty()) return;
       context_.leader_hint = message.text;
       is_removed_ = message.yes;
@@ -190,7 +198,7 @@ void RaftNode::receive_of_leader(RaftMessage message) {
 
 void RaftNode::receive_welcome(const RaftMessage& welcome) {
   const RaftState& state = *welcome.entries[0].state;
-  const RaftMember* member = state.with_token(core_.image().token);
+  const RaftMember* member = state.with_token(context_.token());
   if (!member || context_.is_foreign(welcome.from)) return;
   // A node may forget its votes and its log only for an id or a generation that it has never had.
   const bool is_related = core_.committed().cluster != 0 || state.seed == core_.committed().seed;
@@ -203,12 +211,15 @@ void RaftNode::receive_welcome(const RaftMessage& welcome) {
                .promise_ms = core_.image().promise_ms,
                .first_index = welcome.index,
                .log = welcome.entries});
+  context_.claim.reset();
   named_term_ = 0;
   put_off_election();
 }
 
 void RaftNode::say_here(const RaftSender& to) {
-  RaftMessage here{.type = RaftType::kHere, .yes = core_.committed().has_removed(to.token)};
+  RaftMessage here{.type = RaftType::kHere,
+                   .yes = core_.committed().has_removed(to.claims != 0 ? to.claims : to.token),
+                   .is_trial = RaftClaims(context_).may_resume(to.claims)};
   if (context_.leader) here.text = context_.leader->peer.url;
   if (tenure_) here.text = context_.self.url;
   context_.reply(to, std::move(here));
@@ -267,6 +278,7 @@ void RaftNode::tick() {
   if (context_.now_ms >= old_promises_end_ms_) core_.set_promise_ms(context_.timeout_ms());
   if (tenure_) tenure_->tick();
   follow_role();
+  RaftClaims(context_).tick();
   requests_.tick();
   if (tenure_ || context_.leader || context_.now_ms < hello_ms_ || context_.durable_promise_ms == 0) return;
   hello_ms_ = context_.now_ms + context_.timeout_ms() * 2 / 5;
@@ -301,6 +313,7 @@ void RaftNode::follow_role() {
   if (!tenure_ && core_.leads()) {
     context_.log.info("raft leader is this node").kv("term", core_.image().term);
     context_.leader.reset();
+    context_.leads_since_ms = context_.now_ms;
     tenure_.emplace(context_, named_term_ == core_.image().term);
   }
 }

@@ -2,7 +2,8 @@
 //
 // Its driver hands in what has happened. Then it calls advance(), and takes the packets, the write and the calls that
 // are due. RaftCore keeps the log, RaftTenure leads and holds the lease, RaftRoster and RaftRequests change the
-// members. This class decides whose messages count, and when to vote and to stand.
+// members, RaftClaims is for a file that is another node's. This class decides whose messages count, and when to vote
+// and to stand.
 //
 // A cluster is founded by a majority of the configured peers, which all begin with the same first entry. Their first
 // leader draws the cluster's name and notes their tokens; from then on only a node with a noted token counts. A node

@@ -15,6 +15,16 @@ std::vector<Membership::Member> RaftRequests::members() {
   return members;
 }
 
+bool RaftRequests::lacks_majority() const {
+  // A follower hears the leader alone. A claimant's trouble names the way out.
+  if (context_.leader || context_.claim || core_.image().id == 0) return false;
+  size_t heard = 0;
+  for (const RaftMember& member : core_.latest().members) {
+    heard += member.is_voter && (context_.is_self(member) || context_.recent(member.token));
+  }
+  return 2 * heard <= core_.latest().voters();
+}
+
 void RaftRequests::init(LeaseDone done) {
   if (core_.image().id != 0) {
     return context_.finish(std::move(done), Error(ErrorCode::kExists, "this node is of a raft cluster already"));
@@ -98,7 +108,7 @@ void RaftRequests::receive_answer(const RaftMessage& answer) {
 }
 
 void RaftRequests::recover_when_sure(Request& request) {
-  if (core_.leads() || context_.leader) {
+  if (core_.leads() || context_.leader || (context_.claim && context_.now_ms < context_.claim->leader_until_ms)) {
     request.outcome = Error(ErrorCode::kBusy, "the raft cluster has a leader, and needs no recovery");
     return;
   }
@@ -117,6 +127,7 @@ void RaftRequests::begin_alone(RaftState state, uint64_t id) {
   RaftImage image = core_.image();
   if (state.cluster == 0) state.cluster = context_.random.nonzero_u64();
   for (RaftMember& member : state.members) member.is_voter = member.wants_vote = member.id == id;
+  context_.claim.reset();
   image.id = id;
   image.log = {{image.term, std::make_shared<const RaftState>(std::move(state))}};
   core_.reset(std::move(image));

@@ -16,6 +16,7 @@ class RaftRequests final : public Membership {
   explicit RaftRequests(RaftContext& context) : context_(context), core_(context.core) {}
 
   std::vector<Member> members() override;
+  bool lacks_majority() const override;
   void init(LeaseDone done) override;
   void join(const std::string& url, uint64_t cluster_id, bool is_voter, LeaseDone done) override;
   void add(const std::string& url, bool is_voter, LeaseDone done) override;

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "lease/raft_claims.h"
+
 namespace litefs {
 
 RaftState RaftRoster::refreshed() const {
@@ -37,8 +39,12 @@ void RaftRoster::tend() {
   }
   for (const auto& [token, contact] : context_.contacts) {
     if (!context_.is_recent(contact) || !comes_by_itself(contact.said)) continue;
-    const RaftMember* former = state.with_url(contact.said.peer.url);
-    (void)admit(contact.said, former ? former->wants_vote : contact.said.wants_vote && state.generation == 0);
+    if (!RaftClaims(context_).is_decided(contact)) continue;
+    std::optional<bool> inherits_vote;
+    for (const RaftMember& member : state.members) {
+      if (replaces(contact.said, member)) inherits_vote = inherits_vote.value_or(false) || member.wants_vote;
+    }
+    (void)admit(contact.said, inherits_vote.value_or(contact.said.wants_vote && state.generation == 0));
     if (!core_.is_settled()) return;
   }
 }
@@ -57,7 +63,14 @@ void RaftRoster::welcome_newcomers() {
 bool RaftRoster::comes_by_itself(const RaftSender& sender) const {
   const RaftState& state = core_.latest();
   if (state.with_token(sender.token) || state.has_removed(sender.token) || context_.is_foreign(sender)) return false;
+  if (sender.claims != 0 && state.has_removed(sender.claims)) return false;
   return sender.seeks || sender.cluster != 0 || state.with_url(sender.peer.url);
+}
+
+bool RaftRoster::replaces(const RaftSender& newcomer, const RaftMember& member) const {
+  if (member.peer.url == newcomer.peer.url) return true;
+  return newcomer.claims != 0 && member.token == newcomer.claims && !context_.is_self(member) &&
+         !context_.recent(member.token);
 }
 
 RaftMessage RaftRoster::answer(const RaftMessage& request) {
@@ -113,7 +126,7 @@ Status RaftRoster::admit(const RaftSender& sender, bool wants_vote) {
     return Error(ErrorCode::kNoSpace, "a raft cluster has at most " + std::to_string(kRaftMembersMax) + " members");
   }
   for (RaftMember& member : state.members) {
-    if (member.peer.url != sender.peer.url) continue;
+    if (!replaces(sender, member)) continue;
     if (context_.is_self(member) || context_.recent(member.token)) {
       return Error(ErrorCode::kBusy, "two nodes call themselves " + sender.peer.url);
     }

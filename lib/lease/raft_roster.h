@@ -1,8 +1,9 @@
 // How the leader changes the members: at a person's request, and by itself.
 //
 // By itself it notes who the first voters are and where members have moved, admits nodes that have the cluster among
-// their peers, and replaces a member whose URL answers with another token. Each newcomer gets a new id and no vote
-// until it has the log. So a node that has lost its file never counts as its former self.
+// their peers, and replaces a member whose URL answers with another token, or that is silent while a newcomer claims it
+// (raft_claims.h). Each newcomer gets a new id and no vote until it has the log. So a node that has lost its file, or
+// has a copy of one, never counts as its former self.
 //
 // Each call takes at most one step, and all that is under way is in the log: the next leader goes on with it. A leader
 // never takes its own vote; it steps down first. Thread rule: one thread at a time.
@@ -26,6 +27,7 @@ class RaftRoster {
  private:
   void welcome_newcomers();
   bool comes_by_itself(const RaftSender& sender) const;
+  bool replaces(const RaftSender& newcomer, const RaftMember& member) const;
   // Each of these answers kBusy while it is not done.
   Status decide(const RaftMessage& request);
   Status add(const std::string& url, bool is_voter);

@@ -26,6 +26,6 @@ test('lease-static', executable('test_static', lease_contract_sources, files('st
 
 # Optimised, unlike other tests: the simulation's own work is a good part of each seed.
 test_raft_simulation = executable('test_raft_simulation',
-  files('raft_format_test.cc', 'raft_simulation.cc', 'raft_simulation_test.cc'),
+  files('raft_claims_test.cc', 'raft_format_test.cc', 'raft_simulation.cc', 'raft_simulation_test.cc'),
   dependencies: [lease_dep, test_main_dep], override_options: ['optimization=1'], cpp_args: test_args)
 test('lease-raft-simulation', test_raft_simulation, suite: 'one-thread', timeout: test_seconds)
