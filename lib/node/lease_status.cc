@@ -35,6 +35,7 @@ std::string lease_text(const LeaseStatus& lease) {
     const char* state = !is_known                        ? "not seen yet"
                         : peer.node == lease.holder.node ? "holds the lease"
                         : member.is_in_sync              ? "in sync"
+                        : member.was_in_sync             ? "unknown; had all of the last primary"
                                                          : "behind, away, or filtered";
     table.row({is_known ? printable(peer.hostname) : "-", printable(peer.url), is_known ? hex16(peer.node.value) : "-",
                member.is_voter ? "yes" : "no", state});

@@ -18,7 +18,8 @@ namespace litefs {
 struct LeaseMemberStatus {
   LeasePeer peer{};
   bool is_voter = false;
-  bool is_in_sync = false;  // roster.h
+  bool is_in_sync = false;   // roster.h; never while this node has no primary
+  bool was_in_sync = false;  // by the last primary's word, while this node has none
 };
 
 struct LeaseStatus {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/stored_format.h"
+#include "env/birth_time.h"
 #include "env/process.h"
 #include "node/data_formats.h"
 
@@ -27,6 +28,12 @@ std::string holder_of(File& lock) {
 bool may_be_noted(const std::string& url) {
   return !url.empty() && url.size() <= kReplicaUrlBytesMax && url.find_first_of(" \t\r\n") == std::string::npos;
 }
+
+std::string born_line(const File& file) { return "\nborn " + std::to_string(birth_time_ns(file)) + "\n"; }
+Result<std::string> inode_line(File& file) {
+  const FileInfo info = TRY(file.info());
+  return "inode " + std::to_string(info.device) + ":" + std::to_string(info.inode);
+}
 }  // namespace
 
 Result<std::unique_ptr<NodeFile>> NodeFile::open(FileSystem& files, const std::string& data_dir, Random& random) {
@@ -41,11 +48,7 @@ Result<std::unique_ptr<NodeFile>> NodeFile::open(FileSystem& files, const std::s
   node->lock_ = std::move(lock_file);
   TRY(check_data_formats(files, data_dir));
   const bool is_new = !TRY(files.exists(node->path_));
-  if (!is_new) {
-    MutexLock lock(node->mutex_);
-    Bytes text = TRY(files.read_all(node->path_, kNodeFileBytesMax));
-    node->identity_ = TRY(parse(std::string(text.begin(), text.end()), node->path_));
-  }
+  if (!is_new) TRY(node->read());
   // The process id is only for messages of other processes. On a full disk it may be missing.
   const std::string pid = std::to_string(process_id()) + "\n";
   Status noted = node->lock_->truncate(0);
@@ -66,6 +69,23 @@ Status NodeFile::check(FileSystem& files, const std::string& data_dir) {
 // Closing would leave the lock to a forked process that has a copy of the descriptor.
 NodeFile::~NodeFile() {
   if (lock_) static_cast<void>(lock_->try_lock(0, 1, LockKind::kNone).ok());
+}
+
+Status NodeFile::read() {
+  const Bytes bytes = TRY(files_.read_all(path_, kNodeFileBytesMax));
+  const std::string text(bytes.begin(), bytes.end());
+  const Identity identity = TRY(parse(text, path_));
+  const std::unique_ptr<File> file = TRY(files_.open(path_, OpenMode::kReadOnly));
+  const std::string born = born_line(*file), inode = TRY(inode_line(*file));
+  const auto has = [&](const std::string& lines) { return text.find(lines) != std::string::npos; };
+  last_place_ = {.url = identity.url,
+                 .boot = identity.boot,
+                 .is_copy = has("\nborn ") && !has(born),
+                 .is_same_file = has(inode + born),
+                 .was_promoted = identity.promoted == kSelf};
+  MutexLock lock(mutex_);
+  identity_ = identity;
+  return {};
 }
 
 Result<NodeFile::Identity> NodeFile::parse(const std::string& text, const std::string& path) {
@@ -94,6 +114,8 @@ Result<NodeFile::Identity> NodeFile::parse(const std::string& text, const std::s
       identity.configured = value;
     } else if (key == "replica") {
       identity.replicas.push_back(value);
+    } else if (key == "url" || key == "boot") {
+      (key == "url" ? identity.url : identity.boot) = value;
     }
   }
   if (!known || identity.node.value == 0) return corrupt("it does not say which node this is");
@@ -118,7 +140,12 @@ Status NodeFile::change(const std::function<void(Identity&)>& edit) {
     text += "primary " + identity.promoted + "\nconfigured " + identity.configured + "\n";
   }
   for (const std::string& replica : identity.replicas) text += "replica " + replica + "\n";
-  TRY(files_.write_atomically(path_, as_bytes(text)));
+  if (may_be_noted(identity.url)) text += "url " + identity.url + "\n";
+  if (may_be_noted(identity.boot)) text += "boot " + identity.boot + "\n";
+  TRY(files_.replace_atomically(path_, [&](File& file) -> Status {
+    const std::string inode = TRY(inode_line(file));
+    return file.write_at(0, as_bytes(text + inode + born_line(file)));
+  }));
   MutexLock lock(mutex_);
   identity_ = identity;
   return {};
@@ -142,6 +169,14 @@ Epoch NodeFile::epoch() {
 EpochsSeen NodeFile::epochs() {
   MutexLock lock(mutex_);
   return {identity_.epoch, identity_.epoch_of, identity_.synced};
+}
+
+Status NodeFile::set_place(NodeId node, const std::string& url, const std::string& boot) {
+  return change([&](Identity& identity) {
+    identity.node = node;
+    identity.url = url;
+    identity.boot = boot;
+  });
 }
 
 Status NodeFile::set_cluster(uint64_t cluster) {

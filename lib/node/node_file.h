@@ -15,6 +15,10 @@
 //   primary      "self" or a URL: who is the primary since a promotion; missing: the one that the configuration names
 //   configured   what the configuration said of the primary then (start_role.h)
 //   replica      the URL of another node that is, or was, a replica; any number of them
+//   url          at which the node runs; missing with the static lease. This and the next three are its place
+//   boot         the machine's boot id
+//   inode        DEVICE:INODE of this very file, when it was written
+//   born         decimal: this very file's birth time in ns; 0: its file system tells none
 #pragma once
 
 #include <memory>
@@ -41,6 +45,15 @@ class NodeFile {
  public:
   static constexpr size_t kReplicasMax = 16;
 
+  // Where the file was written, as found at the start (identity.h). Releases before 0.2.0 note nothing.
+  struct Place {
+    std::string url{};
+    std::string boot{};
+    bool is_copy = false;       // the file was born later than its content says
+    bool is_same_file = false;  // it has the same device and inode, too
+    bool was_promoted = false;  // the node was made the static primary there
+  };
+
   // Makes the directory, takes its lock (kBusy: another litefs runs on it, and which), reads or makes the identity.
   // Checks and upgrades the directory's formats (data_formats.h).
   static Result<std::unique_ptr<NodeFile>> open(FileSystem& files, const std::string& data_dir, Random& random);
@@ -52,7 +65,10 @@ class NodeFile {
   uint64_t cluster();
   Epoch epoch();
   EpochsSeen epochs();
+  Place last_place() const { return last_place_; }
   // Durable when they return.
+  // Only before any other thread has asked for node().
+  Status set_place(NodeId node, const std::string& url, const std::string& boot);
   Status set_cluster(uint64_t cluster);
   // For a node without databases: leaves its previous cluster, whose epochs mean nothing in the new one.
   Status join(uint64_t cluster, Epoch epoch);
@@ -81,6 +97,8 @@ class NodeFile {
     std::string promoted;  // empty: nobody
     std::string configured;
     std::vector<std::string> replicas;
+    std::string url;
+    std::string boot;
 
     bool operator==(const Identity&) const = default;
     void raise(Epoch to, NodeId of);
@@ -88,10 +106,12 @@ class NodeFile {
   NodeFile(FileSystem& files, const std::string& data_dir) : files_(files), path_(data_dir + "/node") {}
   // Stores what `edit` makes of the identity, if that is another one.
   Status change(const std::function<void(Identity&)>& edit);
+  Status read();
   static Result<Identity> parse(const std::string& text, const std::string& path);
 
   FileSystem& files_;
   const std::string path_;
+  Place last_place_;
   std::unique_ptr<File> lock_;  // null: held by another
   Mutex writing_;               // before mutex_, which is not held over I/O: the loop asks
   Mutex mutex_;

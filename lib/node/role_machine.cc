@@ -5,6 +5,7 @@
 #include "lease/coordinator_lease.h"
 #include "lease/raft_lease.h"
 #include "node/candidacy.h"
+#include "node/identity.h"
 #include "node/version.h"
 
 namespace litefs {
@@ -14,9 +15,6 @@ constexpr int64_t kRoleTickMs = 100;
 // So long before its lease ends a primary begins to take its writers' locks.
 constexpr int64_t kStepDownEarlyMs = 30;
 constexpr std::chrono::milliseconds kAlignPause{1};
-
-// The last roster that this node has seen, for a coordinator that comes back empty.
-std::string roster_path(const Options& options) { return options.data_dir + "/roster"; }
 
 }  // namespace
 
@@ -206,16 +204,20 @@ std::vector<std::string> RoleMachine::other_nodes() {
 }
 
 std::vector<LeaseMemberStatus> RoleMachine::members() {
+  // Only a primary keeps the roster true.
+  const bool has_primary = keeper_ || (replica_ && replica_->connected());
   std::vector<LeaseMemberStatus> members;
+  const auto add = [&](const LeasePeer& peer, bool is_voter, bool is_in_sync) {
+    members.push_back({peer, is_voter, is_in_sync && has_primary, is_in_sync && !has_primary});
+  };
   if (Membership* membership = lease_->membership()) {
     for (const Membership::Member& member : membership->members()) {
       const Roster::Node* known = roster().find(member.peer.node);
-      members.push_back({member.peer, member.is_voter, known && known->is_in_sync});
+      add(member.peer, member.is_voter, known && known->is_in_sync);
     }
     return members;
   }
-  for (const Roster::Node& node : roster().nodes)
-    members.push_back({node.peer, roster().is_voter(node.peer.node), node.is_in_sync});
+  for (const Roster::Node& node : roster().nodes) add(node.peer, roster().is_voter(node.peer.node), node.is_in_sync);
   return members;
 }
 

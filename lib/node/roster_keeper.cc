@@ -1,5 +1,7 @@
 #include "node/roster_keeper.h"
 
+#include "node/identity.h"
+
 namespace litefs {
 namespace {
 constexpr int64_t kMarkMs = RosterKeeper::kInSyncMs / 3;
@@ -65,11 +67,13 @@ Voters RosterKeeper::wanted_voters(const std::vector<Followers::Follower>& follo
     if (!follower.takes_all) forgotten_.insert(follower.peer.node);
     if (follower.is_synced && follower.is_candidate) there.push_back(follower.peer);
   }
-  // Another node has its address now, as after its data directory was lost.
+  // Another node has its address now, as after its data directory was lost. Or a newcomer has its data directory.
   for (const Roster::Node& node : roster_.nodes) {
-    const auto has_url = [&](const LeasePeer& peer) { return peer.url == node.peer.url; };
+    const auto has_place = [&](const LeasePeer& peer) {
+      return peer.url == node.peer.url || (!roster_.is_voter(peer.node) && is_derived_from(peer.node, node.peer.node));
+    };
     const auto has_id = [&](const LeasePeer& peer) { return peer.node == node.peer.node; };
-    if (std::any_of(there.begin(), there.end(), has_url) && std::none_of(there.begin(), there.end(), has_id)) {
+    if (std::any_of(there.begin(), there.end(), has_place) && std::none_of(there.begin(), there.end(), has_id)) {
       forgotten_.insert(node.peer.node);
     }
   }

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "config/values.h"
+#include "node/identity.h"
 #include "node/other_nodes.h"
 
 namespace litefs {
@@ -16,6 +17,7 @@ std::string configured_primary(const Options& options) {
 }
 
 Result<Options> with_start_role(const NodeEnvironment& environment, const Options& options, NodeFile& node) {
+  TRY(settle_identity(environment, options, node));
   if (options.lease.elects()) {
     TRY(node.promoted(""));  // forgets one of the static lease
     return options;

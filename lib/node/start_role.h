@@ -20,7 +20,7 @@ std::string configured_role(const Options& options);
 // The URL at which the configuration names the primary; empty: this node is it.
 std::string configured_primary(const Options& options);
 
-// The options with `candidate` and `primary` as they hold now.
+// The options with `candidate` and `primary` as they hold now. Settles the node's id first (identity.h).
 Result<Options> with_start_role(const NodeEnvironment& environment, const Options& options, NodeFile& node);
 
 }  // namespace litefs

@@ -1,5 +1,6 @@
 test_node = executable('test_node',
   files('dead_mounts_test.cc', 'documents_test.cc', 'export_stream_test.cc', 'includes_test.cc', 'deferred_close_test.cc',
+    'identity_test.cc',
     'live_open_test.cc', 'local_channel_test.cc', 'sizes_test.cc', 'status_test.cc', 'survey_test.cc'),
   dependencies: [node_dep, sqlite_dep, test_main_dep], override_options: test_options,
   cpp_args: test_args + ['-DLITEFS_SOURCE_DIR="' + meson.project_source_root() + '"'])
