@@ -7,6 +7,8 @@
 // A crash at any step leaves a replica, and an epoch in which nothing was written.
 #include "node/candidacy.h"
 
+#include "node/identity.h"
+
 namespace litefs {
 namespace {
 
@@ -37,7 +39,8 @@ Result<Roster> Candidacy::run() {
   if (own.seen != terms_.epoch || own.seen_of != parts_.node.node()) {
     return Error(ErrorCode::kBusy, "this node has promised a higher epoch");
   }
-  const Status asked = ask_until_enough();
+  Status asked = ask_until_enough();
+  if (!asked.ok() && asked.error().code() == ErrorCode::kUnavailable && take_stand_ins()) asked = Status();
   if (!asked.ok() && !(terms_.is_forced && asked.error().code() == ErrorCode::kUnavailable)) return asked.error();
   const Survey survey(terms_.roster, answers_);
   for (const auto& [url, wanted] : survey.to_fetch()) {
@@ -82,6 +85,20 @@ Status Candidacy::ask_until_enough() {
     if (enough.ok() || (round_ > 0 && (terms_.is_forced || now_ms() >= until_ms))) return enough;
     parts_.access.wait(kRoundPauseMs, terms_.is_over);
   }
+}
+
+// Goes on with nodes that have the data directories of those that do not answer, where these are enough.
+bool Candidacy::take_stand_ins() {
+  std::vector<NodeId> answering;
+  for (const SurveyAnswer& answer : answers_) answering.push_back(answer.node);
+  const std::optional<Roster> roster = with_stand_ins(terms_.roster, answering);
+  const bool needs_majority = parts_.options.lease.type == LeaseType::kRaft;
+  if (!roster || !Survey(*roster, answers_).check_enough(needs_majority).ok()) return false;
+  parts_.env.log.warning("nodes with copied, restored or moved data directories stand in for their originals");
+  terms_.roster = *roster;
+  // So this node writes only when the lease's note names it.
+  for (Roster::Node& node : terms_.roster.nodes) node.is_in_sync = false;
+  return true;
 }
 
 // The first round is the quick one.

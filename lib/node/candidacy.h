@@ -34,6 +34,7 @@ class Candidacy {
  private:
   Result<uint64_t> find_cluster();
   Status ask_until_enough();
+  bool take_stand_ins();
   Result<std::vector<OtherNode>> ask(const wire::Hello& hello);
   Status take_answers(const std::vector<OtherNode>& nodes);
   Status fetch(const std::string& url, const Positions& wanted);
