@@ -60,6 +60,7 @@ class RoleMachine final : public PrimaryRole::Owner, private LeaseListener {
   // Meanwhile other nodes ask for a handoff in vain.
   void keep_lease(bool keeps) { keeps_lease_ = keeps; }
 
+  const std::string& url() const { return settings_.url; }
   // Null before serve().
   ReplicaRole* replica() { return replica_.get(); }
   Lease& lease() { return *lease_; }

@@ -13,6 +13,10 @@ constexpr int64_t kPassMaxMs = 10'000;
 // How long a static promotion waits to hear of epochs that other nodes know. It can do without them.
 constexpr int64_t kEpochsMaxMs = 1000;
 constexpr int64_t kTurnPauseMs = 200;
+// In election timeouts: how long a command waits for raft's voters to be heard.
+constexpr int64_t kMajorityTimeouts = 6;
+// For a new voter that commits cannot do without, to get the databases.
+constexpr int64_t kCountedMaxMs = 60'000;
 
 Error node_stops() { return Error(ErrorCode::kCancelled, "the node stops"); }
 
@@ -178,6 +182,7 @@ Status RoleRequests::check_has_all() {
 Status RoleRequests::win_election(bool force) {
   const LeaseOptions& lease = parts_.options.lease;
   const int64_t expiry_ms = lease.type == LeaseType::kRaft ? lease.raft.election_timeout_ms : lease.coordinator.ttl_ms;
+  if (force) TRY(check_majority(kMajorityTimeouts * expiry_ms));
   parts_.access.run([&] { machine_.compete_now(force); });
   Status won = node_stops();
   // An attempt that is under way may not be a forced one, and the next may be outbid.
@@ -192,7 +197,21 @@ Status RoleRequests::win_election(bool force) {
     if (!is_decided) break;
   }
   parts_.access.run([this] { machine_.compete_now(false); });
+  if (!won.ok()) TRY(check_majority(0));
   return won;
+}
+
+// Waits for a majority of raft's voters. Without one neither force nor a removal helps.
+Status RoleRequests::check_majority(int64_t max_ms) {
+  std::string why;
+  const auto has_majority = [&] {
+    const Membership* const membership = machine_.lease().membership();
+    why = machine_.lease().trouble();
+    return !membership || !membership->lacks_majority();
+  };
+  if (wait(max_ms, has_majority)) return {};
+  return Error(ErrorCode::kUnavailable, why + ". Start the missing voters. If a majority is lost for good, run 'litefs "
+                                              "cluster recover --force' on the node with the highest positions");
 }
 
 // ---- handoff ----
@@ -247,6 +266,7 @@ Result<std::string> RoleRequests::change_members(const std::vector<std::string>&
   const std::string as = is_voter ? " is a voter" : " is a member without a vote";
   if (verb == "add") {
     TRY(change([&](Membership& members, LeaseDone done) { members.add(url, is_voter, done); }));
+    TRY(wait_counted(url, is_voter));
     return url + as;
   }
   const uint64_t cluster_id = TRY(parse_hex16(words[2]));
@@ -257,12 +277,29 @@ Result<std::string> RoleRequests::change_members(const std::vector<std::string>&
     return Error(ErrorCode::kInvalid, "a node with lease.databases or replication.source joins with --non-voter");
   }
   TRY(change([&](Membership& members, LeaseDone done) { members.join(url, cluster_id, is_voter, done); }));
+  TRY(wait_counted(machine_.url(), is_voter));
   return "this node" + as;
 }
 
+// Raft's voters elect a primary, but commits and surveys count those of the roster, which follows (roster_keeper.h).
+Status RoleRequests::wait_counted(const std::string& url, bool is_voter) {
+  const auto is_counted = [&] {
+    const Roster& roster = machine_.roster();
+    if (roster.voters.empty() && !machine_.lease_state().holder) return true;  // no primary has counted any
+    const std::vector<LeaseMemberStatus> members = machine_.members();
+    return std::any_of(members.begin(), members.end(), [&](const LeaseMemberStatus& member) {
+      return member.peer.url == url && roster.is_voter(member.peer.node) == is_voter;
+    });
+  };
+  if (wait(kCountedMaxMs, is_counted)) return {};
+  return Error(ErrorCode::kTimedOut, url + " is a member, but commits do not count by the new voters yet: there is no "
+                                           "primary, or too few have caught up. That goes on; run this again to wait");
+}
+
 Result<std::string> RoleRequests::remove(const std::string& name) {
+  TRY(check_majority(kMajorityTimeouts * parts_.options.lease.raft.election_timeout_ms));
   std::optional<LeasePeer> found;
-  TRY(wait_for([&](LeaseDone done) {
+  const Status removed = wait_for([&](LeaseDone done) {
     for (const LeaseMemberStatus& member : machine_.members()) {
       if (!is_called(member.peer, name)) continue;
       if (found) return done(Error(ErrorCode::kInvalid, "several nodes are called '" + name + "': name one by its id"));
@@ -276,7 +313,9 @@ Result<std::string> RoleRequests::remove(const std::string& name) {
     if (!machine_.keeper()) return done(Error(ErrorCode::kReadOnly, "this node is not the primary: remove it there"));
     machine_.keeper()->forget(found->node);
     done({});
-  }));
+  });
+  if (!removed.ok() && removed.error().code() == ErrorCode::kTimedOut) TRY(check_majority(0));
+  TRY(removed);
   if (wait(kPassMaxMs, [&] { return !machine_.roster().is_voter(found->node) || found->node == parts_.node.node(); })) {
     return "'" + name + "' is removed";
   }

@@ -40,6 +40,8 @@ class RoleRequests {
   Status wait_taken_over();
   Result<std::string> pass_lease(const std::string& name);
   Result<std::string> change_members(const std::vector<std::string>& words);
+  Status wait_counted(const std::string& url, bool is_voter);
+  Status check_majority(int64_t max_ms);
   Result<std::string> remove(const std::string& name);
 
   const RoleParts parts_;
