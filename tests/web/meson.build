@@ -17,6 +17,7 @@ if has_coordinators
     kwargs: web_settings)
   test('coordinators', with_consul, args: with_consul_args + [python.full_path(), files('coordinators_test.py')],
     kwargs: web_settings)
+  test('identity', python, args: files('identity_test.py'), kwargs: web_settings)
 endif
 test('names', python, args: files('names_test.py'), kwargs: web_settings)
 test('web-metrics', python, args: files('metrics_test.py'), kwargs: web_settings)

@@ -1,0 +1,190 @@
+"""Data directories that are copied, restored or moved, and what commands say of voters (lib/node/identity.h)."""
+
+import re
+import shutil
+import sqlite3
+import subprocess
+import unittest
+
+from fixture import Case, main, primary_of, start_all, until
+import leases
+
+QUORUM = {"level": "quorum"}
+
+
+def put(nodes, value):
+    def is_taken():
+        try:
+            primary_of(nodes).sql("app.db", "CREATE TABLE IF NOT EXISTS t(x PRIMARY KEY)",
+                                  f"INSERT OR IGNORE INTO t VALUES({value})")
+        except sqlite3.OperationalError:
+            return False
+        return True
+    until(is_taken)
+
+
+def values(node):
+    return [value for value, in node.sql("app.db", "SELECT x FROM t ORDER BY x")]
+
+
+def id_of(node):
+    return until(node.status)["node_id"]
+
+
+def wait_for_voters(nodes):
+    """Until each of the nodes knows that commits count by these alone."""
+    ids = {id_of(node) for node in nodes}
+    for node in nodes:
+        roster = node.data / "roster"
+        until(lambda: roster.exists() and set(re.findall(r"voter (\w+)", roster.read_text())) == ids)
+
+
+def copy_files(source, target):
+    shutil.copytree(source, target, ignore=shutil.ignore_patterns("*.sock"))
+
+
+def move_to_other_machine(node, new):
+    """The volume has the same files there, as after a snapshot of its device, and the kernel is another one."""
+    node.data.rename(new.data)
+    file = new.data / "node"
+    file.write_text(re.sub(r"boot \S+", "boot of-another-machine", file.read_text()))
+
+
+class Stories:
+    """What holds with each lease that is elected. A subclass has elected()."""
+
+    def beside(self, node):
+        return self.node(lease={key: value for key, value in node.config["lease"].items()
+                                if key not in ("hostname", "advertise-url")}, durability=node.config["durability"])
+
+    def test_an_old_copy_of_the_primary_follows_it_under_a_new_id(self):
+        primary, = self.elected(1, {"level": "async"})
+        put([primary], 1)
+        primary.stop()
+        copy = self.beside(primary)
+        copy_files(primary.data, copy.data)
+        put([primary.start()], 2)
+        copy.start()
+        self.assertNotEqual(id_of(copy), id_of(primary))
+        until(lambda: primary.status()["peers"])
+        put([primary, copy], 3)
+        copy.reach(primary, "app.db")
+        self.assertEqual(values(copy), [1, 2, 3])
+
+    def test_a_voter_on_another_machine_takes_its_own_place(self):
+        nodes = self.elected(3, QUORUM)
+        put(nodes, 1)
+        nodes[0].stop()
+        new = self.beside(nodes[0])
+        move_to_other_machine(nodes[0], new)
+        nodes[0] = new.start()
+        wait_for_voters(nodes)
+        nodes[1].kill()
+        put(nodes, 2)
+        self.assertEqual(values(primary_of(nodes)), [1, 2])
+
+    def test_all_voters_may_move_at_once(self):
+        nodes = self.elected(2, QUORUM)
+        put(nodes, 1)
+        moved = [self.beside(node) for node in nodes]
+        for node, new in zip(nodes, moved):
+            node.kill()
+            subprocess.run(["umount", "-l", node.mount], check=True)
+            move_to_other_machine(node, new)
+            if "raft" in new.config["lease"]:
+                new.configure(lease={"raft": {"peers": [peer.url for peer in moved]}})
+        for new in moved:
+            new.start(wait=False)
+        put(moved, 2)
+        self.assertEqual(values(primary_of(moved)), [1, 2])
+
+    def test_a_restored_voter_counts_only_when_it_has_caught_up(self):
+        nodes = first, restored, behind = self.elected(3, QUORUM)
+        put(nodes, 1)
+        restored.stop()
+        copy_files(restored.data, self.top / "snapshot")
+        restored.start()
+        wait_for_voters(nodes)
+        behind.stop()
+        put(nodes, 2)
+        first.kill()
+        restored.kill()
+        shutil.rmtree(restored.data)
+        (self.top / "snapshot").rename(restored.data)
+        behind.start(wait=False)
+        restored.start(wait=False)
+        until(lambda: re.search("no majority of the voters answers|restored", restored.status().get("detail", "") +
+                                behind.status().get("detail", "")))
+        first.start(wait=False)
+        wait_for_voters(nodes)
+        until(lambda: restored.litefs("promote").returncode == 0)
+        behind.stop()
+        put(nodes, 3)
+        self.assertEqual(values(primary_of(nodes)), [1, 2, 3])
+
+
+class Raft(Stories, Case):
+    def elected(self, count, durability):
+        return self.cluster(count, "raft", durability=durability)
+
+    def test_a_new_address_on_the_same_machine_keeps_the_id(self):
+        node, = self.elected(1, QUORUM)
+        former = id_of(node)
+        node.stop()
+        new = self.beside(node)
+        node.data.rename(new.data)
+        self.assertEqual(id_of(new.start()), former)
+
+    def test_a_copy_from_a_release_that_notes_no_place_finds_its_original(self):
+        node, = self.elected(1, QUORUM)
+        put([node], 1)
+        node.stop()
+        copy = self.beside(node)
+        copy_files(node.data, copy.data)
+        file = copy.data / "node"
+        file.write_text(re.sub(r"(?m)^(url|boot|inode|born) .*\n", "", file.read_text()))
+        node.start()
+        self.assertNotEqual(id_of(copy.start()), id_of(node))
+
+    def test_a_voter_counts_when_add_returns(self):
+        nodes = self.elected(2, QUORUM)
+        put(nodes, 1)
+        new = self.beside(nodes[0]).start()
+        asked = primary_of(nodes)
+        until(lambda: asked.litefs("cluster", "add", new.url).returncode == 0)
+        asked.kill()
+        put([*nodes, new], 2)
+
+    def test_without_a_majority_nobody_is_in_sync_and_commands_name_recover(self):
+        left, *lost = self.elected(3, QUORUM)
+        for node in lost:
+            node.kill()
+        until(lambda: "there is no raft leader" in left.status()["detail"])
+        until(lambda: not any(member["in_sync"] for member in left.status()["lease"]["members"]))
+        self.assertNotIn("in sync", left.litefs("cluster", "list").stdout)
+        for words in ("promote", "--force"), ("cluster", "remove", lost[0].name):
+            self.assertIn("cluster recover --force", left.litefs(*words).stderr)
+
+
+@unittest.skipUnless(leases.server_program("etcd"), "etcd is not installed")
+class Etcd(Stories, Case):
+    def elected(self, count, durability):
+        server = leases.start_server("etcd", self.top)
+        self.addCleanup(server.wait)
+        self.addCleanup(server.kill)
+        lease = {"type": "etcd", "demote-delay": "1s",
+                 "etcd": {"url": f"http://127.0.0.1:{leases.COORDINATOR_PORT}", "key": "litefs/test", "ttl": "2s"}}
+        return start_all([self.node(lease=lease, durability=durability) for _ in range(count)])
+
+
+class Static(Case):
+    def test_a_copy_of_a_replica_follows_beside_it(self):
+        primary, replica = self.cluster(2)
+        replica.stop()
+        copy = self.node(lease={"advertise-url": primary.url, "candidate": False})
+        copy_files(replica.data, copy.data)
+        self.assertNotEqual(id_of(copy.start()), id_of(replica.start()))
+        until(lambda: len(primary.status()["peers"]) == 2)
+
+
+main()
