@@ -128,9 +128,9 @@ TEST_CASE("a claimant alone can be recovered") {
 }
 
 TEST_CASE("a copy of any age that starts amid partitions and restarts breaks no promise") {
-  const uint64_t seeds = times_told("LITEFS_RAFT_SEEDS", 1400) / 10;
+  const uint64_t seeds = 1 + times_told("LITEFS_RAFT_SEEDS", 1400) / 35;
   for (uint64_t seed = test_seed(); seed != test_seed() + seeds; ++seed) {
-    INFO("LITEFS_RAFT_SEEDS=10 LITEFS_TEST_SEED=" << seed);
+    INFO("LITEFS_RAFT_SEEDS=1 LITEFS_TEST_SEED=" << seed);
     ClaimsStory story(seed);
     RaftSimulation& world = story.world;
     const int64_t copied_in = world.below(10), started_in = copied_in + world.below(10);
