@@ -1,5 +1,6 @@
 // The files that the mount shows beside the databases: the node's role, which node is the primary, how far this one is
 // behind, where each database stands, and the file on which LiteFS's clients take the HALT lock.
+#include "fuse/commit_outcomes.h"
 #include "fuse/database_hooks.h"
 
 namespace litefs {
@@ -21,11 +22,20 @@ bool has_position(Database& database) {
   return info.size_pages != 0 && info.state != DatabaseState::kStopped && database.shown();
 }
 
+bool is_in_data_dir(Node& node, const std::string& path) {
+  const Result<bool> there = node.environment().files.exists(node.options().data_dir + path);
+  return !there.ok() || there.value();
+}
+
+bool has_real_file(Node& node, const std::string& name) {
+  return is_in_data_dir(node, "/db/" + name) || is_in_data_dir(node, "/local/" + name);
+}
+
 }  // namespace
 
 bool DatabaseHooks::is_virtual_name(const std::string& name) {
   return name == kPrimaryFile || name == kRoleFile || name == kLagFile || name.ends_with(kPositionSuffix) ||
-         shows_lock_file(name);
+         shows_lock_file(name) || (name == CommitOutcomes::kFile && !has_real_file(node_, name));
 }
 
 bool DatabaseHooks::is_lock_file(const std::string& name) { return name.ends_with(kLockSuffix); }
@@ -34,12 +44,7 @@ bool DatabaseHooks::is_lock_file(const std::string& name) { return name.ends_wit
 bool DatabaseHooks::shows_lock_file(const std::string& name) {
   if (!is_lock_file(name)) return false;
   const std::string database = name.substr(0, name.size() - kLockSuffix.size());
-  const auto is_there = [&](const std::string& path) {
-    const Result<bool> there = node_.environment().files.exists(node_.options().data_dir + path);
-    return !there.ok() || there.value();
-  };
-  return node_.store().find(database) && is_there("/db/" + database) && !is_there("/db/" + name) &&
-         !is_there("/local/" + name);
+  return node_.store().find(database) && is_in_data_dir(node_, "/db/" + database) && !has_real_file(node_, name);
 }
 
 // The lock itself is the kernel's (fuse/DESIGN.md section 1), and gives its holder no right to write.
@@ -62,6 +67,7 @@ bool DatabaseHooks::yields_name(const std::string& name) {
 // The content of a virtual file that says nothing of a database.
 std::optional<std::string> DatabaseHooks::node_file(const std::string& name) {
   if (is_lock_file(name)) return "";
+  if (name == CommitOutcomes::kFile) return std::string(CommitOutcomes::kUnknown);  // the mount knows who asks
   if (name == kRoleFile) return std::string(node_role_name(node_.role())) + "\n";
   if (name == kLagFile) return lag_file_text(node_.lag_ms());
   std::string host = node_.primary_hostname();

@@ -128,7 +128,7 @@ Result<int> run_node(RunningConfig& config, Signals& signals) {
   std::unique_ptr<Mount> mount = TRY(Mount::start(mount_options, hooks, log));
   hooks->set_mount(mount.get());
   node->set_front_end(hooks.get());
-  if (on_mount_point == MountPointState::kDeadMount) node->start_released();
+  node->start_released();
   hooks->take_opens();
   node->set_ready_callback([&] { signals.wake(); });
   // The commands before the last are migrations, mostly.

@@ -1,6 +1,7 @@
 # The mount itself.
 fuse_room_lib = static_library('litefs-fuse',
-  files('attributes.cc', 'database_jobs.cc', 'device.cc', 'errno_table.cc', 'file_locks.cc', 'hooks.cc',
+  files('attributes.cc', 'commit_outcomes.cc',
+        'database_jobs.cc', 'device.cc', 'errno_table.cc', 'file_locks.cc', 'hooks.cc',
         'local_files.cc', 'mount.cc', 'mount_client.cc', 'mount_point.cc', 'node_table.cc', 'node_table_local.cc',
         'notifier.cc', 'open_replies.cc', 'operations.cc', 'operations_directory.cc', 'operations_file_kind.cc', 'operations_former.cc',
         'operations_local.cc', 'operations_open.cc', 'operations_rename.cc', 'operations_table.cc',

@@ -1,6 +1,7 @@
 #include "fuse/node_table.h"
 
 #include <algorithm>
+#include <random>
 
 namespace litefs {
 
@@ -8,6 +9,10 @@ namespace {
 // Names without a node, from creations that failed, may be this many more than the nodes.
 constexpr size_t kSpareNamesMax = 64;
 }  // namespace
+
+// Ids are inode numbers. A connection of an earlier mount then finds another number under its database's path, and
+// SQLite neither begins a journal for it nor removes its WAL (SQLITE_FCNTL_HAS_MOVED). They fit programs of 32 bits.
+uint64_t NodeTable::first_id() { return kRootNode + 1 + std::random_device()() % (1u << 30); }
 
 std::shared_ptr<NameState> NodeTable::name(const std::string& text) {
   MutexLock lock(mutex_);

@@ -197,6 +197,7 @@ class NodeTable {
 
   NodeView view(const Entry& entry) REQUIRES(mutex_);
   bool may_keep_pages(Entry& entry) REQUIRES(mutex_);
+  static uint64_t first_id();
   Entry& add(FileNode node) REQUIRES(mutex_);
   void drop_if_unused(uint64_t id) REQUIRES(mutex_);
   void lose_name(Entry& entry, NameState& name) REQUIRES(mutex_, name.mutex);
@@ -206,7 +207,7 @@ class NodeTable {
 
   Mutex mutex_;
   CondVar closed_;  // a file, of any node
-  uint64_t next_id_ GUARDED_BY(mutex_) = kRootNode + 1;
+  uint64_t next_id_ GUARDED_BY(mutex_) = first_id();
   std::unordered_map<uint64_t, Entry> nodes_ GUARDED_BY(mutex_);
   std::unordered_map<std::string, Name> names_ GUARDED_BY(mutex_);
   // The nodes of ordinary files that have a name.

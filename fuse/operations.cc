@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "env/dead_mounts.h"
 #include "env/held_blocks.h"
 #include "fuse/attributes.h"
 #include "fuse/errno_table.h"
@@ -128,7 +129,9 @@ double Operations::attribute_timeout_s(const FileNode& node) {
   if (file.kind == FileKind::kWal || file.kind == FileKind::kShm) {
     return parts_.hooks.made_behind_mount(file) || !device_->notes_passed_growth() ? 0 : kCacheSeconds;
   }
-  return file.kind == FileKind::kDatabase && in_transaction(node.name->text) ? 0 : kCacheSeconds;
+  if (file.kind != FileKind::kDatabase) return kCacheSeconds;
+  // Short, so that connections fail soon after the mount's end (db/cut_off.h).
+  return in_transaction(node.name->text) ? 0 : kDatabaseAttributesMs / 1000.0;
 }
 
 void Operations::reply_no_entry(Request request, double timeout_s) {
@@ -288,6 +291,7 @@ int Operations::change_attributes(const NodeView& view, const struct stat& wante
     } else {
       allowed = parts_.hooks.before_resize(view.node.name->file, static_cast<uint64_t>(wanted.st_size));
     }
+    if (!allowed) outcomes_.failed(static_cast<pid_t>(pid), view.node.name->file, allowed.error());
     if (!allowed) return errno_of(allowed.error());
     if (int error = resize(*view.node.name, remakes, fd, wanted.st_size)) return error;
     if (!is_void) parts_.hooks.after_resize(view.node.name->file, static_cast<uint64_t>(wanted.st_size));
@@ -360,6 +364,7 @@ int Operations::unlink_name(Request request, NameState& name, uint64_t remakes,
     return EBUSY;
   }
   const Status allowed = parts_.hooks.before_unlink(name.file);
+  if (!allowed) outcomes_.failed(fuse_req_ctx(request)->pid, name.file, allowed.error());
   if (!allowed) return errno_of(allowed.error());
   blocks->emplace(hold_blocks(parts_.directory, name.text));
   {

@@ -48,6 +48,7 @@
 #include "base/log.h"
 #include "base/mutex.h"
 #include "env/owned_descriptor.h"
+#include "fuse/commit_outcomes.h"
 #include "fuse/device.h"
 #include "fuse/hooks.h"
 #include "fuse/local_files.h"
@@ -256,6 +257,7 @@ class Operations {
   void read_virtual(Request request, const std::string& name, size_t size, off_t offset);
 
   Parts parts_;
+  CommitOutcomes outcomes_;
   Device* device_ = nullptr;
   Notifier* notifier_ = nullptr;
   std::atomic<dev_t> mounted_as_{0};

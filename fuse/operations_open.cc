@@ -223,7 +223,9 @@ int Operations::create_node(const OpenRequest& open, CreateReply* reply, uint64_
   }
   fill_entry_reply(info, view.node, &reply->entry);
   reply->entry.entry_valid = parts_.hooks.is_visible(name->file) ? static_cast<uint64_t>(kCacheSeconds) : 0;
-  reply->entry.attr_valid = static_cast<uint64_t>(attribute_timeout_s(view.node));
+  const auto valid_ms = static_cast<uint64_t>(attribute_timeout_s(view.node) * 1000);
+  reply->entry.attr_valid = valid_ms / 1000;
+  reply->entry.attr_valid_nsec = static_cast<uint32_t>(valid_ms % 1000 * 1'000'000);
   return 0;
 }
 
@@ -364,7 +366,8 @@ void Operations::read_virtual(Request request, const std::string& name, size_t s
     fuse_reply_err(request, errno_of(content.error()));
     return;
   }
-  const std::string text = content.value().value_or("");
+  std::string text = content.value().value_or("");
+  if (name == CommitOutcomes::kFile && offset == 0) text = outcomes_.take(fuse_req_ctx(request)->pid);
   size_t from = std::min(static_cast<size_t>(offset), text.size());
   fuse_reply_buf(request, text.data() + from, std::min(size, text.size() - from));
 }
@@ -419,6 +422,7 @@ void Operations::write(Request request, uint64_t id, ByteView data, off_t offset
   }
   if (!is_void && allowed.ok()) allowed = parts_.hooks.before_write(file, static_cast<uint64_t>(offset), data);
   if (!allowed) {
+    outcomes_.failed(fuse_req_ctx(request)->pid, file, allowed.error());
     fuse_reply_err(request, errno_of(allowed.error()));
     return;
   }
@@ -442,10 +446,14 @@ void Operations::write(Request request, uint64_t id, ByteView data, off_t offset
 void Operations::wal_written(Request request, const NodeView& view, ByteView data, off_t offset, size_t written) {
   NameState& name = *view.node.name;
   const std::optional<uint64_t> frame = name.commit_frames.written(static_cast<uint64_t>(offset), data);
-  const auto answer = [this, request, frame, written, file = view.file](const Status& passed) {
+  const auto answer = [this, request, frame, written, file = view.file, state = view.node.name](const Status& passed) {
     const ByteView spoiled(kSpoiledFrameHeader);
+    const pid_t thread = fuse_req_ctx(request)->pid;
+    if (!passed.ok()) outcomes_.failed(thread, state->file, passed.error());
+    if (passed.ok() && frame) outcomes_.passed(thread);
     if (!passed.ok() && frame && pwrite(file->fd(), spoiled.data(), spoiled.size(), static_cast<off_t>(*frame)) < 0) {
       parts_.log.error("a refused commit stays in the WAL").kv("reason", errno_text(errno));
+      outcomes_.failed(thread, state->file, Error(ErrorCode::kOutcomeUnknown, ""));
     }
     passed.ok() ? fuse_reply_write(request, written) : fuse_reply_err(request, errno_of(passed.error()));
   };

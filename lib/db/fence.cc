@@ -12,15 +12,19 @@ Status Fence::close(bool as_replica) {
   if (shm.ok()) {
     // A process that still maps this index cannot start another statement. A writer in the middle of one may publish
     // over it, which is why the whole fence is tried again until nobody is left.
-    std::optional<WalIndexHeader> index = TRY(poison_wal_index(*shm.value()));
-    if (index) files_.tail.set_last_index(index);
+    TRY(poison_for_fence(*shm.value(), files_.tail));
   } else if (shm.error().code() != ErrorCode::kNotFound) {
     return shm.error();
   }
   // Where nobody can be seen there, the lease tells of those who cannot.
   const bool only_reads =
       as_replica && env_.dead_mounts && env_.dead_mounts->were_read_only() && !env_.dead_mounts->users().empty();
-  TRY(only_reads ? check_readers(shm.ok() ? shm.value().get() : nullptr) : check_users());
+  if (const Status kept_out = keep_out(shm.ok() ? shm.value().get() : nullptr, only_reads); !kept_out.ok()) {
+    if (kept_out.error().code() == ErrorCode::kBusy) {
+      state_.status.set_state(DatabaseState::kFenced, kept_out.error().message());
+    }
+    return kept_out;
+  }
   if (shm.ok()) {
     TRY(env_.files.remove(paths_.shm()));
     env_.observer.file_removed(paths_.name() + "-shm");
@@ -28,6 +32,13 @@ Status Fence::close(bool as_replica) {
   closed_ = true;
   state_.status.set_state(DatabaseState::kOpening, "");
   return {};
+}
+
+Status Fence::keep_out(File* shm, bool only_reads) {
+  const Status free = only_reads ? check_readers(shm) : check_users();
+  if (free.ok() || free.error().code() != ErrorCode::kBusy || !cut_off_.is_due()) return free;
+  files_.close();  // the files may get other inodes
+  return cut_off_.run(shm, files_.tail);
 }
 
 // kBusy: somebody may have the files open.
@@ -87,7 +98,6 @@ Error Fence::held_by(const std::vector<ProcessName>& holders, const std::string&
     const std::vector<ProcessName> users = env_.dead_mounts ? env_.dead_mounts->users() : std::vector<ProcessName>();
     if (!users.empty()) why += ", or the mount of before is kept by " + process_list_text(users);
   }
-  state_.status.set_state(DatabaseState::kFenced, why);
   return Error(ErrorCode::kBusy, why);
 }
 

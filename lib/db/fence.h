@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "db/cut_off.h"
 #include "db/open_files.h"
 #include "env/process.h"
 
@@ -15,8 +16,8 @@ class Fence {
   Fence(CommittedState& state, OpenFiles& files) : state_(state), env_(state.env), paths_(state.paths), files_(files) {}
 
   // kBusy while a process from before the node's start may still write. Afterwards nobody but the node has the files
-  // open, or they are connections that read nothing any more. These are left alone where the node starts `as_replica`
-  // and no application could write a database before. Idempotent.
+  // open, or they are connections that get only errors (cut_off.h). That takes no time where the node starts
+  // `as_replica` and no application could write a database before. Idempotent.
   Status close(bool as_replica);
   bool is_closed() REQUIRES(capture_mutex) { return closed_; }
   // Whether some process may have the database open so that a fence would hurt it: the index in use, or a file open for
@@ -24,6 +25,7 @@ class Fence {
   Result<bool> is_open_elsewhere();
 
  private:
+  Status keep_out(File* shm, bool only_reads) REQUIRES(capture_mutex);
   Status check_users();
   Status check_readers(File* shm);
   std::vector<ProcessName> left_over();
@@ -33,6 +35,7 @@ class Fence {
   const DatabaseEnvironment& env_;
   const DatabasePaths& paths_;
   OpenFiles& files_;
+  CutOff cut_off_{env_, paths_};
   bool closed_ GUARDED_BY(capture_mutex) = false;
 };
 

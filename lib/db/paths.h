@@ -47,6 +47,8 @@ class DatabasePaths {
   std::string load() const { return meta_ + "/load"; }
   // What the database held before the file that is just being copied over it (adoption_former.cc).
   std::string former() const { return meta_ + "/former"; }
+  // A copy of the database or its WAL that is about to take the original's place (cut_off.h).
+  std::string moving() const { return meta_ + "/moving"; }
   // A large record that is coming in, until it is in the log.
   std::string incoming() const { return meta_ + "/incoming"; }
 

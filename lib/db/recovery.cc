@@ -120,6 +120,7 @@ Status Recovery::recover_files() {
   // One that was cut off; the other waits for a directory that has the database's name.
   if (state_.control().planned_kind != PlannedKind::kRename) TRY(SnapshotLoad::remove_files(env_.files, paths_.load()));
   TRY(adoption_.recover_former());
+  if (TRY(env_.files.exists(paths_.moving()))) TRY(env_.files.remove(paths_.moving()));
   // Whether position and page sums are what the last run had, and so tell what has become of the files since.
   const ControlState& state = state_.control();
   // The kernel writes a wal-index back as any file: after a power cut it may name frames that the WAL does not have.

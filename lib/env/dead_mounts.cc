@@ -14,8 +14,13 @@ constexpr const char* kReadOnly = " read-only";
 // Many databases ask at once, and then the new mount is added.
 constexpr int64_t kScanAgainNs = 200'000'000;
 
-std::string device_text(uint64_t device, bool read_only) {
-  return std::to_string(major(device)) + ":" + std::to_string(minor(device)) + (read_only ? kReadOnly : "") + "\n";
+// The kernel counts in ticks of up to 10 ms. And it closes the files of a mount a moment after that was replaced, which
+// spares a cut-off where no application has any open.
+constexpr int64_t kExpiredNs = (kDatabaseAttributesMs + 100) * 1'000'000;
+
+std::string device_text(uint64_t device, bool read_only, bool expires) {
+  return (expires ? "+" : "") + std::to_string(major(device)) + ":" + std::to_string(minor(device)) +
+         (read_only ? kReadOnly : "") + "\n";
 }
 
 // Also where the kernel has forgotten the name, as it does when it is told that the entry has changed.
@@ -53,7 +58,9 @@ Status DeadMounts::parse(const std::string& text) {
     }
     devices_.push_back(makedev(major_number, minor_number));
     if (!rest.empty()) read_only_.insert(devices_.back());
+    if (line.starts_with('+')) expiring_.insert(devices_.back());
   }
+  listed_ = devices_.size();
   // As long as this lives: a process that cannot be seen may have files open of one that is forgotten.
   were_read_only_ = !devices_.empty() && read_only_.size() == devices_.size();
   return {};
@@ -64,8 +71,42 @@ Status DeadMounts::add(uint64_t device, bool read_only) {
   std::erase(devices_, device);  // the number of one that is gone
   scan_when_due();
   std::string text = clock_.boot_id() + "\n";
-  for (uint64_t one : devices_) text += device_text(one, read_only_.contains(one));
-  return files_.write_atomically(path_, as_bytes(text + device_text(device, read_only)));
+  for (uint64_t one : devices_) text += device_text(one, read_only_.contains(one), expiring_.contains(one));
+  TRY(files_.write_atomically(path_, as_bytes(text + device_text(device, read_only, true))));
+  if (replaced_ns_ == 0) replaced_ns_ = clock_.monotonic_ns();
+  return {};
+}
+
+bool DeadMounts::have_expired_locked() {
+  return listed_ != 0 && replaced_ns_ != 0 && clock_.monotonic_ns() - replaced_ns_ >= kExpiredNs;
+}
+
+bool DeadMounts::have_expired() {
+  MutexLock lock(mutex_);
+  return have_expired_locked();
+}
+
+bool DeadMounts::do_all_expire() {
+  MutexLock lock(mutex_);
+  return expiring_.size() == listed_;
+}
+
+const OpenFilesView& DeadMounts::view() {
+  if (viewed_ns_ == 0 || clock_.monotonic_ns() - viewed_ns_ > kScanAgainNs) {
+    view_ = view_open_files();
+    viewed_ns_ = clock_.monotonic_ns();
+  }
+  return view_;
+}
+
+bool DeadMounts::sees_all_processes() {
+  MutexLock lock(mutex_);
+  return view().is_complete;
+}
+
+bool DeadMounts::is_name_open(const std::string& name) {
+  MutexLock lock(mutex_);
+  return view().names.contains(name.substr(name.rfind('/') + 1));
 }
 
 void DeadMounts::scan_when_due() {
@@ -95,7 +136,7 @@ std::vector<ProcessName> DeadMounts::holders(const std::vector<std::string>& fil
   MutexLock lock(mutex_);
   return find([&](const OpenFile& file) {
     return file_names.empty() || std::any_of(file_names.begin(), file_names.end(),
-                                             [&](const std::string& name) { return file.path.ends_with("/" + name); });
+                                             [&](const std::string& name) { return had_name(file, name); });
   });
 }
 
@@ -104,7 +145,9 @@ std::vector<ProcessName> DeadMounts::beginners(const std::string& database) {
   std::map<int, int> without_wal;  // by process
   return find([&](const OpenFile& file) NO_THREAD_SAFETY_ANALYSIS {
     if (without_wal.empty()) {
+      const bool have_expired = have_expired_locked();
       for (const OpenFile& each : open_) {
+        if (have_expired && expiring_.contains(each.device)) continue;
         without_wal[each.process.pid] += had_name(each, database) ? 1 : had_name(each, database + "-wal") ? -1 : 0;
       }
     }

@@ -2,11 +2,13 @@
 //
 // A connection of before goes on reading what the kernel has cached of a dead mount's file, with locks that nobody else
 // sees, while it finds the files that it opens by name (a journal, say) in the mount that took the dead one's place. So
-// a database is not for others before nobody has its files open there.
+// a database is not for others before such connections are closed or cut off (db/cut_off.h).
 //
 // The devices of this boot's mounts stand in a file: "BOOT-ID", then "MAJOR:MINOR", one a line, replaced atomically. A
-// mount where no application could write a database has " read-only" behind it. One of which nobody has a file open is
-// forgotten. Thread rule: any thread.
+// mount where no application could write a database has " read-only" behind it. A mount that *expires* has "+" before
+// it: the kernel kept its databases' attributes for kDatabaseAttributesMs at most. Mounts of releases before 0.2.0 do
+// not, and those releases read the "+" as a sign. One of which nobody has a file open is forgotten.
+// Thread rule: any thread.
 #pragma once
 
 #include <cstdint>
@@ -21,6 +23,9 @@
 #include "env/process.h"
 
 namespace litefs {
+
+// For how long the kernel may answer fstat() of a database by itself. Afterwards fstat() fails on a dead mount.
+inline constexpr int64_t kDatabaseAttributesMs = 400;
 
 class DeadMounts {
  public:
@@ -39,16 +44,26 @@ class DeadMounts {
     MutexLock lock(mutex_);
     return were_read_only_;
   }
-  // Those that have this database open more often than its -wal: a connection that has read nothing yet may be among
-  // them.
+  // Those that have this database open more often than its -wal, on a mount that has not expired: a connection that
+  // has read nothing yet may be among them.
   std::vector<ProcessName> beginners(const std::string& database);
   // Those that have one of these bytes locked, in a file with such a name: as of now.
   std::vector<ProcessName> lockers(const std::string& file_name, uint64_t first, uint64_t last);
+
+  // Whether there are earlier mounts, a new one has taken their place, and those that expire have done so.
+  bool have_expired();
+  // Whether all earlier mounts expire.
+  bool do_all_expire();
+  // view_open_files(), of the last moments: whether it is complete, and has a file of this name.
+  bool sees_all_processes();
+  bool is_name_open(const std::string& name);
 
  private:
   DeadMounts(FileSystem& files, Clock& clock, const std::string& path) : files_(files), clock_(clock), path_(path) {}
   Status parse(const std::string& text) REQUIRES(mutex_);
   void scan_when_due() REQUIRES(mutex_);
+  bool have_expired_locked() REQUIRES(mutex_);
+  const OpenFilesView& view() REQUIRES(mutex_);
   template <class Counts>
   std::vector<ProcessName> find(Counts counts) REQUIRES(mutex_);
 
@@ -61,6 +76,11 @@ class DeadMounts {
   bool were_read_only_ GUARDED_BY(mutex_) = false;
   std::vector<OpenFile> open_ GUARDED_BY(mutex_);  // found by the last scan
   int64_t scanned_ns_ GUARDED_BY(mutex_) = 0;      // 0: never
+  std::set<uint64_t> expiring_ GUARDED_BY(mutex_);  // of all that the file named
+  size_t listed_ GUARDED_BY(mutex_) = 0;            // by the file
+  int64_t replaced_ns_ GUARDED_BY(mutex_) = 0;      // 0: this run has no mount yet
+  OpenFilesView view_ GUARDED_BY(mutex_);
+  int64_t viewed_ns_ GUARDED_BY(mutex_) = 0;  // 0: never
 };
 
 }  // namespace litefs

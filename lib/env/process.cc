@@ -31,13 +31,14 @@ std::atomic<bool> descriptors_short{false};
 
 constexpr size_t kNamedMax = 5;
 
-// Calls visit(name) for each entry of a directory; nothing where it cannot be read.
+// Calls visit(name) for each entry of a directory. False: it is there, and cannot be read.
 template <class Visit>
-void for_each_entry(const std::string& path, Visit visit) {
+bool for_each_entry(const std::string& path, Visit visit) {
   DIR* dir = opendir(path.c_str());
-  if (!dir) return;
+  if (!dir) return errno == ENOENT || errno == ESRCH;
   while (struct dirent* entry = readdir(dir)) visit(std::string(entry->d_name));
   closedir(dir);
+  return true;
 }
 
 bool is_on_dead_device(const std::string& link, const std::vector<uint64_t>& devices, uint64_t& device) {
@@ -64,20 +65,24 @@ ProcessName name_process(const std::string& pid) {
 }
 
 // Calls visit(pid, link, path) for each file or directory that a process has open: the link of its descriptor, and what
-// that leads to.
+// that leads to. False: some could not be looked at.
 template <class Visit>
-void for_each_open_file(Visit visit) {
-  for_each_entry("/proc", [&](const std::string& pid) {
+bool for_each_open_file(Visit visit) {
+  bool sees_all = true;
+  const bool is_listed = for_each_entry("/proc", [&](const std::string& pid) {
     if (pid.find_first_not_of("0123456789") != std::string::npos) return;
-    for_each_entry("/proc/" + pid + "/fd", [&](const std::string& fd) {
+    const bool is_read = for_each_entry("/proc/" + pid + "/fd", [&](const std::string& fd) {
       if (fd[0] == '.') return;
       const std::string link = "/proc/" + pid + "/fd/" + fd;
       char target[4096];
       const ssize_t n = readlink(link.c_str(), target, sizeof target - 1);
+      if (n < 0 && errno != ENOENT && errno != ESRCH) sees_all = false;
       // Anything else is a socket or a pipe.
       if (n > 0 && target[0] == '/') visit(pid, link, std::string(target, static_cast<size_t>(n)));
     });
+    sees_all = sees_all && is_read;
   });
+  return is_listed && sees_all;
 }
 
 }  // namespace
@@ -140,6 +145,18 @@ std::vector<OpenFile> open_on_dead_devices(const std::vector<uint64_t>& devices)
     found.push_back({name_process(pid), path, device, link.substr(link.rfind('/') + 1)});
   });
   return found;
+}
+
+OpenFilesView view_open_files() {
+  constexpr ino_t kFirstPidNamespace = 0xeffffffc;  // PROC_PID_INIT_INO
+  OpenFilesView view;
+  const std::string own = std::to_string(getpid());
+  const bool sees_all = for_each_open_file([&](const std::string& pid, const std::string&, const std::string& path) {
+    if (pid != own) view.names.insert(path.substr(path.rfind('/') + 1));
+  });
+  struct stat space;
+  view.is_complete = sees_all && stat("/proc/self/ns/pid", &space) == 0 && space.st_ino == kFirstPidNamespace;
+  return view;
 }
 
 // A line is "lock:   1: POSIX  ADVISORY  READ 4711 00:3c:17 123 123".

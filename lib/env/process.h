@@ -5,6 +5,7 @@
 #include <sys/resource.h>
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -50,6 +51,14 @@ struct OpenFile {
 // The files that processes have open on these devices (as stat has them), where they are dead mounts' devices: asking
 // for the file's attributes answers ENOTCONN. Processes that this user may not look at are left out.
 std::vector<OpenFile> open_on_dead_devices(const std::vector<uint64_t>& devices);
+
+// What other processes have open, as far as this one can tell.
+struct OpenFilesView {
+  // False if there may be processes that it cannot see: it runs in a PID namespace, or may not look at some.
+  bool is_complete = false;
+  std::set<std::string> names;  // of the files, without their directories
+};
+OpenFilesView view_open_files();
 
 // Whether the process has a POSIX lock on one of these bytes, taken by that descriptor: as of now.
 bool has_locked(const OpenFile& file, uint64_t first, uint64_t last);

@@ -315,6 +315,8 @@ Status Node::start_fenced(Database& database) {
 void Node::start_released_now() {
   const int64_t until_ns = env_.clock.monotonic_ns() + kDeadMountFilesMaxNs;
   for (bool is_closing = true; is_closing && !stopping_ && env_.clock.monotonic_ns() < until_ns;) {
+    // Until the earlier mounts have expired no connection can be cut off.
+    const bool have_expired = dead_mounts_->have_expired();
     is_closing = false;
     for (const std::shared_ptr<Database>& database : store_.all()) {
       // Those that are opening the housekeeper has just begun to start, which start_fenced() waits for.
@@ -322,7 +324,8 @@ void Node::start_released_now() {
       if (state != DatabaseState::kFenced && state != DatabaseState::kOpening) continue;
       if (start_fenced(*database).ok() || database->state() != DatabaseState::kFenced) continue;
       const std::string& name = database->name();
-      if (dead_mounts_->holders({name, name + "-wal", name + "-shm", name + "-journal"}).empty()) is_closing = true;
+      const bool is_held = !dead_mounts_->holders({name, name + "-wal", name + "-shm", name + "-journal"}).empty();
+      if (!is_held || !have_expired) is_closing = true;
     }
     if (is_closing) std::this_thread::sleep_for(kTakePause);
   }

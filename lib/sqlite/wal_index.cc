@@ -1,10 +1,12 @@
 #include "sqlite/wal_index.h"
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <cstring>
 #include <string>
 #include <thread>
+#include <vector>
 
 #include "sqlite/header.h"
 
@@ -162,6 +164,23 @@ Result<std::optional<WalIndexHeader>> poison_wal_index(File& shm) {
     if (first && second) return said;
   }
   return Error(ErrorCode::kBusy, shm.path() + " is being written");
+}
+
+Status jam_wal_index(File& shm) {
+  // As if nothing were checkpointed: else a writer would begin the WAL anew, with a header that is not poisoned.
+  const uint8_t none[sizeof(uint32_t)] = {};
+  TRY(shm.write_at(kInfoOffset + offsetof(RawCheckpointInfo, backfilled), none));
+  const uint64_t blocks = TRY(shm.info()).size_bytes / kWalIndexBlockBytes;
+  std::vector<uint16_t> slots(kSlots);
+  const MutableByteView bytes(reinterpret_cast<uint8_t*>(slots.data()), kSlots * sizeof(uint16_t));
+  for (uint64_t block = 0; block < blocks; ++block) {
+    const uint64_t offset_bytes = block * kWalIndexBlockBytes + kBlockEntries * sizeof(Pgno);
+    TRY(shm.read_exactly(offset_bytes, bytes));
+    // The block's first entry, which outlasts a rollback (walCleanupHash).
+    std::replace(slots.begin(), slots.end(), uint16_t{0}, uint16_t{1});
+    TRY(shm.write_at(offset_bytes, bytes));
+  }
+  return {};
 }
 
 // One block's entries. Readers of other processes look at them while they change: slots are stored

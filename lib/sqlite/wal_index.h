@@ -75,6 +75,12 @@ struct WalCheckpointInfo {
 // committed frames.
 Result<std::optional<WalIndexHeader>> poison_wal_index(File& shm);
 
+// For transactions that are under way, which do not look at the header again: fills the free slots of the hash tables.
+// SQLite then answers SQLITE_CORRUPT when it looks a page up in the WAL or appends a frame, before it publishes a
+// commit (walIndexAppend). It empties a block at that block's first frame, so a commit that begins there and fits into
+// the block still succeeds. The WAL's first frame is such a one, but SQLite syncs before it unless synchronous is OFF.
+Status jam_wal_index(File& shm);
+
 // The wal-index as a writer sees it: blocks mapped from the file, which it grows. The file must not
 // be truncated while this lives: hold DMS. Machines whose memory pages are larger than a block are
 // refused by map().

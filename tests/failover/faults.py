@@ -3,11 +3,14 @@
 Nothing here loses or alters bytes that were written to a disk: tests/db has the power cuts.
 """
 
+import contextlib
 import errno
 import os
 import shutil
 import signal
+import sqlite3
 
+from client import DATABASES
 from network import COORDINATOR, own_host
 from sandbox import command
 
@@ -16,7 +19,7 @@ DISK_BYTES = 1 << 30
 DISK_SLACK_BYTES = 8 << 20
 
 # A node has one of these at a time.
-EXCLUSIVE = ("kill", "terminate", "freeze", "full_disk", "blackhole")
+EXCLUSIVE = ("kill", "terminate", "restart_under_pool", "freeze", "full_disk", "blackhole")
 # The other nodes must go on while one of these lasts.
 TOTAL = ("kill", "terminate", "freeze", "blackhole", "partition")
 KINDS = (*EXCLUSIVE, "partition", "handoff", "mute", "deafen", "split", "stall", "delay", "reset", "clock_step")
@@ -62,6 +65,18 @@ class Faults:
         node.end(signal.SIGTERM)
         yield
         self._cluster.restart(node)
+
+    def restart_under_pool(self, node):
+        """On a mount, connections stay open for good: idle ones, and sometimes one in a transaction."""
+        for database in DATABASES if node.door == "mount" else ():
+            for statements in ([], ["SELECT * FROM sqlite_schema"], ["BEGIN", "SELECT * FROM sqlite_schema"]):
+                if "BEGIN" not in statements or self._dice.random() < 0.2:
+                    with contextlib.suppress(sqlite3.Error):
+                        node.pool.append(sqlite3.connect(f"file:{node.directory}/mount/{database}?mode=rw", uri=True,
+                                                         isolation_level=None, timeout=0))
+                        for statement in statements:
+                            node.pool[-1].execute(statement).fetchall()
+        return self._dice.choice([self.kill, self.terminate])(node)
 
     def freeze(self, node):
         node.process.send_signal(signal.SIGSTOP)

@@ -30,6 +30,7 @@ class Node:
         self.data, self.log = self.directory / "data", self.directory / "log"
         self.process = self.application = None
         self.ending_signal = None
+        self.pool = []  # connections that stay open across restarts of a mount
         self._program, self._prefix = program, list(prefix)
         self._config = self.directory / "litefs.yml"
         self.data.mkdir(parents=True)
@@ -65,7 +66,6 @@ class Node:
 
     def join(self):
         status = self.process.wait()
-        # Connections to a dead mount would keep the databases fenced at the next start.
         self.application.kill()
         self.application.wait()
         if status != (0 if self.ending_signal == signal.SIGTERM else -self.ending_signal):

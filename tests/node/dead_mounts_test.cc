@@ -51,7 +51,7 @@ TEST_CASE("a mount that nobody has files open of is forgotten, and the living on
   CHECK(mounts->holders({"db"}).empty());
   CHECK_FALSE(mounts->were_read_only());
   REQUIRE(mounts->add(makedev(4095, 3), false).ok());
-  CHECK(read(*files, path) == clock->boot_id() + "\n4095:3\n");
+  CHECK(read(*files, path) == clock->boot_id() + "\n+4095:3\n");
   // One on which this process has a file open, and which is alive.
   struct stat info;
   REQUIRE(stat(path.c_str(), &info) == 0);
@@ -69,7 +69,7 @@ TEST_CASE("earlier mounts were read-only when each was") {
   auto were_read_only = [&] { return DeadMounts::open(*files, *clock, path).value()->were_read_only(); };
   CHECK_FALSE(were_read_only());
   REQUIRE(DeadMounts::open(*files, *clock, path).value()->add(makedev(4095, 1), true).ok());
-  CHECK(read(*files, path) == clock->boot_id() + "\n4095:1 read-only\n");
+  CHECK(read(*files, path) == clock->boot_id() + "\n+4095:1 read-only\n");
   CHECK(were_read_only());
   write(*files, path, clock->boot_id() + "\n4095:1 read-only\n4095:2\n");
   CHECK_FALSE(were_read_only());

@@ -17,7 +17,7 @@ int status_code(Cluster& cluster, size_t node) {
 
 }  // namespace
 
-TEST_CASE("connections from before a replica's death keep nobody out, unless they are reading") {
+TEST_CASE("connections from before a replica's death keep nobody out, and a reader only for a while") {
   Cluster cluster(cluster_options(2));
   start_pair(cluster);
   App writer = cluster.open(0, "db");
@@ -33,16 +33,17 @@ TEST_CASE("connections from before a replica's death keep nobody out, unless the
   cluster.kill9(1);
   cluster.start(1);
   cluster.wait_for_state(1, "other", "ready");
-  cluster.wait_for_state(1, "db", "fenced");
-  const std::string json = cluster.status(1).json;
-  CHECK(json.find("app (pid " + std::to_string(reader.process().pid()) + ")") != std::string::npos);
-  CHECK(json.find("pid " + std::to_string(idle.process().pid())) == std::string::npos);
-  // It has its snapshot for as long as it reads.
-  CHECK(reader.value("SELECT count(*) FROM t") == "1");
-  reader.sql("COMMIT");
+  // The reader delays it for some seconds.
   cluster.wait_for_state(1, "db", "ready");
+  const std::string log = read_text_file(cluster.node(1).log_path());
+  CHECK(log.find("app (pid " + std::to_string(reader.process().pid()) + ")") != std::string::npos);
+  CHECK(log.find("(pid " + std::to_string(idle.process().pid()) + ")") == std::string::npos);
   writer.sql("INSERT INTO t(v) VALUES('new')");
   cluster.check_same("db");
+  // It has its snapshot, or an error.
+  const App::Answer read = reader.try_sql("SELECT count(*) FROM t");
+  CHECK((read.error != 0 || read.rows == std::vector<std::string>{"1"}));
+  reader.try_sql("COMMIT");
   CHECK(cluster.open(1, "db").value("SELECT count(*) FROM t") == "2");
   for (App* before : {&idle, &reader}) CHECK(before->try_sql("SELECT count(*) FROM t").error != 0);
   idle.close();

@@ -188,7 +188,7 @@ TEST_CASE("status says that a node is starting until its mount serves") {
 }
 
 // Its locks are those of a mount that is dead; but the files that it opens by name, a journal, are the new mount's.
-TEST_CASE("while a connection of before is open, in a rollback mode too, the database is nobody else's") {
+TEST_CASE("an idle connection of before is cut off, in a rollback mode too") {
   Cluster cluster(cluster_options(1));
   cluster.start_primary();
   std::string mode;
@@ -203,17 +203,15 @@ TEST_CASE("while a connection of before is open, in a rollback mode too, the dat
   const bool stopped = mode != "wal";
   stopped ? cluster.stop(0) : cluster.kill9(0);
   cluster.start(0);
-  cluster.wait_for_state(0, "db", "fenced");
-  App next = cluster.open(0, "db");
-  CHECK(next.try_sql("SELECT * FROM t").error != 0);
+  cluster.wait_for_state(0, "db", "ready");
   CHECK(before.try_sql("INSERT INTO t(x) VALUES('late')").error != 0);
-  // A death while it still waits: it is of an earlier mount than the last.
+  // Another death: it is of an earlier mount than the last.
   cluster.kill9(0);
   cluster.start(0);
-  cluster.wait_for_state(0, "db", "fenced");
-  before.close();
   cluster.wait_for_state(0, "db", "ready");
   App fresh = cluster.open(0, "db");
+  CHECK(before.try_sql("SELECT x FROM t").error != 0);
+  before.close();
   CHECK(fresh.sql("SELECT x FROM t") == std::vector<std::string>{"old"});
   fresh.sql("INSERT INTO t(x) VALUES('new')");
   fresh.close();

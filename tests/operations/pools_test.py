@@ -1,0 +1,121 @@
+"""Connections that stay open across a restart of their node get errors, harm nothing, and keep nobody out.
+
+The sandbox is a PID namespace, so here a node cannot know that it sees all processes, and moves the files.
+tests/system/start_test.cc has the idle connection without one.
+"""
+
+import contextlib
+import os
+import sqlite3
+
+from operated import QUORUM, Case, main, sandbox, state_of, until, write
+
+ROWS = "SELECT x FROM t ORDER BY x"
+CREATE = "CREATE TABLE IF NOT EXISTS t(x PRIMARY KEY)"
+
+
+class Pools(Case):
+    def connection(self, node, *statements):
+        connection = self.enterContext(contextlib.closing(node.connect("app.db")))
+        for statement in ("PRAGMA busy_timeout=0", *statements):
+            connection.execute(statement).fetchall()
+        return connection
+
+    def restart(self, node, ending):
+        getattr(node, ending)()
+        node.start()
+        until(lambda: state_of(node, "app.db").get("state") == "ready")
+
+    def check_is_cut_off(self, connection):
+        for statement in (ROWS, "INSERT INTO t VALUES(-1)"):
+            with self.assertRaises(sqlite3.Error, msg=statement):
+                connection.execute(statement).fetchall()
+        with contextlib.suppress(sqlite3.Error):  # in a rollback mode it does nothing
+            connection.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()
+
+    def check_rows(self, primary, replica, rows):
+        replica.reach(primary, "app.db")
+        for node in (primary, replica):
+            self.assertEqual(node.sql("app.db", ROWS), [(row,) for row in rows], node.name)
+            self.assertEqual(node.sql("app.db", "PRAGMA integrity_check"), [("ok",)])
+
+    def idle_connections(self, mode, ending):
+        primary, replica = self.cluster(2)
+        primary.sql("app.db", f"PRAGMA journal_mode={mode}", CREATE, "INSERT INTO t VALUES(1)")
+        os.chown(primary.mount / "app.db", 1234, 4321)
+        os.chmod(primary.mount / "app.db", 0o640)
+        old = [self.connection(primary), self.connection(primary, ROWS),
+               self.connection(primary, "INSERT INTO t VALUES(2)")]
+        self.restart(primary, ending)
+        # In the same process, and with a journal or a WAL that the old ones could take for their own.
+        new = self.connection(primary, "INSERT INTO t VALUES(3)", "BEGIN", "INSERT INTO t VALUES(4)")
+        for connection in old:
+            self.check_is_cut_off(connection)
+            connection.close()
+        new.execute("COMMIT")
+        self.check_rows(primary, replica, [1, 2, 3, 4])
+        there = os.stat(primary.mount / "app.db")
+        self.assertEqual((there.st_uid, there.st_gid, there.st_mode & 0o777), (1234, 4321, 0o640))
+
+    def test_idle_in_wal_mode_across_a_kill(self):
+        self.idle_connections("wal", "kill")
+
+    def test_idle_in_wal_mode_across_a_stop(self):
+        self.idle_connections("wal", "stop")
+
+    def test_idle_in_a_rollback_mode_across_a_kill(self):
+        self.idle_connections("delete", "kill")
+
+    def test_idle_in_a_rollback_mode_across_a_stop(self):
+        self.idle_connections("persist", "stop")
+
+    def open_transaction(self, mode, *statements):
+        primary, replica = self.cluster(2)
+        primary.sql("app.db", f"PRAGMA journal_mode={mode}", CREATE)
+        old = self.connection(primary, "PRAGMA synchronous=OFF", "INSERT INTO t VALUES(1)", "BEGIN", *statements)
+        self.restart(primary, "kill")
+        new = self.connection(primary, "INSERT INTO t VALUES(2)", "BEGIN", "INSERT INTO t VALUES(3)")
+        with self.assertRaises(sqlite3.Error):
+            old.execute("INSERT INTO t VALUES(-2)")
+            old.execute("COMMIT")
+        old.close()
+        new.execute("COMMIT")
+        self.check_rows(primary, replica, [1, 2, 3])
+
+    def test_a_write_transaction_in_wal_mode_cannot_commit_once_it_is_cut_off(self):
+        self.open_transaction("wal", "INSERT INTO t VALUES(-1)")
+
+    def test_a_write_transaction_in_a_rollback_mode_cannot_commit_once_it_is_cut_off(self):
+        self.open_transaction("delete", "INSERT INTO t VALUES(-1)")
+
+    def test_a_read_transaction_that_goes_on_to_write_leaves_the_new_journal_alone(self):
+        self.open_transaction("delete", ROWS)
+
+    def test_a_bind_mount_of_the_dead_mount_keeps_nobody_out(self):
+        primary, replica = self.cluster(2)
+        primary.sql("app.db", "PRAGMA journal_mode=WAL", CREATE)
+        old = self.connection(primary, "INSERT INTO t VALUES(1)")
+        (self.top / "bound").mkdir()
+        sandbox.command("mount", "--bind", primary.mount, self.top / "bound")
+        self.addCleanup(sandbox.command, "umount", "--lazy", "--no-canonicalize", self.top / "bound")
+        primary.kill()
+        old.close()
+        primary.start()
+        write([primary], "app.db", "INSERT OR IGNORE INTO t VALUES(2)")
+        self.check_rows(primary, replica, [1, 2])
+
+    def test_a_rolling_restart_under_pools_goes_on_writing(self):
+        nodes = self.cluster(3, "raft", durability=QUORUM)
+        primary = write(nodes, "app.db", "PRAGMA journal_mode=WAL", CREATE)
+        for node in nodes:
+            node.reach(primary, "app.db")
+        old = [self.connection(node, ROWS) for node in nodes]
+        for number, node in enumerate(nodes):
+            self.restart(node, "stop")
+            primary = write(nodes, "app.db", f"INSERT OR IGNORE INTO t VALUES({number})")
+        for node, connection in zip(nodes, old):
+            self.check_is_cut_off(connection)
+            self.check_rows(primary, node, [0, 1, 2])
+
+
+main()
