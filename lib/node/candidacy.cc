@@ -63,10 +63,16 @@ Result<uint64_t> Candidacy::find_cluster() {
   const bool may_know_all = parts_.options.lease.type == LeaseType::kRaft;
   for (const int64_t until_ms = now_ms() + kPatienceMs; !is_settled && now_ms() < until_ms;) {
     const std::vector<OtherNode> nodes = TRY(ask(question_of(parts_.node, wire::kKindSurvey)));
-    for (const OtherNode& node : nodes) {
-      if (node.answer && node.answer->cluster_id != 0 && !node.databases.empty()) return node.answer->cluster_id;
-    }
     const auto answers = [](const OtherNode& node) { return node.answer.has_value(); };
+    for (const OtherNode& node : nodes) {
+      if (!node.answer || node.answer->cluster_id == 0 || node.databases.empty()) continue;
+      // This node does not know which one was the last primary.
+      const auto silent = std::find_if_not(nodes.begin(), nodes.end(), answers);
+      if (!may_know_all || terms_.is_forced || silent == nodes.end()) return node.answer->cluster_id;
+      return Error(ErrorCode::kUnavailable,
+                   "this node is new, and the newest transactions may be on " + silent->url +
+                       " alone. Start that node, or go on without it by 'litefs promote --force'");
+    }
     if (terms_.is_forced) break;
     if (may_know_all && std::all_of(nodes.begin(), nodes.end(), answers)) break;
     parts_.access.wait(kRoundPauseMs, terms_.is_over);

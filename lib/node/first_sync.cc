@@ -13,6 +13,8 @@ constexpr int64_t kReminderMaxNs = 3600 * kSecondNs;
 constexpr int64_t kStillMaxNs = 30 * kSecondNs;
 // How long the node waits for a database that processes from before the start have open, before it is ready without it.
 constexpr int64_t kFencedMaxNs = 30 * kSecondNs;
+// And for one that the primary cannot read, which this node would seem not to have.
+constexpr int64_t kWithheldMaxNs = 10 * kSecondNs;
 
 }  // namespace
 
@@ -37,11 +39,13 @@ void FirstSync::primary_has(const wire::DatabasesHeld& page) {
   for (const wire::DatabaseHeld& there : page.databases) {
     std::shared_ptr<Database> here = store_.find(there.name);
     if (here && here->shown()) continue;
-    // One that the primary cannot read now is not waited for. What it last sent of it is good until it can.
+    // Of one that the primary cannot read now, what it last sent is good until it can.
     const bool readable = there.id.value != 0;
     Wanted& wanted = wanted_[there.name];
-    wanted = Wanted{.id = there.id, .position = there.position, .delays = readable};
-    if (!readable && here && here->was_shown()) wanted.confirmed = true;
+    const bool was_shown = here && here->was_shown();
+    wanted = Wanted{.id = there.id, .position = there.position, .delays = readable || !was_shown};
+    wanted.is_withheld = !readable;
+    if (!readable && was_shown) wanted.confirmed = true;
   }
   if (!page.last) return;
   list_complete_ = true;
@@ -67,7 +71,7 @@ void FirstSync::started(const DatabaseStart& start) {
   }
   // Another one than was listed has been made since: it has no past that could be seen by half.
   if (wanted.id != start.id) wanted = Wanted{.id = start.id, .delays = wanted.delays};
-  wanted.unknown = false;
+  wanted.unknown = wanted.is_withheld = false;
   wanted.confirmed = start.how == wire::DatabaseHow::kContinue;
 }
 
@@ -128,6 +132,7 @@ void FirstSync::look_whether_ready() {
   if (ready_ || !list_complete_) return;
   for (const auto& [name, wanted] : wanted_) {
     std::shared_ptr<Database> database = store_.find(name);
+    if (wanted.is_withheld && clock_.monotonic_ns() - started_ns_ > kWithheldMaxNs) continue;
     if (wanted.delays && (!database || delays(*database))) return;
   }
   ready_ = true;
@@ -174,6 +179,14 @@ void FirstSync::tick(const std::string& primary_url, const std::string& trouble,
   log_.info("applications wait").kv("for", waits_for());
   next_reminder_ns_ = now_ns + reminder_pause_ns_;
   reminder_pause_ns_ = std::min(reminder_pause_ns_ * 2, kReminderMaxNs);
+}
+
+std::vector<std::string> FirstSync::withheld() const {
+  std::vector<std::string> names;
+  for (const auto& [name, wanted] : wanted_) {
+    if (wanted.is_withheld) names.push_back(name);
+  }
+  return names;
 }
 
 std::string FirstSync::waits_for() const {

@@ -17,6 +17,7 @@
 #include <functional>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "base/log.h"
 #include "db/store.h"
@@ -54,6 +55,8 @@ class FirstSync {
   bool is_ready() const { return ready_; }
   // What the node waits for, for people; empty when it is ready.
   std::string waits_for() const;
+  // Databases that are not shown here, and that the primary has but cannot read.
+  std::vector<std::string> withheld() const;
 
  private:
   // A database that is not shown yet, or is to go.
@@ -64,6 +67,7 @@ class FirstSync {
     bool unknown = false;     // the primary does not have it
     bool delays = false;      // the node is not ready without it
     bool is_showing = false;  // show() was called
+    bool is_withheld = false;  // the primary cannot read it
     // How long it has been where it is.
     Position seen{};
     int64_t seen_ns = 0;

@@ -12,6 +12,14 @@ void Followers::joined(const NodeIdentity& replica) {
   end_met_waits();
 }
 
+void Followers::compared(NodeId replica, Positions lacked, Positions unsent) {
+  MutexLock lock(mutex_);
+  const auto found = replicas_.find(replica);
+  if (found == replicas_.end()) return;
+  found->second.lacked = std::move(lacked);
+  found->second.unsent = std::move(unsent);
+}
+
 // What it has acknowledged counts no longer: it may come back without it.
 void Followers::left(NodeId replica) {
   MutexLock lock(mutex_);
@@ -21,14 +29,22 @@ void Followers::left(NodeId replica) {
 void Followers::synced(NodeId replica) {
   MutexLock lock(mutex_);
   const auto found = replicas_.find(replica);
-  if (found != replicas_.end()) found->second.follower.is_synced = found->second.filter.takes_all();
+  if (found == replicas_.end()) return;
+  found->second.follower.has_said_synced = found->second.filter.takes_all();
+  found->second.update();
 }
 
 TxId Followers::acknowledged(NodeId replica, const std::string& name, TxId received, TxId durable) {
   {
     MutexLock lock(mutex_);
     const auto found = replicas_.find(replica);
-    if (found != replicas_.end()) found->second.databases[name] = {received, durable};
+    if (found != replicas_.end()) {
+      Replica& one = found->second;
+      one.databases[name] = {received, durable};
+      const auto lacked = one.lacked.find(name);
+      if (lacked != one.lacked.end() && received >= lacked->second.txid) one.lacked.erase(lacked);
+      one.update();
+    }
     if (waiting_.empty()) return {};
   }
   TxId to_sync;
@@ -52,7 +68,9 @@ bool Followers::has_all(NodeId node, const Positions& positions) {
   MutexLock lock(mutex_);
   const auto found = replicas_.find(node);
   if (found == replicas_.end() || !found->second.follower.is_synced) return false;
+  const Positions& unsent = found->second.unsent;
   for (const auto& [name, position] : positions) {
+    if (const auto held = unsent.find(name); held != unsent.end() && held->second == position) continue;
     if (!has(node, {.name = name, .txid = position.txid})) return false;
   }
   return true;
@@ -103,6 +121,14 @@ void Followers::wait(Need need, int64_t until_ms, Done done) {
   done(now);
 }
 
+void Followers::progressed(const std::string& name, uint64_t record_bytes) {
+  MutexLock lock(mutex_);
+  for (Waiting& one : waiting_) {
+    if (one.need.name != name || one.need.txid.value == 0) continue;
+    one.extension_ms = one.need.durability.timeout_ms + static_cast<int64_t>(record_bytes / kLoggedBytesPerMs);
+  }
+}
+
 bool Followers::has_waiting(const std::string& name) {
   MutexLock lock(mutex_);
   return std::any_of(waiting_.begin(), waiting_.end(), [&](const Waiting& one) { return one.need.name == name; });
@@ -125,6 +151,12 @@ void Followers::end_met_waits() {
 }
 
 void Followers::expire(int64_t now_ms) {
+  {
+    MutexLock lock(mutex_);
+    for (Waiting& one : waiting_) {
+      if (one.extension_ms != 0) one.until_ms = std::max(one.until_ms, now_ms + std::exchange(one.extension_ms, 0));
+    }
+  }
   end_waits(Error(ErrorCode::kTimedOut, "too few replicas have answered in time"),
             [now_ms](const Waiting& waiting) { return now_ms >= waiting.until_ms; });
 }

@@ -21,7 +21,8 @@ class Followers {
     LeasePeer peer{};
     bool is_candidate = false;
     bool takes_all = true;
-    bool is_synced = false;  // it has said SYNCED, and takes all databases
+    bool has_said_synced = false;  // and takes all databases. It has passed over those that either node cannot read
+    bool is_synced = false;        // and has those, too
   };
   // That enough replicas have a transaction.
   struct Need {
@@ -31,9 +32,15 @@ class Followers {
   };
   using Done = std::function<void(const Status&)>;
 
+  // The slowest replica that is expected checks and logs so much of a record in a millisecond.
+  static constexpr uint64_t kLoggedBytesPerMs = 10'000;
+
   explicit Followers(NodeId self) : self_(self) {}
 
   void joined(const NodeIdentity& replica);
+  // `lacked`: what this node has and the replica has not, when it joins. `unsent`: what it has already of databases
+  // that cannot be read here, and so will not acknowledge.
+  void compared(NodeId replica, Positions lacked, Positions unsent);
   void left(NodeId replica);
   void synced(NodeId replica);
   // Answers a TXID that the replica is to sync for a waiting commit; 0: none.
@@ -48,6 +55,9 @@ class Followers {
   bool is_met(const Need& need);
   // Calls `done` once, perhaps at once. kTimedOut at the first expire() from `until_ms` on; else the error of close().
   void wait(Need need, int64_t until_ms, Done done);
+  // A part of a large record has been sent. The waits for that database begin their timeout anew, and the replica gets
+  // time to check and log the whole record.
+  void progressed(const std::string& name, uint64_t record_bytes);
   bool has_waiting(const std::string& name);
   void expire(int64_t now_ms);
   // From close() to open() every wait ends with this error.
@@ -63,11 +73,16 @@ class Followers {
     Follower follower;
     DatabaseFilter filter;
     std::unordered_map<std::string, Acknowledged> databases{};
+    Positions lacked{};
+    Positions unsent{};
+
+    void update() { follower.is_synced = follower.has_said_synced && lacked.empty(); }
   };
   struct Waiting {
     Need need;
     int64_t until_ms;
     Done done;
+    int64_t extension_ms = 0;  // from the next expire() on
   };
 
   bool has(NodeId node, const Need& need) const REQUIRES(mutex_);

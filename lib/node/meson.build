@@ -9,6 +9,7 @@ node_lib = static_library('litefs-node', files(
   'database_relay.cc', 'database_roles.cc',
   'deferred_jobs.cc', 'export_session.cc', 'export_stream.cc', 'first_sync.cc', 'followers.cc', 'housekeeper.cc',
   'identity.cc',
+  'lease_fitness.cc',
   'lease_status.cc', 'local_files_status.cc', 'local_requests.cc', 'local_server.cc', 'log_feed.cc', 'node.cc',
   'node_file.cc', 'node_status.cc', 'other_nodes.cc', 'primary_role.cc', 'removals.cc', 'replica_lag.cc',
   'replica_role.cc', 'replica_source.cc', 'replica_trouble.cc', 'role_machine.cc', 'role_machine_peers.cc',

@@ -130,7 +130,12 @@ void Node::add_databases(NodeStatus& status, const std::vector<std::shared_ptr<D
                          const ReplicaRole* replica) {
   const int64_t now_ns = env_.clock.monotonic_ns();
   std::map<std::string, std::string> troubles;
-  if (replica) troubles = replica->troubles();
+  if (replica) {
+    troubles = replica->troubles();
+    for (const std::string& name : replica->first_sync().withheld()) {
+      troubles.emplace(name, "the primary has it, but cannot read it now");
+    }
+  }
   for (const std::shared_ptr<Database>& database : databases) {
     const DatabaseInfo info = database->info();
     const auto trouble = troubles.extract(info.name);

@@ -20,13 +20,15 @@ class DatabaseLogHold final : public LogHold {
 };
 
 // Nothing: a database without a transaction, which replicas need not know. One that is not ready is there whatever it
-// says of itself.
+// says of itself. A stopped one whose own files tell no position gets that of a lost database (survey.h), since
+// position zero would say that the node has never had it.
 std::optional<PrimaryDatabase> describe(const DatabaseInfo& info) {
   const bool readable = info.state == DatabaseState::kReady;
   if (readable && (info.id.value == 0 || info.received.txid.value == 0)) return std::nullopt;
+  const bool is_unknown = info.state == DatabaseState::kStopped && info.received.txid.value == 0;
   return PrimaryDatabase{.name = info.name,
                          .id = info.id,
-                         .position = info.received,
+                         .position = is_unknown ? kUnknownPosition : info.received,
                          .readable = readable,
                          .permissions = info.permissions,
                          .commit = info.position.txid};
@@ -98,6 +100,19 @@ void PrimaryRole::replica_joined(const NodeIdentity& replica) {
     Status noted = node.note_replica(url);
     if (!noted.ok()) log.warning("cannot note where a replica is").error(noted.error());
   });
+}
+
+void PrimaryRole::replica_compared(NodeId replica, const std::vector<PrimaryDatabase>& listed,
+                                   const std::map<std::string, wire::DatabaseHeld>& held) {
+  Positions lacked, unsent;
+  for (const PrimaryDatabase& database : listed) {
+    const auto there = held.find(database.name);
+    const bool has_it =
+        there != held.end() && (there->second.position == database.position || database.position == kUnknownPosition);
+    if (!has_it && database.position.txid.value != 0) lacked.emplace(database.name, database.position);
+    if (has_it && !database.readable) unsent.emplace(database.name, database.position);
+  }
+  followers_.compared(replica, std::move(lacked), std::move(unsent));
 }
 
 void PrimaryRole::replica_left(const NodeIdentity& replica, const Status&) {

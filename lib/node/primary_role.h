@@ -63,6 +63,11 @@ class PrimaryRole final : public PrimarySource {
   void open_feed(const std::string& name, DatabaseId id, const Position& position, FeedDone done) override;
   void start_snapshot(const std::string& name, bool compares, SnapshotDone done) override;
   void replica_joined(const NodeIdentity& replica) override;
+  void replica_compared(NodeId replica, const std::vector<PrimaryDatabase>& listed,
+                        const std::map<std::string, wire::DatabaseHeld>& held) override;
+  void record_progressed(const std::string& name, uint64_t record_bytes) override {
+    followers_.progressed(name, record_bytes);
+  }
   std::vector<std::string> known_replicas() override { return node_.replicas(); }
   EpochsSeen epochs_seen() override { return node_.epochs(); }
   void replica_left(const NodeIdentity& replica, const Status&) override;

@@ -55,7 +55,13 @@ Status RoleMachine::open() {
   const LeaseType type = options.lease.type;
   const auto make = type == LeaseType::kRaft ? raft_lease : type == LeaseType::kEtcd ? etcd_lease : consul_lease;
   lease_ = TRY(make(environment, options.lease));
-  if (!TRY(env.files.exists(roster_path(options)))) return {};
+  if (!TRY(env.files.exists(roster_path(options)))) {
+    // The lease was static. The first candidate overwrites what DATA/node says of its last primary.
+    const NodeId last = parts_.node.epochs().seen_of;
+    if (last == NodeId() || last == parts_.node.node()) return {};
+    const std::string text = roster_after_static_lease(last).text();
+    TRY(parts_.reserve.lend([&] { return env.files.write_atomically(roster_path(options), as_bytes(text)); }));
+  }
   const Bytes text = TRY(env.files.read_all(roster_path(options), kLeaseNoteBytesMax));
   const Result<Roster> roster = Roster::parse(std::string(text.begin(), text.end()));
   if (!roster.ok()) return roster.error().with_context(roster_path(options));
@@ -231,6 +237,7 @@ void RoleMachine::tick() {
   if (keeper_) check_majority();
   if (role_ != NodeRole::kPrimary) replica_->tick();
   if (parts_.databases.is_due()) align_soon();
+  if (elects()) check_fitness();
   compete();
   observe();
   parts_.access.notify();
@@ -258,8 +265,9 @@ Status RoleMachine::align_for(int64_t max_ms) {
 
 void RoleMachine::compete() {
   const uint64_t cluster_id = observed_.note.cluster_id;
+  const bool yields = !is_forced_ && roster_.nodes.size() > 1 && fitness_.yields(loop_.now_ms());
   const bool competes = elects() && parts_.options.candidate && !is_stopping_ && loop_.now_ms() >= competes_from_ms_ &&
-                        (cluster_id == 0 || parts_.may_join(cluster_id));
+                        !yields && (cluster_id == 0 || parts_.may_join(cluster_id));
   if (std::exchange(is_competing_, competes) != competes) lease_->set_candidate(competes);
 }
 

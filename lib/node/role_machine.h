@@ -15,6 +15,7 @@
 
 #include <atomic>
 
+#include "node/lease_fitness.h"
 #include "node/role_parts.h"
 #include "node/roster_keeper.h"
 #include "node/static_lease.h"
@@ -119,6 +120,7 @@ class RoleMachine final : public PrimaryRole::Owner, private LeaseListener {
   void end_term(const Error& why);
   void step_down(const Error& why, int64_t pause_ms);
   void check_majority();
+  void check_fitness();
   Status pass_lease(uint64_t term, const std::string& name, int64_t max_ms);
   Result<LeasePeer> find_successor(uint64_t term, const std::string& name, int64_t max_ms);
   bool may_lead(NodeId node);
@@ -142,6 +144,7 @@ class RoleMachine final : public PrimaryRole::Owner, private LeaseListener {
   const Settings settings_;
   EventLoop& loop_;
   RepeatLog repeats_;
+  LeaseFitness fitness_{parts_};
   const std::shared_ptr<Strand> disk_;
   std::unique_ptr<Lease> lease_;
   StaticLease* static_ = nullptr;

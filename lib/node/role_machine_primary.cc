@@ -104,7 +104,13 @@ Status RoleMachine::establish(uint64_t term, const Roster& roster) {
     serve_replicas();
   });
   // check_majority() ends the term where too few come.
-  const auto is_synced = [this](NodeId node) { return parts_.followers.has_all(node, {}); };
+  // A database that this node cannot read is not shown, and so need not be on a majority.
+  const auto is_synced = [this](NodeId node) {
+    const std::vector<Followers::Follower> all = parts_.followers.all();
+    return node == parts_.node.node() || std::any_of(all.begin(), all.end(), [&](const auto& one) {
+             return one.peer.node == node && one.has_said_synced;
+           });
+  };
   parts_.access.wait(LoopAccess::kForEverMs, [&] {
     if (term != term_) return true;
     // The note must name this node before it writes what a successor needs.
@@ -239,6 +245,14 @@ void RoleMachine::check_majority() {
   trouble_ = "no majority of the voters follows this node";
   step_down(Error(ErrorCode::kUnavailable, trouble_),
             is_primary ? parts_.options.lease.demote_delay_ms : kFailedPauseMs);
+}
+
+void RoleMachine::check_fitness() {
+  fitness_.look(role_ == NodeRole::kPrimary || replica_->connected(), loop_.now_ms());
+  if (role_ != NodeRole::kPrimary || is_handing_off_ || keeps_lease_ || !fitness_.take_handoff(loop_.now_ms())) return;
+  hand_off("", [this](const Status& passed) {
+    if (passed.ok()) loop_.post([this] { fitness_.handed_off(); });
+  });
 }
 
 // ---- handoff ----

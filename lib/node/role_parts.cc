@@ -42,7 +42,7 @@ void LoopAccess::notify() {
 Positions RoleParts::positions() const {
   Positions positions;
   for (const PrimaryDatabase& database : primary.databases()) {
-    if (database.readable) positions.emplace_hint(positions.end(), database.name, database.position);
+    positions.emplace_hint(positions.end(), database.name, database.position);
   }
   return positions;
 }

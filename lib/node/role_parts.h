@@ -46,7 +46,7 @@ struct RoleParts {
   CommitGate& gate;
   DatabaseRoles& databases;
 
-  // Of the logs of all databases that can be read. Any thread.
+  // Of the logs of all databases, also of those that cannot be read now. Any thread.
   Positions positions() const;
   // What this node would answer to a survey. Any thread.
   SurveyAnswer own_answer() const;

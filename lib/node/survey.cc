@@ -16,6 +16,8 @@ Rank rank_of(const Roster& roster, const SurveyAnswer& answer, const Position& p
 
 }  // namespace
 
+Roster roster_after_static_lease(NodeId last_primary) { return {.primary = last_primary}; }
+
 Survey::Survey(const Roster& roster, const std::vector<SurveyAnswer>& answers) : roster_(roster) {
   struct Best {
     Rank rank{};
@@ -57,8 +59,14 @@ Survey::Survey(const Roster& roster, const std::vector<SurveyAnswer>& answers) :
 }
 
 Status Survey::check_enough(bool needs_majority) const {
-  if (roster_.nodes.empty()) return {};  // there has been no primary
   const auto is_heard = [this](NodeId node) { return std::count(heard_.begin(), heard_.end(), node) != 0; };
+  if (roster_.nodes.empty()) {  // there has been no elected primary
+    if (roster_.primary == NodeId() || is_heard(roster_.primary)) return {};
+    return Error(ErrorCode::kUnavailable,
+                 "the last primary of the static lease (node " + hex16(roster_.primary.value) +
+                     ") does not answer, and may have the newest transactions alone. Start it with the new lease, or "
+                     "go on from what is here by 'litefs promote --force'");
+  }
   const bool lacks_majority = (needs_majority || roster_.has_quorum_commits) && !is_majority(roster_.voters, is_heard);
   bool has_newest = roster_.has_quorum_commits;
   std::string missing;

@@ -19,12 +19,20 @@ namespace litefs {
 
 using Positions = std::map<std::string, Position>;
 
+// Of a database that a node has had, and of which it knows nothing now. Epoch 0 is of no primary.
+inline constexpr Position kUnknownPosition{Epoch{0}, TxId{1}, Checksum{0}};
+
 struct SurveyAnswer {
   NodeId node{};
   std::string url{};
   Epoch synced{};
   std::vector<wire::DatabaseHeld> databases{};  // id zero: it cannot be read there now
 };
+
+// The roster of a node that has followed `last_primary` under the static lease, and has seen no elected primary yet.
+// The first one must hear of that node, which alone may have the last commits. It has epoch 0, and is in no lease's
+// note.
+Roster roster_after_static_lease(NodeId last_primary);
 
 class Survey {
  public:

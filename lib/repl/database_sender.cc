@@ -358,6 +358,7 @@ void DatabaseSender::write_piece(wire::LogPiece piece, TxId txid, std::shared_pt
     if (!piece.committed) piece.commit = commit_;
     commit_sent_ = std::min(txid, commit_);
   }
+  if (!piece.begins) context_.source().record_progressed(name_, piece.record_bytes);
   scratch_.clear();
   piece.append_head_to(scratch_);
   context_.stream().write(ByteView(scratch_));

@@ -129,6 +129,7 @@ void PrimarySession::begin_streaming() {
   if (phase_ == Phase::kEnded) return;
   std::vector<PrimaryDatabase> databases = source_.databases();
   std::erase_if(databases, [this](const PrimaryDatabase& database) { return !wants(database.name); });
+  source_.replica_compared(replica_.node, databases, held_);
   say_what_is_here(databases);
   for (const PrimaryDatabase& database : databases) {
     auto held = held_.find(database.name);

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -171,6 +172,11 @@ class PrimarySource {
   // sums. kNotFound: there is no such database (any more).
   virtual void start_snapshot(const std::string& name, bool compares, SnapshotDone done) = 0;
 
+  // Behind replica_joined(): what the replica is to get, and what it holds, by name.
+  virtual void replica_compared(NodeId /*replica*/, const std::vector<PrimaryDatabase>& /*listed*/,
+                                const std::map<std::string, wire::DatabaseHeld>& /*held*/) {}
+  // A piece of a record of this size, which takes several, is on its way to a replica.
+  virtual void record_progressed(const std::string& /*name*/, uint64_t /*record_bytes*/) {}
   // A replica has joined or left.
   virtual void replica_joined(const NodeIdentity& replica) = 0;
   virtual void replica_left(const NodeIdentity& replica, const Status& why) = 0;

@@ -91,6 +91,45 @@ TEST_CASE("a replica that has caught up without one database knows that") {
   }
 }
 
+TEST_CASE("a replica that says SYNCED without a database is not in sync") {
+  Followers followers(NodeId{1});
+  const Positions fenced = {{"a", held_at("a", 1, 5).position}};
+  for (const uint64_t id : {2U, 3U}) {
+    NodeIdentity replica;
+    replica.node = NodeId{id};
+    followers.joined(replica);
+    id == 2 ? followers.compared(replica.node, fenced, {}) : followers.compared(replica.node, {}, fenced);
+    followers.synced(replica.node);
+  }
+  CHECK_FALSE(followers.has_all(NodeId{2}, {}));
+  CHECK(followers.has_all(NodeId{3}, fenced));
+  // What a replica has not acknowledged counts for no commit.
+  CHECK_FALSE(followers.is_met({"a", TxId{5}, {.level = Durability::Level::kReplicas, .replicas = 1}}));
+  followers.acknowledged(NodeId{2}, "a", TxId{4}, TxId{4});
+  CHECK_FALSE(followers.has_all(NodeId{2}, {}));
+  followers.acknowledged(NodeId{2}, "a", TxId{5}, TxId{4});
+  CHECK(followers.has_all(NodeId{2}, fenced));
+}
+
+TEST_CASE("a commit does not time out while its record is on its way") {
+  Followers followers(NodeId{1});
+  std::optional<Status> ended;
+  Followers::Need need{"a", TxId{5}, {.level = Durability::Level::kReplicas, .replicas = 1}};
+  need.durability.timeout_ms = 1000;
+  followers.wait(need, 1000, [&](const Status& status) { ended = status; });
+  constexpr uint64_t kRecordBytes = 500 * Followers::kLoggedBytesPerMs;
+  for (int64_t now_ms = 900; now_ms <= 9000; now_ms += 900) {
+    followers.progressed("a", kRecordBytes);
+    followers.expire(now_ms);
+  }
+  followers.progressed("b", kRecordBytes);
+  followers.expire(10'499);
+  REQUIRE_FALSE(ended);
+  followers.expire(10'500);
+  REQUIRE(ended);
+  CHECK(ended->error().code() == ErrorCode::kTimedOut);
+}
+
 TEST_CASE("while the voters change a commit needs a majority of the old and of the new") {
   Followers followers(NodeId{1});
   followers.set_voters({{NodeId{1}, NodeId{2}, NodeId{3}}, {NodeId{1}, NodeId{3}, NodeId{4}}});

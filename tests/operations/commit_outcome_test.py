@@ -1,0 +1,61 @@
+"""The file .outcome tells an application whether its commit that has failed may still come about."""
+
+import concurrent.futures
+import contextlib
+import signal
+import sqlite3
+from pathlib import Path
+
+from operated import Case, main, until, write
+
+
+class CommitOutcome(Case):
+    def pair(self, mode):
+        primary, replica = self.cluster(2, start=False, durability={"replicas": 1, "timeout": "1s"})
+        primary.start()
+        replica.start()
+        write([primary], "app.db", f"PRAGMA journal_mode={mode}", "CREATE TABLE IF NOT EXISTS t(x)")
+        return primary, replica
+
+    def fail_to_insert(self, primary, value):
+        with contextlib.closing(primary.connect("app.db")) as connection, self.assertRaises(sqlite3.OperationalError):
+            connection.execute("INSERT INTO t VALUES(?)", (value,))
+
+    def outcome(self, node):
+        return (node.mount / ".outcome").read_text()
+
+    def story(self, mode):
+        primary, replica = self.pair(mode)
+        replica.process.send_signal(signal.SIGSTOP)
+        until(lambda: Path(f"/proc/{replica.process.pid}/stat").read_text().split()[2] == "T")
+        self.fail_to_insert(primary, "sent")
+        # A primary that has given the replica up meanwhile sends nothing.
+        was_sent = primary.status()["lease"]["unknown_outcomes"] == 1
+        self.assertEqual(self.outcome(primary), "unknown\n" if was_sent else "refused\n")
+        replica.process.send_signal(signal.SIGCONT)
+        write([primary], "app.db", "INSERT INTO t SELECT 'later' WHERE 'later' NOT IN t")
+        replica.stop()
+        until(lambda: not primary.status()["peers"])
+        self.fail_to_insert(primary, "refused")
+        with concurrent.futures.ThreadPoolExecutor() as other_thread:
+            self.assertEqual(other_thread.submit(self.outcome, primary).result(), "unknown\n")
+        self.assertEqual(self.outcome(primary), "refused\n")
+        self.assertEqual(self.outcome(primary), "unknown\n")
+        replica.start()
+        self.assertEqual(primary.sql("app.db", "SELECT x FROM t"), [("sent",)] * was_sent + [("later",)])
+
+    def test_in_wal_mode(self):
+        self.story("wal")
+
+    def test_in_a_rollback_mode(self):
+        self.story("delete")
+
+    def test_a_database_of_that_name_from_an_earlier_release_stays(self):
+        node = self.node()
+        (node.data / "db").mkdir(parents=True)
+        with contextlib.closing(sqlite3.connect(node.data / "db/.outcome")) as connection:
+            connection.execute("CREATE TABLE t(x)")
+        self.assertEqual(node.start().sql(".outcome", "SELECT count(*) FROM t"), [(0,)])
+
+
+main()
