@@ -100,6 +100,8 @@ class SegmentedChangeLog final : public ChangeLog {
     if (!undone.ok()) broken_ = undone.error();
   }
 
+  bool is_broken() const override { return broken_.has_value(); }
+
   Status sync() override {
     TRY(check_usable());
     TRY(sync_active());

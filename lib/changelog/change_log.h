@@ -154,6 +154,8 @@ class ChangeLog {
 
   // fdatasync of what is not synced yet (and of the directory after a rotation).
   virtual Status sync() = 0;
+  // Whether an error has left it so that everything that writes fails, until it is opened again.
+  virtual bool is_broken() const = 0;
   // A sync for another thread to do later, beside what is done here. Null: what was begun before covers it, or there
   // is nothing to do. An error of one that has ended is answered here, and by sync().
   virtual Result<std::shared_ptr<LogSync>> begin_sync() = 0;

@@ -202,6 +202,10 @@ Status CommittedState::sync_log() {
   return synced.ok() ? synced : Status(stop_with(synced.error()));
 }
 
+Status CommittedState::stop_if_log_broke(Status written) {
+  return written.ok() || !started || !log().is_broken() ? written : Status(stop_with(written.error()));
+}
+
 Status CommittedState::sync_log_later() {
   Result<std::shared_ptr<LogSync>> begun = log().begin_sync();
   if (!begun.ok()) return stop_with(begun.error());

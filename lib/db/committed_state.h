@@ -118,6 +118,8 @@ class CommittedState {
 
   Status sync_log() REQUIRES(capture_mutex);
   Status sync_log_later() REQUIRES(capture_mutex);
+  // Answers `written`, the result of adding to the log. Stops a started database whose log takes nothing any more.
+  Status stop_if_log_broke(Status written) REQUIRES(capture_mutex);
   Epoch last_epoch() REQUIRES(capture_mutex);
   Result<std::unique_ptr<LogCursor>> last_record() REQUIRES(capture_mutex);
   Result<std::unique_ptr<LogCursor>> last_entry() REQUIRES(capture_mutex);

@@ -55,7 +55,7 @@ Status IncomingRecords::apply(const std::vector<Bytes>& records, std::optional<T
     const bool is_first = !state_.log().last();
     if (is_first) TRY(state_.sync_control());
     if (commit && *commit < position.txid) state_.set_log_uncommitted(true);
-    TRY(state_.log().append(entries));
+    TRY(state_.stop_if_log_broke(state_.log().append(entries)));
     // The log begins where a copy has brought the database, which only control knows besides. Control goes on with what
     // is applied, and a power cut may leave it ahead of everything else.
     if (is_first) TRY(state_.sync_log());
@@ -163,7 +163,7 @@ Status IncomingRecords::take_large(std::optional<TxId> commit) {
   take_id(reader);
   const bool is_first = !state_.log().last();
   if (is_first) TRY(state_.sync_control());
-  TRY(state_.log().begin_large());
+  TRY(state_.stop_if_log_broke(state_.log().begin_large()));
   Bytes piece(256u << 10);
   for (uint64_t at = 0; at < incoming_bytes_; at += piece.size()) {
     piece.resize(static_cast<size_t>(std::min<uint64_t>(piece.size(), incoming_bytes_ - at)));
@@ -175,7 +175,7 @@ Status IncomingRecords::take_large(std::optional<TxId> commit) {
     }
   }
   if (commit && *commit < reader.header().txid_last) state_.set_log_uncommitted(true);
-  TRY(state_.log().commit_large(info_of(reader, position)));
+  TRY(state_.stop_if_log_broke(state_.log().commit_large(info_of(reader, position))));
   state_.publish_status();
   return is_first ? state_.sync_log() : Status();
 }

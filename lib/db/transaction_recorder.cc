@@ -289,7 +289,7 @@ Status TransactionRecorder::forget_failed(Status captured) {
   state_.log().abort_large();
   batch_.clear();
   files_.tail.set_anchor(state_.current().anchor);
-  return captured;
+  return state_.stop_if_log_broke(captured);
 }
 
 void TransactionRecorder::succeeded() {

@@ -17,7 +17,8 @@ test_copy = executable('test_copy', files('copy_test.cc'), link_with: capture_vf
 test('copy', test_copy, timeout: test_seconds)
 
 test_rollback = executable('test_rollback',
-  files('attached_test.cc', 'elsewhere_test.cc', 'golden_test.cc', 'late_sync_test.cc', 'recovery_test.cc',
+  files('attached_test.cc', 'broken_log_test.cc',
+    'elsewhere_test.cc', 'golden_test.cc', 'late_sync_test.cc', 'recovery_test.cc',
     'rollback_test.cc'),
   link_with: [capture_vfs_lib, log_replay_lib], dependencies: [random_application_dep, db_dep, test_main_dep, sqlite_dep],
   override_options: test_options, cpp_args: test_args)
