@@ -14,7 +14,7 @@ void HttpConnection::start(ByteView received) {
   stream_->set_low_water(0);
   stream_->start({.on_data = [this](ByteView data) { shared_from_this()->advance(data); },
                   .on_closed = [this](const Status&) { shared_from_this()->give_up(); },
-                  .on_peer_end = [this] { shared_from_this()->finish(); },
+                  .on_peer_end = [this] { shared_from_this()->peer_ended(); },
                   .on_drained = [this] { shared_from_this()->drained(); }});
   advance(received);
 }
@@ -36,6 +36,7 @@ void HttpConnection::advance(ByteView arrived) {
   is_advancing_ = false;
   if (!stream_ || is_finishing_) return;
   unparsed_.assign(input.begin(), input.end());
+  if (has_peer_ended_) return peer_ended();
   // Behind a paused body the connection's end must not overtake what is kept here.
   const bool is_paused = exchange_ && exchange_->is_paused_ && !unparsed_.empty();
   is_paused || unparsed_.size() >= kReadAheadBytes ? stream_->pause_reading() : stream_->resume_reading();
@@ -96,6 +97,12 @@ void HttpConnection::drained() {
   }
 }
 
+// Called again after each step, until nothing is left to answer.
+void HttpConnection::peer_ended() {
+  has_peer_ended_ = true;
+  if (exchange_ ? !exchange_->allows_half_close_ : unparsed_.empty()) finish();
+}
+
 std::function<void()> HttpConnection::drop_exchange() {
   const HttpExchangePtr exchange = std::move(exchange_);
   if (!exchange) return nullptr;
@@ -106,7 +113,7 @@ std::function<void()> HttpConnection::drop_exchange() {
 void HttpConnection::response_ended(bool keeps_alive) {
   const auto self = shared_from_this();
   drop_exchange();
-  if (!keeps_alive) return finish();
+  if (!keeps_alive || (has_peer_ended_ && !is_advancing_ && unparsed_.empty())) return finish();
   is_idle_ = true;
   go_on_soon();
 }
@@ -139,6 +146,19 @@ void HttpConnection::give_up() {
   const auto on_gone = drop_exchange();
   close();
   if (on_gone) on_gone();
+}
+
+bool HttpConnection::is_busy() const {
+  if (exchange_) return !exchange_->is_tunnel_ && !exchange_->is_endless_;
+  if (stream_->queued_bytes() > 0) return true;
+  // Browsers open connections ahead of need.
+  return !is_idle_ && server_.loop_.now_ms() - reading_since_ms_ < kDispensableAfterMs;
+}
+
+void HttpConnection::dismiss(std::string_view response) {
+  if (exchange_ || is_finishing_) return;
+  stream_->write(as_bytes(response));
+  finish();
 }
 
 void HttpConnection::check_times() {

@@ -19,9 +19,14 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
   std::optional<int64_t> dispensable_since_ms() const;
   // Closes, and tells the handler.
   void give_up();
+  // Whether closing now would cut a request, or a response that has an end.
+  bool is_busy() const;
+  // Between requests: sends this ahead of the next one, and ends the connection.
+  void dismiss(std::string_view response);
 
   // For the exchange. None of these calls the handler.
   Stream& stream() { return *stream_; }
+  bool is_draining() const { return server_.is_draining_; }
   void go_on_soon();
   void switch_protocols() { parser_.switch_protocols(); }
   void response_ended(bool keeps_alive);
@@ -42,6 +47,7 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
   // Whether there may be a further step.
   bool step(ByteView& input);
   void drained();
+  void peer_ended();
   // Answers unless a response has begun, finishes, and tells the handler.
   void refuse(int status, const std::string& why);
   // Sends what is queued, ends the connection, and tells the handler.
@@ -63,6 +69,7 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
   bool is_advancing_ = false;
   bool is_posted_ = false;
   bool is_finishing_ = false;
+  bool has_peer_ended_ = false;
 };
 
 }  // namespace litefs

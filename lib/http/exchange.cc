@@ -67,10 +67,11 @@ void HttpExchange::begin(ResponseHead head, BodyLength body_bytes) {
   } else {
     bytes_to_write_ = head.may_have_body() && request_.method != "HEAD" ? body_bytes : 0;
     is_chunked_ = !bytes_to_write_ && !request_.is_http_1_0;
-    keeps_alive_ = keeps_alive_ && is_body_read_ && (bytes_to_write_ || is_chunked_);
+    keeps_alive_ = keeps_alive_ && is_body_read_ && (bytes_to_write_ || is_chunked_) && !connection_->is_draining();
     if (body_bytes && head.may_have_body()) head.headers.set("Content-Length", std::to_string(*body_bytes));
     if (is_chunked_) head.headers.set("Transfer-Encoding", "chunked");
     if (!keeps_alive_ || request_.is_http_1_0) head.headers.set("Connection", keeps_alive_ ? "keep-alive" : "close");
+    if (head.headers.find("Upgrade")) head.headers.add("Connection", "Upgrade");  // RFC 9110 section 7.8
   }
   connection_->stream().write(as_bytes(head.text()));
 }

@@ -29,6 +29,10 @@ class HttpExchange {
   // For the case that the client goes, ends its side of the connection or exceeds a limit before the response has
   // ended.
   void on_gone(std::function<void()> callback);
+  // A client that ends its side of the connection still gets the response. Not for a request whose body is read.
+  void allow_half_close() { allows_half_close_ = true; }
+  // The response has no end of its own, as a stream of events: a server that drains does not wait for it.
+  void set_endless() { is_endless_ = true; }
 
   // Reads the request's body, which waits until then, and sends "100 Continue" where the client expects that. A part is
   // valid during the call only. `on_end` comes for an empty body too, and never for one that is cut short.
@@ -83,6 +87,8 @@ class HttpExchange {
   bool has_begun_ = false;
   bool is_chunked_ = false;
   bool is_tunnel_ = false;
+  bool is_endless_ = false;
+  bool allows_half_close_ = false;
 };
 
 using HttpExchangePtr = std::shared_ptr<HttpExchange>;

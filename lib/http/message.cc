@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <charconv>
+#include <chrono>
+#include <cstdio>
 
 namespace litefs {
 namespace {
@@ -96,6 +98,21 @@ std::string percent_encode(std::string_view text) {
     }
   }
   return encoded;
+}
+
+// Not by strftime(), whose names are those of the application's locale.
+std::string http_date(int64_t wall_ms) {
+  const std::chrono::sys_seconds time{std::chrono::seconds(wall_ms / 1000)};
+  const std::chrono::sys_days day = std::chrono::floor<std::chrono::days>(time);
+  const std::chrono::year_month_day date(day);
+  const int second = static_cast<int>((time - day).count());
+  char text[64];
+  std::snprintf(
+      text, sizeof text, "%.3s, %02u %.3s %d %02d:%02d:%02d GMT",
+      &"SunMonTueWedThuFriSat" [3 * std::chrono::weekday(day).c_encoding()], unsigned { date.day() },
+      &"JanFebMarAprMayJunJulAugSepOctNovDec" [3 * (unsigned{date.month()} - 1)], int { date.year() }, second / 3600,
+      second / 60 % 60, second % 60);
+  return text;
 }
 
 const std::string* HttpHeaders::find(std::string_view name) const {

@@ -18,6 +18,8 @@ std::vector<std::string_view> split_list(std::string_view text, char separator);
 std::string percent_decode(std::string_view text);
 // Encodes all but letters, digits and "-._~".
 std::string percent_encode(std::string_view text);
+// For the header Date: "Sun, 06 Nov 1994 08:49:37 GMT". `wall_ms` counts from 1970.
+std::string http_date(int64_t wall_ms);
 
 struct HttpHeader {
   std::string name;

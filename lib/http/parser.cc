@@ -1,5 +1,5 @@
 // llhttp is paused behind each head, chunk and message, so that one run yields at most one part of a body. It is begun
-// anew for each message.
+// anew for each message. It gets a head line by line, with what it would refuse wrongly put right.
 #include "http/parser.h"
 
 #include <llhttp.h>
@@ -16,6 +16,13 @@ size_t count_headers(const HttpHeaders& headers, std::string_view name) {
                        [&](const HttpHeader& header) { return equal_but_for_case(header.name, name); });
 }
 
+// RFC 9110 section 5.6.2.
+bool is_token(std::string_view text) {
+  return std::all_of(text.begin(), text.end(), [](char c) {
+    return c > ' ' && c < 127 && std::string_view("\"(),/:;<=>?@[\\]{}").find(c) == std::string_view::npos;
+  });
+}
+
 // "http://host/path" becomes "/path" with that Host (RFC 9112 section 3.2.2).
 Status to_origin_form(RequestHead& request) {
   std::string& target = request.target;
@@ -24,7 +31,8 @@ Status to_origin_form(RequestHead& request) {
   if (scheme_end == target.npos) return malformed("the target is no path");
   const size_t host_at = scheme_end + 3;
   const size_t path_at = std::min(target.find_first_of("/?", host_at), target.size());
-  request.headers.set("Host", target.substr(host_at, path_at - host_at));
+  const std::string authority = target.substr(host_at, path_at - host_at);
+  request.headers.set("Host", authority.substr(authority.rfind('@') + 1));
   target.erase(0, path_at);
   if (!target.starts_with('/')) target.insert(target.begin(), '/');
   return {};
@@ -38,7 +46,12 @@ struct HttpParser::State {
   static State& of(llhttp_t* parser) { return *static_cast<State*>(parser->data); }
   static llhttp_settings_t make_settings();
   void begin_message();
-  Status run(ByteView& input);
+  Status read_head(ByteView& input);
+  Status check_start_line() const;
+  void adapt_request_line();
+  void adapt_header_line();
+  Result<size_t> execute(ByteView input);
+  Status read_body(ByteView& input);
   Status check_lines(ByteView bytes);
   Status finish_head();
   Status finish_request();
@@ -51,8 +64,11 @@ struct HttpParser::State {
   ResponseHead response;
   BodyLength body_bytes;
   ByteView body;
-  size_t line_bytes = 0;  // since the message, its body or a chunk's end began
+  std::string line;         // of the head, as far as it has come
+  std::string length_line;  // a response's Content-Length
+  size_t line_bytes = 0;    // since the message, its body or a chunk's end began
   uint8_t last_line_byte = 0;
+  bool has_start_line = false;
   bool is_in_name = false;
   bool keeps_alive = false;
   bool is_chunked = false;
@@ -113,6 +129,8 @@ void HttpParser::State::begin_message() {
   request = {};
   response = {};
   line_bytes = 0;
+  length_line.clear();
+  has_start_line = false;
 }
 
 // For all that is not the body's content.
@@ -129,18 +147,74 @@ Status HttpParser::State::check_lines(ByteView bytes) {
   return {};
 }
 
-Status HttpParser::State::run(ByteView& input) {
+// Takes input up to the end of a line.
+Status HttpParser::State::read_head(ByteView& input) {
+  const ByteView allowed = input.first(std::min(input.size(), kHeadBytesMax + 1 - line_bytes));
+  const size_t line_end = static_cast<size_t>(std::find(allowed.begin(), allowed.end(), '\n') - allowed.begin());
+  const ByteView taken = allowed.first(std::min(line_end + 1, allowed.size()));
+  input = input.subspan(taken.size());
+  TRY(check_lines(taken));
+  line.append(reinterpret_cast<const char*>(taken.data()), taken.size());
+  const bool is_empty = line.starts_with('\r');
+  if (!has_start_line && !is_empty) TRY(check_start_line());
+  if (!line.ends_with('\n')) return {};
+  if (!is_empty && std::exchange(has_start_line, true)) {
+    adapt_header_line();
+  } else if (!is_empty && kind == Kind::kRequests) {
+    adapt_request_line();
+  }
+  TRY(execute(as_bytes(line)));
+  line.clear();
+  return {};
+}
+
+// Of as much as has come, so that another protocol is refused at once.
+Status HttpParser::State::check_start_line() const {
+  constexpr size_t kMethodBytesMax = 32;
+  const std::string_view start = std::string_view(line).substr(0, kMethodBytesMax + 1);
+  if (kind == Kind::kResponses) {
+    return std::string_view("HTTP/").starts_with(start.substr(0, 5)) ? Status() : malformed("no status line");
+  }
+  const std::string_view method = start.substr(0, start.find(' '));
+  if (method.empty() || !is_token(method)) return malformed("the method is no word");
+  if (method.size() > kMethodBytesMax) return Error(ErrorCode::kUnsupported, "the method is too long");
+  return start.starts_with("CONNECT ") ? Error(ErrorCode::kUnsupported, "CONNECT is not served here") : Status();
+}
+
+// llhttp knows a fixed list of methods, and no method changes how a request is framed. curl sends a query as typed.
+void HttpParser::State::adapt_request_line() {
+  request.method = line.substr(0, line.find(' '));
+  std::string adapted = "GET";
+  for (const char& c : std::string_view(line).substr(request.method.size())) {
+    static_cast<uint8_t>(c) > 127 ? adapted += percent_encode({&c, 1}) : adapted += c;
+  }
+  line = std::move(adapted);
+}
+
+// llhttp refuses a tab behind a length, and a length that is repeated (RFC 9110 sections 5.5 and 8.6).
+void HttpParser::State::adapt_header_line() {
+  constexpr std::string_view kLength = "Content-Length:";
+  if (!equal_but_for_case(std::string_view(line).substr(0, kLength.size()), kLength)) return;
+  const std::string value(
+      without_blanks_around(std::string_view(line).substr(kLength.size(), line.size() - kLength.size() - 2)));
+  line = line.substr(0, kLength.size()) + " " + value + "\r\n";
+  if (kind == Kind::kResponses && equal_but_for_case(std::exchange(length_line, line), line)) line.clear();
+}
+
+// Answers how many bytes llhttp has taken.
+Result<size_t> HttpParser::State::execute(ByteView input) {
   if (input.empty()) input = as_bytes("");  // to llhttp a null pointer says that no part is under way
   const char* begin = reinterpret_cast<const char*>(input.data());
-  size_t bytes = phase == Phase::kHead ? std::min(input.size(), kHeadBytesMax + 1 - line_bytes) : input.size();
   llhttp_resume(&llhttp);
-  const llhttp_errno_t code = llhttp_execute(&llhttp, begin, bytes);
-  if (code == HPE_PAUSED) {
-    bytes = static_cast<size_t>(llhttp_get_error_pos(&llhttp) - begin);
-  } else if (code != HPE_OK) {
-    if (headers().all.size() <= kHeadersMax) return malformed(llhttp_get_error_reason(&llhttp));
-    return Error(ErrorCode::kNoSpace, "there are more than " + std::to_string(kHeadersMax) + " HTTP headers");
-  }
+  const llhttp_errno_t code = llhttp_execute(&llhttp, begin, input.size());
+  if (code == HPE_OK) return input.size();
+  if (code == HPE_PAUSED) return static_cast<size_t>(llhttp_get_error_pos(&llhttp) - begin);
+  if (headers().all.size() <= kHeadersMax) return malformed(llhttp_get_error_reason(&llhttp));
+  return Error(ErrorCode::kNoSpace, "there are more than " + std::to_string(kHeadersMax) + " HTTP headers");
+}
+
+Status HttpParser::State::read_body(ByteView& input) {
+  const size_t bytes = TRY(execute(input));
   const ByteView taken = input.first(bytes);
   input = input.subspan(bytes);
   if (body.empty()) return check_lines(taken);
@@ -178,15 +252,15 @@ Status HttpParser::State::finish_head() {
 }
 
 Status HttpParser::State::finish_request() {
-  if (llhttp.method == HTTP_CONNECT) return Error(ErrorCode::kUnsupported, "CONNECT is not served here");
-  request.method = llhttp_method_name(static_cast<llhttp_method_t>(llhttp.method));
   request.is_http_1_0 = llhttp.http_minor == 0;
   if (is_chunked && request.is_http_1_0) return malformed("HTTP/1.0 has no Transfer-Encoding");
   if (count_headers(request.headers, "Host") > 1) return malformed("more than one Host");
   if (!is_chunked && !body_bytes) body_bytes = 0;
   request.body_bytes = body_bytes;
   request.wants_upgrade = llhttp.upgrade && body_bytes == 0u && !request.is_http_1_0;
-  return to_origin_form(request);
+  TRY(to_origin_form(request));
+  const bool is_host = request.headers.get("Host").find_first_of(" \t\"#/<>?@\\^`{|}") == std::string_view::npos;
+  return is_host ? Status() : malformed("Host is not a host and a port");
 }
 
 HttpParser::HttpParser(Kind kind) : state_(std::make_unique<State>()) { state_->kind = kind; }
@@ -206,7 +280,7 @@ Result<HttpStep> HttpParser::next(ByteView& input) {
   }
   while (state.phase != Phase::kEnded) {
     if (input.empty() && llhttp_get_errno(&state.llhttp) != HPE_PAUSED) return HttpStep::kMore;
-    TRY(state.run(input));
+    TRY(state.phase == Phase::kHead ? state.read_head(input) : state.read_body(input));
     if (!state.body.empty()) return HttpStep::kBody;
     if (state.phase == Phase::kHeadRead) {
       TRY(state.finish_head());

@@ -5,6 +5,7 @@
 // Each message is kHead, any number of kBody, and kEnd. A response with a status of 1xx is a message of its own.
 // Trailers are dropped. What two parsers could take differently is refused, whatever the version of llhttp allows: a
 // bare CR or LF, a folded line, two lengths, a length beside a Transfer-Encoding, any such encoding but "chunked".
+// A response may repeat its length. Any token is a method. Bytes above 127 in a target are percent-encoded.
 // Thread rule: one thread at a time.
 #pragma once
 

@@ -1,5 +1,7 @@
 #include "http/server.h"
 
+#include <algorithm>
+
 #include "env/process.h"
 #include "http/connection.h"
 
@@ -39,6 +41,15 @@ void HttpServer::accept(std::unique_ptr<Stream> stream, ByteView received) {
   const auto connection = std::make_shared<HttpConnection>(*this, std::move(stream));
   connections_.insert(connection);
   connection->start(received);
+}
+
+bool HttpServer::is_busy() const {
+  return std::any_of(connections_.begin(), connections_.end(), [](const auto& one) { return one->is_busy(); });
+}
+
+void HttpServer::dismiss_idle(const ResponseHead& response) {
+  const std::string text = response.text();
+  for (const auto& connection : std::vector(connections_.begin(), connections_.end())) connection->dismiss(text);
 }
 
 bool HttpServer::make_room() {

@@ -36,6 +36,14 @@ class HttpServer {
   void accept(std::unique_ptr<Stream> stream, ByteView received = {});
   size_t connection_count() const { return connections_.size(); }
 
+  // From here on each response is its connection's last.
+  void drain() { is_draining_ = true; }
+  // Whether a request is under way, or a response is not sent yet. Tunnels and endless responses do not count.
+  bool is_busy() const;
+  // Ends each connection that is between requests with this response. A client whose next request crosses the close
+  // takes it for the answer, and so knows that the request was not read.
+  void dismiss_idle(const ResponseHead& response);
+
  private:
   friend class HttpConnection;
   static constexpr size_t kLingeringMax = 32;
@@ -53,6 +61,7 @@ class HttpServer {
   const Handler handler_;
   const std::unique_ptr<Timer> timer_;
   int64_t warn_after_ms_ = 0;
+  bool is_draining_ = false;
   std::deque<std::unique_ptr<Stream>> lingering_;
   std::unordered_set<std::shared_ptr<HttpConnection>> connections_;
 };

@@ -28,6 +28,25 @@ TEST_CASE("a response's body ends as its status and its headers say") {
         early + "<end>" + same + "<end>" + open + "<open>");
 }
 
+TEST_CASE("any token is a method, and a target's bytes above 127 are percent-encoded") {
+  for (const std::string method : {"QUERY", "BAN", "VERSION-CONTROL", "CONNECTED"}) {
+    CHECK(read_in_any_pieces(method + " /?q=caf\xc3\xa9 HTTP/1.1\r\nContent-Length: 1\t\r\n\r\na") ==
+          method + " /?q=caf%C3%A9 HTTP/1.1\r\nContent-Length: 1\r\n\r\na<end>");
+  }
+  for (const std::string start : {" /", "G(T /", "\x16\x03\x01", "GET\r\n", "ABCDEFGHIJKLMNOPQRSTUVWXYZABCDEFGH"}) {
+    CHECK(read_in_any_pieces(start) == "<refused>");
+  }
+}
+
+TEST_CASE("a response may repeat its length, and not contradict it") {
+  const std::string start = "HTTP/1.1 200 OK\r\nContent-Length: 1\r\n";
+  CHECK(read_in_any_pieces(start + "content-length:1\t\r\n\r\na", HttpParser::Kind::kResponses) ==
+        start + "\r\na<end>");
+  CHECK(read_in_any_pieces(start + "Content-Length: 2\r\n\r\na", HttpParser::Kind::kResponses) == "<refused>");
+}
+
+TEST_CASE("a date has the form of RFC 9110") { CHECK(http_date(784'111'777'999) == "Sun, 06 Nov 1994 08:49:37 GMT"); }
+
 TEST_CASE("what two parsers could take differently is refused") {
   for (const std::string headers : {"Content-Length: 5\r\nTransfer-Encoding: chunked",
                                     "Transfer-Encoding: chunked\r\nContent-Length: 0",
@@ -50,6 +69,8 @@ TEST_CASE("what two parsers could take differently is refused") {
                                     "A: b\nC: d",
                                     ": b",
                                     "A: \x01",
+                                    "Host: a b",
+                                    "Host: u:p@b/c",
                                     "Host: a\r\nHost: b"}) {
     CAPTURE(headers);
     CHECK(read_in_any_pieces(kPost + headers + "\r\n\r\n0\r\n\r\n") == "<refused>");
