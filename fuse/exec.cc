@@ -9,6 +9,7 @@
 #include <cerrno>
 #include <csignal>
 #include <cstring>
+#include <utility>
 
 #include "env/file.h"
 #include "fuse/descriptor.h"
@@ -17,7 +18,13 @@
 namespace litefs {
 namespace {
 
+using Instant = std::chrono::steady_clock::time_point;
+
 constexpr std::chrono::seconds kKilledMax{10};
+// Processes that have got SIGINT get SIGTERM only after this long. A script's background jobs ignore SIGINT.
+constexpr std::chrono::seconds kInterruptedMax{2};
+// Nothing tells of a process that leaves its group, or of a drained application.
+constexpr std::chrono::milliseconds kExecLookEvery{20};
 // The pause before a restart doubles up to this. A command that has run for as long begins with the first pause again.
 constexpr std::chrono::milliseconds kRestartPauseMax{30'000};
 
@@ -58,15 +65,13 @@ std::string command_line_of(const ExecCommand& command) {
 // What the new process does before it becomes the application. After fork() in a process with threads, only
 // async-signal-safe calls: everything is prepared.
 struct ChildStart {
-  pid_t parent;
+  const ProcessGroup& group;
   int report_fd;  // gets the errno of a failure; closed by exec
   char* const* argv;
   const rlimit* descriptors;
 
   int run() const {
-    // The order closes the race: a parent that has died until now is no longer ours.
-    if (prctl(PR_SET_PDEATHSIG, SIGTERM) != 0) return errno;
-    if (getppid() != parent) return ECANCELED;
+    if (const int failed = group.enter()) return failed;
     struct sigaction defaults = {};
     defaults.sa_handler = SIG_DFL;
     for (int signal : {SIGPIPE, SIGCHLD, SIGTERM, SIGINT, SIGUSR1, SIGUSR2}) {
@@ -84,12 +89,35 @@ struct ChildStart {
   }
 };
 
+// How far the end of one command's processes has come.
+struct Ending {
+  std::optional<Instant> kill_at = std::nullopt;  // set when they are to end
+  int held_signal = 0;                            // to be forwarded when the application is drained
+  int group_signal = 0;                           // the last that the whole group has got
+  bool killed = false;
+  bool abandoned = false;
+};
+
 class Supervisor {
  public:
   Supervisor(const Supervision& supervision, Signals& signals, const Log& log)
       : supervision_(supervision), signals_(signals), log_(log) {}
 
   Result<int> run() {
+    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) return errno_error(errno, "exec: become a subreaper");
+    const Result<int> code = run_commands();
+    supervision_.wind_down();
+    for (; !earlier_.empty(); earlier_.pop_back()) {
+      child_ = std::move(earlier_.back());
+      ending_ = {};
+      end_group();
+    }
+    prctl(PR_SET_CHILD_SUBREAPER, 0);
+    return code;
+  }
+
+ private:
+  Result<int> run_commands() {
     for (const ExecCommand& command : supervision_.commands) {
       const bool is_last = &command == &supervision_.commands.back();
       if (is_last) supervision_.before_last();
@@ -108,7 +136,6 @@ class Supervisor {
     return node_failed_ ? 1 : 0;
   }
 
- private:
   Result<int> run_with_restarts(const ExecCommand& command, bool is_last) {
     const std::string line = command_line_of(command);
     const std::chrono::milliseconds first_pause(command.restart_delay_ms);
@@ -116,13 +143,19 @@ class Supervisor {
     for (auto pause = first_pause;; pause = std::max(first_pause, std::min(2 * pause, kRestartPauseMax))) {
       const auto begun = std::chrono::steady_clock::now();
       child_ = TRY(ChildProcess::start(command.argv, supervision_.descriptors));
+      ending_ = {};
       log_.info("exec started").kv("command", line).kv("pid", child_->pid());
       if (is_last && !is_ready_) become_ready();
       const int code = wait_for_child();
       log_.info("exec ended").kv("command", line).kv("exit_code", code);
-      child_.reset();
       const bool again =
           command.restart == ExecRestart::kAlways || (command.restart == ExecRestart::kOnFailure && code != 0);
+      if (is_last && !again) supervision_.wind_down();
+      if (is_last || again || code != 0 || is_ending()) {
+        end_group();
+      } else {
+        earlier_.push_back(std::move(child_));
+      }
       if (!again || is_ending()) return code;
       const auto now = std::chrono::steady_clock::now();
       if (now - begun >= kRestartPauseMax) pause = first_pause;
@@ -169,50 +202,83 @@ class Supervisor {
     for (;;) {
       // SIGCHLDs are merged, and other children (fusermount3) send them too: only this tells.
       if (std::optional<int> code = child_->exit_code()) return *code;
-      if (abandoned_) return 128 + SIGKILL;
-      handle(signals_.wait(act_at_));
+      if (ending_.abandoned) return 128 + SIGKILL;
+      if (ending_.held_signal != 0 && supervision_.is_drained()) forward_stop(std::exchange(ending_.held_signal, 0));
+      wait_once(ending_.held_signal != 0 ? std::chrono::steady_clock::now() + kExecLookEvery : ending_.kill_at);
+    }
+  }
+
+  // Ends the processes that the command has left, and lets go of it.
+  void end_group() {
+    const ProcessGroup& group = child_->group();
+    bury_inherited();
+    if (!ending_.abandoned && !group.is_empty()) {
+      log_.info("waiting for the processes that exec has left").kv("pid", child_->pid());
+    }
+    const bool was_interrupted = ending_.group_signal == SIGINT || ending_.group_signal == SIGHUP;
+    const Instant terminate_at = std::chrono::steady_clock::now() + kInterruptedMax * int{was_interrupted};
+    while (!ending_.abandoned && !group.is_empty()) {
+      const Instant now = std::chrono::steady_clock::now();
+      if (ending_.killed) group.signal(SIGKILL);  // in a shared group a new process may have escaped
+      if (ending_.group_signal != SIGTERM && now >= terminate_at) {
+        group.signal(ending_.group_signal = SIGTERM);
+        begin_stop();
+      }
+      wait_once(now + kExecLookEvery);
+    }
+    child_.reset();
+  }
+
+  void wait_once(std::optional<Instant> until) {
+    handle(signals_.wait(until));
+    if (ending_.kill_at && std::chrono::steady_clock::now() >= *ending_.kill_at) {
+      escalate("exec did not end in time, killed");
     }
   }
 
   void handle(const Signals::Event& event) {
-    switch (event.kind) {
-      case Signals::Event::Kind::kTimedOut: escalate("exec did not end in time, killed"); break;
-      case Signals::Event::Kind::kWoken: on_wake(); break;
-      case Signals::Event::Kind::kSignal: on_signal(event); break;
-    }
+    if (event.kind == Signals::Event::Kind::kWoken) on_wake();
+    if (event.kind == Signals::Event::Kind::kSignal) on_signal(event);
   }
 
   void on_wake() {
     if (node_failed_ || !supervision_.node_failed || !supervision_.node_failed()) return;
     node_failed_ = true;
+    supervision_.wind_down();
     if (!child_) return;
     log_.warning("the node has failed, exec is stopped").kv("pid", child_->pid());
-    child_->signal(SIGTERM);
-    begin_stop();
+    ending_.held_signal = SIGTERM;
   }
 
   void on_signal(const Signals::Event& event) {
     if (event.signal == SIGCHLD) return bury_inherited();
     if (event.reloads()) return reload();
-    const bool stops = event.stops();
-    if (stops && !stop_asked_) notify_service_manager("STOPPING=1", log_);
-    if (!child_) {
-      stop_asked_ = stop_asked_ || stops;
+    if (!event.stops()) {
+      if (child_ && !event.from_terminal) child_->signal(event.signal);
       return;
     }
-    if (stops && stop_asked_) {
-      escalate("a second signal to stop, exec is killed");
+    if (std::exchange(stop_asked_, true)) {
+      if (child_) escalate("a second signal to stop, exec is killed");
       return;
     }
-    if (!event.from_terminal) child_->signal(event.signal);
-    if (!stops) return;
+    notify_service_manager("STOPPING=1", log_);
+    supervision_.wind_down();
+    if (!child_) return;
     log_.info("stopping, waiting for exec to end").kv("signal", event.signal);
-    stop_asked_ = true;
+    if (!event.from_terminal) {
+      ending_.held_signal = event.signal;
+      return;
+    }
+    if (ending_.group_signal == 0) ending_.group_signal = event.signal;
+    begin_stop();
+  }
+
+  void forward_stop(int signal) {
+    is_shell(child_->pid()) ? child_->group().signal(ending_.group_signal = signal) : child_->signal(signal);
     begin_stop();
   }
 
   void bury_inherited() {
-    if (getpid() != 1) return;
     int status;
     while (const pid_t pid = waitpid(-1, &status, WNOHANG)) {
       if (pid < 0) return;
@@ -221,33 +287,32 @@ class Supervisor {
   }
 
   void begin_stop() {
-    if (!act_at_) act_at_ = std::chrono::steady_clock::now() + stop_max_;
+    if (!ending_.kill_at) ending_.kill_at = std::chrono::steady_clock::now() + stop_max_;
   }
 
-  // Kills the child; when even that has not ended it (it hangs in the kernel), goes on without it.
+  // Kills the group; when even that has not ended it (a process hangs in the kernel), goes on without it.
   void escalate(const char* why) {
-    if (killed_) {
+    if (std::exchange(ending_.killed, true)) {
       log_.error("exec cannot be killed, left behind").kv("pid", child_->pid());
-      abandoned_ = true;
+      ending_.abandoned = true;
       return;
     }
-    killed_ = true;
     log_.warning(why).kv("pid", child_->pid());
-    child_->signal(SIGKILL);
-    act_at_ = std::chrono::steady_clock::now() + kKilledMax;
+    child_->signal(SIGKILL);  // it may have left the group
+    child_->group().signal(SIGKILL);
+    ending_.kill_at = std::chrono::steady_clock::now() + kKilledMax;
   }
 
   const Supervision& supervision_;
   Signals& signals_;
   const Log& log_;
   std::unique_ptr<ChildProcess> child_;
-  std::chrono::milliseconds stop_max_{0};  // of the child
+  std::vector<std::unique_ptr<ChildProcess>> earlier_;  // commands that have succeeded, and may have left processes
+  std::chrono::milliseconds stop_max_{0};               // of the child
+  Ending ending_;                                       // of the child
   bool is_ready_ = false;
   bool stop_asked_ = false;
   bool node_failed_ = false;
-  bool killed_ = false;
-  bool abandoned_ = false;
-  std::optional<std::chrono::steady_clock::time_point> act_at_;  // set when the child is to end
 };
 
 }  // namespace
@@ -261,7 +326,8 @@ Result<std::unique_ptr<ChildProcess>> ChildProcess::start(const std::vector<std:
   int report[2];
   if (pipe2(report, O_CLOEXEC) != 0) return errno_error(errno, "exec: run '" + argv[0] + "'");
   Descriptor from(report[0]), to(report[1]);
-  const ChildStart start{getpid(), to.get(), pointers.data(), descriptors ? &*descriptors : nullptr};
+  std::unique_ptr<ProcessGroup> group = TRY(ProcessGroup::create());
+  const ChildStart start{*group, to.get(), pointers.data(), descriptors ? &*descriptors : nullptr};
   const pid_t pid = fork();
   if (pid < 0) return errno_error(errno, "exec: run '" + argv[0] + "'");
   if (pid == 0) {
@@ -269,12 +335,14 @@ Result<std::unique_ptr<ChildProcess>> ChildProcess::start(const std::vector<std:
     const ssize_t said = write(start.report_fd, &failed, sizeof failed);
     _exit(said == sizeof failed ? 127 : 126);
   }
+  group->set_leader(pid);
   to.reset();
   int error = 0;
   ssize_t n;
   do n = read(from.get(), &error, sizeof error);
   while (n < 0 && errno == EINTR);
-  if (n == 0) return std::unique_ptr<ChildProcess>(new ChildProcess(pid));  // exec has closed the pipe
+  if (n == 0)
+    return std::unique_ptr<ChildProcess>(new ChildProcess(pid, std::move(group)));  // exec has closed the pipe
   waitpid(pid, nullptr, 0);
   return errno_error(n < 0 ? errno : error, "exec: run '" + argv[0] + "'");
 }

@@ -23,7 +23,7 @@ cli_lib = static_library('litefs-cli',
         'doctor_cluster.cc', 'doctor_machine.cc', 'http_transfer.cc', 'json_reader.cc', 'terminal.cc',
         'command.cc', 'delete.cc', 'exec.cc', 'export.cc', 'import.cc', 'import_source.cc', 'litefs_recovery.cc',
         'ltx.cc', 'lz4_frame.cc', 'migrate.cc', 'migrate_to_litefs.cc',
-        'node_client.cc', 'progress.cc', 'signals.cc', 'sqlite_connection.cc',
+        'node_client.cc', 'process_group.cc', 'progress.cc', 'signals.cc', 'sqlite_connection.cc',
         'config_command.cc', 'doctor_start.cc', 'running_config.cc', 'service_manager.cc', 'trace_file.cc'),
   dependencies: cli_deps, include_directories: [lib_inc, top_inc])
 cli_dep = declare_dependency(link_with: cli_lib, dependencies: cli_deps, include_directories: top_inc)

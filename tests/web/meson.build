@@ -20,5 +20,6 @@ if has_coordinators
   test('identity', python, args: files('identity_test.py'), kwargs: web_settings)
 endif
 test('names', python, args: files('names_test.py'), kwargs: web_settings)
+test('exec-groups', python, args: files('exec_test.py'), kwargs: web_settings)
 test('web-metrics', python, args: files('metrics_test.py'), kwargs: web_settings)
 test('web-page', python, args: files('page_test.py'), suite: 'slow', kwargs: web_settings)
