@@ -94,6 +94,8 @@ class Import {
       if (S_ISDIR(there.value().mode)) continue;
       return Error(ErrorCode::kInvalid, "'" + part + "' is a database, and no directory for '" + name + "'");
     }
+    const Result<FileInfo> there = files_.info(path_);
+    if (there.ok() && S_ISDIR(there.value().mode)) return Error(ErrorCode::kInvalid, "'" + name + "' is a directory");
     return {};
   }
 

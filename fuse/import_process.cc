@@ -27,10 +27,24 @@ Result<pid_t> spawn_import(const std::string& data_dir, const ImportJob& job, in
   int error = posix_spawn_file_actions_adddup2(&actions, out_fd, STDOUT_FILENO);
   if (error == 0) error = posix_spawn_file_actions_adddup2(&actions, err_fd, STDERR_FILENO);
   pid_t pid = 0;
-  if (error == 0) error = posix_spawn(&pid, "/proc/self/exe", &actions, nullptr, const_cast<char**>(argv), environ);
+  // In a process group of its own it is not taken for a part of the application (process_group.h).
+  posix_spawnattr_t group;
+  posix_spawnattr_init(&group);
+  if (error == 0) error = posix_spawnattr_setflags(&group, POSIX_SPAWN_SETPGROUP);
+  if (error == 0) error = posix_spawn(&pid, "/proc/self/exe", &actions, &group, const_cast<char**>(argv), environ);
+  posix_spawnattr_destroy(&group);
   posix_spawn_file_actions_destroy(&actions);
   if (error != 0) return errno_error(error, "run 'litefs import'");
   return pid;
+}
+
+// Whether the message of `litefs import` finds fault with the file or the name, so that trying again is of no use.
+bool blames_request(const std::string& text) {
+  const auto has = [&](const char* part) { return text.find(part) != std::string::npos; };
+  if (!text.starts_with("the upload"))
+    return has("there is no directory") || has("and no directory for") || has("is a directory");
+  return has(" is empty") || has(" is not a SQLite database") || has(" is damaged") || has("malformed") ||
+         has("unsupported file format") || has("no such collation") || has("unknown function");
 }
 
 // The process's last message, for a client that knows nothing of the file.
@@ -45,7 +59,7 @@ Error complaint_in(int err_fd, const std::string& file) {
   }
   text = text.substr(0, text.find_last_not_of('\n') + 1).substr(begin + kSpeaker.size());
   for (size_t at; (at = text.find(file)) != std::string::npos;) text.replace(at, file.size(), "the upload");
-  return Error(ErrorCode::kIo, text);
+  return Error(blames_request(text) ? ErrorCode::kInvalid : ErrorCode::kIo, text);
 }
 
 }  // namespace

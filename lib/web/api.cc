@@ -3,6 +3,7 @@
 #include "node/node.h"
 #include "node/status_view.h"
 #include "web/answers.h"
+#include "web/browser_guard.h"
 
 namespace litefs {
 namespace {
@@ -72,7 +73,10 @@ Api::Api(Node& node, WebThreads& threads, Importer importer)
 void Api::serve(const HttpExchangePtr& exchange) {
   exchange->add_header("Litefs-Id", capital_hex16(node_.id().value));
   if (const uint64_t id = node_.cluster_id()) exchange->add_header("Litefs-Cluster-Id", "LFSC" + capital_hex16(id));
+  exchange->add_header("Date", http_date(node_.environment().clock.wall_ms()));
   std::string_view path = exchange->request().raw_path();
+  // A client that has closed its connection looks the same, and these must end with their clients.
+  if (path != "/events" && path != "/import" && !path.ends_with("/wait")) exchange->allow_half_close();
   if (path.starts_with(DatabaseApi::kPrefix)) path = DatabaseApi::kPrefix;
   const Route* const route =
       std::find_if(std::begin(kRoutes), std::end(kRoutes), [path](const Route& each) { return each.path == path; });
@@ -89,8 +93,8 @@ void Api::serve(const HttpExchangePtr& exchange) {
 }
 
 Status Api::check_may_control(HttpExchange& exchange) const {
-  // Any site can have its visitors' browsers post to their localhost. Browsers then name the site.
-  if (exchange.request().headers.find("Origin")) return Error(ErrorCode::kInvalid, "a web page may not ask for this");
+  // Any site can have its visitors' browsers send requests to their localhost.
+  TRY(check_not_from_page(exchange.request().headers, node_.options()));
   const HttpControl control = node_.options().http_control;
   if (control == HttpControl::kAll || (control == HttpControl::kLocal && is_loopback(exchange.peer()))) return {};
   return Error(ErrorCode::kInvalid, "http.control forbids this; run 'litefs' on the node's machine, without -url");
@@ -114,6 +118,7 @@ Status Api::readiness(HttpExchange& exchange) {
   if (wanted && wanted != "primary" && wanted != "replica") {
     return Error(ErrorCode::kInvalid, "role: is neither primary nor replica");
   }
+  if (is_winding_down_) return Error(ErrorCode::kBusy, "this node is stopping");
   if (!node_.is_ready()) return Error(ErrorCode::kBusy, "this node is starting; /status says what it waits for");
   const std::string role = node_role_name(node_.role());
   if (wanted && wanted != role) return Error(ErrorCode::kBusy, "this node's role is " + role);

@@ -15,6 +15,8 @@ class Api {
 
   void serve(const HttpExchangePtr& exchange);
   void end_streams() { events_.end_all(); }
+  // By any thread.
+  void wind_down() { is_winding_down_ = true; }
 
  private:
   struct Route {
@@ -44,6 +46,7 @@ class Api {
   EventFeed events_;
   Transfers transfers_;
   size_t role_requests_ = 0;  // that are under way
+  std::atomic<bool> is_winding_down_{false};
 };
 
 }  // namespace litefs

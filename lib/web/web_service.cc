@@ -32,6 +32,8 @@ WebService::WebService(Node& node, Importer importer)
                    }));
 }
 
+void WebService::wind_down() { parts_->api.wind_down(); }
+
 WebService::~WebService() {
   node_.share_port({}, nullptr);
   parts_->loop->post([&parts = *parts_] {

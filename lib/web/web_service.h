@@ -18,6 +18,9 @@ class WebService {
   // Ends all connections, and waits for an import to be rolled back.
   ~WebService();
 
+  // From here on /readyz answers 503.
+  void wind_down();
+
  private:
   struct Parts;
 

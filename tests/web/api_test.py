@@ -167,6 +167,32 @@ class Paths(Api):
             self.ask(node, "/promote", 403, "POST", headers={"Origin": "http://example.com"})
             self.assertEqual(request(node.port, "/info", host="192.0.2.1").status, 200)
 
+    def test_no_page_exports_through_a_browser_and_programs_do_by_any_host_name(self):
+        node = self.node().start()
+        node.sql("app.db", TABLE)
+        browser = {"User-Agent": "Mozilla/5.0 (X11; Linux x86_64)", "Accept-Language": "en"}
+        for status, host, headers in ((403, "other.example:1", browser),
+                                      (403, "other.example", {"Sec-Fetch-Site": "same-origin"}),
+                                      (403, "localhost", {"Sec-Fetch-Site": "cross-site"}),
+                                      (200, "other.example", {"User-Agent": "curl/7.88.1"}),
+                                      (200, "other.example", {"User-Agent": "Mozilla/5.0 PowerShell/7.4"}),
+                                      (200, "other.example", {"Accept-Language": "*", "Sec-Fetch-Mode": "cors"}),
+                                      (200, "other.example", {**browser, "Sec-Fetch-Site": "none"}),
+                                      *((200, own, browser) for own in ("10.0.0.1:1", "[::1]:1", "localhost", "NODE0"))):
+            self.ask(node, "/export?name=app.db", status, headers={"Host": host, **headers})
+        self.ask(node, "/status", headers={"Host": "other.example", **browser})
+
+    def test_a_client_that_ends_its_side_gets_its_answers(self):
+        node = self.node().start()
+        node.sql("app.db", TABLE)
+        paths = [b"/metrics", b"/status", b"/databases/app.db", b"/export?name=app.db", b"/healthz"]
+        for asked in [paths, *([path] for path in paths)]:
+            with socket.create_connection(("127.0.0.1", node.port)) as client, client.makefile("rb") as answers:
+                client.sendall(b"".join(b"GET %s HTTP/1.1\r\nHost: x\r\n\r\n" % path for path in asked))
+                client.shutdown(socket.SHUT_WR)
+                text = answers.read()
+            self.assertEqual((text.count(b"HTTP/1.1 200 OK"), text.count(b" GMT\r\n")), (len(asked), len(asked)))
+
     def test_silent_connections_keep_neither_clients_nor_replicas_out(self):
         primary, replica = self.cluster(2, start=False)
         primary.start()
@@ -300,8 +326,12 @@ class Transfers(Api):
         node = self.node().start()
         node.sql("app.db", TABLE, ROW)
         position, image = node.position("app.db"), self.image(20)
-        for body in (b"", b"hello" * 1000, image[:-4096], image[:-1]):
-            self.assertNotIn("transfer", self.ask(node, "/import?name=app.db", 500, "POST", body=body).text)
+        for body in (b"", b"hello" * 1000, image[:-4096], image[:-1], image[:100], image[:4096] + bytes(len(image) - 4096),
+                     image[:47] + b"\x09" + image[48:]):
+            self.assertNotIn("transfer", self.ask(node, "/import?name=app.db", 400, "POST", body=body).text)
+        (node.mount / "folder").mkdir()
+        for name in "none/a.db", "app.db/a.db", "folder":
+            self.assertIn("directory", self.ask(node, "/import?name=" + name, 400, "POST", body=image).text)
         self.ask(node, "/import?name=app.db", 507, "POST", headers={"Content-Length": str(1 << 60)})
         for _ in range(4):
             self.wait_tidy(node)
