@@ -25,6 +25,8 @@ namespace {
 
 // An application is started when its databases can be read, or after this long.
 constexpr std::chrono::seconds kReadableMax{30};
+// How often a stop asks the proxy whether its requests have ended.
+constexpr std::chrono::milliseconds kProxyLookEvery{5};
 // How long a predecessor that was killed may take to end.
 constexpr std::chrono::seconds kPredecessorMax{5};
 
@@ -66,6 +68,12 @@ Result<int> run_application(Node& node, RunningConfig& config, Signals& signals,
   return supervise(supervision, signals, config.log());
 }
 
+// Waits until the proxy, which has the limits of time, is ready for the next step of a stop, or a signal says not to.
+void wait_for_proxy(const Proxy* proxy, Signals& signals) {
+  while (proxy && !proxy->is_drained() && !signals.wait(std::chrono::steady_clock::now() + kProxyLookEvery).stops()) {
+  }
+}
+
 // An option that has changed must not look like a loss.
 void tell_of_hidden_files(FileSystem& files, const Options& options, const Log& log) {
   if (options.fuse_other_files == OtherFiles::kLocal) return;
@@ -86,6 +94,14 @@ MountOptions mount_options_of(const Options& options) {
   mount.debug = options.program.fuse_debug;
   if (options.fuse_allow_other && !options.fuse_mode) mount.mode = 0777;
   return mount;
+}
+
+void unmount(Mount& mount, const Log& log) {
+  const Status stopped = mount.stop();
+  if (stopped.ok()) return;
+  log.error("the mount did not end in order").error(stopped.error());
+  std::fflush(nullptr);
+  std::_Exit(1);  // a thread of it still runs
 }
 
 Result<int> run_node(RunningConfig& config, Signals& signals) {
@@ -139,19 +155,23 @@ Result<int> run_node(RunningConfig& config, Signals& signals) {
   Supervision supervision{
       .commands = options.exec, .node_failed = [&] { return mount_ended.load(); }, .descriptors = descriptors};
   supervision.gave_up = [&] { proxy.reset(); };  // no health check may pass without an application
+  supervision.wind_down = [&] {
+    web->wind_down();
+    if (proxy) proxy->wind_down();
+  };
+  supervision.is_drained = [&] { return !proxy || proxy->is_drained(); };
   const Result<int> exit_code = run_application(*node, config, signals, supervision);
 
   if (mount_ended) log.error("the mount was taken away; stopping");
-  proxy.reset();  // requests that are under way still have their databases
+  supervision.wind_down();
+  if (options.exec.empty()) wait_for_proxy(proxy.get(), signals);  // requests under way still have their databases
   web.reset();
   node->stop();
   node->set_front_end(nullptr);
-  Status stopped = mount->stop();
-  if (!stopped.ok()) {
-    log.error("the mount did not end in order").error(stopped.error());
-    std::fflush(nullptr);
-    std::_Exit(1);  // a thread of it still runs
-  }
+  if (proxy) proxy->close();  // after the handoff, so that requests which have waited go to the next primary
+  unmount(*mount, log);
+  wait_for_proxy(proxy.get(), signals);
+  proxy.reset();
   return exit_code;
 }
 

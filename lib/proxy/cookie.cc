@@ -9,6 +9,7 @@ namespace {
 
 constexpr std::string_view kTxidCookie = "__txid=";
 constexpr std::string_view kMarksCookie = "__litefs=";
+constexpr std::string_view kClusterCookie = "__litefs_cluster=";
 
 Result<uint64_t> parse_short_hex(std::string_view text) {
   return parse_hex16(std::string(16 - std::min<size_t>(text.size(), 16), '0').append(text));
@@ -40,6 +41,7 @@ uint64_t database_key(std::string_view name) { return XXH3_64bits(name.data(), n
 WriteCookie WriteCookie::of_request(const HttpHeaders& headers) {
   WriteCookie cookie;
   TxId txid;
+  uint64_t cluster_key = 0;
   for (const HttpHeader& header : headers.all) {
     if (!equal_but_for_case(header.name, "Cookie")) continue;
     for (std::string_view pair : split_list(header.value, ';')) {
@@ -47,10 +49,13 @@ WriteCookie WriteCookie::of_request(const HttpHeaders& headers) {
         if (auto parsed = parse_hex16(std::string(pair.substr(kTxidCookie.size())))) txid = {parsed.value()};
       } else if (pair.starts_with(kMarksCookie)) {
         if (auto parsed = parse_marks(pair.substr(kMarksCookie.size()))) cookie = std::move(parsed).value();
+      } else if (pair.starts_with(kClusterCookie)) {
+        if (auto parsed = parse_hex16(std::string(pair.substr(kClusterCookie.size())))) cluster_key = parsed.value();
       }
     }
   }
   cookie.first_txid = txid;
+  if (!cookie.marks.empty()) cookie.cluster_key = cluster_key;
   return cookie;
 }
 
@@ -85,6 +90,7 @@ void WriteCookie::set_in_response(HttpHeaders& headers) const {
     for (uint64_t number : {mark.epoch.value, mark.txid.value, mark.at_s}) value.append(".").append(short_hex(number));
   }
   set(kMarksCookie, value);
+  if (cluster_key != 0 && !marks.empty()) set(kClusterCookie, hex16(cluster_key));
 }
 
 }  // namespace litefs

@@ -2,6 +2,7 @@
 //
 //   __txid=TXID                            LiteFS's: 16 hexadecimal digits, of the first database in proxy.db
 //   __litefs=ALL_S{-KEY.EPOCH.TXID.AT_S}   hexadecimal numbers; the newest mark comes first
+//   __litefs_cluster=KEY                   stands for the id of the cluster that the marks are of
 //
 // Thread rule: plain values, any thread.
 #pragma once
@@ -31,7 +32,8 @@ struct WriteCookie {
   std::vector<WriteMark> marks{};
   // Up to this time the client may have written to databases that have no mark; 0: to none.
   uint64_t all_s = 0;
-  TxId first_txid{};  // 0: none
+  TxId first_txid{};         // 0: none
+  uint64_t cluster_key = 0;  // 0: not known
 
   // A cookie that is malformed counts as none.
   static WriteCookie of_request(const HttpHeaders& headers);

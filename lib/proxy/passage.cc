@@ -2,7 +2,8 @@
 // 2. route() decides where the request goes. It runs again whenever something has changed, and last when a connection
 //    is at hand. Up to here no application has seen anything.
 // 3. The request is sent. A node that is not the primary says so, which leads back to 2; a long body waits for that
-//    node's "100 Continue". After any other failure only a read goes back to 2, once.
+//    node's "100 Continue", and a body that the client holds back for the application's. After any other failure only
+//    a read goes back to 2, once.
 // 4. The response to a write is held until its cookie is made, on the node whose application has answered.
 // 5. The response is passed on. A failure from here on cuts the client's connection.
 #include "proxy/passage.h"
@@ -14,6 +15,14 @@ namespace {
 
 // Marks a node's own 421, which an application's cannot imitate.
 constexpr const char* kNotPrimaryHeader = "Litefs-Not-Primary";
+// Between nodes: the Expect is the client's, and not only the sending node's.
+constexpr const char* kClientExpectsHeader = "Litefs-Client-Expects";
+
+bool client_asks_first(const RequestHead& request, Passage::From from) {
+  if (request.body_bytes == 0u || request.is_http_1_0) return false;
+  if (from == Passage::From::kNode) return request.headers.find(kClientExpectsHeader);
+  return equal_but_for_case(request.headers.get("Expect"), "100-continue");
+}
 
 // With an empty address where none is known.
 Destination primary_of(Node& node) {
@@ -23,6 +32,10 @@ Destination primary_of(Node& node) {
 
 }  // namespace
 
+ResponseHead not_primary_response() {
+  return {.status = 421, .headers = {{{kNotPrimaryHeader, "1"}, {"Content-Length", "0"}}}};
+}
+
 Passage::Passage(ProxyParts& parts, HttpExchangePtr exchange, Kind kind, From from)
     : parts_(parts),
       exchange_(std::move(exchange)),
@@ -30,9 +43,8 @@ Passage::Passage(ProxyParts& parts, HttpExchangePtr exchange, Kind kind, From fr
       kind_(kind),
       from_(from),
       cookie_(WriteCookie::of_request(request_.headers)),
-      keeps_body_(request_.body_bytes.value_or(UINT64_MAX) <= kKeptBodyBytesMax) {
-  parts_.passage_count++;
-}
+      client_asks_first_(client_asks_first(request_, from)),
+      keeps_body_(!client_asks_first_ && request_.body_bytes.value_or(UINT64_MAX) <= kKeptBodyBytesMax) {}
 
 void Passage::start() {
   // This callback owns the passage.
@@ -41,6 +53,7 @@ void Passage::start() {
     if (upstream && self->is_tunnel_) upstream->stream().finish();  // with the client's last words
   });
   rewrite_for_next_hop(request_);
+  request_.headers.remove(kClientExpectsHeader);
   if (from_ == From::kClient) add_forwarded_headers(request_.headers, exchange_->peer());
   if (!keeps_body_ || request_.body_bytes == 0u) return route();
   exchange_->read_body([this](ByteView part) { ByteWriter(kept_body_).bytes(part); },
@@ -49,10 +62,10 @@ void Passage::start() {
 
 void Passage::route() {
   if (kind_ == Kind::kPassthrough) return use(parts_.application);
-  const ReadPlace place =
-      kind_ == Kind::kRead ? parts_.positions.place_of_read(cookie_) : ReadPlace{ReadPlace::Kind::kPrimary};
-  if (place.kind == ReadPlace::Kind::kHere && !parts_.is_stopping) return use(parts_.application);
-  if (place.kind != ReadPlace::Kind::kHereLater || parts_.is_stopping) return route_to_primary();
+  if (kind_ == Kind::kWrite || parts_.stage != ProxyStage::kServing) return route_to_primary();
+  const ReadPlace place = parts_.positions.place_of_read(cookie_);
+  if (place.kind == ReadPlace::Kind::kHere) return use(parts_.application);
+  if (place.kind == ReadPlace::Kind::kPrimary || has_waited_for_position()) return route_to_primary();
   release_upstream();
   const bool was_watched = watched_database_ == place.database;
   if (!was_watched) trace("waits for " + place.database);
@@ -60,11 +73,25 @@ void Passage::route() {
   if (!was_watched && !exchange_->is_over()) route();  // the database may have moved just before the wait began
 }
 
+// Whether a replica leaves the read to its primary. The position may be of another history, and never come: a replica
+// that has had everything since the read began need not wait to the end.
+bool Passage::has_waited_for_position() {
+  const auto since = waiting_since_ms_.find(Awaited::kPosition);
+  if (since == waiting_since_ms_.end() || !parts_.node.reaches_primary()) return false;
+  const int64_t waited_ms = parts_.loop.now_ms() - since->second, max_ms = parts_.options.position_wait_ms;
+  return waited_ms >= max_ms || (waited_ms >= max_ms / 10 && parts_.node.lag_ms().value_or(INT64_MAX) < waited_ms);
+}
+
 void Passage::route_to_primary() {
-  if (!parts_.is_stopping && parts_.positions.is_on_primary()) return use(parts_.application);
+  if (parts_.stage != ProxyStage::kClosed && parts_.positions.is_on_primary()) {
+    if (parts_.stage == ProxyStage::kServing) return use(parts_.application);
+    // Also another node's request waits here: sent back, it would use up its time for finding a primary.
+    release_upstream();
+    return wait_for(Awaited::kHandoff);
+  }
   if (from_ == From::kNode) {
     trace("is sent back");
-    return exchange_->respond({.status = 421, .headers = {{{kNotPrimaryHeader, "1"}}}}, "");
+    return exchange_->respond(not_primary_response(), "");
   }
   if (!parts_.options.fly_replay) {
     if (const Destination primary = primary_of(parts_.node); !primary.address.empty()) return use(primary);
@@ -95,7 +122,16 @@ void Passage::wait_for(Awaited awaited, const std::string& database) {
   if (awaited == Awaited::kPosition && waited_ms >= options.position_wait_ms) {
     return fail(504, "Proxy timeout", database + " has not reached the position in the client's cookie");
   }
-  if (awaited == Awaited::kPrimary && (waited_ms >= options.primary_wait_ms || parts_.is_stopping)) {
+  if (awaited == Awaited::kHandoff && waited_ms >= options.target_wait_ms) {
+    return fail(503, "Proxy error: no primary available", "this primary stops, and its application has not ended yet");
+  }
+  if (awaited == Awaited::kApplication && parts_.stage != ProxyStage::kServing && kind_ == Kind::kPassthrough) {
+    return fail(503, "Proxy error: this node is stopping", last_failure_);
+  }
+  // A node that has stopped hears of no other primary than the one that it knows.
+  const bool none_will_come = parts_.stage == ProxyStage::kClosed &&
+                              (parts_.node.role() == NodeRole::kPrimary || parts_.node.primary_url().empty());
+  if (awaited == Awaited::kPrimary && (waited_ms >= options.primary_wait_ms || none_will_come)) {
     return fail(503, "Proxy error: no primary available", last_failure_.empty() ? "none is known" : last_failure_);
   }
   if (awaited == Awaited::kApplication && waited_ms >= options.target_wait_ms) {
@@ -104,7 +140,7 @@ void Passage::wait_for(Awaited awaited, const std::string& database) {
   look_again_and_again();
   if (std::exchange(watched_database_, database) == database) return;
   if (awaited != Awaited::kPosition)
-    trace(awaited == Awaited::kPrimary ? "waits for a primary" : "waits for the application");
+    trace(awaited == Awaited::kApplication ? "waits for the application" : "waits for a primary");
   wait_ = parts_.waits.wait(database, [this] { shared_from_this()->route(); });
 }
 
@@ -119,6 +155,7 @@ void Passage::look_again_and_again() {
 
 // A primary that hangs closes no connection. One that has handed off gets some time to answer what it has begun.
 void Passage::watch_primary() {
+  if (parts_.stage == ProxyStage::kClosed) return;  // the node follows nobody any more
   if (primary_of(parts_.node) == upstream_->destination() && !parts_.node.primary_hostname().empty()) {
     primary_seen_ms_ = parts_.loop.now_ms();
   } else if (parts_.loop.now_ms() - primary_seen_ms_ > parts_.options.primary_wait_ms) {
@@ -132,19 +169,34 @@ void Passage::send() {
   phase_ = Phase::kSent;
   wait_.reset();
   watched_database_.reset();
-  primary_seen_ms_ = parts_.loop.now_ms();
+  sent_ms_ = primary_seen_ms_ = parts_.loop.now_ms();
+  count_in_application(!is_node);
   is_node ? look_again_and_again() : timer_.reset();
   if (kind_ == Kind::kWrite) move_count_ = parts_.positions.move_count();
-  const bool asks_first = is_node && !keeps_body_;
-  if (asks_first) request_.headers.add("Expect", "100-continue");
+  if (client_asks_first_ || (is_node && !keeps_body_)) return send_head_and_ask();
   // See response_ended(). Not with a long body: the close would come in its midst, and destroy an early answer.
   const bool is_last = !is_node && !kept_body_.empty() && !request_.wants_upgrade;
   if (is_last) request_.headers.set("Connection", "close");
   upstream_->send_head(request_);
-  if (asks_first) return request_.headers.remove("Expect");
   if (!keeps_body_) return stream_body(!request_.body_bytes);
   upstream_->stream().write(ByteView(kept_body_));
   is_sent_whole_ = true;
+}
+
+// The body follows in interim_response().
+void Passage::send_head_and_ask() {
+  const bool is_node = upstream_->destination().is_node;
+  RequestHead head = request_;
+  head.headers.add("Expect", "100-continue");
+  if (is_node && client_asks_first_) head.headers.add(kClientExpectsHeader, "1");
+  upstream_->send_head(head);
+  if (is_node) return;
+  timer_ = parts_.loop.timer([this] { shared_from_this()->interim_response({.status = 100}); });
+  timer_->start(kContinueWaitMs);
+}
+
+void Passage::count_in_application(bool counts) {
+  if (std::exchange(is_in_application_, counts) != counts) counts ? ++parts_.in_application : --parts_.in_application;
 }
 
 void Passage::stream_body(bool is_chunked) {
@@ -173,6 +225,8 @@ void Passage::upstream_failed(const Error& error) {
   const std::shared_ptr<Upstream> upstream = release_upstream();
   const bool is_node = upstream->destination().is_node;
   last_failure_ = upstream->destination().address + ": " + error.message();
+  count_in_application(false);
+  if (!is_node && phase_ == Phase::kSent) timer_.reset();
   if (phase_ == Phase::kUnsent) return wait_for(is_node ? Awaited::kPrimary : Awaited::kApplication);
   const bool is_harmless = kind_ != Kind::kWrite && (request_.method == "GET" || request_.method == "HEAD");
   if (phase_ == Phase::kSent && is_harmless && !is_streaming_ && (is_node || upstream->may_have_been_stale()) &&
@@ -199,6 +253,9 @@ void Passage::response_began(ResponseHead head, BodyLength body_bytes) {
   const bool is_node = upstream_->destination().is_node;
   if (is_node && head.headers.find(kNotPrimaryHeader) && !is_streaming_) {
     phase_ = Phase::kUnsent;
+    // A primary that stops keeps a request until it has handed off. That time does not count.
+    const auto since = waiting_since_ms_.find(Awaited::kPrimary);
+    if (since != waiting_since_ms_.end()) since->second += parts_.loop.now_ms() - sent_ms_;
     return upstream_failed(Error(ErrorCode::kReadOnly, "that node is not the primary"));
   }
   phase_ = Phase::kAnswered;
@@ -207,7 +264,11 @@ void Passage::response_began(ResponseHead head, BodyLength body_bytes) {
   if (is_tunnel_ && !request_.wants_upgrade)
     return upstream_failed(Error(ErrorCode::kCorrupt, "101 was not asked for"));
   head.headers.remove(kNotPrimaryHeader);
-  remove_hop_headers(head.headers, is_tunnel_);
+  remove_hop_headers(head.headers, is_tunnel_ || head.status == 426);
+  if (is_tunnel_ || head.headers.get("Content-Type").starts_with("text/event-stream")) {
+    exchange_->set_endless();
+    count_in_application(false);
+  }
   if (is_node || kind_ != Kind::kWrite) return begin_response(std::move(head), body_bytes);
   held_ = Held{std::move(head), body_bytes};
   upstream_->stream().pause_reading();
@@ -244,7 +305,8 @@ void Passage::response_ended() {
   // request, whose answer would go to the next client.
   const bool may_be_out_of_step = request_.method == "HEAD" || request_.wants_upgrade ||
                                   (request_.body_bytes != 0u && !upstream->destination().is_node);
-  if (is_sent_whole_ && !may_be_out_of_step) parts_.pool.give_back(std::move(upstream));
+  const bool is_wanted = parts_.stage == ProxyStage::kServing || upstream->destination().is_node;
+  if (is_sent_whole_ && !may_be_out_of_step && is_wanted) parts_.pool.give_back(std::move(upstream));
   if (!held_) return exchange_->end();
   held_->has_ended = true;
 }
@@ -255,6 +317,7 @@ void Passage::fail(int status, const std::string& line, const std::string& detai
       .kv("status", status)
       .kv("path", request_.raw_path())
       .kv("why", detail);
+  exchange_->add_header("Date", http_date(parts_.node.environment().clock.wall_ms()));
   exchange_->has_begun() ? exchange_->abort() : exchange_->respond_line(status, line);
 }
 

@@ -9,6 +9,12 @@
 
 namespace litefs {
 
+// In the order of a stop (proxy.h).
+enum class ProxyStage { kServing, kWindingDown, kClosed };
+
+// Tells another node's proxy that no application has seen its request.
+ResponseHead not_primary_response();
+
 // What all requests share.
 struct ProxyParts {
   ProxyParts(Node& its_node, EventLoop& its_loop) : node(its_node), loop(its_loop) {}
@@ -22,22 +28,23 @@ struct ProxyParts {
   ProxyPositions positions{node, loop};
   DatabaseWaits waits{node.watchers(), loop};
   UpstreamPool pool{loop};
-  size_t passage_count = 0;
-  bool is_stopping = false;
+  size_t in_application = 0;  // requests that it has got, and whose responses will end
+  ProxyStage stage = ProxyStage::kServing;
 };
 
+// It has over 30 functions: six are the calls of its upstream, and the others are the steps of one request.
 class Passage final : public UpstreamUser, public std::enable_shared_from_this<Passage> {
  public:
   enum class Kind { kPassthrough, kRead, kWrite };
   enum class From { kClient, kNode };
 
   Passage(ProxyParts& parts, HttpExchangePtr exchange, Kind kind, From from);
-  ~Passage() override { parts_.passage_count--; }
+  ~Passage() override { count_in_application(false); }
   void start();
 
  private:
   enum class Phase { kUnsent, kSent, kAnswered };
-  enum class Awaited { kPosition, kPrimary, kApplication };
+  enum class Awaited { kPosition, kPrimary, kApplication, kHandoff };
   // What has come of a response while its cookie is being made: at most one read from the socket.
   struct Held {
     ResponseHead head;
@@ -52,14 +59,19 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   static constexpr size_t kQueuedBytesMax = 64u << 10;
   // Nothing tells of a port that begins to listen.
   static constexpr int64_t kLookEveryMs = 50;
+  // Not every application answers "Expect: 100-continue".
+  static constexpr int64_t kContinueWaitMs = 500;
 
   void route();
+  bool has_waited_for_position();
   void route_to_primary();
   void use(const Destination& destination);
   void wait_for(Awaited awaited, const std::string& database = "");
   void look_again_and_again();
   void watch_primary();
   void send();
+  void send_head_and_ask();
+  void count_in_application(bool counts);
   void stream_body(bool is_chunked);
   std::shared_ptr<Upstream> release_upstream();
   void release_held(const WriteCookie& cookie);
@@ -81,6 +93,7 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   const Kind kind_;
   const From from_;
   const WriteCookie cookie_;
+  const bool client_asks_first_;  // by "Expect: 100-continue"
   const bool keeps_body_;
   Bytes kept_body_;
   Phase phase_ = Phase::kUnsent;
@@ -90,6 +103,7 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   std::optional<std::string> watched_database_;
   std::map<Awaited, int64_t> waiting_since_ms_;
   std::string last_failure_;
+  int64_t sent_ms_ = 0;
   int64_t primary_seen_ms_ = 0;
   uint64_t move_count_ = 0;
   std::optional<Held> held_;
@@ -97,6 +111,7 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   bool is_sent_whole_ = false;
   bool is_tunnel_ = false;
   bool is_repeated_ = false;
+  bool is_in_application_ = false;
 };
 
 }  // namespace litefs

@@ -50,12 +50,18 @@ std::string ProxyPositions::name_of(uint64_t key) {
 }
 
 ReadPlace ProxyPositions::place_of_read(const WriteCookie& cookie) {
+  if (is_foreign(cookie)) return {ReadPlace::Kind::kPrimary};
   if (cookie.marks.empty() && cookie.first_txid.value != 0 && !names_.empty()) {
     return place_for(names_.front(), std::nullopt, cookie.first_txid);
   }
   for (const WriteMark& mark : cookie.marks) {
     ReadPlace place = place_for(name_of(mark.key), mark.epoch, mark.txid);
-    if (place.kind != ReadPlace::Kind::kHere) return place;
+    if (place.kind == ReadPlace::Kind::kHere) continue;
+    // A later epoch tells of a newer primary only in a mark that this cluster has made lately. Others may be of a
+    // cluster that was wiped, or restored from a backup.
+    const bool is_other_history =
+        mark.epoch > node_.highest_epoch() && (cookie.cluster_key == 0 || mark.at_s < started_s_);
+    return is_other_history ? ReadPlace{ReadPlace::Kind::kPrimary} : place;
   }
   if (cookie.all_s == 0) return {};
   const std::optional<int64_t> lag_ms = node_.lag_ms();
@@ -87,7 +93,8 @@ void ProxyPositions::cookie_after(uint64_t move_count, WriteCookie earlier,
         const uint64_t now_s = static_cast<uint64_t>(node_.environment().clock.wall_ms() / 1000);
         WriteCookie cookie = cookie_since(move_count, now_s);
         if (!is_drained) cookie.all_s = now_s;
-        cookie.add_earlier(earlier, now_s);
+        cookie.cluster_key = cluster_key();
+        if (!is_foreign(earlier)) cookie.add_earlier(earlier, now_s);
         done(cookie);
       });
   begin_drain();

@@ -45,6 +45,8 @@ class ProxyPositions final : private NodeWatcher {
   void position_moved(const std::string& name, std::span<const TransactionInfo>) override;
   Known& know(const std::string& name) REQUIRES(mutex_);
   std::string name_of(uint64_t key);
+  uint64_t cluster_key() { return database_key(hex16(node_.cluster_id())); }
+  bool is_foreign(const WriteCookie& cookie) { return cookie.cluster_key != 0 && cookie.cluster_key != cluster_key(); }
   ReadPlace place_for(const std::string& name, std::optional<Epoch> epoch, TxId txid);
   void begin_drain();
   // For the worker. Whether all that is committed has its position now.
@@ -53,6 +55,7 @@ class ProxyPositions final : private NodeWatcher {
 
   Node& node_;
   EventLoop& loop_;
+  const uint64_t started_s_ = static_cast<uint64_t>(node_.environment().clock.wall_ms() / 1000);
   std::vector<std::string> names_;  // proxy.db is these two
   std::set<std::string> told_missing_;
   DatabaseFilter globs_;

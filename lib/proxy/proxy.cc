@@ -15,16 +15,23 @@ class LoopProxy final : public Proxy {
 
   Status listen();
   void serve() override;
+  void wind_down() override { enter(ProxyStage::kWindingDown); }
+  void close() override { enter(ProxyStage::kClosed); }
+  bool is_drained() const override { return drained_stage_ == asked_stage_; }
 
  private:
-  static constexpr int64_t kStopWaitMs = 2000;
-  static constexpr int64_t kStopLookMs = 20;
+  // Short, as on a primary all writes wait meanwhile. An application that ends in order finishes the rest itself.
+  static constexpr int64_t kApplicationDrainMs = 3000;
+  static constexpr int64_t kClientDrainMs = 60'000;
+  static constexpr int64_t kEndWaitMs = 500;
+  static constexpr int64_t kStopLookMs = 10;
   // Longer than another node keeps a connection idle.
   static constexpr int64_t kNodeIdleMs = 120'000;
 
   void handle(const HttpExchangePtr& exchange, Passage::From from);
   void answer_health(HttpExchange& exchange);
-  void begin_stop();
+  void enter(ProxyStage stage);
+  void watch_drain();
 
   Node& node_;
   const ProxyOptions& options_ = node_.options().proxy;
@@ -36,6 +43,10 @@ class LoopProxy final : public Proxy {
   std::optional<HttpServer> for_nodes_;  // a flood of clients must not close the connections of replicas
   std::unique_ptr<Listener> listener_;
   std::unique_ptr<Timer> stop_timer_;
+  int64_t drain_until_ms_ = 0;
+  bool is_ending_ = false;
+  ProxyStage asked_stage_ = ProxyStage::kServing;  // the owner's thread's
+  std::atomic<ProxyStage> drained_stage_{ProxyStage::kServing};
   std::thread thread_;
 };
 
@@ -66,7 +77,7 @@ void LoopProxy::serve() {
       .kv("target", options_.target.text())
       .kv("max_connections", connections_max_);
   const auto accept_node = [this](std::unique_ptr<Stream> stream, ByteView received) {
-    if (parts_->is_stopping) return;
+    if (parts_->stage == ProxyStage::kClosed) return;
     stream->write(ByteView(kProxyGreeting));
     for_nodes_->accept(std::move(stream), received);
   };
@@ -79,23 +90,44 @@ void LoopProxy::serve() {
 
 LoopProxy::~LoopProxy() {
   if (!thread_.joinable()) return;
-  node_.share_port(kProxyPreface, nullptr);
-  loop_->post([this] { begin_stop(); });
+  close();
+  loop_->post([this] {
+    is_ending_ = true;
+    drain_until_ms_ = std::min(drain_until_ms_, loop_->now_ms() + kEndWaitMs);
+  });
   thread_.join();
 }
 
-void LoopProxy::begin_stop() {
-  listener_.reset();
-  parts_->is_stopping = true;
-  stop_timer_ = loop_->timer([this, until_ms = loop_->now_ms() + kStopWaitMs] {
-    if (parts_->passage_count > 0 && loop_->now_ms() < until_ms) return;
-    stop_timer_->stop();
-    // Else the loop would go on for as long as their clients end one after the other.
-    for_clients_.reset();
-    for_nodes_.reset();
-    loop_->stop();
+void LoopProxy::enter(ProxyStage stage) {
+  if (!thread_.joinable() || stage <= asked_stage_) return;
+  asked_stage_ = stage;
+  if (stage == ProxyStage::kClosed) node_.share_port(kProxyPreface, nullptr);
+  loop_->post([this, stage] {
+    parts_->stage = stage;
+    parts_->pool.drop(parts_->application);  // an application may wait for its idle connections before it ends
+    for_clients_->drain();
+    if (stage == ProxyStage::kClosed) listener_.reset();
+    drain_until_ms_ = loop_->now_ms() + (stage == ProxyStage::kClosed ? kClientDrainMs : kApplicationDrainMs);
+    if (!stop_timer_) stop_timer_ = loop_->timer([this] { watch_drain(); });
+    stop_timer_->start(0, kStopLookMs);
   });
-  stop_timer_->start(0, kStopLookMs);
+}
+
+void LoopProxy::watch_drain() {
+  const ProxyStage stage = parts_->stage;
+  if (stage == ProxyStage::kClosed) for_nodes_->dismiss_idle(not_primary_response());
+  const bool is_busy =
+      stage == ProxyStage::kClosed ? for_clients_->is_busy() || for_nodes_->is_busy() : parts_->in_application > 0;
+  if (is_busy && loop_->now_ms() < drain_until_ms_) return;
+  if (drained_stage_.exchange(stage) != stage && is_busy) {
+    log_.warning("the stop does not wait any longer for the proxy's requests");
+  }
+  if (!is_ending_) return;
+  stop_timer_->stop();
+  // Else the loop would go on for as long as their clients end one after the other.
+  for_clients_.reset();
+  for_nodes_.reset();
+  loop_->stop();
 }
 
 void LoopProxy::handle(const HttpExchangePtr& exchange, Passage::From from) {
@@ -114,6 +146,8 @@ void LoopProxy::handle(const HttpExchangePtr& exchange, Passage::From from) {
 }
 
 void LoopProxy::answer_health(HttpExchange& exchange) {
+  exchange.add_header("Date", http_date(node_.environment().clock.wall_ms()));
+  if (parts_->stage != ProxyStage::kServing) return exchange.respond_line(503, "Stopping");
   if (parts_->positions.has_stopped_database()) return exchange.respond_line(503, "Database stopped");
   const bool lags = options_.lag_max_ms > 0 && node_.lag_ms().value_or(INT64_MAX) > options_.lag_max_ms;
   lags ? exchange.respond_line(503, "Replication lag exceeded") : exchange.respond_line(200, "OK");

@@ -15,11 +15,20 @@ class Proxy {
  public:
   // Takes proxy.addr, where clients wait until serve(). Null where the node's options ask for no proxy.
   static Result<std::unique_ptr<Proxy>> create(Node& node);
-  // Gives the requests that are under way two seconds to end.
+  // Closes, and gives the requests that are under way a moment to end.
   virtual ~Proxy() = default;
 
   // After Node::open_databases().
   virtual void serve() = 0;
+
+  // The steps of a stop (lib/proxy/README.md section 4). Each may be called again.
+  // The health check fails, and the application gets no further request: they go to the primary, or wait for the next.
+  virtual void wind_down() = 0;
+  // Takes no further connection. After Node::stop().
+  virtual void close() = 0;
+  // After wind_down(): whether the application has answered its requests. After close(): whether all clients have their
+  // responses. True also when the time for that is over.
+  virtual bool is_drained() const = 0;
 };
 
 }  // namespace litefs

@@ -102,6 +102,10 @@ void UpstreamPool::give_back(std::shared_ptr<Upstream> upstream) {
   idle_.push_back({std::move(upstream), loop_.now_ms() + idle_ms});
 }
 
+void UpstreamPool::drop(const Destination& destination) {
+  std::erase_if(idle_, [&](const Idle& idle) { return idle.upstream->destination() == destination; });
+}
+
 void UpstreamPool::drop_old() {
   std::erase_if(idle_, [&](const Idle& idle) { return !is_usable(idle); });
   if (idle_.empty()) timer_->stop();

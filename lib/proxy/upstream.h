@@ -84,6 +84,8 @@ class UpstreamPool {
   std::shared_ptr<Upstream> take(const Destination& destination);
   // For one whose request was sent whole, and whose response has ended.
   void give_back(std::shared_ptr<Upstream> upstream);
+  // Closes the idle connections to there.
+  void drop(const Destination& destination);
 
  private:
   static constexpr size_t kIdleMax = 256;

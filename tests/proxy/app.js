@@ -63,6 +63,10 @@ const server = http.createServer({maxHeaderSize: 1 << 17}, (request, response) =
   response.setHeader('X-Node', name);
   (routes[path] || describe)(request, response, new URLSearchParams(query));
 });
+server.on('checkContinue', (request, response) => {
+  if (request.url != '/refuse' && request.url != '/mute') response.writeContinue();
+  server.emit('request', request, response);
+});
 server.keepAliveTimeout = server.headersTimeout = server.requestTimeout = 0;
 
 // A WebSocket that says the node's name, and then repeats each short message.

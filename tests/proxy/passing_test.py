@@ -37,6 +37,27 @@ class Passing(ProxyCase):
             answer = read_to_end(self.connect(node, b"POST /refuse HTTP/1.1\r\nContent-Length: 9999999\r\n\r\nabc"))
             self.assertRegex(answer, b"(?s)^HTTP/1.1 413 .*Connection: close.*too large")
 
+    def test_the_application_decides_whether_a_client_that_asks_first_sends_its_body(self):
+        for node in self.proxied(2):
+            head = b"POST %s HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n"
+            # An application that is slow to refuse is taken for one that knows no Expect.
+            until(lambda: self.connect(node, head % b"/refuse").recv(12, socket.MSG_WAITALL) == b"HTTP/1.1 413")
+            client = self.connect(node, head % b"/mute")
+            self.assertEqual(client.recv(25, socket.MSG_WAITALL), b"HTTP/1.1 100 Continue\r\n\r\n")
+            client.sendall(bytes(5))
+            got = json.load(response_of(client))
+            self.assertEqual((got["bytes"], [name for name in got["headers"] if "litefs" in name]), (5, []))
+
+    def test_rare_forms_of_http_pass(self):
+        _, replica = self.proxied(2)
+        got = json.load(response_of(self.connect(replica, "PUT http://u:p@b/?q=café HTTP/1.1\r\n\r\n".encode())))
+        self.assertEqual((got["url"], got["headers"]["host"]), ("/?q=caf%C3%A9", "b"))
+        for lengths in "Content-Length: 2\t", "Content-Length: 2\r\ncontent-length:2":
+            self.assertEqual(ask(replica, url("/raw", text=f"HTTP/1.1 200 OK\r\n{lengths}\r\n\r\nabc")).text, "ab")
+        text = "HTTP/1.1 426 No\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nContent-Length: 0\r\n\r\n"
+        response = ask(replica, url("/raw", text=text), "POST")
+        self.assertEqual((response.headers["Upgrade"], response.headers["Connection"]), ("websocket", "Upgrade"))
+
     def test_requests_that_are_sent_ahead_are_answered_in_order(self):
         _, replica = self.proxied(2)
         four = (b"GET /%d HTTP/1.1\r\n\r\nHEAD / HTTP/1.1\r\n\r\nPOST /%d HTTP/1.1\r\nContent-Length: 500\r\n\r\n" +

@@ -11,7 +11,7 @@ def ahead(browser, epochs=0, txids=1):
     all_s, first, *others = browser.cookies["__litefs"].split("-")
     key, epoch, txid, at_s = first.split(".")
     mark = f"{key}.{int(epoch, 16) + epochs:x}.{int(txid, 16) + txids:x}.{at_s}"
-    return Browser({"__litefs": "-".join([all_s, mark, *others])})
+    return Browser({**browser.cookies, "__litefs": "-".join([all_s, mark, *others])})
 
 
 class Routing(ProxyCase):
@@ -79,17 +79,33 @@ class Routing(ProxyCase):
         browser.sql(replica, "CREATE TABLE t(x)")
         replica.reach(primary, "app.db")
         lost = ahead(browser, txids=9)
-        late = lost.ask(replica, "/")
-        self.assertEqual((late.status, late.text), (504, "Proxy timeout\n"))
+        for reader in lost, Browser({"__txid": f"{1000:016x}"}):
+            until(lambda: reader.ask(replica, "/").node == primary.name)
         self.assertEqual(lost.ask(primary, "/").status, 200)
         self.assertEqual(ahead(browser, epochs=1).ask(primary, "/").status, 504)
         self.assertEqual(Browser({"__txid": "x", "__litefs": "1-2"}).ask(replica, "/").node, replica.name)
         self.assertEqual(Browser({"__litefs": "0-abc.1.1.1"}).ask(replica, "/").node, primary.name)
         primary.stop()
+        until(lambda: lost.ask(replica, "/").text == "Proxy timeout\n")
         primary.start()  # in a new epoch, as after a failover that has lost commits
         until(lambda: lost.ask(replica, "/").node == primary.name)
         (primary.mount / "app.db").unlink()
         until(lambda: lost.ask(replica, "/").node == replica.name)
+
+    def test_a_cookie_of_another_cluster_is_read_on_the_primary_at_once(self):
+        other, = self.proxied(1)
+        nodes = self.proxied(2)
+        nodes[0].sql("app.db", "CREATE TABLE t(x)")
+        nodes[1].reach(nodes[0], "app.db")
+        other.stop()
+        other.start()  # for a higher epoch
+        browser = Browser()
+        browser.sql(other, "CREATE TABLE t(x); INSERT INTO t VALUES(1)")
+        for reader in browser, Browser({"__litefs": browser.cookies["__litefs"]}):
+            for node in nodes:
+                self.assertEqual(reader.sql(node, "SELECT count(*) FROM t"), (nodes[0].name, "0"))
+        browser.sql(nodes[1], "INSERT INTO t VALUES(2)")
+        self.assertEqual(browser.sql(nodes[1], "SELECT x FROM t"), (nodes[1].name, "2"))
 
     def test_more_databases_than_a_cookie_holds_are_read_on_the_primary_for_a_while(self):
         primary, replica = self.proxied(2, {"db": "*"})
