@@ -3,6 +3,8 @@
 #include <set>
 #include <tuple>
 
+#include "node/identity.h"
+
 namespace litefs {
 namespace {
 
@@ -61,7 +63,11 @@ Survey::Survey(const Roster& roster, const std::vector<SurveyAnswer>& answers) :
 Status Survey::check_enough(bool needs_majority) const {
   const auto is_heard = [this](NodeId node) { return std::count(heard_.begin(), heard_.end(), node) != 0; };
   if (roster_.nodes.empty()) {  // there has been no elected primary
-    if (roster_.primary == NodeId() || is_heard(roster_.primary)) return {};
+    // Its data directory may have moved to a new machine with the change of the lease.
+    const auto has_its_data = [this](NodeId node) { return is_derived_from(node, roster_.primary); };
+    if (roster_.primary == NodeId() || is_heard(roster_.primary) ||
+        std::any_of(heard_.begin(), heard_.end(), has_its_data))
+      return {};
     return Error(ErrorCode::kUnavailable,
                  "the last primary of the static lease (node " + hex16(roster_.primary.value) +
                      ") does not answer, and may have the newest transactions alone. Start it with the new lease, or "

@@ -46,6 +46,14 @@ class StaticToRaft(Case):
         nodes[0].start(wait=False)
         self.check_rows(nodes, [1, 2, 3])
 
+    def test_the_last_primary_may_come_from_a_copy_of_its_data(self):
+        nodes = self.changed_cluster()
+        original = nodes[0].data.rename(nodes[0].directory / "original")
+        shutil.copytree(original, nodes[0].data)
+        for node in nodes:
+            node.start(wait=False)
+        self.check_rows(nodes, [1, 2, 3])
+
     def test_force_goes_on_without_it(self):
         nodes = self.changed_cluster()
         self.start_without_the_last_primary(nodes, "the last primary of the static lease")
