@@ -120,6 +120,10 @@ Status Api::readiness(HttpExchange& exchange) {
   }
   if (is_winding_down_) return Error(ErrorCode::kBusy, "this node is stopping");
   if (!node_.is_ready()) return Error(ErrorCode::kBusy, "this node is starting; /status says what it waits for");
+  for (const std::shared_ptr<Database>& database : node_.store().open_ones()) {
+    if (database->state() != DatabaseState::kFenced) continue;
+    return Error(ErrorCode::kBusy, "'" + database->name() + "' is fenced: " + database->info().detail);
+  }
   const std::string role = node_role_name(node_.role());
   if (wanted && wanted != role) return Error(ErrorCode::kBusy, "this node's role is " + role);
   if (wanted == "primary" && !node_.takes_writes()) return node_.read_only();

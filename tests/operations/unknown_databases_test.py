@@ -62,6 +62,7 @@ class UnknownDatabases(Case):
         # Only the keeper has app.db, so it becomes the primary although it is fenced there.
         until(lambda: keeper.status().get("role") == "primary" and len(keeper.status()["peers"]) == 2)
         write([keeper], "other.db", "INSERT OR IGNORE INTO t VALUES(1)")
+        until(lambda: "'app.db' is fenced" in keeper.request("/readyz").text)
         for node in (wiped, behind):
             node.reach(keeper, "other.db")
             until(lambda: state_of(node, "app.db").get("detail") == "the primary has it, but cannot read it now")
