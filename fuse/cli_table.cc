@@ -13,6 +13,7 @@
 #include "fuse/cli_run.h"
 #include "fuse/cli_status.h"
 #include "fuse/cli_transfer.h"
+#include "fuse/cli_verify.h"
 #include "fuse/config_command.h"
 #include "fuse/doctor.h"
 
@@ -255,6 +256,17 @@ standard output.)",
           .run = export_command};
 }
 
+CliCommand verify_entry() {
+  return {.name = "verify",
+          .summary = "check the pages of databases against their checksums",
+          .forms = {"[NAME]"},
+          .about = R"(Has the running node read each page of the database NAME, or of all databases, and compare it with
+its checksum. Applications go on meanwhile. Ends with 1 if a database is damaged, or could not be verified. A replica
+then repairs itself from the primary.)",
+          .terms = {kConfigFlag, kDataFlag, kJsonFlag},
+          .run = verify_command};
+}
+
 CliCommand delete_entry() {
   return {.name = "delete",
           .summary = "delete a database, here and on the replicas",
@@ -403,10 +415,10 @@ std::string CliCommand::suggest_verb(const std::string& word) const {
 }
 
 std::vector<CliCommand> cli_commands() {
-  return {mount_entry(),      status_entry(),  run_entry(),     list_entry(),    position_entry(), wait_entry(),
-          events_entry(),     log_entry(),     doctor_entry(),  lost_entry(),    import_entry(),   export_entry(),
-          delete_entry(),     migrate_entry(), promote_entry(), handoff_entry(), cluster_entry(),  config_entry(),
-          completion_entry(), version_entry(), help_entry()};
+  return {mount_entry(),  status_entry(),     run_entry(),     list_entry(),    position_entry(), wait_entry(),
+          events_entry(), log_entry(),        doctor_entry(),  verify_entry(),  lost_entry(),     import_entry(),
+          export_entry(), delete_entry(),     migrate_entry(), promote_entry(), handoff_entry(),  cluster_entry(),
+          config_entry(), completion_entry(), version_entry(), help_entry()};
 }
 
 Result<CliCommand> find_cli_command(const std::string& name) {

@@ -60,7 +60,9 @@ class Export {
       if (received.ok()) break;
       // The node's reasons may pass, but those for which it has waited itself; what happened here does not.
       const bool waited = std::chrono::steady_clock::now() - began > kTriesMax;
-      if (i == kTries || waited || received.error().code() != ErrorCode::kUnavailable) return received.error();
+      const bool is_damaged = received.error().message().find(kPageIsDamaged) != std::string::npos;
+      const bool may_pass = received.error().code() == ErrorCode::kUnavailable && !waited && !is_damaged;
+      if (i == kTries || !may_pass) return received.error();
       TRY(context_.wait(std::chrono::milliseconds(100)));
     }
     if (to_output_) {
@@ -120,13 +122,16 @@ class Export {
   Status receive() {
     ExportReceiver receiver(files_, copy_path_);
     Progress progress(context_.err, context_.err_is_terminal, "exporting " + request_.name);
-    auto take = [&](ByteView bytes) -> Status {
-      TRY(context_.check_interrupted());
-      TRY(receiver.take(bytes));
+    // Also while the node waits for a transaction's end.
+    auto show = [&] {
       progress.update(receiver.received_bytes(), std::max(receiver.received_bytes(), receiver.total_bytes()));
-      return {};
+      return context_.check_interrupted();
     };
-    TRY(context_.node.receive(export_request(request_.name), take, [&] { return context_.check_interrupted(); }));
+    auto take = [&](ByteView bytes) -> Status {
+      TRY(receiver.take(bytes));
+      return show();
+    };
+    TRY(context_.node.receive(export_request(request_.name), take, show));
     TRY(receiver.finish());
     size_bytes_ = static_cast<uint64_t>(receiver.size_pages()) * receiver.page_size();
     position_ = position_text(receiver.position());

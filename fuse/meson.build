@@ -18,7 +18,7 @@ executable('litefs-passthrough', files('passthrough_main.cc'), dependencies: fus
 cli_deps = [fuse_room_dep, node_dep, sqlite_dep, web_dep]
 cli_lib = static_library('litefs-cli',
   files('cli.cc', 'cli_call.cc', 'cli_completion.cc', 'cli_config.cc', 'cli_help.cc', 'cli_log.cc', 'cli_lost.cc',
-        'cli_mount.cc', 'cli_roles.cc', 'cli_status.cc', 'cli_table.cc', 'cli_transfer.cc',
+        'cli_mount.cc', 'cli_roles.cc', 'cli_status.cc', 'cli_table.cc', 'cli_transfer.cc', 'cli_verify.cc',
         'cli_change_log.cc', 'cli_databases.cc', 'cli_events.cc', 'cli_run.cc', 'blocking_http.cc', 'doctor.cc',
         'doctor_cluster.cc', 'doctor_machine.cc', 'http_transfer.cc', 'json_reader.cc', 'terminal.cc',
         'command.cc', 'delete.cc', 'exec.cc', 'export.cc', 'import.cc', 'import_source.cc', 'litefs_recovery.cc',

@@ -56,6 +56,13 @@ groups:
           summary: "A database has stopped on {{ $labels.instance }}"
           description: "`litefs status` there says why, and the node's log says what to do."
 
+      - alert: LitefsDatabaseDamaged
+        expr: litefs_damaged_databases > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Pages of a database do not match their checksums on {{ $labels.instance }}"
+          description: "`litefs verify` there names them. A replica repairs itself; hand off a primary. Check the disk."
+
       - alert: LitefsDatabaseTroubled
         expr: litefs_troubled_databases > 0
         for: 15m

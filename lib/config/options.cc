@@ -31,7 +31,7 @@ class Reader : public ValueReader {
     const char* name;
     Status (Reader::*set)(const std::string& key, const YamlNode& value);
   };
-  static const std::array<Key, 17> kKeys;
+  static const std::array<Key, 18> kKeys;
 
   ConfigReport read(const std::string& text) {
     // As after `litefs config convert FILE > FILE`. The defaults would make a primary of any node.
@@ -207,6 +207,12 @@ class Reader : public ValueReader {
     options_.retention_monitor_interval_ms = ms;
     return {};
   }
+  Status set_verify_interval(const std::string& key, const YamlNode& value) {
+    const int64_t ms = TRY(parsed(key, value, parse_duration_ms));
+    if (ms != 0 && ms < 1000) return at(value.line, key, "is under one second; 0 switches it off");
+    options_.verify_interval_ms = ms;
+    return {};
+  }
   Status set_listen(const std::string& key, const YamlNode& value) {
     options_.listen = TRY(parsed(key, value, parse_listen_address));
     return {};
@@ -271,7 +277,7 @@ class Reader : public ValueReader {
   ProxyKeys proxy_{*this, options_};
 };
 
-const std::array<Reader::Key, 17> Reader::kKeys = {{
+const std::array<Reader::Key, 18> Reader::kKeys = {{
     {"fuse.dir", &Reader::set_fuse_dir},
     {"fuse.allow-other", &Reader::set_allow_other},
     {"fuse.uid", &Reader::set_uid},
@@ -283,6 +289,7 @@ const std::array<Reader::Key, 17> Reader::kKeys = {{
     {"data.retention", &Reader::set_retention},
     {"data.retention-size", &Reader::set_retention_size},
     {"data.retention-monitor-interval", &Reader::set_monitor_interval},
+    {"data.verify-interval", &Reader::set_verify_interval},
     {"http.addr", &Reader::set_listen},
     {"http.control", &Reader::set_control},
     {"lease.hostname", &Reader::set_hostname},

@@ -163,6 +163,7 @@ Status Divergence::mark_diverged(const std::string& why) {
   point.position.epoch = Epoch();  // so that no candidate takes it for the newest state
   state_.advance(point);
   replica_.forget_shown();
+  state_.status.set_damage("");  // the sums are those of the pages now, and the primary's differ
   return {};
 }
 

@@ -9,7 +9,7 @@
 //   WAL here open;
 // - by the file's time: it has changed, and no checkpoint of the WAL here has moved (looked at when the applications
 //   rest, each second at the latest);
-// - by a copy of the database that meets a page that is not the captured one.
+// - by a copy of the database that meets a page that is not the captured one, once such a write has been found.
 //
 // All this is for a mount: elsewhere the applications lock the real files, whatever their names.
 #include "db/foreign_writes.h"
@@ -46,6 +46,7 @@ bool ForeignWrites::are_known() const {
 }
 
 void ForeignWrites::say_past_wal() {
+  were_found_ = true;
   env_.log
       .error(
           "the database was written past its WAL, as by a program into whose container its file alone is bound (bind "
@@ -240,10 +241,12 @@ Status ForeignWrites::capture_unsettled() {
     CaptureLock lock(state_.mutex);
     TRY(state_.usable());
     if (state_.is_replica || !env_.locked_elsewhere || TRY(files_.journal_is_hot_now())) return {};
-    note();
-    ControlState state = state_.control();
-    state.clean_mtime_ns = 0;  // whatever the file's time says
-    state_.store(state);
+    if (were_found_ && state_.status.info().damage.empty()) {
+      note();
+      ControlState state = state_.control();
+      state.clean_mtime_ns = 0;  // whatever the file's time says
+      state_.store(state);
+    }
   }
   const Result<bool> captured = capture();
   if (captured.ok() || captured.error().code() == ErrorCode::kBusy) return {};
@@ -307,6 +310,7 @@ Result<bool> ForeignWrites::capture_unjournaled_locked() {
     state_.store(state);
   }
   if (state.current.position.txid == before) return false;
+  were_found_ = true;
   if (!files_.in_rollback_mode()) {
     say_past_wal();
     return true;

@@ -31,7 +31,9 @@ class ForeignWrites {
   // Whether it is known that there are some: then capture() is not to wait until the applications rest.
   bool are_known() const;
   // For a caller that copies the database, when a page does not settle on its captured image: unless a transaction is
-  // in flight, somebody has written it unseen.
+  // in flight, somebody has written it unseen, or it is damaged. Damage must not become a transaction, which would
+  // overwrite the replicas' good pages. So it is taken for a write only where the file's time says so, or where such
+  // writes were found before.
   Status capture_unsettled();
 
   // Where a WAL lies beside the file: what the file is now is known, and any other write from here on is found. To be
@@ -85,6 +87,7 @@ class ForeignWrites {
   WalCapture& wal_;
 
   std::atomic<int64_t> noted_ns_{0};                        // when a write was noted that is not captured; 0: none
+  std::atomic<bool> were_found_{false};                     // since the node's start
   bool past_wal_hidden_ GUARDED_BY(capture_mutex) = false;  // some may lie under frames of the WAL
   std::optional<FileTrace> trace_ GUARDED_BY(capture_mutex);
 };

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <span>
+#include <utility>
 
 #include "sqlite/header.h"
 
@@ -11,6 +12,8 @@ namespace {
 // How often the pages of one piece are put to the capture: as the file has them, as the journal has
 // them, and as a journal has them that has been read anew.
 constexpr int kTries = 3;
+// For how long a primary's page must not settle before the applications' locks are asked about it.
+constexpr int64_t kPageSettlesMs = 1000;
 
 }  // namespace
 
@@ -54,9 +57,10 @@ Result<Bytes> PageCopier::read(uint64_t* next, size_t pages_max, const PgnoAt& p
     const size_t count = TRY(verify_first(info.page_size));
     if (count == 0) {
       TRY(database_->foreign_writes().capture_unsettled());
-      return Error(ErrorCode::kBusy,
-                   "page " + std::to_string(images_[0].pgno) + " of " + database_->name() +
-                       " does not settle on its captured image: a transaction in flight has changed it");
+      TRY(check_damaged(images_[0].pgno));
+      const std::string page = "page " + std::to_string(images_[0].pgno);
+      if (info.damage.empty()) database_->pages().set_damage(page + kPageIsDamaged);
+      return Error(ErrorCode::kCorrupt, page + " of " + database_->name() + kPageIsDamaged + "; see 'litefs verify'");
     }
     *next = count < images_.size() ? places[count] : place;
     ByteWriter w(out);
@@ -68,6 +72,36 @@ Result<Bytes> PageCopier::read(uint64_t* next, size_t pages_max, const PgnoAt& p
     }
     if (!out.empty()) return out;  // else the database shrank below all of them
   }
+}
+
+Result<Pgno> PageCopier::check_from(Pgno* next, size_t pages_max) {
+  const DatabaseInfo info = database_->info();
+  images_.clear();
+  Pgno end = *next;
+  for (; images_.size() < pages_max && end <= info.size_pages; ++end) {
+    if (end != lock_page(info.page_size)) images_.push_back({.pgno = end});
+  }
+  const size_t count = images_.empty() ? 0 : TRY(verify_first(info.page_size));
+  if (count != 0 || images_.empty()) {
+    *next = count < images_.size() ? images_[count].pgno : end;
+    return Pgno{0};
+  }
+  TRY(check_damaged(images_[0].pgno));
+  *next = images_[0].pgno + 1;
+  return images_[0].pgno;
+}
+
+// Of a page that has not settled. Succeeds where it is damaged; kBusy: it may still settle.
+Status PageCopier::check_damaged(Pgno pgno) {
+  const int64_t now_ms = database_->pages().now_ms();
+  if (std::exchange(unsettled_, pgno) != pgno) unsettled_since_ms_ = now_ms;
+  const bool has_waited = has_met_damage_ || database_->is_replica() || now_ms - unsettled_since_ms_ >= kPageSettlesMs;
+  if (has_waited && TRY(database_->pages().is_damaged(pgno))) {
+    has_met_damage_ = true;
+    return {};
+  }
+  return Error(ErrorCode::kBusy, "page " + std::to_string(pgno) + " of " + database_->name() +
+                                     " does not settle on its captured image: a transaction in flight has changed it");
 }
 
 // How many of the first images are settled in the end.
@@ -95,11 +129,15 @@ size_t PageCopier::settled() const {
 Status PageCopier::read_file(uint32_t page_size) {
   buffer_.assign(images_.size() * page_size, 0);
   const std::shared_ptr<File> file = TRY(database_->pages().file());
-  for (size_t i = 0; i < images_.size(); ++i) {
+  for (size_t i = 0, run_end = 0; i < images_.size(); ++i) {
     PageImage& image = images_[i];
     image.bytes = MutableByteView(buffer_).subspan(i * page_size, page_size);
     if (!file) continue;
-    TRY(file->read_at(static_cast<uint64_t>(image.pgno - 1) * page_size, image.bytes));
+    if (i == run_end) {  // pages that follow each other are one read
+      while (run_end < images_.size() && images_[run_end].pgno - image.pgno == run_end - i) ++run_end;
+      TRY(file->read_at(static_cast<uint64_t>(image.pgno - 1) * page_size,
+                        MutableByteView(buffer_).subspan(i * page_size, (run_end - i) * page_size)));
+    }
     image.take_hash();
   }
   return {};

@@ -7,6 +7,8 @@ namespace {
 // For how long pages are read under the capture mutex: some hundred, where the kernel has them in
 // memory.
 constexpr int64_t kHoldMaxNs = 1'000'000;
+// How often a page must be read the same, with a drain before each time, to be taken for damaged.
+constexpr int kDamageLooks = 3;
 }  // namespace
 
 Result<bool> PageReader::verify_images(uint32_t page_size, std::vector<PageImage>& images) {
@@ -59,6 +61,55 @@ Result<bool> PageReader::verify_anew(PageImage& image) {
     if (verify(image)) return true;
   }
   return false;
+}
+
+Result<bool> PageReader::is_damaged(Pgno pgno) {
+  {
+    CaptureLock lock(state_.mutex);
+    if (TRY(may_be_written())) return false;
+    if (state_.is_replica || !files_.in_rollback_mode()) return stays_different(pgno);
+  }
+  // Without a journal only the lock tells of a transaction that has written the file.
+  const std::unique_ptr<LockClient> locks = TRY(env_.lock_provider.open(paths_.name()));
+  const Result<HeldLock> shared = take_shared(*locks);
+  if (!shared.ok()) return shared.error().code() == ErrorCode::kBusy ? Result<bool>(false) : shared.error();
+  CaptureLock lock(state_.mutex);
+  if (TRY(may_be_written())) return false;
+  return stays_different(pgno);
+}
+
+// Whether the files may rightly have something that the sums have not.
+Result<bool> PageReader::may_be_written() {
+  TRY(state_.usable());
+  const ControlState& state = state_.control();
+  if (state.sums_in_doubt || state.planned_kind != PlannedKind::kNone) return true;
+  if (state_.is_replica) return !files_.writer;
+  return TRY(files_.journal_is_hot_now()) || foreign_.written_unjournaled() || foreign_.are_known();
+}
+
+// A checkpoint may move a frame into the file between a drain and the read. The next drain captures that frame.
+Result<bool> PageReader::stays_different(Pgno pgno) {
+  Bytes page(state_.control().page_size);
+  const Checksum sum = state_.sums().get(pgno);
+  std::optional<Checksum> found;
+  for (int i = 0; i < kDamageLooks; ++i) {
+    const Result<bool> drained = state_.is_replica ? Result<bool>(false) : wal_.drain_locked(true);
+    if (!drained.ok()) return drained.error().code() == ErrorCode::kTimedOut ? Result<bool>(false) : drained.error();
+    PageImage image{.pgno = pgno, .bytes = page};
+    if (page.size() != state_.control().page_size || TRY(verify_anew(image))) return false;
+    if (state_.sums().get(pgno) != sum || (found && *found != image.hash)) return false;
+    found = image.hash;
+  }
+  return true;
+}
+
+Result<bool> PageReader::sums_give_checksum() {
+  CaptureLock lock(state_.mutex);
+  TRY(state_.usable());
+  const ControlState& state = state_.control();
+  if (state.sums_in_doubt) return Error(ErrorCode::kBusy, "the checksums of " + paths_.name() + " are being made anew");
+  return state.current.size_pages == 0 ||
+         state_.sums().combined(state.current.size_pages) == state.current.position.checksum;
 }
 
 Result<std::shared_ptr<File>> PageReader::file() {

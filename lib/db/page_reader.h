@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "changelog/page_ranges.h"
-#include "db/wal_capture.h"
+#include "db/foreign_writes.h"
 
 namespace litefs {
 
@@ -31,8 +31,8 @@ struct PageImage {
 
 class PageReader {
  public:
-  PageReader(CommittedState& state, OpenFiles& files, WalCapture& wal)
-      : state_(state), env_(state.env), paths_(state.paths), files_(files), wal_(wal) {}
+  PageReader(CommittedState& state, OpenFiles& files, WalCapture& wal, ForeignWrites& foreign)
+      : state_(state), env_(state.env), paths_(state.paths), files_(files), wal_(wal), foreign_(foreign) {}
 
   // Decides which images are the captured ones; the others are read anew, one after the other, up to the first that
   // does not agree all the same. False: there was no time for that. kBusy: the page size is another one by now.
@@ -40,15 +40,27 @@ class PageReader {
   Result<std::shared_ptr<File>> file();  // read-only; null: there is none
   Result<std::vector<Checksum>> sums(const ChecksumRequest& question);
 
+  // Whether a page differs from its sum while no transaction can be the reason. False: it agrees, or that cannot be
+  // told now. On a primary in a rollback mode it takes SHARED for a moment: not for a caller that serves the locks.
+  Result<bool> is_damaged(Pgno pgno);
+  // Whether the page sums give the position's checksum. kBusy: they are being made anew.
+  Result<bool> sums_give_checksum();
+  // See StatusBoard::set_damage().
+  void set_damage(const std::string& text) { state_.status.set_damage(text); }
+  int64_t now_ms() const { return env_.clock.monotonic_ns() / 1'000'000; }
+
  private:
   bool verify(PageImage& image) REQUIRES(capture_mutex);
   Result<bool> verify_anew(PageImage& image) REQUIRES(capture_mutex);
+  Result<bool> may_be_written() REQUIRES(capture_mutex);
+  Result<bool> stays_different(Pgno pgno) REQUIRES(capture_mutex);
 
   CommittedState& state_;
   const DatabaseEnvironment& env_;
   const DatabasePaths& paths_;
   OpenFiles& files_;
   WalCapture& wal_;
+  ForeignWrites& foreign_;
 };
 
 }  // namespace litefs

@@ -65,6 +65,14 @@ void StatusBoard::set_detail(const std::string& text) {
   env_.observer.changed(name_);
 }
 
+void StatusBoard::set_damage(const std::string& text) {
+  {
+    MutexLock lock(mutex_);
+    if (std::exchange(info_.damage, text) == text) return;
+  }
+  if (!text.empty()) env_.log.error("the database is damaged").kv("database", name_).kv("what", text);
+}
+
 void StatusBoard::set_progress(uint64_t bytes, uint64_t total_bytes) {
   MutexLock lock(mutex_);
   if (info_.progress_total_bytes == 0) info_.progress_started_ns = env_.clock.monotonic_ns();
@@ -84,6 +92,7 @@ bool StatusBoard::set_permissions(const Permissions& permissions) {
 
 void StatusBoard::publish(const ControlState& control, const Position& received, uint64_t log_bytes) {
   MutexLock lock(mutex_);
+  if (info_.id != control.id || control.current.size_pages == 0) info_.damage.clear();
   info_.id = control.id;
   info_.received = received;
   info_.page_size = control.page_size;

@@ -26,6 +26,8 @@ struct DatabaseInfo {
   uint64_t log_bytes = 0;
   uint64_t commits = 0;                    // made on this node since its start
   std::optional<Permissions> permissions;  // of its file, on a primary; nothing: it has had none
+  // What does not match its checksum, as a sentence (db/page_verifier.h); empty: nothing is known to.
+  std::string damage{};
   // Of a load, or of a hashing of the whole file; total 0: none is going on.
   uint64_t progress_bytes = 0;
   uint64_t progress_total_bytes = 0;
@@ -46,6 +48,8 @@ class StatusBoard {
   void reopen();
   // Is shown beside the state, which stays: empty, or until the next change of state.
   void set_detail(const std::string& text);
+  // Stays until it is set anew, or the database is deleted or another one. Is logged where it is news.
+  void set_damage(const std::string& text);
   void set_progress(uint64_t bytes, uint64_t total_bytes);
   void count_commits(uint64_t commits);
   // Whether they were others.

@@ -13,9 +13,9 @@ ExportSession::ExportSession(const NodeThreads& threads, std::unique_ptr<Stream>
     : threads_(threads), stream_(std::move(stream)) {}
 
 std::shared_ptr<ExportSession> ExportSession::start(const NodeThreads& threads, std::unique_ptr<Stream> stream,
-                                                    std::shared_ptr<Database> database, uint64_t hold) {
+                                                    Work work) {
   std::shared_ptr<ExportSession> session(new ExportSession(threads, std::move(stream)));
-  session->work_ = std::make_shared<ExportWork>(std::move(database), hold);
+  session->work_ = std::make_shared<Work>(std::move(work));
   std::weak_ptr<ExportSession> weak = session;
   auto go_on = [weak] {
     if (std::shared_ptr<ExportSession> self = weak.lock()) self->pump();
@@ -40,7 +40,7 @@ void ExportSession::pump() {
   working_ = true;
   std::weak_ptr<ExportSession> weak = weak_from_this();
   threads_.workers.post([weak, work = work_, &loop = threads_.loop]() mutable {
-    auto frames = std::make_shared<Result<Bytes>>(work->next());
+    auto frames = std::make_shared<Result<Bytes>>((*work)());
     work.reset();  // before the loop learns that it is done
     loop.post([weak, frames] {
       if (std::shared_ptr<ExportSession> self = weak.lock()) self->take(std::move(*frames));

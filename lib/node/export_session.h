@@ -6,6 +6,7 @@
 // retention has a bound for that. Thread rule: the loop's thread.
 #pragma once
 
+#include <functional>
 #include <memory>
 
 #include "node/export_stream.h"
@@ -32,9 +33,10 @@ class ExportSession : public std::enable_shared_from_this<ExportSession> {
   static constexpr int64_t kRetryMs = 20;
   static constexpr int64_t kRetryMaxMs = 60'000;
 
-  // Takes the stream over; `hold` as ExportSource's.
-  static std::shared_ptr<ExportSession> start(const NodeThreads& threads, std::unique_ptr<Stream> stream,
-                                              std::shared_ptr<Database> database, uint64_t hold);
+  // What is sent, piece by piece, as ExportWork::next() gives it. A verification (verify_work.h) is sent so, too.
+  using Work = std::function<Result<Bytes>()>;
+  // Takes the stream over.
+  static std::shared_ptr<ExportSession> start(const NodeThreads& threads, std::unique_ptr<Stream> stream, Work work);
   // Everything has been sent, or the program has gone.
   bool ended() const { return !stream_->is_open(); }
 
@@ -46,7 +48,7 @@ class ExportSession : public std::enable_shared_from_this<ExportSession> {
   NodeThreads threads_;
   std::unique_ptr<Stream> stream_;
   std::unique_ptr<Timer> retry_;
-  std::shared_ptr<ExportWork> work_;
+  std::shared_ptr<Work> work_;
   int64_t busy_since_ms_ = 0;  // 0: it is not
   bool working_ = false;
   bool greeted_ = false;

@@ -12,6 +12,7 @@
 //   handoff 1 NODE   another node becomes the primary; answered likewise
 //   cluster 1 WORDS  "list", "list json", or what RoleRequests::change_cluster() takes; answered likewise
 //   export 1 NAME    a copy of NAME. "ok", a line end, then export_stream.h's frames
+//   verify 1 NAME    a check of NAME's pages, or of all databases'. "ok", a line end, then verify_work.h's lines
 //
 // or one line that begins with "error: " and says why not. The number is the version of the request
 // and its answer; a node that does not know it says so in such a line. NAME goes on to the line's
@@ -32,7 +33,7 @@ inline constexpr const char* kLocalError = "error: ";
 inline constexpr const char* kForce = "force";
 
 struct LocalRequest {
-  enum class Kind { kStatus, kImport, kExport, kDelete, kPromote, kHandoff, kCluster };
+  enum class Kind { kStatus, kImport, kExport, kDelete, kPromote, kHandoff, kCluster, kVerify };
   Kind kind = Kind::kStatus;
   std::string argument;  // kStatus: the whole line; else what follows the version
 };
@@ -42,6 +43,7 @@ Result<LocalRequest> parse_local_request(std::string_view line);
 
 std::string import_request(const std::string& name);
 std::string export_request(const std::string& name);
+std::string verify_request(const std::string& name);
 std::string delete_request(const std::string& name);
 std::string promote_request(bool force);
 std::string handoff_request(const std::string& node);

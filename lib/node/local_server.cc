@@ -5,6 +5,7 @@
 #include <sstream>
 
 #include "node/node.h"
+#include "node/verify_work.h"
 
 namespace litefs {
 
@@ -65,6 +66,8 @@ void LocalServer::answer(Stream* program, const std::string& line, const std::we
                          : local_error(allowed.error());
   } else if (request.value().kind == LocalRequest::Kind::kDelete) {
     return start_delete(program, request.value().argument);
+  } else if (request.value().kind == LocalRequest::Kind::kVerify) {
+    return start_verify(program, request.value().argument);
   } else if (request.value().kind != LocalRequest::Kind::kExport) {
     return start_task(program, [&](Done done) { ask_roles(request.value(), std::move(done)); });
   } else if (std::shared_ptr<Database> database = node_.store().find(request.value().argument)) {
@@ -126,15 +129,24 @@ Status LocalServer::may_import(const std::string& name) {
 }
 
 void LocalServer::start_export(Stream* program, std::shared_ptr<Database> database) {
+  // Sessions with replicas count their holds from 1.
+  const auto work = std::make_shared<ExportWork>(std::move(database), ~next_export_++);
+  start_session(program, [work] { return work->next(); });
+}
+
+void LocalServer::start_verify(Stream* program, const std::string& name) {
+  const auto work = std::make_shared<VerifyWork>(node_, name);
+  start_session(program, [work] { return work->next(); });
+}
+
+void LocalServer::start_session(Stream* program, ExportSession::Work work) {
   std::erase_if(exports_, [](const auto& session) { return session->ended(); });
   std::unique_ptr<Stream> stream = take(program);
   if (exports_.size() >= kExportsMax) {
     stream->write(as_bytes(local_error(Error(ErrorCode::kBusy, "too many exports are under way"))));
     return stream->finish();
   }
-  // Sessions with replicas count their holds from 1.
-  const uint64_t hold = ~next_export_++;
-  exports_.push_back(ExportSession::start(threads_, std::move(stream), std::move(database), hold));
+  exports_.push_back(ExportSession::start(threads_, std::move(stream), std::move(work)));
 }
 
 // `program` is one of programs_.

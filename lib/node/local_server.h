@@ -43,6 +43,8 @@ class LocalServer {
   Error not_the_primary(const std::string& what);
   Status may_import(const std::string& name);
   void start_export(Stream* program, std::shared_ptr<Database> database);
+  void start_verify(Stream* program, const std::string& name);
+  void start_session(Stream* program, ExportSession::Work work);
   // Answers the program when the task is done, with what it gives to `done`, on any thread.
   using Done = std::function<void(const Result<std::string>&)>;
   void start_task(Stream* program, const std::function<void(Done done)>& begin);

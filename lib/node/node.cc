@@ -120,6 +120,7 @@ CommitGate::Calls Node::commit_calls() {
 Node::~Node() {
   stop();
   housekeeper_.reset();
+  scrubber_.reset();
   requests_.reset();
   roles_.reset();
   relay_.end();
@@ -154,6 +155,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
       env_, options_, store_, reserve_, threads, [this](Database& database) { return start_fenced(database); },
       [this] { return is_primary(); });
   housekeeper_->start();
+  scrubber_ = std::make_unique<Scrubber>(*this, threads);
   loop_thread_ = std::thread([this] {
     name_thread("loop");
     loop_->run();
@@ -380,9 +382,7 @@ void Node::wake_database(std::shared_ptr<Database> database, std::function<void(
     if (woken.ok()) database->lend_write_lock();
     if (!woken.ok() && !is_primary() && !database->is_resting()) {
       // Its files were changed. The primary knows nothing of that, and may have nothing to send for long.
-      loop_->post([this, name = database->name(), error = woken.error()] {
-        if (roles_->replica()) roles_->replica()->files_changed(name, error);
-      });
+      loop_->post([this, name = database->name(), error = woken.error()] { compare_with_primary(name, error); });
     }
     std::vector<std::function<void(const Status&)>> waiting;
     {
@@ -444,6 +444,7 @@ void Node::stop() {
     roles_->stop();
     if (role() == NodeRole::kPrimary) send_rest();
     access_.run([this] { housekeeper_->stop(); });
+    access_.run([this] { scrubber_->stop(); });
   }
   if (poller_) poller_->stop();
   workers_.stop();

@@ -42,6 +42,7 @@
 #include "node/node_environment.h"
 #include "node/node_file.h"
 #include "node/role_requests.h"
+#include "node/scrubber.h"
 #include "node/start_role.h"
 #include "node/status.h"
 #include "node/tail_poller.h"
@@ -120,6 +121,10 @@ class Node {
   // For an application that is about to open a database, where this may take the front end's locks, or compare all of
   // a large file: on a worker, and on one for all who wait for the same database. `done` is called once.
   void wake_database(std::shared_ptr<Database> database, std::function<void(const Status&)> done);
+  // For the loop's thread: what a replica has of this database is no state of the primary's any more.
+  void compare_with_primary(const std::string& name, const Error& why) {
+    if (roles_->replica()) roles_->replica()->files_changed(name, why);
+  }
   // Records a database's deletion, before the front end removes its file. Works on a full disk: it is how room is made.
   Status delete_database(Database& database);
   // Records that a database has become empty; its file stays.
@@ -230,6 +235,7 @@ class Node {
   std::unique_ptr<RoleRequests> requests_;
   std::unique_ptr<LocalServer> local_server_;
   std::unique_ptr<Housekeeper> housekeeper_;
+  std::unique_ptr<Scrubber> scrubber_;
 
   Mutex mutex_;
   // Who waits for a database that is being woken, by its name.

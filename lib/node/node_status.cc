@@ -26,6 +26,8 @@ DatabaseStatus status_of(const DatabaseInfo& info, int64_t now_ns) {
   out.position = info.position;
   out.state = info.state;
   out.detail = info.detail;
+  out.is_damaged = !info.damage.empty();
+  if (out.is_damaged) out.detail += (out.detail.empty() ? "damaged: " : "; damaged: ") + info.damage;
   out.log_bytes = info.log_bytes;
   out.commits = info.commits;
   if (info.progress_total_bytes != 0) out.progress = progress_of(info, now_ns);

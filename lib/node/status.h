@@ -77,6 +77,7 @@ struct DatabaseStatus {
   std::optional<int64_t> behind_txids;
   std::optional<int64_t> behind_bytes;
   uint64_t commits = 0;  // made on this node since its start; for metrics alone
+  bool is_damaged = false;  // for metrics alone; `detail` says how
 };
 
 struct PrimaryStatus {

@@ -134,6 +134,9 @@ void expose_totals(Exposition& out, const NodeStatus& status, const Totals& tota
   }
   out.gauge("litefs_troubled_databases", "Databases that are not ready, or have a note in the status.")
       .add(totals.troubled);
+  const auto is_damaged = [](const DatabaseStatus& db) { return db.is_damaged; };
+  out.gauge("litefs_damaged_databases", "Databases with pages that do not match their checksums.")
+      .add(static_cast<size_t>(std::count_if(status.databases.begin(), status.databases.end(), is_damaged)));
   out.gauge("litefs_size_bytes", "Size of all databases.").add(totals.size_bytes);
   out.gauge("litefs_log_bytes", "Size of all change logs.").add(totals.log_bytes);
   out.gauge("litefs_wal_bytes", "Size of all WAL files.").add(totals.wal_bytes);

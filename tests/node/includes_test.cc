@@ -105,7 +105,8 @@ TEST_CASE("includes go only downward") {
 
 // A database's parts build on each other in one direction, and none of them knows the whole (lib/README.md section 13).
 TEST_CASE("no part of a database includes the database") {
-  const std::set<std::string> users = {"database", "open_databases", "store", "page_copier", "page_difference"};
+  const std::set<std::string> users = {"database", "open_databases", "store", "page_copier",
+                                       "page_difference", "page_verifier"};
   size_t parts = 0;
   for (const Include& include : includes_below(LITEFS_SOURCE_DIR, "lib/db")) {
     if (users.count(fs::path(include.file).stem().string()) != 0) continue;

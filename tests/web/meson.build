@@ -22,4 +22,5 @@ endif
 test('names', python, args: files('names_test.py'), kwargs: web_settings)
 test('exec-groups', python, args: files('exec_test.py'), kwargs: web_settings)
 test('web-metrics', python, args: files('metrics_test.py'), kwargs: web_settings)
+test('verify', python, args: files('verify_test.py'), kwargs: web_settings)
 test('web-page', python, args: files('page_test.py'), suite: 'slow', kwargs: web_settings)
