@@ -136,6 +136,9 @@ class Deploy(ProxyCase):
             await_writes()
             primary = primary_of(nodes)
             node = nodes[nodes.index(primary) - 1] if number % 3 == 1 else primary
+            # Of an application that `exec` does not run: it stays open through this restart, and all later ones.
+            idle = self.enterContext(contextlib.closing(node.connect("app.db")))
+            idle.execute("SELECT count(*) FROM t").fetchall()
             node.process.send_signal(signal.SIGTERM)
             balanced.remove(node)
             self.assertIn(node.end(), (0, 128 + signal.SIGTERM))  # the application may still be starting
