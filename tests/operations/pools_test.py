@@ -1,7 +1,6 @@
 """Connections that stay open across a restart of their node get errors, harm nothing, and keep nobody out.
 
 The sandbox is a PID namespace, so here a node cannot know that it sees all processes, and moves the files.
-tests/system/start_test.cc has the idle connection without one.
 """
 
 import contextlib
