@@ -19,7 +19,7 @@ CASES = re.compile(
     r"\[(?:(?:doctest|unittest)\] test cases|sqlite\] test files):"
     r"\s*(\d+)\s*\|\s*(\d+) passed\s*\|\s*(\d+) failed\s*\|\s*(\d+) skipped")
 # doctest also counts as skipped what a filter on the command line leaves out.
-FILTER = re.compile(r"^--?(dt-)?(tc|ts|sf|test-case|test-suite|source-file|tce|tse|sfe|long)")
+FILTER = re.compile(r"^--?(dt-)?(tc|ts|sf|test-case|test-suite|source-file|tce|tse|sfe|long|medium)")
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 SLOWEST = 10
 # The lines in which doctest, a sanitizer or SQLite's suite say what went wrong.

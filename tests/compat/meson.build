@@ -17,7 +17,8 @@ compat_settings = {
     'LITEFS_RELEASES=' + meson.project_build_root() / 'releases',
   ],
 }
-foreach name : ['stored_data', 'later_data', 'versions']
+test('compat-stored-data', python, args: [files('stored_data_test.py'), '--medium'], kwargs: compat_settings)
+foreach name : ['later_data', 'versions']
   test('compat-' + name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: compat_settings)
 endforeach
 

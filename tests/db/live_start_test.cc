@@ -9,7 +9,7 @@ int live_replica_owner(const std::string& directory);  // live_replica_test.cc
 int main(int argc, char** argv) {
   if (argc == 3 && std::string(argv[1]) == "--live-replica") return live_replica_owner(argv[2]);
   if (int code = client_main(argc, argv); code >= 0) return code;
-  return doctest::Context(argc, argv).run();
+  return litefs::test::run_cases(argc, argv);
 }
 
 TEST_CASE("commits in a WAL that were made while no owner was there are captured by the next one") {

@@ -2,7 +2,7 @@ test_db = executable('test_db',
   files('database_test.cc', 'exclusive_test.cc', 'full_disk_test.cc', 'lost_state_test.cc', 'names_test.cc',
     'own_files_test.cc', 'page_encoders_test.cc', 'rest_test.cc', 'resync_test.cc'),
   dependencies: [db_dep, test_main_dep], override_options: test_options, cpp_args: test_args)
-test('db', test_db, timeout: test_seconds)
+test('db', test_db, args: '--medium', timeout: test_seconds)
 
 random_application_lib = static_library('test-random-application', files('random_application.cc'),
   dependencies: [db_dep, test_doctest_dep, sqlite_dep], override_options: test_options, cpp_args: test_args)
@@ -22,7 +22,7 @@ test_rollback = executable('test_rollback',
     'rollback_test.cc'),
   link_with: [capture_vfs_lib, log_replay_lib], dependencies: [random_application_dep, db_dep, test_main_dep, sqlite_dep],
   override_options: test_options, cpp_args: test_args)
-test('rollback', test_rollback, suite: 'one-thread', timeout: test_seconds)
+test('rollback', test_rollback, args: '--medium', suite: 'one-thread', timeout: test_seconds)
 
 test_free_pages = executable('test_free_pages', files('free_pages_test.cc'), link_with: [capture_vfs_lib, log_replay_lib],
   dependencies: [db_dep, test_main_dep, sqlite_dep], override_options: test_options, cpp_args: test_args)
@@ -37,4 +37,4 @@ test_live_start = executable('test_live_start',
   files('client_process.cc', 'live_index_test.cc', 'live_replica_test.cc', 'live_start_test.cc',
     'promotion_test.cc'), link_with: log_replay_lib,
   dependencies: [db_dep, test_doctest_dep, sqlite_dep], override_options: test_options, cpp_args: test_args)
-test('live start', test_live_start, suite: 'one-thread', timeout: test_seconds)
+test('live start', test_live_start, args: '--medium', suite: 'one-thread', timeout: test_seconds)

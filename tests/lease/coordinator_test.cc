@@ -357,5 +357,5 @@ int main(int argc, char** argv) {
   }
   CoordinatorServer server({.type = tested_type});
   shared_server = &server;
-  return doctest::Context(argc, argv).run();
+  return litefs::test::run_cases(argc, argv);
 }

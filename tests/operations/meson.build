@@ -1,4 +1,4 @@
 # What operators do to a running cluster, with whole nodes (web/fixture.py).
 foreach name : ['pools', 'unknown_databases', 'lease_change', 'commit_outcome']
-  test(name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: web_settings)
+  test(name.replace('_', '-'), python, args: [files(name + '_test.py'), '--medium'], kwargs: web_settings)
 endforeach

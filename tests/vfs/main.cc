@@ -13,5 +13,5 @@ int main(int argc, char** argv) {
   for (int signal : {SIGHUP, SIGINT, SIGQUIT, SIGPIPE}) std::signal(signal, SIG_DFL);
   void (*log)(void*, int, const char*) = litefs::test::log_to_test;
   sqlite3_config(SQLITE_CONFIG_LOG, log, nullptr);
-  return doctest::Context(argc, argv).run();
+  return litefs::test::run_cases(argc, argv);
 }

@@ -207,6 +207,19 @@ def give_up(_, frame):
     os._exit(1)
 
 
+class ShareLoader(unittest.TestLoader):
+    """With the argument --medium it loads one case in LITEFS_TEST_MEDIUM_CASES of each class, chosen by the seed."""
+
+    def __init__(self, is_medium):
+        super().__init__()
+        self.share = max(1, int(os.environ.get("LITEFS_TEST_MEDIUM_CASES", 1))) if is_medium else 1
+        self.seed = int(os.environ.get("LITEFS_TEST_SEED", time.time()))
+
+    def getTestCaseNames(self, case):
+        names = super().getTestCaseNames(case)
+        return names and names[self.seed % min(self.share, len(names))::self.share]
+
+
 def run_cases(directory):
     tempfile.tempdir = directory
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -214,7 +227,8 @@ def run_cases(directory):
     signal.signal(signal.SIGHUP, signal.SIG_DFL)  # under nohup nodes would inherit that it is ignored
     signal.signal(signal.SIGALRM, give_up)
     signal.alarm(LIMIT_S)
-    result = unittest.main(exit=False, verbosity=2).result
+    words = [word for word in sys.argv if word != "--medium"]
+    result = unittest.main(argv=words, testLoader=ShareLoader(words != sys.argv), exit=False, verbosity=2).result
     failed, skipped = len(result.failures) + len(result.errors), len(result.skipped)
     passed = max(result.testsRun - failed - skipped, 0)
     print(f"[unittest] test cases: {result.testsRun} | {passed} passed | {failed} failed | {skipped} skipped")

@@ -15,12 +15,13 @@ endforeach
 if has_coordinators
   test('litefs-configs', with_consul, args: with_consul_args + [python.full_path(), files('litefs_configs_test.py')],
     kwargs: web_settings)
-  test('coordinators', with_consul, args: with_consul_args + [python.full_path(), files('coordinators_test.py')],
+  test('coordinators', with_consul, args: with_consul_args + [python.full_path(), files('coordinators_test.py'),
+    '--medium'],
     kwargs: web_settings)
-  test('identity', python, args: files('identity_test.py'), kwargs: web_settings)
+  test('identity', python, args: [files('identity_test.py'), '--medium'], kwargs: web_settings)
 endif
-test('names', python, args: files('names_test.py'), kwargs: web_settings)
+test('name-lookups', python, args: [files('names_test.py'), '--medium'], kwargs: web_settings)
 test('exec-groups', python, args: files('exec_test.py'), kwargs: web_settings)
 test('web-metrics', python, args: files('metrics_test.py'), kwargs: web_settings)
-test('verify', python, args: files('verify_test.py'), kwargs: web_settings)
+test('verify', python, args: [files('verify_test.py'), '--medium'], kwargs: web_settings)
 test('web-page', python, args: files('page_test.py'), suite: 'slow', kwargs: web_settings)
