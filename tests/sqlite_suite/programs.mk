@@ -15,7 +15,7 @@ suite: suite_testfixture suite_mptester suite_threadtest3 suite_kvtest suite_spe
 suite_%.o: %.c sqlite3.c sqlite3.h
 	$(SUITE_TCC) -DSQLITE_NO_SYNC=1 $(TEMP_STORE) $(TESTFIXTURE_FLAGS) -c -o $@ $<
 
-suite_node.o: $(SUITE)/node.c
+suite_node.o: $(SUITE)/node.c sqlite3.h
 	$(CC) $(SUITE_CFLAGS) -I. -I$(LITEFS_INCLUDE) -c -o $@ $<
 
 suite_testfixture: $(SUITE_OBJECTS) suite_node.o $(LITEFS_LIBRARY)
