@@ -2,8 +2,9 @@
 //    SQLite asks for the database's size first, which fails on a mount that has expired.
 // 2. Transactions that are under way get kTransactionMaxMs to end. If none is left, nothing more is needed.
 // 3. Otherwise, and if there may be processes that the node cannot see, the wal-index is jammed so that no commit
-//    succeeds. Then the database and its WAL move to new inodes, in this order: a checkpoint that is under way writes
-//    only pages that the WAL has, and a transaction in a rollback mode only pages that its journal has.
+//    succeeds. The rare writer that the jam cannot stop is waited for, and its commit is kept.
+// 4. The database and its WAL move to new inodes, in this order: a checkpoint that is under way writes only pages that
+//    the WAL has, and a transaction in a rollback mode only pages that its journal has.
 //
 // A crash at any step leaves the same content under the same names, and the next start begins with step 1.
 #include "db/cut_off.h"
@@ -52,7 +53,9 @@ Status CutOff::run(File* shm, WalTail& tail) {
   } else if (sees_all) {
     return {};
   }
-  if (const Status moved = move_files(shm, tail); !moved.ok()) {
+  Status moved = shm ? stop_commits(*shm, tail, sees_all) : Status();
+  if (moved.ok()) moved = move_files();
+  if (!moved.ok()) {
     return Error(ErrorCode::kBusy, "connections from before this start cannot be cut off, and must be closed: " +
                                        moved.error().message());
   }
@@ -114,11 +117,19 @@ std::vector<ProcessName> CutOff::in_transaction() {
   return active;
 }
 
-Status CutOff::move_files(File* shm, WalTail& tail) {
-  if (shm) {
-    TRY(jam_wal_index(*shm));
-    TRY(poison_for_fence(*shm, tail));
-  }
+Status CutOff::stop_commits(File& shm, WalTail& tail, bool sees_all) {
+  TRY(jam_wal_index(shm));
+  const std::vector<ProcessName> writers =
+      env_.dead_mounts->lockers(paths_.name() + "-shm", kWalWriteLock, kWalWriteLock);
+  const std::unique_ptr<File> wal = TRY(env_.files.open_if_there(paths_.wal(), OpenMode::kReadOnly));
+  if (!TRY(can_commit_despite_jam(shm, wal.get()))) return {};
+  // Without a writer only the poison counts.
+  if (sees_all && writers.empty() && !TRY(poison_for_fence(shm, tail))) return {};
+  return Error(ErrorCode::kBusy,
+               "a transaction" + (writers.empty() ? "" : " of " + process_list_text(writers)) + " may still commit");
+}
+
+Status CutOff::move_files() {
   for (const std::string suffix : {"", "-wal"}) {
     TRY(move_to_new_inode(env_.files, paths_.database() + suffix, paths_.moving()));
     env_.observer.file_created(paths_.name() + suffix);

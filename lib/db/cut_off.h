@@ -34,7 +34,8 @@ class CutOff {
   Status check_no_direct_user();
   Status check_all_will_fail(bool has_index, bool sees_all);
   std::vector<ProcessName> in_transaction();
-  Status move_files(File* shm, WalTail& tail);
+  Status stop_commits(File& shm, WalTail& tail, bool sees_all);
+  Status move_files();
 
   const DatabaseEnvironment& env_;
   const DatabasePaths& paths_;

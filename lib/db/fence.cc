@@ -71,7 +71,8 @@ Status Fence::check_readers(File* shm) {
   const std::vector<ProcessName> readers =
       env_.dead_mounts->lockers(paths_.name() + "-shm", kShmLockBase, kDmsByte - 1);
   if (!readers.empty()) return held_by(readers, "");
-  if (shm && TRY(poison_wal_index(*shm))) return held_by(left_over(), "its index has just been built anew");
+  if (shm && TRY(poison_for_fence(*shm, files_.tail)))
+    return held_by(left_over(), "its index has just been built anew");
   return {};
 }
 

@@ -27,7 +27,7 @@ class Fence {
  private:
   Status keep_out(File* shm, bool only_reads) REQUIRES(capture_mutex);
   Status check_users();
-  Status check_readers(File* shm);
+  Status check_readers(File* shm) REQUIRES(capture_mutex);
   std::vector<ProcessName> left_over();
   Error held_by(const std::vector<ProcessName>& holders, const std::string& otherwise);
 

@@ -176,11 +176,47 @@ Status jam_wal_index(File& shm) {
   for (uint64_t block = 0; block < blocks; ++block) {
     const uint64_t offset_bytes = block * kWalIndexBlockBytes + kBlockEntries * sizeof(Pgno);
     TRY(shm.read_exactly(offset_bytes, bytes));
-    // The block's first entry, which outlasts a rollback (walCleanupHash).
+    // 1 is the block's first entry, which outlasts a rollback (walCleanupHash). The free slots come first: a look-up
+    // that misses its page must not find the end of its chain. The others follow, as a rollback would free them.
     std::replace(slots.begin(), slots.end(), uint16_t{0}, uint16_t{1});
+    TRY(shm.write_at(offset_bytes, bytes));
+    std::fill(slots.begin(), slots.end(), uint16_t{1});
     TRY(shm.write_at(offset_bytes, bytes));
   }
   return {};
+}
+
+namespace {
+
+// Whether the WAL's first frame is of the generation that the WAL's header names.
+Result<bool> has_first_frame(File& wal) {
+  constexpr size_t kSaltsInHeader = 16, kSaltsInFrame = 8;
+  uint8_t bytes[kWalHeaderBytes + kWalFrameHeaderBytes];
+  if (TRY(wal.read_at(0, bytes)) < sizeof bytes) return false;
+  return load_salts(bytes + kSaltsInHeader) == load_salts(bytes + kWalHeaderBytes + kSaltsInFrame);
+}
+
+// Whether the index has an entry for the last frame of this frame's block.
+Result<bool> is_block_full(File& shm, uint32_t frame) {
+  uint8_t pgno[sizeof(Pgno)] = {};
+  TRY(shm.read_at(block_of(frame) * kWalIndexBlockBytes + (kBlockEntries - 1) * sizeof(Pgno), pgno));
+  return load_be32(pgno) != 0;
+}
+
+Result<RawHeader> read_second_copy(File& shm) {
+  RawHeader raw{};
+  TRY(shm.read_at(kWalIndexHeaderBytes, MutableByteView(reinterpret_cast<uint8_t*>(&raw), sizeof raw)));
+  return raw;
+}
+
+}  // namespace
+
+Result<bool> can_commit_despite_jam(File& shm, File* wal) {
+  const uint32_t published = TRY(read_second_copy(shm)).max_frame;
+  // Before it writes the WAL's first frame a writer looks at the header again, and finds the poison (walRestartLog).
+  const bool can_reach_block = published > 0 ? TRY(is_block_full(shm, published)) : wal && TRY(has_first_frame(*wal));
+  // Read last: with the poison still there, nothing was published meanwhile.
+  return can_reach_block || TRY(read_second_copy(shm)).version != kPoisonVersion;
 }
 
 // One block's entries. Readers of other processes look at them while they change: slots are stored

@@ -75,11 +75,15 @@ struct WalCheckpointInfo {
 // committed frames.
 Result<std::optional<WalIndexHeader>> poison_wal_index(File& shm);
 
-// For transactions that are under way, which do not look at the header again: fills the free slots of the hash tables.
+// For transactions that are under way, which do not look at the header again: fills all slots of the hash tables.
 // SQLite then answers SQLITE_CORRUPT when it looks a page up in the WAL or appends a frame, before it publishes a
-// commit (walIndexAppend). It empties a block at that block's first frame, so a commit that begins there and fits into
-// the block still succeeds. The WAL's first frame is such a one, but SQLite syncs before it unless synchronous is OFF.
+// commit (walIndexAppend).
 Status jam_wal_index(File& shm);
+
+// Whether a write transaction, if one is under way, may still commit after the poison and the jam. SQLite empties a
+// block at the block's first frame, so this is true if a writer stands before such a frame, or can go back there with
+// ROLLBACK TO. It is also true if the poison is gone. `wal` is null if there is no WAL.
+Result<bool> can_commit_despite_jam(File& shm, File* wal);
 
 // The wal-index as a writer sees it: blocks mapped from the file, which it grows. The file must not
 // be truncated while this lives: hold DMS. Machines whose memory pages are larger than a block are

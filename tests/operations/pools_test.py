@@ -11,6 +11,8 @@ from operated import QUORUM, Case, main, sandbox, state_of, until, write
 
 ROWS = "SELECT x FROM t ORDER BY x"
 CREATE = "CREATE TABLE IF NOT EXISTS t(x PRIMARY KEY)"
+SPILL = ("INSERT INTO t VALUES(-1)", "INSERT INTO filler VALUES(zeroblob(1000000))")
+FIRST_BLOCK_FRAMES = 4062
 
 
 class Pools(Case):
@@ -89,6 +91,53 @@ class Pools(Case):
 
     def test_a_read_transaction_that_goes_on_to_write_leaves_the_new_journal_alone(self):
         self.open_transaction("delete", ROWS)
+
+    def wal_writer(self, *statements):
+        """A cluster, and a connection that neither syncs nor checkpoints, and spills after a few pages."""
+        primary, replica = self.cluster(2)
+        primary.sql("app.db", "PRAGMA page_size=512", "PRAGMA journal_mode=WAL", CREATE, "CREATE TABLE filler(x)",
+                    "INSERT INTO filler VALUES(0)")
+        return primary, replica, self.connection(primary, "PRAGMA synchronous=OFF", "PRAGMA wal_autocheckpoint=0",
+                                                 "PRAGMA cache_size=10", *statements)
+
+    def check_commit_fails_or_is_kept(self, primary, replica, old, *statements):
+        primary.kill()
+        primary.start()
+        until(lambda: (database := state_of(primary, "app.db")).get("state") == "ready"
+              or "cannot be cut off" in str(database))
+        kept = []
+        with contextlib.suppress(sqlite3.Error):
+            for statement in (*statements, "COMMIT"):
+                old.execute(statement)
+            kept = [1]
+        old.close()
+        write([primary], "app.db", "INSERT OR IGNORE INTO t VALUES(2)")
+        self.check_rows(primary, replica, [*kept, 2])
+
+    def test_a_commit_that_begins_a_block_of_the_wal_index_is_not_lost(self):
+        primary, replica, old = self.wal_writer("INSERT INTO filler VALUES(zeroblob(2200000))",
+                                                "PRAGMA wal_checkpoint(TRUNCATE)",
+                                                "INSERT INTO filler VALUES(zeroblob(2000000))")
+        wal = primary.mount / "app.db-wal"
+        while (frames := wal.stat().st_size // (24 + 512)) < FIRST_BLOCK_FRAMES:
+            old.execute("UPDATE filler SET x = x + 1 WHERE rowid = 1")
+        self.assertEqual(frames, FIRST_BLOCK_FRAMES)
+        old.execute("BEGIN")
+        old.execute("INSERT INTO t VALUES(1)")
+        self.check_commit_fails_or_is_kept(primary, replica, old)
+
+    def test_a_commit_after_a_rollback_to_a_savepoint_is_not_lost(self):
+        primary, replica, old = self.wal_writer("UPDATE filler SET x = zeroblob(50000)", "BEGIN", "SAVEPOINT s",
+                                                *SPILL)
+        self.check_commit_fails_or_is_kept(primary, replica, old, "ROLLBACK TO s", "INSERT INTO t VALUES(1)")
+
+    def test_a_commit_after_a_rollback_to_the_start_of_the_wal_is_not_lost(self):
+        primary, replica, old = self.wal_writer("PRAGMA wal_checkpoint(TRUNCATE)", "BEGIN", "SAVEPOINT s", *SPILL)
+        self.check_commit_fails_or_is_kept(primary, replica, old, "ROLLBACK TO s", "INSERT INTO t VALUES(1)")
+
+    def test_the_first_commit_of_a_wal_is_not_lost(self):
+        primary, replica, old = self.wal_writer("PRAGMA wal_checkpoint(TRUNCATE)", "BEGIN", "INSERT INTO t VALUES(1)")
+        self.check_commit_fails_or_is_kept(primary, replica, old)
 
     def test_a_bind_mount_of_the_dead_mount_keeps_nobody_out(self):
         primary, replica = self.cluster(2)
