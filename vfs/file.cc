@@ -303,6 +303,7 @@ int map_index(sqlite3_file* f, int region, int size, int extend, void volatile**
   if (state.binding->forked()) return refuse_fork(f, SQLITE_IOERR_SHMMAP);
   use_index(state);
   const int code = methods_of(f).xShmMap(real_of(f), region, size, extend, out);
+  if (code == SQLITE_OK && region == 0) state.checkpoints.set_index(*out);
   if (code != SQLITE_OK || state.index_told) return code;
   Status told = state.gate->index_mapped();
   if (!told.ok()) return refuse_error(f, told.error(), SQLITE_IOERR_SHMMAP);
@@ -334,7 +335,16 @@ int lock_index(sqlite3_file* f, int at, int n, int flags) {
     if (Status may = state.gate->may_write(); !may.ok()) return refuse_writer(f, may.error());
   }
   const int code = methods_of(f).xShmLock(real_of(f), at, n, flags);
-  if (code == SQLITE_OK) note_locks(state, at, n, flags);
+  if (code != SQLITE_OK) return code;
+  note_locks(state, at, n, flags);
+  if (!(flags & SQLITE_SHM_EXCLUSIVE)) return code;
+  const uint64_t byte = kShmLockBase + static_cast<uint64_t>(at);
+  if (flags & SQLITE_SHM_UNLOCK) {
+    state.checkpoints.unlocked(byte);
+  } else if (!state.checkpoints.locked(byte)) {
+    methods_of(f).xShmLock(real_of(f), at, n, SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE);
+    return SQLITE_BUSY;
+  }
   return code;
 }
 
@@ -342,6 +352,7 @@ void index_barrier(sqlite3_file* f) { methods_of(f).xShmBarrier(real_of(f)); }
 
 int unmap_index(sqlite3_file* f, int remove) {
   State& state = state_of(f);
+  state.checkpoints = CheckpointGuard();
   if (state.binding->forked()) return methods_of(f).xShmUnmap(real_of(f), 0);
   if (remove) {
     Status drained = state.gate->before_index_unlink();

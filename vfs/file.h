@@ -8,6 +8,7 @@
 
 #include "sqlite/commit_frame.h"
 #include "vfs/binding.h"
+#include "vfs/checkpoint_guard.h"
 #include "vfs/sqlite_api.h"
 
 namespace litefs {
@@ -38,6 +39,7 @@ struct VfsFile::State {
   bool index_told = false;                                            // and the gate knows
   uint32_t read_locks = 0;                                            // of the WAL, held shared: one bit each
   CommitFrameWatch commit_frames{};                                   // of -wal
+  CheckpointGuard checkpoints{};
   // PRAGMA litefs_durability; nothing: as configured. A connection's database and its -wal share it.
   std::shared_ptr<std::optional<Durability>> durability = std::make_shared<std::optional<Durability>>();
 };

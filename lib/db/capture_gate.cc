@@ -55,11 +55,20 @@ Status CaptureGate::before_sync(FileKind kind) {
   if (kind != FileKind::kJournal) wal_.note_application_sync();
   switch (kind) {
     case FileKind::kDatabase: return before_database_sync();
-    case FileKind::kWal: wal_.sync_begins(); return {};
+    case FileKind::kWal: return before_wal_sync();
     case FileKind::kJournal: return journal_.before_sync();
     case FileKind::kShm:
     case FileKind::kSuperJournal: return {};
   }
+  return {};
+}
+
+Status CaptureGate::before_wal_sync() {
+  if (index_.may_be_in_use() && !state_.is_replica) {
+    CaptureLock lock(state_.mutex);
+    if (state_.usable().ok()) TRY(wal_.backfill().before_wal_sync());
+  }
+  wal_.sync_begins();
   return {};
 }
 
@@ -144,7 +153,9 @@ Status CaptureGate::before_database_resize(uint64_t size_bytes) {
     TRY(foreign_.note_unless_checkpoint());
   }
   TRY(wal_.drain(true));
-  return wal_.compare_unchained(size_bytes);
+  TRY(wal_.compare_unchained(size_bytes));
+  CaptureLock lock(state_.mutex);
+  return wal_.backfill().before_truncation(size_bytes);
 }
 
 Status CaptureGate::before_database_sync() {

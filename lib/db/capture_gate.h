@@ -9,6 +9,8 @@
 //   sync    in WAL: drain              its result counts               this transaction is synced
 //   unlink  (db/removal.h)             drain              drain        the transaction ends
 //
+// The WAL's sync and the database's resize are also where a stale checkpoint is refused (db/backfill_check.h).
+//
 // An error is the call's answer. fuse/DESIGN.md section 2 has the reasons.
 //
 // Thread rule: any thread. Takes the capture mutex.
@@ -72,6 +74,7 @@ class CaptureGate {
   int watched_descriptor();
 
  private:
+  Status before_wal_sync();
   bool file_has_all() REQUIRES(capture_mutex);
   void before_wal_emptied();
   void note_at_rest() REQUIRES(capture_mutex);

@@ -55,6 +55,7 @@ Result<bool> WalCapture::poll() {
   TRY(state_.usable());
   index_.apply_close();
   const bool any = TRY(drain_locked(false));
+  TRY(backfill_.mend());
   if (any && application_syncs_) write_behind();
   return any || files_.tail.holds_commit();
 }

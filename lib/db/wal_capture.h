@@ -7,6 +7,7 @@
 #include <atomic>
 #include <optional>
 
+#include "db/backfill_check.h"
 #include "db/journal_capture.h"
 #include "db/wal_index_use.h"
 
@@ -23,7 +24,10 @@ class WalCapture {
         files_(files),
         index_(index),
         recorder_(recorder),
-        journal_(journal) {}
+        journal_(journal),
+        backfill_(state, files) {}
+
+  BackfillCheck& backfill() { return backfill_; }
 
   // ---- what applications do with -wal ----
 
@@ -101,6 +105,7 @@ class WalCapture {
   WalIndexUse& index_;
   TransactionRecorder& recorder_;
   JournalCapture& journal_;
+  BackfillCheck backfill_;
 
   bool warned_of_frames_ GUARDED_BY(capture_mutex) = false;
   bool suspect_ GUARDED_BY(capture_mutex) = false;  // a page changed that no frame explains; control knows, too

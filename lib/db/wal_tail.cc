@@ -261,6 +261,11 @@ Result<bool> WalTail::read_delivered(Pgno pgno, MutableByteView out) {
   return true;
 }
 
+Result<uint32_t> WalTail::delivered_frame(Pgno pgno) {
+  TRY(build_map());
+  return map_.get(pgno);
+}
+
 Result<std::optional<WalSalts>> WalTail::generation() {
   std::optional<WalHeader> header = TRY(read_wal_header());
   return header ? std::optional<WalSalts>(header->salts) : std::optional<WalSalts>();

@@ -114,6 +114,8 @@ class WalTail {
   // The newest *delivered* image of a page (while a transaction is being delivered: the one before it), when it is in
   // the WAL; false when it is not there.
   Result<bool> read_delivered(Pgno pgno, MutableByteView out);
+  // The frame that has that image; 0: none.
+  Result<uint32_t> delivered_frame(Pgno pgno);
   // The generation that the WAL is in now; nothing where it has no valid header.
   Result<std::optional<WalSalts>> generation();
   // What was delivered is in the database file: no frame is looked at for it any more.

@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "db/random_application.h"
+#include "db/stale_checkpoint.h"
 #include "embed/c_api.h"
 #include "litefs/litefs.hpp"
 #include "seed.h"
@@ -432,6 +433,24 @@ TEST_CASE("a database that is stopped takes no writes, and goes on being read") 
     CHECK(open_code("file:a.db?vfs=litefs") == SQLITE_CANTOPEN);
     CHECK(f.node.databases().at(0).state == "stopped");
   }
+}
+
+TEST_CASE("a checkpoint in whose midst the WAL is restarted copies nothing, and has no error") {
+  Fixture f;
+  Sql writer = f.open("a.db");
+  writer.exec("PRAGMA journal_mode=WAL; CREATE TABLE t(n, v)");
+  Sql checkpointer = f.open("a.db");
+  checkpointer.exec("PRAGMA synchronous=OFF; SELECT * FROM t");
+  for (int i = 0; i < 10; ++i) writer.exec("INSERT INTO t VALUES(0, randomblob(3000))");
+  writer.exec("PRAGMA wal_checkpoint");
+  CHECK(checkpoint_around(checkpointer.handle(), [&] { writer.exec("UPDATE t SET n = 1 WHERE rowid = 1"); }) ==
+        SQLITE_OK);
+  writer.exec("UPDATE t SET n = 1");
+  CHECK(checkpointer.integer("SELECT sum(n) FROM t") == 10);
+  int frames = 0, copied = 0;
+  CHECK(sqlite3_wal_checkpoint_v2(checkpointer.handle(), "main", 0, &frames, &copied) == SQLITE_OK);
+  CHECK(copied == frames);
+  f.check_captured("a.db");
 }
 
 TEST_CASE("a database is opened by no other node's VFS, and by none when the node is gone") {

@@ -7,6 +7,7 @@ import random
 import threading
 
 from fixture import Case, main, until
+from stale_checkpoint import HAS_BUG, Checkpointer
 
 PAGE = 4096
 FILL = ("CREATE TABLE t(id INTEGER PRIMARY KEY, v)",
@@ -140,6 +141,24 @@ class Verify(Case):
         flip_pages(primary, 30)
         replica.start(wait=False)
         until(lambda: "page 30 of app.db does not match" in replica.log.read_text())
+
+    def test_a_checkpoint_that_races_with_a_restart_of_the_wal_loses_nothing(self):
+        primary, replica = self.pair()
+        for count, synchronous in enumerate(["NORMAL", "OFF"], 1):
+            with contextlib.closing(primary.connect("app.db")) as writer, \
+                    contextlib.closing(Checkpointer(primary.mount / "app.db", synchronous)) as checkpointer:
+                writer.executescript("UPDATE t SET v = randomblob(900); PRAGMA wal_checkpoint")
+                code = checkpointer.checkpoint_around(
+                    lambda: writer.execute("UPDATE t SET v = randomblob(900) WHERE id = 1"))
+                self.assertEqual(code != 0, HAS_BUG and synchronous != "OFF")
+                until(lambda: primary.log.read_text().count("raced with a restart") == count * HAS_BUG)
+                writer.execute("UPDATE t SET v = randomblob(900) WHERE id < 100")
+                rows = writer.execute(ROWS).fetchall()
+                self.assertEqual(primary.sql("app.db", ROWS), rows)
+            replica.reach(primary, "app.db")
+            for node in primary, replica:
+                self.assertEqual(node.sql("app.db", ROWS), rows)
+                self.assertTrue(verify(node)["ok"])
 
     def test_writers_raise_no_alarm(self):
         for mode in "wal", "delete":
