@@ -1,4 +1,9 @@
 # What operators do to a running cluster, with whole nodes (web/fixture.py).
-foreach name : ['pools', 'unknown_databases', 'lease_change', 'commit_outcome']
+foreach name : ['unknown_databases', 'lease_change', 'commit_outcome']
   test(name.replace('_', '-'), python, args: [files(name + '_test.py'), '--medium'], kwargs: web_settings)
 endforeach
+
+# Python cannot load an extension that is built with a sanitizer.
+extension_env = get_option('b_sanitize') == 'none' ? ['LITEFS_EXTENSION=' + litefs_extension.full_path()] : []
+test('pools', python, args: [files('pools_test.py'), '--medium'],
+  kwargs: web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + extension_env})

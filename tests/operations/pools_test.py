@@ -5,7 +5,11 @@ The sandbox is a PID namespace, so here a node cannot know that it sees all proc
 
 import contextlib
 import os
+import shutil
 import sqlite3
+import subprocess
+import sys
+import unittest
 
 from operated import QUORUM, Case, main, sandbox, state_of, until, write
 
@@ -13,6 +17,13 @@ ROWS = "SELECT x FROM t ORDER BY x"
 CREATE = "CREATE TABLE IF NOT EXISTS t(x PRIMARY KEY)"
 SPILL = ("INSERT INTO t VALUES(-1)", "INSERT INTO filler VALUES(zeroblob(1000000))")
 FIRST_BLOCK_FRAMES = 4062
+READ_BY_THE_VFS = f"""
+import os, sqlite3
+loader = sqlite3.connect(":memory:")
+loader.enable_load_extension(True)
+loader.load_extension(os.environ["LITEFS_EXTENSION"])
+print(sqlite3.connect("file:app.db?vfs=litefs", uri=True).execute("{ROWS}").fetchall())
+"""
 
 
 class Pools(Case):
@@ -151,6 +162,20 @@ class Pools(Case):
         primary.start()
         write([primary], "app.db", "INSERT OR IGNORE INTO t VALUES(2)")
         self.check_rows(primary, replica, [1, 2])
+
+    @unittest.skipUnless("LITEFS_EXTENSION" in os.environ, "there is no extension that Python can load")
+    def test_connections_to_the_original_keep_nobody_from_a_copy_without_a_mount(self):
+        original = self.node().start()
+        original.sql("app.db", "PRAGMA journal_mode=WAL", CREATE)
+        self.connection(original, "INSERT INTO t VALUES(1)")
+        original.kill()
+        copy = self.node()
+        shutil.copytree(original.data, copy.data, ignore=shutil.ignore_patterns("*.sock"))
+        copy.write_config()
+        for start in "first", "second":
+            read = subprocess.run([sys.executable, "-c", READ_BY_THE_VFS], capture_output=True, text=True,
+                                  env={**os.environ, "LITEFS_CONFIG": str(copy.config_file)})
+            self.assertEqual(read.stdout, "[(1,)]\n", f"{start} start: {read.stderr}")
 
     def test_a_rolling_restart_under_pools_goes_on_writing(self):
         nodes = self.cluster(3, "raft", durability=QUORUM)
