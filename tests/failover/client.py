@@ -22,7 +22,10 @@ PAUSE_MAX_S = 0.1
 # After a commit: so short that faults often meet the next one under way.
 WRITING_PAUSE_MAX_S = 0.02
 BUSY_S = 0.1
-SCHEMA = """BEGIN IMMEDIATE;
+# Fills pages that never change, and that only the audit reads: damage goes there (disks.py).
+BALLAST = "~" * 10_000
+SCHEMA = f"""BEGIN IMMEDIATE;
+    CREATE TABLE IF NOT EXISTS ballast AS SELECT '{BALLAST}' AS text;
     CREATE TABLE IF NOT EXISTS entry(number INTEGER PRIMARY KEY, token UNIQUE);
     CREATE TABLE IF NOT EXISTS head AS SELECT 0 AS number, '' AS token, x'' AS padding;
     COMMIT"""
@@ -122,7 +125,8 @@ class Client:
     def audit(self):
         self.db.execute("BEGIN")
         audit = {"tokens": tokens_in(self.db), "integrity": self.db.execute("PRAGMA integrity_check").fetchall()[0][0],
-                 "head": hashlib.sha256(repr(self.db.execute("SELECT * FROM head").fetchall()).encode()).hexdigest()}
+                 "head": hashlib.sha256(repr(self.db.execute("SELECT * FROM head").fetchall()).encode()).hexdigest(),
+                 "has_ballast": self.db.execute("SELECT text FROM ballast").fetchall() == [(BALLAST,)]}
         self.db.rollback()
         if audit != self.last_audit:
             self.tell("audit", audit=audit)

@@ -14,6 +14,7 @@ import random
 import shutil
 import socket
 import sqlite3
+import statistics
 import sys
 import time
 from pathlib import Path
@@ -23,11 +24,14 @@ import client
 import faults
 import leases
 import network
+import operator_faults
 import sandbox
 from history import History
 from nodes import Cluster, Failure, Node
 
-FULL_ROUNDS = {"raft": 100, "etcd": 30, "consul": 30}
+KINDS = (*faults.KINDS, *operator_faults.KINDS)
+EXCLUSIVE = (*faults.EXCLUSIVE, *operator_faults.EXCLUSIVE)
+FULL_ROUNDS = {"raft": 300, "etcd": 30, "consul": 30}
 VIOLATIONS_SHOWN_MAX = 3  # of each kind
 LOG_LINES_MAX = 60
 LAST_STATUS_S = 5
@@ -39,13 +43,16 @@ class Trial:
     def __init__(self, options, top):
         self.options, self.top = options, top
         self.dice = random.Random(options.seed)
-        self.network = network.Network()
+        self.network = network.Network(top)
         self.server = None if options.lease == "raft" else leases.start_server(options.lease, top)
-        self.nodes = [self.make_node(number) for number in range(options.nodes)]
+        self.machines = [self.make_node(number) for number in range(options.nodes + 1)]
+        *self.nodes, spare = self.machines
         self.cluster = Cluster(self.nodes)
-        self.history = History(self.nodes)
+        self.history = History(self.nodes, spare)
         self.faults = faults.Faults(self.cluster, self.network, self.server is not None, self.dice)
+        self.operator = operator_faults.OperatorFaults(self.cluster, spare, self.network, not self.server, self.dice)
         self.rounds = []
+        self.pauses = []  # (seconds from the end of a round's faults until writes resumed, round)
         self.deck = []
 
     def make_node(self, number):
@@ -61,52 +68,78 @@ class Trial:
         return node
 
     def begin_round(self):
-        self.rounds.append(Round(time.monotonic(), [node.log.stat().st_size for node in self.nodes], []))
+        self.rounds.append(Round(time.monotonic(), [node.log.stat().st_size for node in self.machines], []))
 
     def note(self, text):
         """Says it in the nodes' logs too, whose own times are those of stepped clocks."""
         line = f"round {len(self.rounds) - 1} at {time.monotonic():.3f}: {text}"
         self.rounds[-1].faults.append(line)
         print(line)
-        for node in self.nodes:
+        for node in self.machines:
             with open(node.log, "a") as log:
                 print("==", line, file=log)
 
     def plan(self):
-        """A round's (kind, node) pairs. The first is aimed at the primary, and is of each kind in turn."""
-        primary, kinds = self.cluster.primary(), self.options.kinds
+        """A round's (kind, node) pairs. The first is of each kind in turn; if of faults.py, it meets the primary."""
+        primary, kinds, plan = self.cluster.primary(), self.options.kinds, []
         self.deck = self.deck or self.dice.sample(kinds, len(kinds))
-        plan = [(self.deck.pop(), primary)]
-        for _ in range(self.dice.randrange(self.options.faults)):
-            kind, node = self.dice.choice(kinds), self.nodes[primary.number - self.dice.randrange(len(self.nodes))]
-            if kind not in faults.EXCLUSIVE or not any((other, node) in plan for other in faults.EXCLUSIVE):
+        for kind in [self.deck.pop(), *self.dice.choices(kinds, k=self.dice.randrange(self.options.faults))]:
+            places = range(kind == "damage", len(self.nodes)) if plan or kind in operator_faults.KINDS else [0]
+            node = self.nodes[primary.number - self.dice.choice(places)]
+            if kind in operator_faults.KINDS and any(other in operator_faults.KINDS for other, _ in plan):
+                continue
+            if kind not in EXCLUSIVE or not any((other, node) in plan for other in EXCLUSIVE):
                 plan.append((kind, node))
         return plan
 
+    def prepare(self, kind, node):
+        """A context manager that gives the fault, which has not begun."""
+        if kind in operator_faults.KINDS:
+            return getattr(self.operator, kind)(node)
+
+        def fault():
+            yield from getattr(self.faults, kind)(node)
+
+        return contextlib.nullcontext(fault())
+
+    def must_go_on(self, plan):
+        """Whether the other nodes have to take writes while the faults last."""
+        kinds = [kind for kind, node in plan if (kind, node) != ("slow_name", plan[0][1])]
+        is_one_node = len({node for _, node in plan}) == 1
+        return self.options.durability == "quorum" and is_one_node and len(kinds) == 1 and kinds[0] in faults.TOTAL
+
     def play_round(self):
         self.begin_round()
-        time.sleep(self.dice.uniform(0, 0.5))
         plan, lasting = self.plan(), []
         expiry_s = leases.EXPIRY_S[self.options.lease]
-        for kind, node in plan:
-            fault, name = getattr(self.faults, kind)(node), f"{kind} {node.name} ({node.door})"
-            self.note(f"{name} {next(fault) or ''}")
-            lasting.append((fault, name))
-            time.sleep(self.dice.choice([0, 0.05, 1]) * self.dice.random() * expiry_s)
-        time.sleep(self.dice.uniform(0, 2 * expiry_s))
-        if self.options.durability == "quorum" and len(plan) == 1 and plan[0][0] in faults.TOTAL:
-            since = time.monotonic()
-            self.cluster.until("the other nodes to take writes", lambda: self.history.has_writes(since))
-        self.dice.shuffle(lasting)
-        for fault, name in lasting:
-            self.note(f"end of {name}")
-            next(fault, None)
-            time.sleep(self.dice.uniform(0, 0.3))
-        self.settle()
+        with contextlib.ExitStack() as afterwards:
+            prepared = [afterwards.enter_context(self.prepare(kind, node)) for kind, node in plan]
+            time.sleep(self.dice.uniform(0, 0.5))
+            for (kind, node), fault in zip(plan, prepared):
+                name = f"{kind} {node.name} ({node.door})"
+                self.note(f"{name} {next(fault) or ''}")
+                lasting.append((fault, name))
+                time.sleep(self.dice.choice([0, 0.05, 1]) * self.dice.random() * expiry_s)
+            time.sleep(self.dice.uniform(0, 2 * expiry_s))
+            if self.must_go_on(plan):
+                self.wait_for_writes("the other nodes to take writes")
+            self.dice.shuffle(lasting)
+            for index, (fault, name) in enumerate(lasting):
+                time.sleep(self.dice.uniform(0, 0.3) if index else 0)
+                self.note(f"end of {name}")
+                next(fault, None)
+            since = self.wait_for_writes("a write to each database")
+            self.pauses.append((time.monotonic() - since, len(self.rounds) - 1))
+            self.note(f"writes have resumed after {self.pauses[-1][0]:.2f} s")
+        self.settle(since)
 
-    def settle(self):
+    def wait_for_writes(self, what):
+        """Returns when the wait began."""
         since = time.monotonic()
-        self.cluster.until("a write to each database", lambda: self.history.has_writes(since))
+        self.cluster.until(what, lambda: self.history.has_writes(since))
+        return since
+
+    def settle(self, since):
         self.cluster.until("each connection to read a new write", lambda: self.history.has_reads(since))
         self.cluster.wait_for_voters()
 
@@ -130,6 +163,8 @@ class Trial:
         audit = self.cluster.until(f"all to see the same {database}", lambda: self.history.common_audit(database))
         if audit["integrity"] != "ok":
             raise Failure(f"integrity_check of {database}: {audit['integrity']}")
+        if not audit["has_ballast"]:
+            raise Failure(f"the damage of one node's {database} has reached all")
         writes, reads = list(self.history.writes[database].values()), self.history.reads[database]
         final = audit["tokens"]
         print(f"{database}: writes {dict(collections.Counter(write.outcome for write in writes))} in "
@@ -148,7 +183,7 @@ class Trial:
             self.begin_round()
             self.cluster.start()
             (self.top / "begin").touch()
-            self.settle()
+            self.settle(self.wait_for_writes("the first writes"))
             (self.top / "created").touch()
             for _ in range(self.options.rounds):
                 self.play_round()
@@ -164,7 +199,7 @@ class Trial:
 
     def show_states(self):
         socket.setdefaulttimeout(LAST_STATUS_S)
-        for node in self.nodes:
+        for node in self.nodes + self.cluster.guests:
             print(f"---- {node.name} at {time.monotonic():.3f}: {json.dumps(node.status())}")
             for connection in client.CONNECTIONS:
                 print(f"{connection}: last read at {self.history.last(node, connection, 'read').get('end')}, "
@@ -176,7 +211,7 @@ class Trial:
     def report(self, violations):
         """The shortest comes last: a cut log keeps its end."""
         first = self.rounds[self.round_at(violations[0].time)]
-        for node, offset in zip(self.nodes, first.log_offsets):
+        for node, offset in zip(self.machines, first.log_offsets):
             print(f"---- the log of {node.name} ({node.door})", *node.log_lines(offset)[:LOG_LINES_MAX], sep="\n")
         print("---- the faults", *first.faults, sep="\n")
         counts = collections.Counter()
@@ -189,11 +224,15 @@ class Trial:
     def run(self):
         print(f"seed {self.options.seed}")
         violations = sorted(self.violations(), key=lambda found: found.time)
+        if self.pauses:
+            seconds, number = max(self.pauses)
+            print(f"writes resumed after {statistics.median(pause for pause, _ in self.pauses):.2f} s in the median, "
+                  f"and after {seconds:.2f} s at most, in round {number}")
         if violations:
             self.report(violations)
         if self.options.keep:
             self.options.keep.mkdir(parents=True, exist_ok=True)
-            for node in self.nodes:
+            for node in self.machines:
                 for name in ("log", "events"):
                     shutil.copy(node.directory / name, self.options.keep / f"{node.name}.{name}")
         return 1 if violations else 0
@@ -206,12 +245,14 @@ def main():
     add("--durability", choices=["quorum", "async"], default="quorum")
     add("--nodes", type=int, choices=[3, 5], default=3)
     add("--doors", nargs="+", choices=["mount", "vfs"], default=["mount", "vfs"])
-    add("--rounds", type=int, default=len(faults.KINDS), help="LITEFS_FAILOVER_ROUNDS, a number or 'full', goes first")
+    add("--rounds", type=int, default=2 * len(KINDS), help="LITEFS_FAILOVER_ROUNDS, a number or 'full', goes first")
     add("--seed", type=int, default=os.environ.get("LITEFS_TEST_SEED", random.randrange(1 << 31)))
-    add("--kinds", nargs="+", choices=faults.KINDS, default=faults.KINDS)
+    add("--kinds", nargs="+", choices=KINDS, help="all; with async those that lose no disk")
     add("--faults", type=int, help="at most so many at once (3; with async 1)")
     add("--keep", type=Path, help="a directory for the nodes' logs and the clients' events")
     options = parser.parse_args()
+    options.kinds = options.kinds or [kind for kind in KINDS
+                                      if options.durability == "quorum" or kind not in operator_faults.LOSING]
     options.faults = options.faults or (3 if options.durability == "quorum" else 1)
     rounds = os.environ.get("LITEFS_FAILOVER_ROUNDS", options.rounds)
     options.rounds = FULL_ROUNDS[options.lease] if rounds == "full" else int(rounds)

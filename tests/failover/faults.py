@@ -1,6 +1,7 @@
 """What can befall a node. Each fault is a generator: it begins the fault, yields, and then ends it. For one thread.
 
-Nothing here loses or alters bytes that were written to a disk: tests/db has the power cuts.
+Nothing here loses or alters bytes that were written to a disk: operator_faults.py does, and tests/db has the
+power cuts.
 """
 
 import contextlib
@@ -11,7 +12,7 @@ import signal
 import sqlite3
 
 from client import DATABASES
-from network import COORDINATOR, own_host
+from network import COORDINATOR, host_name, own_host
 from sandbox import command
 
 DISK_BYTES = 1 << 30
@@ -19,10 +20,11 @@ DISK_BYTES = 1 << 30
 DISK_SLACK_BYTES = 8 << 20
 
 # A node has one of these at a time.
-EXCLUSIVE = ("kill", "terminate", "restart_under_pool", "freeze", "full_disk", "blackhole")
+EXCLUSIVE = ("kill", "terminate", "restart_under_pool", "fence", "freeze", "full_disk", "blackhole")
 # The other nodes must go on while one of these lasts.
-TOTAL = ("kill", "terminate", "freeze", "blackhole", "partition")
-KINDS = (*EXCLUSIVE, "partition", "handoff", "mute", "deafen", "split", "stall", "delay", "reset", "clock_step")
+TOTAL = ("kill", "terminate", "fence", "freeze", "blackhole", "partition")
+KINDS = (*EXCLUSIVE, "partition", "handoff", "mute", "deafen", "split", "stall", "delay", "reset", "clock_step",
+         "slow_name")
 
 
 def give_disk(node):
@@ -47,7 +49,8 @@ class Faults:
         return self._cluster.nodes[node.number + 1:] + self._cluster.nodes[:node.number]
 
     def _links_from(self, node):
-        return [(node.number, other) for other in [peer.number for peer in self._peers(node)] + self._coordinators]
+        others = [peer.number for peer in self._peers(node) + self._cluster.guests]
+        return [(node.number, other) for other in others + self._coordinators]
 
     def _cut(self, node, links):
         mend = self._network.hinder(links)
@@ -77,6 +80,15 @@ class Faults:
                         for statement in statements:
                             node.pool[-1].execute(statement).fetchall()
         return self._dice.choice([self.kill, self.terminate])(node)
+
+    def fence(self, node):
+        """The node restarts while a database's file is held past it, which no start can cut off."""
+        database = self._dice.choice(DATABASES)
+        node.end(self._dice.choice([signal.SIGKILL, signal.SIGTERM]))
+        self._cluster.wait_for_end(node)
+        with open(node.data / "db" / database, "r+b"):
+            node.start()
+            yield database
 
     def freeze(self, node):
         node.process.send_signal(signal.SIGSTOP)
@@ -110,8 +122,8 @@ class Faults:
 
     def split(self, node):
         """Parts the largest minority around the node from the other nodes. All still reach the coordinator."""
-        numbers = [one.number for one in [node, *self._peers(node)]]
-        half = len(numbers) // 2
+        numbers = [one.number for one in [node, *self._peers(node), *self._cluster.guests]]
+        half = len(self._cluster.nodes) // 2
         return self._cut(node, both_ways([(few, many) for few in numbers[:half] for many in numbers[half:]]))
 
     def stall(self, node):
@@ -128,6 +140,13 @@ class Faults:
         self._network.reset(node.number)
         yield
         self._network.reset(node.number)
+
+    def slow_name(self, node):
+        """Look-ups of the node's name get no answer, and its connections are reset, so that there are some."""
+        self._network.name_server.hold(host_name(node.number))
+        self._network.reset(node.number)
+        yield
+        self._network.name_server.release(host_name(node.number))
 
     def clock_step(self, node):
         """The clock stays wrong afterwards."""

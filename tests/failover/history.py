@@ -1,25 +1,35 @@
 """Gathers what the clients (client.py) tell into the checker's reads and writes. For one thread."""
 
+import collections
+
 from checker import Read, Violation, Write
 from client import CONNECTIONS, DATABASES
 
 
 class History:
-    def __init__(self, nodes):
+    """The writes and reads of `spare` are judged, but nothing waits for it to read."""
+
+    def __init__(self, nodes, spare):
         self.writes = {database: {} for database in DATABASES}  # by token
         self.reads = {database: [] for database in DATABASES}
         self.damage = []
-        self._nodes = nodes
+        self._nodes, self._machines = nodes, [*nodes, spare]
         self._last = {}  # (node's name, connection, kind): event
+        self._new_disks = collections.Counter()  # by the node's name
 
     def gather(self):
-        for node in self._nodes:
+        for node in self._machines:
             for event in node.new_events():
-                self._add(node.name, event)
+                if event["kind"] == "new disk":
+                    self._new_disks[node.name] += 1
+                else:
+                    self._add(node.name, event)
 
-    def _add(self, node, event):
+    def _add(self, name, event):
+        # With another disk it is another node to the checker: its reads may go back, and no epoch of before is its own.
+        node = name + (f" on disk {self._new_disks[name]}" if self._new_disks[name] else "")
         kind, database, token = event["kind"], event["database"], event.get("token")
-        self._last[node, event["connection"], kind] = event
+        self._last[name, event["connection"], kind] = event
         if kind == "read":
             self.reads[database].append(Read(node, token, event["start"], event["end"], event["on_primary"]))
         elif kind == "write":
@@ -41,7 +51,7 @@ class History:
     def has_writes(self, since):
         """Whether each database has acknowledged a write that began after that time."""
         self.gather()
-        return all(any(self._is_fresh(self.last(node, connection, "acknowledged"), since) for node in self._nodes)
+        return all(any(self._is_fresh(self.last(node, connection, "acknowledged"), since) for node in self._machines)
                    for connection, (_, journal_mode) in CONNECTIONS.items() if journal_mode)
 
     def has_reads(self, since):

@@ -4,7 +4,7 @@ import os
 import shutil
 import subprocess
 
-from network import COORDINATOR, COORDINATOR_PORT, relay_url
+from network import COORDINATOR, COORDINATOR_PORT, node_url
 
 # About how long after its holder's death a lease passes on. Consul doubles the time to live.
 EXPIRY_S = {"raft": 1.0, "etcd": 2.5, "consul": 3.0}
@@ -28,8 +28,8 @@ def start_server(lease, top):
 
 
 def configuration(lease, number, node_count):
-    coordinator = {"url": relay_url(COORDINATOR), "key": "litefs/test"}
-    own = {"raft": {"peers": [relay_url(peer) for peer in range(node_count)]},
+    coordinator = {"url": node_url(COORDINATOR), "key": "litefs/test"}
+    own = {"raft": {"peers": [node_url(peer) for peer in range(node_count)]},
            "etcd": {**coordinator, "ttl": "2s"},
            "consul": {**coordinator, "ttl": "1s", "lock-delay": "1s"}}
-    return {"type": lease, "advertise-url": relay_url(number), "demote-delay": "1s", lease: own[lease]}
+    return {"type": lease, "advertise-url": node_url(number), "demote-delay": "1s", lease: own[lease]}

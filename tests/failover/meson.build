@@ -13,11 +13,11 @@ if is_variable('litefs_exe') and get_option('b_sanitize') == 'none'
       'LITEFS_STEPPED_CLOCK=' + stepped_clock.full_path()],
   }
   test('failover-raft', python, args: failover, kwargs: failover_settings)
-  test('failover-async', python, args: [failover, '--durability=async'], kwargs: failover_settings)
-  test('failover-five', python, args: [failover, '--nodes=5', '--rounds=5'], kwargs: failover_settings)
+  test('failover-async', python, args: [failover, '--durability=async', '--rounds=18'], kwargs: failover_settings)
+  test('failover-five', python, args: [failover, '--nodes=5', '--rounds=8'], kwargs: failover_settings)
   if has_coordinators
-    test('failover-etcd', python, args: [failover, '--lease=etcd', '--rounds=5'], kwargs: failover_settings)
+    test('failover-etcd', python, args: [failover, '--lease=etcd', '--rounds=8'], kwargs: failover_settings)
     test('failover-consul', with_consul,
-      args: [with_consul_args, python.full_path(), failover, '--lease=consul', '--rounds=5'], kwargs: failover_settings)
+      args: [with_consul_args, python.full_path(), failover, '--lease=consul', '--rounds=8'], kwargs: failover_settings)
   endif
 endif

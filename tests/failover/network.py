@@ -1,8 +1,8 @@
 """A network namespace for each node, and a relay that carries all that nodes say to each other and to the coordinator.
 
 Node N has the address 10.0.N.2, on a veth whose other end, 10.0.N.1, is in the test's namespace. The node advertises
-that end, where the relay listens. The relay knows a caller by its address. As TCP does, the relay never drops bytes
-from the middle of a stream: what a cut has held back comes late, unless the connection is reset.
+that end, where the relay listens, by a name. The relay knows a caller by its address. As TCP does, the relay never
+drops bytes from the middle of a stream: what a cut has held back comes late, unless the connection is reset.
 
 Thread rule: one thread sets the faults; each direction of each connection has a thread that obeys them.
 """
@@ -14,6 +14,7 @@ import subprocess
 import threading
 import time
 
+from name_server import NameServer
 from sandbox import command
 
 PORT = 20202
@@ -22,8 +23,12 @@ COORDINATOR = 99
 COORDINATOR_PORT = 2379
 
 
-def relay_url(number):
-    return f"http://10.0.{number}.1:{PORT}"
+def host_name(number):
+    return f"node{number}.test"
+
+
+def node_url(number):
+    return f"http://{host_name(number)}:{PORT}"
 
 
 def own_host(number):
@@ -39,12 +44,14 @@ def in_thread(function, *arguments):
 class Network:
     """A link is one direction: (sender, receiver)."""
 
-    def __init__(self):
+    def __init__(self, directory):
         self._changed = threading.Condition()
         self._rules = []  # (links, seconds of delay or None for a cut)
         self._connections = {}  # both sockets: (caller, callee)
         self._holders = []
         command("ip", "address", "add", f"10.0.{COORDINATOR}.1/32", "dev", "lo")
+        # A blackhole loses answers, and a look-up must not outlast that fault by much.
+        self.name_server = NameServer(directory, f"10.0.{COORDINATOR}.1", timeout_s=1)
         self._listen(COORDINATOR, ("127.0.0.1", COORDINATOR_PORT))
 
     def add_node(self, number):
@@ -89,6 +96,7 @@ class Network:
             self._changed.notify_all()
 
     def _listen(self, callee, address):
+        self.name_server.names[host_name(callee)] = [f"10.0.{callee}.1"]
         listener = socket.create_server((f"10.0.{callee}.1", PORT))
 
         def accept():

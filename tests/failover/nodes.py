@@ -73,11 +73,15 @@ class Node:
 
     def check_alive(self):
         for what, process in (("", self.process), ("the application of ", self.application)):
-            if not self.ending_signal and process.poll() is not None:
+            if process and not self.ending_signal and process.poll() is not None:
                 raise Failure(f"{what}{self.name} has ended unasked, with {process.returncode}")
 
     def status(self):
         return status_of(self.directory)
+
+    def is_ready(self):
+        status = self.status()
+        return status.get("role") in ("primary", "replica") and not status["waits_for"]
 
     def log_lines(self, offset_bytes=0):
         """Without the refusals that writers on replicas cause all the time."""
@@ -91,13 +95,18 @@ class Node:
     def begin_handoff(self, successor):
         return self._spawn(self.litefs("handoff", successor.name))
 
-    def voters_in_sync(self):
-        """How many there are by this node's roster (lib/node/roster.h)."""
+    def voters(self):
+        """Whether each voter is in sync, by its id, as this node's roster has it (lib/node/roster.h)."""
         try:
             lines = [line.split() for line in (self.data / "roster").read_text().splitlines() if line]
         except FileNotFoundError:
-            return 0
-        return sum(words[0] == "node" and words[2] == "1" and ["voter", words[1]] in lines for words in lines)
+            return {}
+        in_sync = {words[1] for words in lines if words[0] == "node" and words[2] == "1"}
+        return {words[1]: words[1] in in_sync for words in lines if words[0] == "voter"}
+
+    def tell_of_new_disk(self):
+        with open(self.directory / "events", "a") as events:
+            print("", json.dumps({"kind": "new disk"}), sep="\n", file=events)
 
     def new_events(self):
         """What the application has told since the last call."""
@@ -117,6 +126,7 @@ class Cluster:
 
     def __init__(self, nodes):
         self.nodes = nodes
+        self.guests = []  # further machines, for one round
         self._awaited = "the start"
         signal.signal(signal.SIGALRM, self._give_up)
         signal.alarm(LIMIT_S)
@@ -128,7 +138,7 @@ class Cluster:
         """Returns the first true value of look()."""
         self._awaited = what
         while True:
-            for node in self.nodes:
+            for node in self.nodes + self.guests:
                 node.check_alive()
             if found := look():
                 return found
@@ -139,14 +149,23 @@ class Cluster:
             node.start()
         self.wait_for_voters()
 
-    def restart(self, node):
+    def wait_for_end(self, node):
         self.until(f"the end of {node.name}", lambda: node.process.poll() is not None)
         node.join()
+
+    def restart(self, node):
+        self.wait_for_end(node)
         node.start()
 
     def primary(self):
-        return self.until("a primary", lambda: [n for n in self.nodes if n.status().get("role") == "primary"])[0]
+        machines = self.nodes + self.guests
+        return self.until("a primary", lambda: [n for n in machines if n.status().get("role") == "primary"])[0]
+
+    def has_all_voters(self):
+        """Whether each node knows that the nodes are the only voters, under their present ids, and in sync."""
+        wanted = {node.status().get("node_id"): True for node in self.nodes}
+        return all(node.voters() == wanted for node in self.nodes)
 
     def wait_for_voters(self):
         """Waits until any one node may fail."""
-        self.until("all voters to be in sync", lambda: all(n.voters_in_sync() == len(self.nodes) for n in self.nodes))
+        self.until("all voters to be in sync", self.has_all_voters)

@@ -135,7 +135,8 @@ class Etcd(Coordinated):
 
     def test_one_late_answer_of_the_name_server_is_enough(self):
         self.start_etcd()
-        dns = NameServer(self)
+        dns = NameServer(self.top)
+        self.addCleanup(dns.close)
         dns.names["etcd.test"] = ["127.0.0.1"]
         dns.hold("etcd.test")
         node = self.candidate("etcd", f"http://etcd.test:{ETCD_PORT}", "app", "2s")

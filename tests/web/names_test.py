@@ -17,7 +17,8 @@ def connections_to(host, node):
 
 class Names(Case):
     def setUp(self):
-        self.dns = NameServer(self)
+        self.dns = NameServer(self.top)
+        self.addCleanup(self.dns.close)
 
     def voters(self):
         nodes = self.cluster(3, "raft", start=False)

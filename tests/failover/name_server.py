@@ -1,11 +1,11 @@
-"""The name server of the sandbox (fixture.py), whose answers a test can hold back."""
+"""The name server of the sandbox (sandbox.py), whose answers a test can hold back."""
 
 import contextlib
 import socket
 import struct
 import threading
 
-from fixture import sandbox
+import sandbox
 
 TYPE_A, NO_SUCH_NAME, SERVER_FAILURE = 1, 3, 2
 
@@ -20,26 +20,27 @@ def question_of(query):
 
 
 class NameServer:
-    """Serves until the end of `case`. `names` has a list of IPv4 addresses for each name, or SERVER_FAILURE."""
+    """`names` has a list of IPv4 addresses for each name, or SERVER_FAILURE.
 
-    def __init__(self, case):
+    A resolver asks five times, and waits `timeout_s` for each answer. The default is the most that it allows."""
+
+    def __init__(self, directory, host="127.0.0.1", timeout_s=30):
         self.names = {}
         self._held = {}
         self._lock = threading.Lock()
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        self._socket.bind(("127.0.0.1", 53))
+        self._socket.bind((host, 53))
         self._thread = threading.Thread(target=self._serve, daemon=True)
         self._thread.start()
-        case.addCleanup(self._stop)
-        # The resolver's greatest patience. The mounts are the sandbox's alone.
-        for name, text in (("resolv.conf", "nameserver 127.0.0.1\noptions timeout:30 attempts:5\n"),
+        # The mounts are the sandbox's alone.
+        for name, text in (("resolv.conf", f"nameserver {host}\noptions timeout:{timeout_s} attempts:5\n"),
                            ("nsswitch.conf", "hosts: files dns\n")):
-            (case.top / name).write_text(text)
-            sandbox.command("mount", "--bind", case.top / name, f"/etc/{name}")
+            (directory / name).write_text(text)
+            sandbox.command("mount", "--bind", directory / name, f"/etc/{name}")
 
     def hold(self, name):
         with self._lock:
-            self._held[name] = []
+            self._held.setdefault(name, [])
 
     def is_asked(self, name):
         """Whether a look-up of a held name waits."""
@@ -56,7 +57,7 @@ class NameServer:
     def release(self, name):
         """Answers the look-ups that wait, and later ones at once."""
         with self._lock:
-            for query, client in self._held.pop(name):
+            for query, client in self._held.pop(name, []):
                 self._answer(query, client)
 
     def _serve(self):
@@ -76,10 +77,10 @@ class NameServer:
         code, addresses = (found, []) if isinstance(found, int) else (0, found if kind == TYPE_A else [])
         records = [struct.pack(">HHHIH", 0xc00c, TYPE_A, 1, 0, 4) + socket.inet_aton(one) for one in addresses]
         head = query[:2] + struct.pack(">HHHHH", 0x8180 | code, 1, len(records), 0, 0)
-        with contextlib.suppress(ConnectionError):
+        with contextlib.suppress(OSError):
             self._socket.sendto(head + question + b"".join(records), client)
 
-    def _stop(self):
+    def close(self):
         self._socket.sendto(b"", self._socket.getsockname())
         self._thread.join()
         self._socket.close()
