@@ -248,6 +248,13 @@ void ReplicaRole::database_started(const DatabaseStart& start) {
   if (incoming.trouble.retry) incoming.trouble.retry->stop();
   Status opened = queue.open(store_);
   if (!opened.ok()) return cannot_take(incoming, opened.error(), true);
+  if (incoming.trouble.code == ErrorCode::kDiverged && fetched_.empty()) {
+    // A repair that the new start has put off is asked for again: no position tells the primary of damaged pages.
+    queue.run({.brings_data = true}, [](Database& database) -> Status {
+      const std::string damage = database.info().damage;
+      return damage.empty() ? Status() : Error(ErrorCode::kDiverged, damage);
+    });
+  }
   if (start.how == wire::DatabaseHow::kUnknown) {
     // Where processes from before the node's start still use it, the primary is asked again when they have ended.
     queue.run({.brings_data = true, .confirms = true}, [](Database& database) {
