@@ -67,7 +67,7 @@ class VerifyReport {
     return text + name + "damaged: " + database["damage"] + "\n" +
            (database["role"] == "replica"
                 ? "  this replica repairs it as soon as it reaches the primary\n"
-                : "  verify a replica and make that the primary ('litefs handoff'); this node then repairs itself\n");
+                : "  this primary repairs it from its change log or from a replica; run 'litefs verify' again\n");
   }
 
   CliCall& call_;

@@ -18,6 +18,7 @@
 #include <sys/stat.h>
 
 #include "db/rejected_files.h"
+#include "db/whole_comparison.h"
 #include "sqlite/whole_database.h"
 
 namespace litefs {
@@ -160,6 +161,7 @@ Status Adoption::record_content(const OnDisk& disk, bool replaces) {
   pages.replaces = replaces;
   for (Pgno p = 1; p <= disk.size_pages; ++p) pages.pgnos.push_back(p);
   DiskPages source(disk);
+  TRY(keep_changes(state_, pages, source, Compared::kMayBeReplaced));
   TRY(recorder_.record(pages, source, disk.end));
   return recorder_.flush();
 }

@@ -22,6 +22,7 @@
 #include "db/capture_mutex.h"
 #include "db/control.h"
 #include "db/database_environment.h"
+#include "db/known_damage.h"
 #include "db/page_sums.h"
 #include "db/paths.h"
 #include "db/status_board.h"
@@ -38,6 +39,7 @@ class CommittedState {
   StatusBoard status;
   CaptureMutex mutex;
   const uint64_t boot_hash;
+  KnownDamage known_damage GUARDED_BY(capture_mutex){env.files, paths.damaged()};
   // Keeps the whole database alive, for jobs that outlast a call. Set by its owner.
   std::weak_ptr<CommittedState> self;
 

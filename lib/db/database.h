@@ -23,7 +23,7 @@
 #include "db/fence.h"
 #include "db/group_commit.h"
 #include "db/incoming_records.h"
-#include "db/page_reader.h"
+#include "db/page_repair.h"
 #include "db/prepared_commit.h"
 #include "db/promotion.h"
 #include "db/rest.h"
@@ -155,6 +155,7 @@ class Database {
   IncomingRecords& records() { return records_; }
   Removal& removal() { return removal_; }
   Adoption& adoption() { return adoption_; }
+  PageRepair page_repair() { return {state_, files_, wal_, foreign_, pages_}; }
   GroupMember group_member() { return {state_, files_, super_, recorder_, journal_}; }
 
  private:

@@ -4,6 +4,7 @@
 // The journal stays until all is done, so that a crash in between does the same once more.
 #include "db/hot_journal.h"
 
+#include "db/whole_comparison.h"
 #include "sqlite/free_list.h"
 
 namespace litefs {
@@ -86,7 +87,7 @@ Result<bool> HotJournal::files_end_with_log() {
   if (record.header().page_size != disk.page_size || record.header().size_after != disk.size_pages) return false;
   // Before all of a large file is read.
   if (!TRY(has_pages_of(record))) return false;
-  return TRY(rehash(state_, disk)) == last->info().position.checksum;
+  return overlook_damage(state_, TRY(rehash(state_, disk))) == last->info().position.checksum;
 }
 
 // Whether the file has what this record says of its pages.

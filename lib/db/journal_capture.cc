@@ -12,6 +12,7 @@
 
 #include <algorithm>
 
+#include "db/whole_comparison.h"
 #include "sqlite/free_list.h"
 #include "sqlite/header.h"
 
@@ -170,6 +171,8 @@ Status JournalCapture::capture() {
   std::unique_ptr<FileChanges> found = TRY(changes());
   if (!found) return {};
   FilePages source = found->source(files_);
+  const Compared file = state_.started && journal_active_ ? Compared::kInUse : Compared::kMayBeReplaced;
+  if (compare_all_) TRY(keep_changes(state_, found->pages, source, file));
   return record(found->pages, source);
 }
 

@@ -1,6 +1,6 @@
 db_lib = static_library('litefs-db', files(
     'adoption.cc', 'adoption_former.cc', 'applier.cc', 'capture_gate.cc', 'committed_state.cc', 'control.cc',
-    'backfill_check.cc', 'cut_off.cc',
+    'backfill_check.cc', 'damage.cc', 'known_damage.cc', 'page_repair.cc', 'whole_comparison.cc', 'cut_off.cc',
     'database.cc', 'demotion.cc', 'directories.cc', 'divergence.cc', 'fence.cc', 'file_permissions.cc', 'foreign_writes.cc', 'frames_ahead.cc',
     'group_commit.cc', 'prepared_commit.cc',
     'history.cc', 'hot_journal.cc', 'incoming_records.cc', 'journal_capture.cc', 'litefs_layout.cc', 'log_repair.cc',

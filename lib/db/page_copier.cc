@@ -59,7 +59,7 @@ Result<Bytes> PageCopier::read(uint64_t* next, size_t pages_max, const PgnoAt& p
       TRY(database_->foreign_writes().capture_unsettled());
       TRY(check_damaged(images_[0].pgno));
       const std::string page = "page " + std::to_string(images_[0].pgno);
-      if (info.damage.empty()) database_->pages().set_damage(page + kPageIsDamaged);
+      database_->pages().set_damage(info.damage.empty() ? page + kPageIsDamaged : info.damage);
       return Error(ErrorCode::kCorrupt, page + " of " + database_->name() + kPageIsDamaged + "; see 'litefs verify'");
     }
     *next = count < images_.size() ? places[count] : place;

@@ -27,9 +27,6 @@
 
 namespace litefs {
 
-// Follows "page N of NAME" in the error for a damaged page.
-inline constexpr const char* kPageIsDamaged = " does not match its checksum";
-
 class PageCopier {
  public:
   explicit PageCopier(std::shared_ptr<Database> database) : database_(std::move(database)) {}

@@ -78,7 +78,14 @@ Result<bool> PageReader::is_damaged(Pgno pgno) {
   return stays_different(pgno);
 }
 
-// Whether the files may rightly have something that the sums have not.
+void PageReader::set_damage(const std::string& text) {
+  CaptureLock lock(state_.mutex);
+  if (text.empty()) state_.known_damage.clear();
+  const Status stored = state_.known_damage.store();
+  if (!stored.ok()) env_.log.warning("cannot note damaged pages").kv("database", paths_.name()).error(stored.error());
+  state_.status.set_damage(text);
+}
+
 Result<bool> PageReader::may_be_written() {
   TRY(state_.usable());
   const ControlState& state = state_.control();
@@ -100,6 +107,7 @@ Result<bool> PageReader::stays_different(Pgno pgno) {
     if (state_.sums().get(pgno) != sum || (found && *found != image.hash)) return false;
     found = image.hash;
   }
+  if (!state_.is_replica) state_.known_damage.add(pgno, {.right = sum, .found = *found});
   return true;
 }
 

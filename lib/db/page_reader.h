@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "changelog/page_ranges.h"
+#include "db/damage.h"
 #include "db/foreign_writes.h"
 
 namespace litefs {
@@ -45,14 +46,15 @@ class PageReader {
   Result<bool> is_damaged(Pgno pgno);
   // Whether the page sums give the position's checksum. kBusy: they are being made anew.
   Result<bool> sums_give_checksum();
-  // See StatusBoard::set_damage().
-  void set_damage(const std::string& text) { state_.status.set_damage(text); }
+  // See StatusBoard::set_damage(). Also stores the pages that is_damaged() has found on a primary, or forgets them.
+  void set_damage(const std::string& text);
+  // Whether the files may rightly have something that the sums have not.
+  Result<bool> may_be_written() REQUIRES(capture_mutex);
   int64_t now_ms() const { return env_.clock.monotonic_ns() / 1'000'000; }
 
  private:
   bool verify(PageImage& image) REQUIRES(capture_mutex);
   Result<bool> verify_anew(PageImage& image) REQUIRES(capture_mutex);
-  Result<bool> may_be_written() REQUIRES(capture_mutex);
   Result<bool> stays_different(Pgno pgno) REQUIRES(capture_mutex);
 
   CommittedState& state_;

@@ -1,24 +1,10 @@
 #include "db/page_verifier.h"
 
-#include <algorithm>
-
 namespace litefs {
 namespace {
 // It stays in the processor's cache between the read and the hash.
 constexpr uint32_t kVerifiedPieceBytes = 256U << 10;
-constexpr size_t kPagesInTextMax = 20;
 }  // namespace
-
-std::string Damage::text() const {
-  if (in_sums) return "the stored page checksums do not give the position's checksum";
-  if (count == 0) return "";
-  if (count == 1) return "page " + std::to_string(pages[0]) + kPageIsDamaged;
-  std::string list;
-  const size_t named = std::min(pages.size(), kPagesInTextMax);
-  for (size_t i = 0; i < named; ++i) list += (i == 0 ? "" : ", ") + std::to_string(pages[i]);
-  if (count > named) list += " and " + std::to_string(count - named) + " more";
-  return "pages " + list + " do not match their checksums";
-}
 
 Status PageVerifier::step(uint64_t bytes_max) {
   for (uint64_t bytes = 0; bytes < bytes_max && !is_done_;) {
@@ -57,7 +43,7 @@ Result<uint64_t> PageVerifier::check_piece() {
   const Pgno damaged = TRY(copier_.check_from(&next_, pages));
   checked_bytes_ = uint64_t{next_ - 1} * info.page_size;
   follows_damage_ = damaged != 0;
-  if (damaged != 0 && ++damage_.count <= Damage::kListedMax) damage_.pages.push_back(damaged);
+  if (damaged != 0) damage_.add(damaged);
   return uint64_t{pages} * info.page_size;
 }
 

@@ -14,17 +14,6 @@
 
 namespace litefs {
 
-struct Damage {
-  static constexpr size_t kListedMax = 1000;
-
-  uint64_t count = 0;         // of pages that do not match their checksums
-  std::vector<Pgno> pages{};  // the first kListedMax of them
-  bool in_sums = false;       // the stored checksums do not give the position's
-
-  // A sentence; empty where there is no damage.
-  std::string text() const;
-};
-
 class PageVerifier {
  public:
   explicit PageVerifier(std::shared_ptr<Database> database) : database_(std::move(database)), copier_(database_) {}

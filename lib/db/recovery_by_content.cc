@@ -5,6 +5,7 @@
 
 #include "db/recovery.h"
 #include "db/wal_commits.h"
+#include "db/whole_comparison.h"
 
 namespace litefs {
 
@@ -20,7 +21,7 @@ bool Recovery::log_is_short() {
 // Which state the files are in is asked of their content. Known to the log: that position. Unknown: on a node that
 // captured last they become a transaction, on one that applied they have diverged.
 Status Recovery::recover_by_content(const OnDisk& disk) {
-  Checksum sum = TRY(rehash(state_, disk));
+  Checksum sum = overlook_damage(state_, TRY(rehash(state_, disk)));
   ControlState state = state_.control();
   state.page_size = disk.page_size;
   state_.store(state);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "db/whole_comparison.h"
 #include "env/write_watch.h"
 
 namespace litefs {
@@ -246,6 +247,7 @@ Status WalCapture::compare_live(Pgno size_after) {
     return {};
   }
   CurrentPages source(files_);
+  TRY(keep_changes(state_, pages, source, state_.started ? Compared::kInUse : Compared::kMayBeReplaced));
   TRY(recorder_.record(pages, source, files_.tail.anchor()));
   TRY(recorder_.flush());
   if (pages.pgnos.empty()) return {};

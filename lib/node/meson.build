@@ -15,7 +15,7 @@ node_lib = static_library('litefs-node', files(
   'replica_role.cc', 'replica_source.cc', 'replica_trouble.cc', 'role_machine.cc', 'role_machine_peers.cc',
   'role_machine_primary.cc', 'role_parts.cc', 'role_requests.cc', 'roster.cc', 'roster_keeper.cc', 'start_role.cc',
   'static_lease.cc', 'status.cc', 'status_view.cc', 'succession.cc', 'survey.cc', 'tail_poller.cc', 'version.cc',
-  'scrubber.cc', 'start_checks.cc', 'verify_work.cc', 'watchers.cc'),
+  'primary_repair.cc', 'scrubber.cc', 'start_checks.cc', 'verify_work.cc', 'watchers.cc'),
   dependencies: [config_dep, lease_dep, repl_dep, db_dep, env_dep], include_directories: [lib_inc, public_inc],
   link_with: build_commit_lib,
   cpp_args: room_args + ['-DLITEFS_BUILD_VERSION="' + meson.project_version() + '"'], pic: true)

@@ -159,7 +159,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
       env_, options_, store_, reserve_, threads, [this](Database& database) { return start_fenced(database); },
       [this] { return is_primary(); });
   housekeeper_->start();
-  scrubber_ = std::make_unique<Scrubber>(*this, threads);
+  scrubber_ = std::make_unique<Scrubber>(*this, threads, *server_);
   loop_thread_ = std::thread([this] {
     name_thread("loop");
     loop_->run();

@@ -1,5 +1,6 @@
-// Verifies the pages of all databases in the background, at a low rate (data.verify-interval), and has a replica's
-// damaged databases compared with the primary's, whoever has found the damage.
+// Verifies the pages of all databases in the background, at a low rate (data.verify-interval), and has damaged ones
+// repaired, whoever has found the damage: a replica's are compared with the primary's, and a primary's get single pages
+// (primary_repair.h). It also answers other nodes that ask for such pages.
 //
 // It looks at one database at a time. Thread rule: made before the loop runs, stop() on the loop's thread, destroyed
 // after the workers have ended.
@@ -15,22 +16,27 @@
 #include "env/loop.h"
 #include "env/worker_pool.h"
 #include "node/node_environment.h"
+#include "node/primary_repair.h"
 #include "node/verify_work.h"
+#include "repl/peer_server.h"
 
 namespace litefs {
 
 class Scrubber {
  public:
-  Scrubber(Node& node, const NodeThreads& threads);
-  void stop() { timer_.reset(); }
+  Scrubber(Node& node, const NodeThreads& threads, PeerServer& server);
+  void stop();
 
  private:
   struct Repair {
     int64_t again_ms = 0;  // when it is asked for once more, if the damage is still there
     int64_t pause_ms = 0;
+    std::string damage{};  // as it was then
+    bool is_replica = false;
   };
   void tick();
   void repair_damaged();
+  std::vector<std::shared_ptr<Database>> primary_candidates();
   void work();
   // Whether the present database is finished with.
   bool step();
@@ -42,7 +48,10 @@ class Scrubber {
   // On the loop's thread.
   std::unique_ptr<Timer> timer_;
   int64_t next_pass_ms_;
+  int64_t next_look_at_all_ms_ = 0;
   std::map<std::string, Repair> repairs_;
+  std::unique_ptr<PrimaryRepair> primary_repair_;  // one at a time
+  std::unique_ptr<PageServer> page_server_;
 
   // The job's while is_working_, else the loop's.
   std::vector<std::shared_ptr<Database>> left_;  // of this pass

@@ -1,6 +1,7 @@
 repl_sources = files(
   'database_sender.cc',
   'introduction.cc',
+  'page_exchange.cc',
   'peer_server.cc',
   'primary_session.cc',
   'primary_session_hello.cc',

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "lease/raft_message.h"
+#include "repl/page_exchange.h"
 #include "repl/wire_cluster.h"
 #include "repl/wire_version.h"
 #include "test.h"
@@ -65,6 +66,7 @@ void check_numbers(std::initializer_list<Enum> enumerators) {
 
 TEST_CASE("connections begin with the prefaces of the release") {
   CHECK(hex_of(wire::kPreface) == "f16c69746566730a");
+  CHECK(hex_of(kPagesPreface) == "f17061676573310a");
   CHECK(hex_of(kLeasePreface) == "f16c65617365310a");
 }
 

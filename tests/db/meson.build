@@ -12,7 +12,7 @@ log_replay_lib = static_library('test-log-replay', files('log_replay.cc'),
 
 capture_vfs_lib = static_library('test-capture-vfs', files('capture_vfs.cc'),
   dependencies: [db_dep, test_doctest_dep, sqlite_dep], override_options: test_options, cpp_args: test_args)
-test_copy = executable('test_copy', files('copy_test.cc', 'wal_reset_test.cc'), link_with: capture_vfs_lib,
+test_copy = executable('test_copy', files('copy_test.cc', 'damage_test.cc', 'wal_reset_test.cc'), link_with: capture_vfs_lib,
   dependencies: [db_dep, test_main_dep, sqlite_dep], override_options: test_options, cpp_args: test_args)
 test('copy', test_copy, timeout: test_seconds)
 

@@ -15,9 +15,21 @@ namespace litefs::test {
 class StderrSink final : public LogSink {
  public:
   void write(LogLevel level, std::string_view line) override {
+    if (level != LogLevel::kDebug) {
+      MutexLock lock(mutex_);
+      lines_ += std::string(log_level_name(level)) + " " + std::string(line) + "\n";
+    }
     if (std::getenv("LITEFS_TEST_LOG"))
       std::fprintf(stderr, "%s %.*s\n", log_level_name(level), static_cast<int>(line.size()), line.data());
   }
+  bool has(const std::string& text) {
+    MutexLock lock(mutex_);
+    return lines_.find(text) != std::string::npos;
+  }
+
+ private:
+  Mutex mutex_;
+  std::string lines_ GUARDED_BY(mutex_);
 };
 
 // What a node gets from outside of it besides its files.
@@ -84,6 +96,7 @@ class TestNode : private DatabaseObserver, private LockProvider {
     for (const std::shared_ptr<Database>& database : store_->all()) names.push_back(database->name());
     return names;
   }
+  bool has_logged(const std::string& text) { return sink_->has(text); }
   Store& store() { return *store_; }
   std::string file(const std::string& name) const { return directory_ + "/db/" + name; }
   std::deque<CommitBatch>& batches() { return batches_; }
@@ -151,7 +164,7 @@ class TestNode : private DatabaseObserver, private LockProvider {
   bool has_clients_;
   Outside outside_;
   std::unique_ptr<FileSystem> files_ = posix_file_system();
-  std::shared_ptr<LogSink> sink_ = std::make_shared<StderrSink>();
+  std::shared_ptr<StderrSink> sink_ = std::make_shared<StderrSink>();
   std::unique_ptr<Store> store_;
   std::deque<CommitBatch> batches_;
 };

@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import random
+import socket
 import threading
 
 from fixture import Case, main, until
@@ -119,28 +120,77 @@ class Verify(Case):
         self.assertIn("do not give the position's checksum", verify(replica)["damage"])
         self.check_repaired(replica, primary)
 
-    def test_a_primary_names_its_pages_spreads_nothing_and_is_repaired_after_a_handoff(self):
+    def promoted(self, mode="wal"):
+        """A primary whose change log has none of the pages, and its replica."""
+        former, primary = self.pair(mode)
+        self.assertEqual(primary.litefs("promote").returncode, 0)
+        primary.sql("app.db", f"PRAGMA journal_mode={mode}", "CREATE TABLE u(x)")
+        former.reach(primary, "app.db")
+        return primary, former
+
+    def check_primary_repaired(self, primary, position):
+        until(lambda: "damaged pages are repaired" in primary.log.read_text() and not detail(primary))
+        self.assertTrue(verify(primary)["ok"])
+        self.assertEqual(primary.sql("app.db", ROWS), self.rows)
+        self.assertEqual((damaged_databases(primary), primary.position("app.db")), (0, position))
+        self.assertFalse((primary.data / "meta/app.db/damaged").exists())
+
+    def test_a_primary_repairs_itself_from_its_log_under_an_open_connection(self):
         for mode in "wal", "delete":
-            primary, replica = self.pair(mode)
+            node = self.node().start()
+            node.sql("app.db", f"PRAGMA journal_mode={mode}", *FILL, "UPDATE t SET v = 1 WHERE id % 4 = 0")
+            self.rows, position = node.sql("app.db", ROWS), node.position("app.db")
+            node.stop()  # the kernel's cache of the mount has the right pages
+            flip_pages(node, *range(30, 300))  # more than one batch
+            flip(node.data / "db/app.db", 500)
+            with contextlib.closing(node.start().connect("app.db")) as connection:
+                self.assertNotEqual(connection.execute(ROWS).fetchall(), self.rows)
+                self.assertEqual(verify(node)["damaged_page_count"], 271)
+                self.check_primary_repaired(node, position)
+                self.assertEqual(connection.execute(ROWS).fetchall(), self.rows)
+                connection.execute("CREATE TABLE u(x)")
+            self.assertNotIn("become a transaction", node.log.read_text())
+
+    def test_a_primary_names_its_pages_spreads_nothing_and_gets_them_from_a_replica_that_returns(self):
+        for mode in "wal", "delete":
+            primary, replica = self.promoted(mode)
             position = primary.position("app.db")
+            replica.stop()
             flip_pages(primary, 30, 31, 77)
             self.assertIn("page 30 of app.db does not match", primary.litefs("export", "app.db", "copy.db").stderr)
             self.assertIn("page 30 of app.db does not match", primary.request("/export?name=app.db").text)
             result = primary.litefs("verify", "app.db")
             self.assertEqual(result.returncode, 1)
+            until(lambda: "cannot be repaired now" in primary.log.read_text())
             for text in result.stdout, detail(primary), primary.log.read_text():
                 self.assertIn("pages 30, 31, 77 do not match their checksums", text)
-            self.assertEqual((damaged_databases(primary), primary.position("app.db")), (1, position))
-            self.assertTrue(verify(replica)["ok"])
-            self.assertEqual(replica.litefs("promote").returncode, 0)
-            self.check_repaired(primary, replica)
+            self.assertEqual(damaged_databases(primary), 1)
+            primary.stop()
+            os.utime(primary.data / "db/app.db")  # so the start compares all pages
+            primary.start()
+            replica.start()
+            self.check_primary_repaired(primary, position)
 
-    def test_a_new_replica_is_told_which_page_is_damaged(self):
+    def test_a_replica_gives_no_wrong_page_and_survives_wrong_questions(self):
+        primary, replica = self.promoted()
+        for question in b"\xff\xff\xff\xff", b"\x02\0\0\0ab", b"\x0d\0\0\0" + bytes(8) + b"\x01a\xff\xff\x7f":
+            with socket.create_connection(("127.0.0.1", replica.port)) as connection:
+                connection.sendall(b"\xf1pages1\n" + question)
+                self.assertEqual(connection.recv(1), b"")
+        flip_pages(replica, 30)
+        flip_pages(primary, 30, 31)
+        self.assertEqual(verify(primary)["damaged_pages"], [30, 31])
+        until(lambda: detail(primary) == "damaged: page 30 does not match its checksum")
+
+    def test_a_new_replica_gets_its_copy_once_the_primary_has_repaired_itself(self):
         primary, replica = self.cluster(2, start=False)
         primary.start().sql("app.db", *FILL)
+        rows = primary.sql("app.db", ROWS)
         flip_pages(primary, 30)
         replica.start(wait=False)
         until(lambda: "page 30 of app.db does not match" in replica.log.read_text())
+        replica.reach(primary, "app.db")
+        self.assertEqual(replica.sql("app.db", ROWS), rows)
 
     def test_a_checkpoint_that_races_with_a_restart_of_the_wal_loses_nothing(self):
         primary, replica = self.pair()

@@ -1,0 +1,55 @@
+// Repairs the damaged pages of one database on a primary (db/page_repair.h), a batch at a time: from its change log,
+// and what that lacks from the other nodes, one after the other (repl/page_exchange.h). It lives for one attempt.
+//
+// Thread rule: the loop's thread. It may be destroyed at any time; a job that is under way then ends by itself.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "db/database.h"
+#include "node/node_environment.h"
+#include "repl/page_exchange.h"
+
+namespace litefs {
+
+class Node;
+
+class PrimaryRepair {
+ public:
+  PrimaryRepair(Node& node, const NodeThreads& threads, std::shared_ptr<Database> database);
+  bool is_done() const { return is_done_; }
+
+  // For a PageServer: this node's side of another node's repair.
+  static PageServer::Find page_finder(Node& node, const NodeThreads& threads);
+
+ private:
+  // What jobs work on. It is theirs until they have answered.
+  struct Batch {
+    std::shared_ptr<Database> database;
+    PageRepair repair;
+    Pgno last = 0;
+  };
+  // Runs `job` on a worker, and then `then` here.
+  void run(std::function<Status(Batch&)> job, std::function<void(const Status&)> then);
+  void begin_batch(Pgno after);
+  void ask_next();
+  void write();
+  void end(const Status& result);
+
+  Node& node_;
+  const NodeThreads threads_;
+  const std::shared_ptr<Database> database_;
+  std::shared_ptr<Batch> batch_;
+  std::vector<std::string> unasked_;  // URLs
+  std::unique_ptr<PageRequest> request_;
+  std::unique_ptr<Timer> write_again_;
+  int write_tries_ = 0;
+  bool is_done_ = false;
+  const std::shared_ptr<char> alive_ = std::make_shared<char>();  // answers of jobs watch it
+};
+
+}  // namespace litefs

@@ -1,0 +1,172 @@
+// Damaged pages on a primary: what is repaired, and that comparisons of all pages do not record them.
+#include <filesystem>
+
+#include "db/capture_vfs.h"
+#include "db/connection.h"
+#include "db/page_verifier.h"
+#include "node_fixture.h"
+
+using namespace litefs;
+using namespace litefs::test;
+
+namespace {
+
+constexpr size_t kDamagePageBytes = 4096;
+
+// Row N is on page N + 2, and all pages are in the file.
+struct DamageStory {
+  explicit DamageStory(const std::string& mode) {
+    vfs.set_databases([this](const std::string&) { return db; });
+    app.emplace(node.file("app.db"), "damage");
+    app->run("PRAGMA journal_mode=" + mode + "; CREATE TABLE t(id INTEGER PRIMARY KEY, n, v)");
+    app->run(
+        "WITH c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c WHERE i < 20) "
+        "INSERT INTO t SELECT i, 2, randomblob(3000) FROM c; PRAGMA wal_checkpoint");
+    change(1);
+  }
+  void change(int row) {
+    app->run("UPDATE t SET n = n + 1 WHERE id = " + std::to_string(row));
+    REQUIRE(db->wal().drain(true).ok());
+  }
+  Bytes read(Pgno pgno) const {
+    Bytes page(kDamagePageBytes);
+    REQUIRE(file->read_exactly((pgno - 1) * kDamagePageBytes, page).ok());
+    return page;
+  }
+  // The file's time stays.
+  void write(Pgno pgno, const Bytes& page) const {
+    const auto time = std::filesystem::last_write_time(node.file("app.db"));
+    REQUIRE(file->write_at((pgno - 1) * kDamagePageBytes, page).ok());
+    std::filesystem::last_write_time(node.file("app.db"), time);
+  }
+  void flip(Pgno pgno) const {
+    Bytes page = read(pgno);
+    page.back() ^= 1U;
+    write(pgno, page);
+  }
+  void note_damaged(Pgno pgno) const {
+    REQUIRE(db->pages().is_damaged(pgno).value());
+    db->pages().set_damage("found");
+  }
+  std::string verify() const {
+    PageVerifier verifier(db);
+    while (!verifier.is_done()) {
+      const Status checked = verifier.step(UINT64_MAX);
+      REQUIRE((checked.ok() || checked.error().code() == ErrorCode::kBusy));
+    }
+    return verifier.damage().text();
+  }
+  PageRepair search() const {
+    PageRepair repair = db->page_repair();
+    REQUIRE(repair.begin(0, 10).value() != 0);
+    REQUIRE(repair.search_log([] { return false; }).ok());
+    return repair;
+  }
+  std::unique_ptr<File> open() const { return files->open(node.file("app.db"), OpenMode::kCreate).value(); }
+  void stop() {
+    app.reset();
+    file.reset();  // a start waits for all who have it open
+    REQUIRE(db->stop().ok());
+    db.reset();
+  }
+  void start() {
+    node.restart();
+    db = node.start_primary("app.db", 2);
+    file = open();
+  }
+
+  TempDir directory;
+  TestNode node{directory.path()};
+  std::shared_ptr<Database> db = node.start_primary("app.db", 1);
+  CaptureVfs vfs{"damage"};
+  std::unique_ptr<FileSystem> files = posix_file_system();
+  // It stays open: a close would drop SQLite's locks.
+  std::unique_ptr<File> file = open();
+  std::optional<Connection> app;
+};
+
+}  // namespace
+
+TEST_CASE("a lost write is repaired from the log, once the application has let go") {
+  for (const char* mode : {"WAL", "DELETE"}) {
+    CAPTURE(mode);
+    DamageStory story(mode);
+    const Bytes old = story.read(10);
+    story.change(8);
+    story.app->run("PRAGMA wal_checkpoint");
+    story.change(1);
+    const Bytes right = story.read(10);
+    REQUIRE(right != old);
+    story.write(10, old);
+    story.note_damaged(10);
+    const Position position = story.db->position();
+    PageRepair repair = story.search();
+    CHECK(repair.wanted().empty());
+    story.app->run("BEGIN IMMEDIATE");
+    CHECK(repair.write().error().code() == ErrorCode::kBusy);
+    story.app->run("COMMIT");
+    REQUIRE(repair.write().ok());
+    CHECK(story.read(10) == right);
+    CHECK(story.db->position() == position);
+    CHECK(story.verify() == "");
+  }
+}
+
+TEST_CASE("a repair does not take back what was committed since it began") {
+  for (const char* mode : {"WAL", "DELETE"}) {
+    CAPTURE(mode);
+    DamageStory story(mode);
+    story.flip(10);
+    story.note_damaged(10);
+    PageRepair repair = story.search();
+    story.app->run("UPDATE t SET v = randomblob(3000) WHERE id = 8; PRAGMA wal_checkpoint");
+    const Bytes newer = story.read(10);
+    REQUIRE(repair.write().ok());
+    CHECK(story.read(10) == newer);
+    CHECK(story.verify() == "");
+  }
+}
+
+TEST_CASE("known damage is left out of a comparison under applications") {
+  DamageStory story("WAL");
+  story.flip(10);
+  story.note_damaged(10);
+  story.flip(12);
+  const TxId before = story.db->position().txid;
+  story.change(10);  // the previous image of its page is not the captured one
+  CHECK(story.node.has_logged("comparing all pages"));
+  CHECK(story.db->position().txid.value == before.value + 1);
+  CHECK(story.verify() == "page 10 does not match its checksum");
+}
+
+TEST_CASE("known damage is no transaction at a start") {
+  DamageStory story("DELETE");
+  story.flip(10);
+  story.note_damaged(10);
+  const Position position = story.db->position();
+  story.stop();
+  std::filesystem::last_write_time(story.node.file("app.db"), std::filesystem::file_time_type::clock::now());
+  SUBCASE("in the same boot") {}
+  SUBCASE("after a power cut") { put_on_another_boot(story.directory.path() + "/meta/app.db/control"); }
+  story.start();
+  CHECK(story.db->position() == position);
+  CHECK(story.db->info().damage == "page 10 does not match its checksum");
+  REQUIRE(story.search().write().ok());
+  CHECK(story.verify() == "");
+}
+
+TEST_CASE("a backup that is put back is taken whole, though it has the page that a lost write had left") {
+  DamageStory story("DELETE");
+  const Bytes backup = story.files->read_all(story.node.file("app.db"), 1U << 20).value();
+  const Checksum checksum = story.db->position().checksum;
+  const Bytes old = story.read(10);
+  story.change(8);
+  story.change(9);
+  story.write(10, old);
+  story.note_damaged(10);
+  story.stop();
+  REQUIRE(story.open()->write_at(0, backup).ok());
+  story.start();
+  CHECK(story.db->position().checksum == checksum);
+  CHECK(story.node.has_logged("found damaged are recorded"));
+}
