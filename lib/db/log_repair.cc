@@ -76,11 +76,27 @@ Status LogRepair::control_from_log() {
   state.log_end = state_.log().end();
   state_.store(state);
   state_.control_rebuilt = true;
-  env_.log.error("the control file was lost or damaged; taken from the change log")
+  const Result<bool> was_new = was_new_at_boot();
+  (was_new.ok() && was_new.value()
+       ? env_.log.info("the control file had not reached the device; taken from the change log")
+       : env_.log.error("the control file was lost or damaged; taken from the change log"))
       .kv("database", paths_.name())
       .kv("file", paths_.control())
       .kv("position", last.position);
   return {};
+}
+
+// Whether all of the log was written within a moment, before the machine was started. Nobody syncs a new control file,
+// and the kernel writes it to the device after some 35 s.
+Result<bool> LogRepair::was_new_at_boot() {
+  constexpr int64_t kWritebackMaxMs = 60'000;
+  constexpr int64_t kClocksDifferMs = 2;  // by rounding
+  const int64_t last_ms = state_.log().last()->wall_ms;
+  if (last_ms > env_.clock.wall_ms() - env_.clock.boottime_ms() + kClocksDifferMs) return false;
+  const std::optional<Position> oldest = TRY(state_.log().oldest_before());
+  if (!oldest) return false;
+  const std::unique_ptr<LogCursor> cursor = TRY(state_.log().read_after(*oldest));
+  return TRY(cursor->next()) && last_ms - cursor->info().wall_ms <= kWritebackMaxMs;
 }
 
 // A power cut can leave control as it was before the database had its id.

@@ -36,6 +36,7 @@ class LogRepair {
   Status quarantine_log(const std::string& why) REQUIRES(capture_mutex);
   Status rebuild_control() REQUIRES(capture_mutex);
   Status control_from_log() REQUIRES(capture_mutex);
+  Result<bool> was_new_at_boot() REQUIRES(capture_mutex);
   Status take_id_from_log() REQUIRES(capture_mutex);
 
   CommittedState& state_;

@@ -66,6 +66,7 @@ Status Recovery::recover_by_content(const OnDisk& disk) {
     return Error(ErrorCode::kDiverged,
                  "the files of '" + paths_.name() + "' are in no state that its change log knows");
   }
+  if (last && !state.applied_last && TRY(record_difference_to_log(disk))) return {};
   env_.log.warning("the files are in no state that the change log knows; recording them whole")
       .kv("database", paths_.name());
   if (last) {
@@ -93,6 +94,28 @@ Result<bool> Recovery::capture_behind_log(const OnDisk& disk, const LogEntryInfo
     return true;
   }
   return false;
+}
+
+// In a rollback mode a power cut may leave the file ahead of the log. The page sums are the file's now. Where the log
+// has each page that was changed since, its hashes make them those of the log's end, and only the difference need be
+// recorded. False: it has not, and the sums are of no use any more.
+Result<bool> Recovery::record_difference_to_log(const OnDisk& disk) {
+  const std::optional<Position> oldest = TRY(state_.log().oldest_before());
+  if (!oldest) return false;
+  const std::unique_ptr<LogCursor> cursor = TRY(state_.log().read_after(*oldest));
+  RecordHeader last;
+  while (TRY(cursor->next())) {
+    Result<RecordReader> reader = RecordReader::open(cursor->record());
+    if (!reader.ok() || !repair_.sums_take(reader.value()).ok()) return false;
+    last = reader.value().header();
+  }
+  const Position position = state_.received();
+  if (last.page_size != disk.page_size || state_.sums().combined(last.size_after) != position.checksum) return false;
+  ControlState state = state_.control();
+  state.current = ControlPoint{position, last.size_after, disk.end};  // not by advance(): the sums stay in doubt
+  state_.store(state);
+  TRY(adoption_.record_content(disk, false));
+  return true;
 }
 
 // Whether somebody has written the files since the machine was started, while no node ran.

@@ -4,7 +4,7 @@
 #include "db/capture_vfs.h"
 #include "db/connection.h"
 #include "db/page_verifier.h"
-#include "node_fixture.h"
+#include "db/power_cut.h"
 
 using namespace litefs;
 using namespace litefs::test;
@@ -169,4 +169,25 @@ TEST_CASE("a backup that is put back is taken whole, though it has the page that
   story.start();
   CHECK(story.db->position().checksum == checksum);
   CHECK(story.node.has_logged("found damaged are recorded"));
+}
+
+TEST_CASE("a power cut just after a database was made is no error, and what the log has lost is a small record") {
+  namespace fs = std::filesystem;
+  DamageStory story("DELETE");
+  const std::string meta = story.directory.path() + "/meta/app.db";
+  const Position logged = story.db->position();
+  fs::copy(meta + "/log", meta + "/synced");
+  story.change(5);
+  const Position last = story.db->position();
+  story.stop();
+  fs::remove_all(meta + "/log");
+  fs::rename(meta + "/synced", meta + "/log");
+  for (const char* unsynced : {"/control", "/sums"}) fs::resize_file(meta + unsynced, 0);
+  TestNode node(story.directory.path(), nullptr, NodeId{7}, false, {.clock = std::make_unique<JustBooted>()});
+  const std::shared_ptr<Database> db = node.start_primary("app.db", 2);
+  CHECK(db->position() == last);
+  CHECK_FALSE(node.has_logged(log_level_name(LogLevel::kError)));
+  const std::unique_ptr<LogCursor> cursor = db->history().read_after(logged).value();
+  REQUIRE(cursor->next().value());
+  CHECK(cursor->info().record_bytes < 2 * kDamagePageBytes);
 }
