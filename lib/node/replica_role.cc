@@ -31,6 +31,17 @@ Status stands_at(Database& database, const Position& told) {
                                      " as the primary was told before it had recovered");
 }
 
+// A start may come between the request for a repair and its first step, and no position tells the primary of damaged
+// pages. The error ends this start, so that the primary is asked anew.
+Status begin_repair(Database& database) {
+  const std::string damage = database.info().damage;
+  if (damage.empty()) return {};
+  database.snapshot().abort();
+  database.records().abort_large();
+  TRY(database.mark_diverged(damage));
+  return Error(ErrorCode::kBusy, damage);
+}
+
 }  // namespace
 
 ReplicaRole::ReplicaRole(Store& store, NodeFile& node, const NodeThreads& threads, Clock& clock, Random& random,
@@ -248,13 +259,7 @@ void ReplicaRole::database_started(const DatabaseStart& start) {
   if (incoming.trouble.retry) incoming.trouble.retry->stop();
   Status opened = queue.open(store_);
   if (!opened.ok()) return cannot_take(incoming, opened.error(), true);
-  if (incoming.trouble.code == ErrorCode::kDiverged && fetched_.empty()) {
-    // A repair that the new start has put off is asked for again: no position tells the primary of damaged pages.
-    queue.run({.brings_data = true}, [](Database& database) -> Status {
-      const std::string damage = database.info().damage;
-      return damage.empty() ? Status() : Error(ErrorCode::kDiverged, damage);
-    });
-  }
+  if (incoming.trouble.code == ErrorCode::kDiverged && fetched_.empty()) queue.run({.brings_data = true}, begin_repair);
   if (start.how == wire::DatabaseHow::kUnknown) {
     // Where processes from before the node's start still use it, the primary is asked again when they have ended.
     queue.run({.brings_data = true, .confirms = true}, [](Database& database) {
