@@ -61,7 +61,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Pages of a database do not match their checksums on {{ $labels.instance }}"
-          description: "`litefs verify` there names them. A replica repairs itself; hand off a primary. Check the disk."
+          description: "`litefs verify` there names them. The node tries to repair them: see its log. Check the disk."
 
       - alert: LitefsDatabaseTroubled
         expr: litefs_troubled_databases > 0
