@@ -188,12 +188,14 @@ Status jam_wal_index(File& shm) {
 
 namespace {
 
-// Whether the WAL's first frame is of the generation that the WAL's header names.
-Result<bool> has_first_frame(File& wal) {
+// Whether the WAL's first frame is of the generation that the WAL's header names, and the index has not left that
+// generation. A writer that restarts the WAL raises the index's salt (walRestartHdr), and may fail before it writes.
+Result<bool> has_first_frame(File& wal, const RawHeader& index) {
   constexpr size_t kSaltsInHeader = 16, kSaltsInFrame = 8;
   uint8_t bytes[kWalHeaderBytes + kWalFrameHeaderBytes];
   if (TRY(wal.read_at(0, bytes)) < sizeof bytes) return false;
-  return load_salts(bytes + kSaltsInHeader) == load_salts(bytes + kWalHeaderBytes + kSaltsInFrame);
+  const WalSalts salts = load_salts(bytes + kSaltsInHeader);
+  return salts == load_salts(bytes + kWalHeaderBytes + kSaltsInFrame) && salts.salt1 + 1 != load_be32(index.salts);
 }
 
 // Whether the index has an entry for the last frame of this frame's block.
@@ -212,9 +214,10 @@ Result<RawHeader> read_second_copy(File& shm) {
 }  // namespace
 
 Result<bool> can_commit_despite_jam(File& shm, File* wal) {
-  const uint32_t published = TRY(read_second_copy(shm)).max_frame;
+  const RawHeader index = TRY(read_second_copy(shm));
   // Before it writes the WAL's first frame a writer looks at the header again, and finds the poison (walRestartLog).
-  const bool can_reach_block = published > 0 ? TRY(is_block_full(shm, published)) : wal && TRY(has_first_frame(*wal));
+  const bool can_reach_block =
+      index.max_frame > 0 ? TRY(is_block_full(shm, index.max_frame)) : wal && TRY(has_first_frame(*wal, index));
   // Read last: with the poison still there, nothing was published meanwhile.
   return can_reach_block || TRY(read_second_copy(shm)).version != kPoisonVersion;
 }

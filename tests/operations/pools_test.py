@@ -146,6 +146,21 @@ class Pools(Case):
         primary, replica, old = self.wal_writer("PRAGMA wal_checkpoint(TRUNCATE)", "BEGIN", "SAVEPOINT s", *SPILL)
         self.check_commit_fails_or_is_kept(primary, replica, old, "ROLLBACK TO s", "INSERT INTO t VALUES(1)")
 
+    def test_an_idle_connection_is_cut_off_where_a_writer_has_restarted_the_wal_and_failed(self):
+        primary, replica, old = self.wal_writer("INSERT INTO t VALUES(1)")
+        wal = primary.data / "db/app.db-wal"
+        frames = wal.read_bytes()
+        old.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()
+        primary.kill()
+        wal.write_bytes(frames)
+        primary.start()
+        until(lambda: (database := state_of(primary, "app.db")).get("state") == "ready"
+              or "cannot be cut off" in str(database))
+        self.assertEqual(state_of(primary, "app.db")["state"], "ready")
+        self.check_is_cut_off(old)
+        primary.sql("app.db", "INSERT INTO t VALUES(2)")
+        self.check_rows(primary, replica, [1, 2])
+
     def test_the_first_commit_of_a_wal_is_not_lost(self):
         primary, replica, old = self.wal_writer("PRAGMA wal_checkpoint(TRUNCATE)", "BEGIN", "INSERT INTO t VALUES(1)")
         self.check_commit_fails_or_is_kept(primary, replica, old)
