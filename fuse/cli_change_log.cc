@@ -2,7 +2,7 @@
 
 #include "base/time_text.h"
 #include "changelog/log_inspection.h"
-#include "db/paths.h"
+#include "db/state/paths.h"
 #include "node/json_writer.h"
 #include "node/status.h"
 #include "node/text_table.h"

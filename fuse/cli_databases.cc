@@ -2,7 +2,7 @@
 
 #include <thread>
 
-#include "db/paths.h"
+#include "db/state/paths.h"
 #include "fuse/json_reader.h"
 #include "node/status.h"
 #include "node/text_table.h"

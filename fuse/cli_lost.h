@@ -1,10 +1,10 @@
-// `litefs lost`: the states that a node kept before they were overwritten (db/lost_state.h).
+// `litefs lost`: the states that a node kept before they were overwritten (db/apply/lost_state.h).
 // Thread rule: the main thread.
 #pragma once
 
 #include <string>
 
-#include "db/lost_state.h"
+#include "db/apply/lost_state.h"
 #include "fuse/cli_call.h"
 
 namespace litefs {

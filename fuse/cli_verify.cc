@@ -5,7 +5,7 @@
 #include <string>
 #include <utility>
 
-#include "db/paths.h"
+#include "db/state/paths.h"
 #include "fuse/json_reader.h"
 #include "node/local_requests.h"
 #include "node/status.h"

@@ -10,9 +10,9 @@
 // fails and says so, and its source stays. Until its writer has closed it, nobody else can open it (an open waits, and
 // is EBUSY at the mount's deadline), and who has it open already finds it locked. Then it becomes the database of its
 // name as one transaction. What is no whole database is refused at the writer's close. Then it is given up, or kept
-// aside where its writer does not hear of that (db/rejected_files.h); and what the database held before is back. Where
-// the mount has ordinary files, it becomes one until it is whole. Thread rule: any serving thread; nothing is called
-// under the mutex.
+// aside where its writer does not hear of that (db/state/rejected_files.h); and what the database held before is back.
+// Where the mount has ordinary files, it becomes one until it is whole. Thread rule: any serving thread; nothing is
+// called under the mutex.
 #pragma once
 
 #include <functional>

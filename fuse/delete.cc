@@ -1,6 +1,6 @@
 #include "fuse/delete.h"
 
-#include "db/paths.h"
+#include "db/state/paths.h"
 #include "env/process.h"
 #include "node/local_requests.h"
 

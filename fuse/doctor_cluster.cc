@@ -1,7 +1,7 @@
 // What `litefs doctor` (doctor.h) finds out by asking the node and its peers.
 #include <set>
 
-#include "db/lost_state.h"
+#include "db/apply/lost_state.h"
 #include "fuse/doctor.h"
 #include "litefs/litefs.h"
 

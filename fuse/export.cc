@@ -7,7 +7,7 @@
 #include <cerrno>
 #include <filesystem>
 
-#include "db/paths.h"
+#include "db/state/paths.h"
 #include "fuse/http_transfer.h"
 #include "fuse/temporary_directory.h"
 #include "node/export_stream.h"

@@ -1,7 +1,7 @@
 #include "fuse/http_transfer.h"
 
 #include "changelog/page_codec.h"
-#include "db/paths.h"
+#include "db/state/paths.h"
 #include "fuse/import_source.h"
 #include "fuse/temporary_directory.h"
 #include "node/text_table.h"

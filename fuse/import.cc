@@ -3,7 +3,7 @@
 #include <sqlite3.h>
 #include <sys/stat.h>
 
-#include "db/paths.h"
+#include "db/state/paths.h"
 #include "env/process.h"
 #include "fuse/import_source.h"
 #include "fuse/sqlite_connection.h"

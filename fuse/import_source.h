@@ -5,7 +5,7 @@
 // it is. What is a pipe, and what needs a recovery (a journal beside it, a WAL without its index),
 // is first copied, with its -wal and -journal and under SQLite's SHARED lock, into a directory of
 // our own, and SQLite recovers the copy: the file itself is never changed. So is a database in LiteFS's
-// data directory (db/litefs_layout.h), which is named by its directory or by the file in it. Thread
+// data directory (db/state/litefs_layout.h), which is named by its directory or by the file in it. Thread
 // rule: the main thread.
 #pragma once
 
@@ -13,7 +13,7 @@
 #include <memory>
 #include <string>
 
-#include "db/litefs_layout.h"
+#include "db/state/litefs_layout.h"
 #include "env/file.h"
 #include "fuse/command.h"
 #include "fuse/sqlite_connection.h"

@@ -6,7 +6,7 @@
 
 #include <string>
 
-#include "db/litefs_layout.h"
+#include "db/state/litefs_layout.h"
 #include "env/file.h"
 
 namespace litefs {

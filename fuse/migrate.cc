@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <cstring>
 
-#include "db/litefs_layout.h"
-#include "db/paths.h"
+#include "db/state/litefs_layout.h"
+#include "db/state/paths.h"
 #include "fuse/import.h"
 #include "fuse/import_source.h"
 #include "fuse/ltx.h"

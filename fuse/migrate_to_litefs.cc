@@ -5,8 +5,8 @@
 
 #include <filesystem>
 
-#include "db/litefs_layout.h"
-#include "db/paths.h"
+#include "db/state/litefs_layout.h"
+#include "db/state/paths.h"
 #include "env/clock.h"
 #include "fuse/export.h"
 #include "fuse/ltx.h"

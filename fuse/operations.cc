@@ -130,7 +130,7 @@ double Operations::attribute_timeout_s(const FileNode& node) {
     return parts_.hooks.made_behind_mount(file) || !device_->notes_passed_growth() ? 0 : kCacheSeconds;
   }
   if (file.kind != FileKind::kDatabase) return kCacheSeconds;
-  // Short, so that connections fail soon after the mount's end (db/cut_off.h).
+  // Short, so that connections fail soon after the mount's end (db/files/cut_off.h).
   return in_transaction(node.name->text) ? 0 : kDatabaseAttributesMs / 1000.0;
 }
 

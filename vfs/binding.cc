@@ -2,7 +2,7 @@
 
 #include <filesystem>
 
-#include "db/paths.h"
+#include "db/state/paths.h"
 
 namespace litefs {
 

@@ -1,5 +1,5 @@
 // Keeps a checkpoint from going on with a wal-index header that a restart of the WAL has outdated. SQLite before 3.51.3
-// loses pages then (db/backfill_check.h). It is told of one connection's exclusive locks of the wal-index.
+// loses pages then (db/files/backfill_check.h). It is told of one connection's exclusive locks of the wal-index.
 //
 // Thread rule: the connection's.
 #pragma once

@@ -1,8 +1,8 @@
 #include "db/database.h"
 
-#include "db/demotion.h"
-#include "db/recovery.h"
-#include "db/takeover.h"
+#include "db/lifecycle/demotion.h"
+#include "db/lifecycle/recovery.h"
+#include "db/lifecycle/takeover.h"
 #include "env/process.h"
 
 namespace litefs {

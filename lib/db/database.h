@@ -11,23 +11,23 @@
 // Errors: after one that may leave database and log disagreeing the database is stopped (state kStopped, detail says
 // why): it refuses work until it is reopened. Everything else leaves it usable.
 //
-// Thread rule: any thread that may do disk I/O. Most functions hold the capture mutex (db/capture_mutex.h) for that
-// long. Nothing here touches the mount, or waits for a peer. Lock order: client_end(), the capture mutex, the parts'
-// own.
+// Thread rule: any thread that may do disk I/O. Most functions hold the capture mutex (db/state/capture_mutex.h) for
+// that long. Nothing here touches the mount, or waits for a peer. Lock order: client_end(), the capture mutex, the
+// parts' own.
 #pragma once
 
 #include <memory>
 #include <string>
 
-#include "db/capture_gate.h"
-#include "db/fence.h"
-#include "db/group_commit.h"
-#include "db/incoming_records.h"
-#include "db/page_repair.h"
-#include "db/prepared_commit.h"
-#include "db/promotion.h"
-#include "db/rest.h"
-#include "db/start_parts.h"
+#include "db/apply/incoming_records.h"
+#include "db/capture/capture_gate.h"
+#include "db/capture/group_commit.h"
+#include "db/capture/page_repair.h"
+#include "db/capture/prepared_commit.h"
+#include "db/files/fence.h"
+#include "db/lifecycle/promotion.h"
+#include "db/lifecycle/rest.h"
+#include "db/lifecycle/start_parts.h"
 
 namespace litefs {
 
@@ -51,19 +51,19 @@ class Database {
 
   // ---- start and stop ----
 
-  // Tries the fence (db/fence.h): kBusy while a process from before the node's start may still write. `as_replica`: the
-  // start that follows is start_replica(). Idempotent.
+  // Tries the fence (db/files/fence.h): kBusy while a process from before the node's start may still write.
+  // `as_replica`: the start that follows is start_replica(). Idempotent.
   Status fence(bool as_replica = false) { return fence_.close(as_replica); }
   Result<bool> is_open_elsewhere() { return fence_.is_open_elsewhere(); }
-  // After the fence. Brings files, log, sums and control together (db/recovery.h); on a primary captures what was
-  // committed and not captured, under its old epoch, and begins `epoch`.
+  // After the fence. Brings files, log, sums and control together (db/lifecycle/recovery.h); on a primary captures what
+  // was committed and not captured, under its old epoch, and begins `epoch`.
   Status start_primary(Epoch epoch);
   // After the fence. The log's tail beyond the files is applied by attach().
   Status start_replica();
   // After the fence. Starts a database that needs no recovery, which then rests; else does nothing. `epoch` 0: as a
   // replica's.
   void start_at_rest(Epoch epoch);
-  // Starts without a fence, while other processes go on using the files (db/takeover.h). Idempotent.
+  // Starts without a fence, while other processes go on using the files (db/lifecycle/takeover.h). Idempotent.
   Status take_over_as_primary(Epoch epoch);
   // attach() included. What the log has beyond the files may still have to be applied: attach() says. Where the
   // dead owner was the primary the database goes on capturing, in its last epoch, until become_replica().
@@ -74,10 +74,10 @@ class Database {
   // A replica becomes the WAL's writer and applies what its log has beyond the files. Until then there must be no
   // readers. kBusy: an application holds a lock that is needed; call again.
   Status attach();
-  // Makes a replica's database a primary's, while applications go on using it (db/promotion.h). One that is not started
-  // is left alone. Idempotent. kBusy: call again.
+  // Makes a replica's database a primary's, while applications go on using it (db/lifecycle/promotion.h). One that is
+  // not started is left alone. Idempotent. kBusy: call again.
   Status become_primary(Epoch epoch);
-  // The way back (db/demotion.h). Idempotent. kBusy: call again. Not for a thread that serves the mount.
+  // The way back (db/lifecycle/demotion.h). Idempotent. kBusy: call again. Not for a thread that serves the mount.
   Status become_replica();
   // Whether the database is a primary's, or a replica's. One that has not been started may be neither.
   bool captures() const { return state_.captures(); }
@@ -91,7 +91,8 @@ class Database {
   // On a replica, to be called every few seconds: where nothing has come since the last call, brings what is in the WAL
   // alone into the database's file. So a copy of that file by itself has all of it.
   void checkpoint_if_quiet();
-  // Gives back all that the database holds open, where nobody uses it (db/rest.h). Whether it rests now; never waits.
+  // Gives back all that the database holds open, where nobody uses it (db/lifecycle/rest.h). Whether it rests now;
+  // never waits.
   bool rest();
   // Ends the rest, for somebody who is about to open the database. kBusy: a program uses the
   // real file, past the mount; or the node has too many files open.
@@ -114,7 +115,7 @@ class Database {
   // Is shown beside the state, which stays: empty, or until the next change of state.
   void set_detail(const std::string& text) { state_.status.set_detail(text); }
 
-  // What applications may see (db/replica_files.h).
+  // What applications may see (db/apply/replica_files.h).
   bool attached() const { return replica_.attached() || !state_.awake; }
   bool is_wal_writer() const { return replica_.attached(); }  // not while it rests
   bool shown() const { return replica_.shown(); }
@@ -125,7 +126,7 @@ class Database {
   // Lends WAL_WRITE to a replica's applications, where ReplicaFiles::lends_write_lock() says so.
   void lend_write_lock();
 
-  // On a replica: the primary's file has these (db/file_permissions.h).
+  // On a replica: the primary's file has these (db/files/file_permissions.h).
   void take_permissions(const Permissions& permissions);
 
   // The content turned out to be another than log and page sums say: kept under lost/, and put at a position of its

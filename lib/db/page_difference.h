@@ -6,7 +6,7 @@
 // Range sums of up to kRangeSumsMax ranges are asked for, then the page hashes of those ranges that differ,
 // kPageSumRangesMax ranges at a time, then their differing pages are read. So it holds some 150 KB, whatever the
 // database's size. Writers go on meanwhile: every comparison and every page is of a captured state between the
-// beginning and the end, which is all that a fuzzy copy needs (db/snapshot_load.h).
+// beginning and the end, which is all that a fuzzy copy needs (db/apply/snapshot_load.h).
 // Thread rule: one thread at a time.
 #pragma once
 

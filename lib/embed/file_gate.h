@@ -1,5 +1,5 @@
 // What each SQLite call on a database's files means for replication, for front ends that see every call (the VFS).
-// Behind it stands db/capture_gate.h, which has the table.
+// Behind it stands db/capture/capture_gate.h, which has the table.
 //
 // The VFS calls a gate before SQLite's call takes effect, unless a method's name says otherwise. On a replica the gate
 // refuses writers, and lets all else pass (role_gate.h).

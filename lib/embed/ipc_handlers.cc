@@ -3,7 +3,7 @@
 #include <list>
 #include <type_traits>
 
-#include "db/paths.h"
+#include "db/state/paths.h"
 #include "embed/local_gate.h"
 #include "sqlite/journal.h"
 

@@ -2,7 +2,7 @@
 //
 // A connection of before goes on reading what the kernel has cached of a dead mount's file, with locks that nobody else
 // sees, while it finds the files that it opens by name (a journal, say) in the mount that took the dead one's place. So
-// a database is not for others before such connections are closed or cut off (db/cut_off.h).
+// a database is not for others before such connections are closed or cut off (db/files/cut_off.h).
 //
 // The devices of this boot's mounts stand in a file: "BOOT-ID", then "MAJOR:MINOR", one a line, replaced atomically. A
 // mount where no application could write a database has " read-only" behind it. A mount that *expires* has "+" before

@@ -7,7 +7,7 @@
 #include <map>
 #include <string>
 
-#include "db/status_board.h"
+#include "db/state/status_board.h"
 #include "repl/wire.h"
 
 namespace litefs {

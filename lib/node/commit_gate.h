@@ -1,6 +1,6 @@
 // Decides whether a commit may come about: the lease must not have run out, and replicas must have the transaction
 // where its durability says so. A front end asks when the writer has written all pages, before anybody can read them.
-// db/prepared_commit.h has what happens to the database.
+// db/capture/prepared_commit.h has what happens to the database.
 //
 // Errors: kOutcomeUnknown, where the record has been sent. After any other the commit has not happened and never will:
 // kReadOnly (no lease), kUnavailable (too few replicas are connected), kBusy (an earlier commit is in doubt). Behind an

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "base/stored_format.h"
-#include "db/control.h"
+#include "db/state/control.h"
 
 namespace litefs {
 namespace {
@@ -23,12 +23,12 @@ constexpr std::array kStoredFormats = {
     StoredFormat{"mounts", 1},   // env/dead_mounts.h
     StoredFormat{"roster", 1},   // node/roster.h
     StoredFormat{"raft", 1},     // lease/raft_file.h
-    StoredFormat{"control", 3},  // db/control.h
-    StoredFormat{"sums", 1},     // db/page_sums.h
-    StoredFormat{"past", 1},     // db/past_positions.h
+    StoredFormat{"control", 3},  // db/state/control.h
+    StoredFormat{"sums", 1},     // db/state/page_sums.h
+    StoredFormat{"past", 1},     // db/state/past_positions.h
     StoredFormat{"segment", 1},  // changelog/change_log.h
     StoredFormat{"record", 1},   // changelog/record.h
-    StoredFormat{"lost", 1},     // db/lost_state.h
+    StoredFormat{"lost", 1},     // db/apply/lost_state.h
 };
 
 constexpr size_t kStoredTextBytesMax = 64u << 10;

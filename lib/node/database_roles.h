@@ -1,5 +1,5 @@
 // Brings each database into the role that it is to have: the node's, or a replica's while a commit of it is in doubt
-// (db/prepared_commit.h). A database that an application keeps from changing is tried again.
+// (db/capture/prepared_commit.h). A database that an application keeps from changing is tried again.
 //
 // Thread rule: align() by one thread that may wait for the disk and the mount; the rest by any thread.
 #pragma once

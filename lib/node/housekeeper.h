@@ -21,7 +21,7 @@
 #include "base/mutex.h"
 #include "base/repeat_log.h"
 #include "config/options.h"
-#include "db/reserve.h"
+#include "db/state/reserve.h"
 #include "db/store.h"
 #include "env/loop.h"
 #include "node/log_feed.h"

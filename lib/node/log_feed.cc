@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
+#include "db/apply/snapshot_codec.h"
 #include "db/page_copier.h"
 #include "db/page_difference.h"
-#include "db/snapshot_codec.h"
 
 namespace litefs {
 namespace {

@@ -26,7 +26,7 @@
 #include "base/log.h"
 #include "base/mutex.h"
 #include "config/options.h"
-#include "db/reserve.h"
+#include "db/state/reserve.h"
 #include "db/store.h"
 #include "env/clock.h"
 #include "env/dead_mounts.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "db/snapshot_codec.h"
+#include "db/apply/snapshot_codec.h"
 
 namespace litefs {
 namespace {

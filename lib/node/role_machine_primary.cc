@@ -4,9 +4,10 @@
 // 1. The node gets every transaction (candidacy.cc).
 // 2. Where commits wait for a quorum, a majority of the voters gets them, too. Until then another candidate could go on
 //    without some that were never acknowledged, and so they are not shown.
-// 3. Each database begins to capture (db/promotion.h). The role is announced.
+// 3. Each database begins to capture (db/lifecycle/promotion.h). The role is announced.
 //
-// Stepping down: commits are refused, each database becomes a replica's (db/demotion.h), the lease is given back.
+// Stepping down: commits are refused, each database becomes a replica's (db/lifecycle/demotion.h), the lease is given
+// back.
 //
 // A handoff has these in another order, so that nothing is refused or lost: the databases first, while commits under
 // way still pass; then the successor gets the rest; then the lease passes. Up to there it can be taken back.

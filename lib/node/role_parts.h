@@ -3,7 +3,7 @@
 
 #include <functional>
 
-#include "db/reserve.h"
+#include "db/state/reserve.h"
 #include "node/database_roles.h"
 #include "node/primary_role.h"
 #include "node/replica_role.h"

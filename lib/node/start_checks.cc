@@ -2,7 +2,7 @@
 
 #include <sys/stat.h>
 
-#include "db/litefs_layout.h"
+#include "db/state/litefs_layout.h"
 #include "env/dead_mounts.h"
 #include "lease/coordinator_lease.h"
 #include "lease/raft_lease.h"

@@ -5,7 +5,7 @@
 // Thread rule: the loop's thread. DATA/node is written by `disk`, which stops before this ends.
 #pragma once
 
-#include "db/reserve.h"
+#include "db/state/reserve.h"
 #include "env/worker_pool.h"
 #include "lease/lease.h"
 #include "node/node_file.h"

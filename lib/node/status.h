@@ -31,7 +31,7 @@
 // the primary had at its last heartbeat that this replica has not; null where it has heard none. The primary's
 // "version" is empty while there is no connection, and a "git_commit" is empty if it is not known.
 //
-// A new field of a database also goes into db/status_board.h, node_status.cc, embed/ipc_protocol.cc (with another
+// A new field of a database also goes into db/state/status_board.h, node_status.cc, embed/ipc_protocol.cc (with another
 // number in its hello), embed/c_api.cc, litefs.h, litefs.hpp and vfs/tables.cc. Thread rule: plain values, any thread.
 #pragma once
 
@@ -42,8 +42,8 @@
 #include <vector>
 
 #include "base/types.h"
-#include "db/database_state.h"
-#include "db/rejected_files.h"
+#include "db/state/database_state.h"
+#include "db/state/rejected_files.h"
 #include "node/lease_status.h"
 #include "node/local_files_status.h"
 #include "node/version.h"

@@ -7,7 +7,7 @@
 #include <map>
 #include <optional>
 
-#include "db/lost_state.h"
+#include "db/apply/lost_state.h"
 #include "http/exchange.h"
 #include "node/status.h"
 #include "node/watchers.h"

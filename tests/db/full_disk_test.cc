@@ -4,7 +4,7 @@
 
 #include <fstream>
 
-#include "db/reserve.h"
+#include "db/state/reserve.h"
 #include "node_fixture.h"
 
 using namespace litefs;

@@ -1,4 +1,4 @@
-#include "db/lost_state.h"
+#include "db/apply/lost_state.h"
 
 #include "node_fixture.h"
 

@@ -3,8 +3,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "db/paths.h"
-#include "db/rejected_files.h"
+#include "db/state/paths.h"
+#include "db/state/rejected_files.h"
 #include "node_fixture.h"
 
 using namespace litefs;

@@ -5,7 +5,7 @@
 #include <memory>
 #include <string>
 
-#include "db/control.h"
+#include "db/state/control.h"
 #include "db/store.h"
 #include "shell.h"
 #include "sqlite/header.h"

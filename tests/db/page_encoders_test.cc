@@ -1,4 +1,4 @@
-#include "db/page_encoders.h"
+#include "db/capture/page_encoders.h"
 
 #include <pthread.h>
 #include <sys/resource.h>

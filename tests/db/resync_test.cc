@@ -1,7 +1,7 @@
 // Resync by difference, both sides in one process without a network (repl and system tests have that).
 #include <functional>
 
-#include "db/lost_state.h"
+#include "db/apply/lost_state.h"
 #include "db/page_copier.h"
 #include "db/page_difference.h"
 #include "faulty_file_system.h"

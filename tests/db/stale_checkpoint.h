@@ -1,4 +1,4 @@
-// Provokes the WAL-reset bug of SQLite before 3.51.3 (db/backfill_check.h). Thread rule: one thread.
+// Provokes the WAL-reset bug of SQLite before 3.51.3 (db/files/backfill_check.h). Thread rule: one thread.
 #pragma once
 
 #include <sqlite3.h>

@@ -9,7 +9,7 @@
 #include <thread>
 
 #include "changelog/page_codec.h"
-#include "db/lost_state.h"
+#include "db/apply/lost_state.h"
 #include "fuse/cli_config.h"
 #include "fuse/cli_log.h"
 #include "fuse/running_config.h"

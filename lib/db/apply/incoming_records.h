@@ -1,0 +1,52 @@
+// Records that a replica gets from its primary. Every record goes to the log first; Applier brings it into the files.
+// While a copy is on its way they complete that. Nothing in them is trusted.
+//
+// Thread rule: any thread. Takes the capture mutex.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "db/apply/snapshot_receiver.h"
+
+namespace litefs {
+
+class IncomingRecords {
+ public:
+  IncomingRecords(CommittedState& state, Applier& applier, SnapshotReceiver& snapshot)
+      : state_(state), env_(state.env), paths_(state.paths), applier_(applier), snapshot_(snapshot) {}
+
+  // Appends records (whole, in order, from the database's position on) to the log and applies them as one WAL
+  // transaction. kDiverged or kCorrupt: nothing was applied. kBusy and kTimedOut: they are in the log, and the next
+  // call (with none, too) applies them. `commit`: those behind it stay in the log until a later call commits them;
+  // nothing: all are committed.
+  Status apply(const std::vector<Bytes>& records, std::optional<TxId> commit = std::nullopt);
+  // Brings the log to the device.
+  Status sync();
+  // One record too large for memory: in pieces, then applied from the log.
+  Status begin_large();
+  Status append_large(ByteView piece);
+  Status finish_large(std::optional<TxId> commit = std::nullopt);
+  void abort_large();
+
+  // Whether neither a record nor a copy has come in part.
+  bool is_idle() REQUIRES(capture_mutex) { return !incoming_ && !snapshot_.is_loading(); }
+
+ private:
+  // Whether the record is here, as after a reconnection. kDiverged: another one is in its place.
+  Result<bool> have_already(RecordReader& reader) REQUIRES(capture_mutex);
+  Status take_large(std::optional<TxId> commit) REQUIRES(capture_mutex);
+  void take_id(const RecordReader& first) REQUIRES(capture_mutex);
+  void pass_on(const std::vector<ChangeLog::Entry>& entries) REQUIRES(capture_mutex);
+
+  CommittedState& state_;
+  const DatabaseEnvironment& env_;
+  const DatabasePaths& paths_;
+  Applier& applier_;
+  SnapshotReceiver& snapshot_;
+  std::unique_ptr<File> incoming_ GUARDED_BY(capture_mutex);  // a large record on its way
+  uint64_t incoming_bytes_ GUARDED_BY(capture_mutex) = 0;
+};
+
+}  // namespace litefs

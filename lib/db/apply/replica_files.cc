@@ -1,0 +1,204 @@
+#include "db/apply/replica_files.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace litefs {
+
+Status ReplicaFiles::attach_writer() {
+  if (files_.writer) return {};
+  files_.writer = TRY(open_writer(state_.control().page_size));
+  use_writer();
+  return {};
+}
+
+Result<std::unique_ptr<WalWriter>> ReplicaFiles::open_writer(uint32_t page_size) {
+  // Before anybody can open them the real files are locked, not the mount's.
+  std::unique_ptr<LockClient> locks =
+      offline_ ? TRY(direct_lock_client(env_.files, paths_.database())) : TRY(env_.lock_provider.open(paths_.name()));
+  return open_writer(page_size, std::move(locks));
+}
+
+Result<std::unique_ptr<WalWriter>> ReplicaFiles::open_writer(uint32_t page_size, std::unique_ptr<LockClient> locks) {
+  // Any first call opens -shm by that client, or makes it there, where its name is not known as missing then.
+  TRY(locks->try_lock(LockFile::kShm, kDmsByte, 1, LockKind::kNone));
+  WalWriterFiles files;
+  files.database = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
+  files.wal = TRY(env_.files.open(paths_.wal(), OpenMode::kCreate));
+  files.shm = TRY(env_.files.open(paths_.shm(), OpenMode::kCreate));
+  TRY(files_.permissions.give_to_companions(TRY(files.database->info()).permissions()));
+  env_.observer.file_created(paths_.name() + "-wal");
+  env_.observer.file_created(paths_.name() + "-shm");
+  WalWriterOptions options;
+  options.page_size = page_size;
+  options.on_resize = [this] { return env_.observer.file_resized(paths_.name()); };
+  options.on_write = [this] { return env_.observer.file_written(paths_.name()); };
+  options.lends = [this] { return lends_write_lock(); };
+  return WalWriter::attach(std::move(files), std::move(locks), options, env_.random);
+}
+
+void ReplicaFiles::use_writer() {
+  ControlPoint point = state_.current();
+  point.anchor = files_.writer->end();
+  state_.advance(point);
+  files_.guard();
+  attached_ = true;
+  files_.writer->lend();
+  env_.observer.changed(paths_.name());  // opens may wait for this
+}
+
+Status ReplicaFiles::rename_into_place(SnapshotLoad& copy) {
+  TRY(check_beginners());
+  Bytes page(copy.page_size());
+  TRY(copy.read_page(1, page));
+  mask_local_bytes(page);
+  set_local_bytes(page, true, static_cast<uint32_t>(copy.position().txid.value), copy.size_pages());
+  TRY(copy.write_page(1, page));
+  TRY(copy.file().truncate(static_cast<uint64_t>(copy.size_pages()) * copy.page_size()));
+  TRY(copy.file().sync());
+  TRY(state_.sums().reserve(copy.size_pages()));
+  ControlState state = state_.control();
+  state.planned_kind = PlannedKind::kRename;
+  state.planned = ControlPoint{copy.position(), copy.size_pages(), WalAnchor()};
+  state.planned_id = copy.id();
+  state.planned_page_size = copy.page_size();
+  state_.store(state);
+  TRY(state_.sync_control());
+  Result<FileInfo> like = env_.files.info(paths_.database());
+  TRY(remove_companions());
+  TRY(put_file_in_place(like.ok() ? &like.value() : nullptr));
+  state_.sums().shrink(0);
+  for (Pgno pgno = 1; pgno <= copy.size_pages(); ++pgno) {
+    if (pgno != lock_page(copy.page_size())) state_.sums().set(pgno, copy.hash(pgno));
+  }
+  state.id = copy.id();
+  state.page_size = copy.page_size();
+  state_.store(state);
+  state_.advance(state.planned);
+  // Else a power cut may bring the plan back, and with it the beginning of the next copy would be put in place.
+  TRY(state_.sync_control());
+  env_.observer.file_created(paths_.name());
+  return attach_writer();
+}
+
+// A connection that the fence has left alone, and that has read nothing yet, would open the new file's -wal by its
+// name, and read it with the old file.
+Status ReplicaFiles::check_beginners() {
+  if (!env_.dead_mounts) return {};
+  const std::vector<ProcessName> beginners = env_.dead_mounts->beginners(paths_.name());
+  is_held_ = !beginners.empty();
+  if (beginners.empty()) return {};
+  return Error(ErrorCode::kBusy, "'" + paths_.name() +
+                                     "' is replaced as soon as those have closed it that have it open " +
+                                     "since before this start: " + process_list_text(beginners));
+}
+
+Status ReplicaFiles::put_file_in_place(const FileInfo* like) {
+  // Another database's removal may take the directory away again, while it is empty.
+  constexpr int kTries = 10;
+  Status placed;
+  for (int i = 0; i < kTries; ++i) {
+    placed = try_put_file_in_place(like);
+    if (placed.ok()) return env_.files.sync_directory(directory_of(paths_.database()));
+    if (placed.error().code() != ErrorCode::kNotFound) break;
+  }
+  Result<FileInfo> in_the_way = env_.files.info(paths_.database());
+  if (in_the_way.ok() && S_ISDIR(in_the_way.value().mode)) {
+    return Error(ErrorCode::kBusy, paths_.database() + " is a directory with other databases");
+  }
+  return placed;
+}
+
+Status ReplicaFiles::try_put_file_in_place(const FileInfo* like) {
+  const FileInfo above = TRY(env_.files.info(paths_.root()));
+  // After a crash the primary has not told yet who may read a new one.
+  TRY(files_.permissions.give_to(paths_.load(), like ? like->permissions() : Permissions{above.uid, above.gid, 0600}));
+  TRY(make_parents(files_.directories(), paths_.name(), TRY(env_.files.info(paths_.load())).uid));
+  TRY(env_.files.rename(paths_.load(), paths_.database()));
+  files_.end_guard();
+  return {};
+}
+
+Status ReplicaFiles::remove_companions() {
+  end_writer();
+  Result<std::unique_ptr<File>> shm = env_.files.open(paths_.shm(), OpenMode::kReadWrite);
+  if (shm.ok()) TRY(poison_wal_index(*shm.value()));
+  return files_.remove_companions();
+}
+
+Status ReplicaFiles::remove_files(const Position& after) {
+  ControlState state = state_.control();
+  state.planned_kind = PlannedKind::kRemove;
+  state.planned = ControlPoint{after, 0, WalAnchor()};
+  state_.store(state);
+  TRY(remove_companions());
+  files_.end_guard();
+  files_.file.reset();  // else its blocks stay
+  TRY(files_.remove_file());
+  state_.sums().shrink(0);
+  state_.advance(state.planned);
+  forget_shown();
+  shown_ = false;
+  env_.observer.file_removed(paths_.name());
+  env_.observer.changed(paths_.name());  // opens may wait for it
+  return remove_empty_parents(files_.directories(), paths_.name());
+}
+
+Status ReplicaFiles::show() {
+  {
+    CaptureLock lock(state_.mutex);
+    TRY(state_.readable());
+    ControlState state = state_.control();
+    if (shown_ || !state_.is_replica || state.current.size_pages == 0) return {};
+    if (state.applied_last != kAppliedAndShown) {  // else it can go on resting
+      TRY(state_.usable());
+      state = state_.control();
+      state.applied_last = kAppliedAndShown;
+      state_.store(state);
+    }
+    shown_ = true;
+  }
+  env_.observer.changed(paths_.name());  // opens may wait for this
+  return {};
+}
+
+void ReplicaFiles::take_shown(bool from_primary) {
+  ControlState state = state_.control();
+  was_shown_ = from_primary && state.current.size_pages != 0;
+  shown_ = false;
+  const uint32_t applied_last = was_shown_ ? kAppliedAndShown : 1;
+  if (std::exchange(state.applied_last, applied_last) != applied_last) state_.store(state);
+}
+
+void ReplicaFiles::go_on_showing() {
+  ControlState state = state_.control();
+  shown_ = was_shown_ = state.current.size_pages != 0;
+  state.applied_last = shown_ ? kAppliedAndShown : 1;
+  state_.store(state);
+}
+
+void ReplicaFiles::forget_shown() {
+  was_shown_ = false;
+  ControlState state = state_.control();
+  state.applied_last = std::min<uint32_t>(state.applied_last, 1);
+  state_.store(state);
+}
+
+void ReplicaFiles::end_writer() {
+  attached_ = false;  // first: without the node's locks a connection may begin the wal-index anew
+  files_.writer.reset();
+  wal_users_ &= ~kLent;
+}
+
+bool ReplicaFiles::add_unless(int flag, int other) {
+  for (int users = wal_users_; !(users & other);) {
+    if (wal_users_.compare_exchange_weak(users, users | flag)) return true;
+  }
+  return false;
+}
+
+void ReplicaFiles::keep_shown() { shown_ = was_shown_ = state_.control().applied_last == kAppliedAndShown; }
+
+}  // namespace litefs

@@ -1,0 +1,326 @@
+// A database in WAL whose file some process writes past the WAL that lies beside it.
+//
+// SQLite finds a WAL by the name under which it opened the database. Where that is another name than the mount's (the
+// file alone is bound into a container, or anywhere else) the WAL is elsewhere, and so is the index. No request tells
+// of such a commit, until a checkpoint moves it into the file, which is passed through. A process
+// that has the file open may also write it without SQLite. Neither can be refused. Each is found, and becomes one
+// transaction by comparing all pages:
+// - at the truncation with which SQLite ends a checkpoint, where none is under way by the index here, or nobody has the
+//   WAL here open;
+// - by the file's time: it has changed, and no checkpoint of the WAL here has moved (looked at when the applications
+//   rest, each second at the latest);
+// - by a copy of the database that meets a page that is not the captured one, once such a write has been found.
+//
+// All this is for a mount: elsewhere the applications lock the real files, whatever their names.
+#include "db/capture/foreign_writes.h"
+
+#include "sqlite/empty_wal_index.h"
+
+namespace litefs {
+namespace {
+// SQLite goes on after the truncation: it syncs, and closes.
+constexpr int64_t kSettlesNs = 50'000'000;
+// The mount tells of an unlinking by an application within a moment.
+constexpr int64_t kToldMs = 2000;
+constexpr const char* kRemoved =
+    "-wal was removed or replaced below the data directory while in use: close all connections, or what they commit "
+    "from here on and what new ones do will overwrite each other";
+
+// Connections that have the WAL here open go by its index: that names the size of their last commit, and as long as it
+// does not change they keep the pages that they have read. Where the file alone counts, it is made to say what the file
+// says. The caller holds DMS, WAL_WRITE and WAL_CKPT.
+Status tell_readers(OpenFiles& files, FileSystem& system, const DatabasePaths& paths) REQUIRES(capture_mutex) {
+  const std::optional<WalTail::Index> index = TRY(files.tail.index());
+  if (!index || index->checkpointed.backfilled != index->header.max_frame) return {};
+  const std::optional<DatabaseHeader> header = TRY(files.read_file_header());
+  if (!header) return {};
+  const Pgno size_pages = header->effective_size(TRY(files.open()).size_bytes);
+  const std::unique_ptr<File> shm = TRY(system.open(paths.shm(), OpenMode::kReadWrite));
+  return renew_wal_index(*shm, index->header, header->page_size, size_pages);
+}
+}  // namespace
+
+bool ForeignWrites::are_known() const {
+  const int64_t noted_ns = noted_ns_;
+  return noted_ns != 0 && env_.clock.monotonic_ns() - noted_ns > kSettlesNs;
+}
+
+void ForeignWrites::say_past_wal() {
+  were_found_ = true;
+  env_.log
+      .error(
+          "the database was written past its WAL, as by a program into whose container its file alone is bound (bind "
+          "the "
+          "directory): all of it was compared, and what differs is one transaction")
+      .kv("database", paths_.name());
+}
+
+// The file is being written, or cut. Each checkpoint says so in the index before.
+Status ForeignWrites::note_unless_checkpoint() {
+  if (!env_.locked_elsewhere || noted_ns_ != 0) return {};
+  if (files_.tail.follows_chain()) {
+    if (!wal_.is_wal_open()) note();
+    return {};
+  }
+  const std::optional<WalTail::Index> index = TRY(files_.tail.index());
+  if (!index) return {};
+  if (!index->checkpointed.is_open()) note();
+  trace_.reset();  // the end of a checkpoint that syncs is noted (before_database_sync); else the next look begins anew
+  return {};
+}
+
+Result<bool> ForeignWrites::ends_foreign_checkpoint(uint64_t size_bytes) {
+  return TRY(says_size(size_bytes)) && !files_.in_rollback_mode();
+}
+
+Result<bool> ForeignWrites::ends_unjournaled(uint64_t size_bytes) {
+  return journal_.are_writes_unseen() && TRY(says_size(size_bytes));
+}
+
+Result<bool> ForeignWrites::says_size(uint64_t size_bytes) {
+  if (!env_.locked_elsewhere || journal_.is_active()) return false;
+  const std::optional<DatabaseHeader> header = TRY(files_.read_file_header());
+  return header && size_bytes == static_cast<uint64_t>(header->size_pages) * header->page_size;
+}
+
+void ForeignWrites::begin() {
+  trace_.reset();
+  // A look without one to compare with only remembers what there is.
+  if (env_.locked_elsewhere && files_.tail.has_wal()) static_cast<void>(written_past_wal().ok());
+}
+
+// Beside a WAL.
+Result<ForeignWrites::PastWal> ForeignWrites::written_past_wal() {
+  if (noted_ns_ != 0) return PastWal::kYes;
+  const bool uses_index = !files_.tail.follows_chain();
+  if (!uses_index && wal_.is_wal_open()) {
+    trace_.reset();  // its one user checkpoints at any time
+    return PastWal::kNo;
+  }
+  const std::optional<WalTail::Index> index = TRY(files_.tail.index());
+  const Result<FileInfo> file = files_.open();
+  const std::optional<WalTail::Index> again = TRY(files_.tail.index());
+  if (!file.ok()) return PastWal::kNo;
+  if (uses_index && (!index || !again || !(index->checkpointed == again->checkpointed))) return PastWal::kNo;
+  const FileTrace now{file.value().mtime_ns, file.value().size_bytes,
+                      index ? index->checkpointed : WalTail::Checkpointed()};
+  if (trace_ && trace_->mtime_ns == now.mtime_ns && trace_->size_bytes == now.size_bytes) {
+    const bool shows = index && now.wal.backfilled == index->header.max_frame;
+    return past_wal_hidden_ && shows ? PastWal::kYes : PastWal::kNo;
+  }
+  if (trace_ && now.wal.is_open()) return PastWal::kPerhaps;
+  // The WAL began anew behind the complete checkpoint that was noted last, and none has moved anything since.
+  const bool begun = trace_ && !trace_->wal.is_open() && now.wal.backfilled == 0 && now.wal.attempted == 0 &&
+                     now.wal.salts.salt1 == trace_->wal.salts.salt1 + 1;
+  // Or there was no index, and one has been made of an empty WAL.
+  const bool made =
+      trace_ && trace_->wal == WalTail::Checkpointed() && now.wal.backfilled == 0 && now.wal.attempted == 0;
+  const bool explained = !trace_ || !(begun || made || trace_->wal == now.wal);
+  trace_ = now;
+  if (explained) return PastWal::kNo;
+  note();
+  return PastWal::kYes;
+}
+
+Status ForeignWrites::note_checkpoint() {
+  if (!env_.locked_elsewhere || state_.is_replica) return {};
+  // A checkpoint that is complete writes the file no more: any other write from here on is not part of it.
+  const std::optional<WalTail::Index> index = TRY(files_.tail.index());
+  if (!index || !index->checkpointed.is_open() || index->checkpointed.attempted != index->header.max_frame) return {};
+  const FileInfo file = TRY(files_.open());
+  const uint32_t end = index->header.max_frame;
+  trace_ = FileTrace{file.mtime_ns, file.size_bytes, {index->header.salts, end, end}};
+  return {};
+}
+
+bool ForeignWrites::was_written_past_wal() {
+  if (!env_.locked_elsewhere) return false;
+  const Result<PastWal> written = written_past_wal();
+  const bool past_wal = past_wal_hidden_ || (written.ok() && written.value() != PastWal::kNo);
+  trace_.reset();
+  past_wal_hidden_ = false;
+  return past_wal;
+}
+
+bool ForeignWrites::may_hide_past_wal() {
+  if (!env_.locked_elsewhere) return false;
+  const Result<PastWal> written = written_past_wal();
+  return past_wal_hidden_ || !written.ok() || written.value() != PastWal::kNo;
+}
+
+Result<bool> ForeignWrites::capture() {
+  bool beside_wal = false;
+  {
+    CaptureLock lock(state_.mutex);
+    TRY(state_.usable());
+    if (state_.is_replica) return false;
+    if (noted_ns_ != 0) note();  // where a writer is at work: again in a moment
+    beside_wal = env_.locked_elsewhere && files_.tail.has_wal();
+    if (beside_wal) {
+      const FileInfo wal = TRY(files_.tail.wal()->info());
+      const bool removed = wal.links == 0 && env_.clock.wall_ms() - wal.ctime_ns / 1'000'000 > kToldMs;
+      const bool said = state_.status.info().detail == kRemoved;
+      if (removed && !said) env_.log.error(kRemoved).kv("database", paths_.name());
+      if (removed != said) state_.status.set_detail(removed ? kRemoved : "");
+    }
+    if (beside_wal && !journal_.were_writes_unseen() && noted_ns_ == 0) return false;
+  }
+  return beside_wal ? capture_past_wal() : capture_unjournaled();
+}
+
+Result<bool> ForeignWrites::capture_past_wal() {
+  {
+    CaptureLock lock(state_.mutex);
+    TRY(state_.usable());
+    if (TRY(written_past_wal()) == PastWal::kNo) return false;
+  }
+  // What is found in the file is recorded as newer than all that the WAL tells. So nobody may commit or checkpoint
+  // meanwhile: a connection that uses the WAL without an index has the database for itself, all others need these two
+  // locks.
+  std::unique_ptr<LockClient> locks = TRY(env_.lock_provider.open(paths_.name()));
+  const HeldLock shared = TRY(take_shared(*locks));
+  std::optional<HeldLock> dms;
+  std::optional<HeldLock> alone;
+  bool index_in_use = false;
+  if (TRY(env_.files.exists(paths_.shm()))) {
+    static_assert(kWalCheckpointLock == kWalWriteLock + 1);
+    // Where nobody uses the index it is a killed process's, and old. A lock that is shared would make the next
+    // connection take it for valid.
+    Result<HeldLock> nobody = HeldLock::take(*locks, LockFile::kShm, kDmsByte, 1, LockKind::kExclusive);
+    if (!nobody.ok() && nobody.error().code() != ErrorCode::kBusy) return nobody.error();
+    index_in_use = !nobody.ok();
+    // With it nobody truncates the index, whose header may be written below.
+    dms = index_in_use ? TRY(HeldLock::take(*locks, LockFile::kShm, kDmsByte, 1, LockKind::kShared))
+                       : std::move(nobody).value();
+    alone = TRY(HeldLock::take(*locks, LockFile::kShm, kWalWriteLock, 2, LockKind::kExclusive));
+  }
+  CaptureLock lock(state_.mutex);
+  TRY(state_.usable());
+  if (!files_.tail.has_wal() || state_.control().planned_kind == PlannedKind::kRemove) return false;
+  if (TRY(written_past_wal()) == PastWal::kNo) return false;
+  if (index_in_use) TRY(tell_readers(files_, env_.files, paths_));
+  return compare_past_wal();
+}
+
+// The size that the database has for connections that read it with the WAL here. Where all of the WAL is in the file,
+// the file alone tells: the index still has the size of the last commit here.
+Result<Pgno> ForeignWrites::size_for_readers(const FileInfo& file) {
+  const std::optional<WalTail::Index> index = TRY(files_.tail.index());
+  if (index && index->checkpointed.backfilled != index->header.max_frame) return index->header.size_pages;
+  if (!index && files_.in_wal_mode()) return state_.current().size_pages;
+  const std::optional<DatabaseHeader> header = TRY(files_.read_file_header());
+  return header ? header->effective_size(file.size_bytes) : state_.current().size_pages;
+}
+
+Result<bool> ForeignWrites::compare_past_wal() {
+  const Position before = state_.current().position;
+  TRY(wal_.drain_locked(true));
+  TRY(files_.open());
+  // A page that is mapped raises the file's time only when it is first written after a sync.
+  TRY(files_.file->sync());
+  noted_ns_ = 0;
+  const FileInfo file = TRY(files_.open());
+  const std::optional<WalTail::Index> index = TRY(files_.tail.index());
+  trace_ = FileTrace{file.mtime_ns, file.size_bytes, index ? index->checkpointed : WalTail::Checkpointed()};
+  // What has been moved to the file is read there from the WAL's next beginning on: by everybody, then.
+  const bool all_moved = index && index->checkpointed.backfilled == index->header.max_frame;
+  if (all_moved) files_.tail.forget_frames();
+  past_wal_hidden_ = !all_moved;
+  Status compared = recorder_.forget_failed(wal_.compare_live(TRY(size_for_readers(file))));
+  if (!compared.ok()) {
+    note();
+    return compared.error();
+  }
+  if (state_.current().position == before) return false;
+  say_past_wal();
+  return true;
+}
+
+Status ForeignWrites::capture_unsettled() {
+  {
+    CaptureLock lock(state_.mutex);
+    TRY(state_.usable());
+    if (state_.is_replica || !env_.locked_elsewhere || TRY(files_.journal_is_hot_now())) return {};
+    if (were_found_ && state_.status.info().damage.empty()) {
+      note();
+      ControlState state = state_.control();
+      state.clean_mtime_ns = 0;  // whatever the file's time says
+      state_.store(state);
+    }
+  }
+  const Result<bool> captured = capture();
+  if (captured.ok() || captured.error().code() == ErrorCode::kBusy) return {};
+  return captured.error();
+}
+
+bool ForeignWrites::written_unjournaled() {
+  const bool is_noted = noted_ns_ != 0;
+  if ((!journal_.were_writes_unseen() && !is_noted) || state_.is_replica || journal_.is_active() ||
+      files_.in_wal_mode())
+    return false;
+  const ControlState& state = state_.control();
+  // The file of a deleted database, which is about to go.
+  if (state.planned_kind == PlannedKind::kRemove) return false;
+  if (state.current.size_pages == 0) {
+    // A new database, which has been written without a journal from the beginning; or a copy on its way.
+    const Result<FileInfo> made = files_.open();
+    return journal_.were_writes_unseen() && made.ok() && made.value().size_bytes != 0 &&
+           !env_.files.info(paths_.copying()).ok();
+  }
+  if (!env_.locked_elsewhere && !files_.in_rollback_mode()) return false;
+  if (state.clean_mtime_ns == 0) return is_noted;
+  if (!files_.at_rest_as_noted()) return true;
+  noted_ns_ = 0;
+  journal_.forget_unseen_writes();
+  return false;
+}
+
+Result<bool> ForeignWrites::capture_unjournaled() {
+  {
+    CaptureLock lock(state_.mutex);
+    TRY(state_.usable());
+    if (!written_unjournaled()) return false;
+    // Its writer, in another process, is about to end it.
+    if (TRY(files_.journal_is_hot_now())) return false;
+  }
+  std::unique_ptr<LockClient> locks = TRY(env_.lock_provider.open(paths_.name()));
+  // With it nobody writes the file, though somebody may be about to.
+  HeldLock shared = TRY(take_shared(*locks));
+  CaptureLock lock(state_.mutex);
+  TRY(state_.usable());
+  if (!written_unjournaled()) return false;
+  // Of a writer that has died: the next connection plays it back, and asks us at its end.
+  if (TRY(files_.journal_is_hot_now())) return false;
+  return capture_unjournaled_locked();
+}
+
+Result<bool> ForeignWrites::capture_unjournaled_locked() {
+  const TxId before = state_.current().position.txid;
+  // A page that is mapped raises the file's time only when it is first written after a sync.
+  if (files_.open().ok()) TRY(files_.file->sync());
+  const Result<FileInfo> compared = files_.open();
+  noted_ns_ = 0;
+  recorder_.begin();
+  TRY(recorder_.forget_failed(journal_.capture_whole_file()));
+  // A process that has a WAL elsewhere may have gone on writing: then the file is looked at again.
+  ControlState state = state_.control();
+  if (compared.ok() && state.clean_mtime_ns != compared.value().mtime_ns) {
+    state.clean_mtime_ns = compared.value().mtime_ns;
+    state.clean_unsynced = true;
+    state_.store(state);
+  }
+  if (state.current.position.txid == before) return false;
+  were_found_ = true;
+  if (!files_.in_rollback_mode()) {
+    say_past_wal();
+    return true;
+  }
+  env_.log
+      .error(
+          "the database was written without a rollback journal (journal_mode MEMORY or OFF): all of it was "
+          "compared, and what differs is one transaction")
+      .kv("database", paths_.name());
+  return true;
+}
+
+}  // namespace litefs

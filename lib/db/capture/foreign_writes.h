@@ -1,0 +1,95 @@
+// Writes of the database file that no request told of and no journal protects: with journal_mode MEMORY or OFF where
+// the file is passed through, and past the WAL that lies beside it. They cannot be refused; each is found, and becomes
+// one transaction by comparing all pages (foreign_writes.cc says when).
+//
+// Thread rule: any thread; the capture mutex is taken where REQUIRES does not ask for it.
+#pragma once
+
+#include <atomic>
+#include <optional>
+
+#include "db/capture/wal_capture.h"
+
+namespace litefs {
+
+class ForeignWrites {
+ public:
+  ForeignWrites(CommittedState& state, OpenFiles& files, TransactionRecorder& recorder, JournalCapture& journal,
+                WalCapture& wal)
+      : state_(state),
+        env_(state.env),
+        paths_(state.paths),
+        files_(files),
+        recorder_(recorder),
+        journal_(journal),
+        wal_(wal) {}
+
+  // Captures what was written so, once no application is in the midst of writing. Takes a lock by the applications'
+  // locks: not for a caller that serves that. Answers whether there was anything; kBusy: there may be, and a writer is
+  // at work.
+  Result<bool> capture();
+  // Whether it is known that there are some: then capture() is not to wait until the applications rest.
+  bool are_known() const;
+  // For a caller that copies the database, when a page does not settle on its captured image: unless a transaction is
+  // in flight, somebody has written it unseen, or it is damaged. Damage must not become a transaction, which would
+  // overwrite the replicas' good pages. So it is taken for a write only where the file's time says so, or where such
+  // writes were found before.
+  Status capture_unsettled();
+
+  // Where a WAL lies beside the file: what the file is now is known, and any other write from here on is found. To be
+  // called before an application can open it.
+  void begin() REQUIRES(capture_mutex);
+
+  void note() { noted_ns_ = env_.clock.monotonic_ns(); }
+  // The file is being written, or cut, beside a WAL. Each checkpoint says so in the index before.
+  Status note_unless_checkpoint() REQUIRES(capture_mutex);
+  // A checkpoint has synced the file.
+  Status note_checkpoint() REQUIRES(capture_mutex);
+  // Whether the file, beside which there is no WAL, is being brought to this size by a checkpoint: then it says itself
+  // that this is its size.
+  Result<bool> ends_foreign_checkpoint(uint64_t size_bytes) REQUIRES(capture_mutex);
+  // Whether a truncation to this size ends a transaction that was written unseen and without a journal (VACUUM).
+  Result<bool> ends_unjournaled(uint64_t size_bytes) REQUIRES(capture_mutex);
+  // The last question before the WAL is gone.
+  bool was_written_past_wal() REQUIRES(capture_mutex);
+  // Whether the file may have something that is captured only when the WAL beside it has gone.
+  bool may_hide_past_wal() REQUIRES(capture_mutex);
+  Result<bool> compare_past_wal() REQUIRES(capture_mutex);
+  // Whether the file was written since the last capture while no journal told of it, and no WAL that lies beside it.
+  bool written_unjournaled() REQUIRES(capture_mutex);
+
+  // Whether nothing is left to be captured, as far as is known.
+  bool is_idle() REQUIRES(capture_mutex) { return noted_ns_ == 0 && !past_wal_hidden_; }
+  void forget_trace() REQUIRES(capture_mutex) { trace_.reset(); }
+
+ private:
+  // The file as it was when a checkpoint of the WAL beside it last explained it.
+  struct FileTrace {
+    int64_t mtime_ns = 0;
+    uint64_t size_bytes = 0;
+    WalTail::Checkpointed wal{};
+  };
+  enum class PastWal { kNo, kYes, kPerhaps };  // the last: if no checkpoint is under way
+  Result<bool> says_size(uint64_t size_bytes) REQUIRES(capture_mutex);
+  Result<bool> capture_unjournaled();
+  Result<bool> capture_unjournaled_locked() REQUIRES(capture_mutex);
+  Result<PastWal> written_past_wal() REQUIRES(capture_mutex);
+  Result<bool> capture_past_wal();
+  void say_past_wal();
+  Result<Pgno> size_for_readers(const FileInfo& file) REQUIRES(capture_mutex);
+
+  CommittedState& state_;
+  const DatabaseEnvironment& env_;
+  const DatabasePaths& paths_;
+  OpenFiles& files_;
+  TransactionRecorder& recorder_;
+  JournalCapture& journal_;
+  WalCapture& wal_;
+
+  std::atomic<int64_t> noted_ns_{0};                        // when a write was noted that is not captured; 0: none
+  std::atomic<bool> were_found_{false};                     // since the node's start
+  bool past_wal_hidden_ GUARDED_BY(capture_mutex) = false;  // some may lie under frames of the WAL
+  std::optional<FileTrace> trace_ GUARDED_BY(capture_mutex);
+};
+
+}  // namespace litefs

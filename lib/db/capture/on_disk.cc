@@ -1,0 +1,90 @@
+#include "db/capture/on_disk.h"
+
+namespace litefs {
+namespace {
+constexpr Pgno kHashProgressPages = 4096;
+}  // namespace
+
+Result<OnDisk> look_at_files(CommittedState& state, OpenFiles& files) {
+  OnDisk disk;
+  disk.files = &files;
+  files.file.reset();
+  Result<FileInfo> opened = files.open();
+  if (!opened.ok()) {
+    if (opened.error().code() == ErrorCode::kNotFound) return disk;
+    return opened.error();
+  }
+  const FileInfo& info = opened.value();
+  if (info.size_bytes == 0) return disk;
+  uint8_t first[kDatabaseHeaderBytes];
+  size_t n = TRY(files.file->read_at(0, first));
+  Result<DatabaseHeader> header = DatabaseHeader::parse(ByteView(first, n));
+  if (!header.ok()) return header.error().with_context(state.paths.database());
+  disk.file_exists = true;
+  disk.page_size = header.value().page_size;
+  disk.wal_mode = header.value().is_wal();
+  disk.size_pages = header.value().effective_size(info.size_bytes);
+  Result<std::unique_ptr<File>> wal = state.env.files.open(state.paths.wal(), OpenMode::kReadOnly);
+  if (!wal.ok()) {
+    if (wal.error().code() == ErrorCode::kNotFound) return disk;
+    return wal.error();
+  }
+  uint8_t bytes[kWalHeaderBytes];
+  n = TRY(wal.value()->read_at(0, bytes));
+  disk.wal_header = TRY(WalHeader::parse(ByteView(bytes, n)));
+  if (!disk.wal_header) return disk;
+  disk.wal = std::move(wal).value();
+  disk.end = WalAnchor{disk.wal_header->salts, 0, disk.wal_header->checksum};
+  std::vector<std::pair<Pgno, uint32_t>> pending;
+  WalScanResult scan =
+      TRY(scan_wal(*disk.wal, *disk.wal_header, disk.end, [&](uint32_t frame, const WalFrame& meaning, ByteView) {
+        pending.emplace_back(meaning.pgno, frame);
+        if (meaning.commit_size != 0) {
+          for (auto [pgno, at] : pending) disk.frames.set(pgno, at);
+          pending.clear();
+        }
+        return true;
+      }));
+  disk.end = scan.end;
+  if (scan.size_pages != 0) disk.size_pages = scan.size_pages;
+  return disk;
+}
+
+Status OnDisk::read(Pgno pgno, MutableByteView page) const {
+  if (uint32_t frame = frames.get(pgno)) {
+    return wal->read_exactly(wal_header->frame_offset(frame) + kWalFrameHeaderBytes, page);
+  }
+  return files->read_file_page(pgno, page);
+}
+
+Result<WalChecksum> OnDisk::frame_checksum(uint32_t frame) const {
+  if (frame == 0) return wal_header->checksum;
+  uint8_t header[kWalFrameHeaderBytes];
+  TRY(wal->read_exactly(wal_header->frame_offset(frame), header));
+  return WalChecksum{load_be32(header + 16), load_be32(header + 20)};
+}
+
+Result<Checksum> rehash(CommittedState& state, const OnDisk& disk) {
+  state.env.log.info("hashing the whole database").kv("database", state.paths.name()).kv("pages", disk.size_pages);
+  state.doubt_sums();
+  state.sums().shrink(0);
+  TRY(state.sums().reserve(disk.size_pages));
+  Checksum sum;
+  Bytes page(disk.page_size);
+  for (Pgno pgno = 1; pgno <= disk.size_pages; ++pgno) {
+    if (pgno == lock_page(disk.page_size)) continue;
+    TRY(disk.read(pgno, page));
+    if (pgno == 1) mask_local_bytes(page);
+    Checksum hash = page_hash(pgno, page);
+    state.sums().set(pgno, hash);
+    sum ^= hash;
+    if (pgno % kHashProgressPages == 0) {
+      state.status.set_progress(static_cast<uint64_t>(pgno) * disk.page_size,
+                                static_cast<uint64_t>(disk.size_pages) * disk.page_size);
+    }
+  }
+  state.status.set_progress(0, 0);
+  return sum;
+}
+
+}  // namespace litefs

@@ -1,0 +1,63 @@
+#include "db/capture/prepared_commit.h"
+
+namespace litefs {
+
+Result<bool> PreparedCommit::begin(const CommitPoint& point) {
+  CaptureLock lock(state_.mutex);
+  if (state_.is_replica) return Error(ErrorCode::kReadOnly, "'" + state_.paths.name() + "' takes no writes here now");
+  TRY(state_.usable());
+  if (point.frame_offset) return begin_in_wal(*point.frame_offset);
+  if (files_.in_wal_mode() || TRY(journal_.transaction_decided())) return false;
+  TRY(recorder_.check_none_prepared());
+  return true;
+}
+
+Result<bool> PreparedCommit::begin_in_wal(uint64_t frame_offset) {
+  const WalAnchor end = TRY(files_.tail.commit_at(frame_offset));
+  wal_.withhold(end);
+  // What the writer has built on.
+  TRY(wal_.drain_locked(true));
+  if (!recorder_.has_prepared()) return true;
+  // The writer asks again where the process that ran the node has died.
+  const WalAnchor prepared = recorder_.prepared_anchor();
+  if (end == prepared && !(end.checksum == WalChecksum())) return true;
+  // SQLite repeats an accepted commit frame up to the end of a sector where it does not trust the device (psow=0).
+  if (!TRY(files_.tail.is_padding(prepared, end))) return recorder_.check_none_prepared().error();
+  wal_.release_withheld();
+  return false;
+}
+
+Result<TxId> PreparedCommit::prepare(const CommitPoint& point) {
+  CaptureLock lock(state_.mutex);
+  TRY(state_.writable());
+  if (!recorder_.has_prepared()) {
+    recorder_.begin();
+    recorder_.begin_preparing(point.check_writer);
+    const Status recorded = point.frame_offset ? wal_.capture_withheld() : journal_.capture();
+    recorder_.end_preparing();
+    TRY(recorder_.forget_failed(recorded));
+  }
+  return state_.received().txid;
+}
+
+Status PreparedCommit::sync() {
+  CaptureLock lock(state_.mutex);
+  TRY(state_.usable());
+  return state_.sync_log();
+}
+
+Status PreparedCommit::accept(const CommitPoint& point) {
+  if (point.frame_offset) {
+    wal_.release_withheld();
+    return {};
+  }
+  CaptureLock lock(state_.mutex);
+  TRY(state_.writable());
+  if (!recorder_.has_prepared()) return {};
+  TRY(recorder_.commit_prepared());
+  journal_.let_log_decide();
+  files_.note_at_rest(journal_.is_synced());
+  return {};
+}
+
+}  // namespace litefs

@@ -1,0 +1,59 @@
+// A commit that waits for replicas: its record is in the change log, and on its way, before anybody can read it.
+//
+// 1. begin(): the writer has written all pages, and holds its lock. It has not published the commit (WAL), or not made
+//    the journal final. A refusal up to here leaves nothing.
+// 2. prepare(): the record is appended to the log and sent. The position stays where it is.
+// 3. accept(): enough replicas have the record, and the writer goes on. The position moves when SQLite has published.
+//
+// Where the writer is refused behind step 2, or dies, SQLite takes the transaction back, and replicas may have it. The
+// commit is *in doubt* then: the log is ahead of the files, as on a replica, and no other commit is taken. The node
+// makes the database a replica's (demotion.h), and applies the record as soon as it counts. A record is never taken out
+// of the log in the epoch that has sent it. After a crash the log decides as well.
+//
+// Thread rule: any thread. Takes the capture mutex, and does not hold it between the steps.
+#pragma once
+
+#include <functional>
+#include <optional>
+
+#include "db/capture/wal_capture.h"
+
+namespace litefs {
+
+// Where a writer stands with its transaction.
+struct CommitPoint {
+  std::optional<uint64_t> frame_offset{};  // of the commit frame in the WAL; nothing: the journal is about to be final
+  // Whether the writer still has its lock, where it can die without the caller. Null: it has.
+  std::function<Status()> check_writer{};
+};
+
+class PreparedCommit {
+ public:
+  PreparedCommit(CommittedState& state, OpenFiles& files, TransactionRecorder& recorder, JournalCapture& journal,
+                 WalCapture& wal)
+      : state_(state), files_(files), recorder_(recorder), journal_(journal), wal_(wal) {}
+
+  // False: nothing is committed there, as the transaction was rolled back, or has been decided before. kBusy: an
+  // earlier commit is in doubt; kReadOnly: the database is a replica's.
+  Result<bool> begin(const CommitPoint& point);
+  // Answers the TXID that replicas must have. After an error nothing has been sent.
+  Result<TxId> prepare(const CommitPoint& point);
+  // Brings the record to this node's device.
+  Status sync();
+  // For a commit in the WAL this does no I/O, and does not wait for the capture mutex.
+  Status accept(const CommitPoint& point);
+
+  // Whether a commit has begun, and has not been captured. The next one must call begin() then, even if async.
+  bool is_open() const { return wal_.is_withholding() || recorder_.has_prepared(); }
+
+ private:
+  Result<bool> begin_in_wal(uint64_t frame_offset) REQUIRES(capture_mutex);
+
+  CommittedState& state_;
+  OpenFiles& files_;
+  TransactionRecorder& recorder_;
+  JournalCapture& journal_;
+  WalCapture& wal_;
+};
+
+}  // namespace litefs

@@ -1,0 +1,272 @@
+#include "db/capture/wal_capture.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "db/capture/whole_comparison.h"
+#include "env/write_watch.h"
+
+namespace litefs {
+namespace {
+
+constexpr int64_t kRereadPauseUs = 500;
+constexpr int kTornReadsMax = 10;
+constexpr uint64_t kWriteBehindBytes = 512u << 10;
+// At once. More may fill the device's queue, and the capture of all databases would wait.
+constexpr uint64_t kWriteBehindBytesMax = 2u << 20;
+
+bool is_missing_or_empty(FileSystem& files, const std::string& path) {
+  const Result<FileInfo> there = files.info(path);
+  return there.ok() ? there.value().size_bytes == 0 : there.error().code() == ErrorCode::kNotFound;
+}
+
+}  // namespace
+
+Status WalCapture::drain(bool urgent) {
+  if (!urgent) return drain_for_reader();
+  CaptureLock lock(state_.mutex);
+  if (env_.skip_drains) return {};
+  TRY(state_.usable());
+  return drain_to_device();
+}
+
+// The checkpoint that is under way makes the WAL overwritable: what SQLite made durable there must be so here. On a
+// replica nothing is captured, and the log is to be ahead of the file.
+Status WalCapture::drain_to_device() {
+  if (!state_.is_replica) {
+    Result<bool> drained = drain_locked(true);
+    if (!drained.ok()) return drained.error();
+  }
+  return state_.is_replica || application_syncs_ ? state_.sync_log() : Status();
+}
+
+// Each checkpoint that syncs begins with a sync of the WAL, and has said so in the index. A partial one writes the file
+// and does not sync it: what the file may have from then on the log must have, or a power cut leaves a file that is in
+// no state of the log. Its end is asked for by itself, so that an error here need not be told.
+void WalCapture::sync_log_for_checkpoint() {
+  if (env_.skip_drains) return;
+  if (!state_.is_replica && !begins_checkpoint()) return;
+  const Status drained = drain_to_device();
+  if (!drained.ok()) env_.log.warning("capture failed").kv("database", paths_.name()).error(drained.error());
+}
+
+Result<bool> WalCapture::poll() {
+  CaptureLock lock(state_.mutex);
+  if (state_.is_replica) return false;
+  TRY(state_.usable());
+  index_.apply_close();
+  const bool any = TRY(drain_locked(false));
+  TRY(backfill_.mend());
+  if (any && application_syncs_) write_behind();
+  return any || files_.tail.holds_commit();
+}
+
+// A checkpoint begins with a sync of the WAL, for which the application waits. What is captured stays as it is until
+// then, and so can go to the device meanwhile. That saves more time than the log's own sync takes.
+void WalCapture::write_behind() {
+  if (!files_.tail.has_wal()) return;
+  const uint64_t captured_bytes =
+      uint64_t{state_.current().anchor.frame} * (state_.control().page_size + kWalFrameHeaderBytes);
+  const uint64_t end_bytes = captured_bytes - captured_bytes % kWriteBehindBytes;
+  uint64_t begin_bytes = std::exchange(written_behind_bytes_, end_bytes);
+  if (begin_bytes > end_bytes) begin_bytes = 0;  // the WAL has begun anew
+  if (begin_bytes == end_bytes) return;
+  files_.tail.wal()->start_writeback(begin_bytes, std::min(end_bytes - begin_bytes, kWriteBehindBytesMax));
+}
+
+bool WalCapture::is_all_captured() {
+  if (wal_open_) return false;
+  index_.apply_close();
+  if (!files_.tail.follows_chain()) return false;
+  const Result<bool> drained = drain_locked(true);
+  return drained.ok() && is_idle() && !files_.tail.holds_commit();
+}
+
+// Patient: for somebody who is about to let a checkpoint take effect.
+Result<bool> WalCapture::drain_locked(bool patient) {
+  return drain_with({patient, patient ? ChainEnd::kSettled : ChainEnd::kUnknown, wal_syncs_ > 0});
+}
+
+Result<bool> WalCapture::drain_with(WalTail::DrainOptions options) {
+  if (is_withholding_) options.withheld = withheld_;
+  if (journal_.is_unseen() && state_.started && !state_.is_replica && !files_.in_wal_mode()) TRY(journal_.follow());
+  // A WAL beside no database, or an empty one, is left of one that was deleted, or is about to be unlinked. SQLite
+  // removes it unread; captured, it would bring the deleted database back.
+  const bool deleted = state_.started && state_.current().size_pages == 0;
+  if (deleted &&
+      (state_.control().planned_kind == PlannedKind::kRemove || is_missing_or_empty(env_.files, paths_.database()))) {
+    return false;
+  }
+  recorder_.begin();
+  Result<WalTail::Outcome> outcome =
+      files_.tail.drain([this](const WalTail::Transaction& transaction)
+                            NO_THREAD_SAFETY_ANALYSIS { return capture_transaction(transaction); },
+                        options);
+  if (!outcome.ok()) {
+    // What was captured before the error counts.
+    Status flushed = recorder_.forget_failed(recorder_.flush());
+    if (!flushed.ok()) return flushed.error();
+    ErrorCode code = outcome.error().code();
+    if (code == ErrorCode::kDiverged && state_.started) {
+      TRY(recorder_.forget_failed(resynchronise(outcome.error())));
+      return true;
+    }
+    if (code == ErrorCode::kDiverged || code == ErrorCode::kCorrupt) return state_.stop_with(outcome.error());
+    TRY(recorder_.forget_failed(outcome.error()));
+  }
+  TRY(recorder_.forget_failed(recorder_.flush()));
+  if (files_.tail.unchecked_frames() > 0 && !warned_of_frames_) {
+    warned_of_frames_ = true;
+    env_.log
+        .warning(
+            "SQLite committed frames with wrong checksums (a savepoint took back spilled pages); they are replicated, "
+            "and a crash before the next checkpoint will bring them back from the change log")
+        .kv("database", paths_.name());
+  }
+  // In a rollback mode the file may be in the middle of a transaction.
+  if (suspect_ && !recorder_.has_prepared() && (!state_.started || files_.in_wal_mode())) {
+    suspect_ = false;
+    const Status compared = recorder_.forget_failed(compare_live(state_.current().size_pages));
+    if (!compared.ok()) {
+      suspect_ = true;  // again, at the next drain
+      return compared.error();
+    }
+    if (!suspect_) suspect_file(false);
+  }
+  recorder_.succeeded();
+  if (outcome.value() == WalTail::Outcome::kWait && options.patient) {
+    return Error(ErrorCode::kTimedOut, paths_.shm() + " stays without a valid header");
+  }
+  return outcome.value() == WalTail::Outcome::kDelivered;
+}
+
+// A transaction's frames; where it has none of a page, what is there.
+class WalCapture::WalPages final : public PageSource {
+ public:
+  WalPages(WalCapture& capture, const WalTail::Transaction& transaction)
+      : capture_(capture), transaction_(transaction) {}
+
+  Status read(Pgno pgno, MutableByteView page) REQUIRES(capture_mutex) override {
+    const std::vector<WalTail::Transaction::Page>& frames = transaction_.pages();
+    while (next_ < frames.size() && frames[next_].pgno < pgno) ++next_;
+    if (next_ < frames.size() && frames[next_].pgno == pgno) return transaction_.read(frames[next_], page);
+    return CurrentPages(capture_.files_).read(pgno, page);
+  }
+  Result<ByteView> previous(Pgno pgno, Checksum expected) REQUIRES(capture_mutex) override {
+    return capture_.previous_image(pgno, expected, transaction_.page_size());
+  }
+
+ private:
+  WalCapture& capture_;
+  const WalTail::Transaction& transaction_;
+  size_t next_ = 0;  // pages are asked for in ascending order
+};
+
+Status WalCapture::capture_withheld() {
+  TRY(files_.tail.peek(withheld_, [this](const WalTail::Transaction& transaction)
+                                      NO_THREAD_SAFETY_ANALYSIS { return capture_transaction(transaction); }));
+  return recorder_.flush();
+}
+
+Status WalCapture::capture_transaction(const WalTail::Transaction& transaction) {
+  if (!files_.file) TRY(files_.open());
+  // Where SQLite publishes the prepared transaction nothing differs from it. Where a writer that has not asked
+  // publishes another one in its place, the record below takes it back.
+  std::vector<Pgno> prepared;
+  if (recorder_.has_prepared()) {
+    const bool is_same = transaction.end() == recorder_.prepared_anchor();
+    if (!is_same) prepared = recorder_.prepared_pages();
+    TRY(recorder_.commit_prepared());
+    if (is_same) return {};
+  }
+  ChangedPages changed;
+  changed.size_after = transaction.size_after();
+  changed.page_size = transaction.page_size();
+  // Pages by which the database grew and of which no frame was written belong to the state too.
+  Pgno grown = recorder_.size_pages() + 1;
+  for (const WalTail::Transaction::Page& page : transaction.pages()) {
+    for (; grown < page.pgno && grown <= changed.size_after; ++grown) changed.pgnos.push_back(grown);
+    if (page.pgno == grown) ++grown;
+    changed.pgnos.push_back(page.pgno);
+  }
+  for (; grown <= changed.size_after; ++grown) changed.pgnos.push_back(grown);
+  if (!prepared.empty()) {
+    changed.pgnos.insert(changed.pgnos.end(), prepared.begin(), prepared.end());
+    std::sort(changed.pgnos.begin(), changed.pgnos.end());
+    changed.pgnos.erase(std::unique(changed.pgnos.begin(), changed.pgnos.end()), changed.pgnos.end());
+  }
+  changed.replaces = recorder_.size_pages() == 0;
+  WalPages source(*this, transaction);
+  return recorder_.record(changed, source, transaction.end());
+}
+
+// The image that the page had before, where it can still be had: its hash must be the captured one.
+Result<ByteView> WalCapture::previous_image(Pgno pgno, Checksum expected, size_t page_size) {
+  previous_.resize(page_size);
+  for (int i = 0; i < kTornReadsMax; ++i) {
+    if (!TRY(files_.read_current_page(pgno, previous_))) return ByteView();
+    if (pgno == 1) mask_local_bytes(previous_);
+    Checksum found = page_hash(pgno, previous_);
+    if (found == expected) return ByteView(previous_);
+    // A partial checkpoint may have moved a newer, published frame over it, or be about it (the kernel does not keep
+    // a read from seeing half of a write). Anything else means that the file changed without a frame that we saw.
+    if (suspect_ || TRY(files_.tail.holds_image(pgno, found))) return ByteView();
+  }
+  suspect_file(true);
+  return ByteView();
+}
+
+// Control knows it before the log has what was found with it: after a death on the way the next start compares.
+void WalCapture::suspect_file(bool suspect) {
+  suspect_ = suspect;
+  ControlState state = state_.control();
+  if (state.file_suspect == suspect) return;
+  state.file_suspect = suspect;
+  state_.store(state);
+}
+
+// The database differs from what was captured and no frame explains it: every page is compared, and the difference
+// becomes a transaction of its own. Writers go on meanwhile; a page with a frame that is not captured yet is left
+// to that frame.
+Status WalCapture::compare_live(Pgno size_after) {
+  env_.log.info("a page is not what was captured; comparing all pages").kv("database", paths_.name());
+  recorder_.begin();
+  const ControlState& state = state_.control();
+  // Where the WAL has begun anew, all that was delivered is in the file, and the frames are being overwritten.
+  const std::optional<WalSalts> generation = TRY(files_.tail.generation());
+  if (generation != files_.tail.anchor().salts) files_.tail.forget_frames();
+  ChangedPages pages;
+  pages.page_size = state.page_size;
+  pages.size_after = size_after;
+  for (Pgno pgno = 1; pgno <= pages.size_after; ++pgno) {
+    if (pgno == lock_page(pages.page_size)) continue;
+    if (TRY(differs_from_captured(pgno))) pages.pgnos.push_back(pgno);
+  }
+  if (TRY(files_.tail.generation()) != generation) {
+    suspect_ = true;  // it began anew meanwhile: again, at the next drain
+    return {};
+  }
+  CurrentPages source(files_);
+  TRY(keep_changes(state_, pages, source, state_.started ? Compared::kInUse : Compared::kMayBeReplaced));
+  TRY(recorder_.record(pages, source, files_.tail.anchor()));
+  TRY(recorder_.flush());
+  if (pages.pgnos.empty()) return {};
+  env_.log.error("the database had changed outside of its WAL; the pages that differed are a transaction now")
+      .kv("database", paths_.name())
+      .kv("pages", pages.pgnos.size());
+  return {};
+}
+
+// A page that is just being written by a checkpoint may be read half old and half new: so it is read again.
+Result<bool> WalCapture::differs_from_captured(Pgno pgno) {
+  constexpr int kReads = 4;
+  page_.resize(state_.control().page_size);
+  for (int i = 0; i < kReads; ++i) {
+    if (i > 0) sleep_us(kRereadPauseUs);
+    if (!TRY(files_.read_current_page(pgno, page_))) std::memset(page_.data(), 0, page_.size());
+    if (state_.agrees(pgno, page_)) return false;
+  }
+  return !TRY(files_.tail.published_beyond(pgno));
+}
+
+}  // namespace litefs

@@ -1,0 +1,122 @@
+// Capture on a primary, of what SQLite has committed in the WAL. The WAL is followed by the wal-index, or, where none
+// is in use, by the chain of frame checksums (wal_chain.cc). A commit cannot be refused there.
+//
+// Thread rule: any thread; the capture mutex is taken where REQUIRES does not ask for it.
+#pragma once
+
+#include <atomic>
+#include <optional>
+
+#include "db/capture/journal_capture.h"
+#include "db/capture/wal_index_use.h"
+#include "db/files/backfill_check.h"
+
+namespace litefs {
+
+// It has over 30 functions: a WAL is drained for writers, readers, checkpoints and a start, each with other patience.
+class WalCapture {
+ public:
+  WalCapture(CommittedState& state, OpenFiles& files, WalIndexUse& index, TransactionRecorder& recorder,
+             JournalCapture& journal)
+      : state_(state),
+        env_(state.env),
+        paths_(state.paths),
+        files_(files),
+        index_(index),
+        recorder_(recorder),
+        journal_(journal),
+        backfill_(state, files) {}
+
+  BackfillCheck& backfill() { return backfill_; }
+
+  // ---- what applications do with -wal ----
+
+  // An application has opened -wal so that it may write there.
+  Status wal_opened();
+  // No application has -wal open any more. For front ends that can tell.
+  void wal_closed() { wal_open_ = false; }
+  void set_wal_open(bool open) { wal_open_ = open; }
+  bool is_wal_open() const { return wal_open_; }
+  // Around an application's sync of -wal.
+  void sync_begins() { ++wal_syncs_; }
+  void sync_ended(const Status& synced);
+  // An application synced a file of this database: what is captured from now on is worth a sync.
+  void note_application_sync() {
+    application_syncs_ = true;
+    journal_.note_sync();
+  }
+
+  // ---- capture ----
+
+  // Captures everything that is committed now. `urgent`: the caller is about to let a checkpoint take effect; the log
+  // is synced too when the application syncs, also on a replica. Not urgent: the caller is a reader, who in chain mode
+  // waits up to ChainTrust::kHeldMaxNs for a commit that does not count yet.
+  Status drain(bool urgent);
+  // As drain(true).
+  Status drain_to_device() REQUIRES(capture_mutex);
+  // As drain(), for the poller: answers whether anything was new, or will be in a moment; never waits for a torn
+  // header.
+  Result<bool> poll();
+  // Patient: for a caller that is about to let a checkpoint take effect.
+  Result<bool> drain_locked(bool patient) REQUIRES(capture_mutex);
+  // Compares all pages with the captured state, at this size, while applications go on; what differs is a transaction.
+  Status compare_live(Pgno size_after) REQUIRES(capture_mutex);
+  // Whether pages of the file may have changed by no frame that was seen: then the next drain compares all.
+  void suspect_file(bool suspect) REQUIRES(capture_mutex);
+  // What a checkpoint has moved into the file without the chain of checksums having told of it.
+  Status compare_unchained(std::optional<uint64_t> new_size_bytes);
+
+  // The commit that ends here does not count until it is released, also where no index says so (prepared_commit.h).
+  void withhold(const WalAnchor& end) REQUIRES(capture_mutex) {
+    withheld_ = end;
+    is_withholding_ = true;
+  }
+  bool is_withholding() const { return is_withholding_; }
+  // Makes its record.
+  Status capture_withheld() REQUIRES(capture_mutex);
+  void release_withheld() { is_withholding_ = false; }
+
+  // At a start while other processes go on using the files.
+  Status take_over() REQUIRES(capture_mutex);
+
+  // Whether nothing is left to be captured, where there is no WAL.
+  bool is_idle() REQUIRES(capture_mutex) { return wal_syncs_ == 0 && !suspect_; }
+  // Whether nothing is left to be captured beside a WAL. Drains the WAL first, where no application has it open.
+  bool is_all_captured() REQUIRES(capture_mutex);
+  void release() REQUIRES(capture_mutex) { page_ = previous_ = Bytes(); }
+
+ private:
+  class WalPages;
+  Result<bool> drain_with(WalTail::DrainOptions options) REQUIRES(capture_mutex);
+  bool begins_checkpoint() REQUIRES(capture_mutex);
+  void write_behind() REQUIRES(capture_mutex);
+  Status drain_for_reader();
+  void sync_log_for_checkpoint() REQUIRES(capture_mutex);
+  Status capture_transaction(const WalTail::Transaction& transaction) REQUIRES(capture_mutex);
+  Result<ByteView> previous_image(Pgno pgno, Checksum expected, size_t page_size) REQUIRES(capture_mutex);
+  Result<bool> differs_from_captured(Pgno pgno) REQUIRES(capture_mutex);
+  Status resynchronise(const Error& why) REQUIRES(capture_mutex);
+  Status drain_committed() REQUIRES(capture_mutex);
+
+  CommittedState& state_;
+  const DatabaseEnvironment& env_;
+  const DatabasePaths& paths_;
+  OpenFiles& files_;
+  WalIndexUse& index_;
+  TransactionRecorder& recorder_;
+  JournalCapture& journal_;
+  BackfillCheck backfill_;
+
+  bool warned_of_frames_ GUARDED_BY(capture_mutex) = false;
+  bool suspect_ GUARDED_BY(capture_mutex) = false;  // a page changed that no frame explains; control knows, too
+  uint64_t written_behind_bytes_ GUARDED_BY(capture_mutex) = 0;  // of the WAL
+  Bytes page_ GUARDED_BY(capture_mutex);
+  Bytes previous_ GUARDED_BY(capture_mutex);
+  WalAnchor withheld_ GUARDED_BY(capture_mutex);
+  std::atomic<bool> is_withholding_{false};
+  std::atomic<bool> application_syncs_{false};
+  std::atomic<int> wal_syncs_{0};
+  std::atomic<bool> wal_open_{true};  // by an application; where nobody tells of its closing: always
+};
+
+}  // namespace litefs

@@ -1,0 +1,70 @@
+#include "db/files/file_permissions.h"
+
+#include <sys/stat.h>
+
+namespace litefs {
+
+void FilePermissions::refresh() {
+  // Until nothing changes: another thread may have looked later than this one, and noted it earlier.
+  for (;;) {
+    const Result<FileInfo> there = env_.files.info(paths_.database());
+    if (!there.ok() || !S_ISREG(there.value().mode)) return;
+    if (!state_.status.set_permissions(there.value().permissions())) return;
+    env_.observer.permissions_changed(paths_.name());
+  }
+}
+
+Permissions FilePermissions::wanted(const Permissions& otherwise) const {
+  if (!primarys_) return otherwise;
+  // A node in an application runs as that application's user, who has to write the files.
+  if (!env_.locked_elsewhere) return {otherwise.uid, otherwise.gid, primarys_->mode | S_IRUSR | S_IWUSR};
+  return {env_.replica_uid.value_or(primarys_->uid), env_.replica_gid.value_or(primarys_->gid), primarys_->mode};
+}
+
+void FilePermissions::take(const Permissions& primarys) {
+  primarys_ = primarys;
+  if (state_.status.set_permissions(primarys)) env_.observer.permissions_changed(paths_.name());
+  if (state_.status.info().size_pages == 0) return;
+  const Status changed = change_files();
+  if (changed.ok() || changed.error().code() == ErrorCode::kNotFound) return;
+  env_.log.warning("a database cannot be given its permissions").kv("database", paths_.name()).error(changed.error());
+}
+
+Status FilePermissions::change_files() {
+  const FileInfo there = TRY(env_.files.info(paths_.database()));
+  if (!S_ISREG(there.mode) || there.permissions() == wanted(there.permissions())) return {};
+  TRY(give_to(paths_.database(), there.permissions()));
+  TRY(give_to_companions(TRY(env_.files.info(paths_.database())).permissions()));
+  // The kernel decides by the attributes that it remembers.
+  return env_.observer.file_resized(paths_.name());
+}
+
+Status FilePermissions::give_to(const std::string& path, const Permissions& otherwise) {
+  const Permissions given = wanted(otherwise);
+  const Status set = env_.files.set_owner(path, given.uid, given.gid, given.mode);
+  if (set.ok() || (given.uid == otherwise.uid && given.gid == otherwise.gid)) return set;
+  // A container may lack CAP_CHOWN, or that user. The data is to arrive all the same.
+  env_.log.warning("a database cannot be given its owner").kv("database", paths_.name()).error(set.error());
+  return env_.files.set_owner(path, otherwise.uid, otherwise.gid, given.mode);
+}
+
+// As SQLite has it: a reader that can write the wal-index could damage the database, on all nodes from here on.
+Status FilePermissions::close_index_to_readers() {
+  refresh();
+  const std::optional<Permissions> database = state_.status.info().permissions;
+  if (!database || !TRY(env_.files.exists(paths_.shm()))) return {};
+  TRY(env_.files.set_owner(paths_.shm(), database->uid, database->gid, database->mode));
+  return env_.observer.file_resized(paths_.name() + "-shm");
+}
+
+Status FilePermissions::give_to_companions(const Permissions& database) {
+  // Readers lock in -shm: a process that may read the database must be able to write there.
+  const uint32_t shm_mode = database.mode | (database.mode & 0444) >> 1;
+  for (const auto& [path, mode] : {std::pair{paths_.wal(), database.mode}, std::pair{paths_.shm(), shm_mode}}) {
+    const Status set = env_.files.set_owner(path, database.uid, database.gid, mode);
+    if (!set.ok() && set.error().code() != ErrorCode::kNotFound) return set;
+  }
+  return {};
+}
+
+}  // namespace litefs

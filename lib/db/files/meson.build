@@ -1,0 +1,11 @@
+db_sources += files(
+  'backfill_check.cc',
+  'cut_off.cc',
+  'fence.cc',
+  'file_permissions.cc',
+  'frames_ahead.cc',
+  'open_files.cc',
+  'wal_tail.cc',
+  'wal_tail_chain.cc',
+  'wal_tail_unpublished.cc',
+)

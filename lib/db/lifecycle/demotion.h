@@ -1,0 +1,39 @@
+// The change of a primary's database to a replica's, while applications keep it open (demotion.cc).
+//
+// It lives for one attempt. Thread rule: any thread but those that serve the mount. It takes the capture mutex, and
+// does not hold it while it asks for a lock: on a primary the mount's requests wait for that mutex.
+#pragma once
+
+#include <memory>
+
+#include "db/capture/foreign_writes.h"
+#include "db/lifecycle/start_parts.h"
+
+namespace litefs {
+
+class Demotion {
+ public:
+  Demotion(const StartParts& parts, WalIndexUse& wal_index, ForeignWrites& foreign)
+      : parts_(parts), state_(parts.state), files_(parts.files), wal_index_(wal_index), foreign_(foreign) {}
+
+  // kBusy: an application is within a transaction. The database is a primary's still, and captures what that commits.
+  Status end_capture();
+
+ private:
+  enum class Mode { kNoFile, kRollback, kWal };
+  Result<Mode> find_mode();
+  Status lock_out_all();
+  Status leave_rollback_mode();
+  Status end_journal() REQUIRES(capture_mutex);
+  Status become_writer();
+  void become_replica() REQUIRES(capture_mutex);
+
+  const StartParts parts_;
+  CommittedState& state_;
+  OpenFiles& files_;
+  WalIndexUse& wal_index_;
+  ForeignWrites& foreign_;
+  std::unique_ptr<LockClient> locks_;
+};
+
+}  // namespace litefs

@@ -1,0 +1,52 @@
+// A replica's database is in WAL mode, and the node is the WAL's only writer. So it can become a primary's under
+// applications that read it:
+//
+// 1. A copy that has come in part is forgotten. All that the change log has beyond the files is brought into them.
+// 2. It is found out where the WAL ends. No application has written there.
+// 3. The control file says that this node captures.
+// 4. The node gives back its locks. What applications commit from here on lies behind the end of step 2.
+//
+// A crash before step 3 leaves a replica's database, and one behind it a primary's. The next start takes up either, in
+// either role, also while other processes go on using it (Database::take_over_as_primary).
+#include "db/lifecycle/promotion.h"
+
+namespace litefs {
+
+Status Promotion::begin_capture(Epoch epoch) {
+  parts_.snapshot.abort_locked();
+  state_.set_log_uncommitted(false);
+  TRY(parts_.applier.restore_removed_file());
+  TRY(parts_.applier.attach());
+  if (state_.current().size_pages == 0) {
+    become_primary(epoch, false);
+    return {};
+  }
+  TRY(files_.open());
+  TRY(files_.permissions.close_index_to_readers());
+  // It opens what the writer has open.
+  TRY(files_.tail.refresh());
+  become_primary(epoch, !TRY(files_.writer->is_alone()));
+  return {};
+}
+
+void Promotion::become_primary(Epoch epoch, bool wal_is_open) {
+  state_.is_replica = false;
+  state_.start_epoch = state_.epoch = epoch;
+  parts_.replica.set_shown(true);
+  ControlPoint point = state_.current();
+  if (files_.writer) point.anchor = files_.writer->end();
+  files_.tail.set_anchor(point.anchor);
+  // Somebody may have begun to open it. Who finds that no process has it locked says so.
+  if (files_.writer) parts_.wal_index.succeed();
+  // Those that have -wal open were not counted: the front end tells when the last one closes it.
+  parts_.wal.set_wal_open(wal_is_open || !state_.env.locked_elsewhere);
+  parts_.wal.note_application_sync();
+  state_.advance(point);
+  parts_.replica.end_writer();
+  parts_.applier.forget_cursor();
+  parts_.foreign.begin();
+  state_.status.set_state(DatabaseState::kReady, "");
+  state_.env.observer.changed(state_.paths.name());  // opens may wait for this
+}
+
+}  // namespace litefs

@@ -1,0 +1,406 @@
+// The way from whatever a crash left to files, log, page sums and control that agree (lib/README.md section 12).
+//
+// The files are fenced: nobody else has them open. Which state they are in is known by the WAL's end (the anchor of
+// control) within one boot of the machine; after a power cut, or when somebody changed them meanwhile, by their
+// content: every page is hashed, and the checksum is looked for in the log.
+//
+// 1. A copy, a replacement or a removal of the whole file that was cut off is finished or undone. Its plan stays until
+//    then, so a crash repeats the step.
+// 2. Page sums and control follow the log (log_repair.h). A crash leaves control behind the log, as it was.
+// 3. A hot journal is played back, or completed from the log (hot_journal.h). It is removed last, so a crash repeats
+//    the step.
+// 4. It is found out which state the files are in. What they have beyond the log is captured, as at any other time.
+//    While pages are hashed control says that the sums are in doubt: after a crash they are hashed again.
+// 5. On a primary, what the log has beyond the files is applied. Control says meanwhile that this node applies, so that
+//    a crash leaves a replica's database, from which the next start goes on. A replica leaves this to its Applier.
+#include "db/lifecycle/recovery.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "db/apply/snapshot_load.h"
+#include "db/lifecycle/hot_journal.h"
+
+namespace litefs {
+
+Recovery::Recovery(const StartParts& parts)
+    : parts_(parts),
+      state_(parts.state),
+      env_(parts.state.env),
+      paths_(parts.state.paths),
+      files_(parts.files),
+      recorder_(parts.recorder),
+      journal_(parts.journal),
+      wal_(parts.wal),
+      replica_(parts.replica),
+      applier_(parts.applier),
+      divergence_(parts.divergence),
+      adoption_(parts.adoption),
+      repair_(parts.state, parts.files, parts.applier) {}
+
+Status Recovery::start_primary(Epoch epoch) {
+  state_.is_replica = false;
+  replica_.set_shown(true);
+  state_.start_epoch = epoch;
+  state_.epoch = state_.last_epoch();
+  state_.behind_log = state_.control().applied_last;  // until all of the log is in the files
+  TRY(recover_files());
+  state_.set_log_uncommitted(false);
+  const bool rollback_mode = files_.in_rollback_mode();
+  TRY(repair_.log_meets_files());
+  if (state_.log().last() && state_.current().position.before(state_.log().last()->position)) {
+    // The log decides: what it has beyond the files is brought into them (a power cut took the WAL's end).
+    TRY(redo_offline());
+    // Until an application sets another mode: in the one that it had set.
+    if (rollback_mode && state_.current().size_pages != 0) TRY(make_rollback_mode());
+  }
+  if (state_.behind_log) {
+    state_.behind_log = false;
+    state_.advance(state_.current());
+  }
+  state_.epoch = epoch;
+  journal_.note_stamp(0);
+  files_.tail.set_anchor(state_.current().anchor);
+  TRY(files_.tail.refresh());
+  wal_.set_wal_open(!env_.locked_elsewhere);
+  state_.started = true;
+  files_.guard();
+  // From here on it is known when somebody has written it.
+  const ControlState& state = state_.control();
+  if (state.current.size_pages != 0 && state.clean_mtime_ns == 0 && !files_.tail.has_wal()) {
+    files_.note_at_rest(files_.sync());
+  }
+  state_.status.set_state(DatabaseState::kReady, "");
+  state_.publish_status();
+  return {};
+}
+
+Status Recovery::start_replica() {
+  state_.is_replica = false;  // leftovers of a time as a primary are captured first
+  state_.epoch = state_.last_epoch();
+  const bool from_primary = state_.control().applied_last == kAppliedAndShown;
+  if (state_.control_rebuilt) {
+    // What the log does not know is no transaction of a replica's.
+    ControlState state = state_.control();
+    state.applied_last = true;
+    state_.store(state);
+  }
+  // Through a death in the midst of it: the files may be behind what the log has.
+  state_.behind_log = state_.control().applied_last;
+  Status recovered = recover_files();
+  if (!recovered.ok()) {
+    const ErrorCode code = recovered.error().code();
+    if (code == ErrorCode::kNotFound || code == ErrorCode::kCorrupt || code == ErrorCode::kInvalid) {
+      TRY(repair_.salvage(recovered.error().message()));
+    } else if (code == ErrorCode::kDiverged) {
+      TRY(divergence_.mark_diverged(recovered.error().message()));
+    } else {
+      return recovered;
+    }
+  }
+  TRY(repair_.log_meets_files());
+  state_.is_replica = true;
+  state_.behind_log = false;
+  if (state_.current().size_pages != 0) TRY(files_.make_wal_mode());
+  replica_.take_shown(from_primary && recovered.ok());
+  state_.advance(state_.current());
+  files_.tail.forget();
+  files_.file.reset();
+  state_.started = true;
+  files_.guard();
+  state_.publish_status();
+  return {};
+}
+
+Status Recovery::recover_files() {
+  state_.check_sums();
+  TRY(adoption_.reject_unfinished_copy());
+  TRY(finish_planned_file_change());
+  // One that was cut off; the other waits for a directory that has the database's name.
+  if (state_.control().planned_kind != PlannedKind::kRename) TRY(SnapshotLoad::remove_files(env_.files, paths_.load()));
+  TRY(adoption_.recover_former());
+  if (TRY(env_.files.exists(paths_.moving()))) TRY(env_.files.remove(paths_.moving()));
+  // Whether position and page sums are what the last run had, and so tell what has become of the files since.
+  const ControlState& state = state_.control();
+  // The kernel writes a wal-index back as any file: after a power cut it may name frames that the WAL does not have.
+  const bool is_other_boot = state.boot != state_.boot_hash;
+  if (is_other_boot) files_.tail.set_last_index(std::nullopt);
+  bool sums_hold = state_.control_existed() && state.boot == state_.boot_hash && !state.sums_in_doubt;
+  if (sums_hold) sums_hold = TRY(complete_prepared()) && TRY(repair_.sums_follow_log());
+  if (TRY(env_.files.exists(paths_.journal()))) {
+    HotJournal journal(parts_);
+    bool recovered = false;
+    if (!state.applied_last) recovered = sums_hold ? TRY(journal.recover()) : TRY(journal.came_back());
+    if (!recovered) TRY(journal.play_back());
+    TRY(env_.files.remove_if_there(paths_.journal()));
+  }
+  OnDisk disk = TRY(look_at_files(state_, files_));
+  const ControlPoint& current = state.current;
+  if (!disk.file_exists) {
+    if (current.size_pages == 0) return {};
+    if (std::optional<Position> dropped = TRY(dropped_since(current.position))) {
+      state_.sums().shrink(0);
+      state_.advance(ControlPoint{*dropped, 0, WalAnchor()});
+      return {};
+    }
+    return Error(ErrorCode::kNotFound, paths_.database() + " is gone, but its change log ends with a database of " +
+                                           std::to_string(current.size_pages) + " pages" +
+                                           (!state_.captures() ? ""
+                                                               : ": put the file back and start the node again, or "
+                                                                 "'litefs delete " +
+                                                                     paths_.name() + "'"));
+  }
+  // A WAL that this node captured may be one whose removal the power cut has undone: all of it is in the file already.
+  // Control stands in that one no more.
+  const bool may_be_at_rest = state.applied_last || disk.end.frame == 0 || disk.end.salts == state.current.anchor.salts;
+  const bool trusted = sums_hold || (may_be_at_rest && at_rest_with_sums());
+  if (current.size_pages != 0 && state.applied_last) {
+    // A file that is not as a clean stop left it was written by another process, which may have checkpointed and
+    // removed its WAL, so that the WAL's end tells nothing.
+    const bool touched = state.clean_mtime_ns != 0 && !files_.at_rest_as_noted();
+    TRY(recover_applied(disk, trusted && !touched));
+  } else {
+    TRY(recover_captured(disk, trusted));
+  }
+  return is_other_boot ? cut_behind_wal_end(disk) : Status();
+}
+
+// A commit that waited for replicas is in the log, and SQLite may have taken it back (prepared_commit.h). False: only
+// the content tells whether the files have it. A hot journal, or the WAL that it was written to, tells that later.
+Result<bool> Recovery::complete_prepared() {
+  const ControlState& state = state_.control();
+  if (!state.log_uncommitted || state.applied_last || state_.received() == state.current.position) return true;
+  const WalAnchor prepared = WalAnchor::load(state_.log().last()->note.data());
+  if (prepared.frame != 0) {
+    const WalAnchor end = TRY(look_at_files(state_, files_)).end;
+    return end.salts == prepared.salts && end.frame >= prepared.frame;
+  }
+  if (TRY(files_.journal_is_hot_now())) return true;
+  const Status redone = HotJournal(parts_).redo_last_record();
+  if (!redone.ok() && redone.error().code() != ErrorCode::kCorrupt) return redone.error();
+  return redone.ok();
+}
+
+// A power cut may have left frames behind one that it took. They would count again: a record that is applied anew makes
+// the same frames as before, and the chain of checksums goes on from there.
+Status Recovery::cut_behind_wal_end(const OnDisk& disk) {
+  if (!disk.wal_header) return {};
+  const uint64_t end_bytes = disk.wal_header->frame_offset(disk.end.frame + 1);
+  std::unique_ptr<File> wal = TRY(env_.files.open_if_there(paths_.wal(), OpenMode::kReadWrite));
+  if (!wal || TRY(wal->info()).size_bytes <= end_bytes) return {};
+  TRY(wal->truncate(end_bytes));
+  return wal->sync();
+}
+
+// Where the log has the database removed last, after a position that control has of before that.
+Result<std::optional<Position>> Recovery::dropped_since(const Position& position) {
+  std::optional<Position> dropped;
+  Result<std::unique_ptr<LogCursor>> cursor = state_.log().read_after(position);
+  if (!cursor.ok()) return dropped;
+  while (TRY(cursor.value()->next())) {
+    const LogEntryInfo& info = cursor.value()->info();
+    if (TRY(RecordReader::open(cursor.value()->record())).header().size_after == 0) dropped = info.position;
+  }
+  return dropped;
+}
+
+// A rename or removal of the database file that a crash interrupted.
+Status Recovery::finish_planned_file_change() {
+  ControlState state = state_.control();
+  if (state.planned_kind == PlannedKind::kRemove) {
+    TRY(files_.remove_file());
+    for (const std::string& path : {paths_.wal(), paths_.shm(), paths_.journal()}) {
+      TRY(env_.files.remove_if_there(path));
+    }
+    if (state.applied_last) TRY(remove_empty_parents(files_.directories(), paths_.name()));
+    state_.sums().shrink(0);
+    state.current = state.planned;
+    state.planned_kind = PlannedKind::kNone;
+    TRY(files_.sync_removal());  // in this order, as Removal::end_removal() does it
+    state_.store(state);
+    TRY(state_.sync_control());
+  }
+  Result<FileInfo> there = env_.files.info(paths_.database());
+  const bool directory_has_name = there.ok() && !S_ISREG(there.value().mode);
+  if (state.planned_kind == PlannedKind::kRename && !directory_has_name) {
+    if (TRY(env_.files.exists(paths_.load()))) {
+      // It was whole and synced before it was planned.
+      TRY(replica_.remove_companions());
+      TRY(replica_.put_file_in_place(there.ok() ? &there.value() : nullptr));
+    }
+    state.id = state.planned_id;
+    state.page_size = state.planned_page_size;
+    state.current = state.planned;
+    state.planned_kind = PlannedKind::kNone;
+    state.sums_in_doubt = true;  // they may still be those of the file before
+    state_.store(state);
+  }
+  return {};
+}
+
+// After another boot: the file is as control noted it, and so are the page sums, which a power cut may have left
+// behind, and the log, which it may have left ahead. (On a replica it may be ahead of the files at any time.)
+bool Recovery::at_rest_with_sums() {
+  const ControlPoint& current = state_.current();
+  const std::optional<LogEntryInfo> last = state_.log().last();
+  if (!state_.control().applied_last && last && last->position != current.position) return false;
+  if (state_.control().clean_unsynced || !files_.at_rest_as_noted()) return false;
+  if (state_.sums().combined(current.size_pages) != current.position.checksum) return false;
+  state_.sums().shrink(current.size_pages);
+  // So they are those of this boot's last run from here on.
+  ControlState state = state_.control();
+  state.sums_in_doubt = false;
+  state.boot = state_.boot_hash;
+  state.log_end = state_.log().end();
+  state_.store(state);
+  return true;
+}
+
+// This node captured last: the files may be ahead of the log (commits that were not captured), never behind, unless a
+// power cut took their end.
+Status Recovery::recover_captured(const OnDisk& disk, bool trusted) {
+  const ControlPoint current = state_.current();
+  if (!trusted && current.size_pages != 0) return recover_by_content(disk);
+  if (current.size_pages == 0) return recover_unknown(disk);
+  const bool has_frames = disk.end.frame != 0;
+  if (!has_frames && (current.anchor == WalAnchor() || state_.control().wal_in_file)) {
+    if (!state_.control().file_suspect && files_.at_rest_as_noted()) return {};
+    // Rollback modes, or another program while we were away: what differs is a transaction.
+    recorder_.begin();
+    TRY(journal_.capture_whole_file());
+    wal_.suspect_file(false);
+    return {};
+  }
+  const bool begun = disk.wal_header && disk.end.salts.salt1 == current.anchor.salts.salt1 + 1;
+  if ((has_frames || begun) && (current.anchor == WalAnchor() || current.anchor.salts != disk.end.salts)) {
+    // A generation begun after everything captured had been moved into the file.
+    return capture_leftover_frames(disk, WalAnchor{disk.end.salts, 0, disk.wal_header->checksum});
+  }
+  if (current.anchor.salts == disk.end.salts && current.anchor.frame <= disk.end.frame) {
+    WalChecksum at_anchor = TRY(disk.frame_checksum(current.anchor.frame));
+    if (at_anchor == current.anchor.checksum) return capture_leftover_frames(disk, current.anchor);
+  }
+  env_.log.warning("the WAL is not the one that was captured; comparing the whole database")
+      .kv("database", paths_.name());
+  return recover_by_content(disk);
+}
+
+// Whether frames may have gone into the file that this node has not captured, as no node ran. Those of a node that did
+// were captured first: then the file is as it was noted, or the WAL is the one that SQLite begins behind the captured.
+bool Recovery::checkpointed_unseen(const OnDisk& disk) {
+  const ControlState& state = state_.control();
+  if (state.clean_mtime_ns != 0) return !files_.at_rest_as_noted();
+  const WalSalts& captured = state.current.anchor.salts;
+  if (captured == WalSalts() || disk.end.salts == captured) return false;
+  return disk.end.salts.salt1 != captured.salt1 + 1;
+}
+
+// A file where control has none: control is as it was before the first record, or somebody has put it there.
+Status Recovery::recover_unknown(const OnDisk& disk) {
+  const ControlState& state = state_.control();
+  const std::optional<LogEntryInfo> last = state_.log().last();
+  if (last && state.current.position.before(last->position) && !state.applied_last) {
+    std::unique_ptr<LogCursor> cursor = TRY(state_.last_entry());
+    if (TRY(RecordReader::open(cursor->record())).header().size_after != 0) return recover_by_content(disk);
+    state_.advance(ControlPoint{last->position, 0, WalAnchor()});
+  }
+  return adoption_.adopt_content(disk);
+}
+
+// What has gone into the file unseen is older than the WAL's frames and cannot be told from them, so that all is one
+// transaction: a replica never sees the one without the other.
+Status Recovery::capture_difference(const OnDisk& disk) {
+  env_.log.info("the file was written while no node ran; comparing all pages").kv("database", paths_.name());
+  wal_.suspect_file(true);
+  files_.tail.set_last_index(std::nullopt);
+  TRY(recorder_.forget_failed(adoption_.record_content(disk, disk.page_size != state_.control().page_size)));
+  wal_.suspect_file(false);
+  return {};
+}
+
+Status Recovery::capture_leftover_frames(const OnDisk& disk, const WalAnchor& from) {
+  if (state_.control().file_suspect || checkpointed_unseen(disk)) return capture_difference(disk);
+  TRY(files_.tail.refresh());
+  files_.tail.set_index_in_use(false);
+  files_.tail.set_anchor(from);
+  TxId before = state_.current().position.txid;
+  TRY(wal_.drain_locked(true));  // what the index had published
+  files_.tail.set_last_index(std::nullopt);
+  TRY(wal_.drain_locked(true));  // and what the chain has behind it
+  uint64_t captured = state_.current().position.txid.value - before.value;
+  if (captured > 0) {
+    env_.log.info("committed transactions of the last run captured")
+        .kv("database", paths_.name())
+        .kv("transactions", captured);
+  }
+  // Published frames whose checksums are wrong (wal_tail.cc): SQLite's recovery ends before them, and so would every
+  // application's view. The log brings them back.
+  const WalAnchor& end = state_.current().anchor;
+  if (end.salts == disk.end.salts && end.frame > disk.end.frame) return recover_by_content(disk);
+  return {};
+}
+
+// This node applied last: the files are at the control's position, or at the one planned.
+Status Recovery::recover_applied(const OnDisk& disk, bool trusted) {
+  const ControlState state = state_.control();
+  const WalAnchor& end = disk.end;
+  const bool planned_wal = state.planned_kind == PlannedKind::kWal || state.planned_kind == PlannedKind::kLoad;
+  if (trusted && planned_wal && end == state.planned.anchor) {
+    // Of a copy's pages no record tells.
+    if (state.planned_kind == PlannedKind::kWal && TRY(repair_.follow_planned())) return {};
+    return recover_by_content(disk);
+  }
+  // A generation of ours that was begun and has no commit yet leaves the file as the one before it.
+  const WalSalts& before = state.current.anchor.salts;
+  const bool begun = end.frame == 0 && ((planned_wal && end.salts == state.planned.anchor.salts) ||
+                                        (!(before == WalSalts()) && end.salts.salt1 == before.salt1 + 1));
+  const bool never_wal = end.frame == 0 && state.current.anchor.frame == 0 && !planned_wal;
+  if (trusted && (end == state.current.anchor || begun || never_wal)) {
+    state_.advance(ControlPoint{state.current.position, state.current.size_pages, end});
+    return {};
+  }
+  return recover_by_content(disk);
+}
+
+// Brings what the log has beyond the files into them, before anybody opens them: as a WAL writer on the real
+// files, so that a crash leaves them in one of the two states.
+Status Recovery::redo_offline() {
+  replica_.set_offline(true);
+  files_.end_guard();  // it would keep out the writer, which locks the real file itself
+  state_.behind_log = true;
+  Status redone = state_.current().size_pages == 0 ? Status() : files_.make_wal_mode();
+  if (redone.ok() && state_.current().size_pages != 0) redone = replica_.attach_writer();
+  if (redone.ok()) redone = applier_.redo_from_log();
+  if (redone.ok() && files_.writer) {
+    Result<CheckpointOutcome> done = applier_.checkpoint();
+    if (!done.ok()) redone = done.error();
+  }
+  replica_.set_offline(false);
+  replica_.end_writer();
+  applier_.forget_cursor();
+  TRY(redone);
+  return env_.files.remove_if_there(paths_.shm());
+}
+
+// After redo_offline(): the WAL is checkpointed whole. Nobody has the file open.
+Status Recovery::make_rollback_mode() {
+  std::unique_ptr<File> file = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
+  Bytes page(state_.control().page_size);
+  TRY(file->read_exactly(0, page));
+  DatabaseHeader header = TRY(DatabaseHeader::parse(ByteView(page).first(kDatabaseHeaderBytes)));
+  mask_local_bytes(page);
+  set_local_bytes(page, false, header.change_counter + 1, state_.current().size_pages);
+  TRY(file->write_at(0, page));
+  TRY(file->sync());
+  for (const std::string& path : {paths_.wal(), paths_.shm()}) {
+    TRY(env_.files.remove_if_there(path));
+  }
+  ControlPoint point = state_.current();
+  point.anchor = WalAnchor();
+  state_.advance(point);
+  files_.note_at_rest(true);
+  return {};
+}
+
+}  // namespace litefs

@@ -1,0 +1,58 @@
+// The start of a database whose files nobody else has open: from whatever a crash left to files, log, page sums and
+// control that agree (recovery.cc). It lives for one start. Thread rule: under the capture mutex.
+#pragma once
+
+#include <optional>
+
+#include "db/lifecycle/start_parts.h"
+
+namespace litefs {
+
+class Recovery {
+ public:
+  explicit Recovery(const StartParts& parts);
+
+  // Captures what was committed and not captured, under its old epoch, and begins `epoch`.
+  Status start_primary(Epoch epoch) REQUIRES(capture_mutex);
+  // The log's tail beyond the files is applied by Applier::attach().
+  Status start_replica() REQUIRES(capture_mutex);
+
+ private:
+  Status recover_files() REQUIRES(capture_mutex);
+  Result<bool> complete_prepared() REQUIRES(capture_mutex);
+  Status cut_behind_wal_end(const OnDisk& disk) REQUIRES(capture_mutex);
+  Result<std::optional<Position>> dropped_since(const Position& position) REQUIRES(capture_mutex);
+  Status finish_planned_file_change() REQUIRES(capture_mutex);
+  bool checkpointed_unseen(const OnDisk& disk) REQUIRES(capture_mutex);
+  bool log_is_short() REQUIRES(capture_mutex);
+  bool at_rest_with_sums() REQUIRES(capture_mutex);
+  Status recover_unknown(const OnDisk& disk) REQUIRES(capture_mutex);
+  Status recover_captured(const OnDisk& disk, bool trusted) REQUIRES(capture_mutex);
+  Status recover_applied(const OnDisk& disk, bool trusted) REQUIRES(capture_mutex);
+  Status recover_by_content(const OnDisk& disk) REQUIRES(capture_mutex);
+  Result<bool> capture_behind_log(const OnDisk& disk, const LogEntryInfo& last) REQUIRES(capture_mutex);
+  Result<bool> record_difference_to_log(const OnDisk& disk) REQUIRES(capture_mutex);
+  Result<bool> written_since_boot() REQUIRES(capture_mutex);
+  Result<bool> leave_lost_records(const OnDisk& disk) REQUIRES(capture_mutex);
+  Result<bool> record_behind_log(const OnDisk& disk, ControlPoint point) REQUIRES(capture_mutex);
+  Status capture_difference(const OnDisk& disk) REQUIRES(capture_mutex);
+  Status capture_leftover_frames(const OnDisk& disk, const WalAnchor& from) REQUIRES(capture_mutex);
+  Status redo_offline() REQUIRES(capture_mutex);
+  Status make_rollback_mode() REQUIRES(capture_mutex);
+
+  const StartParts parts_;
+  CommittedState& state_;
+  const DatabaseEnvironment& env_;
+  const DatabasePaths& paths_;
+  OpenFiles& files_;
+  TransactionRecorder& recorder_;
+  JournalCapture& journal_;
+  WalCapture& wal_;
+  ReplicaFiles& replica_;
+  Applier& applier_;
+  Divergence& divergence_;
+  Adoption& adoption_;
+  LogRepair repair_;
+};
+
+}  // namespace litefs

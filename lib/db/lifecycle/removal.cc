@@ -1,0 +1,166 @@
+// The deletion of a database without a mount, where no front end removes the files, or after an application has.
+//
+//   1. Nobody has the file open, nor can open it by the VFS (env/deferred_close.h).
+//   2. The drop record is in the log, and synced. A crash here: the files are there, and become a new database.
+//   3. The removal is planned in the control file. A crash from here on: the next start removes what is left.
+//   4. The database's file is emptied. What lies beside it goes, and the file last: from then on a file of its name, or
+//      beside that, is the next database's.
+//   5. The plan is done, which is synced, and the name is free.
+//
+// After an application has unlinked the file there is no step 4: what lay beside it goes first.
+#include "db/lifecycle/removal.h"
+
+#include <utility>
+
+#include "env/deferred_close.h"
+
+namespace litefs {
+
+Status Removal::drop() {
+  CaptureLock lock(state_.mutex);
+  return drop_locked();
+}
+
+Status Removal::drop_locked() {
+  TRY(state_.writable());
+  recorder_.begin();
+  if (recorder_.size_pages() != 0) {
+    // In a segment of its own, so that all before it can go as soon as no replica needs it (History::trim).
+    state_.log().set_segment_bytes(0);
+    TRY(recorder_.forget_failed(recorder_.record_drop()));
+    TRY(recorder_.forget_failed(recorder_.flush()));
+    TRY(state_.log().sync());
+    ControlState state = state_.control();
+    state.planned_kind = PlannedKind::kRemove;
+    state.planned = state.current;
+    state_.store(state);
+    env_.log.info("database deleted").kv("database", paths_.name()).kv("txid", state_.current().position.txid);
+  }
+  files_.tail.forget();
+  files_.tail.set_anchor(WalAnchor());
+  files_.tail.set_index_in_use(false);
+  files_.file.reset();
+  journal_.forget();
+  return {};
+}
+
+Status Removal::drop_stopped() {
+  CaptureLock lock(state_.mutex);
+  return drop_stopped_locked();
+}
+
+Status Removal::drop_stopped_locked() {
+  if (!state_.is_open() || !state_.captures()) {
+    return Error(ErrorCode::kIo,
+                 "'" + paths_.name() + "' cannot be deleted here: stop the node, and remove " + paths_.meta() +
+                     " and " + paths_.database() +
+                     ". Where a replica has it, it comes back at the next start, and can be deleted then");
+  }
+  // What stopped it may have left the log refusing to write.
+  TRY(LogRepair(state_, files_, applier_).open_log(std::nullopt));
+  // It may have been stopped while it rested, or before it held any file.
+  TRY(state_.open_files());
+  state_.resting = false;
+  state_.awake = true;
+  if (env_.holds_files) env_.holds_files(paths_.name(), true);
+  const Position position = state_.received();
+  if (position.txid.value != 0) TRY(recorder_.record_drop_after(position));
+  TRY(files_.remove_companions());
+  files_.tail.forget();
+  files_.tail.set_anchor(WalAnchor());
+  files_.tail.set_index_in_use(false);
+  files_.file.reset();
+  state_.epoch = state_.start_epoch;
+  state_.started = true;
+  state_.status.reopen();
+  env_.log.warning("stopped database deleted").kv("database", paths_.name()).kv("txid", state_.current().position.txid);
+  return {};
+}
+
+void Removal::removed() {
+  CaptureLock lock(state_.mutex);
+  // An empty one may rest: then nothing is planned, and no file held.
+  if (state_.current().size_pages == 0 && !state_.resting) end_removal();
+}
+
+Status Removal::remove_closed() {
+  CaptureLock lock(state_.mutex);
+  // Of a stopped database there may be none.
+  Result<std::unique_ptr<File>> file = env_.files.open(paths_.database(), OpenMode::kReadWrite);
+  if (!file.ok() && file.error().code() != ErrorCode::kNotFound) return file.error();
+  if (file.ok() && !file.value()->try_lock(kInUseByte, 1, LockKind::kExclusive).ok()) {
+    return Error(ErrorCode::kBusy, "'" + paths_.name() + "' has just been opened: close it, then delete it");
+  }
+  TRY(state_.status.not_stopped().ok() ? drop_locked() : drop_stopped_locked());
+  // A connection that has opened it past the VFS finds an empty database, and SQLite refuses every write to a file
+  // without a name. Else it would commit to a WAL that nobody reads.
+  if (file.ok()) static_cast<void>(file.value()->truncate(0).ok());
+  TRY(files_.remove_companions());
+  TRY(env_.files.remove_if_there(paths_.database()));
+  TRY(files_.sync_removal());
+  free_name();
+  return {};
+}
+
+void Removal::free_name() {
+  end_removal();
+  env_.observer.file_removed(paths_.name());
+}
+
+void Removal::end_removal() {
+  ControlState state = state_.control();
+  if (std::exchange(state.planned_kind, PlannedKind::kNone) != PlannedKind::kNone) {
+    // The name first: else a power cut may bring the file back, and control would know of nothing to be removed.
+    Status synced = files_.sync_removal();
+    state_.store(state);
+    // Else it may bring the plan back, and the next start would remove the next database of the name.
+    if (synced.ok()) synced = state_.sync_control();
+    if (!synced.ok()) env_.log.warning("a removal was not synced").kv("database", paths_.name()).error(synced.error());
+  }
+  // Or the disk would not get the room back.
+  files_.end_guard();
+  files_.file.reset();
+}
+
+// All that touches the directory comes before the record: from now on a file of the name is another database's, which a
+// start after a crash would remove for as long as the removal is planned.
+Result<bool> Removal::take_removal(std::optional<int64_t> seen_ns) {
+  CaptureLock lock(state_.mutex);
+  if (!state_.started || state_.is_replica || !state_.status.not_stopped().ok() || state_.current().size_pages == 0)
+    return false;
+  if (TRY(env_.files.exists(paths_.database()))) return false;
+  if (seen_ns && TRY(is_unlinked_and_open())) return false;
+  env_.log.info("an application has removed the database's file").kv("database", paths_.name());
+  TRY(files_.remove_companions(seen_ns));
+  TRY(files_.sync_removal());
+  TRY(drop_locked());
+  free_name();
+  return true;
+}
+
+// An unlinked file lives on as long as somebody has it open.
+Result<bool> Removal::is_unlinked_and_open() {
+  if (files_.file) {
+    Status closed = files_.file->check_no_writers();
+    if (!closed.ok() && closed.error().code() == ErrorCode::kBusy) return true;
+  }
+  std::unique_ptr<File> shm = TRY(env_.files.open_if_there(paths_.shm(), OpenMode::kReadOnly));
+  return shm ? shm->is_locked(kDmsByte, 1) : Result<bool>(false);
+}
+
+Result<bool> Removal::take_removal_while_stopped() {
+  CaptureLock lock(state_.mutex);
+  if (state_.started || !state_.captures() || !state_.is_open()) return false;
+  const ControlState& state = state_.control();
+  // After a power cut the file may be missing because its name had not reached the device.
+  const bool rested_on_device = state.clean_mtime_ns != 0 && !state.clean_unsynced;
+  const bool ended_in_order = rested_on_device || state.boot == state_.boot_hash;
+  if (!ended_in_order || state.current.size_pages == 0 || TRY(env_.files.exists(paths_.database()))) return false;
+  env_.log.info("the database's file was removed while no node ran").kv("database", paths_.name());
+  TRY(files_.sync_removal());
+  TRY(drop_stopped_locked());
+  free_name();
+  return true;
+}
+
+}  // namespace litefs

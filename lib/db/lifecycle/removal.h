@@ -1,0 +1,59 @@
+// The deletion of a database on a primary: a drop record, then the files (removal.cc).
+//
+// Thread rule: any thread; the capture mutex is taken where REQUIRES does not ask for it.
+#pragma once
+
+#include <optional>
+
+#include "db/capture/journal_capture.h"
+#include "db/lifecycle/log_repair.h"
+
+namespace litefs {
+
+class Removal {
+ public:
+  Removal(CommittedState& state, OpenFiles& files, TransactionRecorder& recorder, JournalCapture& journal,
+          Applier& applier)
+      : state_(state),
+        env_(state.env),
+        paths_(state.paths),
+        files_(files),
+        recorder_(recorder),
+        journal_(journal),
+        applier_(applier) {}
+
+  // The application deletes the database: a drop record, then the files' own removal is the caller's.
+  Status drop();
+  Status drop_locked() REQUIRES(capture_mutex);
+  // Deletes a stopped database: whatever its files hold, the drop record follows what its log has. Afterwards the
+  // database is ready to be made anew. kIo: not even its log can be opened; the message says what to remove.
+  Status drop_stopped();
+  void removed();  // its file is gone
+  // Deletes a database that no process has open, and removes its files. For front ends that remove none.
+  Status remove_closed();
+
+  // An application may have unlinked the database's file past its front end, which sees no unlink: that is a deletion,
+  // as soon as nobody has the file open any more, or the name is wanted for another. Answers whether it was so.
+  // `seen_ns`: when the file was there for the last time, in ns since 1970; what lies beside it and is younger may have
+  // come with the next database, and stays. None: the name is wanted, and nothing has come yet.
+  Result<bool> take_removal(std::optional<int64_t> seen_ns);
+  // After a start that has failed: whether the file was removed since the node stopped, and not by a power
+  // cut.
+  Result<bool> take_removal_while_stopped();
+
+ private:
+  Status drop_stopped_locked() REQUIRES(capture_mutex);
+  void end_removal() REQUIRES(capture_mutex);
+  void free_name() REQUIRES(capture_mutex);
+  Result<bool> is_unlinked_and_open() REQUIRES(capture_mutex);
+
+  CommittedState& state_;
+  const DatabaseEnvironment& env_;
+  const DatabasePaths& paths_;
+  OpenFiles& files_;
+  TransactionRecorder& recorder_;
+  JournalCapture& journal_;
+  Applier& applier_;
+};
+
+}  // namespace litefs

@@ -1,0 +1,104 @@
+// What a database needs of the node that has it, and whom it tells of what happens. Thread rule: plain values; the
+// observer is called from any thread.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "base/log.h"
+#include "base/metrics.h"
+#include "changelog/change_log.h"
+#include "changelog/commit_batch.h"
+#include "env/clock.h"
+#include "env/dead_mounts.h"
+#include "env/file.h"
+#include "env/process.h"
+#include "sqlite/locks.h"
+
+namespace litefs {
+
+// A state that a database has come to.
+struct TransactionInfo {
+  Position position;
+  uint32_t page_size = 0;
+  Pgno size_pages = 0;         // 0: the database is deleted, or empty
+  int64_t wall_ms = 0;         // of the capture on the primary; where that is not at hand, of the move here
+  bool is_behind_gap = false;  // it is not the next one after the state before, as after a snapshot
+
+  static TransactionInfo of(const RecordHeader& header, const Position& after) {
+    return {after, header.page_size, header.size_after, header.wall_ms, header.txid_first != header.txid_last};
+  }
+};
+
+// Is told what happens to a database. Some calls come with the capture mutex held: implementations only note and wake.
+class DatabaseObserver {
+ public:
+  virtual ~DatabaseObserver() = default;
+  // The log has got records, in order, or more of it is committed (capture mutex held).
+  virtual void committed(const std::string& name, CommitBatch batch) = 0;
+  // Whether a replica's database is to call that, too.
+  virtual bool has_followers() { return false; }
+  // State or detail changed.
+  virtual void changed(const std::string& name) = 0;
+  // The position was set, by these transactions; none where it is the same (capture mutex held).
+  virtual void moved(const std::string&, std::span<const TransactionInfo>) {}
+  // A lost state has been written (lost_state.h).
+  virtual void state_kept() {}
+  // DatabaseInfo::permissions changed. Those of a new file are told before its first commit.
+  virtual void permissions_changed(const std::string&) {}
+  // The node changed files behind the kernel's back, or found that somebody has. file_resized waits until the kernel
+  // knows, with a deadline: whoever opens the file from then on gets its pages of now. The others only post.
+  virtual Status file_resized(const std::string& file_name) = 0;
+  // The node has written pages of a database. Waits, with a deadline, until those who have the file open read them.
+  virtual Status file_written(const std::string&) { return {}; }
+  virtual void file_created(const std::string& file_name) = 0;
+  virtual void file_removed(const std::string& file_name) = 0;
+};
+
+// Hands out the node's locks on a database's files, as its applications take theirs.
+class LockProvider {
+ public:
+  virtual ~LockProvider() = default;
+  virtual Result<std::unique_ptr<LockClient>> open(const std::string& name) = 0;
+};
+
+struct DatabaseEnvironment {
+  FileSystem& files;
+  Clock& clock;
+  Random& random;
+  Log log;
+  std::string data_dir;
+  NodeId node;
+  DatabaseObserver& observer;
+  LockProvider& lock_provider;
+  // Where processes may have files open since before the node's start, and the locks of now are not theirs; null:
+  // nowhere.
+  DeadMounts* dead_mounts = nullptr;
+  // Whether other processes may be using the databases, so that what appears is started as they go on
+  // (db/lifecycle/takeover.h); null: never.
+  std::function<bool()> has_clients{};
+  // Runs a job in a moment, on a thread that may do disk I/O; null: nothing is put off.
+  std::function<void(std::function<void()>)> run_later{};
+  // Where the transaction of the database of this name has been committed with others by a super-journal elsewhere:
+  // records it in all of them as one. Null, or where it fails: each records its own.
+  std::function<void(const std::string& name)> capture_with_others{};
+  // Is told, with the capture mutex held, whether the database of this name holds files open. Null: nobody asks.
+  std::function<void(const std::string& name, bool open)> holds_files{};
+  // Called with no mutex held before a database opens files: lets others rest. Null: they never do.
+  std::function<void()> make_room{};
+  // Applications lock other files than the real ones, as on a mount: the node keeps everybody from these.
+  bool locked_elsewhere = false;
+  // Whose a replica's files are there; nothing: as on the primary.
+  std::optional<uint32_t> replica_uid{};
+  std::optional<uint32_t> replica_gid{};
+  // Testing only: leaves out the drains that lib/README.md section 5 asks for, to show that tests notice.
+  bool skip_drains = false;
+  uint64_t segment_bytes = 16u << 20;
+  NodeMetrics* metrics = nullptr;  // null: nothing is measured
+};
+
+}  // namespace litefs

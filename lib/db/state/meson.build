@@ -1,0 +1,15 @@
+db_sources += files(
+  'committed_state.cc',
+  'control.cc',
+  'damage.cc',
+  'directories.cc',
+  'history.cc',
+  'known_damage.cc',
+  'litefs_layout.cc',
+  'page_sums.cc',
+  'past_positions.cc',
+  'paths.cc',
+  'rejected_files.cc',
+  'reserve.cc',
+  'status_board.cc',
+)

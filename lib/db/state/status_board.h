@@ -1,0 +1,66 @@
+// What a database shows of itself: state, position, progress. Read without the capture mutex, so that nobody who asks
+// waits for a disk.
+//
+// Thread rule: any thread. Its mutex is a leaf: nothing is called under it.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "base/mutex.h"
+#include "db/state/control.h"
+#include "db/state/database_environment.h"
+#include "db/state/database_state.h"
+
+namespace litefs {
+
+struct DatabaseInfo {
+  std::string name;
+  DatabaseId id;
+  uint32_t page_size = 0;
+  Pgno size_pages = 0;
+  Position position;  // captured, or applied
+  Position received;  // in its log; perhaps not applied, or not committed yet
+  DatabaseState state = DatabaseState::kOpening;
+  std::string detail;
+  uint64_t log_bytes = 0;
+  uint64_t commits = 0;                    // made on this node since its start
+  std::optional<Permissions> permissions;  // of its file, on a primary; nothing: it has had none
+  // What does not match its checksum, as a sentence (db/page_verifier.h); empty: nothing is known to.
+  std::string damage{};
+  // Of a load, or of a hashing of the whole file; total 0: none is going on.
+  uint64_t progress_bytes = 0;
+  uint64_t progress_total_bytes = 0;
+  int64_t progress_started_ns = 0;
+};
+
+class StatusBoard {
+ public:
+  StatusBoard(const DatabaseEnvironment& environment, const std::string& name);
+
+  DatabaseInfo info();
+  DatabaseState state();
+  // kIo, with the reason: the database is stopped.
+  Status not_stopped();
+
+  // A stopped database stays stopped, but for reopen().
+  void set_state(DatabaseState state, const std::string& detail);
+  void reopen();
+  // Is shown beside the state, which stays: empty, or until the next change of state.
+  void set_detail(const std::string& text);
+  // Stays until it is set anew, or the database is deleted or another one. Is logged where it is news.
+  void set_damage(const std::string& text);
+  void set_progress(uint64_t bytes, uint64_t total_bytes);
+  void count_commits(uint64_t commits);
+  // Whether they were others.
+  bool set_permissions(const Permissions& permissions);
+  void publish(const ControlState& control, const Position& received, uint64_t log_bytes);
+
+ private:
+  const DatabaseEnvironment& env_;
+  const std::string name_;
+  Mutex mutex_;
+  DatabaseInfo info_ GUARDED_BY(mutex_);
+};
+
+}  // namespace litefs
