@@ -8,8 +8,8 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "base/text_table.h"
 #include "env/file.h"
-#include "node/text_table.h"
 
 namespace litefs {
 namespace {

@@ -1,9 +1,9 @@
 #include "fuse/cli_call.h"
 
+#include "base/json_writer.h"
 #include "config/values.h"
 #include "fuse/cli_config.h"
 #include "fuse/terminal.h"
-#include "node/json_writer.h"
 #include "web/answers.h"
 
 namespace litefs {

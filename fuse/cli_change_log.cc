@@ -1,11 +1,11 @@
 #include "fuse/cli_change_log.h"
 
+#include "base/json_writer.h"
+#include "base/text_table.h"
 #include "base/time_text.h"
 #include "changelog/log_inspection.h"
 #include "db/state/paths.h"
-#include "node/json_writer.h"
-#include "node/status.h"
-#include "node/text_table.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

@@ -2,10 +2,10 @@
 
 #include <thread>
 
+#include "base/text_table.h"
 #include "db/state/paths.h"
 #include "fuse/json_reader.h"
-#include "node/status.h"
-#include "node/text_table.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

@@ -2,9 +2,9 @@
 
 #include <thread>
 
+#include "base/text_table.h"
 #include "fuse/json_reader.h"
-#include "node/status.h"
-#include "node/text_table.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

@@ -4,10 +4,10 @@
 #include <fstream>
 #include <sstream>
 
+#include "base/json_writer.h"
 #include "fuse/cli_config.h"
 #include "litefs/litefs.h"
-#include "node/json_writer.h"
-#include "node/version.h"
+#include "node/core/version.h"
 
 namespace litefs {
 namespace {

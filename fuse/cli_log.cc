@@ -8,10 +8,10 @@
 #include <cstdio>
 #include <cstdlib>
 
+#include "base/json_writer.h"
+#include "base/text_table.h"
 #include "base/time_text.h"
 #include "fuse/terminal.h"
-#include "node/json_writer.h"
-#include "node/text_table.h"
 
 namespace litefs {
 namespace {

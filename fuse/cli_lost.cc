@@ -2,8 +2,8 @@
 
 #include <ctime>
 
-#include "node/json_writer.h"
-#include "node/status.h"
+#include "base/json_writer.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <map>
 
-#include "node/local_requests.h"
+#include "node/admin/local_requests.h"
 
 namespace litefs {
 namespace {

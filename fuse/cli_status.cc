@@ -1,6 +1,6 @@
 #include "fuse/cli_status.h"
 
-#include "node/status_view.h"
+#include "node/status/status_view.h"
 
 namespace litefs {
 

@@ -5,11 +5,11 @@
 #include <string>
 #include <utility>
 
+#include "base/text_table.h"
 #include "db/state/paths.h"
 #include "fuse/json_reader.h"
-#include "node/local_requests.h"
-#include "node/status.h"
-#include "node/text_table.h"
+#include "node/admin/local_requests.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

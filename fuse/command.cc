@@ -1,6 +1,6 @@
 #include "fuse/command.h"
 
-#include "node/status.h"
+#include "node/status/status.h"
 
 namespace litefs {
 

@@ -4,7 +4,7 @@ namespace litefs {
 
 void CommitOutcomes::failed(pid_t thread, const FileName& file, const Error& why) {
   if (thread == 0 || file.kind == FileKind::kDatabase || file.kind == FileKind::kShm) return;
-  // The codes after which node/commit_gate.h promises that nothing has happened.
+  // The codes after which node/primary/commit_gate.h promises that nothing has happened.
   const bool is_refused =
       why.code() == ErrorCode::kReadOnly || why.code() == ErrorCode::kUnavailable || why.code() == ErrorCode::kBusy;
   MutexLock lock(mutex_);

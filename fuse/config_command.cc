@@ -1,8 +1,8 @@
 #include "fuse/config_command.h"
 
+#include "base/json_writer.h"
 #include "fuse/cli_config.h"
 #include "fuse/doctor.h"
-#include "node/json_writer.h"
 
 namespace litefs {
 namespace {

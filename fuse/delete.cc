@@ -2,7 +2,7 @@
 
 #include "db/state/paths.h"
 #include "env/process.h"
-#include "node/local_requests.h"
+#include "node/admin/local_requests.h"
 
 namespace litefs {
 namespace {

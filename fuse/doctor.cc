@@ -2,9 +2,9 @@
 
 #include <sstream>
 
+#include "base/json_writer.h"
+#include "base/text_table.h"
 #include "fuse/cli_config.h"
-#include "node/json_writer.h"
-#include "node/text_table.h"
 
 namespace litefs {
 namespace {

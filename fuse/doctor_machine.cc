@@ -15,7 +15,7 @@
 #include "env/write_watch.h"
 #include "fuse/doctor.h"
 #include "fuse/mount.h"
-#include "node/status.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

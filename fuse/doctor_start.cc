@@ -7,8 +7,8 @@
 
 #include "fuse/doctor.h"
 #include "fuse/mount_point.h"
-#include "node/start_checks.h"
-#include "node/status.h"
+#include "node/cluster/start_checks.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

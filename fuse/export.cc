@@ -10,9 +10,9 @@
 #include "db/state/paths.h"
 #include "fuse/http_transfer.h"
 #include "fuse/temporary_directory.h"
-#include "node/export_stream.h"
-#include "node/local_requests.h"
-#include "node/status.h"
+#include "node/admin/export_stream.h"
+#include "node/admin/local_requests.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

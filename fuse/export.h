@@ -1,7 +1,7 @@
 // `litefs export`: a copy of a database of the running node, primary or replica, in the state of
 // one position.
 //
-// The node sends pages and records (node/export_stream.h) while its applications go on; the copy's
+// The node sends pages and records (node/admin/export_stream.h) while its applications go on; the copy's
 // checksum over all pages must be its position's. It is written beside FILE under a name of its
 // own, synced, and renamed; a plain SQLite file in rollback-journal mode. Thread rule: the main
 // thread.

@@ -1,10 +1,10 @@
 #include "fuse/http_transfer.h"
 
+#include "base/text_table.h"
 #include "changelog/page_codec.h"
 #include "db/state/paths.h"
 #include "fuse/import_source.h"
 #include "fuse/temporary_directory.h"
-#include "node/text_table.h"
 #include "sqlite/header.h"
 
 namespace litefs {

@@ -7,8 +7,8 @@
 #include "env/process.h"
 #include "fuse/import_source.h"
 #include "fuse/sqlite_connection.h"
-#include "node/local_requests.h"
-#include "node/status.h"
+#include "node/admin/local_requests.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <cstdlib>
 
-#include "node/utf8.h"
+#include "base/utf8.h"
 
 namespace litefs {
 namespace {

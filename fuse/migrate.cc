@@ -10,9 +10,9 @@
 #include "fuse/import.h"
 #include "fuse/import_source.h"
 #include "fuse/ltx.h"
-#include "node/local_requests.h"
-#include "node/node_file.h"
-#include "node/status.h"
+#include "node/admin/local_requests.h"
+#include "node/core/node_file.h"
+#include "node/status/status.h"
 #include "sqlite/header.h"
 
 namespace litefs {

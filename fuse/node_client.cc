@@ -5,8 +5,8 @@
 #include "config/options.h"
 #include "env/unix_client.h"
 #include "fuse/json_reader.h"
-#include "node/local_requests.h"
-#include "node/status.h"
+#include "node/admin/local_requests.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

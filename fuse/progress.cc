@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "node/status.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

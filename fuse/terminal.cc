@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <sstream>
 
-#include "node/utf8.h"
+#include "base/utf8.h"
 
 namespace litefs {
 namespace {

@@ -10,11 +10,11 @@ namespace litefs {
 // Whether the descriptor is a terminal, and neither NO_COLOR nor TERM=dumb asks for plain text.
 bool takes_colour(int fd);
 
-// Makes the headings of tables (node/text_table.h) bold, and colours the cells that name a state. It works on finished
+// Makes the headings of tables (base/text_table.h) bold, and colours the cells that name a state. It works on finished
 // text, as some of that comes from the node, which knows nothing of the terminal.
 std::string with_colour(const std::string& text);
 
-// Passes text on to `target` as escape_for_terminal() (node/utf8.h) writes it, so that no command can forget to. Each
+// Passes text on to `target` as escape_for_terminal() (base/utf8.h) writes it, so that no command can forget to. Each
 // write must hold whole characters.
 class EscapingStream final : private std::streambuf, public std::ostream {
  public:

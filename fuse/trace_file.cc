@@ -12,7 +12,7 @@
 #include "env/file.h"
 #include "fuse/cli_log.h"
 #include "fuse/descriptor.h"
-#include "node/status.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

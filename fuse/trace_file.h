@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "config/options.h"
 #include "env/clock.h"
-#include "node/watchers.h"
+#include "node/core/watchers.h"
 
 namespace litefs {
 

@@ -7,7 +7,7 @@
 #include "base/mutex.h"
 #include "env/owned_descriptor.h"
 #include "env/process.h"
-#include "node/node_file.h"
+#include "node/core/node_file.h"
 
 namespace litefs {
 namespace {

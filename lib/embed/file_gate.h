@@ -55,7 +55,7 @@ class FileGate {
   // journal's transaction. The journal may be gone afterwards.
   virtual Status before_playback() = 0;
 
-  // Waits until the commit may come about, or refuses it (node/commit_gate.h). Comes before the calls below.
+  // Waits until the commit may come about, or refuses it (node/primary/commit_gate.h). Comes before the calls below.
   virtual Status before_commit(const CommitCall& call) = 0;
 
   // These answer whether SQLite's call has been done.

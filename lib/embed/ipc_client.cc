@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "node/node_file.h"
+#include "node/core/node_file.h"
 
 namespace litefs {
 namespace {

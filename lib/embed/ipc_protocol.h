@@ -24,7 +24,7 @@
 #include "base/bytes.h"
 #include "base/position_codec.h"
 #include "base/types.h"
-#include "node/status.h"
+#include "node/status/status.h"
 
 namespace litefs {
 

@@ -5,7 +5,7 @@
 #include "embed/ipc_handlers.h"
 #include "env/held_blocks.h"
 #include "env/worker_pool.h"
-#include "node/node_file.h"
+#include "node/core/node_file.h"
 
 namespace litefs {
 namespace {

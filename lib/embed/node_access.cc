@@ -4,7 +4,7 @@
 
 #include "env/quiet_signals.h"
 #include "env/worker_pool.h"
-#include "node/node_file.h"
+#include "node/core/node_file.h"
 
 namespace litefs {
 namespace {

@@ -24,9 +24,9 @@
 #include "db/state/reserve.h"
 #include "db/store.h"
 #include "env/loop.h"
-#include "node/log_feed.h"
-#include "node/node_environment.h"
-#include "node/removals.h"
+#include "node/core/node_environment.h"
+#include "node/primary/log_feed.h"
+#include "node/primary/removals.h"
 
 namespace litefs {
 

@@ -14,10 +14,10 @@
 
 #include "env/loop.h"
 #include "env/worker_pool.h"
-#include "node/export_session.h"
-#include "node/local_requests.h"
-#include "node/node_environment.h"
-#include "node/status.h"
+#include "node/admin/export_session.h"
+#include "node/admin/local_requests.h"
+#include "node/core/node_environment.h"
+#include "node/status/status.h"
 
 namespace litefs {
 

@@ -5,7 +5,7 @@
 #include <future>
 
 #include "env/process.h"
-#include "node/start_checks.h"
+#include "node/cluster/start_checks.h"
 
 namespace litefs {
 namespace {

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "db/database.h"
-#include "node/node_environment.h"
+#include "node/core/node_environment.h"
 #include "repl/page_exchange.h"
 
 namespace litefs {

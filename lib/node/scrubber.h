@@ -15,7 +15,7 @@
 
 #include "env/loop.h"
 #include "env/worker_pool.h"
-#include "node/node_environment.h"
+#include "node/core/node_environment.h"
 #include "node/primary_repair.h"
 #include "node/verify_work.h"
 #include "repl/peer_server.h"

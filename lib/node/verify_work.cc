@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "node/json_writer.h"
+#include "base/json_writer.h"
 #include "node/node.h"
 
 namespace litefs {

@@ -1,7 +1,7 @@
 #include "web/api.h"
 
 #include "node/node.h"
-#include "node/status_view.h"
+#include "node/status/status_view.h"
 #include "web/answers.h"
 #include "web/browser_guard.h"
 

@@ -9,7 +9,7 @@
 #include <list>
 
 #include "http/exchange.h"
-#include "node/watchers.h"
+#include "node/core/watchers.h"
 #include "web/web_threads.h"
 
 namespace litefs {

@@ -3,9 +3,9 @@
 #include <charconv>
 #include <cmath>
 
+#include "base/utf8.h"
 #include "env/process_usage.h"
 #include "node/node.h"
-#include "node/utf8.h"
 
 namespace litefs {
 namespace {

@@ -9,8 +9,8 @@
 
 #include "db/apply/lost_state.h"
 #include "http/exchange.h"
-#include "node/status.h"
-#include "node/watchers.h"
+#include "node/core/watchers.h"
+#include "node/status/status.h"
 #include "web/web_threads.h"
 
 namespace litefs {

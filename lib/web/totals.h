@@ -2,7 +2,7 @@
 // Thread rule: one thread at a time, which may wait for a disk.
 #pragma once
 
-#include "node/node_environment.h"
+#include "node/core/node_environment.h"
 #include "web/report.h"
 
 namespace litefs {

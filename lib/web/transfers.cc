@@ -1,6 +1,6 @@
 #include "web/transfers.h"
 
-#include "node/export_session.h"
+#include "node/admin/export_session.h"
 #include "node/node.h"
 #include "web/answers.h"
 

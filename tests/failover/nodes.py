@@ -96,7 +96,7 @@ class Node:
         return self._spawn(self.litefs("handoff", successor.name))
 
     def voters(self):
-        """Whether each voter is in sync, by its id, as this node's roster has it (lib/node/roster.h)."""
+        """Whether each voter is in sync, by its id, as this node's roster has it (lib/node/cluster/roster.h)."""
         try:
             lines = [line.split() for line in (self.data / "roster").read_text().splitlines() if line]
         except FileNotFoundError:

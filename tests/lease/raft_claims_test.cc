@@ -1,4 +1,5 @@
-// Raft files that are copied, restored or moved. A node on such a file has another NodeId (lib/node/identity.h).
+// Raft files that are copied, restored or moved. A node on such a file has another NodeId
+// (lib/node/cluster/identity.h).
 #include "raft_simulation.h"
 #include "share.h"
 #include "test.h"

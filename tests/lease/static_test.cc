@@ -1,6 +1,6 @@
 // The static lease on the contract. The fixture does what a node does at its start, and carries the grant.
 #include "contract.h"
-#include "node/static_lease.h"
+#include "node/cluster/static_lease.h"
 
 namespace litefs::test {
 namespace {

@@ -14,8 +14,8 @@
 #include "fuse/cli_log.h"
 #include "fuse/running_config.h"
 #include "litefs/litefs.h"
-#include "node/status.h"
-#include "node/version.h"
+#include "node/core/version.h"
+#include "node/status/status.h"
 #include "sqlite/header.h"
 #include "unix_server.h"
 

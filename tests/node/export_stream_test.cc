@@ -1,7 +1,7 @@
-#include "node/export_stream.h"
+#include "node/admin/export_stream.h"
 
 #include "db/node_fixture.h"
-#include "node/local_requests.h"
+#include "node/admin/local_requests.h"
 
 namespace litefs {
 namespace {

@@ -1,5 +1,5 @@
 // Which nodes may stand in for those whose data directories they have.
-#include "node/identity.h"
+#include "node/cluster/identity.h"
 
 #include "test.h"
 

@@ -1,9 +1,9 @@
-#include "node/status.h"
+#include "node/status/status.h"
 
 #include <sqlite3.h>
 
-#include "node/json_writer.h"
-#include "node/status_view.h"
+#include "base/json_writer.h"
+#include "node/status/status_view.h"
 #include "test.h"
 
 namespace litefs {

@@ -1,8 +1,8 @@
 // What a candidate makes of the answers of other nodes, and what a commit makes of their acknowledgements.
-#include "node/survey.h"
+#include "node/cluster/survey.h"
 
-#include "node/catch_up.h"
-#include "node/followers.h"
+#include "node/primary/followers.h"
+#include "node/replica/catch_up.h"
 #include "test.h"
 
 namespace litefs {

@@ -320,7 +320,7 @@ void Cluster::kill9(size_t index) {
   target.process_.reset();
 }
 
-// What `litefs status --json` asks for and gets, without starting a process each time (node/status.h).
+// What `litefs status --json` asks for and gets, without starting a process each time (node/status/status.h).
 NodeStatus Cluster::status(size_t index) {
   std::string answer = ask_socket(node(index).data() + "/status.sock", "json\n");
   if (answer.empty() || answer.rfind("error: ", 0) == 0) {

@@ -1,4 +1,4 @@
-"""Data directories that are copied, restored or moved, and what commands say of voters (lib/node/identity.h)."""
+"""Data directories that are copied, restored or moved, and what commands say of voters (lib/node/cluster/identity.h)."""
 
 import re
 import shutil

@@ -1,5 +1,5 @@
 // The files of a database that this node writes itself: it is the WAL's writer, puts whole files in place and removes
-// them, and says whether applications may see what is there (node/first_sync.h decides that).
+// them, and says whether applications may see what is there (node/replica/first_sync.h decides that).
 //
 // Thread rule: any thread may ask what is attached and shown; the rest is under the capture mutex.
 #pragma once

@@ -1,0 +1,54 @@
+#include "node/admin/local_requests.h"
+
+#include <algorithm>
+
+namespace litefs {
+namespace {
+
+// In the order of LocalRequest::Kind.
+constexpr std::string_view kVerbs[] = {"",         "import ",  "export ",  "delete ",
+                                       "promote ", "handoff ", "cluster ", "verify "};
+constexpr std::string_view kVersion = "1 ";
+
+std::string request_line(LocalRequest::Kind kind, const std::string& argument) {
+  return std::string(kVerbs[static_cast<size_t>(kind)]) + std::string(kVersion) + argument + "\n";
+}
+
+}  // namespace
+
+Result<LocalRequest> parse_local_request(std::string_view line) {
+  while (!line.empty() && (line.back() == '\n' || line.back() == '\r')) line.remove_suffix(1);
+  LocalRequest request;
+  const auto verb =
+      std::find_if(kVerbs + 1, std::end(kVerbs), [&](std::string_view one) { return line.starts_with(one); });
+  if (verb == std::end(kVerbs)) {
+    request.argument = line;
+    return request;
+  }
+  request.kind = static_cast<LocalRequest::Kind>(verb - kVerbs);
+  line.remove_prefix(verb->size());
+  if (!line.starts_with(kVersion)) {
+    return Error(ErrorCode::kUnsupported,
+                 "the running node and this program are of versions that "
+                 "do not go together; restart the node");
+  }
+  line.remove_prefix(kVersion.size());
+  request.argument = line;
+  return request;
+}
+
+std::string import_request(const std::string& name) { return request_line(LocalRequest::Kind::kImport, name); }
+std::string export_request(const std::string& name) { return request_line(LocalRequest::Kind::kExport, name); }
+std::string verify_request(const std::string& name) { return request_line(LocalRequest::Kind::kVerify, name); }
+std::string delete_request(const std::string& name) { return request_line(LocalRequest::Kind::kDelete, name); }
+std::string handoff_request(const std::string& node) { return request_line(LocalRequest::Kind::kHandoff, node); }
+std::string cluster_request(const std::string& words) { return request_line(LocalRequest::Kind::kCluster, words); }
+std::string promote_request(bool force) { return request_line(LocalRequest::Kind::kPromote, force ? kForce : ""); }
+
+std::string local_error(const Error& error) {
+  std::string text = error.message();
+  std::replace(text.begin(), text.end(), '\n', ' ');
+  return kLocalError + text + "\n";
+}
+
+}  // namespace litefs

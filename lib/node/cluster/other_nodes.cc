@@ -1,0 +1,45 @@
+#include "node/cluster/other_nodes.h"
+
+#include <memory>
+
+namespace litefs {
+
+Inquiry::Inquiry(EventLoop& loop, const std::vector<std::string>& urls, const wire::Hello& hello,
+                 std::function<void()> heard)
+    : left_(urls.size()) {
+  for (size_t i = 0; i < urls.size(); ++i) {
+    nodes_.push_back({.url = urls[i]});
+    const auto answered = [this, i, heard](const Result<wire::Welcome>& there, const std::string&) {
+      nodes_[i].is_waited_for = false;
+      if (there.ok()) nodes_[i].answer = there.value();
+      if (there.ok()) nodes_[i].databases = questions_[i]->take_databases();
+      --left_;
+      heard();
+    };
+    questions_.push_back(std::make_unique<Introduction>(loop, urls[i], hello, answered));
+  }
+}
+
+wire::Hello question_of(NodeFile& self, uint8_t kind) {
+  return {.kind = kind, .cluster_id = self.cluster(), .node = self.node(), .epoch = Epoch(), .hostname = "", .url = ""};
+}
+
+std::vector<OtherNode> ask_nodes(const Log& log, NodeFile& self, const std::vector<std::string>& urls, int64_t max_ms,
+                                 uint8_t kind) {
+  if (urls.empty()) return {};
+  const std::unique_ptr<EventLoop> loop = uv_event_loop(log);
+  Inquiry inquiry(*loop, urls, question_of(self, kind), [&] {
+    if (inquiry.is_complete()) loop->stop();
+  });
+  const std::unique_ptr<Timer> deadline = loop->timer([&] { loop->stop(); });
+  deadline->start(max_ms);
+  loop->run();
+  std::vector<OtherNode> nodes = inquiry.nodes();
+  for (OtherNode& node : nodes) {
+    if (node.answer && node.answer->cluster_id != self.cluster()) node.answer.reset();
+  }
+  std::erase_if(nodes, [&](const OtherNode& node) { return node.answer && node.answer->node == self.node(); });
+  return nodes;
+}
+
+}  // namespace litefs

@@ -1,0 +1,65 @@
+#include "node/cluster/roster.h"
+
+#include <sstream>
+
+#include "base/stored_format.h"
+#include "config/hostname.h"
+
+namespace litefs {
+namespace {
+
+constexpr size_t kRosterWordBytesMax = 300;
+
+// Other nodes say their names themselves.
+std::string roster_word(const std::string& text) {
+  if (!text.empty() && check_hostname(text).ok()) return text;
+  std::string word = text.empty() ? "-" : text.substr(0, kRosterWordBytesMax);
+  std::replace_if(
+      word.begin(), word.end(), [](unsigned char c) { return c <= ' ' || c >= 127; }, '_');
+  return word;
+}
+
+}  // namespace
+
+const Roster::Node* Roster::find(NodeId node) const {
+  const auto found = std::find_if(nodes.begin(), nodes.end(), [&](const Node& one) { return one.peer.node == node; });
+  return found == nodes.end() ? nullptr : &*found;
+}
+
+std::string Roster::text() const {
+  std::string out = "litefs-roster 1\nepoch " + std::to_string(epoch.value) + " " + hex16(primary.value) + "\nquorum " +
+                    (has_quorum_commits ? "1" : "0") + "\n";
+  for (NodeId voter : voters) out += "voter " + hex16(voter.value) + "\n";
+  for (const Node& node : nodes) {
+    out += "node " + hex16(node.peer.node.value) + (node.is_in_sync ? " 1 " : " 0 ") + roster_word(node.peer.url) +
+           " " + roster_word(node.peer.hostname) + "\n";
+  }
+  return out;
+}
+
+Result<Roster> Roster::parse(const std::string& text) {
+  TRY(check_not_later(as_bytes(text), "litefs-roster 1", "the lease's list of nodes"));
+  Roster roster;
+  std::istringstream lines(text);
+  for (std::string line; std::getline(lines, line);) {
+    std::istringstream in(line);
+    std::string key;
+    if (!(in >> key)) continue;
+    if (key == "epoch") in >> roster.epoch.value >> std::hex >> roster.primary.value;
+    if (key == "quorum") in >> roster.has_quorum_commits;
+    if (key == "voter") in >> std::hex >> roster.voters.emplace_back().value;
+    if (key == "node") {
+      Node& node = roster.nodes.emplace_back();
+      in >> std::hex >> node.peer.node.value >> node.is_in_sync >> node.peer.url >> node.peer.hostname;
+    }
+    if (!in) return Error(ErrorCode::kCorrupt, "the lease's list of nodes has the line '" + roster_word(line) + "'");
+  }
+  std::sort(roster.voters.begin(), roster.voters.end());
+  return roster;
+}
+
+bool is_called(const LeasePeer& peer, const std::string& name) {
+  return name == peer.hostname || name == peer.url || "http://" + name == peer.url || name == hex16(peer.node.value);
+}
+
+}  // namespace litefs

@@ -1,0 +1,95 @@
+#include "node/cluster/start_checks.h"
+
+#include <sys/stat.h>
+
+#include "db/state/litefs_layout.h"
+#include "env/dead_mounts.h"
+#include "lease/coordinator_lease.h"
+#include "lease/raft_lease.h"
+#include "node/cluster/roster.h"
+#include "node/core/data_formats.h"
+#include "node/core/node_file.h"
+#include "node/status/status.h"
+
+namespace litefs {
+namespace {
+
+// The room in the address of a Unix socket.
+constexpr size_t kSocketPathBytesMax = 107;
+// DATA/raft is written in place, so it may look damaged while a running node writes it.
+constexpr int kLeaseReadsMax = 3;
+
+// Its databases would not be seen, and the node would begin without any.
+Status check_no_litefs(FileSystem& files, const std::string& data_dir) {
+  if (TRY(files.exists(data_dir + "/node")) || !is_litefs_data_dir(files, data_dir)) return {};
+  return Error(ErrorCode::kExists, data_dir +
+                                       " is a data directory of LiteFS. Name another one in data.dir, then 'litefs "
+                                       "migrate " +
+                                       data_dir + "' brings its databases in");
+}
+
+// A path that does not exist is made later, below the nearest one that does.
+Status check_may_be_directory(FileSystem& files, std::string path) {
+  Result<FileInfo> info = files.info(path);
+  while (!info.ok() && info.error().code() == ErrorCode::kNotFound && path != directory_of(path)) {
+    path = directory_of(path);
+    info = files.info(path);
+  }
+  if (!info.ok() || S_ISDIR(info.value().mode)) return {};
+  return Error(ErrorCode::kInvalid, path + " is not a directory, and is in the way of data.dir");
+}
+
+Status check_roster_file(FileSystem& files, const std::string& path) {
+  if (!TRY(files.exists(path))) return {};
+  const Bytes text = TRY(files.read_all(path, kLeaseNoteBytesMax));
+  const Result<Roster> roster = Roster::parse(std::string(text.begin(), text.end()));
+  return roster.ok() ? Status() : roster.error().with_context(path);
+}
+
+Status try_making_lease(FileSystem& files, const Options& options) {
+  const Log log(null_log_sink());
+  const std::unique_ptr<Clock> clock = system_clock();
+  const std::unique_ptr<Random> random = system_random();
+  const std::unique_ptr<EventLoop> loop = uv_event_loop(log);
+  // A port of 0 is replaced at the start, by the one that the node listens on.
+  const HostPort address{options.primary.host,
+                         options.primary.port != 0 ? options.primary.port : Options().listen.port};
+  const LeasePeer self{NodeId{random->nonzero_u64()}, options.hostname, "http://" + address.text()};
+  auto make = raft_lease;
+  if (options.lease.type == LeaseType::kEtcd) make = etcd_lease;
+  if (options.lease.type == LeaseType::kConsul) make = consul_lease;
+  const Result<std::unique_ptr<Lease>> lease =
+      make({*loop, files, *clock, *random, log, options.data_dir, self}, options.lease);
+  return lease.ok() ? Status() : lease.error();
+}
+
+}  // namespace
+
+Status check_data_path(FileSystem& files, const std::string& data_dir) {
+  const size_t path_bytes_max = kSocketPathBytesMax - 1 - std::string_view(kStatusSocketName).size();
+  if (data_dir.size() > path_bytes_max) {
+    return Error(ErrorCode::kInvalid, "the path " + data_dir + " is too long for the node's socket: data.dir has " +
+                                          std::to_string(path_bytes_max) + " bytes at most");
+  }
+  for (const char* below : {"/db", "/meta"}) TRY(check_may_be_directory(files, data_dir + below));
+  return check_no_litefs(files, data_dir);
+}
+
+Status check_data_directory(FileSystem& files, const std::string& data_dir) {
+  TRY(check_data_path(files, data_dir));
+  TRY(check_data_formats(files, data_dir));
+  TRY(NodeFile::check(files, data_dir));
+  const std::unique_ptr<Clock> clock = system_clock();
+  const Result<std::unique_ptr<DeadMounts>> mounts = DeadMounts::open(files, *clock, data_dir + "/mounts");
+  return mounts.ok() ? Status() : mounts.error();
+}
+
+Status check_lease(FileSystem& files, const Options& options) {
+  if (!options.lease.elects()) return {};
+  Status made = try_making_lease(files, options);
+  for (int reads = 1; reads < kLeaseReadsMax && !made.ok(); ++reads) made = try_making_lease(files, options);
+  TRY(made);
+  return check_roster_file(files, options.data_dir + "/roster");
+}
+
+}  // namespace litefs

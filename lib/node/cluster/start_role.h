@@ -1,0 +1,26 @@
+// In which role a node starts, where the lease is static.
+//
+// The configuration names the primary. `litefs promote` makes another node the primary while nodes run; DATA/node keeps
+// that (node_file.h). A node that would start as the primary asks the replicas that it had before whether one of them
+// has taken its place: if so, it follows that one. A replica that does not answer delays one start by some seconds.
+//
+// Thread rule: any thread, before the node's own loop runs.
+#pragma once
+
+#include <string>
+
+#include "config/options.h"
+#include "node/core/node_environment.h"
+#include "node/core/node_file.h"
+
+namespace litefs {
+
+// What the configuration says of the primary, in one word: a promotion holds as long as that is the same.
+std::string configured_role(const Options& options);
+// The URL at which the configuration names the primary; empty: this node is it.
+std::string configured_primary(const Options& options);
+
+// The options with `candidate` and `primary` as they hold now. Settles the node's id first (identity.h).
+Result<Options> with_start_role(const NodeEnvironment& environment, const Options& options, NodeFile& node);
+
+}  // namespace litefs

@@ -1,0 +1,62 @@
+#include "node/cluster/static_lease.h"
+
+#include <algorithm>
+
+#include "repl/wire.h"
+
+namespace litefs {
+
+void StaticLease::tell(std::function<void()> call) {
+  env_.loop.post([alive = std::weak_ptr<char>(alive_), call = std::move(call)] {
+    if (!alive.expired()) call();
+  });
+}
+
+void StaticLease::note(const std::string& holder, Epoch epoch, LeaseDone done) {
+  parts_.disk->post([=, this] {
+    const Status noted =
+        parts_.reserve.lend([&] { return parts_.node.set_promoted(holder, parts_.configured_role, epoch); });
+    if (!noted.ok()) env_.log.error("cannot note who is the primary now").error(noted.error());
+    tell([done, noted] { done(noted); });
+  });
+}
+
+void StaticLease::start(LeaseListener& listener) {
+  listener_ = &listener;
+  tell([this, epoch = parts_.node.epoch()] {
+    if (parts_.holder_url.empty()) return listener_->lease_acquired({env_.self, epoch}, kLeaseForEver);
+    listener_->lease_observed({LeasePeer{.url = parts_.holder_url}, epoch});
+  });
+}
+
+void StaticLease::store(const LeaseNote&, LeaseDone done) {
+  tell([done] { done(Error(ErrorCode::kUnsupported, "the static lease keeps no note")); });
+}
+
+// It is noted before it is granted: behind a crash in between neither node holds it.
+void StaticLease::release(const std::optional<LeasePeer>& successor, LeaseDone done) {
+  if (!successor) return tell([done] { done({}); });
+  note(successor->url, Epoch(), [=, this](const Status& noted) {
+    done(noted);
+    if (!noted.ok()) return take(Epoch(), [](const Status&) {});
+    parts_.grant(*successor);
+    listener_->lease_observed({successor, parts_.node.epoch()});
+  });
+}
+
+// Where two nodes know nothing of each other the later promotion is to win: so an epoch is not less than the time, in
+// us since 1970.
+void StaticLease::take(Epoch above, LeaseDone done) {
+  const uint64_t now_us = static_cast<uint64_t>(env_.clock.wall_ms()) * 1000 + env_.random.u64() % 1000;
+  const Epoch epoch{std::max(std::max(above, listener_->highest_epoch()).value + wire::kPromotionEpochs, now_us)};
+  note(kSelf, epoch, [=, this](const Status& noted) {
+    done(noted);
+    if (noted.ok()) listener_->lease_acquired({env_.self, epoch}, kLeaseForEver);
+  });
+}
+
+void StaticLease::note_holder(const std::string& url, Epoch epoch) {
+  note(url, epoch, [](const Status&) {});
+}
+
+}  // namespace litefs

@@ -1,0 +1,259 @@
+#include "node/core/node_file.h"
+
+#include <algorithm>
+#include <sstream>
+#include <utility>
+
+#include "base/stored_format.h"
+#include "env/birth_time.h"
+#include "env/process.h"
+#include "node/core/data_formats.h"
+
+namespace litefs {
+namespace {
+constexpr size_t kNodeFileBytesMax = 16384;
+constexpr size_t kReplicaUrlBytesMax = 512;
+// Of parse()'s 18 digits: a node that was told of more could not start again. One is left for each start.
+constexpr uint64_t kEpochMax = 99'999'999'999'999'999;
+
+// "another litefs (pid 42)"; without the number where it cannot be read.
+std::string holder_of(File& lock) {
+  uint8_t text[16];
+  Result<size_t> n = lock.read_at(0, text);
+  std::string pid(text, text + (n.ok() ? n.value() : 0));
+  const size_t digits = pid.find_first_not_of("0123456789");
+  if (digits == 0 || digits == std::string::npos) return "another litefs";
+  return "another litefs (pid " + pid.substr(0, digits) + ")";
+}
+bool may_be_noted(const std::string& url) {
+  return !url.empty() && url.size() <= kReplicaUrlBytesMax && url.find_first_of(" \t\r\n") == std::string::npos;
+}
+
+std::string born_line(const File& file) { return "\nborn " + std::to_string(birth_time_ns(file)) + "\n"; }
+Result<std::string> inode_line(File& file) {
+  const FileInfo info = TRY(file.info());
+  return "inode " + std::to_string(info.device) + ":" + std::to_string(info.inode);
+}
+}  // namespace
+
+Result<std::unique_ptr<NodeFile>> NodeFile::open(FileSystem& files, const std::string& data_dir, Random& random) {
+  TRY(files.make_directories(data_dir));
+  auto node = std::unique_ptr<NodeFile>(new NodeFile(files, data_dir));
+  std::unique_ptr<File> lock_file = TRY(files.open(data_dir + "/lock", OpenMode::kCreate));
+  Status locked = lock_file->try_lock(0, 1, LockKind::kExclusive);
+  if (!locked.ok()) {
+    if (locked.error().code() != ErrorCode::kBusy) return locked.error();
+    return Error(ErrorCode::kBusy, holder_of(*lock_file) + " runs on the data directory " + data_dir);
+  }
+  node->lock_ = std::move(lock_file);
+  TRY(check_data_formats(files, data_dir));
+  const bool is_new = !TRY(files.exists(node->path_));
+  if (!is_new) TRY(node->read());
+  // The process id is only for messages of other processes. On a full disk it may be missing.
+  const std::string pid = std::to_string(process_id()) + "\n";
+  Status noted = node->lock_->truncate(0);
+  if (noted.ok()) static_cast<void>(node->lock_->write_at(0, as_bytes(pid)).ok());
+  if (is_new) TRY(node->change([&](Identity& identity) { identity.node = NodeId{random.nonzero_u64()}; }));
+  TRY(upgrade_data_formats(files, data_dir));
+  return node;
+}
+
+Status NodeFile::check(FileSystem& files, const std::string& data_dir) {
+  const std::string path = data_dir + "/node";
+  if (!TRY(files.exists(path))) return {};
+  const Bytes text = TRY(files.read_all(path, kNodeFileBytesMax));
+  TRY(parse(std::string(text.begin(), text.end()), path));
+  return {};
+}
+
+// Closing would leave the lock to a forked process that has a copy of the descriptor.
+NodeFile::~NodeFile() {
+  if (lock_) static_cast<void>(lock_->try_lock(0, 1, LockKind::kNone).ok());
+}
+
+Status NodeFile::read() {
+  const Bytes bytes = TRY(files_.read_all(path_, kNodeFileBytesMax));
+  const std::string text(bytes.begin(), bytes.end());
+  const Identity identity = TRY(parse(text, path_));
+  const std::unique_ptr<File> file = TRY(files_.open(path_, OpenMode::kReadOnly));
+  const std::string born = born_line(*file), inode = TRY(inode_line(*file));
+  const auto has = [&](const std::string& lines) { return text.find(lines) != std::string::npos; };
+  last_place_ = {.url = identity.url,
+                 .boot = identity.boot,
+                 .is_copy = has("\nborn ") && !has(born),
+                 .is_same_file = has(inode + born),
+                 .was_promoted = identity.promoted == kSelf};
+  MutexLock lock(mutex_);
+  identity_ = identity;
+  return {};
+}
+
+Result<NodeFile::Identity> NodeFile::parse(const std::string& text, const std::string& path) {
+  Identity identity;
+  std::istringstream in(text);
+  std::string key, value;
+  bool known = false;
+  auto corrupt = [&](const std::string& why) { return Error(ErrorCode::kCorrupt, path + ": " + why); };
+  while (in >> key >> value) {
+    if (key == "litefs-node") {
+      if (value != "1") return written_by_later_release(path + " (format version " + value + ")");
+      known = true;
+    } else if (key == "node") {
+      identity.node.value = TRY(parse_hex16(value));
+    } else if (key == "cluster") {
+      identity.cluster = TRY(parse_hex16(value));
+    } else if (key == "epoch-of") {
+      identity.epoch_of.value = TRY(parse_hex16(value));
+    } else if (key == "epoch" || key == "synced") {
+      if (value.find_first_not_of("0123456789") != std::string::npos || value.size() > 18)
+        return corrupt(key + " '" + value + "'");
+      (key == "epoch" ? identity.epoch : identity.synced).value = std::stoull(value);
+    } else if (key == "primary") {
+      identity.promoted = value;
+    } else if (key == "configured") {
+      identity.configured = value;
+    } else if (key == "replica") {
+      identity.replicas.push_back(value);
+    } else if (key == "url" || key == "boot") {
+      (key == "url" ? identity.url : identity.boot) = value;
+    }
+  }
+  if (!known || identity.node.value == 0) return corrupt("it does not say which node this is");
+  return identity;
+}
+
+Status NodeFile::change(const std::function<void(Identity&)>& edit) {
+  MutexLock writing(writing_);
+  Identity identity;
+  {
+    MutexLock lock(mutex_);
+    identity = identity_;
+    edit(identity);
+    if (identity == identity_) return {};
+  }
+  if (identity.epoch.value > kEpochMax)
+    return Error(ErrorCode::kInvalid, "an epoch of " + std::to_string(identity.epoch.value));
+  std::string text = "litefs-node 1\nnode " + hex16(identity.node.value) + "\ncluster " + hex16(identity.cluster) +
+                     "\nepoch " + std::to_string(identity.epoch.value) + "\nepoch-of " +
+                     hex16(identity.epoch_of.value) + "\nsynced " + std::to_string(identity.synced.value) + "\n";
+  if (!identity.promoted.empty()) {
+    text += "primary " + identity.promoted + "\nconfigured " + identity.configured + "\n";
+  }
+  for (const std::string& replica : identity.replicas) text += "replica " + replica + "\n";
+  if (may_be_noted(identity.url)) text += "url " + identity.url + "\n";
+  if (may_be_noted(identity.boot)) text += "boot " + identity.boot + "\n";
+  TRY(files_.replace_atomically(path_, [&](File& file) -> Status {
+    const std::string inode = TRY(inode_line(file));
+    return file.write_at(0, as_bytes(text + inode + born_line(file)));
+  }));
+  MutexLock lock(mutex_);
+  identity_ = identity;
+  return {};
+}
+
+NodeId NodeFile::node() {
+  MutexLock lock(mutex_);
+  return identity_.node;
+}
+
+uint64_t NodeFile::cluster() {
+  MutexLock lock(mutex_);
+  return identity_.cluster;
+}
+
+Epoch NodeFile::epoch() {
+  MutexLock lock(mutex_);
+  return identity_.epoch;
+}
+
+EpochsSeen NodeFile::epochs() {
+  MutexLock lock(mutex_);
+  return {identity_.epoch, identity_.epoch_of, identity_.synced};
+}
+
+Status NodeFile::set_place(NodeId node, const std::string& url, const std::string& boot) {
+  return change([&](Identity& identity) {
+    identity.node = node;
+    identity.url = url;
+    identity.boot = boot;
+  });
+}
+
+Status NodeFile::set_cluster(uint64_t cluster) {
+  return change([&](Identity& identity) {
+    if (identity.cluster != 0 && identity.cluster != cluster) identity.synced = Epoch();
+    identity.cluster = cluster;
+  });
+}
+
+Status NodeFile::join(uint64_t cluster, Epoch epoch) {
+  return change([&](Identity& identity) {
+    identity.cluster = cluster;
+    identity.epoch = epoch;
+    identity.epoch_of = NodeId();
+    identity.synced = Epoch();
+  });
+}
+
+void NodeFile::Identity::raise(Epoch to, NodeId of) {
+  if (to > epoch || (to == epoch && epoch_of == NodeId())) epoch_of = of;
+  epoch = std::max(epoch, to);
+}
+
+Status NodeFile::raise_epoch(Epoch epoch, NodeId of) {
+  return change([&](Identity& identity) { identity.raise(epoch, of); });
+}
+
+Status NodeFile::raise_synced(Epoch epoch) {
+  return change([&](Identity& identity) {
+    identity.raise(epoch, NodeId());
+    identity.synced = std::max(identity.synced, epoch);
+  });
+}
+
+Result<std::optional<std::string>> NodeFile::promoted(const std::string& configured) {
+  std::optional<std::string> promoted;
+  TRY(change([&](Identity& identity) {
+    if (identity.configured != configured) identity.promoted.clear();
+    if (!identity.promoted.empty()) promoted = identity.promoted;
+  }));
+  return promoted;
+}
+
+Status NodeFile::set_promoted(const std::string& primary, const std::string& configured, Epoch epoch) {
+  if (!may_be_noted(primary)) return Error(ErrorCode::kInvalid, "another node names no URL of its own");
+  return change([&](Identity& identity) {
+    identity.promoted = primary;
+    identity.configured = configured;
+    identity.raise(epoch, primary == kSelf ? identity.node : NodeId());
+  });
+}
+
+std::vector<std::string> NodeFile::replicas() {
+  MutexLock lock(mutex_);
+  return identity_.replicas;
+}
+
+Status NodeFile::set_replicas(std::vector<std::string> urls) {
+  std::erase_if(urls, [](const std::string& url) { return !may_be_noted(url); });
+  if (urls.size() > kReplicasMax) urls.resize(kReplicasMax);
+  return change([&](Identity& identity) { identity.replicas = urls; });
+}
+
+Status NodeFile::keep_replicas(const std::vector<std::string>& urls) {
+  return change([&](Identity& identity) {
+    std::erase_if(identity.replicas,
+                  [&](const std::string& url) { return std::find(urls.begin(), urls.end(), url) == urls.end(); });
+  });
+}
+
+Status NodeFile::note_replica(const std::string& url) {
+  return change([&](Identity& identity) {
+    std::vector<std::string>& replicas = identity.replicas;
+    if (!may_be_noted(url) || std::find(replicas.begin(), replicas.end(), url) != replicas.end()) return;
+    if (replicas.size() == kReplicasMax) replicas.erase(replicas.begin());
+    replicas.push_back(url);
+  });
+}
+
+}  // namespace litefs

@@ -1,0 +1,121 @@
+// DATA/lock and DATA/node: the locks of a data directory, and the node's identity.
+//
+// Byte 0 of DATA/lock is locked (OFD) by the process that runs the node. The file holds that process's id as decimal
+// text and a line end. Byte kDirectoryInUseByte is locked, shared, by all processes that may have the databases open
+// through liblitefs (embed/node_access.h). Thread rule: any thread.
+//
+// DATA/node is text, one "key value" a line, replaced atomically:
+//
+//   litefs-node  1
+//   node         16 hex digits
+//   cluster      16 hex digits; 0: it has joined none yet
+//   epoch        decimal: the highest seen or promised
+//   epoch-of     16 hex digits: the node whose epoch that is; 0: not known
+//   synced       decimal: the last epoch of whose primary this node had all that it began with (node/cluster/survey.h)
+//   primary      "self" or a URL: who is the primary since a promotion; missing: the one that the configuration names
+//   configured   what the configuration said of the primary then (start_role.h)
+//   replica      the URL of another node that is, or was, a replica; any number of them
+//   url          at which the node runs; missing with the static lease. This and the next three are its place
+//   boot         the machine's boot id
+//   inode        DEVICE:INODE of this very file, when it was written
+//   born         decimal: this very file's birth time in ns; 0: its file system tells none
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/mutex.h"
+#include "base/types.h"
+#include "env/clock.h"
+#include "env/file.h"
+#include "repl/session_interfaces.h"
+
+namespace litefs {
+
+inline constexpr uint64_t kDirectoryInUseByte = 1;
+// In the data directory: where processes that do not run the node reach the one that does (lib/embed).
+inline constexpr const char* kIpcSocketName = "clients.sock";
+
+// Who is primary, in place of a URL: this node.
+inline constexpr const char* kSelf = "self";
+
+class NodeFile {
+ public:
+  static constexpr size_t kReplicasMax = 16;
+
+  // Where the file was written, as found at the start (identity.h). Releases before 0.2.0 note nothing.
+  struct Place {
+    std::string url{};
+    std::string boot{};
+    bool is_copy = false;       // the file was born later than its content says
+    bool is_same_file = false;  // it has the same device and inode, too
+    bool was_promoted = false;  // the node was made the static primary there
+  };
+
+  // Makes the directory, takes its lock (kBusy: another litefs runs on it, and which), reads or makes the identity.
+  // Checks and upgrades the directory's formats (data_formats.h).
+  static Result<std::unique_ptr<NodeFile>> open(FileSystem& files, const std::string& data_dir, Random& random);
+  ~NodeFile();
+  // Reads the identity as open() does, without the lock. Changes nothing.
+  static Status check(FileSystem& files, const std::string& data_dir);
+
+  NodeId node();
+  uint64_t cluster();
+  Epoch epoch();
+  EpochsSeen epochs();
+  Place last_place() const { return last_place_; }
+  // Durable when they return.
+  // Only before any other thread has asked for node().
+  Status set_place(NodeId node, const std::string& url, const std::string& boot);
+  Status set_cluster(uint64_t cluster);
+  // For a node without databases: leaves its previous cluster, whose epochs mean nothing in the new one.
+  Status join(uint64_t cluster, Epoch epoch);
+  // No effect when `epoch` is lower, or is known to be another node's.
+  Status raise_epoch(Epoch epoch, NodeId of);
+  Status raise_synced(Epoch epoch);
+
+  // Who has been made the primary while nodes ran: kSelf or a URL. Nothing: nobody has. It holds as long as the
+  // configuration says `configured`: one of another configuration is forgotten.
+  Result<std::optional<std::string>> promoted(const std::string& configured);
+  Status set_promoted(const std::string& primary, const std::string& configured, Epoch epoch);
+  // Other nodes: of a primary its last replicas, of a replica the others of its primary.
+  std::vector<std::string> replicas();
+  Status note_replica(const std::string& url);
+  Status set_replicas(std::vector<std::string> urls);
+  // Forgets all but these.
+  Status keep_replicas(const std::vector<std::string>& urls);
+
+ private:
+  struct Identity {
+    NodeId node;
+    uint64_t cluster = 0;
+    Epoch epoch;
+    NodeId epoch_of;
+    Epoch synced;
+    std::string promoted;  // empty: nobody
+    std::string configured;
+    std::vector<std::string> replicas;
+    std::string url;
+    std::string boot;
+
+    bool operator==(const Identity&) const = default;
+    void raise(Epoch to, NodeId of);
+  };
+  NodeFile(FileSystem& files, const std::string& data_dir) : files_(files), path_(data_dir + "/node") {}
+  // Stores what `edit` makes of the identity, if that is another one.
+  Status change(const std::function<void(Identity&)>& edit);
+  Status read();
+  static Result<Identity> parse(const std::string& text, const std::string& path);
+
+  FileSystem& files_;
+  const std::string path_;
+  Place last_place_;
+  std::unique_ptr<File> lock_;  // null: held by another
+  Mutex writing_;               // before mutex_, which is not held over I/O: the loop asks
+  Mutex mutex_;
+  Identity identity_ GUARDED_BY(mutex_);
+};
+
+}  // namespace litefs

@@ -1,0 +1,62 @@
+#include "node/failover/database_roles.h"
+
+namespace litefs {
+
+void DatabaseRoles::set_epoch(Epoch epoch) {
+  set_due();  // before, for may_capture(); and behind, for an align() that is just beginning
+  epoch_ = epoch;
+  set_due();
+}
+
+std::string DatabaseRoles::held_back() {
+  for (const std::shared_ptr<Database>& database : store_.open_ones()) {
+    const DatabaseInfo info = database->info();
+    if (info.position != info.received && database->is_replica() && info.state != DatabaseState::kStopped)
+      return info.name;
+  }
+  return "";
+}
+
+Status DatabaseRoles::align() {
+  const uint64_t asked = asked_;
+  Status all;
+  if (std::exchange(listed_, asked) != asked) due_ = store_.all();
+  for (const std::shared_ptr<Database>& database : std::exchange(due_, {})) {
+    const Status aligned = align(database, epoch());
+    if (aligned.ok() || database->state() == DatabaseState::kStopped) continue;
+    due_.push_back(database);
+    all = aligned.error().with_context("'" + database->name() + "'");
+    const ErrorCode code = aligned.error().code();
+    if (code == ErrorCode::kBusy) continue;
+    repeats_
+        .line(LogLevel::kWarning, "a database cannot change its role yet", database->name(), error_code_name(code),
+              env_.clock.monotonic_ns() / 1'000'000)
+        .error(all.error());
+  }
+  if (all.ok()) aligned_ = asked;
+  return all;
+}
+
+Status DatabaseRoles::align(const std::shared_ptr<Database>& database, Epoch epoch) {
+  using Doubt = CommitGate::Doubt;
+  if (epoch.value == 0) return database->become_replica();
+  if (const Doubt doubt = gate_.doubt_of(*database); doubt != Doubt::kNone) {
+    if (const Status follows = database->become_replica(); !follows.ok()) {
+      database->set_detail("its last commit has failed, and cannot be settled while a connection keeps the write lock");
+      return follows;
+    }
+    if (doubt == Doubt::kSettled) database->set_detail("");
+    if (doubt == Doubt::kOpen) {
+      database->set_detail("it takes no writes until replicas have its last commit, whose outcome is unknown");
+      return Error(ErrorCode::kBusy, "a commit waits for replicas");
+    }
+  }
+  if (database->capture_epoch() == epoch) return {};
+  const bool was_replica = database->is_replica();
+  TRY(database->become_primary(epoch));
+  if (was_replica && !database->is_resting()) begins_capture_(database);
+  if (database->commit().is_open()) gate_.watch(database);
+  return {};
+}
+
+}  // namespace litefs

@@ -1,0 +1,50 @@
+// Brings each database into the role that it is to have: the node's, or a replica's while a commit of it is in doubt
+// (db/capture/prepared_commit.h). A database that an application keeps from changing is tried again.
+//
+// Thread rule: align() by one thread that may wait for the disk and the mount; the rest by any thread.
+#pragma once
+
+#include <atomic>
+
+#include "base/repeat_log.h"
+#include "node/primary/commit_gate.h"
+
+namespace litefs {
+
+class DatabaseRoles {
+ public:
+  using BeginsCapture = std::function<void(const std::shared_ptr<Database>&)>;
+  DatabaseRoles(const NodeEnvironment& environment, Store& store, CommitGate& gate, BeginsCapture begins_capture)
+      : env_(environment), store_(store), gate_(gate), begins_capture_(std::move(begins_capture)), repeats_(env_.log) {}
+
+  // The epoch in which databases are to capture; 0: they are to be a replica's.
+  Epoch epoch() const { return epoch_; }
+  void set_epoch(Epoch epoch);
+  // Whether align() has something to do.
+  bool is_due() const { return asked_ != aligned_; }
+  void set_due() { ++asked_; }
+  // Whether any database may be capturing.
+  bool may_capture() const { return epoch().value != 0 || is_due(); }
+
+  // Tries each database once that has not been in its role since set_due(). The error names one that is not in its
+  // role.
+  Status align();
+  // A database that is still a replica's, and does not show all of its log; empty: there is none.
+  std::string held_back();
+
+ private:
+  Status align(const std::shared_ptr<Database>& database, Epoch epoch);
+
+  const NodeEnvironment env_;
+  Store& store_;
+  CommitGate& gate_;
+  const BeginsCapture begins_capture_;
+  std::atomic<Epoch> epoch_{};
+  std::atomic<uint64_t> asked_{0};
+  std::atomic<uint64_t> aligned_{0};
+  std::vector<std::shared_ptr<Database>> due_;  // of all that there were when asked_ was listed_
+  std::optional<uint64_t> listed_;
+  RepeatLog repeats_;
+};
+
+}  // namespace litefs

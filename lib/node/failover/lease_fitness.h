@@ -1,0 +1,45 @@
+// Keeps the lease away from a node that cannot serve one of its databases, as long as another node can.
+//
+// A database that is fenced or stopped makes the node *unfit*. An unfit node leaves elections to the others for a
+// while, and competes only if they bring no primary: it may be the one node that has the newest transactions. An unfit
+// primary hands off to a replica that has everything. It does so once, so that nodes which are all unfit do not take
+// turns.
+//
+// Thread rule: the loop's thread.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "node/failover/role_parts.h"
+
+namespace litefs {
+
+class LeaseFitness {
+ public:
+  // How long an unfit node waits for another one to become the primary.
+  static constexpr int64_t kYieldMs = 4000;
+  // A database may be fenced for a moment, while a process hands it to another.
+  static constexpr int64_t kUnfitMinMs = 1000;
+  // Between an unfit primary's tries to hand off. Each may pause writes.
+  static constexpr int64_t kHandoffPauseMs = 10'000;
+
+  explicit LeaseFitness(const RoleParts& parts) : parts_(parts) {}
+
+  // Several times a second. `has_primary`: this node is the primary, or follows one.
+  void look(bool has_primary, int64_t now_ms);
+  bool yields(int64_t now_ms) const { return !unserved_.empty() && now_ms - had_primary_ms_ < kYieldMs; }
+  // For a primary. After true, the caller tries a handoff, and calls handed_off() if that has succeeded.
+  bool take_handoff(int64_t now_ms);
+  void handed_off() { has_handed_off_ = true; }
+
+ private:
+  const RoleParts& parts_;
+  std::string unserved_;  // a database; empty: the node is fit
+  int64_t had_primary_ms_ = 0;
+  int64_t next_handoff_ms_ = 0;
+  bool has_handed_off_ = false;  // since the node was fit
+};
+
+}  // namespace litefs

@@ -1,0 +1,77 @@
+#include "node/failover/role_parts.h"
+
+#include <future>
+
+namespace litefs {
+
+void LoopAccess::run(const std::function<void()>& job) {
+  const auto done = std::make_shared<std::promise<void>>();
+  std::future<void> end = done->get_future();
+  loop_.post([&job, done] {
+    job();
+    done->set_value();
+  });
+  end.wait();
+}
+
+bool LoopAccess::wait(int64_t max_ms, const std::function<bool()>& holds) {
+  const auto until = std::chrono::steady_clock::now() + std::chrono::milliseconds(max_ms);
+  for (;;) {
+    const bool is_last = std::chrono::steady_clock::now() >= until;
+    uint64_t seen = 0;
+    bool held = false;
+    run([&] {
+      {
+        MutexLock lock(mutex_);
+        seen = notifications_;
+      }
+      held = holds();
+    });
+    if (held || is_last) return held;
+    MutexLock lock(mutex_);
+    while (notifications_ == seen && notified_.wait_until(mutex_, until)) continue;
+  }
+}
+
+void LoopAccess::notify() {
+  MutexLock lock(mutex_);
+  ++notifications_;
+  notified_.notify_all();
+}
+
+Positions RoleParts::positions() const {
+  Positions positions;
+  for (const PrimaryDatabase& database : primary.databases()) {
+    positions.emplace_hint(positions.end(), database.name, database.position);
+  }
+  return positions;
+}
+
+SurveyAnswer RoleParts::own_answer() const {
+  SurveyAnswer own{.node = node.node(), .synced = node.epochs().synced};
+  for (const PrimaryDatabase& database : primary.databases()) {
+    own.databases.push_back({database.name, database.id, database.position});
+  }
+  return own;
+}
+
+bool RoleParts::may_join(uint64_t cluster_id) const {
+  return node.cluster() == cluster_id || node.cluster() == 0 || primary.databases().empty();
+}
+
+Status RoleParts::join(uint64_t cluster_id, Epoch epoch, NodeId of) const {
+  return reserve.lend([&]() -> Status {
+    TRY(node.set_cluster(cluster_id));
+    return node.raise_epoch(epoch, of);
+  });
+}
+
+void RoleParts::wait_applied(ReplicaRole& replica) const {
+  std::vector<std::shared_ptr<Strand>> strands;
+  access.run([&] { strands = replica.strands(); });
+  for (const std::shared_ptr<Strand>& strand : strands) {
+    if (strand->pending() != 0) strand->wait_idle();
+  }
+}
+
+}  // namespace litefs

@@ -1,0 +1,61 @@
+// What the parts of the role machine (role_machine.h) work on, and how their threads meet the loop.
+#pragma once
+
+#include <functional>
+
+#include "db/state/reserve.h"
+#include "node/failover/database_roles.h"
+#include "node/primary/primary_role.h"
+#include "node/replica/replica_role.h"
+#include "repl/peer_server.h"
+
+namespace litefs {
+
+// Lets a thread read and change what belongs to the loop, and wait for it. So a change of role, which waits for disk
+// and peers in turn, is written from top to bottom. Thread rule: run() and wait() by any thread but the loop's.
+class LoopAccess {
+ public:
+  static constexpr int64_t kForEverMs = int64_t{1} << 40;
+
+  explicit LoopAccess(EventLoop& loop) : loop_(loop) {}
+
+  void run(const std::function<void()>& job);
+  // Asks `holds` on the loop's thread, now and after each notify(). False: it does not hold after `max_ms`.
+  bool wait(int64_t max_ms, const std::function<bool()>& holds);
+  void notify();
+
+ private:
+  EventLoop& loop_;
+  Mutex mutex_;
+  CondVar notified_ GUARDED_BY(mutex_);
+  uint64_t notifications_ GUARDED_BY(mutex_) = 0;
+};
+
+// All outlive the role machine.
+struct RoleParts {
+  NodeEnvironment env;
+  const Options& options;  // with the role that the start has found (start_role.h)
+  NodeFile& node;
+  Store& store;
+  Reserve& reserve;
+  NodeThreads threads;
+  LoopAccess& access;
+  PrimaryRole& primary;
+  PeerServer& server;
+  Followers& followers;
+  CommitGate& gate;
+  DatabaseRoles& databases;
+
+  // Of the logs of all databases, also of those that cannot be read now. Any thread.
+  Positions positions() const;
+  // What this node would answer to a survey. Any thread.
+  SurveyAnswer own_answer() const;
+  // Whether this node is of that cluster, or has nothing that keeps it from becoming so. Any thread.
+  bool may_join(uint64_t cluster_id) const;
+  // Makes it so, and stores the epoch as that node's (NodeFile::raise_epoch). Writes to the disk.
+  Status join(uint64_t cluster_id, Epoch epoch, NodeId of) const;
+  // Waits until the workers have done what has come from the primary. Not for the loop's thread.
+  void wait_applied(ReplicaRole& replica) const;
+};
+
+}  // namespace litefs

@@ -1,0 +1,326 @@
+#include "node/failover/role_requests.h"
+
+#include "node/cluster/other_nodes.h"
+
+namespace litefs {
+namespace {
+
+// How long a primary that is connected may take for a handoff: when asked, and before it is passed over by force.
+constexpr int64_t kAskedMaxMs = 4 * RoleMachine::kHandoffMaxMs;
+constexpr int64_t kForcedMaxMs = 2000;
+// From a handoff until the lease is here, or the successor has announced itself.
+constexpr int64_t kPassMaxMs = 10'000;
+// How long a static promotion waits to hear of epochs that other nodes know. It can do without them.
+constexpr int64_t kEpochsMaxMs = 1000;
+constexpr int64_t kTurnPauseMs = 200;
+// In election timeouts: how long a command waits for raft's voters to be heard.
+constexpr int64_t kMajorityTimeouts = 6;
+// For a new voter that commits cannot do without, to get the databases.
+constexpr int64_t kCountedMaxMs = 60'000;
+
+Error node_stops() { return Error(ErrorCode::kCancelled, "the node stops"); }
+
+}  // namespace
+
+void RoleRequests::stop() {
+  is_stopping_ = true;
+  parts_.access.notify();
+  thread_.stop();
+}
+
+void RoleRequests::post(Done done, std::function<Result<std::string>()> request) {
+  thread_.post_or_run([=, this] {
+    if (is_stopping_) return done(node_stops());
+    if (machine_.role() == NodeRole::kStarting) return done(Error(ErrorCode::kBusy, "the node is starting"));
+    const Result<std::string> answer = request();
+    done(!answer.ok() && is_stopping_ ? node_stops() : answer);
+  });
+}
+
+bool RoleRequests::wait(int64_t max_ms, const std::function<bool()>& holds) {
+  return parts_.access.wait(max_ms, [&] { return is_stopping_ || holds(); }) && !is_stopping_;
+}
+
+// Begins something on the loop's thread, and waits for its end.
+Status RoleRequests::wait_for(const std::function<void(LeaseDone)>& begin) {
+  const auto end = std::make_shared<std::optional<Status>>();
+  const auto done = [end, &access = parts_.access, &loop = parts_.threads.loop](const Status& status) {
+    loop.post([=, &access] {
+      *end = status;
+      access.notify();
+    });
+  };
+  parts_.access.run([&] { begin(done); });
+  return wait(LoopAccess::kForEverMs, [&] { return end->has_value(); }) ? **end : node_stops();
+}
+
+// ---- promote ----
+
+void RoleRequests::promote(bool force, Done done) {
+  post(std::move(done), [this, force]() -> Result<std::string> {
+    TRY(become_primary(force));
+    return std::string("this node is the primary");
+  });
+}
+
+void RoleRequests::promote_in_turn(Done done) {
+  promote(false, [this, done, epoch = parts_.node.epoch()](const Result<std::string>& promoted) {
+    if (promoted.ok() || is_stopping_) return done(promoted);
+    const bool is_later = promoted.error().message().ends_with(RoleMachine::kHandoffLater);
+    bool follows = false;
+    parts_.access.run([&] { follows = machine_.replica()->connected(); });
+    if (!is_later && !(follows && parts_.node.epoch() > epoch)) return done(promoted);
+    wait(kTurnPauseMs, [] { return false; });
+    promote_in_turn(done);
+  });
+}
+
+Status RoleRequests::become_primary(bool force) {
+  if (machine_.role() == NodeRole::kPrimary) return {};
+  if (!may_be_primary(parts_.options)) {
+    return Error(ErrorCode::kInvalid, parts_.options.lease.elects()
+                                          ? "this node is no candidate (lease.candidate)"
+                                          : "a node with lease.databases or replication.source cannot be the primary");
+  }
+  bool is_connected = false;
+  parts_.access.run([&] { is_connected = machine_.role() == NodeRole::kReplica && machine_.replica()->connected(); });
+  if (is_connected) {
+    const bool passes_over = force && !parts_.options.lease.elects();
+    const Status asked = ask_for_handoff(passes_over ? kForcedMaxMs : kAskedMaxMs);
+    if (asked.ok()) return wait_taken_over();
+    if (!passes_over) return asked;
+  }
+  return parts_.options.lease.elects() ? win_election(force) : take_static_lease(force);
+}
+
+Status RoleRequests::ask_for_handoff(int64_t max_ms) {
+  const Epoch epoch = parts_.node.epoch();
+  std::optional<std::string> refusal;
+  parts_.access.run([this] {
+    machine_.take_refusal();
+    machine_.replica()->want_handoff();
+  });
+  const bool has_ended = wait(max_ms, [&] {
+    refusal = machine_.take_refusal();
+    return refusal || machine_.holds_lease() || !machine_.replica()->connected() || parts_.node.epoch() > epoch;
+  });
+  if (refusal) return Error(ErrorCode::kBusy, "the primary does not hand off: " + *refusal);
+  bool holds = false;
+  const auto is_decided = [&] {
+    holds = machine_.holds_lease();
+    return holds || (machine_.replica()->connected() && parts_.node.epoch() > epoch);
+  };
+  if (has_ended && wait(std::min(max_ms, kPassMaxMs), is_decided) && holds) return {};
+  return Error(ErrorCode::kUnavailable, "the primary has not handed off to this node; see 'litefs status'");
+}
+
+Status RoleRequests::wait_taken_over() {
+  Status taken = node_stops();
+  wait(LoopAccess::kForEverMs, [&] {
+    if (machine_.holds_lease() && machine_.role() == NodeRole::kCatchingUp) return false;
+    const std::string why = machine_.trouble();
+    taken = machine_.holds_lease()
+                ? Status()
+                : Error(ErrorCode::kUnavailable, why.empty() ? "another node has got the lease" : why);
+    return true;
+  });
+  return taken;
+}
+
+Status RoleRequests::take_static_lease(bool force) {
+  bool holds = false;
+  std::vector<std::string> others;
+  parts_.access.run([&] {
+    holds = machine_.holds_lease();
+    others = machine_.other_nodes();
+  });
+  if (holds) return wait_taken_over();
+  if (!force) TRY(check_has_all());
+  Epoch known;
+  for (const OtherNode& other : ask_nodes(parts_.env.log, parts_.node, others, kEpochsMaxMs)) {
+    if (other.answer) known = std::max({known, other.answer->seen, other.answer->epoch});
+  }
+  if (is_stopping_) return node_stops();
+  TRY(wait_for([&](LeaseDone done) { machine_.static_lease()->take(known, std::move(done)); }));
+  return wait_taken_over();
+}
+
+// Whether the primary has stopped in order, this node has all that it had, and no other one has been promoted since.
+Status RoleRequests::check_has_all() {
+  std::optional<Positions> ends;
+  parts_.access.run([&] { ends = machine_.replica()->stopped_at(); });
+  const std::string primary = machine_.primary_url();
+  std::vector<std::string> urls = parts_.node.replicas();
+  urls.push_back(primary);
+  for (const OtherNode& other : ask_nodes(parts_.env.log, parts_.node, urls, kAnswerMaxMs)) {
+    if (other.answer && other.answer->epoch.value != 0) {
+      return Error(ErrorCode::kBusy, "the primary, " + other.url +
+                                         ", answers, but this node does not follow it: 'litefs status' says why. "
+                                         "'litefs promote --force' takes over at once");
+    }
+    if (other.url == primary || (other.answer && other.answer->seen <= parts_.node.epoch())) continue;
+    return Error(ErrorCode::kUnavailable,
+                 "the replica at " + other.url +
+                     (other.answer ? " has followed a newer primary than this node"
+                                   : " cannot be reached, and may have been made the primary") +
+                     ". Start the newest primary; or go on from what is here by 'litefs promote --force'");
+  }
+  parts_.wait_applied(*machine_.replica());
+  const bool has_all = ends && std::all_of(ends->begin(), ends->end(), [this](const auto& end) {
+                         const std::shared_ptr<Database> database = parts_.store.find(end.first);
+                         return database && database->info().received == end.second;
+                       });
+  if (has_all) return {};
+  return Error(
+      ErrorCode::kUnavailable,
+      "the primary, " + primary +
+          ", cannot be reached, and may have committed what this node does not have, as where applications had "
+          "databases open when it stopped. Start it, and promote this node when it follows; or go on from what "
+          "is here by 'litefs promote --force'");
+}
+
+Status RoleRequests::win_election(bool force) {
+  const LeaseOptions& lease = parts_.options.lease;
+  const int64_t expiry_ms = lease.type == LeaseType::kRaft ? lease.raft.election_timeout_ms : lease.coordinator.ttl_ms;
+  if (force) TRY(check_majority(kMajorityTimeouts * expiry_ms));
+  parts_.access.run([&] { machine_.compete_now(force); });
+  Status won = node_stops();
+  // An attempt that is under way may not be a forced one, and the next may be outbid.
+  for (int attempts = force ? 3 : 1; attempts > 0 && !won.ok(); --attempts) {
+    bool follows = false;
+    const bool is_decided = wait(2 * expiry_ms + kPassMaxMs, [&] {
+      follows = !machine_.holds_lease() && machine_.replica()->connected();
+      return follows || machine_.holds_lease();
+    });
+    won = follows ? ask_for_handoff(kAskedMaxMs) : Status();
+    if (won.ok()) won = wait_taken_over();
+    if (!is_decided) break;
+  }
+  parts_.access.run([this] { machine_.compete_now(false); });
+  if (!won.ok()) TRY(check_majority(0));
+  return won;
+}
+
+// Waits for a majority of raft's voters. Without one neither force nor a removal helps.
+Status RoleRequests::check_majority(int64_t max_ms) {
+  std::string why;
+  const auto has_majority = [&] {
+    const Membership* const membership = machine_.lease().membership();
+    why = machine_.lease().trouble();
+    return !membership || !membership->lacks_majority();
+  };
+  if (wait(max_ms, has_majority)) return {};
+  return Error(ErrorCode::kUnavailable, why + ". Start the missing voters. If a majority is lost for good, run 'litefs "
+                                              "cluster recover --force' on the node with the highest positions");
+}
+
+// ---- handoff ----
+
+void RoleRequests::hand_off(const std::string& name, Done done) {
+  post(std::move(done), [this, name] { return pass_lease(name); });
+}
+
+Result<std::string> RoleRequests::pass_lease(const std::string& name) {
+  if (machine_.role() != NodeRole::kPrimary) {
+    const std::string primary = machine_.primary_hostname();
+    return Error(ErrorCode::kReadOnly, "this node is not the primary: hand off " +
+                                           (primary.empty() ? "there" : "on '" + primary + "'") +
+                                           ", or run 'litefs promote' on the successor");
+  }
+  const Epoch epoch = parts_.node.epoch();
+  TRY(wait_for([&](LeaseDone done) { machine_.hand_off(name, std::move(done)); }));
+  if (wait(kPassMaxMs, [&] { return machine_.announced() > epoch; })) {
+    return "'" + machine_.primary_hostname() + "' is the primary";
+  }
+  return Error(ErrorCode::kTimedOut,
+               "this node has handed off, and the successor has not taken over; see 'litefs status'");
+}
+
+// ---- cluster ----
+
+void RoleRequests::change_cluster(const std::vector<std::string>& words, Done done) {
+  post(std::move(done), [this, words]() -> Result<std::string> {
+    if (words.size() == 2 && words[0] == "remove" && parts_.options.lease.elects()) return remove(words[1]);
+    if (parts_.options.lease.type == LeaseType::kRaft && !words.empty()) return change_members(words);
+    return Error(ErrorCode::kUnsupported, "this is for lease.type: raft; with another lease a node joins by starting");
+  });
+}
+
+Result<std::string> RoleRequests::change_members(const std::vector<std::string>& words) {
+  const std::string& verb = words[0];
+  const auto change = [this](const std::function<void(Membership&, LeaseDone)>& begin) {
+    return wait_for([&](LeaseDone done) { begin(*machine_.lease().membership(), std::move(done)); });
+  };
+  if (verb == "init" || verb == "recover") {
+    if (!parts_.options.candidate) return Error(ErrorCode::kInvalid, "this node is no candidate (lease.candidate)");
+    TRY(change(
+        [&](Membership& members, LeaseDone done) { verb == "init" ? members.init(done) : members.recover(done); }));
+    TRY(win_election(verb == "recover"));
+    return "this node is the primary, and the only voter, of cluster " + hex16(parts_.node.cluster());
+  }
+  const bool is_voter = words.back() != "non-voter";
+  const size_t count = words.size() - !is_voter;
+  if (!(verb == "add" && count == 2) && !(verb == "join" && count == 3))
+    return Error(ErrorCode::kInvalid, "no such request");
+  const std::string url = "http://" + TRY(parse_http_url(words[1])).text();
+  const std::string as = is_voter ? " is a voter" : " is a member without a vote";
+  if (verb == "add") {
+    TRY(change([&](Membership& members, LeaseDone done) { members.add(url, is_voter, done); }));
+    TRY(wait_counted(url, is_voter));
+    return url + as;
+  }
+  const uint64_t cluster_id = TRY(parse_hex16(words[2]));
+  if (!parts_.may_join(cluster_id)) {
+    return Error(ErrorCode::kInvalid, "this node has databases of cluster " + hex16(parts_.node.cluster()));
+  }
+  if (is_voter && (!parts_.options.filter.takes_all() || !parts_.options.source_url.empty())) {
+    return Error(ErrorCode::kInvalid, "a node with lease.databases or replication.source joins with --non-voter");
+  }
+  TRY(change([&](Membership& members, LeaseDone done) { members.join(url, cluster_id, is_voter, done); }));
+  TRY(wait_counted(machine_.url(), is_voter));
+  return "this node" + as;
+}
+
+// Raft's voters elect a primary, but commits and surveys count those of the roster, which follows (roster_keeper.h).
+Status RoleRequests::wait_counted(const std::string& url, bool is_voter) {
+  const auto is_counted = [&] {
+    const Roster& roster = machine_.roster();
+    if (roster.voters.empty() && !machine_.lease_state().holder) return true;  // no primary has counted any
+    const std::vector<LeaseMemberStatus> members = machine_.members();
+    return std::any_of(members.begin(), members.end(), [&](const LeaseMemberStatus& member) {
+      return member.peer.url == url && roster.is_voter(member.peer.node) == is_voter;
+    });
+  };
+  if (wait(kCountedMaxMs, is_counted)) return {};
+  return Error(ErrorCode::kTimedOut, url + " is a member, but commits do not count by the new voters yet: there is no "
+                                           "primary, or too few have caught up. That goes on; run this again to wait");
+}
+
+Result<std::string> RoleRequests::remove(const std::string& name) {
+  TRY(check_majority(kMajorityTimeouts * parts_.options.lease.raft.election_timeout_ms));
+  std::optional<LeasePeer> found;
+  const Status removed = wait_for([&](LeaseDone done) {
+    for (const LeaseMemberStatus& member : machine_.members()) {
+      if (!is_called(member.peer, name)) continue;
+      if (found) return done(Error(ErrorCode::kInvalid, "several nodes are called '" + name + "': name one by its id"));
+      found = member.peer;
+    }
+    if (!found) return done(Error(ErrorCode::kNotFound, "there is no node '" + name + "'; see 'litefs cluster list'"));
+    const std::optional<LeasePeer>& holder = machine_.lease_state().holder;
+    if (holder && holder->node == found->node)
+      return done(Error(ErrorCode::kBusy, "it is the primary: hand off first"));
+    if (Membership* membership = machine_.lease().membership()) return membership->remove(found->url, done);
+    if (!machine_.keeper()) return done(Error(ErrorCode::kReadOnly, "this node is not the primary: remove it there"));
+    machine_.keeper()->forget(found->node);
+    done({});
+  });
+  if (!removed.ok() && removed.error().code() == ErrorCode::kTimedOut) TRY(check_majority(0));
+  TRY(removed);
+  if (wait(kPassMaxMs, [&] { return !machine_.roster().is_voter(found->node) || found->node == parts_.node.node(); })) {
+    return "'" + name + "' is removed";
+  }
+  return Error(ErrorCode::kTimedOut,
+               "'" + name + "' still counts: it runs, or too few of the other voters have caught up");
+}
+
+}  // namespace litefs

@@ -1,0 +1,53 @@
+// What a user asks of the cluster: `litefs promote`, `handoff` and `cluster`, and their calls in the C interface.
+//
+// Thread rule: any thread. Requests are carried out one at a time, by a thread of their own, which calls `done`.
+#pragma once
+
+#include "node/failover/role_machine.h"
+
+namespace litefs {
+
+class RoleRequests {
+ public:
+  // The answer is text for people.
+  using Done = std::function<void(const Result<std::string>&)>;
+
+  RoleRequests(const RoleParts& parts, RoleMachine& machine) : parts_(parts), machine_(machine) {}
+  // From here on each request ends with kCancelled.
+  void stop();
+
+  // Makes this node the primary: by a handoff, where the primary answers. Else, without `force`, kUnavailable where
+  // another node may have committed what this one has not.
+  void promote(bool force, Done done);
+  // For lease.promote: other nodes that start at the same time may have their turn first.
+  void promote_in_turn(Done done);
+  void keep_lease(bool keeps) { machine_.keep_lease(keeps); }
+  // On the primary. `name` as RoleMachine::hand_off() has it.
+  void hand_off(const std::string& name, Done done);
+  // `words`: init | join URL CLUSTER [non-voter] | add URL [non-voter] | remove NODE | recover
+  void change_cluster(const std::vector<std::string>& words, Done done);
+
+ private:
+  void post(Done done, std::function<Result<std::string>()> request);
+  bool wait(int64_t max_ms, const std::function<bool()>& holds);
+  Status wait_for(const std::function<void(LeaseDone)>& begin);
+
+  Status become_primary(bool force);
+  Status ask_for_handoff(int64_t max_ms);
+  Status take_static_lease(bool force);
+  Status check_has_all();
+  Status win_election(bool force);
+  Status wait_taken_over();
+  Result<std::string> pass_lease(const std::string& name);
+  Result<std::string> change_members(const std::vector<std::string>& words);
+  Status wait_counted(const std::string& url, bool is_voter);
+  Status check_majority(int64_t max_ms);
+  Result<std::string> remove(const std::string& name);
+
+  const RoleParts parts_;
+  RoleMachine& machine_;
+  std::atomic<bool> is_stopping_{false};
+  WorkerPool thread_{"requests", 1};
+};
+
+}  // namespace litefs

@@ -1,0 +1,155 @@
+#include "node/failover/roster_keeper.h"
+
+#include "node/cluster/identity.h"
+
+namespace litefs {
+namespace {
+constexpr int64_t kMarkMs = RosterKeeper::kInSyncMs / 3;
+}  // namespace
+
+RosterKeeper::RosterKeeper(Parts parts, Roster found, Epoch epoch)
+    : parts_(std::move(parts)), epoch_(epoch), began_ms_(parts_.loop.now_ms()), roster_(std::move(found)) {
+  if (roster_.voters.empty()) roster_.voters = {parts_.self.node};
+  for (const Roster::Node& node : roster_.nodes) {
+    if (node.is_in_sync) had_all_ms_[node.peer.node] = began_ms_;
+  }
+  tell_voters();
+}
+
+void RosterKeeper::look() {
+  const std::vector<Followers::Follower> followers = parts_.followers.all();
+  if (!is_closed_) look_who_is_in_sync(followers);
+  if (storing_) return store();
+  Roster next{.epoch = epoch_, .primary = parts_.self.node};
+  // By then only those are in sync that have the quorum commits of earlier epochs.
+  const bool is_inherited = roster_.has_quorum_commits && parts_.loop.now_ms() - began_ms_ <= kInSyncMs;
+  next.has_quorum_commits = is_inherited || parts_.wants_quorum();
+  next.voters = next_voters(wanted_voters(followers));
+  next.nodes = next_nodes(next, followers);
+  if (next == roster_) return;
+  storing_ = std::move(next);
+  tell_voters();
+  store();
+}
+
+void RosterKeeper::close() {
+  is_closed_ = true;
+  had_all_ms_.clear();
+  const Positions positions = parts_.positions();
+  for (const Followers::Follower& follower : parts_.followers.all()) {
+    if (parts_.followers.has_all(follower.peer.node, positions)) had_all_ms_[follower.peer.node] = INT64_MAX;
+  }
+  look();
+}
+
+void RosterKeeper::look_who_is_in_sync(const std::vector<Followers::Follower>& followers) {
+  const int64_t now_ms = parts_.loop.now_ms();
+  const bool marks = now_ms - marked_ms_ >= kMarkMs;
+  std::set<NodeId> synced;
+  for (const Followers::Follower& follower : followers) {
+    const NodeId node = follower.peer.node;
+    if (!follower.is_synced) continue;
+    synced.insert(node);
+    if (!synced_.contains(node)) had_all_ms_[node] = now_ms;
+    if (marks && parts_.followers.has_all(node, marked_)) had_all_ms_[node] = std::max(had_all_ms_[node], marked_ms_);
+  }
+  synced_ = std::move(synced);
+  std::erase_if(had_all_ms_, [&](const auto& had) { return now_ms - had.second > kInSyncMs; });
+  if (!marks) return;
+  marked_ = parts_.positions();
+  marked_ms_ = now_ms;
+}
+
+Voters RosterKeeper::wanted_voters(const std::vector<Followers::Follower>& followers) {
+  std::vector<LeasePeer> there = {parts_.self};
+  for (const Followers::Follower& follower : followers) {
+    forgotten_.erase(follower.peer.node);
+    if (!follower.takes_all) forgotten_.insert(follower.peer.node);
+    if (follower.is_synced && follower.is_candidate) there.push_back(follower.peer);
+  }
+  // Another node has its address now, as after its data directory was lost. Or a newcomer has its data directory.
+  for (const Roster::Node& node : roster_.nodes) {
+    const auto has_place = [&](const LeasePeer& peer) {
+      return peer.url == node.peer.url || (!roster_.is_voter(peer.node) && is_derived_from(peer.node, node.peer.node));
+    };
+    const auto has_id = [&](const LeasePeer& peer) { return peer.node == node.peer.node; };
+    if (std::any_of(there.begin(), there.end(), has_place) && std::none_of(there.begin(), there.end(), has_id)) {
+      forgotten_.insert(node.peer.node);
+    }
+  }
+  Voters voters;
+  if (Membership* membership = parts_.lease.membership()) {
+    for (const Membership::Member& member : membership->members()) {
+      if (member.is_voter) voters.push_back(member.peer.node);
+    }
+  } else {
+    // Where nothing relies on a majority, machines may come and go.
+    const bool keeps_absent = roster_.has_quorum_commits || parts_.wants_quorum();
+    std::set<NodeId> all;
+    for (NodeId voter : roster_.voters) {
+      if (!forgotten_.contains(voter) && (keeps_absent || had_all_ms_.contains(voter))) all.insert(voter);
+    }
+    for (const LeasePeer& peer : there) all.insert(peer.node);
+    voters.assign(all.begin(), all.end());
+  }
+  std::sort(voters.begin(), voters.end());
+  return voters;
+}
+
+Voters RosterKeeper::next_voters(const Voters& wanted) {
+  if (wanted == roster_.voters) {
+    if (std::exchange(change_, std::nullopt)) tell_voters();
+    return wanted;
+  }
+  if (!change_ || change_->voters != wanted) {
+    change_ = Change{wanted, {}};
+    tell_voters();
+    change_->positions = parts_.positions();
+  }
+  const auto has_all = [this](NodeId node) { return parts_.followers.has_all(node, change_->positions); };
+  return is_majority(wanted, has_all) ? wanted : roster_.voters;
+}
+
+std::vector<Roster::Node> RosterKeeper::next_nodes(const Roster& next,
+                                                   const std::vector<Followers::Follower>& followers) {
+  std::map<NodeId, LeasePeer> peers;
+  for (const Roster::Node& node : roster_.nodes) {
+    const NodeId id = node.peer.node;
+    if (next.is_voter(id) || (had_all_ms_.contains(id) && !forgotten_.contains(id))) peers[id] = node.peer;
+  }
+  peers[parts_.self.node] = parts_.self;
+  for (const Followers::Follower& follower : followers) {
+    const NodeId id = follower.peer.node;
+    if (peers.size() < Roster::kNodesMax || next.is_voter(id) || peers.contains(id)) peers[id] = follower.peer;
+  }
+  std::vector<Roster::Node> nodes;
+  for (const auto& [id, peer] : peers) nodes.push_back({peer, id == parts_.self.node || had_all_ms_.contains(id)});
+  return nodes;
+}
+
+void RosterKeeper::tell_voters() {
+  // A successor must know that it needs a majority. And a coordinator does not say whether more candidates are to come.
+  const bool is_known = roster_.has_quorum_commits && (!storing_ || storing_->has_quorum_commits);
+  const bool is_alone = roster_.voters.size() == 1 && !parts_.lease.membership();
+  std::vector<Voters> sets;
+  if (is_known && !is_alone) sets.push_back(roster_.voters);
+  if (is_known && !is_alone && change_) sets.push_back(change_->voters);
+  parts_.followers.set_voters(std::move(sets));
+}
+
+// After an error the same is stored again, at the next look.
+void RosterKeeper::store() {
+  if (std::exchange(is_on_its_way_, true)) return;
+  const LeaseNote note{parts_.cluster_id, storing_->text()};
+  parts_.lease.store(note, [this, note, alive = std::weak_ptr<char>(alive_)](const Status& stored) {
+    if (alive.expired()) return;
+    is_on_its_way_ = false;
+    if (!stored.ok()) return;
+    roster_ = *std::exchange(storing_, std::nullopt);
+    tell_voters();
+    look();
+    parts_.stored(note);
+  });
+}
+
+}  // namespace litefs

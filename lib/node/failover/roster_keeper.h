@@ -1,0 +1,76 @@
+// Keeps the roster (roster.h) in the lease's note true, for as long as this node holds the lease.
+//
+// The voters are raft's, or, with a coordinator, the candidates that have caught up once. They change so that each
+// commit is on a majority of the voters that the note names, whichever note a successor finds:
+//
+// 1. Commits wait for majorities of both the old and the new voters.
+// 2. A majority of the new ones acknowledges all that was there at step 1.
+// 3. The note names the new ones. When that is stored, commits wait for them alone.
+//
+// Thread rule: the loop's thread.
+#pragma once
+
+#include <set>
+
+#include "node/primary/followers.h"
+
+namespace litefs {
+
+class RosterKeeper {
+ public:
+  // A node is in sync while it has all that was here this long ago. So much may be lost where commits do not wait.
+  static constexpr int64_t kInSyncMs = 6000;
+
+  struct Parts {
+    Lease& lease;
+    Followers& followers;
+    EventLoop& loop;
+    LeasePeer self;
+    uint64_t cluster_id;
+    std::function<Positions()> positions;  // of this node's logs
+    std::function<bool()> wants_quorum;
+    std::function<void(const LeaseNote&)> stored;
+  };
+
+  // `found`: what the predecessor has left.
+  RosterKeeper(Parts parts, Roster found, Epoch epoch);
+
+  // To be called several times a second, and when followers come or go.
+  void look();
+  // The node stops: only those are in sync that have everything.
+  void close();
+  // Whether the note has been stored in this epoch, and no other one is on its way.
+  bool is_stored() const { return roster_.epoch == epoch_ && !storing_; }
+  const Roster& roster() const { return roster_; }
+  // Takes a node that is gone for good out of the voters, and the roster.
+  void forget(NodeId node) { forgotten_.insert(node); }
+
+ private:
+  struct Change {
+    Voters voters;
+    Positions positions;
+  };
+  void look_who_is_in_sync(const std::vector<Followers::Follower>& followers);
+  Voters wanted_voters(const std::vector<Followers::Follower>& followers);
+  Voters next_voters(const Voters& wanted);
+  std::vector<Roster::Node> next_nodes(const Roster& next, const std::vector<Followers::Follower>& followers);
+  void tell_voters();
+  void store();
+
+  const Parts parts_;
+  const Epoch epoch_;
+  const int64_t began_ms_;
+  Roster roster_;                  // as the note has it
+  std::optional<Roster> storing_;  // and as it may have it
+  bool is_on_its_way_ = false;
+  bool is_closed_ = false;
+  std::optional<Change> change_;
+  std::set<NodeId> forgotten_;
+  std::map<NodeId, int64_t> had_all_ms_;
+  std::set<NodeId> synced_;
+  Positions marked_;  // at marked_ms_
+  int64_t marked_ms_ = 0;
+  std::shared_ptr<char> alive_ = std::make_shared<char>();  // callbacks watch it
+};
+
+}  // namespace litefs

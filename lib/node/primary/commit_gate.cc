@@ -1,0 +1,277 @@
+#include "node/primary/commit_gate.h"
+
+#include <future>
+
+namespace litefs {
+namespace {
+
+// A writer that has not published its accepted commit after this long is taken for dead. If it lives, it is waited for.
+constexpr int64_t kPublishMaxMs = 1000;
+
+Error no_lease() { return Error(ErrorCode::kReadOnly, "the commit is refused: this node does not hold the lease"); }
+
+}  // namespace
+
+CommitGate::CommitGate(const NodeEnvironment& environment, const Options& options, Store& store, Followers& followers,
+                       WorkerPool& workers, Calls calls)
+    : env_(environment),
+      options_(options),
+      store_(store),
+      followers_(followers),
+      workers_(workers),
+      calls_(std::move(calls)),
+      wants_quorum_(options.durability.has_level(Durability::Level::kQuorum)) {}
+
+bool CommitGate::has_lease() {
+  const int64_t end_ms = lease_end_ms_;
+  return end_ms == kLeaseForEver || env_.clock.boottime_ms() < end_ms;
+}
+
+bool CommitGate::must_ask(Database& database) {
+  return database.commit().is_open() || !has_lease() || options_.durability.of(database.name()).waits();
+}
+
+CommitGate::Commit CommitGate::commit_of(const std::shared_ptr<Database>& database, const Request& request) {
+  const Durability durability = request.durability.value_or(options_.durability.of(database->name()));
+  return {
+      database, request.point, {.name = database->name(), .durability = durability}, now_ms() + durability.timeout_ms};
+}
+
+Status CommitGate::commit(const std::shared_ptr<Database>& database, const Request& request) {
+  if (!request.durability && !must_ask(*database)) return {};
+  Commit commit = commit_of(database, request);
+  if (!TRY(begin(commit)) || !TRY(send(commit, wait_connected(commit)))) return {};
+  return finish(commit, wait(commit));
+}
+
+void CommitGate::commit_later(const std::shared_ptr<Database>& database, const Request& request, Followers::Done done) {
+  if (!must_ask(*database)) return done({});
+  const auto commit = std::make_shared<Commit>(commit_of(database, request));
+  const auto has_ended = [done](const Result<bool>& goes_on) {
+    if (goes_on.ok() && goes_on.value()) return false;
+    done(goes_on.ok() ? Status() : goes_on.error());
+    return true;
+  };
+  if (has_ended(begin(*commit))) return;
+  const auto send_and_wait = [=, this](const Status& connected) {
+    if (has_ended(send(*commit, connected))) return;
+    followers_.wait(commit->need, commit->until_ms, [=, this](const Status& acknowledged) {
+      if (acknowledged.ok()) return done(finish(*commit, acknowledged));
+      workers_.post_or_run([=, this] { done(finish(*commit, acknowledged)); });
+    });
+  };
+  if (followers_.is_met(commit->need)) return send_and_wait(Status());
+  followers_.wait(commit->need, commit->until_ms,
+                  [=, this](const Status& connected) { workers_.post_or_run([=] { send_and_wait(connected); }); });
+}
+
+// A connection's own durability cannot weaken that of the databases which it has attached.
+Status CommitGate::commit_group(const std::string& super_journal, const Request& request) {
+  const bool asks_more = request.durability && request.durability->waits();
+  if (!asks_more && has_lease() && options_.durability.is_all_async()) return {};
+  std::vector<Commit> commits;
+  bool waits = false;
+  const std::vector<std::shared_ptr<Database>> members = TRY(store_.group_members(super_journal));
+  for (const std::shared_ptr<Database>& member : members) {
+    if (member->commit().is_open()) begin_doubt(*member, options_.durability.of(member->name()));
+    const Durability both = options_.durability.of(member->name()).and_also(request.durability.value_or(Durability()));
+    Commit& commit = commits.emplace_back(commit_of(member, {request.point, both}));
+    if (TRY(admit(commit)) && TRY(go_on(commit, wait_connected(commit)))) {
+      waits = true;
+    } else {
+      commit.need.durability = Durability();
+    }
+  }
+  if (!waits) return {};
+  TRY(store_.capture_group(super_journal, true));
+  Status all;
+  Durability missed;
+  for (Commit& commit : commits) {
+    commit.need.txid = commit.database->info().received.txid;
+    if (!all.ok()) continue;
+    missed = commit.need.durability;
+    all = sync(commit);
+    if (all.ok()) all = wait(commit);
+    if (falls_back(commit, all)) all = Status();
+  }
+  Status finished;
+  for (Commit& commit : commits) {
+    // So that none is applied long before the others.
+    if (!all.ok()) commit.need.durability = missed;
+    if (const Status one = finish(commit, all); !one.ok()) finished = one;
+  }
+  return finished;
+}
+
+Status CommitGate::wait_replicated(const std::shared_ptr<Database>& database) {
+  Commit commit = commit_of(database, {});
+  if (!commit.need.durability.waits()) return {};
+  commit.need.txid = database->position().txid;
+  TRY(sync(commit));
+  const Status waited = wait(commit);
+  return falls_back(commit, waited) ? Status() : waited;
+}
+
+Result<bool> CommitGate::begin(Commit& commit) {
+  const Result<bool> commits = commit.database->commit().begin(commit.point);
+  if (!commits.ok() && commits.error().code() == ErrorCode::kBusy) {
+    begin_doubt(*commit.database, options_.durability.of(commit.need.name));
+  }
+  if (!commits.ok() || !commits.value()) return commits;
+  if (TRY(admit(commit))) return true;
+  TRY(commit.database->commit().accept(commit.point));
+  return false;
+}
+
+// Whether the commit is to wait.
+Result<bool> CommitGate::admit(Commit& commit) {
+  if (!has_lease()) return no_lease();
+  const Durability& durability = commit.need.durability;
+  if (durability.level == Durability::Level::kQuorum) wants_quorum_ = true;
+  if (durability.waits() && !has_waited_.exchange(true)) calls_.doubts_changed();
+  if (!durability.waits() || !durability.falls_back) return durability.waits();
+  MutexLock lock(mutex_);
+  const auto fallen = fallen_back_.find(commit.need.name);
+  if (fallen == fallen_back_.end()) return true;
+  Followers::Need caught_up{commit.need.name, fallen->second, durability};
+  caught_up.durability.durable = false;
+  if (!followers_.is_met(caught_up)) {
+    ++fallbacks_;
+    return false;
+  }
+  fallen_back_.erase(fallen);
+  env_.log.info("commits wait for replicas again").kv("database", commit.need.name);
+  return true;
+}
+
+// Whether the commit is to be sent, behind the wait for replicas to be connected.
+Result<bool> CommitGate::go_on(Commit& commit, const Status& connected) {
+  if (!has_lease()) return no_lease();
+  if (connected.ok()) return true;
+  if (falls_back(commit, connected)) return false;
+  const bool is_late = connected.error().code() == ErrorCode::kTimedOut;
+  return Error(ErrorCode::kUnavailable, "the commit is refused, and has not happened: " +
+                                            (is_late ? "too few replicas are connected" : connected.error().message()) +
+                                            " (durability " + commit.need.durability.words() + ")");
+}
+
+Result<bool> CommitGate::send(Commit& commit, const Status& connected) {
+  if (!TRY(go_on(commit, connected))) {
+    TRY(commit.database->commit().accept(commit.point));
+    return false;
+  }
+  const int64_t began_ms = now_ms();
+  commit.need.txid = TRY(commit.database->commit().prepare(commit.point));
+  const Status synced = sync(commit);
+  if (!synced.ok()) return finish(commit, synced).error();
+  commit.until_ms += now_ms() - began_ms;  // the timeout is for the replicas
+  return true;
+}
+
+Status CommitGate::sync(const Commit& commit) {
+  if (!commit.need.durability.durable) return {};
+  calls_.want_sync(commit.need.name, commit.need.txid);
+  return commit.database->commit().sync();
+}
+
+// In a rollback mode the wait keeps readers out, and on a mount all users of the directory. So it is not repeated while
+// the replicas stay away.
+Status CommitGate::wait_connected(const Commit& commit) {
+  if (commit.point.frame_offset) return followers_.is_met(commit.need) ? Status() : wait(commit);
+  bool was_in_vain;
+  {
+    MutexLock lock(mutex_);
+    was_in_vain = waited_in_vain_.erase(commit.need.name) != 0;
+  }
+  if (followers_.is_met(commit.need)) return {};
+  const Status connected = was_in_vain ? Error(ErrorCode::kTimedOut, "the replicas stay away") : wait(commit);
+  MutexLock lock(mutex_);
+  if (!connected.ok()) waited_in_vain_.insert(commit.need.name);
+  return connected;
+}
+
+Status CommitGate::wait(const Commit& commit) {
+  const auto ended = std::make_shared<std::promise<Status>>();
+  std::future<Status> end = ended->get_future();
+  followers_.wait(commit.need, commit.until_ms, [ended](const Status& status) { ended->set_value(status); });
+  return end.get();
+}
+
+Status CommitGate::finish(Commit& commit, const Status& acknowledged) {
+  Status done = falls_back(commit, acknowledged) ? Status() : acknowledged;
+  if (done.ok()) done = commit.database->commit().accept(commit.point);
+  if (done.ok()) {
+    if (commit.point.frame_offset) watch(commit.database);
+    return {};
+  }
+  ++unknown_outcomes_;
+  begin_doubt(*commit.database, commit.need.durability);
+  return Error(ErrorCode::kOutcomeUnknown,
+               "the outcome of the commit is unknown, as it has been sent, and " + done.error().message());
+}
+
+bool CommitGate::falls_back(const Commit& commit, const Status& waited) {
+  if (waited.ok() || waited.error().code() != ErrorCode::kTimedOut || !commit.need.durability.falls_back) return false;
+  if (!has_lease()) return false;
+  ++fallbacks_;
+  env_.log.warning("commits do not wait for replicas until these have caught up").kv("database", commit.need.name);
+  MutexLock lock(mutex_);
+  fallen_back_[commit.need.name] = commit.database->info().received.txid;
+  return true;
+}
+
+void CommitGate::begin_doubt(Database& database, const Durability& durability) {
+  const DatabaseInfo info = database.info();
+  if (info.position == info.received || followers_.has_waiting(info.name)) return;
+  const Followers::Need need{info.name, info.received.txid, durability.falls_back ? Durability() : durability};
+  {
+    MutexLock lock(mutex_);
+    doubts_[info.name] = need;
+  }
+  calls_.doubts_changed();
+  followers_.wait(need, INT64_MAX, [this](const Status&) { calls_.doubts_changed(); });
+}
+
+CommitGate::Doubt CommitGate::doubt_of(Database& database) {
+  MutexLock lock(mutex_);
+  const auto found = doubts_.find(database.name());
+  if (found == doubts_.end()) return Doubt::kNone;
+  if (database.position().txid >= found->second.txid) {
+    doubts_.erase(found);
+    return Doubt::kNone;
+  }
+  return followers_.is_met(found->second) ? Doubt::kSettled : Doubt::kOpen;
+}
+
+void CommitGate::forget_doubts() {
+  MutexLock lock(mutex_);
+  doubts_.clear();
+  fallen_back_.clear();
+  waited_in_vain_.clear();
+}
+
+void CommitGate::watch(const std::shared_ptr<Database>& database) {
+  MutexLock lock(mutex_);
+  watched_.try_emplace(database);
+}
+
+void CommitGate::tick() {
+  const int64_t now = now_ms();
+  followers_.expire(now);
+  std::vector<std::shared_ptr<Database>> unpublished;
+  {
+    MutexLock lock(mutex_);
+    for (auto next = watched_.begin(); next != watched_.end();) {
+      auto& [database, watched] = *next;
+      const DatabaseInfo info = database->info();
+      if (info.received.txid != watched.txid) watched = {info.received.txid, now};
+      const bool is_open = database->captures() && info.position != info.received;
+      const bool is_late = is_open && now - watched.since_ms >= kPublishMaxMs;
+      if (is_late) unpublished.push_back(database);
+      next = is_open && !is_late ? std::next(next) : watched_.erase(next);
+    }
+  }
+  for (const auto& database : unpublished) begin_doubt(*database, options_.durability.of(database->name()));
+}
+
+}  // namespace litefs

@@ -1,0 +1,124 @@
+// Decides whether a commit may come about: the lease must not have run out, and replicas must have the transaction
+// where its durability says so. A front end asks when the writer has written all pages, before anybody can read them.
+// db/capture/prepared_commit.h has what happens to the database.
+//
+// Errors: kOutcomeUnknown, where the record has been sent. After any other the commit has not happened and never will:
+// kReadOnly (no lease), kUnavailable (too few replicas are connected), kBusy (an earlier commit is in doubt). Behind an
+// error the front end spoils a commit frame (sqlite/commit_frame.h).
+//
+// Thread rule: any thread that may do disk I/O, where a function does not say otherwise.
+#pragma once
+
+#include <atomic>
+#include <set>
+
+#include "config/options.h"
+#include "db/store.h"
+#include "node/core/node_environment.h"
+#include "node/primary/followers.h"
+
+namespace litefs {
+
+class CommitGate {
+ public:
+  // Called on any thread. They only note and wake.
+  struct Calls {
+    std::function<void(const std::string& name, TxId through)> want_sync;
+    // A commit has come to be in doubt, or has ceased to, or is the first that waits.
+    std::function<void()> doubts_changed;
+  };
+  struct Request {
+    CommitPoint point{};
+    std::optional<Durability> durability{};  // of the connection; nothing: as configured
+  };
+
+  CommitGate(const NodeEnvironment& environment, const Options& options, Store& store, Followers& followers,
+             WorkerPool& workers, Calls calls);
+
+  // Commits are taken until Clock::boottime_ms() reaches this. For the loop's thread, too.
+  void set_lease_end(int64_t until_ms) { lease_end_ms_ = until_ms; }
+  // No effect while commits are not taken (0).
+  void extend_lease(int64_t until_ms) {
+    if (lease_end_ms_ != 0) lease_end_ms_ = until_ms;
+  }
+  bool has_lease();
+  // Whether a commit has asked for a quorum since the node's start.
+  bool wants_quorum() const { return wants_quorum_; }
+  // Whether any has waited for replicas. From then on a writer may find an earlier commit in doubt.
+  bool has_waited() const { return has_waited_; }
+  // How many commits have ended with kOutcomeUnknown, and how many have succeeded for `on-timeout: async` alone.
+  uint64_t unknown_outcomes() const { return unknown_outcomes_; }
+  uint64_t fallbacks() const { return fallbacks_; }
+
+  // False: a commit with the configured durability would pass at once. Does no I/O.
+  bool must_ask(Database& database);
+  // Waits for the answer, up to the durability's timeout.
+  Status commit(const std::shared_ptr<Database>& database, const Request& request);
+  // For a transaction over several databases, whose super-journal is about to be unlinked.
+  Status commit_group(const std::string& super_journal, const Request& request);
+  // For a commit in the WAL, without waiting. `done` is called once; with success it may be on the loop's thread.
+  void commit_later(const std::shared_ptr<Database>& database, const Request& request, Followers::Done done);
+  // Waits, as a commit would, until replicas have what the database shows already. kTimedOut.
+  Status wait_replicated(const std::shared_ptr<Database>& database);
+
+  enum class Doubt {
+    kNone,
+    kOpen,     // the database is to be a replica's, and to wait
+    kSettled,  // its last record is to be applied
+  };
+  Doubt doubt_of(Database& database);
+  // The epoch is over: the next primary decides.
+  void forget_doubts();
+  // The database may have a prepared record whose writer is gone.
+  void watch(const std::shared_ptr<Database>& database);
+  // For the loop's thread, several times a second.
+  void tick();
+
+ private:
+  struct Commit {
+    std::shared_ptr<Database> database;
+    CommitPoint point;
+    Followers::Need need;
+    int64_t until_ms;
+  };
+  struct Watched {
+    TxId txid;
+    int64_t since_ms = 0;
+  };
+
+  int64_t now_ms() { return env_.clock.monotonic_ns() / 1'000'000; }
+  Commit commit_of(const std::shared_ptr<Database>& database, const Request& request);
+  // The steps. Where one answers false the commit has passed.
+  Result<bool> begin(Commit& commit);
+  Result<bool> admit(Commit& commit);
+  Result<bool> go_on(Commit& commit, const Status& connected);
+  Result<bool> send(Commit& commit, const Status& connected);
+  Status sync(const Commit& commit);
+  Status wait_connected(const Commit& commit);
+  Status wait(const Commit& commit);
+  Status finish(Commit& commit, const Status& acknowledged);
+
+  bool falls_back(const Commit& commit, const Status& waited);
+  void begin_doubt(Database& database, const Durability& durability);
+
+  const NodeEnvironment env_;
+  const Options& options_;
+  Store& store_;
+  Followers& followers_;
+  WorkerPool& workers_;
+  const Calls calls_;
+  std::atomic<int64_t> lease_end_ms_{0};
+  std::atomic<bool> wants_quorum_;
+  std::atomic<bool> has_waited_{false};
+  std::atomic<uint64_t> unknown_outcomes_{0};
+  std::atomic<uint64_t> fallbacks_{0};
+
+  Mutex mutex_;  // before that of followers_
+  std::map<std::string, Followers::Need> doubts_ GUARDED_BY(mutex_);
+  // Databases whose commits do not wait, since a timeout, until replicas have this TXID.
+  std::map<std::string, TxId> fallen_back_ GUARDED_BY(mutex_);
+  std::set<std::string> waited_in_vain_ GUARDED_BY(mutex_);
+  std::map<std::shared_ptr<Database>, Watched> watched_ GUARDED_BY(mutex_);
+};
+
+}  // namespace litefs

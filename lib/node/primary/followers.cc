@@ -1,0 +1,177 @@
+#include "node/primary/followers.h"
+
+namespace litefs {
+
+void Followers::joined(const NodeIdentity& replica) {
+  {
+    MutexLock lock(mutex_);
+    const Follower follower{
+        {replica.node, replica.hostname, replica.url}, replica.is_candidate, replica.filter.takes_all()};
+    replicas_.insert_or_assign(replica.node, Replica{follower, replica.filter});
+  }
+  end_met_waits();
+}
+
+void Followers::compared(NodeId replica, Positions lacked, Positions unsent) {
+  MutexLock lock(mutex_);
+  const auto found = replicas_.find(replica);
+  if (found == replicas_.end()) return;
+  found->second.lacked = std::move(lacked);
+  found->second.unsent = std::move(unsent);
+}
+
+// What it has acknowledged counts no longer: it may come back without it.
+void Followers::left(NodeId replica) {
+  MutexLock lock(mutex_);
+  replicas_.erase(replica);
+}
+
+void Followers::synced(NodeId replica) {
+  MutexLock lock(mutex_);
+  const auto found = replicas_.find(replica);
+  if (found == replicas_.end()) return;
+  found->second.follower.has_said_synced = found->second.filter.takes_all();
+  found->second.update();
+}
+
+TxId Followers::acknowledged(NodeId replica, const std::string& name, TxId received, TxId durable) {
+  {
+    MutexLock lock(mutex_);
+    const auto found = replicas_.find(replica);
+    if (found != replicas_.end()) {
+      Replica& one = found->second;
+      one.databases[name] = {received, durable};
+      const auto lacked = one.lacked.find(name);
+      if (lacked != one.lacked.end() && received >= lacked->second.txid) one.lacked.erase(lacked);
+      one.update();
+    }
+    if (waiting_.empty()) return {};
+  }
+  TxId to_sync;
+  end_waits({}, [&](const Waiting& waiting) NO_THREAD_SAFETY_ANALYSIS {
+    if (waiting.need.name != name) return false;
+    if (waiting.need.durability.durable && durable < waiting.need.txid) to_sync = waiting.need.txid;
+    return is_met_locked(waiting.need);
+  });
+  return to_sync;
+}
+
+std::vector<Followers::Follower> Followers::all() {
+  MutexLock lock(mutex_);
+  std::vector<Follower> all;
+  for (const auto& [node, replica] : replicas_) all.push_back(replica.follower);
+  return all;
+}
+
+bool Followers::has_all(NodeId node, const Positions& positions) {
+  if (node == self_) return true;
+  MutexLock lock(mutex_);
+  const auto found = replicas_.find(node);
+  if (found == replicas_.end() || !found->second.follower.is_synced) return false;
+  const Positions& unsent = found->second.unsent;
+  for (const auto& [name, position] : positions) {
+    if (const auto held = unsent.find(name); held != unsent.end() && held->second == position) continue;
+    if (!has(node, {.name = name, .txid = position.txid})) return false;
+  }
+  return true;
+}
+
+bool Followers::has(NodeId node, const Need& need) const {
+  if (node == self_) return true;
+  const auto replica = replicas_.find(node);
+  if (replica == replicas_.end()) return false;
+  if (need.txid.value == 0) return replica->second.filter.takes(need.name);
+  const auto database = replica->second.databases.find(need.name);
+  if (database == replica->second.databases.end()) return false;
+  return (need.durability.durable ? database->second.durable : database->second.received) >= need.txid;
+}
+
+void Followers::set_voters(std::vector<Voters> sets) {
+  {
+    MutexLock lock(mutex_);
+    voters_ = std::move(sets);
+  }
+  end_met_waits();
+}
+
+bool Followers::is_met(const Need& need) {
+  MutexLock lock(mutex_);
+  return is_met_locked(need);
+}
+
+bool Followers::is_met_locked(const Need& need) const {
+  if (!need.durability.waits()) return true;
+  uint32_t count = 0;
+  for (const auto& [node, replica] : replicas_) count += has(node, need);
+  if (count < need.durability.replicas) return false;
+  if (need.durability.level == Durability::Level::kReplicas) return true;
+  for (const Voters& voters : voters_) {
+    if (!is_majority(voters, [&](NodeId node) NO_THREAD_SAFETY_ANALYSIS { return has(node, need); })) return false;
+  }
+  return !voters_.empty();
+}
+
+void Followers::wait(Need need, int64_t until_ms, Done done) {
+  Status now;
+  {
+    MutexLock lock(mutex_);
+    now = is_open_;
+    if (now.ok() && !is_met_locked(need)) return waiting_.push_back({std::move(need), until_ms, std::move(done)});
+  }
+  done(now);
+}
+
+void Followers::progressed(const std::string& name, uint64_t record_bytes) {
+  MutexLock lock(mutex_);
+  for (Waiting& one : waiting_) {
+    if (one.need.name != name || one.need.txid.value == 0) continue;
+    one.extension_ms = one.need.durability.timeout_ms + static_cast<int64_t>(record_bytes / kLoggedBytesPerMs);
+  }
+}
+
+bool Followers::has_waiting(const std::string& name) {
+  MutexLock lock(mutex_);
+  return std::any_of(waiting_.begin(), waiting_.end(), [&](const Waiting& one) { return one.need.name == name; });
+}
+
+void Followers::end_waits(const Status& status, const std::function<bool(const Waiting&)>& ends) {
+  std::list<Waiting> ended;
+  {
+    MutexLock lock(mutex_);
+    for (auto next = waiting_.begin(); next != waiting_.end();) {
+      const auto one = next++;
+      if (ends(*one)) ended.splice(ended.end(), waiting_, one);
+    }
+  }
+  for (const Waiting& one : ended) one.done(status);
+}
+
+void Followers::end_met_waits() {
+  end_waits({}, [this](const Waiting& waiting) NO_THREAD_SAFETY_ANALYSIS { return is_met_locked(waiting.need); });
+}
+
+void Followers::expire(int64_t now_ms) {
+  {
+    MutexLock lock(mutex_);
+    for (Waiting& one : waiting_) {
+      if (one.extension_ms != 0) one.until_ms = std::max(one.until_ms, now_ms + std::exchange(one.extension_ms, 0));
+    }
+  }
+  end_waits(Error(ErrorCode::kTimedOut, "too few replicas have answered in time"),
+            [now_ms](const Waiting& waiting) { return now_ms >= waiting.until_ms; });
+}
+
+void Followers::open() {
+  MutexLock lock(mutex_);
+  is_open_ = Status();
+}
+
+void Followers::close(const Error& why) {
+  {
+    MutexLock lock(mutex_);
+    is_open_ = why;
+  }
+  end_waits(why, [](const Waiting&) { return true; });
+}
+
+}  // namespace litefs

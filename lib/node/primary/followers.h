@@ -1,0 +1,102 @@
+// The replicas that follow this primary, what each has acknowledged, and the commits that wait for them.
+//
+// Thread rule: any thread. The mutex is a leaf: callbacks are called without it, on the thread that ends the wait.
+#pragma once
+
+#include <functional>
+#include <list>
+#include <map>
+#include <unordered_map>
+
+#include "base/mutex.h"
+#include "config/durability.h"
+#include "node/cluster/survey.h"
+#include "repl/session_interfaces.h"
+
+namespace litefs {
+
+class Followers {
+ public:
+  struct Follower {
+    LeasePeer peer{};
+    bool is_candidate = false;
+    bool takes_all = true;
+    bool has_said_synced = false;  // and takes all databases. It has passed over those that either node cannot read
+    bool is_synced = false;        // and has those, too
+  };
+  // That enough replicas have a transaction.
+  struct Need {
+    std::string name{};
+    TxId txid{};  // 0: that enough are connected
+    Durability durability{};
+  };
+  using Done = std::function<void(const Status&)>;
+
+  // The slowest replica that is expected checks and logs so much of a record in a millisecond.
+  static constexpr uint64_t kLoggedBytesPerMs = 10'000;
+
+  explicit Followers(NodeId self) : self_(self) {}
+
+  void joined(const NodeIdentity& replica);
+  // `lacked`: what this node has and the replica has not, when it joins. `unsent`: what it has already of databases
+  // that cannot be read here, and so will not acknowledge.
+  void compared(NodeId replica, Positions lacked, Positions unsent);
+  void left(NodeId replica);
+  void synced(NodeId replica);
+  // Answers a TXID that the replica is to sync for a waiting commit; 0: none.
+  TxId acknowledged(NodeId replica, const std::string& name, TxId received, TxId durable);
+
+  std::vector<Follower> all();
+  // Whether that node is this one, or a synced follower that has acknowledged these.
+  bool has_all(NodeId node, const Positions& positions);
+
+  // A quorum is a majority of each of these sets: of two while the voters change. None: there is no quorum now.
+  void set_voters(std::vector<Voters> sets);
+  bool is_met(const Need& need);
+  // Calls `done` once, perhaps at once. kTimedOut at the first expire() from `until_ms` on; else the error of close().
+  void wait(Need need, int64_t until_ms, Done done);
+  // A part of a large record has been sent. The waits for that database begin their timeout anew, and the replica gets
+  // time to check and log the whole record.
+  void progressed(const std::string& name, uint64_t record_bytes);
+  bool has_waiting(const std::string& name);
+  void expire(int64_t now_ms);
+  // From close() to open() every wait ends with this error.
+  void open();
+  void close(const Error& why);
+
+ private:
+  struct Acknowledged {
+    TxId received;
+    TxId durable;
+  };
+  struct Replica {
+    Follower follower;
+    DatabaseFilter filter;
+    std::unordered_map<std::string, Acknowledged> databases{};
+    Positions lacked{};
+    Positions unsent{};
+
+    void update() { follower.is_synced = follower.has_said_synced && lacked.empty(); }
+  };
+  struct Waiting {
+    Need need;
+    int64_t until_ms;
+    Done done;
+    int64_t extension_ms = 0;  // from the next expire() on
+  };
+
+  bool has(NodeId node, const Need& need) const REQUIRES(mutex_);
+  bool is_met_locked(const Need& need) const REQUIRES(mutex_);
+  // Ends the waits for which `ends` holds.
+  void end_waits(const Status& status, const std::function<bool(const Waiting&)>& ends);
+  void end_met_waits();
+
+  const NodeId self_;
+  Mutex mutex_;
+  std::map<NodeId, Replica> replicas_ GUARDED_BY(mutex_);
+  std::vector<Voters> voters_ GUARDED_BY(mutex_);
+  std::list<Waiting> waiting_ GUARDED_BY(mutex_);  // one for each database that is being written
+  Status is_open_ GUARDED_BY(mutex_);
+};
+
+}  // namespace litefs

@@ -1,0 +1,314 @@
+#include "node/primary/tail_poller.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "env/worker_pool.h"
+
+namespace litefs {
+namespace {
+
+constexpr int64_t kPollUs = 60;
+constexpr int64_t kPollMaxUs = 500;
+constexpr int64_t kIdleAfterNs = 50'000'000;
+constexpr int64_t kAfterFailureNs = 1'000'000'000;
+// An idle node looks at its files this often even if no watch fired, in case a file system raises no events.
+constexpr int kWatchMaxMs = 1000;
+// How long the next commit that is told of need not wake the thread.
+constexpr int64_t kAwakeNs = 400'000;
+
+Result<bool> poll_unseen_writes(Database& database) {
+  Result<bool> unseen = database.foreign_writes().capture();
+  // A writer is at work: it will be looked at again.
+  if (!unseen.ok() && unseen.error().code() == ErrorCode::kBusy) return false;
+  return unseen;
+}
+
+// To look is no use, where nothing is found: else a database beside a WAL that was left there would never rest.
+template <class Look>
+Result<bool> poll_unused(Database& database, Look look) {
+  const bool was_used = database.take_used();
+  Result<bool> any = look();
+  database.take_used();
+  if (was_used || (any.ok() && any.value())) database.note_used();
+  return any;
+}
+
+Result<bool> poll_wal(Database& database) {
+  return poll_unused(database, [&] { return database.wal().poll(); });
+}
+
+// Where nothing has come for a while. (At each poll the second question would cost a database in WAL some percent.)
+Result<bool> poll_at_rest(Database& database) {
+  if (TRY(poll_wal(database))) return true;
+  return poll_unused(database, [&] { return poll_unseen_writes(database); });
+}
+
+}  // namespace
+
+void CommitSignal::committed() {
+  pending_ = true;
+  if (sleep_->asleep) sleep_->watch->wake();
+}
+
+struct TailPoller::Followed {
+  std::shared_ptr<Database> database;
+  std::shared_ptr<CommitSignal> signal;  // null: no front end tells of its commits
+  bool by_others = false;                // processes commit that do not tell
+  bool active = false;
+  int64_t last_new_ns = 0;
+  int64_t not_before_ns = 0;  // after a failure
+  bool failing = false;
+  int watch = -1;
+  bool has_file = false;  // that tells of commits
+
+  bool all_notified() const { return signal && !by_others; }
+};
+
+TailPoller::TailPoller(Clock& clock, const Log& log, std::unique_ptr<WriteWatch> watch)
+    : clock_(clock), log_(log), sleep_(std::make_shared<CommitSignal::Sleep>()) {
+  sleep_->watch = std::move(watch);
+}
+
+Result<std::unique_ptr<TailPoller>> TailPoller::start(Clock& clock, const Log& log) {
+  std::unique_ptr<WriteWatch> watch = TRY(WriteWatch::create());
+  auto poller = std::unique_ptr<TailPoller>(new TailPoller(clock, log, std::move(watch)));
+  poller->thread_ = std::thread([p = poller.get()] { p->run(); });
+  return poller;
+}
+
+TailPoller::~TailPoller() { stop(); }
+
+void TailPoller::follow(std::shared_ptr<Database> database) {
+  {
+    MutexLock lock(mutex_);
+    to_follow_.insert(std::move(database));
+  }
+  // Each commit that syncs comes here, and waits for it.
+  if (sleep_->asleep) sleep_->watch->wake();
+}
+
+std::shared_ptr<CommitSignal> TailPoller::make_signal(std::shared_ptr<Database> database) {
+  auto signal = std::shared_ptr<CommitSignal>(new CommitSignal(sleep_));
+  {
+    MutexLock lock(mutex_);
+    signals_.emplace_back(std::move(database), signal);
+  }
+  sleep_->watch->wake();
+  return signal;
+}
+
+void TailPoller::watch_writes(std::shared_ptr<Database> database) {
+  {
+    MutexLock lock(mutex_);
+    watched_.insert(std::move(database));
+  }
+  sleep_->watch->wake();
+}
+
+void TailPoller::stop() {
+  {
+    MutexLock lock(mutex_);
+    stopping_ = true;
+  }
+  sleep_->watch->wake();
+  if (thread_.joinable()) thread_.join();
+}
+
+TailPoller::Followed& TailPoller::followed(const std::shared_ptr<Database>& database) {
+  std::unique_ptr<Followed>& followed = followed_[database.get()];
+  if (!followed) {
+    followed = std::make_unique<Followed>();
+    followed->database = database;
+  }
+  return *followed;
+}
+
+void TailPoller::activate(Followed& followed, int64_t last_new_ns) {
+  disarm(followed);
+  followed.last_new_ns = last_new_ns;
+  if (std::exchange(followed.active, true)) return;
+  active_.push_back(&followed);
+}
+
+void TailPoller::take_new() {
+  std::set<std::shared_ptr<Database>> touched, watched;
+  decltype(signals_) signals;
+  {
+    MutexLock lock(mutex_);
+    touched.swap(to_follow_);
+    watched.swap(watched_);
+    signals.swap(signals_);
+  }
+  for (auto& [database, signal] : signals) {
+    Followed& told = followed(database);
+    disarm(told);
+    if (!told.signal) told_.push_back(&told);
+    if (told.signal && told.signal->pending_) signal->pending_ = true;
+    told.signal = std::move(signal);
+  }
+  for (const std::shared_ptr<Database>& database : watched) {
+    followed(database).by_others = true;
+    touched.insert(database);
+  }
+  for (const std::shared_ptr<Database>& database : touched) activate(followed(database), clock_.monotonic_ns());
+}
+
+// Whether there is a file to watch.
+bool TailPoller::arm(Followed& followed) {
+  int fd = followed.database->gate().watched_descriptor();
+  if (fd < 0) return false;
+  Result<int> watch = sleep_->watch->add(fd);
+  if (watch.ok()) {
+    followed.watch = watch.value();
+    watches_[followed.watch] = &followed;
+  } else {
+    log_.warning("cannot watch a file; looking at it each second")
+        .kv("database", followed.database->name())
+        .error(watch.error());
+  }
+  return true;
+}
+
+void TailPoller::disarm(Followed& followed) {
+  if (followed.watch < 0) return;
+  sleep_->watch->remove(followed.watch);
+  watches_.erase(followed.watch);
+  followed.watch = -1;
+}
+
+// Answers whether there was something new.
+bool TailPoller::poll(Followed& followed) {
+  if (followed.database->is_resting()) return false;
+  Result<bool> polled = poll_wal(*followed.database);
+  if (polled.ok() && followed.database->foreign_writes().are_known()) polled = poll_unseen_writes(*followed.database);
+  if (polled.ok()) {
+    if (followed.failing) log_.info("capture works again").kv("database", followed.database->name());
+    followed.failing = false;
+    return polled.value();
+  }
+  followed.not_before_ns = clock_.monotonic_ns() + kAfterFailureNs;
+  if (!followed.failing) {
+    log_.error("capture failed").kv("database", followed.database->name()).error(polled.error());
+  }
+  followed.failing = true;
+  return false;
+}
+
+// Answers whether any active database had something new.
+bool TailPoller::poll_active() {
+  bool any = false;
+  int64_t now_ns = clock_.monotonic_ns();
+  for (Followed* followed : active_) {
+    if (now_ns < followed->not_before_ns || !poll(*followed)) continue;
+    followed->last_new_ns = now_ns;
+    any = true;
+  }
+  return any;
+}
+
+// Captures the databases of whose commits a front end has told. Answers whether there were any.
+bool TailPoller::poll_notified() {
+  bool any = false;
+  for (Followed* followed : told_) {
+    if (!followed->signal->pending_) continue;
+    if (clock_.monotonic_ns() < followed->not_before_ns) continue;
+    followed->signal->pending_ = false;
+    any = true;
+    poll(*followed);
+    if (followed->failing) followed->signal->pending_ = true;
+  }
+  return any;
+}
+
+// Whether an active database goes on being polled: it stops when nothing has come for a while.
+bool TailPoller::still_active(Followed& followed) {
+  const int64_t now_ns = clock_.monotonic_ns();
+  if (now_ns - followed.last_new_ns <= kIdleAfterNs) return true;
+  followed.has_file = false;
+  if (followed.all_notified() || followed.database->is_resting()) return false;
+  // Arm first, then look once more: what came in between raises no event.
+  followed.has_file = arm(followed);
+  Result<bool> polled = poll_at_rest(*followed.database);
+  if (!polled.ok() || !polled.value()) return false;
+  disarm(followed);
+  followed.last_new_ns = now_ns;
+  return true;
+}
+
+// Answers whether any database goes on being polled. One of which nobody tells, and that has no file to watch, is not
+// followed any more: follow() comes before the next commit.
+bool TailPoller::keep_active() {
+  std::vector<Followed*> kept;
+  for (Followed* followed : active_) {
+    followed->active = still_active(*followed);
+    if (followed->active) {
+      kept.push_back(followed);
+    } else if (!followed->signal && !followed->by_others && !followed->has_file && !followed->failing) {
+      followed_.erase(followed->database.get());
+    }
+  }
+  active_.swap(kept);
+  return !active_.empty();
+}
+
+// Sleeps until a watched file is written, a front end tells of a commit, or a function of this class wakes the thread.
+void TailPoller::sleep() {
+  sleep_->asleep = true;
+  // A front end that tells after this finds `asleep`, and wakes the thread.
+  bool told = std::any_of(told_.begin(), told_.end(),
+                          [](const Followed* followed) { return !followed->failing && followed->signal->pending_; });
+  {
+    MutexLock lock(mutex_);
+    told = told || !to_follow_.empty();
+  }
+  const bool all_notified = std::all_of(followed_.begin(), followed_.end(), [](const auto& followed) {
+    return followed.second->all_notified() && !followed.second->failing;
+  });
+  std::vector<int> written;
+  if (!told) written = sleep_->watch->wait(all_notified ? -1 : kWatchMaxMs);
+  sleep_->asleep = false;
+  if (told) return;
+  const int64_t now_ns = clock_.monotonic_ns();
+  // The event comes before the transaction is published, so it is followed by polls for a while.
+  for (int watch : written) {
+    auto fired = watches_.find(watch);
+    if (fired != watches_.end() && !fired->second->all_notified()) activate(*fired->second, now_ns);
+  }
+  if (!written.empty() || now_ns < next_look_ns_) return;
+  next_look_ns_ = now_ns + kWatchMaxMs * 1'000'000LL;
+  for (const auto& [database, followed] : followed_) {
+    if (!followed->all_notified()) activate(*followed, now_ns - kIdleAfterNs - 1);
+  }
+}
+
+void TailPoller::run() {
+  name_thread("tail");
+  precise_sleeps();
+  int64_t pause_us = kPollUs;
+  int64_t told_ns = 0;
+  for (;;) {
+    take_new();
+    {
+      MutexLock lock(mutex_);
+      if (stopping_) break;
+    }
+    bool any = poll_active();
+    if (poll_notified()) {
+      told_ns = clock_.monotonic_ns();
+      any = true;
+    }
+    bool active = told_ns != 0 && clock_.monotonic_ns() - told_ns < kAwakeNs;
+    if (keep_active()) active = true;
+    if (active) {
+      pause_us = any ? kPollUs : std::min(pause_us * 2, kPollMaxUs);
+      sleep_us(pause_us);
+      continue;
+    }
+    pause_us = kPollUs;
+    sleep();
+  }
+  for (const auto& [database, followed] : followed_) disarm(*followed);
+}
+
+}  // namespace litefs

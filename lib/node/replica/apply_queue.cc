@@ -1,0 +1,141 @@
+#include "node/replica/apply_queue.h"
+
+#include <utility>
+
+namespace litefs {
+namespace {
+
+// A record larger than this goes to the disk as it comes.
+constexpr uint64_t kRecordInMemoryMax = 1u << 20;
+constexpr int64_t kApplyDelayMs = 2;
+
+}  // namespace
+
+Status ApplyQueue::open(Store& store) {
+  if (database_) return {};
+  database_ = TRY(store.find_or_create(name_));
+  strand_ = Strand::create(threads_.workers);
+  return {};
+}
+
+void ApplyQueue::begin(const Start& start) {
+  start_ = start;
+  broken_ = std::make_shared<std::atomic<bool>>(false);
+  forget_records();
+}
+
+void ApplyQueue::end_session() {
+  forget_records();
+  start_.stream_id = 0;
+}
+
+void ApplyQueue::forget_records() {
+  records_.clear();
+  bytes_ = 0;
+  has_news_ = is_apply_due_ = false;
+  sync_ = TxId();
+  partial_ = Bytes();
+  large_ = false;
+}
+
+bool ApplyQueue::add_record(Bytes record) {
+  bytes_ += record.size();
+  records_.push_back(std::move(record));
+  return !std::exchange(has_news_, true);
+}
+
+bool ApplyQueue::add(const wire::Commit& commit) {
+  commit_ = commit.commit;
+  sync_ = std::max(sync_, commit.sync);
+  return !std::exchange(has_news_, true);
+}
+
+bool ApplyQueue::add(const IncomingPiece& piece) {
+  if (piece.ends) commit_ = piece.committed ? std::nullopt : std::optional(piece.commit.value_or(TxId()));
+  if (piece.begins && piece.ends) return add_record(Bytes(piece.bytes.begin(), piece.bytes.end()));
+  if (piece.begins) {
+    flush();
+    large_ = piece.record_bytes > kRecordInMemoryMax;
+    partial_.clear();
+    Result<RecordHeader> header = decode_record_header(piece.bytes);
+    large_through_ = header.ok() ? header.value().txid_last : TxId{};
+    if (large_) run({.brings_data = true}, [](Database& database) { return database.records().begin_large(); });
+  }
+  if (!large_) {
+    partial_.insert(partial_.end(), piece.bytes.begin(), piece.bytes.end());
+    return piece.ends && add_record(std::exchange(partial_, Bytes()));
+  }
+  auto bytes = std::make_shared<Bytes>(piece.bytes.begin(), piece.bytes.end());
+  run({.bytes = bytes->size(), .through = large_through_, .brings_data = true},
+      [bytes, ends = piece.ends, commit = commit_](Database& database) -> Status {
+        TRY(database.records().append_large(*bytes));
+        return ends ? database.records().finish_large(commit) : Status();
+      });
+  large_ = !piece.ends;
+  return false;
+}
+
+void ApplyQueue::flush() {
+  if (!std::exchange(has_news_, false) || is_broken()) return;
+  auto records = std::make_shared<std::vector<Bytes>>(std::exchange(records_, {}));
+  Load load{.bytes = std::exchange(bytes_, 0), .brings_data = true};
+  load.through = load.durable = std::exchange(sync_, TxId());
+  if (!records->empty()) {
+    // A record that does not decode is refused by apply().
+    const Result<RecordHeader> last = decode_record_header(records->back());
+    if (last.ok()) load.through = last.value().txid_last;
+  }
+  // A writer waits for these: what has been committed before them is applied behind the acknowledgement.
+  const bool defers = commit_ && !records->empty();
+  if (defers) apply_soon();
+  const std::optional<TxId> commit = defers ? TxId() : commit_;
+  load.commit = commit.value_or(load.through);
+  run(load, [records, load, commit](Database& database) -> Status {
+    // Each database gets a COMMIT at the beginning of a session, and may go on resting.
+    const bool is_applied = records->empty() && database.position().txid >= load.commit;
+    const Status applied = is_applied ? Status() : database.records().apply(*records, commit);
+    // The log takes records also while an application has borrowed the write lock.
+    const bool waits = !applied.ok() && applied.error().code() == ErrorCode::kBusy &&
+                       database.replica().lends_write_lock() && database.info().received.txid >= load.through;
+    if (!waits) TRY(applied);
+    return load.durable.value != 0 ? database.records().sync() : Status();
+  });
+}
+
+void ApplyQueue::apply_soon() {
+  if (std::exchange(is_apply_due_, true)) return;
+  if (!apply_timer_) {
+    apply_timer_ = threads_.loop.timer([this] {
+      if (!std::exchange(is_apply_due_, false) || !commit_) return;
+      if (large_) return;  // its end brings a later commit
+      has_news_ = true;
+      flush();
+    });
+  }
+  apply_timer_->start(kApplyDelayMs);
+}
+
+void ApplyQueue::run(Load load, std::function<Status(Database&)> job) {
+  load.start = start_;
+  listener_.queued(load);
+  strand_->post([this, database = database_, broken = broken_, load, job = std::move(job)] {
+    std::optional<Status> done;
+    if (!load.brings_data || !*broken) {
+      done = database->ensure_replica();
+      if (done->ok()) done = job(*database);
+      if (!done->ok() && load.brings_data) *broken = true;
+    }
+    threads_.loop.post([this, load, done] { listener_.finished(*this, load, done); });
+  });
+}
+
+void ApplyQueue::abort_partial() {
+  partial_ = Bytes();
+  large_ = false;
+  strand_->post([database = database_] {
+    database->snapshot().abort();
+    database->records().abort_large();
+  });
+}
+
+}  // namespace litefs

@@ -1,0 +1,46 @@
+#include "node/status/lease_status.h"
+
+#include "base/text_table.h"
+
+namespace litefs {
+
+void write_lease(JsonWriter& json, const LeaseStatus& lease) {
+  json.begin_object().key("type").value(kLeaseTypeNames[static_cast<int>(lease.type)]);
+  json.key("holder").value(lease.holder.hostname).key("durability").value(lease.durability);
+  json.key("members").begin_array();
+  for (const LeaseMemberStatus& member : lease.members) {
+    json.begin_object().key("node_id").value(hex16(member.peer.node.value)).key("hostname").value(member.peer.hostname);
+    json.key("url").value(member.peer.url).key("voter").value(member.is_voter);
+    json.key("in_sync").value(member.is_in_sync).end_object();
+  }
+  json.end_array().key("unknown_outcomes").value(lease.unknown_outcomes).key("fallbacks").value(lease.fallbacks);
+  json.end_object();
+}
+
+std::string lease_text(const LeaseStatus& lease) {
+  std::string out;
+  if (lease.type != LeaseType::kStatic || lease.durability != "async") {
+    out = std::string("  lease ") + kLeaseTypeNames[static_cast<int>(lease.type)] + "   durability " +
+          lease.durability + "\n";
+  }
+  if (lease.unknown_outcomes + lease.fallbacks != 0) {
+    out += "  commits with an unknown outcome: " + std::to_string(lease.unknown_outcomes) +
+           "   that did not wait, after a timeout: " + std::to_string(lease.fallbacks) + "\n";
+  }
+  if (lease.members.empty()) return out;
+  Table table({"NODE", "URL", "ID", "VOTES", "STATE"});
+  for (const LeaseMemberStatus& member : lease.members) {
+    const LeasePeer& peer = member.peer;
+    const bool is_known = peer.node != NodeId();
+    const char* state = !is_known                        ? "not seen yet"
+                        : peer.node == lease.holder.node ? "holds the lease"
+                        : member.is_in_sync              ? "in sync"
+                        : member.was_in_sync             ? "unknown; had all of the last primary"
+                                                         : "behind, away, or filtered";
+    table.row({is_known ? printable(peer.hostname) : "-", printable(peer.url), is_known ? hex16(peer.node.value) : "-",
+               member.is_voter ? "yes" : "no", state});
+  }
+  return out + "\n" + table.text();
+}
+
+}  // namespace litefs

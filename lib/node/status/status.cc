@@ -1,0 +1,310 @@
+#include "node/status/status.h"
+
+#include <algorithm>
+#include <array>
+#include <cinttypes>
+#include <cstdio>
+#include <limits>
+
+#include "base/json_writer.h"
+#include "base/text_table.h"
+#include "node/status/status_view.h"
+
+namespace litefs {
+namespace {
+
+// Databases that are named for each replica.
+constexpr size_t kPeerDatabasesMax = 5;
+
+void write_optional(JsonWriter& json, const std::optional<int64_t>& value) {
+  if (value)
+    json.value(*value);
+  else
+    json.null();
+}
+
+void write_software(JsonWriter& json, const wire::Software& software) {
+  json.key("version").value(software.version).key("git_commit").value(software.commit);
+}
+
+void write_peer(JsonWriter& json, const PeerStatus& peer) {
+  json.begin_object();
+  json.key("node_id").value(hex16(peer.node_id.value)).key("hostname").value(peer.hostname);
+  json.key("address").value(peer.address);
+  json.key("connected_since_ms").value(peer.connected_since_ms);
+  write_software(json, peer.software);
+  json.key("databases").begin_array();
+  for (const PeerDatabaseStatus& db : peer.databases) {
+    json.begin_object().key("name").value(db.name).key("txid").value(hex16(db.txid.value));
+    json.key("behind_txids").value(db.behind_txids).key("detail").value(db.detail).end_object();
+  }
+  json.end_array().end_object();
+}
+
+std::string progress_text(const LoadProgress& progress) {
+  std::string out = size_text(progress.bytes) + " of " + size_text(progress.total_bytes);
+  if (progress.total_bytes > 0) {
+    double done = static_cast<double>(progress.bytes) / static_cast<double>(progress.total_bytes);
+    out += " (" + std::to_string(static_cast<int>(std::min(1.0, done) * 100)) + " %)";
+  }
+  out += ", " + size_text(progress.bytes_per_s) + "/s";
+  if (progress.eta_s) out += ", " + duration_text(*progress.eta_s * 1000) + " left";
+  return out;
+}
+
+std::string heading_text(const NodeStatus& status) {
+  std::string out = printable(status.hostname) + " is ";
+  switch (status.role) {
+    case NodeRole::kStarting: out += "starting"; break;
+    case NodeRole::kPrimary: out += "the primary"; break;
+    case NodeRole::kReplica: out += "a replica"; break;
+    case NodeRole::kCatchingUp: out += "catching up, to be the primary"; break;
+    case NodeRole::kSteppingDown: out += "stepping down"; break;
+  }
+  if (status.primary) {
+    const PrimaryStatus& primary = *status.primary;
+    out += primary.connected ? " of " : ", not connected to ";
+    out += primary.hostname.empty() ? printable(primary.url)
+                                    : printable(primary.hostname) + " (" + printable(primary.url) + ")";
+    if (status.lag_ms) out += ", lag " + duration_text(*status.lag_ms);
+    if (primary.connected && !status.lag_ms) out += ", which it has not caught up with yet";
+    if (!primary.connected && !primary.error.empty()) out += "\n  " + printable(primary.error);
+  }
+  if (status.role == NodeRole::kReplica && !status.primary) out += ", and knows of no primary";
+  if (status.would_lose_txids.value_or(0) > 0) {
+    out += "\n  promoted by force now, it would lose " + std::to_string(*status.would_lose_txids) +
+           " transactions or more";
+  }
+  if (!status.detail.empty()) out += "\n  " + printable(status.detail);
+  out += "\n  " + (status.mount.empty() ? "no mount" : "mount " + printable(status.mount)) + "   address " +
+         printable(status.addr) + "   epoch " + std::to_string(status.epoch.value) + "   version " +
+         software_text({status.version, status.commit});
+  if (status.primary && !status.primary->software.version.empty()) {
+    out += "\n  the primary runs version " + printable(software_text(status.primary->software));
+  }
+  if (!status.waits_for.empty()) out += "\n  not ready: it waits for " + printable(status.waits_for);
+  out += "\n  node " + hex16(status.node_id.value) + "   cluster " + hex16(status.cluster_id) + "\n";
+  return out;
+}
+
+// "12 s, 34 tx, 117 MB": what is known and not 0, but the time.
+std::string lag_text(const DatabaseStatus& db) {
+  std::string out = db.lag_ms ? duration_text(*db.lag_ms) : "";
+  auto add = [&out](const std::string& text) { out += (out.empty() ? "" : ", ") + text; };
+  if (db.behind_txids.value_or(0) > 0) add(std::to_string(*db.behind_txids) + " tx");
+  if (db.behind_bytes.value_or(0) > 0) add(size_text(static_cast<uint64_t>(*db.behind_bytes)));
+  return out.empty() ? "-" : out;
+}
+
+std::string databases_text(const NodeStatus& status, const std::string& others) {
+  if (status.databases.empty()) return others.empty() ? "\nno databases\n" : others;
+  Table table({"DATABASE", "SIZE", "POSITION", "STATE", "LAG", "LOG"});
+  std::string notes;
+  for (const DatabaseStatus& db : status.databases) {
+    std::string name = printable(db.name);
+    // A primary is behind no node.
+    const bool lags = status.role == NodeRole::kReplica;
+    table.row({name, size_text(db.size_bytes), position_text(db.position), database_state_name(db.state),
+               lags ? lag_text(db) : "-", size_text(db.log_bytes)});
+    if (db.progress) notes += "  " + name + ": " + progress_text(*db.progress) + "\n";
+    if (!db.detail.empty()) notes += "  " + name + ": " + printable(db.detail) + "\n";
+  }
+  return "\n" + table.text() + notes + others;
+}
+
+std::string peers_text(const NodeStatus& status, int64_t now_wall_ms) {
+  if (status.peers.empty()) {
+    return status.role == NodeRole::kPrimary ? "\nno replica is connected\n" : "";
+  }
+  Table table({"REPLICA", "ADDRESS", "CONNECTED", "BEHIND", "VERSION"});
+  for (const PeerStatus& peer : status.peers) {
+    std::string behind;
+    size_t named = 0, others = 0;
+    for (const PeerDatabaseStatus& db : peer.databases) {
+      if (db.behind_txids == 0) continue;
+      if (named == kPeerDatabasesMax) {
+        ++others;
+        continue;
+      }
+      ++named;
+      behind += (behind.empty() ? "" : ", ") + printable(db.name) + " " + std::to_string(db.behind_txids) + " tx";
+    }
+    if (others != 0) behind += " and " + std::to_string(others) + " more";
+    // A peer's and this machine's clocks may differ, or be set back.
+    int64_t connected_ms = std::max<int64_t>(0, now_wall_ms - peer.connected_since_ms);
+    table.row({printable(peer.hostname), printable(peer.address), duration_text(connected_ms),
+               behind.empty() ? "-" : behind, printable(software_text(peer.software))});
+  }
+  std::string notes;
+  for (const PeerStatus& peer : status.peers) {
+    size_t troubles = 0;
+    for (const PeerDatabaseStatus& db : peer.databases) {
+      if (db.detail.empty() || ++troubles > kPeerDatabasesMax) continue;
+      notes += "  " + printable(peer.hostname + ", " + db.name + ": " + db.detail) + "\n";
+    }
+    if (troubles > kPeerDatabasesMax) {
+      notes += "  " + printable(peer.hostname) + ": and " + std::to_string(troubles - kPeerDatabasesMax) + " more\n";
+    }
+  }
+  return "\n" + table.text() + notes;
+}
+
+std::string local_files_text(const NodeStatus& status) {
+  if (!status.local_files || status.local_files->files == 0) return "";
+  const uint64_t files = status.local_files->files;
+  return "\n" + std::to_string(files) + (files == 1 ? " other file, " : " other files, ") +
+         size_text(status.local_files->size_bytes) + ", on this node alone\n";
+}
+
+void write_local_files(JsonWriter& json, const std::optional<LocalFilesStatus>& local) {
+  if (!local) {
+    json.null();
+    return;
+  }
+  json.begin_object().key("files").value(local->files).key("size_bytes").value(local->size_bytes);
+  json.key("names").begin_array();
+  for (const std::string& name : local->names) json.value(name);
+  json.end_array().end_object();
+}
+
+std::string rejected_text(const NodeStatus& status) {
+  if (status.rejected.empty()) return "";
+  std::string out = "\nput in, but no whole databases; kept until you move or delete them:\n";
+  for (const RejectedFile& file : status.rejected) {
+    out += "  " + printable(file.path) + "  " + size_text(file.size_bytes) + "\n";
+  }
+  return out;
+}
+
+}  // namespace
+
+const char* node_role_name(NodeRole role) {
+  switch (role) {
+    case NodeRole::kStarting: return "starting";
+    case NodeRole::kPrimary: return "primary";
+    case NodeRole::kReplica: return "replica";
+    case NodeRole::kCatchingUp: return "catching-up";
+    case NodeRole::kSteppingDown: return "stepping-down";
+  }
+  return "?";
+}
+
+void write_database_keys(JsonWriter& json, const DatabaseStatus& db) {
+  json.key("name").value(db.name).key("id").value(hex16(db.id.value));
+  json.key("page_size").value(db.page_size).key("size_bytes").value(db.size_bytes);
+  json.key("epoch").value(db.position.epoch.value);
+  json.key("txid").value(hex16(db.position.txid.value));
+  json.key("checksum").value(hex16(db.position.checksum.value));
+  json.key("position").value(position_text(db.position));
+  json.key("state").value(database_state_name(db.state)).key("detail").value(db.detail);
+  write_optional(json.key("lag_ms"), db.lag_ms);
+  json.key("log_bytes").value(db.log_bytes);
+  json.key("progress");
+  if (db.progress) {
+    json.begin_object();
+    json.key("bytes").value(db.progress->bytes).key("total_bytes").value(db.progress->total_bytes);
+    json.key("bytes_per_s").value(db.progress->bytes_per_s);
+    write_optional(json.key("eta_s"), db.progress->eta_s);
+    json.end_object();
+  } else {
+    json.null();
+  }
+  write_optional(json.key("behind_txids"), db.behind_txids);
+  write_optional(json.key("behind_bytes"), db.behind_bytes);
+}
+
+void write_node_keys(JsonWriter& json, const NodeStatus& status) {
+  write_software(json, {status.version, status.commit});
+  json.key("role").value(node_role_name(status.role));
+  json.key("hostname").value(status.hostname).key("node_id").value(hex16(status.node_id.value));
+  json.key("cluster_id").value(hex16(status.cluster_id)).key("epoch").value(status.epoch.value);
+  json.key("mount").value(status.mount).key("addr").value(status.addr).key("primary");
+  if (status.primary) {
+    json.begin_object().key("hostname").value(status.primary->hostname);
+    json.key("url").value(status.primary->url).key("connected").value(status.primary->connected);
+    json.key("error").value(status.primary->error);
+    write_software(json, status.primary->software);
+    json.end_object();
+  } else {
+    json.null();
+  }
+  write_optional(json.key("lag_ms"), status.lag_ms);
+  json.key("detail").value(status.detail);
+  json.key("waits_for").value(status.waits_for);
+}
+
+std::string status_json(const NodeStatus& status) {
+  JsonWriter json;
+  write_node_keys(json.begin_object(), status);
+  json.key("databases").begin_array();
+  for (const DatabaseStatus& db : status.databases) {
+    write_database_keys(json.begin_object(), db);
+    json.end_object();
+  }
+  json.end_array().key("local_files");
+  write_local_files(json, status.local_files);
+  json.key("peers").begin_array();
+  for (const PeerStatus& peer : status.peers) write_peer(json, peer);
+  json.end_array().key("rejected").begin_array();
+  for (const RejectedFile& file : status.rejected) {
+    json.begin_object().key("path").value(file.path).key("size_bytes").value(file.size_bytes).end_object();
+  }
+  write_optional(json.end_array().key("would_lose_txids"), status.would_lose_txids);
+  write_lease(json.key("lease"), status.lease);
+  json.end_object();
+  return json.take();
+}
+
+std::string status_text(const NodeStatus& status, int64_t now_wall_ms, const std::string& others) {
+  return heading_text(status) + lease_text(status.lease) + databases_text(status, others) + local_files_text(status) +
+         peers_text(status, now_wall_ms) + rejected_text(status);
+}
+
+std::string status_reply(NodeStatus status, std::string_view request, int64_t now_wall_ms) {
+  const std::optional<StatusView> view = parse_status_request(request);
+  if (!view) return "error: the request is not \"json\" or \"text\"\n";
+  const bool refused = status.primary && status.primary->refused;
+  const bool starts = status.role == NodeRole::kStarting || status.role == NodeRole::kCatchingUp ||
+                      !status.waits_for.empty() || refused;
+  const std::string first = starts ? kStatusStarting : "";
+  const std::string others = select_databases(*view, status);
+  return first + (view->json ? status_json(status) : status_text(status, now_wall_ms, others));
+}
+
+std::string lag_file_text(std::optional<int64_t> lag_ms) {
+  constexpr int64_t kMax = std::numeric_limits<int32_t>::max();
+  char text[32];
+  std::snprintf(text, sizeof text, "%+010" PRId64 "\n", std::min(lag_ms.value_or(kMax), kMax));
+  constexpr size_t kFileBytes = 11;
+  return std::string(text, kFileBytes);
+}
+
+std::string size_text(uint64_t bytes) {
+  static constexpr std::array<const char*, 6> kUnits = {"B", "KB", "MB", "GB", "TB", "PB"};
+  double value = static_cast<double>(bytes);
+  size_t unit = 0;
+  // 999.5 would be shown as 1000.
+  while (value >= 999.5 && unit + 1 < kUnits.size()) {
+    value /= 1024;
+    ++unit;
+  }
+  char text[32];
+  std::snprintf(text, sizeof text, value < 9.95 && unit > 0 ? "%.1f %s" : "%.0f %s", value, kUnits[unit]);
+  return text;
+}
+
+std::string duration_text(int64_t ms) {
+  int64_t minutes = ms / 60000;
+  if (ms < 1000) return std::to_string(ms) + " ms";
+  if (ms < 10000) {
+    return std::to_string(ms / 1000) + "." + std::to_string(ms % 1000 / 100) + " s";
+  }
+  if (minutes < 1) return std::to_string(ms / 1000) + " s";
+  if (minutes < 60) return std::to_string(minutes) + " min";
+  if (minutes < 24 * 60) {
+    return std::to_string(minutes / 60) + " h " + std::to_string(minutes % 60) + " min";
+  }
+  return std::to_string(minutes / (24 * 60)) + " d";
+}
+
+}  // namespace litefs

@@ -1,0 +1,153 @@
+// What a running node tells about itself, and how it is shown.
+//
+// The node fills a NodeStatus; status_json and status_text render it. `litefs status` asks over a local stream
+// socket, kStatusSocketName in the data directory: it sends one line (status_view.h), and the node answers with the
+// rendering and closes (status_reply; local_requests.h has the other requests). Rendering on the node's side
+// spares the client a JSON parser, and the two always are of one version. While the node
+// starts, until its mount stands, it serves, and a replica shows what its primary had, the line kStatusStarting comes
+// first, for the client's exit code. So it does while the primary refuses a replica.
+//
+// The JSON, of which keys are only ever added ("id" and the like are 16 lower-case hex digits):
+//
+//   {"version", "git_commit", "role": "primary" | "replica" | "starting" | "catching-up" | "stepping-down",
+//    "hostname", "node_id", "cluster_id", "epoch", "mount",
+//    "addr", "primary": {"hostname", "url", "connected", "error", "version", "git_commit"} | null, "lag_ms",
+//    "detail", "waits_for", "databases": [{"name", "id", "page_size", "size_bytes", "epoch", "txid", "checksum",
+//                   "position": "TXID/CHECKSUM", "state": "ready" | "loading" | "fenced" | "stopped" | "opening",
+//                   "detail", "lag_ms", "log_bytes",
+//                   "progress": {"bytes", "total_bytes", "bytes_per_s", "eta_s"} | null,
+//                   "behind_txids", "behind_bytes"}],
+//    "local_files": {"files", "size_bytes", "names": [...]} | null,
+//    "peers": [{"node_id", "hostname", "address", "connected_since_ms", "version", "git_commit",
+//               "databases": [{"name", "txid", "behind_txids", "detail"}]}],
+//    "rejected": [{"path", "size_bytes"}], "would_lose_txids", "lease": see lease_status.h}
+//
+// "epoch" and "behind_..." are numbers; "connected_since_ms" is wall-clock milliseconds since 1970; "eta_s" is null
+// while it is unknown. "lag_ms" is null until a replica has had everything once since its start, "behind_..." while it
+// has no connection. "primary" is null on the primary and where none is known; its "error" says why there is no
+// connection. "waits_for" says why a replica is not ready for applications, and is empty when it is. "local_files" are
+// those beside the databases, on this node alone (the first kLocalNamesMax names); null where the mount has none.
+// "rejected" are files that were put among the databases and are none. "would_lose_txids": how many transactions
+// the primary had at its last heartbeat that this replica has not; null where it has heard none. The primary's
+// "version" is empty while there is no connection, and a "git_commit" is empty if it is not known.
+//
+// A new field of a database also goes into db/state/status_board.h, node_status.cc, embed/ipc_protocol.cc (with another
+// number in its hello), embed/c_api.cc, litefs.h, litefs.hpp and vfs/tables.cc. Thread rule: plain values, any thread.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/types.h"
+#include "db/state/database_state.h"
+#include "db/state/rejected_files.h"
+#include "node/core/version.h"
+#include "node/status/lease_status.h"
+#include "node/status/local_files_status.h"
+
+namespace litefs {
+
+inline constexpr const char* kStatusSocketName = "status.sock";
+inline constexpr const char* kStatusStarting = "starting\n";
+
+enum class NodeRole { kStarting, kPrimary, kReplica, kCatchingUp, kSteppingDown };
+
+struct LoadProgress {
+  uint64_t bytes = 0;
+  uint64_t total_bytes = 0;
+  uint64_t bytes_per_s = 0;
+  std::optional<int64_t> eta_s;
+};
+
+struct DatabaseStatus {
+  std::string name;
+  DatabaseId id;
+  uint32_t page_size = 0;
+  uint64_t size_bytes = 0;
+  Position position;
+  DatabaseState state = DatabaseState::kOpening;
+  std::string detail;  // a sentence for people; empty when there is nothing to say
+  std::optional<int64_t> lag_ms;
+  uint64_t log_bytes = 0;
+  std::optional<LoadProgress> progress;
+  // On a replica: what it has not got yet.
+  std::optional<int64_t> behind_txids;
+  std::optional<int64_t> behind_bytes;
+  uint64_t commits = 0;  // made on this node since its start; for metrics alone
+  bool is_damaged = false;  // for metrics alone; `detail` says how
+};
+
+struct PrimaryStatus {
+  std::string hostname;  // empty until the primary has said it
+  std::string url;
+  bool connected = false;
+  std::string error;     // why not
+  bool refused = false;  // it answers, and does not agree that this node follows it
+  wire::Software software{.version = ""};
+};
+
+struct PeerDatabaseStatus {
+  std::string name;
+  TxId txid;
+  uint64_t behind_txids = 0;
+  std::string detail{};  // why it is sent nothing
+};
+
+struct PeerStatus {
+  NodeId node_id;
+  std::string hostname;
+  std::string address;
+  int64_t connected_since_ms = 0;
+  std::vector<PeerDatabaseStatus> databases;
+  std::string url{};  // where it says that it is reached; for the page alone
+  wire::Software software{};
+};
+
+struct NodeStatus {
+  std::string version;
+  std::string commit;
+  NodeRole role = NodeRole::kStarting;
+  std::string hostname;
+  NodeId node_id;
+  uint64_t cluster_id = 0;
+  Epoch epoch;
+  std::string mount;
+  std::string addr;
+  std::optional<PrimaryStatus> primary;
+  std::optional<int64_t> lag_ms;
+  std::string detail;  // what is wrong with the cluster, as far as this node sees; empty: nothing
+  std::string waits_for;
+  std::vector<DatabaseStatus> databases;
+  std::vector<PeerStatus> peers;
+  std::optional<LocalFilesStatus> local_files;
+  std::vector<RejectedFile> rejected;
+  std::optional<int64_t> would_lose_txids;
+  LeaseStatus lease;
+};
+
+const char* node_role_name(NodeRole role);
+
+std::string status_json(const NodeStatus& status);
+// These two write into an object that is begun. The node's keys are those before "databases".
+void write_node_keys(JsonWriter& json, const NodeStatus& status);
+void write_database_keys(JsonWriter& json, const DatabaseStatus& db);
+// For a terminal; `now_wall_ms` is what "connected since" is counted from. `others`: lines about databases that are not
+// in `status` (status_view.h).
+std::string status_text(const NodeStatus& status, int64_t now_wall_ms, const std::string& others = "");
+
+// The answer to one request line: the rendering (after kStatusStarting, if so), or one line that begins with "error: ".
+std::string status_reply(NodeStatus status, std::string_view request, int64_t now_wall_ms);
+
+// What the file .lag on the mount holds, as LiteFS has it: 11 bytes, which are a sign, nine digits and a line end, or a
+// sign and ten digits. +2147483647 where the lag is not known.
+std::string lag_file_text(std::optional<int64_t> lag_ms);
+
+// "1.5 GB", "512 KB", "0 B": three digits at most before the unit.
+std::string size_text(uint64_t bytes);
+// "12 ms", "3.4 s", "5 min", "2 h 10 min", "3 d".
+std::string duration_text(int64_t ms);
+
+}  // namespace litefs

@@ -1,0 +1,32 @@
+// Which databases `litefs status` shows to people, where a node has many: some by a pattern, a page of them, or by
+// itself those that need a look, with a summary of all. The JSON is never cut.
+//
+// A request's line is "text" or "json", then a page's number and a pattern, each after a space, where one is given.
+// Thread rule: plain values.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "node/status/status.h"
+
+namespace litefs {
+
+// Of one page, and what is shown whole.
+inline constexpr size_t kStatusRowsMax = 40;
+
+struct StatusView {
+  bool json = false;
+  uint64_t page = 0;      // 0: those that need a look
+  std::string pattern{};  // as a shell's, over the whole name; empty: all
+};
+
+std::string status_request(const StatusView& view);
+// Nothing: it is none.
+std::optional<StatusView> parse_status_request(std::string_view line);
+
+// Leaves the databases in `status` that are to be shown. Answers what is to be said of the others: lines, or nothing.
+std::string select_databases(const StatusView& view, NodeStatus& status);
+
+}  // namespace litefs
