@@ -9,7 +9,7 @@
 #include <functional>
 #include <string>
 
-#include "env/address.h"
+#include "env/net/address.h"
 #include "fuse/descriptor.h"
 #include "http/parser.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "config/options.h"
-#include "env/unix_client.h"
+#include "env/net/unix_client.h"
 #include "fuse/json_reader.h"
 #include "node/admin/local_requests.h"
 #include "node/status/status.h"

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "env/address.h"
+#include "env/net/address.h"
 
 namespace litefs {
 

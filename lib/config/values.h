@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "env/address.h"
+#include "env/net/address.h"
 
 namespace litefs {
 

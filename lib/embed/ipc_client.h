@@ -10,7 +10,7 @@
 
 #include "base/mutex.h"
 #include "embed/ipc_protocol.h"
-#include "env/local_channel.h"
+#include "env/net/local_channel.h"
 
 namespace litefs {
 

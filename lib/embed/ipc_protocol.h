@@ -1,7 +1,8 @@
 // What the processes on one data directory say to each other: its owner, which runs the node, and the owner's clients.
 //
-// The owner listens on DATA/clients.sock (env/local_channel.h: messages with their length before them). A connection
-// begins with the client's hello, which names the kind of connection. The owner answers it when the node serves.
+// The owner listens on DATA/clients.sock (env/net/local_channel.h: messages with their length before them). A
+// connection begins with the client's hello, which names the kind of connection. The owner answers it when the node
+// serves.
 //
 //   calls    the client sends an IpcRequest and waits for its reply, one at a time. A client has as many of these
 //            connections as it has threads that ask at once

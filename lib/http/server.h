@@ -9,7 +9,7 @@
 #include <deque>
 #include <unordered_set>
 
-#include "env/loop.h"
+#include "env/net/loop.h"
 #include "http/exchange.h"
 
 namespace litefs {

@@ -27,7 +27,7 @@
 #include "base/types.h"
 #include "env/clock.h"
 #include "env/file.h"
-#include "env/loop.h"
+#include "env/net/loop.h"
 
 namespace litefs {
 

@@ -1,18 +1,5 @@
-lease_sources = files(
-  'raft_claims.cc',
-  'raft_context.cc',
-  'raft_core.cc',
-  'raft_engine.cc',
-  'raft_file.cc',
-  'raft_lease.cc',
-  'raft_links.cc',
-  'raft_message.cc',
-  'raft_node.cc',
-  'raft_requests.cc',
-  'raft_roster.cc',
-  'raft_state.cc',
-  'raft_tenure.cc',
-)
+lease_sources = []
+subdir('raft')
 
 # raft_engine.cc relies on who frees what in libraft's release 0.22.1. Its repository has changed that since, under the
 # same version number, and the engine would leak at each step. So the library is asked.
@@ -54,19 +41,7 @@ if raft_dep.type_name() != 'internal' and meson.can_run_host_binaries()
 endif
 
 lease_deps = [config_dep, env_dep, raft_dep, xxhash_dep]
-
-curl_dep = dependency('libcurl', version: '>=7.87', required: get_option('coordinators'), include_type: 'system')
-jansson_dep = dependency('jansson', version: '>=2.10', required: get_option('coordinators'), include_type: 'system')
-has_coordinators = curl_dep.found() and jansson_dep.found()
-if has_coordinators
-  lease_sources += files('../env/http_client.cc', 'consul.cc', 'coordinator_lease.cc', 'coordinator_link.cc',
-    'coordinator_view.cc', 'etcd.cc', 'json.cc')
-  # libcurl is loaded at run time. Its own dependency object would put it into the pkg-config file all the same.
-  curl_headers_dep = declare_dependency(compile_args: '-idirafter' + curl_dep.get_variable('includedir'))
-  lease_deps += [curl_headers_dep, dependency('dl'), jansson_dep]
-else
-  lease_sources += files('coordinator_absent.cc')
-endif
+subdir('coordinator')
 
 lease_lib = static_library('litefs-lease', lease_sources,
   dependencies: lease_deps, include_directories: lib_inc, cpp_args: room_args, pic: true)

@@ -23,7 +23,7 @@
 #include "config/options.h"
 #include "db/state/reserve.h"
 #include "db/store.h"
-#include "env/loop.h"
+#include "env/net/loop.h"
 #include "node/core/node_environment.h"
 #include "node/primary/log_feed.h"
 #include "node/primary/removals.h"

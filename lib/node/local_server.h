@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "env/loop.h"
+#include "env/net/loop.h"
 #include "env/worker_pool.h"
 #include "node/admin/export_session.h"
 #include "node/admin/local_requests.h"

@@ -31,7 +31,7 @@
 #include "env/clock.h"
 #include "env/dead_mounts.h"
 #include "env/file.h"
-#include "env/loop.h"
+#include "env/net/loop.h"
 #include "env/worker_pool.h"
 #include "node/cluster/address_check.h"
 #include "node/cluster/start_role.h"

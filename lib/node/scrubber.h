@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "env/loop.h"
+#include "env/net/loop.h"
 #include "env/worker_pool.h"
 #include "node/core/node_environment.h"
 #include "node/primary_repair.h"

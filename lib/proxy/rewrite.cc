@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "env/address.h"
+#include "env/net/address.h"
 
 namespace litefs {
 namespace {

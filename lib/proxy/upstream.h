@@ -7,7 +7,7 @@
 
 #include <deque>
 
-#include "env/loop.h"
+#include "env/net/loop.h"
 #include "http/parser.h"
 
 namespace litefs {

@@ -19,7 +19,7 @@
 #include <string>
 
 #include "base/repeat_log.h"
-#include "env/stream.h"
+#include "env/net/stream.h"
 #include "repl/session_interfaces.h"
 
 namespace litefs {

@@ -7,7 +7,7 @@
 #include <memory>
 #include <string>
 
-#include "env/loop.h"
+#include "env/net/loop.h"
 #include "repl/wire.h"
 
 namespace litefs {

@@ -17,7 +17,7 @@
 #include <string>
 
 #include "base/types.h"
-#include "env/loop.h"
+#include "env/net/loop.h"
 
 namespace litefs {
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "env/loop.h"
+#include "env/net/loop.h"
 #include "repl/primary_session.h"
 
 namespace litefs {
@@ -30,7 +30,7 @@ AcceptConnection accept_on(EventLoop& loop, AcceptConnection accept);
 
 class PeerServer final : private PrimarySession::Owner {
  public:
-  // kBusy when the port is taken (env/loop.h).
+  // kBusy when the port is taken (env/net/loop.h).
   static Result<std::unique_ptr<PeerServer>> listen(EventLoop& loop, PrimarySource& source, Clock& clock,
                                                     const Log& log, const PrimarySessionOptions& options,
                                                     const std::string& address);

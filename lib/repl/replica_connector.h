@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/repeat_log.h"
-#include "env/loop.h"
+#include "env/net/loop.h"
 #include "repl/replica_session.h"
 
 namespace litefs {

@@ -15,7 +15,7 @@
 
 #include "base/log.h"
 #include "env/clock.h"
-#include "env/stream.h"
+#include "env/net/stream.h"
 #include "repl/session_interfaces.h"
 #include "repl/session_times.h"
 

@@ -9,7 +9,7 @@
 #include <map>
 #include <memory>
 
-#include "env/loop.h"
+#include "env/net/loop.h"
 #include "env/worker_pool.h"
 
 namespace litefs {

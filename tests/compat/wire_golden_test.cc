@@ -4,7 +4,7 @@
 #include <string_view>
 #include <vector>
 
-#include "lease/raft_message.h"
+#include "lease/raft/raft_message.h"
 #include "repl/page_exchange.h"
 #include "repl/wire_cluster.h"
 #include "repl/wire_version.h"

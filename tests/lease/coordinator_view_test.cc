@@ -1,5 +1,5 @@
 // When a node may take the lease, by what it has read: the cases that a real server shows only with much trouble.
-#include "lease/coordinator_view.h"
+#include "lease/coordinator/coordinator_view.h"
 
 #include "test.h"
 

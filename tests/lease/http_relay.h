@@ -3,7 +3,7 @@
 
 #include <list>
 
-#include "env/loop.h"
+#include "env/net/loop.h"
 
 namespace litefs::test {
 

@@ -6,8 +6,8 @@
 // and that nothing committed is lost. Thread rule: one thread.
 #pragma once
 
-#include "lease/raft_file.h"
-#include "lease/raft_node.h"
+#include "lease/raft/raft_file.h"
+#include "lease/raft/raft_node.h"
 #include "raft_simulation_disk.h"
 
 namespace litefs::test {

@@ -3,8 +3,8 @@
 #include <list>
 
 #include "contract.h"
-#include "lease/raft_lease.h"
-#include "lease/raft_links.h"
+#include "lease/raft/raft_lease.h"
+#include "lease/raft/raft_links.h"
 
 namespace litefs::test {
 namespace {

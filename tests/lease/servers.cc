@@ -3,7 +3,7 @@
 #include <random>
 #include <sstream>
 
-#include "env/http_client.h"
+#include "env/net/http_client.h"
 
 namespace litefs::test {
 namespace {

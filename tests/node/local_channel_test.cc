@@ -1,4 +1,4 @@
-#include "env/local_channel.h"
+#include "env/net/local_channel.h"
 
 #include <thread>
 

@@ -1,4 +1,4 @@
-#include "env/unix_client.h"
+#include "env/net/unix_client.h"
 
 #include "unix_server.h"
 

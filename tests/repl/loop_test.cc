@@ -3,7 +3,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "env/address.h"
+#include "env/net/address.h"
 #include "repl/fixture.h"
 #include "test.h"
 

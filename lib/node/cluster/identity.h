@@ -10,7 +10,7 @@
 //
 // A new id is stored before the node says anything. The databases stay, as a head start. Safety follows from the id
 // alone: acknowledgements, promises and a coordinator's lock all name it, and raft's file counts only for the node that
-// it names (lease/raft_claims.h). The new id comes to count as any newcomer's does (roster_keeper.h).
+// it names (lease/raft/raft_claims.h). The new id comes to count as any newcomer's does (roster_keeper.h).
 //
 // So that a move needs no hand, the upper half of the new id is a hash of the original's id. By that a primary puts
 // the new node in place of a voter that is away, and a candidate lets it stand in where nothing else is left to ask.

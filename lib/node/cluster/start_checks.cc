@@ -4,8 +4,8 @@
 
 #include "db/state/litefs_layout.h"
 #include "env/dead_mounts.h"
-#include "lease/coordinator_lease.h"
-#include "lease/raft_lease.h"
+#include "lease/coordinator/coordinator_lease.h"
+#include "lease/raft/raft_lease.h"
 #include "node/cluster/roster.h"
 #include "node/core/data_formats.h"
 #include "node/core/node_file.h"

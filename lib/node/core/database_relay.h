@@ -12,7 +12,7 @@
 
 #include "base/mutex.h"
 #include "db/database.h"
-#include "env/loop.h"
+#include "env/net/loop.h"
 #include "node/core/front_end.h"
 #include "node/core/watchers.h"
 #include "repl/peer_server.h"

@@ -5,7 +5,7 @@
 #include "base/metrics.h"
 #include "env/clock.h"
 #include "env/file.h"
-#include "env/loop.h"
+#include "env/net/loop.h"
 #include "env/worker_pool.h"
 
 namespace litefs {

@@ -12,7 +12,7 @@
 
 #include "base/mutex.h"
 #include "db/state/database_environment.h"
-#include "env/loop.h"
+#include "env/net/loop.h"
 
 namespace litefs {
 

@@ -2,8 +2,8 @@
 
 #include <thread>
 
-#include "lease/coordinator_lease.h"
-#include "lease/raft_lease.h"
+#include "lease/coordinator/coordinator_lease.h"
+#include "lease/raft/raft_lease.h"
 #include "node/cluster/identity.h"
 #include "node/core/version.h"
 #include "node/failover/candidacy.h"

@@ -18,7 +18,7 @@
 
 #include "base/repeat_log.h"
 #include "db/store.h"
-#include "env/loop.h"
+#include "env/net/loop.h"
 #include "env/worker_pool.h"
 #include "node/cluster/survey.h"
 #include "node/core/node_file.h"

@@ -1,0 +1,367 @@
+#include "env/net/http_client.h"
+
+#include <curl/curl.h>
+#include <dlfcn.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <map>
+
+#include "env/net/name_resolver.h"
+#include "env/owned_descriptor.h"
+#include "env/quiet_signals.h"
+#include "env/worker_pool.h"
+
+namespace litefs {
+namespace {
+
+// The functions of libcurl, which is loaded when it is first needed. Linked, it and the libraries behind it would add
+// several milliseconds to each start of each program.
+class CurlLibrary {
+  void* const handle_ = dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL);
+
+ public:
+#define LITEFS_CURL(name) decltype(&curl_##name) name = reinterpret_cast<decltype(&curl_##name)>(find("curl_" #name))
+  LITEFS_CURL(easy_cleanup);
+  LITEFS_CURL(easy_escape);
+  LITEFS_CURL(easy_getinfo);
+  LITEFS_CURL(easy_header);
+  LITEFS_CURL(easy_init);
+  LITEFS_CURL(easy_setopt);
+  LITEFS_CURL(easy_strerror);
+  LITEFS_CURL(free);
+  LITEFS_CURL(global_init);
+  LITEFS_CURL(multi_add_handle);
+  LITEFS_CURL(multi_cleanup);
+  LITEFS_CURL(multi_info_read);
+  LITEFS_CURL(multi_init);
+  LITEFS_CURL(multi_perform);
+  LITEFS_CURL(multi_poll);
+  LITEFS_CURL(multi_remove_handle);
+  LITEFS_CURL(multi_wakeup);
+  LITEFS_CURL(slist_append);
+  LITEFS_CURL(slist_free_all);
+  LITEFS_CURL(url);
+  LITEFS_CURL(url_cleanup);
+  LITEFS_CURL(url_get);
+  LITEFS_CURL(url_set);
+  LITEFS_CURL(version_info);
+#undef LITEFS_CURL
+
+  // No function may be called unless this succeeds.
+  Status loaded() const {
+    if (is_started_) return {};
+    return Error(ErrorCode::kUnsupported, "libcurl.so.4 of version 7.87 or later cannot be loaded: install libcurl");
+  }
+
+ private:
+  void* find(const char* name) const { return handle_ ? dlsym(handle_, name) : nullptr; }
+
+  const bool is_started_ = version_info && version_info(CURLVERSION_NOW)->version_num >= CURL_VERSION_BITS(7, 87, 0) &&
+                           global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK;
+};
+
+// Never unloaded: a resolver's thread may outlive its client.
+const CurlLibrary& curl() {
+  static const CurlLibrary library;
+  return library;
+}
+
+// Left to itself, libcurl would hand its sockets on to the application's children.
+curl_socket_t open_curl_socket(void*, curlsocktype, curl_sockaddr* address) {
+  ForkHold hold;
+  const int fd = socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+  note_descriptor(fd);
+  return fd;
+}
+
+int close_curl_socket(void*, curl_socket_t fd) {
+  ForkHold hold;
+  forget_descriptor(fd);
+  return close(fd);
+}
+
+std::string url_part(CURLU* url, CURLUPart part, unsigned flags) {
+  char* text = nullptr;
+  std::string value = curl().url_get(url, part, &text, flags) == CURLUE_OK ? text : "";
+  curl().free(text);
+  return value;
+}
+
+// A request's server, where its name is for NameResolver to look up.
+struct NamedServer {
+  std::string host;
+  std::string port;
+
+  // Nothing where libcurl needs no name server, or has to encode the name first (IDNA).
+  static std::optional<NamedServer> of(const std::string& text) {
+    const std::unique_ptr<CURLU, void (*)(CURLU*)> url(curl().url(), curl().url_cleanup);
+    if (curl().url_set(url.get(), CURLUPART_URL, text.c_str(), 0) != CURLUE_OK) return std::nullopt;
+    const std::string host = url_part(url.get(), CURLUPART_HOST, 0);
+    const bool is_number = host.starts_with('[') || host.find_first_not_of("0123456789.") == host.npos;
+    const bool is_ascii = std::all_of(host.begin(), host.end(), [](unsigned char c) { return c < 128; });
+    if (is_number || !is_ascii || ("." + host).ends_with(".localhost")) return std::nullopt;
+    return NamedServer{host, url_part(url.get(), CURLUPART_PORT, CURLU_DEFAULT_PORT)};
+  }
+
+  // For CURLOPT_RESOLVE.
+  std::string entry(const NameRecord& record) const {
+    std::string list;
+    for (const sockaddr_storage& address : record.addresses) {
+      const std::string number = numeric_host(address);
+      list += (list.empty() ? "" : ",") + (address.ss_family == AF_INET6 ? "[" + number + "]" : number);
+    }
+    return host + ":" + port + ":" + list;
+  }
+};
+
+// What an HttpCall owns.
+struct CurlCall {
+  HttpEvents events;
+  // While the request waits for its server's first address:
+  NameResolver::Wait look_up{};
+  std::unique_ptr<Timer> limit{};
+};
+
+// One request. Thread rule: made on the loop's thread, then the client's thread alone.
+class CurlTransfer {
+ public:
+  // `addresses` is an entry for CURLOPT_RESOLVE, or empty.
+  CurlTransfer(EventLoop& loop, HttpRequest request, const HttpCall& call, const std::string& addresses)
+      : loop_(loop), request_(std::move(request)), call_(call), streams_(call->on_part != nullptr) {
+    if (!addresses.empty()) addresses_ = curl().slist_append(nullptr, addresses.c_str());
+  }
+  ~CurlTransfer() {
+    if (easy_) curl().multi_remove_handle(multi_, easy_);
+    curl().easy_cleanup(easy_);
+    curl().slist_free_all(headers_);
+    curl().slist_free_all(addresses_);
+  }
+  CurlTransfer(const CurlTransfer&) = delete;
+  CurlTransfer& operator=(const CurlTransfer&) = delete;
+
+  bool is_given_up() const { return call_.expired(); }
+
+  // Answers libcurl's handle; null for want of memory.
+  CURL* begin(CURLM* multi, const std::string& authorities_path) {
+    multi_ = multi;
+    easy_ = curl().easy_init();
+    if (!easy_) return nullptr;
+    for (const std::string& header : request_.headers) headers_ = curl().slist_append(headers_, header.c_str());
+    curl().easy_setopt(easy_, CURLOPT_URL, request_.url.c_str());
+    curl().easy_setopt(easy_, CURLOPT_CUSTOMREQUEST, request_.method.c_str());
+    curl().easy_setopt(easy_, CURLOPT_HTTPHEADER, headers_);
+    curl().easy_setopt(easy_, CURLOPT_RESOLVE, addresses_);
+    if (request_.method != "GET") {
+      curl().easy_setopt(easy_, CURLOPT_POSTFIELDSIZE, static_cast<long>(request_.body.size()));
+      curl().easy_setopt(easy_, CURLOPT_POSTFIELDS, request_.body.data());
+    }
+    curl().easy_setopt(easy_, CURLOPT_TIMEOUT_MS, static_cast<long>(request_.limit_ms));
+    // With HTTP/2 a dead connection would outlive the request that has timed out on it.
+    curl().easy_setopt(easy_, CURLOPT_HTTP_VERSION, static_cast<long>(CURL_HTTP_VERSION_1_1));
+    curl().easy_setopt(easy_, CURLOPT_NOSIGNAL, 1L);
+    // Else the end of a request would wait for a resolver that hangs, and all other requests with it.
+    curl().easy_setopt(easy_, CURLOPT_QUICK_EXIT, 1L);
+    curl().easy_setopt(easy_, CURLOPT_PROXY, "");
+    if (!authorities_path.empty()) curl().easy_setopt(easy_, CURLOPT_CAINFO, authorities_path.c_str());
+    curl().easy_setopt(easy_, CURLOPT_OPENSOCKETFUNCTION, open_curl_socket);
+    curl().easy_setopt(easy_, CURLOPT_CLOSESOCKETFUNCTION, close_curl_socket);
+    curl().easy_setopt(easy_, CURLOPT_WRITEFUNCTION, receive);
+    curl().easy_setopt(easy_, CURLOPT_WRITEDATA, this);
+    return curl().multi_add_handle(multi_, easy_) == CURLM_OK ? easy_ : nullptr;
+  }
+
+  void end(CURLcode code) {
+    loop_.post([weak = call_, answer = answer_for(code)]() mutable {
+      if (const HttpCall call = weak.lock()) call->on_end(std::move(answer));
+    });
+  }
+
+ private:
+  static size_t receive(char* data, size_t, size_t bytes, void* context) {
+    CurlTransfer& transfer = *static_cast<CurlTransfer*>(context);
+    transfer.received_bytes_ += bytes;
+    if (transfer.received_bytes_ > HttpClient::kAnswerBytesMax) return 0;
+    if (transfer.streams_) {
+      transfer.loop_.post([weak = transfer.call_] {
+        if (const HttpCall call = weak.lock()) call->on_part();
+      });
+    } else {
+      transfer.body_.append(data, bytes);
+    }
+    return bytes;
+  }
+
+  Result<HttpAnswer> answer_for(CURLcode code) {
+    if (code == CURLE_OPERATION_TIMEDOUT) {
+      return Error(ErrorCode::kTimedOut, "no answer within " + std::to_string(request_.limit_ms) + " ms");
+    }
+    if (code == CURLE_WRITE_ERROR) return Error(ErrorCode::kUnavailable, "the answer is too long");
+    if (code != CURLE_OK) return Error(ErrorCode::kUnavailable, curl().easy_strerror(code));
+    HttpAnswer answer{.body = std::move(body_)};
+    curl().easy_getinfo(easy_, CURLINFO_RESPONSE_CODE, &answer.status);
+    curl_header* header = nullptr;
+    if (curl().easy_header(easy_, request_.wanted_header.c_str(), 0, CURLH_HEADER, -1, &header) == CURLHE_OK) {
+      answer.header = header->value;
+    }
+    return answer;
+  }
+
+  EventLoop& loop_;
+  const HttpRequest request_;
+  const std::weak_ptr<const HttpEvents> call_;  // locked on the loop's thread alone
+  const bool streams_;
+  CURLM* multi_ = nullptr;
+  CURL* easy_ = nullptr;
+  curl_slist* headers_ = nullptr;
+  curl_slist* addresses_ = nullptr;
+  std::string body_;
+  size_t received_bytes_ = 0;
+};
+
+class CurlClient final : public HttpClient {
+ public:
+  CurlClient(EventLoop& loop, CURLM* multi) : loop_(loop), multi_(multi), names_(loop, Log(null_log_sink())) {
+    if (const char* path = secure_getenv("SSL_CERT_FILE")) authorities_path_ = path;
+    QuietSignals quiet;
+    thread_ = std::thread([this] { run(); });
+  }
+  ~CurlClient() override {
+    {
+      MutexLock lock(mutex_);
+      stops_ = true;
+      curl().multi_wakeup(multi_);
+    }
+    thread_.join();
+  }
+
+  HttpCall send(HttpRequest request, HttpEvents events) override {
+    CHECK_GT(request.limit_ms, 0);
+    const auto owner = std::make_shared<CurlCall>(CurlCall{.events = std::move(events)});
+    HttpCall call(owner, &owner->events);
+    const std::optional<NamedServer> server = NamedServer::of(request.url);
+    if (!server) {
+      enqueue(std::move(request), call, "");
+    } else if (const NameRecord known = names_.known(server->host); known.addresses.empty()) {
+      await_address(request, *server, owner);
+    } else {
+      // No trouble of the name server costs a lease: the last known addresses serve until there are others.
+      if (!known.is_fresh) names_.refresh(server->host);
+      enqueue(std::move(request), call, server->entry(known));
+    }
+    return call;
+  }
+
+ private:
+  // How long a request that was given up may keep its connection.
+  static constexpr int kSweepMs = 5000;
+
+  void enqueue(HttpRequest request, const HttpCall& call, const std::string& addresses) {
+    MutexLock lock(mutex_);
+    queued_.push_back(std::make_unique<CurlTransfer>(loop_, std::move(request), call, addresses));
+    curl().multi_wakeup(multi_);
+  }
+
+  // The wait counts against the request's limit. An answer that comes later serves the next request.
+  void await_address(const HttpRequest& request, const NamedServer& server, const std::shared_ptr<CurlCall>& owner) {
+    const auto stop_waiting = [weak = std::weak_ptr(owner)] {
+      const std::shared_ptr<CurlCall> call = weak.lock();
+      call->look_up.reset();
+      call->limit.reset();
+      return HttpCall(call, &call->events);
+    };
+    const std::string what = "the look-up of the name " + server.host;
+    const Error late(ErrorCode::kTimedOut, what + " has not ended within " + std::to_string(request.limit_ms) + " ms");
+    owner->limit = loop_.timer([stop_waiting, late] { stop_waiting()->on_end(late); });
+    owner->limit->start(request.limit_ms);
+    const int64_t end_ms = loop_.now_ms() + request.limit_ms;
+    owner->look_up = names_.look_up(server.host, [=, this](const NameRecord& record) {
+      const HttpCall call = stop_waiting();
+      if (record.addresses.empty()) return call->on_end(Error(ErrorCode::kUnavailable, what + ": " + record.failure));
+      HttpRequest rest = request;
+      rest.limit_ms = std::max<int64_t>(end_ms - loop_.now_ms(), 1);
+      enqueue(std::move(rest), call, server.entry(record));
+    });
+  }
+
+  void run() {
+    name_thread("litefs-http");
+    while (begin_queued()) {
+      std::erase_if(running_, [](const auto& entry) { return entry.second->is_given_up(); });
+      int count = 0;
+      curl().multi_perform(multi_, &count);
+      while (const CURLMsg* message = curl().multi_info_read(multi_, &count)) {
+        running_.extract(message->easy_handle).mapped()->end(message->data.result);
+      }
+      curl().multi_poll(multi_, nullptr, 0, kSweepMs, nullptr);
+    }
+    // On this thread: closing a TLS connection writes to it, which may raise SIGPIPE.
+    running_.clear();
+    curl().multi_cleanup(multi_);
+  }
+
+  // False: the client stops.
+  bool begin_queued() {
+    std::vector<std::unique_ptr<CurlTransfer>> queued;
+    {
+      MutexLock lock(mutex_);
+      if (stops_) return false;
+      queued.swap(queued_);
+    }
+    for (std::unique_ptr<CurlTransfer>& transfer : queued) {
+      if (CURL* easy = transfer->begin(multi_, authorities_path_)) {
+        running_[easy] = std::move(transfer);
+      } else {
+        transfer->end(CURLE_OUT_OF_MEMORY);
+      }
+    }
+    return true;
+  }
+
+  EventLoop& loop_;
+  CURLM* const multi_;
+  NameResolver names_;
+  std::string authorities_path_;
+  std::map<CURL*, std::unique_ptr<CurlTransfer>> running_;  // the client's thread alone
+  Mutex mutex_;
+  std::vector<std::unique_ptr<CurlTransfer>> queued_ GUARDED_BY(mutex_);
+  bool stops_ GUARDED_BY(mutex_) = false;
+  std::thread thread_;
+};
+
+}  // namespace
+
+Result<HttpUrl> parse_server_url(const std::string& text) {
+  TRY(curl().loaded());
+  const std::unique_ptr<CURLU, void (*)(CURLU*)> owner(curl().url(), curl().url_cleanup);
+  CURLU* url = owner.get();
+  const bool is_url = curl().url_set(url, CURLUPART_URL, text.c_str(), 0) == CURLUE_OK;
+  const std::string scheme = url_part(url, CURLUPART_SCHEME, 0);
+  if (!is_url || (scheme != "http" && scheme != "https")) {
+    return Error(ErrorCode::kInvalid, "a URL is not of the form http[s]://[user:password@]host[:port][/path]");
+  }
+  return HttpUrl{.origin = scheme + "://" + url_part(url, CURLUPART_HOST, 0) + ":" +
+                           url_part(url, CURLUPART_PORT, CURLU_DEFAULT_PORT),
+                 .path = url_part(url, CURLUPART_PATH, CURLU_URLDECODE),
+                 .user = url_part(url, CURLUPART_USER, CURLU_URLDECODE),
+                 .password = url_part(url, CURLUPART_PASSWORD, CURLU_URLDECODE)};
+}
+
+std::string escape_url_path(const std::string& path) {
+  char* text = curl().easy_escape(nullptr, path.data(), static_cast<int>(path.size()));
+  std::string escaped = text ? text : "";
+  curl().free(text);
+  for (size_t at; (at = escaped.find("%2F")) != std::string::npos;) escaped.replace(at, 3, "/");
+  return escaped;
+}
+
+Result<std::unique_ptr<HttpClient>> curl_http_client(EventLoop& loop) {
+  TRY(curl().loaded());
+  CURLM* multi = curl().multi_init();
+  if (!multi) return Error(ErrorCode::kUnavailable, "libcurl cannot be started");
+  return std::unique_ptr<HttpClient>(std::make_unique<CurlClient>(loop, multi));
+}
+
+}  // namespace litefs

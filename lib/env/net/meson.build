@@ -1,0 +1,10 @@
+env_sources += files(
+  'address.cc',
+  'connect_uv.cc',
+  'dial_uv.cc',
+  'local_channel.cc',
+  'loop_uv.cc',
+  'name_resolver.cc',
+  'stream_uv.cc',
+  'unix_client.cc',
+)

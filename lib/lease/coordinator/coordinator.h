@@ -1,0 +1,61 @@
+// What the lease of lease/coordinator/coordinator_lease.h needs of etcd and of Consul: three keys, a session and a
+// watch.
+//
+// Thread rule: the loop's thread. Callbacks come in a later turn, and not after the destruction.
+#pragma once
+
+#include "config/lease_options.h"
+#include "lease/lease.h"
+
+namespace litefs {
+
+inline constexpr int64_t kCoordinatorTtlMinMs = 100;
+inline constexpr int64_t kCoordinatorTtlMaxMs = 24 * 3600 * 1000;  // Consul's
+
+struct CoordinatorEntry {
+  uint64_t version = 0;  // another one after each write; 0: the key is absent
+  std::string value{};
+
+  bool operator==(const CoordinatorEntry&) const = default;
+};
+
+struct CoordinatorEntries {
+  CoordinatorEntry lock{};  // without a value where no session has it; may be newer than the others
+  CoordinatorEntry record{};
+  CoordinatorEntry note{};
+};
+
+struct CoordinatorChange {
+  // kTake binds the lock to this node's session, whichever had it. The others need the session to have it.
+  enum class Lock { kTake, kKeep, kDrop };
+
+  Lock lock = Lock::kKeep;
+  uint64_t lock_version = 0;  // both as last read
+  uint64_t record_version = 0;
+  std::string lock_value{};  // for kTake
+  std::string record{};
+  std::optional<std::string> note{};
+};
+
+// One call at a time, besides the watch; each ends within a time limit.
+class Coordinator {
+ public:
+  using OnRead = std::function<void(Result<CoordinatorEntries>)>;
+
+  virtual ~Coordinator() = default;
+  // Sees every commit that has ended before.
+  virtual void read(OnRead done) = 0;
+  // Replaces this node's session. The old one is left to expire: to end it could start Consul's lock-delay.
+  virtual void begin_session(LeaseDone done) = 0;
+  // Renews the session.
+  virtual void keep_session(LeaseDone done) = 0;
+  // All or nothing. kBusy: a condition does not hold. After any error the change may have been made, or be made later.
+  virtual void commit(const CoordinatorChange& change, LeaseDone done) = 0;
+  // Replaces the watch. `on_hint` comes when the watch stands, and when the record may have changed.
+  virtual void watch(std::function<void()> on_hint, std::function<void()> on_end) = 0;
+};
+
+std::unique_ptr<Lease> coordinator_lease(const LeaseEnvironment& environment, const LeaseOptions& options,
+                                         std::unique_ptr<Coordinator> coordinator);
+
+}  // namespace litefs

@@ -1,0 +1,280 @@
+// The lease over a Coordinator. One request is under way at a time, besides the watch:
+//
+// 1. Read the keys: at the start, after each write and each failure, at a hint of the watch, and twice in a TTL.
+// 2. Acquire, when CoordinatorView says that the lease is free: begin a session, then take the lock and write the
+//    record with a new epoch. A crash from here on leaves a record that other nodes wait out.
+// 3. Renew: keep the session, then write the record. A note goes with the next write.
+// 4. Release: drop the lock, and name the successor in the record.
+//
+// A write without an answer may arrive at any later time. It does no harm: the next write has changed the version that
+// it depends on, or else fails itself and is made again.
+#include <algorithm>
+#include <utility>
+
+#include "lease/coordinator/coordinator.h"
+#include "lease/coordinator/coordinator_view.h"
+
+namespace litefs {
+namespace {
+
+class CoordinatorLease final : public Lease {
+ public:
+  CoordinatorLease(const LeaseEnvironment& environment, const LeaseOptions& options,
+                   std::unique_ptr<Coordinator> coordinator)
+      : environment_(environment),
+        ttl_ms_(options.coordinator.ttl_ms),
+        pause_max_ms_(std::max(std::min(options.reconnect_delay_ms, ttl_ms_ / 10), kPauseMinMs)),
+        coordinator_(std::move(coordinator)),
+        view_(environment.self, environment.random.nonzero_u64(), options.coordinator),
+        timer_(environment.loop.timer([this] { step(); })) {}
+
+  void start(LeaseListener& listener) override {
+    listener_ = &listener;
+    wake();
+  }
+
+  void set_candidate(bool is_candidate) override {
+    is_candidate_ = is_candidate;
+    wake();
+  }
+
+  void store(const LeaseNote& note, LeaseDone done) override {
+    if (!holds()) return finish(done, Error(ErrorCode::kReadOnly, "this node does not hold the lease"));
+    if (tenure_->note) return finish(done, Error(ErrorCode::kBusy, "another note is being stored"));
+    if (note.text.size() > kLeaseNoteBytesMax) return finish(done, Error(ErrorCode::kInvalid, "the note is too long"));
+    tenure_->note = note;
+    tenure_->on_stored = std::move(done);
+    wake();
+  }
+
+  void release(const std::optional<LeasePeer>& successor, LeaseDone done) override {
+    if (!tenure_) return finish(done, {});
+    if (holds()) begin_release(successor ? successor->node : NodeId{});
+    tenure_->on_released.push_back(std::move(done));
+    wake();
+  }
+
+  std::string trouble() override {
+    if (!failure_.empty() || tenure_) return failure_;
+    if (!view_.was_read()) return "the coordinator has not answered yet";
+    if (view_.is_foreign()) return "another program holds the lease's key, LiteFS perhaps";
+    if (view_.state().holder) return "";
+    if (!wants_lease()) return "nobody holds the lease, and this node is no candidate";
+    return now_ms() < free_at_ms() ? "nobody holds the lease; this node waits until no other can count on it" : "";
+  }
+
+ private:
+  static constexpr int64_t kPauseMinMs = 10;
+  static constexpr int64_t kReleaseMaxMs = 3000;
+  // The loop's timers stand still while the machine is suspended, so the clock is looked at this often.
+  static constexpr int64_t kSleepMaxMs = 500;
+
+  // From an acquisition to the loss, or to the end of the release.
+  struct Tenure {
+    Epoch epoch{};
+    int64_t until_ms = 0;             // the lease's deadline, then the release's
+    std::optional<LeaseNote> note{};  // to be stored
+    LeaseDone on_stored{};
+    std::optional<NodeId> successor{};  // set by the release; 0: any candidate
+    std::vector<LeaseDone> on_released{};
+  };
+
+  int64_t now_ms() const { return environment_.clock.boottime_ms(); }
+  bool holds() const { return tenure_ && !tenure_->successor; }
+  bool wants_lease() const { return is_candidate_ || view_.is_released_to_self(); }
+  int64_t free_at_ms() const { return view_.free_at_ms(listener_->highest_epoch()); }
+
+  void wake() {
+    if (listener_) timer_->start(0);
+  }
+
+  // Whether the time has come. If not, step() runs again then.
+  bool is_due(int64_t at_ms) {
+    if (now_ms() >= at_ms) return true;
+    step_at_ms_ = std::min(step_at_ms_, at_ms);
+    return false;
+  }
+
+  void step() {
+    step_at_ms_ = now_ms() + kSleepMaxMs;
+    if (tenure_ && is_due(tenure_->until_ms)) {
+      const Error why(ErrorCode::kTimedOut, failure_.empty() ? "no answer has come" : failure_);
+      return end_tenure(why.with_context(holds() ? "the lease was not renewed in time" : "the lease was not released"));
+    }
+    if (is_view_current_ && is_due(watch_at_ms_)) watch();
+    if (!is_busy_ && is_due(retry_at_ms_)) send_next();
+    timer_->start(step_at_ms_ - now_ms());
+  }
+
+  void send_next() {
+    if (!is_view_current_) return read();
+    if (tenure_) {
+      if (holds() && is_due(tenure_->until_ms - ttl_ms_ * 2 / 3)) return renew();
+      if (tenure_->successor || tenure_->note) return write(std::nullopt);
+    } else {
+      if (wants_lease() && is_due(free_at_ms())) return acquire();
+      if (is_due(read_at_ms_)) read();
+    }
+    recovered();
+  }
+
+  // A holder writes thrice in a TTL, so a watch that is silent for a whole one is replaced.
+  void watch() {
+    watch_at_ms_ = now_ms() + ttl_ms_;
+    const auto on_hint = [this] {
+      read_at_ms_ = now_ms();
+      watch_at_ms_ = now_ms() + ttl_ms_;
+      wake();
+    };
+    coordinator_->watch(on_hint, [this, again_at_ms = now_ms() + pause_max_ms_] {
+      watch_at_ms_ = again_at_ms;
+      wake();
+    });
+  }
+
+  void read() {
+    is_busy_ = true;
+    read_at_ms_ = now_ms() + ttl_ms_ / 2;
+    coordinator_->read([this](Result<CoordinatorEntries> entries) {
+      if (!answered(entries ? view_.update(entries.value(), now_ms()) : entries.error())) return;
+      is_view_current_ = true;
+      if (tenure_) {
+        if (view_.is_held_by_self(tenure_->epoch)) return;
+        if (!holds()) return end_tenure({});
+        return end_tenure(Error(ErrorCode::kUnavailable, "the coordinator no longer has this node's lock"));
+      }
+      if (told_ == view_.state()) return;
+      told_ = view_.state();
+      listener_->lease_observed(told_);
+    });
+  }
+
+  void acquire() {
+    is_busy_ = true;
+    coordinator_->begin_session([this, until_ms = now_ms() + ttl_ms_](const Status& begun) {
+      if (!answered(begun) || !wants_lease() || now_ms() < free_at_ms()) return;
+      const Epoch epoch = view_.next_epoch(listener_->highest_epoch());
+      commit(view_.take(epoch), [this, epoch, until_ms] { begin_tenure(epoch, until_ms); });
+    });
+  }
+
+  void begin_tenure(Epoch epoch, int64_t until_ms) {
+    view_.committed(epoch, std::nullopt);
+    // This acquisition is of no use. The next read finds it, and leads to another.
+    if (now_ms() >= until_ms || epoch <= listener_->highest_epoch()) return;
+    tenure_ = Tenure{.epoch = epoch, .until_ms = until_ms};
+    if (!wants_lease()) return begin_release(NodeId{});
+    told_ = {environment_.self, epoch, view_.state().note};
+    listener_->lease_acquired(told_, until_ms);
+  }
+
+  void renew() {
+    is_busy_ = true;
+    coordinator_->keep_session([this, until_ms = now_ms() + ttl_ms_](const Status& kept) {
+      if (answered(kept) && tenure_) write(until_ms);
+    });
+  }
+
+  // Writes the record, with the note and the release that wait. `until_ms` is the deadline that this wins.
+  void write(std::optional<int64_t> until_ms) {
+    commit(view_.write(tenure_->epoch, tenure_->note, tenure_->successor), [this, until_ms, sent = *tenure_] {
+      view_.committed(sent.epoch, sent.note);
+      if (!tenure_) return;
+      if (sent.note) {
+        tenure_->note.reset();
+        finish(std::exchange(tenure_->on_stored, nullptr), {});
+      }
+      if (sent.successor) return end_tenure({});
+      if (!until_ms || !holds() || now_ms() >= tenure_->until_ms) return;
+      tenure_->until_ms = *until_ms;
+      listener_->lease_renewed(*until_ms);
+    });
+  }
+
+  void commit(const CoordinatorChange& change, const std::function<void()>& on_success) {
+    is_busy_ = true;
+    is_view_current_ = false;
+    coordinator_->commit(change, [this, on_success](const Status& status) {
+      if (!answered(status)) return;
+      recovered();
+      on_success();
+    });
+  }
+
+  void begin_release(NodeId successor) {
+    tenure_->successor = successor;
+    tenure_->until_ms = now_ms() + kReleaseMaxMs;
+  }
+
+  // `outcome` is that of the release, or why the lease is lost.
+  void end_tenure(const Status& outcome) {
+    const Tenure ended = std::move(*tenure_);
+    tenure_.reset();
+    is_view_current_ = false;
+    wake();
+    finish(ended.on_stored, Error(ErrorCode::kUnavailable, "the lease has ended before the note was stored"));
+    for (const LeaseDone& done : ended.on_released) finish(done, outcome);
+    if (!ended.successor) listener_->lease_lost(outcome.error());
+  }
+
+  // Ends a request, and answers whether it has succeeded.
+  bool answered(const Status& status) {
+    is_busy_ = false;
+    wake();
+    if (status) return true;
+    // One refusal is a race that another candidate has won.
+    if (status.error().code() != ErrorCode::kBusy || pause_ms_ > 0) {
+      if (failure_.empty()) environment_.log.warning("the lease's coordinator fails").error(status.error());
+      failure_ = status.error().message();
+    }
+    // The watch may be on the server that has failed.
+    if (status.error().code() != ErrorCode::kBusy) watch_at_ms_ = 0;
+    is_view_current_ = false;
+    retry_at_ms_ = now_ms() + pause_ms_;
+    pause_ms_ = std::clamp(pause_ms_ * 2, kPauseMinMs, pause_max_ms_);
+    return false;
+  }
+
+  // Called when nothing is left to try again. A read that succeeds is not enough: writes alone may be refused.
+  void recovered() {
+    if (!failure_.empty()) environment_.log.info("the lease's coordinator works again");
+    failure_.clear();
+    pause_ms_ = 0;
+  }
+
+  // Calls `done` in a later turn.
+  void finish(const LeaseDone& done, const Status& status) {
+    if (!done) return;
+    environment_.loop.post([alive = std::weak_ptr<Timer>(timer_), done, status] {
+      if (!alive.expired()) done(status);
+    });
+  }
+
+  const LeaseEnvironment environment_;
+  const int64_t ttl_ms_;
+  const int64_t pause_max_ms_;
+  const std::unique_ptr<Coordinator> coordinator_;
+  CoordinatorView view_;
+  const std::shared_ptr<Timer> timer_;  // shared with nobody: what is posted sees by it whether the lease lives
+  LeaseListener* listener_ = nullptr;
+  LeaseState told_;
+  std::optional<Tenure> tenure_;
+  bool is_candidate_ = false;
+  bool is_busy_ = false;
+  bool is_view_current_ = false;  // read since the last write or failure
+  int64_t step_at_ms_ = 0;
+  int64_t read_at_ms_ = 0;
+  int64_t watch_at_ms_ = 0;
+  int64_t retry_at_ms_ = 0;
+  int64_t pause_ms_ = 0;  // after the next failure
+  std::string failure_;
+};
+
+}  // namespace
+
+std::unique_ptr<Lease> coordinator_lease(const LeaseEnvironment& environment, const LeaseOptions& options,
+                                         std::unique_ptr<Coordinator> coordinator) {
+  return std::make_unique<CoordinatorLease>(environment, options, std::move(coordinator));
+}
+
+}  // namespace litefs

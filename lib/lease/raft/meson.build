@@ -1,0 +1,15 @@
+lease_sources += files(
+  'raft_claims.cc',
+  'raft_context.cc',
+  'raft_core.cc',
+  'raft_engine.cc',
+  'raft_file.cc',
+  'raft_lease.cc',
+  'raft_links.cc',
+  'raft_message.cc',
+  'raft_node.cc',
+  'raft_requests.cc',
+  'raft_roster.cc',
+  'raft_state.cc',
+  'raft_tenure.cc',
+)
