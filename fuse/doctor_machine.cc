@@ -13,9 +13,9 @@
 
 #include "env/process.h"
 #include "env/write_watch.h"
-#include "fuse/doctor.h"
-#include "fuse/mount.h"
+#include "fuse/fs/mount.h"
 #include "node/status/status.h"
+#include "tools/cli/commands/doctor.h"
 
 namespace litefs {
 namespace {

@@ -5,10 +5,10 @@
 
 #include <cerrno>
 
-#include "fuse/doctor.h"
-#include "fuse/mount_point.h"
+#include "fuse/kernel/mount_point.h"
 #include "node/cluster/start_checks.h"
 #include "node/status/status.h"
+#include "tools/cli/commands/doctor.h"
 
 namespace litefs {
 namespace {

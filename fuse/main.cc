@@ -7,17 +7,17 @@
 #include <iostream>
 
 #include "env/process.h"
-#include "fuse/cli.h"
-#include "fuse/database_hooks.h"
-#include "fuse/exec.h"
-#include "fuse/import_process.h"
-#include "fuse/mount.h"
-#include "fuse/mount_point.h"
-#include "fuse/running_config.h"
-#include "fuse/terminal.h"
-#include "fuse/trace_file.h"
+#include "fuse/databases/database_hooks.h"
+#include "fuse/fs/mount.h"
+#include "fuse/kernel/mount_point.h"
 #include "node/node.h"
 #include "proxy/proxy.h"
+#include "tools/cli/cli.h"
+#include "tools/client/terminal.h"
+#include "tools/daemon/exec.h"
+#include "tools/daemon/running_config.h"
+#include "tools/daemon/trace_file.h"
+#include "tools/transfer/import_process.h"
 #include "web/web_service.h"
 
 namespace litefs {

@@ -8,7 +8,7 @@
 #include <cstdio>
 #include <string>
 
-#include "fuse/mount.h"
+#include "fuse/fs/mount.h"
 
 namespace {
 

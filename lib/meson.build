@@ -14,5 +14,6 @@ subdir('node')
 subdir('proxy')
 subdir('web')
 subdir('embed')
+subdir('tools')
 
 install_headers('include/litefs/litefs.h', 'include/litefs/litefs.hpp', subdir: 'litefs')

@@ -15,7 +15,7 @@
 
 namespace litefs {
 
-// A new code goes into error_code_name(), fuse/errno_table.cc, vfs/answers.cc, embed/c_api.cc and litefs.h, too.
+// A new code goes into error_code_name(), fuse/kernel/errno_table.cc, vfs/answers.cc, embed/c_api.cc and litefs.h, too.
 enum class ErrorCode {
   kIo,              // the operating system refused; the message holds its reason
   kCorrupt,         // bytes from a disk or a peer do not mean what they must

@@ -8,7 +8,7 @@
 
 #include <cerrno>
 
-#include "fuse/mount.h"
+#include "fuse/fs/mount.h"
 #include "mount_process.h"
 #include "sqlite_app.h"
 #include "test.h"

@@ -14,7 +14,7 @@
 #include <sstream>
 #include <thread>
 
-#include "fuse/mount_point.h"
+#include "fuse/kernel/mount_point.h"
 #include "test.h"
 #include "test_daemon.h"
 

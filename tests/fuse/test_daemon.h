@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "fuse/mount.h"
+#include "fuse/fs/mount.h"
 
 namespace litefs::test {
 

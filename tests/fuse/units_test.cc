@@ -11,15 +11,15 @@
 #include <set>
 #include <thread>
 
-#include "fuse/device.h"
-#include "fuse/errno_table.h"
-#include "fuse/file_locks.h"
-#include "fuse/hooks.h"
-#include "fuse/mount_client.h"
-#include "fuse/mount_point.h"
-#include "fuse/node_table.h"
-#include "fuse/quiet_thread.h"
-#include "fuse/serving_policy.h"
+#include "fuse/fs/hooks.h"
+#include "fuse/kernel/device.h"
+#include "fuse/kernel/errno_table.h"
+#include "fuse/kernel/file_locks.h"
+#include "fuse/kernel/mount_client.h"
+#include "fuse/kernel/mount_point.h"
+#include "fuse/kernel/node_table.h"
+#include "fuse/kernel/quiet_thread.h"
+#include "fuse/kernel/serving_policy.h"
 #include "mount_process.h"
 #include "test.h"
 

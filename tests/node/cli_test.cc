@@ -1,4 +1,4 @@
-#include "fuse/cli.h"
+#include "tools/cli/cli.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -10,13 +10,13 @@
 
 #include "changelog/page_codec.h"
 #include "db/apply/lost_state.h"
-#include "fuse/cli_config.h"
-#include "fuse/cli_log.h"
-#include "fuse/running_config.h"
 #include "litefs/litefs.h"
 #include "node/core/version.h"
 #include "node/status/status.h"
 #include "sqlite/header.h"
+#include "tools/daemon/cli_config.h"
+#include "tools/daemon/cli_log.h"
+#include "tools/daemon/running_config.h"
 #include "unix_server.h"
 
 namespace litefs {

@@ -1,4 +1,4 @@
-#include "fuse/exec.h"
+#include "tools/daemon/exec.h"
 
 #include <fcntl.h>
 #include <pty.h>

@@ -1,5 +1,5 @@
 // LiteFS's transaction files, and the LZ4 in them.
-#include "fuse/ltx.h"
+#include "tools/ltx/ltx.h"
 
 #include <filesystem>
 #include <fstream>

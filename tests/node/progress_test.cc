@@ -1,4 +1,4 @@
-#include "fuse/progress.h"
+#include "tools/client/progress.h"
 
 #include <sstream>
 

@@ -1,0 +1,16 @@
+fuse_sources += files(
+  'commit_outcomes.cc',
+  'database_jobs.cc',
+  'hooks.cc',
+  'local_files.cc',
+  'mount.cc',
+  'operations.cc',
+  'operations_directory.cc',
+  'operations_file_kind.cc',
+  'operations_former.cc',
+  'operations_local.cc',
+  'operations_open.cc',
+  'operations_rename.cc',
+  'operations_table.cc',
+  'pending_opens.cc',
+)

@@ -1,0 +1,232 @@
+#include "fuse/fs/mount.h"
+
+#include <fcntl.h>
+#include <fuse_lowlevel.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+#include <atomic>
+#include <cerrno>
+
+#include "fuse/fs/operations.h"
+#include "fuse/kernel/file_locks.h"
+#include "fuse/kernel/mount_point.h"
+#include "fuse/kernel/serving.h"
+
+namespace litefs {
+
+namespace {
+
+constexpr std::chrono::milliseconds kHandshakeMax{10'000};
+
+// Asks before anybody relies on it: the privilege, and the file system under the data directory.
+Status check_passthrough(Device& device, int directory, const std::string& backing_dir) {
+  Descriptor file(openat(directory, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600));
+  // A file system without nameless files may still do; the first open will tell.
+  if (!file.valid()) return {};
+  int id = device.register_backing(file.get());
+  if (id > 0) {
+    device.unregister_backing(id);
+    return {};
+  }
+  if (id == -EPERM) {
+    return Error(ErrorCode::kUnavailable, "no permission for FUSE passthrough: CAP_SYS_ADMIN of the machine is needed");
+  }
+  Error error = errno_error(-id, "the file system of " + backing_dir + " cannot be passed through");
+  return Error(ErrorCode::kUnavailable, error.message());
+}
+
+Result<std::unique_ptr<LocalFiles>> open_local_files(int databases, const std::string& path) {
+  // Nobody else's business: an application's set-user-id programs may be in it.
+  if (mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) return errno_error(errno, "making " + path);
+  Descriptor files(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  struct stat here, there;
+  if (!files.valid() || fstat(files.get(), &here) != 0 || fstat(databases, &there) != 0) {
+    return errno_error(errno, "opening " + path);
+  }
+  if (here.st_dev != there.st_dev) {
+    return Error(ErrorCode::kInvalid, path + " is not on the file system of the databases beside it");
+  }
+  return std::make_unique<LocalFiles>(databases, std::move(files));
+}
+
+}  // namespace
+
+// Members are in the order of who uses whom: the device goes last but for what it knows nothing of.
+struct Mount::Core {
+  Core(const MountOptions& mount_options, std::shared_ptr<MountHooks> mount_hooks, const Log& l)
+      : options(mount_options), hooks(std::move(mount_hooks)), log(l) {}
+
+  Status start();
+  Status serve();
+  Status attach(MountPointState on_it);
+  bool end();
+
+  MountOptions options;
+  std::shared_ptr<MountHooks> hooks;
+  Log log;
+  std::string path;
+  Descriptor directory;
+  std::unique_ptr<LocalFiles> local;
+  Descriptor detached;  // our mount, until it is on its path
+  std::unique_ptr<Device> device;
+  NodeTable nodes;
+  std::unique_ptr<MountClient> client;
+  std::shared_ptr<DatabaseJobs> jobs;
+  std::shared_ptr<PendingOpens> pending;
+  std::unique_ptr<Operations> operations;
+  std::unique_ptr<Notifier> notifier;
+  std::unique_ptr<ServingThreads> serving;
+  std::atomic<dev_t> mounted_device{0};  // 0: not mounted
+};
+
+Status Mount::Core::start() {
+  path = TRY(canonical_mount_point(options.mount_dir));
+  // Before any descriptor of ours is open, so that the client's table holds none of them.
+  client = TRY(MountClient::start(path, options.client_call_max));
+  MountPointState on_it = TRY(check_mount_point(path, *client, log));
+  directory = Descriptor(open(options.backing_dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!directory.valid()) {
+    return errno_error(errno, "opening the data directory " + options.backing_dir);
+  }
+
+  if (!options.local_dir.empty()) local = TRY(open_local_files(directory.get(), options.local_dir));
+
+  jobs = std::make_shared<DatabaseJobs>(log);
+  pending = PendingOpens::create({
+      .finish = [this](const OpenRequest& open, const Status& admitted) { operations->finish_open(open, admitted); },
+      .not_opened =
+          [told = std::weak_ptr<MountHooks>(hooks)](const OpenRequest& open) {
+            if (std::shared_ptr<MountHooks> to = told.lock()) to->not_opened(opening_of(open));
+          },
+      .jobs = jobs,
+      .time_max = options.open_max,
+      .log = log,
+  });
+  operations = std::make_unique<Operations>(Operations::Parts{directory.get(), nodes, *pending, *jobs, *hooks,
+                                                              client->thread_id(), log, options.mode, local.get()});
+  device = TRY(Device::open(Operations::table(), operations.get(), options.debug));
+  notifier = std::make_unique<Notifier>(*device, nodes, log);
+  operations->attach(*device, *notifier);
+  serving = std::make_unique<ServingThreads>(*device, log, options.ended, options.metrics);
+
+  detached = TRY(make_mount({device->fd(), options.fs_name, options.allow_other}));
+  TRY(serve());
+  return attach(on_it);
+}
+
+Status Mount::Core::serve() {
+  TRY(device->handshake(deadline_in(kHandshakeMax), is_roots_alone(options.allow_other)));
+  TRY(check_passthrough(*device, directory.get(), options.backing_dir));
+  TRY(jobs->start());
+  TRY(pending->start());
+  TRY(notifier->start());
+  return serving->start();
+}
+
+// Only when everything works, as a dead mount that is there protects the directory until then. Up to
+// attach_mount nothing of ours may look the path up: it is the dead mount's.
+Status Mount::Core::attach(MountPointState on_it) {
+  struct statx info;
+  if (statx(detached.get(), "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_TYPE, &info) != 0) {
+    return errno_error(errno, "asking for the device of the mount for " + path);
+  }
+  operations->mounted_as(makedev(info.stx_dev_major, info.stx_dev_minor));
+  if (options.mounting) TRY(options.mounting(makedev(info.stx_dev_major, info.stx_dev_minor)));
+  TRY(attach_mount(detached, path, on_it, log));
+  detached.reset();  // else it would keep the mount busy
+  std::optional<MountedHere> mounted = TRY(mounted_on(path));
+  if (!mounted) return Error(ErrorCode::kIo, "the mount on " + path + " has vanished");
+  mounted_device = mounted->device;
+  MountClient::Answer answer = TRY(client->probe(path, options.client_call_max));
+  if (answer.error != 0) return errno_error(answer.error, "asking the new mount on " + path);
+  if (answer.device != mounted_device) {
+    return Error(ErrorCode::kExists, "somebody else has mounted on " + path + " at the same time");
+  }
+  return {};
+}
+
+// Idempotent up to where start() came. False: some thread is still running, and refers to this.
+bool Mount::Core::end() {
+  Deadline deadline = deadline_in(options.stop_max);
+  bool ended = true;
+  // Our own files first: they would keep the mount busy.
+  bool client_ended = !client || client->stop(deadline);
+  if (pending) ended = pending->stop(deadline) && ended;
+  if (jobs) ended = jobs->stop(deadline) && ended;
+  if (serving && mounted_device != 0 && !serving->drain(deadline)) {
+    log.error("requests are still running at the end of the mount").kv("path", path);
+  }
+  if (device) device->expect_end();
+  detached.reset();  // ends a connection that was never attached
+  if (mounted_device != 0) {
+    Status unmounted = end_mount(path, mounted_device, log);
+    if (!unmounted) log.error("unmounting failed").error(unmounted.error());
+    mounted_device = 0;
+  }
+  // The connection has ended: nobody can be waiting for the kernel any more, only in a hook.
+  deadline = deadline_in(options.stop_max);
+  if (serving) ended = serving->join_until(deadline) && ended;
+  if (notifier) ended = notifier->stop(deadline) && ended;
+  if (!client_ended) ended = client->stop(deadline) && ended;
+  return ended;
+}
+
+Mount::Mount(std::unique_ptr<Core> core) : core_(std::move(core)) {}
+
+Result<std::unique_ptr<Mount>> Mount::start(const MountOptions& options, std::shared_ptr<MountHooks> hooks,
+                                            const Log& log) {
+  std::unique_ptr<Mount> mount(new Mount(std::make_unique<Core>(options, std::move(hooks), log)));
+  // An error runs the destructor, which undoes what has been done.
+  TRY(mount->core_->start());
+  log.info("mounted").kv("path", mount->path()).kv("data", options.backing_dir);
+  return mount;
+}
+
+Mount::~Mount() {
+  (void)stop();
+  // The thread that is stuck in a hook will come back to it.
+  if (abandoned_) (void)core_.release();
+}
+
+Status Mount::stop() {
+  if (!core_ || abandoned_) return {};
+  const bool was_mounted = core_->mounted_device != 0;
+  if (!core_->end()) {
+    abandoned_ = true;
+    return Error(ErrorCode::kTimedOut, "a request on " + core_->path + " has not ended in time");
+  }
+  if (was_mounted) core_->log.info("unmounted").kv("path", core_->path);
+  core_.reset();
+  return {};
+}
+
+const std::string& Mount::path() const { return core_->path; }
+MountClient& Mount::client() { return *core_->client; }
+Notifier& Mount::notifier() { return *core_->notifier; }
+pid_t Mount::writer_of(const std::string& name, pid_t likely) {
+  return litefs::writer_of(core_->mounted_device, core_->nodes.id_of(name), likely);
+}
+bool Mount::is_written(const std::string& name) {
+  return is_open_write_only(core_->mounted_device, core_->nodes.id_of(name));
+}
+bool Mount::make_ordinary(const std::string& name) {
+  return core_->local && core_->local->take_from_databases(name, name) == 0;
+}
+Result<std::unique_ptr<MountClient::KeptOut>> Mount::keep_out(const std::string& name) {
+  return core_->client->keep_out(name, core_->nodes.id_of(name));
+}
+size_t Mount::serving_threads() { return core_->serving->threads(); }
+size_t Mount::known_nodes() { return core_->nodes.size(); }
+
+Status try_mounting(const std::string& backing_dir) {
+  const Descriptor directory(open(backing_dir.c_str(), O_PATH | O_CLOEXEC));
+  Descriptor detached;  // ends after the device, so that the kernel waits for no answer
+  const std::unique_ptr<Device> device = TRY(Device::open(fuse_lowlevel_ops{}, nullptr));
+  detached = TRY(make_mount({device->fd(), "litefs"}));
+  TRY(device->handshake(deadline_in(kHandshakeMax)));
+  return check_passthrough(*device, directory.get(), backing_dir);
+}
+
+}  // namespace litefs

@@ -1,0 +1,14 @@
+fuse_sources += files(
+  'attributes.cc',
+  'device.cc',
+  'errno_table.cc',
+  'file_locks.cc',
+  'mount_client.cc',
+  'mount_point.cc',
+  'node_table.cc',
+  'node_table_local.cc',
+  'notifier.cc',
+  'open_replies.cc',
+  'quiet_thread.cc',
+  'serving.cc',
+)

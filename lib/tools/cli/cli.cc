@@ -1,0 +1,60 @@
+#include "tools/cli/cli.h"
+
+#include <unistd.h>
+
+#include <string>
+#include <vector>
+
+#include "tools/cli/cli_call.h"
+#include "tools/cli/cli_help.h"
+#include "tools/client/terminal.h"
+
+namespace litefs {
+namespace {
+
+int run_command_line(int argc, const char* const* argv, const CliStreams& streams, const MountFunction& mount) {
+  if (argc < 2) {
+    streams.err << overview_help();
+    return kExitUsage;
+  }
+  std::string name = argv[1];
+  // The usual ways to ask, which are flags elsewhere.
+  if (name == "-h" || name == "-help" || name == "--help") name = "help";
+  if (name == "-version" || name == "--version") name = "version";
+  const Result<CliCommand> command = find_cli_command(name);
+  if (!command.ok()) {
+    streams.err << "litefs: " << command.error().message() << "\n\n" << overview_help() << std::flush;
+    return kExitUsage;
+  }
+  CliCall call(streams, mount);
+  const Status parsed = call.parse(command.value(), std::vector<std::string>(argv + 2, argv + argc));
+  if (call.has("help")) {
+    streams.out << command_help(command.value()) << std::flush;
+    return 0;
+  }
+  const Result<int> code = parsed.ok() ? command.value().run(call) : Result<int>(parsed.error());
+  streams.out << std::flush;
+  if (code.ok()) return code.value();
+  const bool may_be_verb = parsed.ok() && call.is_wrong() && !call.words().empty();
+  const std::string suggestion = may_be_verb ? command.value().suggest_verb(call.words()[0]) : "";
+  streams.err << "litefs: " << code.error().message() << suggestion << std::endl;
+  if (!call.is_wrong()) return kExitFailure;
+  streams.err << "\n" << command_help(command.value()) << std::flush;
+  return kExitUsage;
+}
+
+}  // namespace
+
+int run_cli(int argc, const char* const* argv, const CliStreams& streams, const MountFunction& mount) {
+  EscapingStream out(streams.out), err(streams.err);
+  // A program that reads the output gets names as they are.
+  const CliStreams escaping{isatty(streams.out_fd) == 1 ? out : streams.out,
+                            err,
+                            streams.err_is_terminal,
+                            streams.out_takes_colour,
+                            streams.in_fd,
+                            streams.out_fd};
+  return run_command_line(argc, argv, escaping, mount);
+}
+
+}  // namespace litefs

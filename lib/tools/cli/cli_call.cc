@@ -1,0 +1,148 @@
+#include "tools/cli/cli_call.h"
+
+#include "base/json_writer.h"
+#include "config/values.h"
+#include "tools/client/terminal.h"
+#include "tools/daemon/cli_config.h"
+#include "web/answers.h"
+
+namespace litefs {
+
+Status CliCall::parse(const CliCommand& command, const std::vector<std::string>& args) {
+  using Takes = CliCommand::Takes;
+  takes_url_ = command.flag("url") != nullptr;
+  for (size_t i = 0; i < args.size() && !has("help"); ++i) {
+    const std::string& arg = args[i];
+    if (arg == "--" && command.takes != Takes::kNothing) {
+      words_.insert(words_.end(), args.begin() + static_cast<ptrdiff_t>(i) + 1, args.end());
+      if (command.takes == Takes::kProgram && words_.empty()) return wrong("no command after '--'");
+      break;
+    }
+    if (arg.size() >= 2 && arg[0] == '-') {
+      TRY(parse_flag(command, args, &i));
+    } else if (command.takes == Takes::kWords) {
+      words_.push_back(arg);
+    } else {
+      return wrong("unexpected '" + arg + "'");
+    }
+  }
+  return exclude({"config", "data", "url"});
+}
+
+Status CliCall::parse_flag(const CliCommand& command, const std::vector<std::string>& args, size_t* at) {
+  const std::string& arg = args[*at];
+  const size_t begin = arg[1] == '-' ? 2 : 1, equals = arg.find('=');
+  const bool is_attached = equals != std::string::npos;
+  const std::string name = arg.substr(begin, equals - begin);
+  std::string text = is_attached ? arg.substr(equals + 1) : "";
+  if (name == "h" || name == "help") {
+    flags_["help"].push_back("");
+    return {};
+  }
+  const CliTerm* flag = command.flag(name);
+  if (!flag) return wrong("unknown flag '" + arg + "'" + command.suggest_flag(name));
+  if (!flag->value().empty()) {
+    if (!is_attached && *at + 1 < args.size()) text = args[++*at];
+    if (text.empty()) return wrong("-" + name + " needs a value");
+  } else if (text == "false") {
+    // Scripts for LiteFS give switches as Go reads them: -promote=$IS_FIRST.
+    flags_.erase(name);
+    return {};
+  } else if (is_attached && text != "true") {
+    return wrong("-" + name + " takes no value");
+  }
+  flags_[name].push_back(text);
+  return {};
+}
+
+std::vector<std::string> CliCall::values(const std::string& flag) const {
+  return has(flag) ? flags_.at(flag) : std::vector<std::string>();
+}
+
+Result<std::chrono::milliseconds> CliCall::duration(const std::string& flag, std::chrono::milliseconds otherwise) {
+  if (!has(flag)) return otherwise;
+  const Result<int64_t> time_ms = parse_duration_ms(value(flag));
+  if (!time_ms.ok()) return wrong("-" + flag + ": " + time_ms.error().message());
+  return std::chrono::milliseconds(time_ms.value());
+}
+
+Result<uint64_t> CliCall::count(const std::string& flag, uint64_t otherwise) {
+  if (!has(flag)) return otherwise;
+  const std::string text = value(flag);
+  const Result<uint64_t> number = parse_count(text);
+  if (number.ok() && number.value() > 0) return number;
+  return wrong("-" + flag + ": '" + text + "' is no number from 1 up");
+}
+
+Error CliCall::wrong(const std::string& what) {
+  is_wrong_ = true;
+  return Error(ErrorCode::kInvalid, what);
+}
+
+Status CliCall::exclude(const std::vector<std::string>& flags) {
+  std::string first;
+  for (const std::string& flag : flags) {
+    if (!has(flag)) continue;
+    if (!first.empty()) return wrong("-" + first + " and -" + flag + " exclude each other");
+    first = flag;
+  }
+  return {};
+}
+
+Result<TxId> CliCall::txid_of(const std::string& word) {
+  const Result<Position> position = parse_txid_or_position(word);
+  if (!position.ok()) return wrong(position.error().message());
+  return position.value().txid;
+}
+
+Result<std::string> CliCall::data_dir() { return TRY(node()).data_dir(); }
+
+bool CliCall::lacks_configuration(const Error& error) const {
+  return error.code() == ErrorCode::kNotFound && !has("config");
+}
+
+Result<NodeClient> CliCall::node() {
+  if (has("data")) return NodeClient(absolute_path(value("data")));
+  if (has("url")) {
+    const Result<HostPort> address = parse_http_url(value("url"));
+    if (!address.ok()) return wrong("-url: " + address.error().message());
+    return NodeClient("", address.value());
+  }
+  const Result<LoadedConfig> config = load_config({.path = value("config")});
+  if (config.ok()) return NodeClient(absolute_path(config.value().options.data_dir), config.value().options.listen);
+  if (takes_url_ && lacks_configuration(config.error())) return NodeClient::guessed(config.error().message());
+  return config.error();
+}
+
+void CliCall::show(const std::string& text) const {
+  out() << (streams_.out_takes_colour && !has("json") ? with_colour(text) : text);
+}
+
+void CliCall::show_done(std::ostream& shown, const std::string& line, const std::vector<Transferred>& databases) const {
+  if (!has("json")) {
+    shown << line << std::endl;
+    return;
+  }
+  JsonWriter json;
+  json.begin_object().key("done").value(line);
+  if (!databases.empty()) json.key("databases").begin_array();
+  for (const Transferred& db : databases) {
+    json.begin_object().key("name").value(db.name).key("size_bytes").value(db.size_bytes);
+    json.key("position").value(db.position).end_object();
+  }
+  if (!databases.empty()) json.end_array();
+  shown << json.end_object().take() << std::flush;
+}
+
+Result<int> CliCall::work(std::ostream& shown, const Work& work) {
+  NodeClient client = TRY(node());
+  std::unique_ptr<Signals> signals = TRY(Signals::create());
+  std::unique_ptr<FileSystem> files = posix_file_system();
+  CommandContext context{err(), streams_.err_is_terminal, streams_.in_fd, streams_.out_fd, *signals, client};
+  Result<std::string> done = work(*files, context);
+  signals->release();
+  show_done(shown, TRY(done), context.transferred);
+  return 0;
+}
+
+}  // namespace litefs

@@ -1,0 +1,435 @@
+#include "tools/cli/cli_table.h"
+
+#include "config/value_reader.h"
+#include "config/values.h"
+#include "tools/cli/cli_completion.h"
+#include "tools/cli/cli_help.h"
+#include "tools/cli/commands/cli_change_log.h"
+#include "tools/cli/commands/cli_databases.h"
+#include "tools/cli/commands/cli_events.h"
+#include "tools/cli/commands/cli_lost.h"
+#include "tools/cli/commands/cli_mount.h"
+#include "tools/cli/commands/cli_roles.h"
+#include "tools/cli/commands/cli_run.h"
+#include "tools/cli/commands/cli_status.h"
+#include "tools/cli/commands/cli_transfer.h"
+#include "tools/cli/commands/cli_verify.h"
+#include "tools/cli/commands/config_command.h"
+#include "tools/cli/commands/doctor.h"
+
+namespace litefs {
+namespace {
+
+constexpr CliTerm kConfigFlag{"-config FILE", "the node's configuration (searched for as in 'litefs mount')"};
+constexpr CliTerm kDataFlag{"-data DIR", "the node's data directory, in place of a configuration"};
+constexpr CliTerm kUrlFlag{"-url URL",
+                           "ask the node at this URL instead; http://localhost:20202 where there is no configuration"};
+constexpr CliTerm kJsonFlag{"--json", "JSON, for programs"};
+constexpr CliTerm kWaitFlag{"-wait DURATION", "how long to wait for applications that are in the way (30s)"};
+constexpr CliTerm kPatternWord{"NAME", "only this database, or those that a pattern names: 'tenant*'"};
+
+CliCommand mount_entry() {
+  return {.name = "mount",
+          .summary = "run a node: mount the directory and replicate",
+          .forms = {"[-- COMMAND [ARG...]]"},
+          .about = R"(Runs a node in the foreground: mounts fuse.dir, replicates its databases, and ends on
+SIGTERM or SIGINT, unmounting first. SIGHUP reloads the configuration. Log lines go to standard error.)",
+          .terms = {{"COMMAND ...",
+                     "run this once the databases are readable, in place of the configuration's exec; litefs ends with "
+                     "its exit code. COMMAND may be a whole command line in quotes"},
+                    {"-config FILE",
+                     "the configuration; without it the first of ./litefs.yml, ~/litefs.yml and /etc/litefs.yml"},
+                    {"-no-expand-env", "leave $NAME and ${NAME} in the configuration as they are"},
+                    {"-debug", "log at level debug, whatever the configuration says"},
+                    {"-fuse.debug", "describe each request of the kernel on standard error"},
+                    {"-tracing", "write the trace to standard output: the debug log, and a line for each transaction"},
+                    {"-skip-unmount", "has no effect: a live mount is never unmounted at a start"}},
+          .notes = R"(A first litefs.yml for the primary; on a replica candidate is false, and advertise-url is
+the primary's on both:
+
+  fuse:
+    dir: /litefs                 # where applications open their databases
+  data:
+    dir: /var/lib/litefs         # where litefs keeps them
+  lease:
+    type: static
+    candidate: true
+    advertise-url: http://primary-host:20202)",
+          .takes = CliCommand::Takes::kProgram,
+          .run = mount_command};
+}
+
+CliCommand config_entry() {
+  return {.name = "config",
+          .summary = "check a configuration, or convert one of LiteFS",
+          .forms = {"check [FILE]", "convert [FILE]"},
+          .about = R"(Reads a configuration and names all that is wrong or doubtful in it, each with its line.
+Ends with 1 where no node would start with it. No node needs to run, and the file is never changed.)",
+          .terms = {{"check FILE",
+                     "read it as 'litefs mount' would, with the variables of this environment, and check the data "
+                     "directory, the mount point and this machine as a start does"},
+                    {"convert FILE",
+                     "print a file of any version of LiteFS as one for this program, and on standard error what has "
+                     "changed or cannot work; variables stay, and need not be set"},
+                    kConfigFlag,
+                    {"-no-expand-env", "for check: as in 'litefs mount'"},
+                    kJsonFlag},
+          .run = config_command};
+}
+
+CliCommand status_entry() {
+  return {.name = "status",
+          .summary = "show what the running node does",
+          .forms = {"[NAME]"},
+          .about = R"(Asks the running node for its role, its databases with position and lag,
+and the nodes connected to it. Ends with 0 once its mount serves and, on a replica, has what the primary has;
+with 3 until then, or while the primary refuses the replica; with 1 when no node runs.
+
+Of more than 40 databases it shows a summary, and those that need a look.)",
+          .terms = {kPatternWord,
+                    {"-page N", "40 of all databases, by name"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kUrlFlag,
+                    {"--json", "JSON, for programs: of all databases"}},
+          .run = status_command};
+}
+
+CliCommand run_entry() {
+  return {.name = "run",
+          .summary = "run a command, on a candidate only or as the primary",
+          .forms = {"-- COMMAND [ARG...]"},
+          .about = R"(Runs COMMAND, such as a migration, once the node is as the flags ask, and ends with its
+exit code.)",
+          .terms = {{"-if-candidate", "where lease.candidate is false, skip COMMAND and end with 0"},
+                    {"-promote", "make the node the primary first, by a handoff"},
+                    {"-with-halt-lock-on FILE",
+                     "LiteFS's way to write the database FILE on a replica, which is refused (501). On the primary "
+                     "COMMAND runs"},
+                    {"-v", "tell each step on standard error"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kUrlFlag},
+          .notes = R"(For example:
+
+  litefs run -if-candidate -promote -- ./manage.py migrate)",
+          .takes = CliCommand::Takes::kProgram,
+          .run = run_command};
+}
+
+CliCommand list_entry() {
+  return {.name = "list",
+          .summary = "list the databases",
+          .forms = {"[NAME]"},
+          .about = R"(Lists all databases of the running node, a line each: size, position, state, lag, the size
+of the change log, and how many states 'litefs lost' has.)",
+          .terms = {kPatternWord, {"-names", "nothing but their names"}, kConfigFlag, kDataFlag, kUrlFlag, kJsonFlag},
+          .run = list_command};
+}
+
+CliCommand position_entry() {
+  return {.name = "position",
+          .summary = "print where a database stands",
+          .forms = {"NAME"},
+          .about = R"(Prints the position of the database NAME, TXID/CHECKSUM in hex, with all that was
+committed on this node before. Equal positions mean equal content.)",
+          .terms = {kConfigFlag, kDataFlag, kUrlFlag, kJsonFlag},
+          .run = position_command};
+}
+
+CliCommand wait_entry() {
+  return {.name = "wait",
+          .summary = "wait for the node, or for a position of a database",
+          .forms = {"", "NAME POSITION"},
+          .about = R"(Waits until applications can use the node; or until they can read POSITION of the database
+NAME there, and prints where that stands then. Neither the node nor the database need be there yet. Ends with 1
+when the time is over.)",
+          .terms = {{"POSITION", "TXID or TXID/CHECKSUM, in hex, as 'litefs position' prints it"},
+                    {"-timeout DURATION", "how long to wait (30s)"},
+                    {"-role ROLE", "until the node is this: primary or replica"},
+                    {"-max-lag DURATION", "until a replica is no further behind than this"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kUrlFlag,
+                    kJsonFlag},
+          .notes = R"(To read on a replica what was just written on db1:
+
+  litefs wait app.db $(litefs position -url http://db1:20202 app.db))",
+          .run = wait_command};
+}
+
+CliCommand events_entry() {
+  return {
+      .name = "events",
+      .summary = "follow transactions and changes of the primary",
+      .forms = {"[NAME]"},
+      .about = R"(Prints a line for each transaction (time, position, the database's size and name) and for
+each change of the primary, until it is interrupted. When the node goes away, it connects again and goes on
+where it was. Where transactions are left out, the next line says 'after a gap'.)",
+      .terms = {kPatternWord,
+                {"-since NAME:POSITION", "begin behind this TXID or position of a database; may be given for several"},
+                {"-n N", "end after N transactions"},
+                kConfigFlag,
+                kDataFlag,
+                kUrlFlag,
+                {"--json", "an object a line, as the node's /events has them"}},
+      .run = events_command};
+}
+
+CliCommand log_entry() {
+  return {.name = "log",
+          .summary = "show the records of a database's change log",
+          .forms = {"list NAME [TXID]", "show NAME TXID"},
+          .about = R"(Shows what the change log of the database NAME holds: a record for each transaction. It
+only reads the log's files, and verifies each record that it shows. The node may run or not.)",
+          .terms = {{"list NAME [TXID]", "the newest records, or those up to TXID (in hex), the newest first"},
+                    {"show NAME TXID", "one record with its pages: number, encoding, encoded size and hash"},
+                    {"-n N", "how many records to list (20)"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kJsonFlag},
+          .run = log_command};
+}
+
+CliCommand doctor_entry() {
+  return {.name = "doctor",
+          .summary = "check the machine, the node and its peers",
+          .forms = {""},
+          .about = R"(Checks the configuration, kernel, capabilities, FUSE, mount point, limits, file system,
+clock, ports, data directory, databases and peers, and says what to do about each thing that is wrong. It changes nothing, and
+the node may run or not. Ends with 1 when it has found a problem; warnings do not count.
+
+Capabilities and limits are those of the running node. Without one they are those of this command: run it as
+the node will be run. With -url it leaves out this machine.)",
+          .terms = {kConfigFlag, kDataFlag, kUrlFlag, kJsonFlag},
+          .takes = CliCommand::Takes::kNothing,
+          .run = doctor_command};
+}
+
+CliCommand lost_entry() {
+  return {.name = "lost",
+          .summary = "list and export overwritten states that only this node had",
+          .forms = {"", "export NAME ID FILE"},
+          .about = R"(When a node's database has gone another way than its primary's, the node keeps the state
+that it had before it takes the primary's. 'lost' lists those states; 'export' writes one of them to a new
+SQLite database. The node may run or not.)",
+          .terms = {{"export NAME ID FILE",
+                     "write the state ID of the database NAME, as listed, to FILE, which must not exist"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kJsonFlag},
+          .notes = R"(Nothing is removed by itself: delete DATA/meta/NAME/lost/ID.* when you need it no more.)",
+          .run = lost_command};
+}
+
+CliCommand import_entry() {
+  return {
+      .name = "import",
+      .summary = "make a SQLite file the content of a database",
+      .forms = {"FILE NAME", "-name NAME FILE"},
+      .about = R"(Makes the SQLite database FILE the content of the database NAME, on the primary, as one
+transaction that replicas get like any other. NAME is made, or replaced as a whole; its journal mode stays, and
+a new one gets FILE's. FILE may be - for standard input. It is checked first (PRAGMA integrity_check) and never
+changed; a -wal or -journal beside it is taken into account.
+
+Applications may have NAME open. In WAL, readers keep their snapshot and then see the new content, and only a
+writer is waited for; in the other modes readers too. Where the page size differs and NAME is in WAL, nobody
+else may have it open.)",
+      .terms =
+          {{"-name NAME", "the database, as LiteFS takes it"}, kWaitFlag, kConfigFlag, kDataFlag, kUrlFlag, kJsonFlag},
+      .run = import_command};
+}
+
+CliCommand export_entry() {
+  return {.name = "export",
+          .summary = "copy a database, as of one moment, to a SQLite file",
+          .forms = {"NAME FILE", "-name NAME FILE"},
+          .about = R"(Copies the database NAME to FILE, a plain SQLite file, in the state of one position, which
+is printed (TXID/CHECKSUM). Runs on the primary and on replicas; applications go on meanwhile. FILE may be - for
+standard output.)",
+          .terms = {{"--force", "replace FILE if it exists"},
+                    {"-name NAME", "the database, as LiteFS takes it; as there, FILE is replaced if it exists"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kUrlFlag,
+                    kJsonFlag},
+          .run = export_command};
+}
+
+CliCommand verify_entry() {
+  return {.name = "verify",
+          .summary = "check the pages of databases against their checksums",
+          .forms = {"[NAME]"},
+          .about = R"(Has the running node read each page of the database NAME, or of all databases, and compare it with
+its checksum. Applications go on meanwhile. Ends with 1 if a database is damaged, or could not be verified. A replica
+then repairs itself from the primary.)",
+          .terms = {kConfigFlag, kDataFlag, kJsonFlag},
+          .run = verify_command};
+}
+
+CliCommand delete_entry() {
+  return {.name = "delete",
+          .summary = "delete a database, here and on the replicas",
+          .forms = {"NAME"},
+          .about = R"(Deletes the database NAME, on the primary and so on every node. Nobody may have it open:
+who has is named. It works for a database that is stopped, too.)",
+          .terms = {kConfigFlag, kDataFlag, kJsonFlag},
+          .run = delete_command};
+}
+
+CliCommand migrate_entry() {
+  return {.name = "migrate",
+          .summary = "bring in a LiteFS data directory, or write one",
+          .forms = {"DIR", "--to-litefs DIR"},
+          .about = R"(Brings in every database of DIR, the data directory of a LiteFS that does not run, as
+LiteFS committed it last; or makes DIR, a data directory for LiteFS, of the databases of the running node. What
+LiteFS has written is never changed. Each database is checked, and is in as a whole or not at all. This can be
+run again: what is there already is left alone.
+
+The node may run, on the primary, with a mount; where none runs, the next start takes the databases up. Stop the
+applications before you change over.)",
+          .terms = {{"--to-litefs DIR", "write this directory, which must not exist"},
+                    kWaitFlag,
+                    kConfigFlag,
+                    kDataFlag,
+                    kJsonFlag},
+          .run = migrate_command};
+}
+
+CliCommand promote_entry() {
+  return {.name = "promote",
+          .summary = "make the replica of this machine the primary",
+          .forms = {""},
+          .about = R"(Makes the replica of this machine the primary, while applications go on using its
+databases. It asks the primary for a handoff, so that nothing is lost.
+
+Where the primary has died, or cannot be reached, --force goes on from what this node and those that answer
+have. When the former primary comes back it follows this node. What it alone has is kept there ('litefs lost').
+
+With the static lease the nodes remember this until lease.candidate or lease.advertise-url is changed.)",
+          .terms = {{"--force", "also where another node may have committed more than this one has"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kUrlFlag,
+                    kJsonFlag},
+          .takes = CliCommand::Takes::kNothing,
+          .run = promote_command};
+}
+
+CliCommand handoff_entry() {
+  return {.name = "handoff",
+          .summary = "make another node the primary in place of this machine's",
+          .forms = {"[NODE]"},
+          .about = R"(Makes another node the primary in place of this machine's. Writes pause until it has
+everything; connections stay open. Where a transaction does not end within 5 seconds, this node stays the
+primary.)",
+          .terms = {{"NODE", "its host name, URL or id; without it any candidate that has caught up"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kUrlFlag,
+                    kJsonFlag},
+          .run = handoff_command};
+}
+
+CliCommand cluster_entry() {
+  return {
+      .name = "cluster",
+      .summary = "show and change the nodes that elect the primary",
+      .forms = {"COMMAND"},
+      .about = R"(Shows and changes the nodes that elect the primary. The node of this machine must run.)",
+      .terms =
+          {{"list", "the members, and the cluster's id"},
+           {"init", "begin a cluster with this node as its only voter"},
+           {"join URL CLUSTER-ID", "join the cluster of the node at URL"},
+           {"add URL", "take in the node that runs at URL, or change its vote"},
+           {"remove NODE", "by host name, URL or id; it may be dead"},
+           {"recover --force",
+            "where a majority is lost for good: make this node the only voter. What the others alone had may be lost"},
+           {"--non-voter", "for join and add: the node has no vote"},
+           {"--force", "for recover: the other voters are stopped, and stay so"},
+           kConfigFlag,
+           kDataFlag,
+           kJsonFlag},
+      .notes = R"(Nodes that have lease.raft.peers need neither init nor join. With etcd and Consul there
+are list and remove alone.)",
+      .run = cluster_command};
+}
+
+CliCommand completion_entry() {
+  return {.name = "completion",
+          .summary = "print a shell's script that completes these commands",
+          .forms = {"SHELL"},
+          .about = R"(Prints a script that completes commands, flags and the names of databases. 'meson install'
+puts the three where shells look for them.)",
+          .terms = {{"bash", "source <(litefs completion bash)"},
+                    {"zsh", "source <(litefs completion zsh), after compinit"},
+                    {"fish", "litefs completion fish | source"}},
+          .run = completion_command};
+}
+
+CliCommand version_entry() {
+  return {.name = "version",
+          .summary = "print the version",
+          .forms = {""},
+          .about = R"(Prints the version.)",
+          .terms = {kJsonFlag},
+          .takes = CliCommand::Takes::kNothing,
+          .run = version_command};
+}
+
+CliCommand help_entry() {
+  return {.name = "help",
+          .summary = "show this, or with a command's name its flags",
+          .forms = {"[COMMAND]"},
+          .about = R"(Lists the commands, or explains one.)",
+          .terms = {{"-man DIR", "write the man pages of all commands into DIR instead"}},
+          .run = help_command};
+}
+
+}  // namespace
+
+const CliTerm* CliCommand::flag(const std::string& flag_name) const {
+  for (const CliTerm& term : terms) {
+    if (term.is_flag() && term.name() == flag_name) return &term;
+  }
+  return nullptr;
+}
+
+std::string CliCommand::suggest_flag(const std::string& flag_name) const {
+  std::vector<std::string> names = {"help"};
+  for (const CliTerm& term : terms) {
+    if (term.is_flag()) names.push_back(term.name());
+  }
+  const std::string meant = probably_meant(flag_name, names);
+  if (meant.empty()) return "";
+  return did_you_mean(flag(meant) ? flag(meant)->first_word() : "-" + meant);
+}
+
+std::string CliCommand::suggest_verb(const std::string& word) const {
+  std::vector<std::string> verbs;
+  for (const CliTerm& term : terms) {
+    if (term.is_verb()) verbs.push_back(term.first_word());
+  }
+  const std::string meant = probably_meant(word, verbs);
+  return meant == word ? "" : did_you_mean(meant);
+}
+
+std::vector<CliCommand> cli_commands() {
+  return {mount_entry(),  status_entry(),     run_entry(),     list_entry(),    position_entry(), wait_entry(),
+          events_entry(), log_entry(),        doctor_entry(),  verify_entry(),  lost_entry(),     import_entry(),
+          export_entry(), delete_entry(),     migrate_entry(), promote_entry(), handoff_entry(),  cluster_entry(),
+          config_entry(), completion_entry(), version_entry(), help_entry()};
+}
+
+Result<CliCommand> find_cli_command(const std::string& name) {
+  std::vector<std::string> names;
+  for (const CliCommand& command : cli_commands()) {
+    if (command.name == name) return command;
+    names.push_back(command.name);
+  }
+  const std::string hint =
+      name.starts_with('-') ? "; flags come after the command" : did_you_mean(probably_meant(name, names));
+  return Error(ErrorCode::kInvalid, "unknown command '" + name + "'" + hint);
+}
+
+}  // namespace litefs

@@ -1,0 +1,66 @@
+#include "tools/cli/commands/cli_mount.h"
+
+#include <unistd.h>
+
+#include <cstdlib>
+#include <sstream>
+
+#include "config/values.h"
+#include "tools/daemon/running_config.h"
+
+namespace litefs {
+namespace {
+
+// Whether execvp() would find a file by this word.
+bool names_program(const std::string& word) {
+  if (word.find('/') != std::string::npos) return access(word.c_str(), F_OK) == 0;
+  const char* path = std::getenv("PATH");
+  std::istringstream directories(path ? path : "");
+  for (std::string directory; std::getline(directories, directory, ':');) {
+    if (access(((directory.empty() ? "." : directory) + "/" + word).c_str(), F_OK) == 0) return true;
+  }
+  return false;
+}
+
+// LiteFS joins the words behind "--" and splits them anew, so its users may give a whole command line as one word.
+// Only the first word is split here: arguments keep their spaces, and so does the name of a program that exists.
+Result<std::vector<std::string>> application_words(CliCall& call) {
+  const std::vector<std::string>& given = call.words();
+  if (given.empty() || given[0].find_first_of(" \t\n") == std::string::npos || names_program(given[0])) return given;
+  const Result<std::vector<std::string>> split = split_words(given[0]);
+  if (!split.ok()) return call.wrong("the command after '--': " + split.error().message());
+  if (split.value().empty()) return call.wrong("no command after '--'");
+  std::vector<std::string> words = split.value();
+  words.insert(words.end(), given.begin() + 1, given.end());
+  return words;
+}
+
+Result<int> run_mount(CliCall& call) {
+  const std::vector<std::string> command = TRY(application_words(call));
+  const MountFlags flags{.command = command,
+                         .debug = call.has("debug"),
+                         .fuse_debug = call.has("fuse.debug"),
+                         .tracing = call.has("tracing")};
+  // Before any thread, as threads inherit the mask.
+  std::unique_ptr<Signals> signals = TRY(Signals::create());
+  const ConfigSource source{
+      .path = call.value("config"), .expand_variables = !call.has("no-expand-env"), .needs_mount = true};
+  const std::unique_ptr<RunningConfig> config = TRY(RunningConfig::load(source, flags));
+  const Result<int> code = call.mount()(*config, *signals);
+  if (code.ok() || config->options().program.exit_on_error) return code;
+  // So that an operator can log in to a machine which ends with this process.
+  config->log().error("cannot start; waiting for a signal, as exit-on-error is false").error(code.error());
+  while (!signals->wait(std::nullopt).stops()) {
+  }
+  return code;
+}
+
+}  // namespace
+
+Result<int> mount_command(CliCall& call) {
+  Result<int> code = run_mount(call);
+  if (!code.ok()) return code.error().with_context("cannot start");
+  return code;
+}
+
+}  // namespace litefs

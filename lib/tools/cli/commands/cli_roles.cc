@@ -1,0 +1,87 @@
+#include "tools/cli/commands/cli_roles.h"
+
+#include <map>
+
+#include "node/admin/local_requests.h"
+
+namespace litefs {
+namespace {
+
+// The line for the node.
+Result<std::string> cluster_request_of(CliCall& call) {
+  const std::vector<std::string>& words = call.words();
+  const std::map<std::string, size_t> arguments = {{"list", 0}, {"init", 0},   {"join", 2},
+                                                   {"add", 1},  {"remove", 1}, {"recover", 0}};
+  const std::string verb = words.empty() ? "" : words[0];
+  const auto wrong = [&](const std::string& why) { return call.wrong("cluster " + verb + " " + why); };
+  if (!arguments.contains(verb)) return call.wrong("cluster takes list, init, join, add, remove or recover");
+  if (words.size() != 1 + arguments.at(verb))
+    return wrong("takes " + std::to_string(arguments.at(verb)) + " arguments");
+  if (verb == "recover" && !call.has("force")) {
+    return wrong("needs --force: make sure first that the other voters are stopped, and stay so");
+  }
+  const bool adds = verb == "join" || verb == "add";
+  if ((call.has("non-voter") && !adds) || (call.has("force") && verb != "recover")) {
+    return wrong("has no such flag");
+  }
+  std::string line;
+  for (const std::string& word : words) line += word + " ";
+  return cluster_request(line + (call.has("json") && verb == "list" ? "json"
+                                 : call.has("non-voter")            ? "non-voter"
+                                                                    : ""));
+}
+
+// Sends a request that may take a while. Answers what the node says it has done.
+Result<std::string> ask_and_wait(const std::string& request, NodeClient& node) {
+  std::string answer;
+  const auto take = [&](ByteView bytes) {
+    answer.append(bytes.begin(), bytes.end());
+    return Status();
+  };
+  TRY(node.receive(request, take, [] { return Status(); }));
+  if (answer.ends_with('\n')) answer.pop_back();
+  return answer;
+}
+
+}  // namespace
+
+Result<int> promote_command(CliCall& call) {
+  NodeClient node = TRY(call.node());
+  if (node.is_remote()) {
+    if (call.has("force"))
+      return call.wrong("--force is not taken over HTTP: give -config or -data, on the node's machine");
+    TRY(node.fetch("POST", "/promote"));
+    call.show_done(call.out(), "that node is the primary");
+  } else {
+    call.show_done(call.out(), TRY(ask_and_wait(promote_request(call.has("force")), node)));
+  }
+  return 0;
+}
+
+Result<int> handoff_command(CliCall& call) {
+  if (call.words().size() > 1) return call.wrong("handoff takes one node");
+  const std::string successor = call.words().empty() ? "" : call.words()[0];
+  NodeClient node = TRY(call.node());
+  if (node.is_remote()) {
+    if (successor.empty()) return call.wrong("a handoff over HTTP needs NODE");
+    TRY(node.fetch("POST", "/handoff?nodeID=" + percent_encode(successor)));
+    call.show_done(call.out(), successor + " is the primary");
+  } else {
+    call.show_done(call.out(), TRY(ask_and_wait(handoff_request(successor), node)));
+  }
+  return 0;
+}
+
+Result<int> cluster_command(CliCall& call) {
+  const std::string request = TRY(cluster_request_of(call));
+  NodeClient node = TRY(call.node());
+  const std::string answer = TRY(ask_and_wait(request, node));
+  if (call.words()[0] == "list") {
+    call.show(answer + "\n");
+  } else {
+    call.show_done(call.out(), answer);
+  }
+  return 0;
+}
+
+}  // namespace litefs

@@ -1,0 +1,53 @@
+#include "tools/cli/commands/cli_transfer.h"
+
+#include "tools/daemon/cli_config.h"
+#include "tools/transfer/delete.h"
+#include "tools/transfer/export.h"
+#include "tools/transfer/http_transfer.h"
+#include "tools/transfer/import.h"
+#include "tools/transfer/migrate.h"
+
+namespace litefs {
+
+Result<int> import_command(CliCall& call) {
+  std::vector<std::string> words = call.words();
+  if (call.has("name")) words.push_back(call.value("name"));
+  if (words.size() != 2) return call.wrong("import takes a file and a database's name");
+  ImportRequest request{.file = words[0], .name = words[1]};
+  request.wait = TRY(call.duration("wait", request.wait));
+  return call.work(call.out(), [&](FileSystem& files, CommandContext& context) {
+    return context.node.is_remote() ? upload_database(files, request, context)
+                                    : import_database(files, request, context);
+  });
+}
+
+Result<int> export_command(CliCall& call) {
+  std::vector<std::string> words = call.words();
+  if (call.has("name")) words.insert(words.begin(), call.value("name"));
+  if (words.size() != 2) return call.wrong("export takes a database's name and a file");
+  // LiteFS replaces the file, and its users' nightly backups rely on that.
+  const ExportRequest request{.name = words[0], .file = words[1], .force = call.has("force") || call.has("name")};
+  return call.work(request.file == "-" ? call.err() : call.out(), [&](FileSystem& files, CommandContext& context) {
+    return export_database(files, request, context);
+  });
+}
+
+Result<int> delete_command(CliCall& call) {
+  if (call.words().size() != 1) return call.wrong("delete takes a database's name");
+  return call.work(call.out(), [&](FileSystem& files, CommandContext& context) {
+    return delete_database(files, call.words()[0], context);
+  });
+}
+
+Result<int> migrate_command(CliCall& call) {
+  const std::string to = call.value("to-litefs");
+  if (call.words().size() != (to.empty() ? 1u : 0u)) return call.wrong("migrate takes one directory");
+  MigrateRequest request{.directory = absolute_path(to.empty() ? call.words()[0] : to),
+                         .out = call.has("json") ? call.err() : call.out()};
+  request.wait = TRY(call.duration("wait", request.wait));
+  return call.work(call.out(), [&](FileSystem& files, CommandContext& context) {
+    return to.empty() ? migrate_from_litefs(files, request, context) : migrate_to_litefs(files, request, context);
+  });
+}
+
+}  // namespace litefs

@@ -1,0 +1,96 @@
+#include "tools/cli/commands/config_command.h"
+
+#include "base/json_writer.h"
+#include "tools/cli/commands/doctor.h"
+#include "tools/daemon/cli_config.h"
+
+namespace litefs {
+namespace {
+
+const char* severity_name(const ConfigFinding& finding) {
+  static constexpr const char* kNames[] = {"error", "warning", "note"};
+  return kNames[static_cast<int>(finding.severity)];
+}
+
+std::string config_findings_text(const ConfigReport& report) {
+  std::string text;
+  for (const ConfigFinding& finding : report.findings) {
+    text += std::string(severity_name(finding)) + ": " + finding.text(report.file_name) + "\n";
+  }
+  return text;
+}
+
+// Leaves the object open.
+JsonWriter config_findings_json(const ConfigReport& report) {
+  JsonWriter json;
+  json.begin_object().key("file").value(report.file_name).key("ok").value(report.status().ok());
+  json.key("findings").begin_array();
+  for (const ConfigFinding& finding : report.findings) {
+    json.begin_object().key("severity").value(severity_name(finding)).key("line").value(finding.line);
+    json.key("key").value(finding.key).key("message").value(finding.message).end_object();
+  }
+  json.end_array();
+  return json;
+}
+
+std::string configured_node_text(const Options& options) {
+  const char* role = !options.candidate ? "a replica" : options.lease.elects() ? "a candidate" : "the primary";
+  return "'" + options.hostname + "' is " + role + " with the " +
+         kLeaseTypeNames[static_cast<int>(options.lease.type)] + " lease, mounts " + options.fuse_dir +
+         ", and keeps its data in " + options.data_dir;
+}
+
+// What only this user or this moment lacks is a warning: a file is often checked elsewhere than it is used, as while an
+// image is built.
+void add_start_findings(ConfigReport& report) {
+  using Severity = ConfigFinding::Severity;
+  for (const Examination::Finding& found : examine_start(report.options).findings) {
+    const bool is_unchecked = found.level == "warning" && (found.check == "data directory" || found.check == "lease");
+    if (found.level != "problem" && !is_unchecked) continue;
+    report.findings.push_back({.severity = found.is_refusal ? Severity::kError : Severity::kWarning,
+                               .key = "",
+                               .message = found.check + ": " + found.what});
+  }
+}
+
+Result<ConfigReport> show_config_check(CliCall& call, const ConfigSource& source) {
+  ConfigReport report = TRY(examine_config(source));
+  if (report.status().ok()) add_start_findings(report);
+  if (call.has("json")) {
+    call.out() << config_findings_json(report).end_object().take();
+    return report;
+  }
+  call.out() << config_findings_text(report);
+  if (report.status().ok())
+    call.out() << report.file_name << " is valid: " << configured_node_text(report.options) << "\n";
+  return report;
+}
+
+Result<ConfigReport> show_config_conversion(CliCall& call, const ConfigSource& source) {
+  const ConvertedConfig converted = TRY(convert_config(source));
+  if (call.has("json")) {
+    call.out() << config_findings_json(converted.report).key("config").value(converted.text).end_object().take();
+  } else {
+    call.out() << converted.text << std::flush;
+    call.err() << config_findings_text(converted.report);
+  }
+  return converted.report;
+}
+
+}  // namespace
+
+Result<int> config_command(CliCall& call) {
+  const std::vector<std::string>& words = call.words();
+  if (words.empty() || (words[0] != "check" && words[0] != "convert"))
+    return call.wrong("config takes check or convert");
+  if (words.size() > (call.has("config") ? 1u : 2u)) return call.wrong("config " + words[0] + " takes one file");
+  const ConfigSource source{.path = words.size() == 2 ? words[1] : call.value("config"),
+                            .expand_variables = !call.has("no-expand-env"),
+                            .needs_mount = true};
+  const ConfigReport report =
+      TRY(words[0] == "check" ? show_config_check(call, source) : show_config_conversion(call, source));
+  if (!call.out().flush()) return Error(ErrorCode::kIo, "cannot write to standard output");
+  return report.status().ok() ? 0 : kExitFailure;
+}
+
+}  // namespace litefs

@@ -1,0 +1,94 @@
+#include "tools/cli/commands/doctor.h"
+
+#include <sstream>
+
+#include "base/json_writer.h"
+#include "base/text_table.h"
+#include "tools/daemon/cli_config.h"
+
+namespace litefs {
+namespace {
+
+void examine_configuration(CliCall& call, Examination& exam) {
+  const Result<LoadedConfig> config = load_config({.path = call.value("config"), .needs_mount = true});
+  if (config.ok()) {
+    exam.options = config.value().options;
+    return exam.ok("configuration", config.value().path);
+  }
+  if (call.lacks_configuration(config.error())) {
+    return exam.warning("configuration", config.error().message(), "write one; 'litefs help mount' shows how");
+  }
+  std::istringstream lines(config.error().message());
+  for (std::string line; std::getline(lines, line);)
+    exam.problem("configuration", line, "mend the file, or name another with -config");
+}
+
+Status find_running_node(CliCall& call, Examination& exam) {
+  Result<NodeClient> node = call.node();
+  // What is wrong with a configuration is a finding already.
+  if (!node.ok()) return call.is_wrong() ? node.error() : Status();
+  exam.data_dir = node.value().data_dir();
+  const Result<NodeClient::Report> report = node.value().status({.json = true});
+  if (report.ok()) {
+    exam.status = TRY(JsonReader().read(report.value().text));
+    if (!exam.data_dir.empty()) exam.node_process = find_node_process(exam.data_dir);
+  } else if (call.has("url")) {
+    exam.problem("node", report.error().message(), "run 'litefs doctor' on its machine");
+  } else if (exam.data_dir.empty() || report.error().code() == ErrorCode::kNotFound) {
+    exam.warning("node", "it does not run", "start it with 'litefs mount'");
+  } else {
+    exam.is_node_mute = true;
+    exam.problem("node", report.error().message(), "run this as the node's user; else see the node's log");
+  }
+  return {};
+}
+
+size_t count_findings(const Examination& exam, const std::string& level) {
+  return static_cast<size_t>(
+      std::count_if(exam.findings.begin(), exam.findings.end(), [&](const auto& one) { return one.level == level; }));
+}
+
+std::string findings_text(const Examination& exam) {
+  Table table({"CHECK", "RESULT", "FINDING"});
+  for (const Examination::Finding& finding : exam.findings) {
+    table.row({finding.check, finding.level, printable(finding.what)});
+    if (!finding.advice.empty()) table.row({"", "", "-> " + printable(finding.advice)});
+  }
+  const auto counted = [&](const std::string& level) {
+    const size_t count = count_findings(exam, level);
+    return std::to_string(count) + " " + level + (count == 1 ? "" : "s");
+  };
+  return table.text() + "\n" + counted("problem") + ", " + counted("warning") + "\n";
+}
+
+std::string findings_json(const Examination& exam) {
+  JsonWriter json;
+  json.begin_object().key("findings").begin_array();
+  for (const Examination::Finding& finding : exam.findings) {
+    json.begin_object().key("check").value(finding.check).key("result").value(finding.level);
+    json.key("finding").value(finding.what).key("advice").value(finding.advice).end_object();
+  }
+  return json.end_array().end_object().take();
+}
+
+}  // namespace
+
+Result<int> doctor_command(CliCall& call) {
+  Examination exam;
+  if (!call.has("url") && !call.has("data")) examine_configuration(call, exam);
+  TRY(find_running_node(call, exam));
+  // The mount and the ports of a mute node would look like another program's, and in its way.
+  if (!call.has("url") && !exam.is_node_mute) examine_machine(exam);
+  if (exam.status) {
+    NodeClient node = TRY(call.node());
+    examine_limits(exam, &node);
+  } else if (!call.has("url") && !exam.is_node_mute) {
+    examine_limits(exam, nullptr);
+  }
+  if (!exam.data_dir.empty()) examine_data_directory(exam);
+  TRY(examine_cluster(exam));
+  call.show(call.has("json") ? findings_json(exam) : findings_text(exam));
+  return count_findings(exam, "problem") == 0 ? 0 : kExitFailure;
+}
+
+}  // namespace litefs

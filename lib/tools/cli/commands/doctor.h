@@ -1,0 +1,61 @@
+// `litefs doctor`: looks at the machine, the node and its peers, and says what to do about each thing that is wrong.
+// It changes nothing, and the node may run or not. Thread rule: the main thread.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "tools/cli/cli_call.h"
+#include "tools/client/json_reader.h"
+
+namespace litefs {
+
+// What is known of the node, and what has been found.
+struct Examination {
+  struct Finding {
+    std::string level, check, what, advice;
+    // The cause is in the files or the configuration, so no user could start a node with them.
+    bool is_refusal = false;
+  };
+
+  std::optional<Options> options;     // where there is a configuration
+  std::optional<JsonMembers> status;  // where the node runs
+  std::string data_dir;               // empty: not known
+  std::optional<pid_t> node_process;  // where one listens in data_dir; 0: it cannot be seen from here
+  bool is_node_mute = false;          // it may run, but cannot be asked
+  std::vector<Finding> findings;
+
+  void ok(const std::string& check, const std::string& what) { findings.push_back({"ok", check, what, ""}); }
+  // The node works all the same.
+  void warning(const std::string& check, const std::string& what, const std::string& advice) {
+    findings.push_back({"warning", check, what, advice});
+  }
+  void problem(const std::string& check, const std::string& what, const std::string& advice) {
+    findings.push_back({"problem", check, what, advice});
+  }
+  void refusal(const std::string& check, const std::string& what, const std::string& advice) {
+    findings.push_back({"problem", check, what, advice, true});
+  }
+};
+
+// For Examination::node_process (doctor_start.cc).
+std::optional<pid_t> find_node_process(const std::string& data_dir);
+// The data directory and the lease, as a start checks them (doctor_start.cc).
+void examine_data_directory(Examination& exam);
+// What a start checks of `fuse.dir`, or whether the running node's mount is there (doctor_start.cc).
+void examine_mount_point(Examination& exam, const std::string& directory);
+// The limit of open files: of the running node, or with a null `node` of this process (doctor_machine.cc).
+void examine_limits(Examination& exam, NodeClient* node);
+// All that would keep a node with these options from starting, but for a node that runs with them now
+// (doctor_start.cc).
+Examination examine_start(const Options& options);
+
+// Kernel, FUSE, capabilities, mount point, file system, clock, ports (doctor_machine.cc).
+void examine_machine(Examination& exam);
+// The running node, its databases, its peers and its coordinator (doctor_cluster.cc).
+Status examine_cluster(Examination& exam);
+
+Result<int> doctor_command(CliCall& call);
+
+}  // namespace litefs

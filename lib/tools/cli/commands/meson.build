@@ -1,0 +1,15 @@
+tools_sources += files(
+  'cli_change_log.cc',
+  'cli_databases.cc',
+  'cli_events.cc',
+  'cli_lost.cc',
+  'cli_mount.cc',
+  'cli_roles.cc',
+  'cli_run.cc',
+  'cli_status.cc',
+  'cli_transfer.cc',
+  'cli_verify.cc',
+  'config_command.cc',
+  'doctor.cc',
+  'doctor_cluster.cc',
+)

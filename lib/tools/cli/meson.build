@@ -1,0 +1,8 @@
+tools_sources += files(
+  'cli.cc',
+  'cli_call.cc',
+  'cli_completion.cc',
+  'cli_help.cc',
+  'cli_table.cc',
+)
+subdir('commands')

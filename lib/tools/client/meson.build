@@ -1,0 +1,10 @@
+tools_sources += files(
+  'blocking_http.cc',
+  'command.cc',
+  'json_reader.cc',
+  'node_client.cc',
+  'progress.cc',
+  'signals.cc',
+  'sqlite_connection.cc',
+  'terminal.cc',
+)

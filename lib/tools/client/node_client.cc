@@ -1,0 +1,135 @@
+#include "tools/client/node_client.h"
+
+#include <algorithm>
+
+#include "config/options.h"
+#include "env/net/unix_client.h"
+#include "node/admin/local_requests.h"
+#include "node/status/status.h"
+#include "tools/client/json_reader.h"
+
+namespace litefs {
+namespace {
+
+constexpr int kAnswerMs = 30'000;
+// A node that copies a database may have to wait for its disk, or for a long transaction's end.
+constexpr int kSilenceMs = 90'000;
+constexpr size_t kAnswerBytesMax = 64 << 20;
+
+Error refusal(const std::string& line) {
+  size_t begin = std::string_view(kLocalError).size();
+  return Error(ErrorCode::kInvalid, line.substr(begin, line.find('\n') - begin));
+}
+
+}  // namespace
+
+std::string NodeClient::socket_path() const { return data_dir_ + "/" + kStatusSocketName; }
+
+Error NodeClient::explained(const Error& error) const {
+  if (error.code() == ErrorCode::kReadOnly) {
+    return Error(error.code(), error.message() + " (users other than the node's need -url)");
+  }
+  if (error.code() != ErrorCode::kNotFound) return error;
+  return Error(ErrorCode::kNotFound, "no node runs with the data directory " + data_dir_);
+}
+
+Error NodeClient::stopping() const {
+  return Error(ErrorCode::kUnavailable, "the node with the data directory " + data_dir_ + " is stopping");
+}
+
+Result<std::string> NodeClient::ask(const std::string& request) {
+  Result<std::string> reply = unix_exchange(
+      {.path = socket_path(), .request = request, .reply_bytes_max = kAnswerBytesMax, .timeout_ms = kAnswerMs});
+  if (!reply.ok()) return explained(reply.error());
+  if (reply.value().empty()) return stopping();
+  if (reply.value().rfind(kLocalError, 0) == 0) return refusal(reply.value());
+  return reply;
+}
+
+Status NodeClient::receive(const std::string& request, const std::function<Status(ByteView)>& take,
+                           const std::function<Status()>& check) {
+  std::string first;  // until its line end
+  bool greeted = false;
+  auto greet = [&](ByteView bytes) -> Status {
+    auto end = std::find(bytes.begin(), bytes.end(), '\n');
+    bool whole = end != bytes.end();
+    first.append(bytes.begin(), whole ? end + 1 : end);
+    if (!whole && first.size() <= kLocalRequestBytesMax) return {};
+    if (first.rfind(kLocalError, 0) == 0) return refusal(first);
+    if (first != kLocalOk) return Error(ErrorCode::kUnsupported, "the node answers in a way that is not understood");
+    greeted = true;
+    ByteView rest = bytes.subspan(static_cast<size_t>(end + 1 - bytes.begin()));
+    return rest.empty() ? Status() : take(rest);
+  };
+  // Why the caller did not want more, as against why nothing came.
+  Status taken;
+  Status received = unix_receive(
+      {.path = socket_path(), .request = request, .timeout_ms = kSilenceMs, .check = [&] { return taken = check(); }},
+      [&](ByteView bytes) { return taken = greeted ? take(bytes) : greet(bytes); });
+  if (!taken.ok()) return taken;
+  if (!received.ok()) return explained(received.error());
+  if (!greeted) return first.rfind(kLocalError, 0) == 0 ? refusal(first) : stopping();
+  return {};
+}
+
+HostPort reachable_here(HostPort listen) {
+  if (listen.host.empty() || listen.host == "0.0.0.0" || listen.host == "::") listen.host = "localhost";
+  return listen;
+}
+
+NodeClient NodeClient::guessed(const std::string& why) {
+  NodeClient client("", reachable_here(Options().listen));
+  client.why_guessed_ = why;
+  return client;
+}
+
+Result<NodeClient::Report> NodeClient::status(const StatusView& view, const HttpPatience& patience) {
+  const std::string request = status_request(view);
+  Result<std::string> reply =
+      is_remote() ? fetch("GET", "/status?view=" + percent_encode(request), patience) : ask(request);
+  if (!reply.ok() && reply.error().code() == ErrorCode::kInvalid) return reply.error().with_context("the node answers");
+  Report report{TRY(std::move(reply))};
+  report.is_starting = report.text.starts_with(kStatusStarting);
+  if (report.is_starting) report.text.erase(0, std::string_view(kStatusStarting).size());
+  return report;
+}
+
+// The node itself knows best: its configuration may name port 0, or a port that another node has taken.
+Result<HostPort> NodeClient::find_address() {
+  if (is_remote()) return address_;
+  const Result<Report> report = status(no_databases());
+  if (!report.ok() && report.error().code() == ErrorCode::kReadOnly) {
+    return address_.port != 0 ? Result<HostPort>(reachable_here(address_)) : report.error();
+  }
+  if (!report.ok()) return Error(ErrorCode::kUnavailable, report.error().message());
+  const Result<HostPort> listen = parse_address(TRY(JsonReader().read(report.value().text))["addr"]);
+  if (!listen.ok()) return Error(ErrorCode::kUnavailable, "the node does not listen on a port yet");
+  return reachable_here(listen.value());
+}
+
+Status NodeClient::connect(BlockingHttp& http) {
+  const Status connected = http.connect(TRY(find_address()));
+  if (connected.ok() || why_guessed_.empty()) return connected;
+  return Error(connected.error().code(),
+               why_guessed_ + ", and " + connected.error().message() + " (-url URL names another node)");
+}
+
+Status NodeClient::call(BlockingHttp& http, const std::string& method, const std::string& target) {
+  TRY(connect(http));
+  TRY(http.begin(method, target));
+  return http.answer();
+}
+
+Result<std::string> NodeClient::fetch(const std::string& method, const std::string& target,
+                                      const HttpPatience& patience) {
+  BlockingHttp http(patience);
+  TRY(call(http, method, target));
+  return http.read_all();
+}
+
+bool NodeClient::may_pass(const Error& error) {
+  const ErrorCode code = error.code();
+  return code == ErrorCode::kUnavailable || code == ErrorCode::kBusy || code == ErrorCode::kTimedOut;
+}
+
+}  // namespace litefs

@@ -1,0 +1,68 @@
+// Asking a node from a command line program: through the socket in its data directory (node/admin/local_requests.h), or
+// by HTTP (lib/web/README.md).
+//
+// Errors are sentences for the user: kNotFound when no node runs with this data directory,
+// kUnavailable when it is stopping, kInvalid with the node's own words when it refuses. Thread
+// rule: one thread.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "base/bytes.h"
+#include "base/result.h"
+#include "node/status/status_view.h"
+#include "tools/client/blocking_http.h"
+
+namespace litefs {
+
+// Where a program of this machine reaches what listens at `listen`.
+HostPort reachable_here(HostPort listen);
+
+class NodeClient {
+ public:
+  // `data_dir` is absolute, or empty for a node that is known by `address` alone. Where both are given, `address` is
+  // for a user who may not ask the socket.
+  explicit NodeClient(const std::string& data_dir, HostPort address = {})
+      : data_dir_(data_dir), address_(std::move(address)) {}
+  // The node at LiteFS's default address. `why` is added to the error where there is none.
+  static NodeClient guessed(const std::string& why);
+  const std::string& data_dir() const { return data_dir_; }
+  bool is_remote() const { return data_dir_.empty(); }
+
+  struct Report {
+    std::string text;
+    bool is_starting = false;
+  };
+  Result<Report> status(const StatusView& view, const HttpPatience& patience = {});
+  // The JSON of the node alone.
+  static StatusView no_databases() { return {.json = true, .pattern = "/"}; }
+
+  // By HTTP, with the errors of blocking_http.h.
+  Status connect(BlockingHttp& http);
+  // Connects, sends a request without a body, and reads the head of its answer.
+  Status call(BlockingHttp& http, const std::string& method, const std::string& target);
+  // Answers the whole body.
+  Result<std::string> fetch(const std::string& method, const std::string& target, const HttpPatience& patience = {});
+  // Whether such a request may succeed later.
+  static bool may_pass(const Error& error);
+
+  // Through the socket.
+  // The answer to one line, as a whole.
+  Result<std::string> ask(const std::string& request);
+  // What follows "ok", as it comes. An error of `take`, or of `check`, which is asked while nothing comes, ends it.
+  Status receive(const std::string& request, const std::function<Status(ByteView)>& take,
+                 const std::function<Status()>& check);
+
+ private:
+  Result<HostPort> find_address();
+  std::string socket_path() const;
+  Error explained(const Error& error) const;
+  Error stopping() const;
+
+  std::string data_dir_;
+  HostPort address_;
+  std::string why_guessed_;
+};
+
+}  // namespace litefs

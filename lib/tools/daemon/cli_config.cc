@@ -1,0 +1,113 @@
+#include "tools/daemon/cli_config.h"
+
+#include <pwd.h>
+#include <unistd.h>
+
+#include <cstdlib>
+#include <filesystem>
+
+#include "config/yaml_tree.h"
+#include "env/file.h"
+#include "env/process.h"
+
+namespace litefs {
+namespace {
+
+namespace fs = std::filesystem;
+
+std::string home_directory() {
+  if (const char* home = std::getenv("HOME")) return home;
+  struct passwd entry;
+  struct passwd* found = nullptr;
+  char buffer[4096];
+  if (getpwuid_r(getuid(), &entry, buffer, sizeof buffer, &found) != 0 || !found) return "";
+  return found->pw_dir;
+}
+
+OptionsContext process_context(const ConfigSource& source) {
+  OptionsContext context;
+  context.needs_mount = source.needs_mount;
+  context.hostname = machine_hostname();
+  context.working_directory = absolute_path(".");
+  if (source.expand_variables) {
+    context.variable = [](const std::string& name) -> std::optional<std::string> {
+      const char* value = std::getenv(name.c_str());
+      if (!value) return std::nullopt;
+      return value;
+    };
+  }
+  return context;
+}
+
+Result<std::string> choose_path(FileSystem& files, const std::string& named) {
+  if (!named.empty()) return named;
+  std::string looked;
+  for (const std::string& path : config_search_paths()) {
+    if (TRY(files.exists(path))) return path;
+    looked += (looked.empty() ? "" : ", ") + path;
+  }
+  return Error(ErrorCode::kNotFound, "no configuration file; looked for " + looked + " (-config FILE names another)");
+}
+
+struct ConfigText {
+  std::string path;
+  std::string text;
+};
+
+Result<ConfigText> read_config_text(const ConfigSource& source) {
+  std::unique_ptr<FileSystem> files = posix_file_system();
+  const std::string path = TRY(choose_path(*files, source.path));
+  const Bytes bytes = TRY(files->read_all(path, kYamlBytesMax));
+  return ConfigText{path, std::string(bytes.begin(), bytes.end())};
+}
+
+// Follows symbolic links of everything but the last name: a mount point itself is not touched, since behind it
+// there may be a mount whose process does not answer.
+std::string resolved(const std::string& path) {
+  std::error_code error;
+  fs::path parent = fs::weakly_canonical(fs::path(path).parent_path(), error);
+  return error ? path : (parent / fs::path(path).filename()).string();
+}
+
+}  // namespace
+
+std::vector<std::string> config_search_paths() {
+  std::vector<std::string> paths = {"litefs.yml"};
+  std::string home = home_directory();
+  if (!home.empty()) paths.push_back(home + "/litefs.yml");
+  paths.push_back("/etc/litefs.yml");
+  return paths;
+}
+
+std::string absolute_path(const std::string& path) {
+  std::error_code error;
+  fs::path absolute = fs::absolute(path, error);
+  std::string text = (error ? fs::path(path) : absolute.lexically_normal()).string();
+  while (text.size() > 1 && text.back() == '/') text.pop_back();
+  return text;
+}
+
+Result<ConfigReport> examine_config(const ConfigSource& source) {
+  const ConfigText file = TRY(read_config_text(source));
+  ConfigReport report = check_options(file.text, file.path, process_context(source));
+  if (!report.status().ok() || report.options.fuse_dir.empty()) return report;
+  std::string data = resolved(report.options.data_dir), mount = resolved(report.options.fuse_dir);
+  if (is_inside(data, mount) || is_inside(mount, data)) {
+    report.findings.push_back(
+        {.key = "", .message = "data.dir (" + data + ") and fuse.dir (" + mount + ") must be directories apart"});
+  }
+  return report;
+}
+
+Result<LoadedConfig> load_config(const ConfigSource& source) {
+  ConfigReport report = TRY(examine_config(source));
+  TRY(report.status());
+  return LoadedConfig{report.file_name, std::move(report.options)};
+}
+
+Result<ConvertedConfig> convert_config(const ConfigSource& source) {
+  const ConfigText file = TRY(read_config_text(source));
+  return convert_config(file.text, file.path, process_context(source));
+}
+
+}  // namespace litefs

@@ -1,0 +1,371 @@
+#include "tools/daemon/exec.h"
+
+#include <fcntl.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <csignal>
+#include <cstring>
+#include <utility>
+
+#include "env/descriptor.h"
+#include "env/file.h"
+#include "tools/daemon/service_manager.h"
+
+namespace litefs {
+namespace {
+
+using Instant = std::chrono::steady_clock::time_point;
+
+constexpr std::chrono::seconds kKilledMax{10};
+// Processes that have got SIGINT get SIGTERM only after this long. A script's background jobs ignore SIGINT.
+constexpr std::chrono::seconds kInterruptedMax{2};
+// Nothing tells of a process that leaves its group, or of a drained application.
+constexpr std::chrono::milliseconds kExecLookEvery{20};
+// The pause before a restart doubles up to this. A command that has run for as long begins with the first pause again.
+constexpr std::chrono::milliseconds kRestartPauseMax{30'000};
+
+// Published files have commands such as `sh -c "JWT_SECRET=${JWT_SECRET} app"`, and logs travel far.
+std::string without_secrets(std::string word) {
+  constexpr size_t kSecretBytesMin = 6;
+  for (char** entry = environ; *entry; ++entry) {
+    const std::string variable = *entry, name = variable.substr(0, variable.find('='));
+    const auto has = [&](const char* part) { return strcasestr(name.c_str(), part) != nullptr; };
+    if (!has("SECRET") && !has("PASS") && !has("TOKEN") && !has("KEY")) continue;
+    if (variable.size() <= name.size() + kSecretBytesMin) continue;
+    const std::string value = variable.substr(name.size() + 1), shown = "${" + name + "}";
+    for (size_t at = 0; (at = word.find(value, at)) != std::string::npos; at += shown.size()) {
+      word.replace(at, value.size(), shown);
+    }
+  }
+  // What stands before the host of a URL.
+  for (size_t at = 0; (at = word.find("://", at)) != std::string::npos;) {
+    at += 3;
+    const size_t end = word.rfind('@', word.find_first_of("/ ", at));
+    if (end != std::string::npos && end > at) word.replace(at, end - at, "***");
+  }
+  return word;
+}
+
+// For the log, as a shell would take it.
+std::string command_line_of(const ExecCommand& command) {
+  std::string line;
+  for (const std::string& word : command.argv) {
+    const char* quote = word.empty() || word.find_first_of(" \t\n'\"\\;&|<>$`*?()#") != std::string::npos ? "'" : "";
+    line.append(line.empty() ? "" : " ").append(quote);
+    for (char c : without_secrets(word)) line += c == '\'' ? "'\\''" : std::string(1, c);
+    line += quote;
+  }
+  return line;
+}
+
+// What the new process does before it becomes the application. After fork() in a process with threads, only
+// async-signal-safe calls: everything is prepared.
+struct ChildStart {
+  const ProcessGroup& group;
+  int report_fd;  // gets the errno of a failure; closed by exec
+  char* const* argv;
+  const rlimit* descriptors;
+
+  int run() const {
+    if (const int failed = group.enter()) return failed;
+    struct sigaction defaults = {};
+    defaults.sa_handler = SIG_DFL;
+    for (int signal : {SIGPIPE, SIGCHLD, SIGTERM, SIGINT, SIGUSR1, SIGUSR2}) {
+      if (sigaction(signal, &defaults, nullptr) != 0) return errno;
+    }
+    sigset_t none;
+    sigemptyset(&none);
+    if (sigprocmask(SIG_SETMASK, &none, nullptr) != 0) return errno;
+    // All of ours are close-on-exec; this is for those of libraries. An application that kept the FUSE device
+    // open would keep a dead mount from ever answering.
+    if (close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_CLOEXEC) != 0) return errno;
+    if (descriptors && setrlimit(RLIMIT_NOFILE, descriptors) != 0) return errno;
+    execvp(argv[0], argv);
+    return errno;
+  }
+};
+
+// How far the end of one command's processes has come.
+struct Ending {
+  std::optional<Instant> kill_at = std::nullopt;  // set when they are to end
+  int held_signal = 0;                            // to be forwarded when the application is drained
+  int group_signal = 0;                           // the last that the whole group has got
+  bool killed = false;
+  bool abandoned = false;
+};
+
+class Supervisor {
+ public:
+  Supervisor(const Supervision& supervision, Signals& signals, const Log& log)
+      : supervision_(supervision), signals_(signals), log_(log) {}
+
+  Result<int> run() {
+    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) return errno_error(errno, "exec: become a subreaper");
+    const Result<int> code = run_commands();
+    supervision_.wind_down();
+    for (; !earlier_.empty(); earlier_.pop_back()) {
+      child_ = std::move(earlier_.back());
+      ending_ = {};
+      end_group();
+    }
+    prctl(PR_SET_CHILD_SUBREAPER, 0);
+    return code;
+  }
+
+ private:
+  Result<int> run_commands() {
+    for (const ExecCommand& command : supervision_.commands) {
+      const bool is_last = &command == &supervision_.commands.back();
+      if (is_last) supervision_.before_last();
+      if (command.if_candidate && !supervision_.candidate) {
+        log_.info("exec skipped, this node is not a candidate").kv("command", command_line_of(command));
+        continue;
+      }
+      const Result<int> code = run_with_restarts(command, is_last);
+      if (node_failed_) return 1;
+      if (stop_asked_ || (is_last && code.ok())) return code;
+      if (code.ok() && code.value() == 0) continue;
+      return supervision_.exit_on_error ? code : stay_after(code);
+    }
+    become_ready();
+    idle(std::nullopt);
+    return node_failed_ ? 1 : 0;
+  }
+
+  Result<int> run_with_restarts(const ExecCommand& command, bool is_last) {
+    const std::string line = command_line_of(command);
+    const std::chrono::milliseconds first_pause(command.restart_delay_ms);
+    stop_max_ = std::chrono::milliseconds(command.stop_timeout_ms);
+    for (auto pause = first_pause;; pause = std::max(first_pause, std::min(2 * pause, kRestartPauseMax))) {
+      const auto begun = std::chrono::steady_clock::now();
+      child_ = TRY(ChildProcess::start(command.argv, supervision_.descriptors));
+      ending_ = {};
+      log_.info("exec started").kv("command", line).kv("pid", child_->pid());
+      if (is_last && !is_ready_) become_ready();
+      const int code = wait_for_child();
+      log_.info("exec ended").kv("command", line).kv("exit_code", code);
+      const bool again =
+          command.restart == ExecRestart::kAlways || (command.restart == ExecRestart::kOnFailure && code != 0);
+      if (is_last && !again) supervision_.wind_down();
+      if (is_last || again || code != 0 || is_ending()) {
+        end_group();
+      } else {
+        earlier_.push_back(std::move(child_));
+      }
+      if (!again || is_ending()) return code;
+      const auto now = std::chrono::steady_clock::now();
+      if (now - begun >= kRestartPauseMax) pause = first_pause;
+      log_.warning("exec will be started again").kv("command", line).kv("pause_ms", pause.count());
+      idle(now + pause);
+      if (is_ending()) return code;
+    }
+  }
+
+  int stay_after(const Result<int>& failure) {
+    supervision_.before_last();
+    supervision_.gave_up();
+    log_.error("exec has failed; the node goes on without it, as exit-on-error is false")
+        .kv("error", failure.ok() ? "exit code " + std::to_string(failure.value()) : failure.error().message());
+    idle(std::nullopt);
+    return failure.ok() ? failure.value() : 1;
+  }
+
+  bool is_ending() const { return stop_asked_ || node_failed_; }
+
+  void become_ready() {
+    is_ready_ = true;
+    notify_service_manager("READY=1", log_);
+  }
+
+  // Takes signals while no command runs.
+  void idle(std::optional<std::chrono::steady_clock::time_point> until) {
+    while (!is_ending()) {
+      const Signals::Event event = signals_.wait(until);
+      if (event.kind == Signals::Event::Kind::kTimedOut) return;
+      handle(event);
+    }
+  }
+
+  void reload() {
+    if (!is_ready_ || is_ending()) return supervision_.reload();
+    const auto now_us = std::chrono::steady_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+    notify_service_manager("RELOADING=1\nMONOTONIC_USEC=" + std::to_string(now_us), log_);
+    supervision_.reload();
+    become_ready();
+  }
+
+  int wait_for_child() {
+    for (;;) {
+      // SIGCHLDs are merged, and other children (fusermount3) send them too: only this tells.
+      if (std::optional<int> code = child_->exit_code()) return *code;
+      if (ending_.abandoned) return 128 + SIGKILL;
+      if (ending_.held_signal != 0 && supervision_.is_drained()) forward_stop(std::exchange(ending_.held_signal, 0));
+      wait_once(ending_.held_signal != 0 ? std::chrono::steady_clock::now() + kExecLookEvery : ending_.kill_at);
+    }
+  }
+
+  // Ends the processes that the command has left, and lets go of it.
+  void end_group() {
+    const ProcessGroup& group = child_->group();
+    bury_inherited();
+    if (!ending_.abandoned && !group.is_empty()) {
+      log_.info("waiting for the processes that exec has left").kv("pid", child_->pid());
+    }
+    const bool was_interrupted = ending_.group_signal == SIGINT || ending_.group_signal == SIGHUP;
+    const Instant terminate_at = std::chrono::steady_clock::now() + kInterruptedMax * int{was_interrupted};
+    while (!ending_.abandoned && !group.is_empty()) {
+      const Instant now = std::chrono::steady_clock::now();
+      if (ending_.killed) group.signal(SIGKILL);  // in a shared group a new process may have escaped
+      if (ending_.group_signal != SIGTERM && now >= terminate_at) {
+        group.signal(ending_.group_signal = SIGTERM);
+        begin_stop();
+      }
+      wait_once(now + kExecLookEvery);
+    }
+    child_.reset();
+  }
+
+  void wait_once(std::optional<Instant> until) {
+    handle(signals_.wait(until));
+    if (ending_.kill_at && std::chrono::steady_clock::now() >= *ending_.kill_at) {
+      escalate("exec did not end in time, killed");
+    }
+  }
+
+  void handle(const Signals::Event& event) {
+    if (event.kind == Signals::Event::Kind::kWoken) on_wake();
+    if (event.kind == Signals::Event::Kind::kSignal) on_signal(event);
+  }
+
+  void on_wake() {
+    if (node_failed_ || !supervision_.node_failed || !supervision_.node_failed()) return;
+    node_failed_ = true;
+    supervision_.wind_down();
+    if (!child_) return;
+    log_.warning("the node has failed, exec is stopped").kv("pid", child_->pid());
+    ending_.held_signal = SIGTERM;
+  }
+
+  void on_signal(const Signals::Event& event) {
+    if (event.signal == SIGCHLD) return bury_inherited();
+    if (event.reloads()) return reload();
+    if (!event.stops()) {
+      if (child_ && !event.from_terminal) child_->signal(event.signal);
+      return;
+    }
+    if (std::exchange(stop_asked_, true)) {
+      if (child_) escalate("a second signal to stop, exec is killed");
+      return;
+    }
+    notify_service_manager("STOPPING=1", log_);
+    supervision_.wind_down();
+    if (!child_) return;
+    log_.info("stopping, waiting for exec to end").kv("signal", event.signal);
+    if (!event.from_terminal) {
+      ending_.held_signal = event.signal;
+      return;
+    }
+    if (ending_.group_signal == 0) ending_.group_signal = event.signal;
+    begin_stop();
+  }
+
+  void forward_stop(int signal) {
+    is_shell(child_->pid()) ? child_->group().signal(ending_.group_signal = signal) : child_->signal(signal);
+    begin_stop();
+  }
+
+  void bury_inherited() {
+    int status;
+    while (const pid_t pid = waitpid(-1, &status, WNOHANG)) {
+      if (pid < 0) return;
+      if (child_ && pid == child_->pid()) child_->ended(status);
+    }
+  }
+
+  void begin_stop() {
+    if (!ending_.kill_at) ending_.kill_at = std::chrono::steady_clock::now() + stop_max_;
+  }
+
+  // Kills the group; when even that has not ended it (a process hangs in the kernel), goes on without it.
+  void escalate(const char* why) {
+    if (std::exchange(ending_.killed, true)) {
+      log_.error("exec cannot be killed, left behind").kv("pid", child_->pid());
+      ending_.abandoned = true;
+      return;
+    }
+    log_.warning(why).kv("pid", child_->pid());
+    child_->signal(SIGKILL);  // it may have left the group
+    child_->group().signal(SIGKILL);
+    ending_.kill_at = std::chrono::steady_clock::now() + kKilledMax;
+  }
+
+  const Supervision& supervision_;
+  Signals& signals_;
+  const Log& log_;
+  std::unique_ptr<ChildProcess> child_;
+  std::vector<std::unique_ptr<ChildProcess>> earlier_;  // commands that have succeeded, and may have left processes
+  std::chrono::milliseconds stop_max_{0};               // of the child
+  Ending ending_;                                       // of the child
+  bool is_ready_ = false;
+  bool stop_asked_ = false;
+  bool node_failed_ = false;
+};
+
+}  // namespace
+
+Result<std::unique_ptr<ChildProcess>> ChildProcess::start(const std::vector<std::string>& argv,
+                                                          const std::optional<rlimit>& descriptors) {
+  CHECK(!argv.empty());
+  std::vector<char*> pointers;
+  for (const std::string& word : argv) pointers.push_back(const_cast<char*>(word.c_str()));
+  pointers.push_back(nullptr);
+  int report[2];
+  if (pipe2(report, O_CLOEXEC) != 0) return errno_error(errno, "exec: run '" + argv[0] + "'");
+  Descriptor from(report[0]), to(report[1]);
+  std::unique_ptr<ProcessGroup> group = TRY(ProcessGroup::create());
+  const ChildStart start{*group, to.get(), pointers.data(), descriptors ? &*descriptors : nullptr};
+  const pid_t pid = fork();
+  if (pid < 0) return errno_error(errno, "exec: run '" + argv[0] + "'");
+  if (pid == 0) {
+    const int failed = start.run();
+    const ssize_t said = write(start.report_fd, &failed, sizeof failed);
+    _exit(said == sizeof failed ? 127 : 126);
+  }
+  group->set_leader(pid);
+  to.reset();
+  int error = 0;
+  ssize_t n;
+  do n = read(from.get(), &error, sizeof error);
+  while (n < 0 && errno == EINTR);
+  if (n == 0)
+    return std::unique_ptr<ChildProcess>(new ChildProcess(pid, std::move(group)));  // exec has closed the pipe
+  waitpid(pid, nullptr, 0);
+  return errno_error(n < 0 ? errno : error, "exec: run '" + argv[0] + "'");
+}
+
+std::optional<int> ChildProcess::exit_code() {
+  int status;
+  if (!exit_code_ && waitpid(pid_, &status, WNOHANG) == pid_) ended(status);
+  return exit_code_;
+}
+
+void ChildProcess::ended(int status) {
+  if (WIFEXITED(status))
+    exit_code_ = WEXITSTATUS(status);
+  else if (WIFSIGNALED(status))
+    exit_code_ = 128 + WTERMSIG(status);
+}
+
+void ChildProcess::signal(int signal) {
+  if (!exit_code_) kill(pid_, signal);
+}
+
+Result<int> supervise(const Supervision& supervision, Signals& signals, const Log& log) {
+  return Supervisor(supervision, signals, log).run();
+}
+
+}  // namespace litefs

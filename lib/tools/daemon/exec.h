@@ -1,0 +1,89 @@
+// The application that `exec` names, run as a child of litefs.
+//
+// It gets litefs's environment, working directory and standard streams, no other descriptor of litefs, no blocked
+// signal, and the default effect of each signal that litefs has changed. process_group.h says which processes belong to
+// it. A signal that the terminal sends reaches them by itself and is not forwarded. When litefs dies without having
+// ended it (SIGKILL), the kernel sends it SIGTERM. Thread rule: the main thread, as that signal may come when the
+// thread ends that started it.
+#pragma once
+
+#include <sys/resource.h>
+#include <sys/types.h>
+
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/log.h"
+#include "base/result.h"
+#include "config/options.h"
+#include "tools/client/signals.h"
+#include "tools/daemon/process_group.h"
+
+namespace litefs {
+
+class ChildProcess {
+ public:
+  // Searches PATH for argv[0]. kNotFound, kReadOnly (no permission) or kIo when it cannot be run. `descriptors`: its
+  // limit of open files, where that is not to be ours.
+  static Result<std::unique_ptr<ChildProcess>> start(const std::vector<std::string>& argv,
+                                                     const std::optional<rlimit>& descriptors = {});
+  // A child that has not ended goes on by itself.
+  ~ChildProcess() = default;
+  ChildProcess(const ChildProcess&) = delete;
+  ChildProcess& operator=(const ChildProcess&) = delete;
+
+  pid_t pid() const { return pid_; }
+  const ProcessGroup& group() const { return *group_; }
+  // Its exit code, or 128 and the number of the signal that killed it; nothing while it runs. Never waits.
+  std::optional<int> exit_code();
+  // Its end, where somebody else has waited for it: `status` as waitpid() gives it.
+  void ended(int status);
+  // No effect once exit_code() has told the end: the number may be another process's by then.
+  void signal(int signal);
+
+ private:
+  ChildProcess(pid_t pid, std::unique_ptr<ProcessGroup> group) : pid_(pid), group_(std::move(group)) {}
+
+  pid_t pid_;
+  std::unique_ptr<ProcessGroup> group_;
+  std::optional<int> exit_code_;
+};
+
+struct Supervision {
+  const std::vector<ExecCommand>& commands;
+  bool candidate = false;  // of this node: commands with if_candidate run only then
+  // Asked after each Signals::wake(): whether the node has failed, so that the application must stop.
+  std::function<bool()> node_failed;
+  std::optional<rlimit> descriptors = std::nullopt;  // of the application
+  std::function<void()> before_last = [] {};         // all other commands have ended, or one has failed
+  std::function<void()> reload = [] {};              // SIGHUP has come
+  // Else a command that cannot be started, or one before the last that fails, leaves litefs waiting for a signal.
+  bool exit_on_error = true;
+  std::function<void()> gave_up = [] {};    // that wait begins
+  std::function<void()> wind_down = [] {};  // the application is about to end for good; may be called again
+  // Asked again and again after wind_down(). The application gets the signal to stop when this is true.
+  std::function<bool()> is_drained = [] { return true; };
+};
+
+// Runs the commands in order; each but the last must end with 0 before the next one starts. One that ends is started
+// again where its `restart` says so. While one runs, signals other than SIGHUP are forwarded to it. SIGTERM and SIGINT
+// also mean that nothing more is started; a second one of them, or its stop_timeout_ms, kills the application. Without
+// a command (or with the last one skipped) it waits for a signal that stops. The service manager is told "ready" when
+// the last command runs.
+//
+// A signal to stop goes to the command, which may have its own order for ending its workers; where the command is a
+// shell, to its whole group. What is left of the group when the command has ended gets SIGTERM, and is waited for. Only
+// what a command before the last has left on success goes on, until the last has ended.
+//
+// litefs inherits the processes whose parents have ended. It takes their exit codes, so that they do not stay as
+// zombies.
+//
+// The value is litefs's exit code: that of the last command that ran; 0 when there was none and a signal came; 1 when
+// the node has failed. An error: a command could not be started.
+Result<int> supervise(const Supervision& supervision, Signals& signals, const Log& log);
+
+}  // namespace litefs

@@ -1,0 +1,9 @@
+tools_sources += files(
+  'cli_config.cc',
+  'cli_log.cc',
+  'exec.cc',
+  'process_group.cc',
+  'running_config.cc',
+  'service_manager.cc',
+  'trace_file.cc',
+)

@@ -1,0 +1,55 @@
+// The processes of one command of `exec`: the command, and all that it starts.
+//
+// Without a controlling terminal the command leads a process group of its own. With one it stays in litefs's group, so
+// that reading, Ctrl-C and job control work as for any job of a shell; its processes are then found under /proc, as
+// those descendants of litefs in that group that were not there before it. A process that leaves the group, as a
+// daemon does, is no member.
+//
+// litefs must be a subreaper (PR_SET_CHILD_SUBREAPER), and reap its children. Thread rule: the main thread.
+#pragma once
+
+#include <sys/types.h>
+
+#include <memory>
+#include <set>
+#include <vector>
+
+#include "base/result.h"
+#include "env/descriptor.h"
+
+namespace litefs {
+
+class ProcessGroup {
+ public:
+  // Before the command's fork().
+  static Result<std::unique_ptr<ProcessGroup>> create();
+  // Members that are left go on until litefs ends.
+  ~ProcessGroup();
+  ProcessGroup(const ProcessGroup&) = delete;
+  ProcessGroup& operator=(const ProcessGroup&) = delete;
+
+  // Makes the calling process the first member, and has the kernel send SIGTERM when litefs dies: to the whole group,
+  // or with a terminal to that process. For the child of fork(); async-signal-safe. Answers an errno, or 0.
+  int enter() const;
+  // For litefs, after that fork().
+  void set_leader(pid_t leader) { leader_ = leader; }
+
+  bool is_empty() const;
+  void signal(int signal) const;
+
+ private:
+  ProcessGroup() = default;
+  std::vector<pid_t> members_in_shared_group() const;
+
+  pid_t parent_ = 0;
+  pid_t leader_ = 0;
+  bool is_shared_ = false;
+  std::set<pid_t> earlier_children_;  // where it is shared
+  // The ends of a pipe that only litefs has open. When one closes, the kernel signals the other's owner: the group.
+  Descriptor lifeline_[2];
+};
+
+// Whether the process runs a Unix shell. A shell passes no signal on to the command that it waits for.
+bool is_shell(pid_t process);
+
+}  // namespace litefs

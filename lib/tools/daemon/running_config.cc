@@ -1,0 +1,131 @@
+#include "tools/daemon/running_config.h"
+
+#include <atomic>
+
+#include "base/mutex.h"
+#include "litefs/litefs.h"
+#include "tools/daemon/cli_log.h"
+#include "tools/daemon/trace_file.h"
+
+namespace litefs {
+namespace {
+
+using KeyValues = std::map<std::string, std::string>;
+
+bool is_reloaded(const std::string& key) { return key.starts_with("log.") || key.starts_with("data.retention"); }
+
+// The keys that differ, with commas: those that a reload takes, or the others.
+std::string changed_keys(const KeyValues& before, const KeyValues& now, bool reloaded) {
+  std::string keys;
+  for (const std::string& key : configuration_keys()) {
+    const bool is_same = before.contains(key) ? now.contains(key) && now.at(key) == before.at(key) : !now.contains(key);
+    if (!is_same && is_reloaded(key) == reloaded) keys += (keys.empty() ? "" : ",") + key;
+  }
+  return keys;
+}
+
+void apply_flags(const MountFlags& flags, Options& options) {
+  if (!flags.command.empty()) options.exec = {ExecCommand{flags.command, false}};
+  if (flags.debug) options.log_level = LogLevel::kDebug;
+  if (flags.fuse_debug) options.program.fuse_debug = true;
+}
+
+}  // namespace
+
+// The level is kept here, as each part of the node has a copy of the Log.
+class RunningConfig::Sink final : public LogSink {
+ public:
+  Sink(const Options& options, bool traces_to_output) {
+    configure(options);
+    if (traces_to_output) trace_ = trace_output_sink(*clock_, trace_);
+    if (options.program.trace_path.empty()) return;
+    const Result<std::shared_ptr<LogSink>> opened = trace_file_sink(*clock_, options.program);
+    if (opened.ok()) {
+      trace_ = traces_to_output ? trace_output_sink(*clock_, opened.value()) : opened.value();
+    } else {
+      Log(terminal()).warning("no trace is written").error(opened.error());
+    }
+  }
+
+  void configure(const Options& options) {
+    MutexLock lock(mutex_);
+    terminal_ = terminal_log_sink(*clock_, {.timestamps = options.log_timestamps, .json = options.program.log_json});
+    level_ = options.log_level;
+  }
+
+  void write(LogLevel level, std::string_view line) override {
+    trace_->write(level, line);
+    if (level >= level_) terminal()->write(level, line);
+  }
+
+  LogSink* trace() { return trace_.get(); }
+
+ private:
+  std::shared_ptr<LogSink> terminal() {
+    MutexLock lock(mutex_);
+    return terminal_;
+  }
+
+  const std::unique_ptr<Clock> clock_ = system_clock();
+  std::shared_ptr<LogSink> trace_ = null_log_sink();
+  std::atomic<LogLevel> level_{LogLevel::kInfo};
+  Mutex mutex_;  // a leaf
+  std::shared_ptr<LogSink> terminal_ GUARDED_BY(mutex_);
+};
+
+Result<std::unique_ptr<RunningConfig>> RunningConfig::load(ConfigSource source, const MountFlags& flags) {
+  ConfigReport report = TRY(examine_config(source));
+  TRY(report.status());
+  apply_flags(flags, report.options);
+  source.path = report.file_name;  // a reload does not search again
+  return std::unique_ptr<RunningConfig>(new RunningConfig(std::move(source), flags, std::move(report)));
+}
+
+RunningConfig::RunningConfig(ConfigSource source, MountFlags flags, ConfigReport report)
+    : source_(std::move(source)),
+      flags_(std::move(flags)),
+      started_(std::move(report)),
+      values_(started_.values),
+      sink_(std::make_shared<Sink>(started_.options, flags_.tracing)),
+      log_(sink_, LogLevel::kDebug),
+      trace_(std::shared_ptr<LogSink>(sink_, sink_->trace()), LogLevel::kDebug) {
+  log_.info("configuration read").kv("file", source_.path).kv("version", litefs_version());
+  log_findings(started_);
+}
+
+void RunningConfig::log_findings(const ConfigReport& report) const {
+  for (const ConfigFinding& finding : report.findings) {
+    const std::string text = finding.text(report.file_name);
+    switch (finding.severity) {
+      case ConfigFinding::Severity::kError: log_.error("configuration is wrong").kv("what", text); break;
+      case ConfigFinding::Severity::kWarning: log_.warning("configuration is doubtful").kv("what", text); break;
+      case ConfigFinding::Severity::kNote: log_.debug("configuration key taken").kv("what", text); break;
+    }
+  }
+}
+
+void RunningConfig::reload(const std::function<void(const Options&)>& apply) {
+  constexpr const char* kKept = "configuration not reloaded, the old one stays";
+  const Result<ConfigReport> read = examine_config(source_);
+  if (!read.ok()) {
+    log_.error(kKept).error(read.error());
+    return;
+  }
+  ConfigReport report = read.value();
+  apply_flags(flags_, report.options);
+  log_findings(report);
+  if (!report.status().ok()) {
+    log_.error(kKept).kv("file", source_.path);
+    return;
+  }
+  sink_->configure(report.options);
+  apply(report.options);
+  const std::string waiting = changed_keys(started_.values, report.values, false);
+  if (!waiting.empty()) log_.warning("changed keys need a restart").kv("keys", waiting);
+  log_.info("configuration reloaded")
+      .kv("file", source_.path)
+      .kv("changed", changed_keys(values_, report.values, true));
+  values_ = report.values;
+}
+
+}  // namespace litefs

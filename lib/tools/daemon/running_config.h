@@ -1,0 +1,51 @@
+// The configuration of a running `litefs mount`, the log that it describes, and its reload at SIGHUP.
+//
+// Thread rule: the main thread; log() and trace() may be used by any, and copies of them may outlive this.
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "tools/daemon/cli_config.h"
+
+namespace litefs {
+
+// What the command line of `litefs mount` sets. It overrides the file, also after a reload.
+struct MountFlags {
+  std::vector<std::string> command{};  // replaces `exec`, unless it is empty
+  bool debug = false;
+  bool fuse_debug = false;
+  bool tracing = false;  // the trace goes to standard output, besides its file
+};
+
+class RunningConfig {
+ public:
+  // Reads the file, and logs its warnings and notes.
+  static Result<std::unique_ptr<RunningConfig>> load(ConfigSource source, const MountFlags& flags);
+
+  // As they were at the start: other threads read them.
+  const Options& options() const { return started_.options; }
+  const Log& log() const { return log_; }
+  // For lines that only the trace gets.
+  const Log& trace() const { return trace_; }
+  bool has_trace() const { return flags_.tracing || !options().program.trace_path.empty(); }
+
+  // Reads the file again. Changes the log, and calls `apply`, which takes the retention from the new options. Logs
+  // which keys have changed, and which need a restart for that. A file with an error changes nothing.
+  void reload(const std::function<void(const Options&)>& apply);
+
+ private:
+  class Sink;
+  RunningConfig(ConfigSource source, MountFlags flags, ConfigReport report);
+  void log_findings(const ConfigReport& report) const;
+
+  const ConfigSource source_;
+  const MountFlags flags_;
+  const ConfigReport started_;
+  std::map<std::string, std::string> values_;  // of the last good reading
+  const std::shared_ptr<Sink> sink_;
+  const Log log_;
+  const Log trace_;
+};
+
+}  // namespace litefs

@@ -1,0 +1,18 @@
+// `litefs delete`: a database is deleted on the running primary, and so on every node.
+//
+// A node in applications does it itself. Where there is a mount this program unlinks the database there, as rm would,
+// after it has looked who has it open; but for a database whose file is gone, which the kernel would not let it unlink.
+// Thread rule: the main thread.
+#pragma once
+
+#include <string>
+
+#include "env/file.h"
+#include "tools/client/command.h"
+
+namespace litefs {
+
+// The line that says what has been done. kBusy: somebody has it open, and is named.
+Result<std::string> delete_database(FileSystem& files, const std::string& name, CommandContext& context);
+
+}  // namespace litefs

@@ -1,0 +1,117 @@
+#include "tools/transfer/http_transfer.h"
+
+#include "base/text_table.h"
+#include "changelog/page_codec.h"
+#include "db/state/paths.h"
+#include "sqlite/header.h"
+#include "tools/client/temporary_directory.h"
+#include "tools/transfer/import_source.h"
+
+namespace litefs {
+namespace {
+
+constexpr size_t kUploadStepBytes = 1u << 20;
+constexpr const char* kPositionField = "Litefs-Position";
+
+HttpPatience transfer_patience(CommandContext& context) {
+  return {.silence_max = HttpPatience::kLong, .check = [&context] { return context.check_interrupted(); }};
+}
+
+// Answers the path of a file that is the source by itself, for as long as that is open.
+Result<std::string> whole_file_of(ImportSource& source, const std::string& directory, CommandContext& context) {
+  // The source's read transaction keeps writers out.
+  if (!source.is_wal()) return source.connection().path();
+  const std::string path = directory + "/whole";
+  Progress progress(context.err, context.err_is_terminal, "reading " + source.shown_name());
+  const auto go_on = [&](uint64_t pages) {
+    progress.update(pages * source.page_size(), source.size_bytes());
+    return context.check_interrupted();
+  };
+  TRY(source.connection().copy_to(path, go_on));
+  return path;
+}
+
+// False: the node has not waited for all of it.
+Result<bool> send_whole_file(File& file, uint64_t size_bytes, BlockingHttp& call, Progress&& progress) {
+  Bytes buffer;
+  for (uint64_t at = 0; at < size_bytes; at += buffer.size()) {
+    progress.update(at, size_bytes);
+    buffer.resize(std::min<uint64_t>(kUploadStepBytes, size_bytes - at));
+    TRY(file.read_exactly(at, buffer));
+    if (!TRY(call.send(buffer))) return false;
+  }
+  return true;
+}
+
+// Answers its size.
+Result<uint64_t> receive_whole_file(File& file, BlockingHttp& call, Progress&& progress) {
+  for (uint64_t at = 0;;) {
+    const ByteView part = TRY(call.read());
+    if (part.empty()) return at;
+    TRY(file.write_at(at, part));
+    at += part.size();
+    progress.update(at, call.body_bytes().value_or(0));
+  }
+}
+
+Result<Checksum> checksum_of_copy(File& file, uint64_t size_bytes, CommandContext& context) {
+  Bytes page(kDatabaseHeaderBytes);
+  TRY(file.read_exactly(0, page));
+  const uint32_t page_size = TRY(DatabaseHeader::parse(page)).page_size;
+  page.resize(page_size);
+  Progress progress(context.err, context.err_is_terminal, "checking the copy");
+  Checksum sum;
+  Pgno pgno = 1;
+  for (uint64_t at = 0; at < size_bytes; at += page_size, ++pgno) {
+    if (at % kUploadStepBytes == 0) TRY(context.check_interrupted());
+    progress.update(at, size_bytes);
+    TRY(file.read_exactly(at, page));
+    if (pgno == 1) mask_local_bytes(page);
+    if (pgno != lock_page(page_size)) sum ^= page_hash(pgno, page);
+  }
+  return sum;
+}
+
+}  // namespace
+
+Result<std::string> upload_database(FileSystem& files, const ImportRequest& request, CommandContext& context) {
+  TRY(check_database_name(request.name));
+  TemporaryDirectory temporary;
+  const std::string directory = TRY(temporary.make("import"));
+  std::unique_ptr<ImportSource> source = TRY(ImportSource::open(files, request.file, directory, request.wait, context));
+  const std::string shown = source->shown_name();
+  const uint64_t size_bytes = source->size_bytes();
+  const std::string path = TRY(whole_file_of(*source, directory, context));
+  const std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kReadOnly));
+  BlockingHttp call(transfer_patience(context));
+  TRY(context.node.connect(call));
+  TRY(call.begin("POST", "/import?name=" + percent_encode(request.name), size_bytes));
+  const bool is_sent =
+      TRY(send_whole_file(*file, size_bytes, call, {context.err, context.err_is_terminal, "sending " + shown}));
+  source.reset();
+  if (const Status answered = call.answer(); !answered.ok()) {
+    const ErrorCode code = answered.error().code();
+    if (!is_sent || (code != ErrorCode::kUnavailable && code != ErrorCode::kCancelled)) return answered.error();
+    return Error(code, answered.error().message() + "; '" + request.name + "' is as it was, or wholly the new one");
+  }
+  return "imported " + shown + " as " +
+         context.report(request.name, size_bytes, printable(call.header(kPositionField)));
+}
+
+Result<std::string> download_database(const std::string& name, File& file, CommandContext& context) {
+  BlockingHttp call(transfer_patience(context));
+  TRY(context.node.call(call, "GET", "/export?name=" + percent_encode(name)));
+  const std::string position = printable(call.header(kPositionField));
+  if (position.empty())
+    return Error(ErrorCode::kUnsupported, "the answer names no position: is that a node of liblitefs?");
+  const uint64_t size_bytes =
+      TRY(receive_whole_file(file, call, {context.err, context.err_is_terminal, "exporting " + name}));
+  const Checksum checksum = TRY(checksum_of_copy(file, size_bytes, context));
+  if (!position.ends_with("/" + hex16(checksum.value))) {
+    return Error(ErrorCode::kCorrupt, "the copy of '" + name + "' was damaged on its way, and is not kept: try again");
+  }
+  TRY(file.sync());
+  return position;
+}
+
+}  // namespace litefs

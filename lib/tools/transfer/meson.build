@@ -1,0 +1,10 @@
+tools_sources += files(
+  'delete.cc',
+  'export.cc',
+  'http_transfer.cc',
+  'import.cc',
+  'import_process.cc',
+  'import_source.cc',
+  'migrate.cc',
+  'migrate_to_litefs.cc',
+)
