@@ -7,7 +7,7 @@
 
 #include "bench/report.h"
 #include "bench/worker.h"
-#include "system/cluster.h"
+#include "system/support/cluster.h"
 
 namespace litefs::bench {
 

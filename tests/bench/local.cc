@@ -15,7 +15,7 @@
 
 #include "bench/bench.h"
 #include "bench/proc.h"
-#include "system/janitor.h"
+#include "system/support/janitor.h"
 
 namespace litefs::bench {
 

@@ -10,7 +10,7 @@
 
 #include "bench/bench.h"
 #include "bench/proc.h"
-#include "system/sql.h"
+#include "system/support/sql.h"
 
 namespace litefs::bench {
 

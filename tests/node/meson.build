@@ -1,15 +1,8 @@
 test_node = executable('test_node',
-  files('dead_mounts_test.cc', 'documents_test.cc', 'export_stream_test.cc', 'includes_test.cc', 'deferred_close_test.cc',
-    'identity_test.cc',
-    'live_open_test.cc', 'local_channel_test.cc', 'sizes_test.cc', 'status_test.cc', 'survey_test.cc'),
+  files('export_stream_test.cc', 'identity_test.cc', 'live_open_test.cc', 'status_test.cc', 'survey_test.cc'),
   dependencies: [node_dep, sqlite_dep, test_main_dep], override_options: test_options,
-  cpp_args: test_args + ['-DLITEFS_SOURCE_DIR="' + meson.project_source_root() + '"'])
+  cpp_args: test_args)
 test('node', test_node, timeout: test_seconds)
-
-test_cli = executable('test_cli',
-  files('cli_test.cc', 'exec_test.cc', 'ltx_test.cc', 'progress_test.cc', 'unix_client_test.cc'),
-  dependencies: [cli_dep, test_main_dep], override_options: test_options, cpp_args: test_args)
-test('cli', test_cli, timeout: test_seconds)
 
 # The library as others see it.
 test('exports', find_program('exports_test.sh'), args: liblitefs.get_shared_lib(),

@@ -7,7 +7,7 @@
 #include <sstream>
 #include <utility>
 
-#include "system/sql.h"
+#include "system/support/sql.h"
 
 namespace litefs::test {
 namespace {

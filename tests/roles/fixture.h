@@ -6,7 +6,7 @@
 #include <csignal>
 #include <map>
 
-#include "system/system_test.h"
+#include "system/support/system_test.h"
 #include "vfs/linked_node.h"
 
 namespace litefs::test {

@@ -10,8 +10,8 @@
 #include <sstream>
 #include <utility>
 
-#include "system/sql.h"
-#include "system/system_test.h"
+#include "system/support/sql.h"
+#include "system/support/system_test.h"
 
 using namespace litefs::test;
 

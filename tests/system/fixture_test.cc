@@ -8,10 +8,10 @@
 
 #include "changelog/change_log.h"
 #include "changelog/record.h"
-#include "system/cluster.h"
-#include "system/janitor.h"
-#include "system/log_counters.h"
-#include "system/workload.h"
+#include "system/support/cluster.h"
+#include "system/support/janitor.h"
+#include "system/support/log_counters.h"
+#include "system/support/workload.h"
 #include "test.h"
 
 using namespace litefs;

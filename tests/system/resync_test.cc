@@ -8,9 +8,9 @@
 #include <thread>
 
 #include "share.h"
-#include "system/process.h"
-#include "system/sql.h"
-#include "system/system_test.h"
+#include "system/support/process.h"
+#include "system/support/sql.h"
+#include "system/support/system_test.h"
 
 using namespace litefs::test;
 

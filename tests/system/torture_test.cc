@@ -9,7 +9,7 @@
 #include <random>
 #include <sstream>
 
-#include "system/system_test.h"
+#include "system/support/system_test.h"
 
 using namespace litefs::test;
 

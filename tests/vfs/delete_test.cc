@@ -9,7 +9,7 @@
 
 #include "litefs/litefs.h"
 #include "seed.h"
-#include "system/sql.h"
+#include "system/support/sql.h"
 #include "test.h"
 #include "vfs/linked_node.h"
 

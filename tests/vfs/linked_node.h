@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "system/cluster.h"
+#include "system/support/cluster.h"
 
 namespace litefs::test {
 

@@ -4,7 +4,7 @@
 
 #include <random>
 
-#include "system/system_test.h"
+#include "system/support/system_test.h"
 #include "vfs/linked_node.h"
 
 using namespace litefs::test;
