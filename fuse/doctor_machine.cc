@@ -20,7 +20,7 @@
 namespace litefs {
 namespace {
 
-// fuse/README.md, "Many databases".
+// docs/develop/mount.md, "Many databases".
 constexpr uint64_t kFilesOfDatabase = 10;
 constexpr uint64_t kOpenFilesAdvised = 8192;
 constexpr uint64_t kFreeBytesAdvised = uint64_t{1} << 30;

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Sourced by the scripts that run tests: the long suites run few rounds. A variable that is set already keeps its value.
-# The seed decides which rounds run. tests/README.md describes the variables.
+# The seed decides which rounds run. docs/internals/testing.md describes the variables.
 export LITEFS_TEST_SHARE=${LITEFS_TEST_SHARE:-15}
 export LITEFS_TEST_CASES=${LITEFS_TEST_CASES:-4}
 export LITEFS_TEST_MEDIUM_CASES=${LITEFS_TEST_MEDIUM_CASES:-4}

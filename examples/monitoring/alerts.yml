@@ -1,4 +1,4 @@
-# Alert rules for Prometheus (lib/web/monitoring.md). They take each `job` for one cluster.
+# Alert rules for Prometheus (docs/operate/monitoring.md). They take each `job` for one cluster.
 groups:
   - name: litefs
     rules:

@@ -1,4 +1,5 @@
-// What the mount's requests mean to a node's databases (fuse/DESIGN.md's table), and what the node asks of the mount.
+// What the mount's requests mean to a node's databases (docs/internals/fuse.md's table), and what the node asks of the
+// mount.
 //
 // Keeps no replicated state: only the opens that wait for a database to become readable, the copies on their way in,
 // and what was refused last. Thread rule: any thread.

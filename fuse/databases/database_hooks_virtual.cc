@@ -47,7 +47,7 @@ bool DatabaseHooks::shows_lock_file(const std::string& name) {
   return node_.store().find(database) && is_in_data_dir(node_, "/db/" + database) && !has_real_file(node_, name);
 }
 
-// The lock itself is the kernel's (fuse/DESIGN.md section 1), and gives its holder no right to write.
+// The lock itself is the kernel's (docs/internals/fuse.md section 1), and gives its holder no right to write.
 void DatabaseHooks::lock_file_opened(const std::string& name) {
   if (node_.is_primary() || told_of_halt_.exchange(true)) return;
   log_.warning("the HALT lock does not let a replica write: send writes to the primary, as the proxy does")

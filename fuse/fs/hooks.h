@@ -1,9 +1,9 @@
 // What the mount asks of whoever owns the databases behind it.
 //
 // The mount itself (mount.h) is a pass-through of directories of SQLite files; it knows open modes, the
-// kernel's caches, node ids and threads, and nothing of replication. Every request that lib/README.md section 5 and
-// fuse/DESIGN.md's table give a meaning is put to these hooks first; an error is the request's answer, by
-// errno_table.h's table. Hooks with no effect make the bare pass-through that the benchmarks compare with.
+// kernel's caches, node ids and threads, and nothing of replication. Every request that docs/internals/architecture.md
+// section 5 and docs/internals/fuse.md's table give a meaning is put to these hooks first; an error is the request's
+// answer, by errno_table.h's table. Hooks with no effect make the bare pass-through that the benchmarks compare with.
 //
 // Names are paths relative to the mount: "a.db", "tenants/17/b.db-wal".
 //

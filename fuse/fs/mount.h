@@ -1,4 +1,4 @@
-// The mount: DATA/db, shown to applications at a directory of their own (fuse/DESIGN.md).
+// The mount: DATA/db, shown to applications at a directory of their own (docs/internals/fuse.md).
 //
 // Needs Linux 6.9 with FUSE passthrough and CAP_SYS_ADMIN; start() says in one line what is
 // missing. What requests mean is operations.h; what they mean to databases are the hooks. Nothing
@@ -8,7 +8,7 @@
 // When the process is killed at any moment, all its threads end at once, applications get errors
 // (ENOTCONN) for everything that needs us, and the dead mount stays until the next start() puts its
 // own in its place (mount_point.h). Files that are passed through go on working for those who have
-// them open (fuse/DESIGN.md section 6).
+// them open (docs/internals/fuse.md section 6).
 //
 // Thread rule: the owner's thread, which must not use the mount itself (mount_client.h says why).
 #pragma once

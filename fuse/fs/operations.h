@@ -11,7 +11,7 @@
 // Extended attributes are not supported. Locks stay in the kernel: no handler, so that POSIX and OFD locks between all
 // processes of the machine cost no request and die with their holder.
 //
-// Caches (fuse/DESIGN.md section 1). Names, missing names and attributes are the kernel's for a day;
+// Caches (docs/internals/fuse.md section 1). Names, missing names and attributes are the kernel's for a day;
 // names that hooks hide, virtual files, missing names of files that are made behind the mount, and there the attributes
 // of -wal and -shm are not cached. Whoever changes the data directory behind the mount tells the kernel through the
 // Notifier, whose head says who may wait for whom.

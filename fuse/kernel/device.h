@@ -7,7 +7,7 @@
 // The descriptor of the device must be in no descriptor table but that of the threads that serve.
 // When the process is killed it closes with the last of them, which nothing can keep waiting in the
 // kernel, and with it every request that they have read is answered: so whoever waits for such a
-// request is freed, our own other threads first (fuse/DESIGN.md section 8).
+// request is freed, our own other threads first (docs/internals/fuse.md section 8).
 //
 // Thread rule: handshake() before any other thread uses the device; the rest from any thread.
 #pragma once

@@ -1,6 +1,6 @@
 // The one table from our errors to what an application gets from a system call on the mount.
 //
-// What SQLite makes of them (fuse/DESIGN.md section 4): a refused write, truncation, sync or unlink is
+// What SQLite makes of them (docs/internals/fuse.md section 4): a refused write, truncation, sync or unlink is
 // the matching SQLITE_IOERR whatever the errno, except ENOSPC, which is SQLITE_FULL; a refused open
 // is SQLITE_CANTOPEN, except that a database refused for writing is tried again read-only. Thread
 // rule: pure functions.

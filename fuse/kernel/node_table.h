@@ -41,7 +41,7 @@ inline constexpr uint64_t kRootNode = 1;
 // directory locked meanwhile.
 inline constexpr std::chrono::milliseconds kCloseMax{500};
 
-// How the kernel reads and writes an open file (fuse/DESIGN.md section 2). One inode has one mode at a
+// How the kernel reads and writes an open file (docs/internals/fuse.md section 2). One inode has one mode at a
 // time.
 enum class IoMode {
   kCached,       // through its page cache of the mount, requests to us for the rest

@@ -1,4 +1,4 @@
-// How the serving threads wait for the next request (fuse/DESIGN.md section 5).
+// How the serving threads wait for the next request (docs/internals/fuse.md section 5).
 //
 // An application that is alone sends its requests one after the other, microseconds apart. To wake a thread for each
 // takes longer than to serve it, above all in a virtual machine, where the processor has to be woken first. So one

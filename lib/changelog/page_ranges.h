@@ -1,4 +1,4 @@
-// Pages in ranges, for two nodes that compare what they have by page hashes (lib/README.md section 7).
+// Pages in ranges, for two nodes that compare what they have by page hashes (docs/internals/architecture.md section 7).
 //
 // Range r, from 0, is the pages 256 r + 1 to 256 r + 256. Its range sum is the XXH3-64, seeded with r, of its page
 // hashes as 256 little-endian u64, 0 for a page that is not there and for the lock page. So two databases agree in a

@@ -1,4 +1,4 @@
-// How the primary is chosen: the keys below `lease` (lib/config/configuration.md). Thread rule: plain values.
+// How the primary is chosen: the keys below `lease` (docs/reference/configuration.md). Thread rule: plain values.
 #pragma once
 
 #include <cstdint>

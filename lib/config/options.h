@@ -1,8 +1,8 @@
 // A node's configuration: the file litefs.yml, checked whole before anything starts.
 //
 // Keys are LiteFS's own where the meaning is the same, so that its users' files work; any other key is an error with
-// its line. The tables of keys are in options.cc and the *_keys.cc (for readers: lib/config/configuration.md). `$NAME`
-// and `${…}` are replaced by values.h's rules before the YAML is read, as LiteFS does it.
+// its line. The tables of keys are in options.cc and the *_keys.cc (for readers: docs/reference/configuration.md).
+// `$NAME` and `${…}` are replaced by values.h's rules before the YAML is read, as LiteFS does it.
 //
 // What is checked: types and values, keys given twice, and that the keys fit each other. What is not: anything that
 // only the machine can tell (whether directories exist, the port is free). Thread rule: plain values, any thread.
@@ -23,7 +23,7 @@
 
 namespace litefs {
 
-// What an application's read-write open gets on a replica's mount (fuse/DESIGN.md sections 2 and 4).
+// What an application's read-write open gets on a replica's mount (docs/internals/fuse.md sections 2 and 4).
 enum class ReplicaOpen {
   kAuto,      // kReadOnly where lease.candidate is false; else kGuarded, but kWritable with the static lease
   kReadOnly,  // refused, so that SQLite opens read-only

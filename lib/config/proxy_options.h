@@ -1,4 +1,4 @@
-// What the keys below `proxy` say (lib/config/configuration.md). Thread rule: plain values, any thread.
+// What the keys below `proxy` say (docs/reference/configuration.md). Thread rule: plain values, any thread.
 #pragma once
 
 #include <string>

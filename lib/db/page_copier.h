@@ -1,5 +1,5 @@
-// Reads a database's pages for a copy of it, while applications go on writing (lib/README.md section 7,
-// the fuzzy copy).
+// Reads a database's pages for a copy of it, while applications go on writing (docs/internals/architecture.md section
+// 7, the fuzzy copy).
 //
 // Each page that it gives is the captured image of some moment during the call: its hash is the
 // page's in `sums`. What costs time, reading and hashing, is done before and without the capture

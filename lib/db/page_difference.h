@@ -1,5 +1,5 @@
-// A primary's side of a resync by difference: asks for the other's sums, compares, reads what differs (lib/README.md
-// section 7; the frames are in repl/wire.h).
+// A primary's side of a resync by difference: asks for the other's sums, compares, reads what differs
+// (docs/internals/architecture.md section 7; the frames are in repl/wire.h).
 //
 //   step() ──► question ──► answer() ──► step() ──► pages … ──► step() ──► last
 //

@@ -1,7 +1,7 @@
 // All databases of a node, by name.
 //
-// Layout of the data directory: lib/README.md section 3. A database that cannot be opened is in here too, stopped, with
-// the reason; it does not keep the others from working. Thread rule: any thread.
+// Layout of the data directory: docs/internals/architecture.md section 3. A database that cannot be opened is in here
+// too, stopped, with the reason; it does not keep the others from working. Thread rule: any thread.
 #pragma once
 
 #include <map>

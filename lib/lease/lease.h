@@ -10,7 +10,7 @@
 // 5. Where a candidate lives, and can reach the coordinator or a majority, some candidate comes to hold the lease.
 //
 // A backend knows nothing of databases. That the holder has every transaction before it writes is the node's matter
-// (lib/README.md section 10).
+// (docs/internals/architecture.md section 10).
 //
 // Thread rule: the loop's thread, which a backend never blocks. Listener and callbacks are called there, never from
 // inside a call of the lease, and not after its destruction. They may call the lease.

@@ -4,10 +4,10 @@
 // sessions of both roles, the local socket, the housekeeping. A front end (the mount, the VFS) asks it what
 // applications may do, and takes the node's locks and tells the kernel for it (front_end.h).
 //
-// The order of a start is lib/README.md section 12's: create() takes the data directory and the port, open_databases()
-// recovers, then the front end shows itself (set_front_end), serve() begins to replicate. Until then status says
-// "starting". Where the node takes over databases that other processes go on using (open_databases(true)), it needs the
-// front end's locks for that: set_front_end() comes before it, and the front end is called from then on.
+// The order of a start is docs/internals/architecture.md section 12's: create() takes the data directory and the port,
+// open_databases() recovers, then the front end shows itself (set_front_end), serve() begins to replicate. Until then
+// status says "starting". Where the node takes over databases that other processes go on using (open_databases(true)),
+// it needs the front end's locks for that: set_front_end() comes before it, and the front end is called from then on.
 //
 // Thread rule: create, open_databases, set_front_end, serve and stop by the thread that made the node, in this order
 // (but for a takeover); status_on_loop by the loop's thread; the rest by any thread.

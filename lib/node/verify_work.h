@@ -1,7 +1,7 @@
 // A verification for a program of this machine (local_requests.h: the request "verify"), as lines of JSON:
 //
 //   {"bytes", "total_bytes"}   how far it is, of all databases together
-//   {"name", "ok", …}          what was found in one database (fuse/commands.md has the members)
+//   {"name", "ok", …}          what was found in one database (docs/reference/commands.md has the members)
 //   {"end": true}              all is there
 //
 // Thread rule: one worker at a time.

@@ -1,4 +1,4 @@
-// What a client has written, as its cookies say it (lib/proxy/README.md section 2).
+// What a client has written, as its cookies say it (docs/develop/proxy.md section 2).
 //
 //   __txid=TXID                            LiteFS's: 16 hexadecimal digits, of the first database in proxy.db
 //   __litefs=ALL_S{-KEY.EPOCH.TXID.AT_S}   hexadecimal numbers; the newest mark comes first

@@ -1,4 +1,4 @@
-// One request's way through the proxy (lib/proxy/README.md sections 1 and 3). It lives as long as its exchange.
+// One request's way through the proxy (docs/develop/proxy.md sections 1 and 3). It lives as long as its exchange.
 // Thread rule: the proxy's loop.
 #pragma once
 

@@ -1,5 +1,5 @@
 // Read-your-writes: makes the cookie after a write, and says where a read with a cookie may be served
-// (lib/proxy/README.md section 2). Thread rule: the proxy's loop; made and destroyed while that does not run.
+// (docs/develop/proxy.md section 2). Thread rule: the proxy's loop; made and destroyed while that does not run.
 #pragma once
 
 #include <map>

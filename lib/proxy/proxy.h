@@ -1,5 +1,5 @@
-// The HTTP proxy in front of a node's application (lib/proxy/README.md). It has a thread and a loop of its own, so that
-// no client can keep replication or the lease waiting.
+// The HTTP proxy in front of a node's application (docs/develop/proxy.md). It has a thread and a loop of its own, so
+// that no client can keep replication or the lease waiting.
 //
 // Thread rule: the thread that made the node. The proxy is destroyed after Node::stop(), so that requests which wait
 // here go on to the next primary, and before the node.
@@ -21,7 +21,7 @@ class Proxy {
   // After Node::open_databases().
   virtual void serve() = 0;
 
-  // The steps of a stop (lib/proxy/README.md section 4). Each may be called again.
+  // The steps of a stop (docs/develop/proxy.md section 4). Each may be called again.
   // The health check fails, and the application gets no further request: they go to the primary, or wait for the next.
   virtual void wind_down() = 0;
   // Takes no further connection. After Node::stop().

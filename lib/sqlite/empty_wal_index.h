@@ -1,7 +1,7 @@
 // The wal-index of a WAL without frames, with the database's size in it.
 //
 // SQLite leaves such a one when it restarts a WAL. One that it recovers from an empty WAL has size 0: then each read
-// transaction asks for the file's size, which is a request on a mount (fuse/DESIGN.md section 1).
+// transaction asks for the file's size, which is a request on a mount (docs/internals/fuse.md section 1).
 // Thread rule: plain functions.
 #pragma once
 

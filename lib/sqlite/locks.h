@@ -1,7 +1,7 @@
 // SQLite's lock bytes, and how the node takes its own.
 //
 // Source: os_unix.c (unixLock, unixShmLock, unixLockSharedMemory) and wal.c of SQLite 3.40. Which
-// locks the node holds and when: lib/README.md section 12.
+// locks the node holds and when: docs/internals/architecture.md section 12.
 #pragma once
 
 #include <cstdint>

@@ -1,7 +1,7 @@
 // Following a WAL: the decision what has been committed since an anchor.
 //
 // SQLite publishes a transaction by moving mxFrame in the wal-index. Whoever follows mxFrame sees exactly what
-// SQLite has published (fuse/DESIGN.md section 3), provided that it reads on to mxFrame before any checkpoint
+// SQLite has published (docs/internals/fuse.md section 3), provided that it reads on to mxFrame before any checkpoint
 // completes. decide_tail() is that decision, as a pure function of what was read; wal_tail.h (db) does the reading.
 //
 // A connection that was in locking_mode=EXCLUSIVE when it opened the WAL has its wal-index in its own memory (wal.c,

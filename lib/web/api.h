@@ -1,4 +1,4 @@
-// The paths of the node's port (lib/web/README.md, openapi.json), and the answers that need no module of their own.
+// The paths of the node's port (docs/reference/http-api.md, openapi.json), and the answers that need no module of their own.
 // Thread rule: the web loop's thread.
 #pragma once
 

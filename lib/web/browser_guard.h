@@ -1,4 +1,4 @@
-// Tells the requests that a web page has made its visitor's browser send from those of programs (lib/web/README.md,
+// Tells the requests that a web page has made its visitor's browser send from those of programs (docs/reference/http-api.md,
 // "Who may ask"). Thread rule: any thread.
 #pragma once
 

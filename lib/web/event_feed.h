@@ -1,4 +1,4 @@
-// GET /events: a line of JSON for each transaction and each change of the primary (lib/web/README.md has the format).
+// GET /events: a line of JSON for each transaction and each change of the primary (docs/reference/http-api.md has the format).
 //
 // A commit only notes its event, and only while a client follows. Events leave in rounds, which are the rarer the more
 // clients there are. Beyond kLinesPerSecond for all clients together, a round has only each database's last event,

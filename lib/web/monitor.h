@@ -1,4 +1,4 @@
-// The paths for those who watch a node: /metrics, the page at /, and its /overview (lib/web/monitoring.md).
+// The paths for those who watch a node: /metrics, the page at /, and its /overview (docs/operate/monitoring.md).
 // Thread rule: the web loop's thread.
 #pragma once
 

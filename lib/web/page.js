@@ -1,4 +1,4 @@
-// Fills page.html from /overview, which is asked once a second, and from /events (lib/web/monitoring.md).
+// Fills page.html from /overview, which is asked once a second, and from /events (docs/operate/monitoring.md).
 //
 // What a node says reaches the document as text only. Elements are kept from one answer to the next, so that focus and
 // selection stay. A page that is hidden or paused asks nothing.

@@ -1,4 +1,4 @@
-// Serves the HTTP API (lib/web/README.md) on a node's port, for as long as it lives.
+// Serves the HTTP API (docs/reference/http-api.md) on a node's port, for as long as it lives.
 //
 // Thread rule: the thread that made the node makes it, at any time, and destroys it before Node::stop().
 #pragma once

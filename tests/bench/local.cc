@@ -29,7 +29,7 @@ struct LocalBench {
   const char* database;  // small, medium, big, small_delete or big_delete
   int processes;
   // While the WAL holds no frame SQLite may ask for the database file's size in each read transaction. On a mount each
-  // such question after a passed-through read is a request (fuse/DESIGN.md section 1).
+  // such question after a passed-through read is a request (docs/internals/fuse.md section 1).
   bool empty_wal;
 };
 

@@ -3,7 +3,7 @@
 - A round has at most one of them, beside any faults of faults.py. The next round begins only when the cluster's own
   nodes are the voters again, under their present ids, and all are in sync. So at most one copy of a commit is lost.
 - A snapshot has the files of one moment, and is put back as new files. A block device that is rolled back looks like a
-  restart, and may lose commits (lib/node/cluster.md).
+  restart, and may lose commits (docs/operate/cluster.md).
 - A further machine keeps its disk until it is no voter any more.
 - Damage meets a replica, in pages that no client reads before the end: a node serves what it has until it is repaired.
 

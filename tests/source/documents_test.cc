@@ -55,7 +55,8 @@ struct Citation {
   std::string section;   // its number; empty: the whole document
 };
 
-// As "lib/README.md", "lib/README.md section 5" or "lib/README.md sections 2 and 4".
+// As "docs/internals/architecture.md", "docs/internals/architecture.md section 5" or "docs/internals/architecture.md
+// sections 2 and 4".
 std::vector<Citation> citations_in(const std::string& source) {
   const std::string text = in_one_line(source), extension = ".md";
   std::vector<Citation> found;
@@ -164,7 +165,7 @@ TEST_CASE("every link in a document leads somewhere") {
 
 TEST_CASE("the document of the configuration has exactly the program's keys") {
   std::set<std::string> told;
-  std::istringstream lines(text_of(kTop / "lib/config/configuration.md"));
+  std::istringstream lines(text_of(kTop / "docs/reference/configuration.md"));
   bool lists_keys = false;
   for (std::string line; std::getline(lines, line);) {
     if (line.starts_with("## ")) lists_keys = line.starts_with("## Keys");
@@ -175,15 +176,15 @@ TEST_CASE("the document of the configuration has exactly the program's keys") {
 }
 
 TEST_CASE("a citation or a link that leads nowhere is found") {
-  const std::string gone = std::string("lib/GONE") + ".md", there = std::string("lib/README") + ".md";
+  const std::string gone = std::string("lib/GONE") + ".md", there = std::string("docs/internals/architecture") + ".md";
   CHECK(citations_in("// See " + gone + ".").at(0).document == gone);
   CHECK(citations_in("  // (" + there + "\n  // section 12).").at(0).section == "12");
   CHECK(citations_in("// " + there + " sections 2 and 4 say so").at(1).section == "4");
   CHECK_FALSE(what_is_missing({gone, ""}).empty());
   CHECK_FALSE(what_is_missing({there, "99"}).empty());
   CHECK(what_is_missing({there, "5"}).empty());
-  CHECK(leads_somewhere(kTop / "README.md", "lib/STYLE.md#tests"));
-  CHECK_FALSE(leads_somewhere(kTop / "README.md", "lib/STYLE.md#no-such-heading"));
+  CHECK(leads_somewhere(kTop / "README.md", "docs/internals/style.md#tests"));
+  CHECK_FALSE(leads_somewhere(kTop / "README.md", "docs/internals/style.md#no-such-heading"));
   CHECK_FALSE(leads_somewhere(kTop / there, "#no-such-heading"));
 }
 

@@ -1,4 +1,5 @@
-// The rooms of lib (lib/README.md section 2): includes go only downward, and only env/ speaks to the operating system.
+// The rooms of lib (docs/internals/architecture.md section 2): includes go only downward, and only env/ speaks to the
+// operating system.
 #include <algorithm>
 #include <fstream>
 #include <map>
@@ -103,7 +104,8 @@ TEST_CASE("includes go only downward") {
   CHECK(seen > 50);
 }
 
-// A database's parts build on each other in one direction, and none of them knows the whole (lib/README.md section 13).
+// A database's parts build on each other in one direction, and none of them knows the whole
+// (docs/internals/architecture.md section 13).
 TEST_CASE("no part of a database includes the database") {
   const std::set<std::string> users = {"database", "open_databases", "store", "page_copier",
                                        "page_difference", "page_verifier"};

@@ -1,5 +1,5 @@
-// Nothing in the library and its front ends is too large to be read at once (lib/STYLE.md, "Files and names" and
-// "Classes"). The parser here knows C++ only as far as clang-format leaves it.
+// Nothing in the library and its front ends is too large to be read at once (docs/internals/style.md, "Files and names"
+// and "Classes"). The parser here knows C++ only as far as clang-format leaves it.
 #include <algorithm>
 #include <fstream>
 #include <regex>

@@ -1,4 +1,4 @@
-"""The HTTP API on a node's port (lib/web/README.md), and what LiteFS's clients rely on there."""
+"""The HTTP API on a node's port (docs/reference/http-api.md), and what LiteFS's clients rely on there."""
 
 import contextlib
 import http.client

@@ -1,4 +1,4 @@
-"""The commands of `litefs` against running nodes (fuse/commands.md)."""
+"""The commands of `litefs` against running nodes (docs/reference/commands.md)."""
 
 import contextlib
 import json

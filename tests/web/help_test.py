@@ -37,7 +37,7 @@ class Help(Case):
             self.assertEqual(set(text.split()) - set(self.output(*groff, f"man/litefs-{command}.1").split()),
                              {"Usage:"})
             self.assertIn(f"litefs-{command}(1)", overview)
-            self.assertIn(f"`litefs {command}", (TOP / "fuse/commands.md").read_text())
+            self.assertIn(f"`litefs {command}", (TOP / "docs/reference/commands.md").read_text())
 
     def complete_in_zsh(self, line):
         ours, theirs = pty.openpty()

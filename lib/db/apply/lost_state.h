@@ -1,5 +1,5 @@
-// What a node keeps of a database before a resync, or a removal, overwrites what only it may have (lib/README.md
-// section 7).
+// What a node keeps of a database before a resync, or a removal, overwrites what only it may have
+// (docs/internals/architecture.md section 7).
 //
 // DATA/meta/NAME/lost/ has two files for each lost state; ID is its position, TXID-CHECKSUM, 16 hex digits each:
 //

@@ -1,5 +1,5 @@
 // A copy of a database while it is being loaded: pages from a fuzzy copy, then the records since its start, until all
-// of it is one committed state (lib/README.md section 7).
+// of it is one committed state (docs/internals/architecture.md section 7).
 //
 // The sender took each page at some moment between the copy's start and its end, and checked it against its page
 // hash of that moment. So a record from in between finds a page as it was before it (it is applied), as it is after

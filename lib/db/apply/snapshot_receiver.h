@@ -1,6 +1,6 @@
-// Copies from the primary, whole or built on what is here (lib/README.md section 7). Until a copy is complete the
-// database stays as it was and readable; then one WAL transaction, or one rename, brings the new state. A crash leaves
-// one of the two, and the copy begins again.
+// Copies from the primary, whole or built on what is here (docs/internals/architecture.md section 7). Until a copy is
+// complete the database stays as it was and readable; then one WAL transaction, or one rename, brings the new state. A
+// crash leaves one of the two, and the copy begins again.
 //
 // Thread rule: any thread; the capture mutex is taken where REQUIRES does not ask for it.
 #pragma once

@@ -11,7 +11,7 @@
 //
 // The WAL's sync and the database's resize are also where a stale checkpoint is refused (db/files/backfill_check.h).
 //
-// An error is the call's answer. fuse/DESIGN.md section 2 has the reasons.
+// An error is the call's answer. docs/internals/fuse.md section 2 has the reasons.
 //
 // Thread rule: any thread. Takes the capture mutex.
 #pragma once

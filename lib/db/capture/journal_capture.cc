@@ -3,8 +3,9 @@
 // A transaction ends when its journal is made final: unlinked, cut to nothing, or its header zeroed. Before that takes
 // effect the pages that it may have changed are compared with the captured state, and what differs is a record. These
 // are the pages whose writes we saw; or, where the mount passes the database through, the journaled pages, those beyond
-// the old size and leaves of the old free list: SQLite writes no others (lib/README.md section 5). The record is in
-// the log, and durable where SQLite synced the transaction, before the journal goes: so the log decides after a crash.
+// the old size and leaves of the old free list: SQLite writes no others (docs/internals/architecture.md section 5). The
+// record is in the log, and durable where SQLite synced the transaction, before the journal goes: so the log decides
+// after a crash.
 //
 // The end of a rolled back transaction is looked at in the same way. It may have left other bytes in free pages, which
 // are a transaction then.

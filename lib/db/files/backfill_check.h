@@ -5,7 +5,8 @@
 // pass over those frames, and the next restart overwrites them. It is always the first checkpoint of its generation.
 //
 // It is refused where it shows itself before it stores nBackfill. A wrong nBackfill that has been stored is set to 0:
-// SQLite then reads the frames again, and its next checkpoint copies them. fuse/DESIGN.md section 3 has what is left.
+// SQLite then reads the frames again, and its next checkpoint copies them. docs/internals/fuse.md section 3 has what is
+// left.
 //
 // Thread rule: under the capture mutex.
 #pragma once

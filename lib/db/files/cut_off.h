@@ -1,5 +1,6 @@
 // Cuts connections of earlier mounts off from a database, so that the fence (fence.h) need not wait until they are
-// closed. A connection that is cut off gets errors, and can change nothing. fuse/DESIGN.md section 6 has the reasons.
+// closed. A connection that is cut off gets errors, and can change nothing. docs/internals/fuse.md section 6 has the
+// reasons.
 //
 // Thread rule: under the database's capture mutex.
 #pragma once

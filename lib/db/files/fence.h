@@ -1,5 +1,5 @@
 // Keeps processes from before the node's start out of a database: the node begins with its files only when nobody else
-// can write them any more (fuse/DESIGN.md section 6). Thread rule: any thread. Takes the capture mutex.
+// can write them any more (docs/internals/fuse.md section 6). Thread rule: any thread. Takes the capture mutex.
 #pragma once
 
 #include <string>

@@ -1,4 +1,5 @@
-// The way from whatever a crash left to files, log, page sums and control that agree (lib/README.md section 12).
+// The way from whatever a crash left to files, log, page sums and control that agree (docs/internals/architecture.md
+// section 12).
 //
 // The files are fenced: nobody else has them open. Which state they are in is known by the WAL's end (the anchor of
 // control) within one boot of the machine; after a power cut, or when somebody changed them meanwhile, by their

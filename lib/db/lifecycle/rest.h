@@ -7,11 +7,11 @@
 // left there stays. On a replica the node is the WAL's writer: it may rest when nobody else has the wal-index open, and
 // all of the log is applied.
 //
-// The node's locks go with the files (lib/README.md section 12). So a program may write the real file past the mount
-// while the database rests. The file is then not as it was noted, and is compared as a whole: what differs becomes one
-// transaction on a primary, and on a replica what it is after a change while the node was stopped. Where such a program
-// was killed, what it has left is recovered as at a start. As long as one has the file locked, the database goes on
-// resting.
+// The node's locks go with the files (docs/internals/architecture.md section 12). So a program may write the real file
+// past the mount while the database rests. The file is then not as it was noted, and is compared as a whole: what
+// differs becomes one transaction on a primary, and on a replica what it is after a change while the node was stopped.
+// Where such a program was killed, what it has left is recovered as at a start. As long as one has the file locked, the
+// database goes on resting.
 //
 // Thread rule: under the capture mutex.
 #pragma once

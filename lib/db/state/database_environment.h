@@ -95,7 +95,8 @@ struct DatabaseEnvironment {
   // Whose a replica's files are there; nothing: as on the primary.
   std::optional<uint32_t> replica_uid{};
   std::optional<uint32_t> replica_gid{};
-  // Testing only: leaves out the drains that lib/README.md section 5 asks for, to show that tests notice.
+  // Testing only: leaves out the drains that docs/internals/architecture.md section 5 asks for, to show that tests
+  // notice.
   bool skip_drains = false;
   uint64_t segment_bytes = 16u << 20;
   NodeMetrics* metrics = nullptr;  // null: nothing is measured

@@ -1,4 +1,4 @@
-// Where a database's files are (lib/README.md section 3). Thread rule: plain values.
+// Where a database's files are (docs/internals/architecture.md section 3). Thread rule: plain values.
 #pragma once
 
 #include <functional>

@@ -15,7 +15,7 @@
 //
 // H comes first and once, then P's, then T, then the records from the start to T's state, then Z. A
 // stream that ends without Z or X was cut. The copy is fuzzy: pages are read one after the other
-// while writers go on, and the records bring all of them to one state (lib/README.md section 7,
+// while writers go on, and the records bring all of them to one state (docs/internals/architecture.md section 7,
 // db/apply/snapshot_load.h); its checksum over all pages proves it. So no writer has to wait.
 //
 // Thread rule: ExportSource is used by one thread at a time and does disk I/O; ExportReceiver

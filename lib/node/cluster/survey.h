@@ -1,5 +1,5 @@
 // What a candidate makes of the positions that other nodes have told it: whether it has heard of enough of them, and
-// what it has to fetch before it writes (lib/README.md section 10).
+// what it has to fetch before it writes (docs/internals/architecture.md section 10).
 //
 // Each database is taken from the node that has come furthest with it. Positions are ordered by epoch, then TXID. Where
 // commits wait for a quorum, a node that was SYNCED with a later primary comes before that: this primary has shown what

@@ -1,4 +1,4 @@
-// The node's role, and all that changes it (lib/README.md section 10).
+// The node's role, and all that changes it (docs/internals/architecture.md section 10).
 //
 //   starting ──► replica ──► catching up ──► primary ──► stepping down ──► replica
 //

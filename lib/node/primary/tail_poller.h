@@ -1,4 +1,4 @@
-// Wakes the capture of a primary's databases (fuse/DESIGN.md section 3, rule 5).
+// Wakes the capture of a primary's databases (docs/internals/fuse.md section 3, rule 5).
 //
 // Where a front end tells of each commit (make_signal()), no file is watched or looked at before it does. To tell costs
 // a system call only when the thread sleeps. After a capture the thread stays awake for a moment, so that a burst of

@@ -1,5 +1,5 @@
 // Asking a node from a command line program: through the socket in its data directory (node/admin/local_requests.h), or
-// by HTTP (lib/web/README.md).
+// by HTTP (docs/reference/http-api.md).
 //
 // Errors are sentences for the user: kNotFound when no node runs with this data directory,
 // kUnavailable when it is stopping, kInvalid with the node's own words when it refuses. Thread

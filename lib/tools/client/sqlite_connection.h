@@ -1,5 +1,5 @@
 // One SQLite connection of a command line program, with errors as values. The node itself has none:
-// its own locks and files live below SQLite (fuse/DESIGN.md section 7).
+// its own locks and files live below SQLite (docs/internals/fuse.md section 7).
 //
 // Codes: SQLITE_BUSY and SQLITE_LOCKED are kBusy, NOTADB kInvalid, CORRUPT kCorrupt, FULL kNoSpace,
 // READONLY and its kind kReadOnly, everything else kIo; the message is SQLite's. Thread rule: one

@@ -174,7 +174,8 @@ class Cluster {
   size_t primary_ = 0;
 };
 
-// The checksum of lib/README.md section 4 over a file of pages, reckoned without the project's own code.
+// The checksum of docs/internals/architecture.md section 4 over a file of pages, reckoned without the project's own
+// code.
 uint64_t pages_checksum(const std::string& path);
 
 // Whether this process can run a cluster here (root, FUSE, the program): the reason why not, or
