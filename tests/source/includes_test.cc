@@ -17,7 +17,16 @@ namespace fs = std::filesystem;
 
 // Bottom up. A room may include itself and what stands before it.
 const std::vector<std::string> kRooms = {"base", "env",   "config", "http",  "changelog", "sqlite", "db",
-                                         "repl", "lease", "node",   "proxy", "web",       "embed"};
+                                         "repl", "lease", "node",   "proxy", "web",       "embed",  "tools"};
+
+// The folders within a room, bottom up. A folder may include itself and those before it; "" is the room's own files.
+const std::map<std::string, std::vector<std::string>> kFolders = {
+    {"env", {"", "net"}},
+    {"db", {"state", "files", "capture", "apply", "lifecycle", ""}},
+    {"lease", {"", "raft", "coordinator"}},
+    {"node", {"core", "status", "cluster", "primary", "replica", "failover", "admin", ""}},
+    {"tools", {"client", "ltx", "transfer", "daemon", "cli", ""}},
+    {"fuse", {"kernel", "fs", "databases", ""}}};
 
 // Headers through which a file reaches the operating system or SQLite itself.
 const std::set<std::string> kSystemHeaders = {"dirent.h", "fcntl.h", "netdb.h",  "poll.h", "pthread.h", "signal.h",
@@ -60,6 +69,19 @@ std::vector<Include> includes_below(const fs::path& top, const std::string& dire
 
 std::string first_part(const std::string& path) { return path.substr(0, path.find('/')); }
 
+// Why `file` may not include `header` of its own room; empty if it may. Both paths begin with the room.
+std::string fault_within_room(const std::string& file, const std::string& header) {
+  const std::string room = first_part(file);
+  const auto folder_of = [&](const std::string& path) {
+    return first_part(fs::path(path.substr(room.size() + 1)).parent_path().string());
+  };
+  const std::string from = folder_of(file), to = folder_of(header);
+  const std::vector<std::string> folders = kFolders.contains(room) ? kFolders.at(room) : std::vector<std::string>{""};
+  const auto place_of = [&](const std::string& folder) { return std::find(folders.begin(), folders.end(), folder); };
+  if (place_of(from) == folders.end() || place_of(to) == folders.end()) return "a folder is not in kFolders";
+  return place_of(to) <= place_of(from) ? "" : room + "/" + from + " stands below " + room + "/" + to;
+}
+
 // Why an include is wrong; empty when it is right.
 std::string fault(const Include& include) {
   const std::string place = first_part(include.file);
@@ -68,8 +90,8 @@ std::string fault(const Include& include) {
   const bool target_is_room = rank(target) < static_cast<ptrdiff_t>(kRooms.size());
   const bool target_is_public = target == "litefs";
   if (!include.quoted) {
-    bool library_room = place == "lib" && first_part(include.file.substr(4)) != "env" &&
-                        first_part(include.file.substr(4)) != "include";
+    const std::set<std::string> may_call_system = {"env", "include", "tools"};
+    bool library_room = place == "lib" && !may_call_system.contains(first_part(include.file.substr(4)));
     // Types, and the bits of FileInfo::mode, are not calls.
     bool harmless = include.header == "sys/types.h" || include.header == "sys/stat.h";
     bool system = kSystemHeaders.count(include.header) != 0 || (include.header.rfind("sys/", 0) == 0 && !harmless);
@@ -80,13 +102,16 @@ std::string fault(const Include& include) {
     return target_is_public || own ? "" : "examples include only the public headers";
   }
   if (place == "fuse" || place == "vfs") {
-    return target == place || target_is_room || target_is_public ? "" : place + " may not include this";
+    if (target == place) return fault_within_room(include.file, include.header);
+    if (place == "vfs" && target == "tools") return "the tools are no part of the library";
+    return target_is_room || target_is_public ? "" : place + " may not include this";
   }
   const std::string room = first_part(include.file.substr(4));
   if (room == "include") return "a public header includes nothing of ours";
   if (target_is_public) return "";
   if (!target_is_room) return "not a room below " + room + " (an include is written room/file)";
-  return rank(target) <= rank(room) ? "" : room + " stands below " + target;
+  if (target == room) return fault_within_room(include.file.substr(4), include.header);
+  return rank(target) < rank(room) ? "" : room + " stands below " + target;
 }
 
 TEST_CASE("includes go only downward") {
@@ -102,20 +127,6 @@ TEST_CASE("includes go only downward") {
   }
   // The walk itself works.
   CHECK(seen > 50);
-}
-
-// A database's parts build on each other in one direction, and none of them knows the whole
-// (docs/internals/architecture.md section 13).
-TEST_CASE("no part of a database includes the database") {
-  const std::set<std::string> users = {"database", "open_databases", "store", "page_copier",
-                                       "page_difference", "page_verifier"};
-  size_t parts = 0;
-  for (const Include& include : includes_below(LITEFS_SOURCE_DIR, "lib/db")) {
-    if (users.count(fs::path(include.file).stem().string()) != 0) continue;
-    ++parts;
-    if (include.header == "db/database.h") FAIL_CHECK(include.file << ":" << include.line);
-  }
-  CHECK(parts > 50);
 }
 
 TEST_CASE("the modules of lib/db include each other in no cycle") {
@@ -168,6 +179,13 @@ TEST_CASE("an include against the direction is found") {
   CHECK_FALSE(fault({"lib/include/litefs/x.h", 1, "base/y.h", true}).empty());
   CHECK(fault({"fuse/x.cc", 1, "node/y.h", true}).empty());
   CHECK_FALSE(fault({"fuse/x.cc", 1, "vfs/y.h", true}).empty());
+  CHECK(fault({"lib/db/apply/x.cc", 1, "db/state/y.h", true}).empty());
+  CHECK_FALSE(fault({"lib/db/state/x.cc", 1, "db/apply/y.h", true}).empty());
+  CHECK_FALSE(fault({"lib/db/apply/x.cc", 1, "db/database.h", true}).empty());
+  CHECK_FALSE(fault({"lib/db/unknown/x.cc", 1, "db/state/y.h", true}).empty());
+  CHECK_FALSE(fault({"fuse/kernel/x.cc", 1, "fuse/fs/y.h", true}).empty());
+  CHECK_FALSE(fault({"lib/tools/cli/x.cc", 1, "fuse/fs/y.h", true}).empty());
+  CHECK_FALSE(fault({"vfs/x.cc", 1, "tools/cli/y.h", true}).empty());
   CHECK_FALSE(fault({"examples/a/x.c", 1, "base/y.h", true}).empty());
   CHECK(fault({"examples/a/x.c", 1, "litefs/litefs.h", true}).empty());
 }

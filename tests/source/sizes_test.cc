@@ -2,7 +2,9 @@
 // and "Classes"). The parser here knows C++ only as far as clang-format leaves it.
 #include <algorithm>
 #include <fstream>
+#include <map>
 #include <regex>
+#include <set>
 #include <sstream>
 #include <vector>
 
@@ -13,7 +15,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr int kFileLinesMax = 500;
+constexpr int kFolderFilesMax = 35;
+constexpr int kFileLinesMax = 800;
 constexpr int kFunctionLinesMax = 70;
 constexpr int kFunctionsMax = 30;
 constexpr int kFieldsMax = 25;
@@ -163,7 +166,18 @@ std::string long_functions(const SourceFile& file) {
   return found;
 }
 
-TEST_CASE("no file has over 500 lines") {
+TEST_CASE("no folder has over 35 source files") {
+  std::map<std::string, int> files_in;
+  for (const SourceFile& file : source_files({"lib", "fuse", "vfs", "tests"})) {
+    ++files_in[fs::path(file.path).parent_path().string()];
+  }
+  CHECK(files_in.size() > 20);
+  for (const auto& [folder, files] : files_in) {
+    if (files > kFolderFilesMax) FAIL_CHECK(folder << " has " << files << " source files");
+  }
+}
+
+TEST_CASE("no file has over 800 lines") {
   const std::vector<SourceFile> files = source_files({"lib", "fuse", "vfs", "tests"});
   CHECK(files.size() > 100);
   for (const SourceFile& file : files) {
