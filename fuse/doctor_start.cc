@@ -76,13 +76,17 @@ std::optional<pid_t> find_node_process(const std::string& data_dir) {
 
 void examine_data_directory(Examination& exam) {
   const std::unique_ptr<FileSystem> files = posix_file_system();
-  if (const Status usable = check_data_directory(*files, exam.data_dir); !usable.ok()) {
+  const std::unique_ptr<Clock> clock = system_clock();
+  if (const Status usable = check_data_directory(*files, *clock, exam.data_dir); !usable.ok()) {
     return note_start_error(exam, "data directory", usable.error(),
                             "no node starts on it: mend it, or change data.dir");
   }
   exam.ok("data directory", "a node can start on " + exam.data_dir);
   if (!exam.options) return;
-  if (const Status usable = check_lease(*files, *exam.options); !usable.ok()) {
+  const std::unique_ptr<Random> random = system_random();
+  NodeMetrics metrics;
+  const NodeEnvironment environment{*files, *clock, *random, system_runtime(), Log(null_log_sink()), metrics};
+  if (const Status usable = check_lease(environment, *exam.options); !usable.ok()) {
     note_start_error(exam, "lease", usable.error(),
                      "no node starts with it: mend it, or change the keys below 'lease'");
   }

@@ -123,8 +123,8 @@ Result<int> run_node(RunningConfig& config, Signals& signals) {
   share_open_files(TRY(raise_open_files_max()));
   const std::chrono::milliseconds predecessor_max =
       on_mount_point == MountPointState::kDeadMount ? kPredecessorMax : std::chrono::milliseconds(0);
-  std::unique_ptr<Node> node =
-      TRY(Node::create(NodeEnvironment{*files, *clock, *random, log, metrics}, options, predecessor_max));
+  std::unique_ptr<Node> node = TRY(
+      Node::create(NodeEnvironment{*files, *clock, *random, system_runtime(), log, metrics}, options, predecessor_max));
   auto web = std::make_unique<WebService>(*node, std::bind_front(import_by_process, options.data_dir));
   std::optional<TransactionTrace> trace;
   if (config.has_trace()) trace.emplace(node->watchers(), config.trace());

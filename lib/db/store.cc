@@ -53,7 +53,7 @@ Status Store::open() {
 
 void Store::enter_all(const std::vector<std::string>& names) {
   MutexLock opening(opening_);
-  share_out(names.size(), [&](size_t i) {
+  share_out(*env_.runtime, names.size(), [&](size_t i) {
     Result<std::shared_ptr<Database>> opened = enter(names[i], env_.locked_elsewhere);
     if (!opened.ok()) env_.log.error("cannot open a database").kv("database", names[i]).error(opened.error());
   });
@@ -64,7 +64,7 @@ Status Store::find_files(const std::string& directory, std::set<std::string>& na
   const std::string root = env_.data_dir + "/db/";
   std::vector<std::string> entries = TRY(env_.files.list(root + directory));
   std::vector<uint32_t> modes(entries.size());
-  share_out(entries.size(), [&](size_t i) {
+  share_out(*env_.runtime, entries.size(), [&](size_t i) {
     if (!directory.empty()) entries[i].insert(0, directory + "/");
     if (!check_database_name(entries[i]).ok()) return;
     if (const Result<FileInfo> info = env_.files.info(root + entries[i]); info.ok()) modes[i] = info.value().mode;

@@ -19,7 +19,8 @@ Error no_database(const std::string& name) {
 Result<std::unique_ptr<EmbeddedNode>> EmbeddedNode::open(const Options& options, const Log& log, NodeListener& listener,
                                                          const StartContext& context) {
   auto self = std::unique_ptr<EmbeddedNode>(new EmbeddedNode(listener, context.files, options.data_dir + "/db"));
-  const NodeEnvironment environment{self->files_, *self->clock_, *self->random_, log, context.metrics};
+  const NodeEnvironment environment{self->files_,     *self->clock_, *self->random_,
+                                    system_runtime(), log,           context.metrics};
   self->node_ = TRY(Node::create(environment, options));
   self->web_.emplace(*self->node_);
   const OtherProcesses others = TRY(context.taken());

@@ -5,12 +5,13 @@
 #include <algorithm>
 #include <atomic>
 #include <future>
+#include <system_error>
 
 namespace litefs {
 
 void name_thread(const std::string& name) { pthread_setname_np(pthread_self(), name.substr(0, 15).c_str()); }
 
-void share_out(size_t count, const std::function<void(size_t)>& job) {
+void share_out(Runtime& runtime, size_t count, const std::function<void(size_t)>& job) {
   constexpr size_t kJobsForHelper = 64;
   constexpr size_t kHelpersMax = 7;  // more than processors, as jobs wait for the disk
   std::atomic<size_t> next{0};
@@ -18,20 +19,24 @@ void share_out(size_t count, const std::function<void(size_t)>& job) {
     for (size_t i = next++; i < count; i = next++) job(i);
   };
   const size_t helpers = std::min(count / kJobsForHelper, kHelpersMax);
-  WorkerPool pool("helper", 0);
+  WorkerPool pool(runtime, "helper", 0);
   pool.grow_to(helpers);
   for (size_t i = 0; i < helpers; ++i) pool.post(work);
   work();
   pool.stop();
 }
 
-WorkerPool::WorkerPool(std::string name, size_t threads) : name_(std::move(name)) {
-  for (size_t i = 0; i < threads; ++i) threads_.emplace_back([this, i] { run(i); });
+WorkerPool::WorkerPool(Runtime& runtime, std::string name, size_t threads) : runtime_(runtime), name_(std::move(name)) {
+  while (threads_.size() < threads) start_thread();
+}
+
+void WorkerPool::start_thread() {
+  threads_.push_back(runtime_.start_thread(name_ + "-" + std::to_string(threads_.size()), [this] { run(); }));
 }
 
 void WorkerPool::grow_to(size_t threads) {
   try {
-    for (size_t i = threads_.size(); i < threads; ++i) threads_.emplace_back([this, i] { run(i); });
+    while (threads_.size() < threads) start_thread();
   } catch (const std::system_error&) {
     // Those that there are do the work.
   }
@@ -61,13 +66,10 @@ void WorkerPool::stop() {
     stopping_ = true;
   }
   wake_.notify_all();
-  for (std::thread& t : threads_) {
-    if (t.joinable()) t.join();
-  }
+  for (std::unique_ptr<Thread>& thread : threads_) thread.reset();
 }
 
-void WorkerPool::run(size_t index) {
-  name_thread(name_ + "-" + std::to_string(index));
+void WorkerPool::run() {
   for (;;) {
     std::function<void()> job;
     {

@@ -8,16 +8,16 @@
 #include <functional>
 #include <memory>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "base/mutex.h"
+#include "env/runtime.h"
 
 namespace litefs {
 
 class WorkerPool {
  public:
-  WorkerPool(std::string name, size_t threads);
+  WorkerPool(Runtime& runtime, std::string name, size_t threads);
   ~WorkerPool();
   WorkerPool(const WorkerPool&) = delete;
   WorkerPool& operator=(const WorkerPool&) = delete;
@@ -33,14 +33,16 @@ class WorkerPool {
 
  private:
   bool try_post(std::function<void()>& job);
-  void run(size_t index);
+  void start_thread();
+  void run();
 
+  Runtime& runtime_;
   std::string name_;
   Mutex mutex_;
   CondVar wake_;
   std::deque<std::function<void()>> queue_ GUARDED_BY(mutex_);
   bool stopping_ GUARDED_BY(mutex_) = false;
-  std::vector<std::thread> threads_;
+  std::vector<std::unique_ptr<Thread>> threads_;
 };
 
 class Strand : public std::enable_shared_from_this<Strand> {
@@ -64,7 +66,7 @@ class Strand : public std::enable_shared_from_this<Strand> {
 };
 
 // Calls `job` with each number below `count`, and returns when all are done. Where they are many, other threads help.
-void share_out(size_t count, const std::function<void(size_t)>& job);
+void share_out(Runtime& runtime, size_t count, const std::function<void(size_t)>& job);
 
 // Names the calling thread, for debuggers and ps.
 void name_thread(const std::string& name);

@@ -28,6 +28,7 @@
 #include "env/clock.h"
 #include "env/file.h"
 #include "env/net/loop.h"
+#include "env/runtime.h"
 
 namespace litefs {
 
@@ -134,6 +135,7 @@ class Lease {
 
 // What a backend gets of its node. All outlive it.
 struct LeaseEnvironment {
+  Runtime& runtime;
   EventLoop& loop;
   FileSystem& files;
   Clock& clock;

@@ -12,7 +12,7 @@ namespace litefs {
 LocalServer::LocalServer(Node& node, const NodeEnvironment& environment, const NodeThreads& threads)
     : node_(node), env_(environment), threads_(threads) {
   const bool has_local_files = node.options().fuse_other_files == OtherFiles::kLocal;
-  if (has_local_files) file_counter_ = std::make_unique<WorkerPool>("file-counter", 1);
+  if (has_local_files) file_counter_ = std::make_unique<WorkerPool>(env_.runtime, "file-counter", 1);
 }
 
 Status LocalServer::listen() {

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <future>
 
 #include "env/process.h"
 #include "node/cluster/start_checks.h"
@@ -23,13 +22,13 @@ constexpr std::chrono::milliseconds kClosesMax{200};
 
 // Takes what a predecessor holds until its last thread has ended. Nothing tells when that is, so it is tried again.
 template <class Take>
-auto take_within(std::chrono::milliseconds time_max, Take take) -> decltype(take()) {
-  const auto until = std::chrono::steady_clock::now() + time_max;
+auto take_within(Runtime& runtime, std::chrono::milliseconds time_max, Take take) -> decltype(take()) {
+  const auto until = runtime.now() + time_max;
   for (;;) {
     auto taken = take();
     const bool held = !taken.ok() && taken.error().code() == ErrorCode::kBusy;
-    if (!held || std::chrono::steady_clock::now() >= until) return taken;
-    std::this_thread::sleep_for(kTakePause);
+    if (!held || runtime.now() >= until) return taken;
+    runtime.sleep_for(kTakePause);
   }
 }
 
@@ -38,6 +37,7 @@ auto take_within(std::chrono::milliseconds time_max, Take take) -> decltype(take
 DatabaseEnvironment Node::database_environment(Node& node) {
   DatabaseEnvironment environment{node.env_.files,        node.env_.clock,         node.env_.random, node.env_.log,
                                   node.options_.data_dir, node.node_file_->node(), node.relay_,      node.relay_};
+  environment.runtime = &node.env_.runtime;
   environment.metrics = &node.env_.metrics;
   environment.dead_mounts = node.dead_mounts_.get();
   environment.run_later = [&jobs = node.deferred_jobs_](std::function<void()> job) { jobs.post(std::move(job)); };
@@ -53,8 +53,9 @@ DatabaseEnvironment Node::database_environment(Node& node) {
 Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, const Options& options,
                                            std::chrono::milliseconds predecessor_max) {
   TRY(check_data_path(environment.files, options.data_dir));
-  std::unique_ptr<NodeFile> node_file = TRY(take_within(
-      predecessor_max, [&] { return NodeFile::open(environment.files, options.data_dir, environment.random); }));
+  std::unique_ptr<NodeFile> node_file = TRY(take_within(environment.runtime, predecessor_max, [&] {
+    return NodeFile::open(environment.files, options.data_dir, environment.random);
+  }));
   // A copy's earlier mounts are its original's, and never had its files. Only a new mount would end the wait for them.
   if (options.fuse_dir.empty() && node_file->last_place().is_copy) {
     TRY(environment.files.remove_if_there(options.data_dir + "/mounts"));
@@ -99,9 +100,10 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
       reserve_(environment.files, options.data_dir),
       was_primary_(options.candidate && !options.lease.elects()),
       store_(database_environment(*this)),
-      workers_("worker", kWorkers),
-      loop_(uv_event_loop(environment.log)),
-      access_(*loop_),
+      workers_(env_.runtime, "worker", kWorkers),
+      deferred_jobs_(env_.runtime),
+      loop_(env_.runtime.make_loop(env_.log)),
+      access_(env_.runtime, *loop_),
       followers_(node_file_->node()),
       commits_(env_, options_, store_, followers_, workers_, commit_calls()),
       databases_(env_, store_, commits_,
@@ -138,7 +140,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   const size_t idle_max = TRY(open_files_limit()).rlim_cur / 2 / OpenDatabases::kFilesEach;
   store_.open_databases().set_limits(std::min(OpenDatabases::kMax, idle_max),
                                      std::min(OpenDatabases::kRecentMax, idle_max));
-  poller_ = TRY(TailPoller::start(env_.clock, env_.log));
+  poller_ = TRY(TailPoller::start(env_.runtime, env_.clock, env_.log));
   PrimaryRoleOptions primary;
   primary.hostname = options_.hostname;
   primary.url = "http://" + options_.primary.text();
@@ -146,7 +148,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   if (!options_.lease.elects()) primary.primary_url = primary.url;
   const NodeThreads threads{*loop_, workers_};
   primary_role_ = std::make_unique<PrimaryRole>(store_, *node_file_, followers_, threads, env_.log, primary);
-  server_ = TRY(take_within(predecessor_max, [&] {
+  server_ = TRY(take_within(env_.runtime, predecessor_max, [&] {
     return PeerServer::listen(*loop_, *primary_role_, env_.clock, env_.log, PrimarySessionOptions(),
                               options_.listen.text());
   }));
@@ -154,16 +156,13 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   address_ = server_->address();
   TRY(make_roles());
   local_server_ = std::make_unique<LocalServer>(*this, env_, threads);
-  TRY(take_within(predecessor_max, [&] { return local_server_->listen(); }));
+  TRY(take_within(env_.runtime, predecessor_max, [&] { return local_server_->listen(); }));
   housekeeper_ = std::make_unique<Housekeeper>(
       env_, options_, store_, reserve_, threads, [this](Database& database) { return start_fenced(database); },
       [this] { return is_primary(); });
   housekeeper_->start();
   scrubber_ = std::make_unique<Scrubber>(*this, threads, *server_);
-  loop_thread_ = std::thread([this] {
-    name_thread("loop");
-    loop_->run();
-  });
+  loop_thread_ = env_.runtime.start_thread("loop", [this] { loop_->run(); });
   return {};
 }
 
@@ -191,7 +190,7 @@ Status Node::make_roles() {
 }
 
 void Node::share_port(ByteView preface, PeerServer::Accept accept) {
-  if (loop_thread_.joinable()) access_.run([&] { server_->share_port(preface, std::move(accept)); });
+  if (loop_thread_) access_.run([&] { server_->share_port(preface, std::move(accept)); });
 }
 
 std::string Node::own_url() const {
@@ -231,7 +230,7 @@ Status Node::open_databases(bool live) {
   TRY(store_.open());
   const std::vector<std::shared_ptr<Database>> all = store_.all();
   // Recoveries follow one after the other, as databases may share a transaction. What fails here fails there again.
-  share_out(options_.fuse_dir.empty() || live ? 0 : all.size(), [&](size_t i) {
+  share_out(env_.runtime, options_.fuse_dir.empty() || live ? 0 : all.size(), [&](size_t i) {
     if (all[i]->fence(!is_primary()).ok()) all[i]->start_at_rest(databases_.epoch());
   });
   size_t waiting = 0;
@@ -333,23 +332,23 @@ void Node::start_released_now() {
       const bool is_held = !dead_mounts_->holders({name, name + "-wal", name + "-shm", name + "-journal"}).empty();
       if (!is_held || !have_expired) is_closing = true;
     }
-    if (is_closing) std::this_thread::sleep_for(kTakePause);
+    if (is_closing) env_.runtime.sleep_for(kTakePause);
   }
 }
 
 // On a worker, as the recovery of one database may take long and is to keep no other one waiting.
 void Node::start_released() {
-  auto ended = std::make_shared<std::promise<void>>();
-  std::future<void> end = ended->get_future();
-  workers_.post([this, ended] {
+  const auto has_ended = std::make_shared<std::atomic<bool>>(false);
+  workers_.post([this, has_ended] {
     start_released_now();
-    ended->set_value();
+    *has_ended = true;
+    access_.notify();
   });
-  static_cast<void>(end.wait_for(std::chrono::nanoseconds(kDeadMountFilesMaxNs)));
+  access_.wait(kDeadMountFilesMaxNs / 1'000'000, [&] { return has_ended->load(); });
 }
 
 bool Node::wait_readable(std::chrono::milliseconds deadline) {
-  auto until = std::chrono::steady_clock::now() + deadline;
+  auto until = env_.runtime.now() + deadline;
   for (;;) {
     const uint64_t seen = relay_.changes();
     bool all = true;
@@ -359,7 +358,7 @@ bool Node::wait_readable(std::chrono::milliseconds deadline) {
       if (state != DatabaseState::kStopped && (!readable || state == DatabaseState::kFenced)) all = false;
     }
     if (all) return true;
-    if (!relay_.wait_change(seen, until)) return false;
+    if (!relay_.wait_change(seen, env_.runtime, until)) return false;
   }
 }
 
@@ -422,28 +421,27 @@ void Node::send_rest() {
     static_cast<void>(database->wal().drain(true));
     static_cast<void>(database->foreign_writes().capture());
   }
-  const auto until = std::chrono::steady_clock::now() + kSendRestMax;
-  for (bool is_sending = true; is_sending && std::chrono::steady_clock::now() < until;) {
+  const auto until = env_.runtime.now() + kSendRestMax;
+  for (bool is_sending = true; is_sending && env_.runtime.now() < until;) {
     access_.run([&] { is_sending = server_->is_sending_logs(); });
-    if (is_sending) std::this_thread::sleep_for(kSendRestPause);
+    if (is_sending) env_.runtime.sleep_for(kSendRestPause);
   }
 }
 
 // Whether no application has a database open.
 bool Node::wait_unused() {
   FrontEnd* const front_end = this->front_end();
-  const auto until =
-      std::chrono::steady_clock::now() + (options_.fuse_dir.empty() ? std::chrono::milliseconds(0) : kClosesMax);
+  const auto until = env_.runtime.now() + (options_.fuse_dir.empty() ? std::chrono::milliseconds(0) : kClosesMax);
   while (front_end && front_end->has_users()) {
-    if (std::chrono::steady_clock::now() >= until) return false;
-    std::this_thread::sleep_for(kSendRestPause);
+    if (env_.runtime.now() >= until) return false;
+    env_.runtime.sleep_for(kSendRestPause);
   }
   return true;
 }
 
 void Node::stop() {
   if (stopping_.exchange(true)) return;
-  if (loop_thread_.joinable()) {
+  if (loop_thread_) {
     requests_->stop();
     roles_->stop();
     if (role() == NodeRole::kPrimary) send_rest();
@@ -462,7 +460,7 @@ void Node::stop() {
     has_all = false;
     env_.log.warning("unclean stop").kv("database", database->name()).error(stopped.error());
   }
-  if (loop_thread_.joinable()) {
+  if (loop_thread_) {
     access_.run([this, has_all] {
       // A replica that came again would take the end of that connection for a death.
       server_->stop_listening();
@@ -472,7 +470,7 @@ void Node::stop() {
       server_->goodbye(reason, "the node stops", "");
     });
     loop_->stop();
-    loop_thread_.join();
+    loop_thread_.reset();
   }
   address_check_.reset();
   local_server_.reset();

@@ -20,7 +20,6 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "base/log.h"
@@ -219,7 +218,7 @@ class Node {
   CommitGate commits_;
   DatabaseRoles databases_;
   std::unique_ptr<TailPoller> poller_;
-  std::thread loop_thread_;
+  std::unique_ptr<Thread> loop_thread_;
   std::string address_;  // from create() on
   std::atomic<bool> stopping_{false};
   std::atomic<bool> has_caught_up_{false};

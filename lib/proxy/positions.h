@@ -68,7 +68,7 @@ class ProxyPositions final : private NodeWatcher {
   std::map<uint64_t, const Known*> by_last_move_ GUARDED_BY(mutex_);
   uint64_t move_count_ GUARDED_BY(mutex_) = 0;
 
-  WorkerPool worker_{"proxy-drain", 1};
+  WorkerPool worker_{node_.environment().runtime, "proxy-drain", 1};
 };
 
 }  // namespace litefs

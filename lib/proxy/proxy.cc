@@ -36,7 +36,7 @@ class LoopProxy final : public Proxy {
   Node& node_;
   const ProxyOptions& options_ = node_.options().proxy;
   const Log& log_ = node_.environment().log;
-  const std::unique_ptr<EventLoop> loop_ = uv_event_loop(log_);
+  const std::unique_ptr<EventLoop> loop_ = node_.environment().runtime.make_loop(log_);
   size_t connections_max_ = 0;
   std::optional<ProxyParts> parts_;
   std::optional<HttpServer> for_clients_;
@@ -47,7 +47,7 @@ class LoopProxy final : public Proxy {
   bool is_ending_ = false;
   ProxyStage asked_stage_ = ProxyStage::kServing;  // the owner's thread's
   std::atomic<ProxyStage> drained_stage_{ProxyStage::kServing};
-  std::thread thread_;
+  std::unique_ptr<Thread> thread_;
 };
 
 Status LoopProxy::listen() {
@@ -82,24 +82,21 @@ void LoopProxy::serve() {
     for_nodes_->accept(std::move(stream), received);
   };
   node_.share_port(kProxyPreface, accept_on(*loop_, accept_node));
-  thread_ = std::thread([this] {
-    name_thread("proxy");
-    loop_->run();
-  });
+  thread_ = node_.environment().runtime.start_thread("proxy", [this] { loop_->run(); });
 }
 
 LoopProxy::~LoopProxy() {
-  if (!thread_.joinable()) return;
+  if (!thread_) return;
   close();
   loop_->post([this] {
     is_ending_ = true;
     drain_until_ms_ = std::min(drain_until_ms_, loop_->now_ms() + kEndWaitMs);
   });
-  thread_.join();
+  thread_.reset();
 }
 
 void LoopProxy::enter(ProxyStage stage) {
-  if (!thread_.joinable() || stage <= asked_stage_) return;
+  if (!thread_ || stage <= asked_stage_) return;
   asked_stage_ = stage;
   if (stage == ProxyStage::kClosed) node_.share_port(kProxyPreface, nullptr);
   loop_->post([this, stage] {

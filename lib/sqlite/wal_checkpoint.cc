@@ -37,7 +37,7 @@ Result<CheckpointOutcome> WalWriter::checkpoint(bool sync) {
   CHECK(s.phase == State::Phase::kIdle);
   // A connection that still reads the removed files would never see anything new. So it gets an error, and the
   // application opens the database again.
-  if (TRY(s.has_lost_files())) TRY(poison_wal_index(*s.files.shm));
+  if (TRY(s.has_lost_files())) TRY(poison_wal_index(*s.files.shm, *s.options.runtime));
   TRY(s.reclaim_write_lock());
   HeldLock checkpoint = TRY(s.lock_shm(kWalCheckpointLock, 1, LockKind::kExclusive));
   uint32_t max_frame = s.published.max_frame;

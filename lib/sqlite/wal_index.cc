@@ -5,7 +5,6 @@
 #include <chrono>
 #include <cstring>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "sqlite/header.h"
@@ -141,7 +140,7 @@ bool same_frames(const RawHeader& a, const RawHeader& b) {
 
 }  // namespace
 
-Result<std::optional<WalIndexHeader>> poison_wal_index(File& shm) {
+Result<std::optional<WalIndexHeader>> poison_wal_index(File& shm, Runtime& runtime) {
   std::optional<WalIndexHeader> said;
   for (int i = 0; i < kPoisonTries; i++) {
     uint8_t bytes[2 * kWalIndexHeaderBytes] = {};
@@ -153,7 +152,7 @@ Result<std::optional<WalIndexHeader>> poison_wal_index(File& shm) {
       // Being written, which takes no time; or its writer died there, when the second copy, the first to be written,
       // is the newer one.
       if (i < kPoisonTries / 2) {
-        std::this_thread::sleep_for(kPoisonRetry);
+        runtime.sleep_for(kPoisonRetry);
         continue;
       }
       TRY(shm.write_at(0, ByteView(bytes + kWalIndexHeaderBytes, kWalIndexHeaderBytes)));

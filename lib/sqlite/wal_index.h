@@ -27,6 +27,7 @@
 #include <memory>
 #include <vector>
 
+#include "env/runtime.h"
 #include "sqlite/wal.h"
 
 namespace litefs {
@@ -73,7 +74,7 @@ struct WalCheckpointInfo {
 // compares the header with the one that it knows and, where they differ, takes every frame beyond *this* mxFrame for
 // its own, to be overwritten in place (sqlite3WalFrames). With a smaller mxFrame it would write uncommitted pages over
 // committed frames.
-Result<std::optional<WalIndexHeader>> poison_wal_index(File& shm);
+Result<std::optional<WalIndexHeader>> poison_wal_index(File& shm, Runtime& runtime);
 
 // For transactions that are under way, which do not look at the header again: fills all slots of the hash tables.
 // SQLite then answers SQLITE_CORRUPT when it looks a page up in the WAL or appends a frame, before it publishes a

@@ -23,6 +23,7 @@
 
 #include "env/clock.h"
 #include "env/file.h"
+#include "env/runtime.h"
 #include "sqlite/locks.h"
 #include "sqlite/wal.h"
 #include "sqlite/wal_index.h"
@@ -48,6 +49,7 @@ struct WalWriterOptions {
   std::function<Status()> on_write;
   // Whether applications may have WAL_WRITE between two transactions: see lend(). Null: never.
   std::function<bool()> lends;
+  Runtime* runtime = &system_runtime();
 };
 
 struct CheckpointOutcome {

@@ -157,7 +157,7 @@ Result<Position> Transfers::copy(const std::shared_ptr<Database>& database, Spoo
   for (int64_t busy_ms = 0; !spool.is_abandoned && !threads_.is_stopping();) {
     Result<Bytes> next = source.next();
     if (!next.ok() && next.error().code() == ErrorCode::kBusy && busy_ms < ExportSession::kRetryMaxMs) {
-      std::this_thread::sleep_for(std::chrono::milliseconds(ExportSession::kRetryMs));
+      node_.environment().runtime.sleep_for(std::chrono::milliseconds(ExportSession::kRetryMs));
       busy_ms += ExportSession::kRetryMs;
       continue;
     }

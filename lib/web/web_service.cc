@@ -8,21 +8,18 @@ namespace litefs {
 
 struct WebService::Parts {
   Parts(Node& node, Importer importer)
-      : loop(uv_event_loop(node.environment().log)),
-        threads(*loop),
+      : loop(node.environment().runtime.make_loop(node.environment().log)),
+        threads(node.environment().runtime, *loop),
         api(node, threads, std::move(importer)),
         server(std::in_place, *loop, node.environment().log, HttpLimits(),
                [this](const HttpExchangePtr& exchange) { api.serve(exchange); }),
-        thread([this] {
-          name_thread("http");
-          loop->run();
-        }) {}
+        thread(node.environment().runtime.start_thread("http", [this] { loop->run(); })) {}
 
   const std::unique_ptr<EventLoop> loop;
   WebThreads threads;
   Api api;
   std::optional<HttpServer> server;
-  std::thread thread;
+  std::unique_ptr<Thread> thread;
 };
 
 WebService::WebService(Node& node, Importer importer)
@@ -44,7 +41,7 @@ WebService::~WebService() {
       parts.loop->stop();
     });
   });
-  parts_->thread.join();
+  parts_->thread.reset();
   parts_->threads.stop();
 }
 

@@ -16,7 +16,8 @@ namespace litefs {
 
 class WebThreads {
  public:
-  explicit WebThreads(EventLoop& loop) : loop_(loop), door_(std::make_shared<Door>(&loop)) {}
+  WebThreads(Runtime& runtime, EventLoop& loop)
+      : loop_(loop), door_(std::make_shared<Door>(&loop)), workers_(runtime, "http-worker", 1) {}
   ~WebThreads() { stop(); }
 
   EventLoop& loop() { return loop_; }
@@ -74,7 +75,7 @@ class WebThreads {
   std::map<uint64_t, std::function<void(void*)>> awaited_;
   uint64_t next_id_ = 0;
   std::atomic<bool> is_stopping_{false};
-  WorkerPool workers_{"http-worker", 1};
+  WorkerPool workers_;
 };
 
 }  // namespace litefs

@@ -86,7 +86,7 @@ TEST_CASE("two threads make the record that one makes") {
     const std::set<std::string> before = threads();
     std::optional<NoMoreThreads> none;
     if (no_thread) none.emplace();
-    PageEncoders encoders(together);
+    PageEncoders encoders(together, system_runtime());
     none.reset();
     CHECK(threads(before).size() == (no_thread ? 0 : 1));
     for (Pgno pgno = 1; pgno <= pages; ++pgno) {
@@ -110,7 +110,7 @@ TEST_CASE("an application's signals are not taken by the second thread") {
   PageCodec codec;
   RecordEncoder record(codec, some_header());
   const std::set<std::string> before = threads();
-  const PageEncoders encoders(record);
+  const PageEncoders encoders(record, system_runtime());
   for (const std::string& thread : threads(before)) {
     uint64_t blocked = 0;
     std::ifstream status(thread + "/status");

@@ -83,7 +83,7 @@ void LeaseCluster::start(size_t index, bool is_candidate) {
   REQUIRE((node.lease == nullptr));
   node.self = {NodeId{index + 1}, "node" + std::to_string(index), fixture_->url(index)};
   node.environment = std::make_unique<LeaseEnvironment>(
-      LeaseEnvironment{*loop_, *files_, *clock_, *random_, log_, node.directory.path(), node.self});
+      LeaseEnvironment{system_runtime(), *loop_, *files_, *clock_, *random_, log_, node.directory.path(), node.self});
   node.lease = fixture_->make(index, *node.environment);
   node.lease->start(node);
   if (is_candidate) set_candidate(index, true);

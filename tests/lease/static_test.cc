@@ -34,7 +34,7 @@ class StaticFixture final : public LeaseFixture {
         : file(NodeFile::open(env.files, env.data_dir, env.random).value()), reserve(env.files, env.data_dir) {}
     std::unique_ptr<NodeFile> file;
     Reserve reserve;
-    WorkerPool disk{"disk", 1};
+    WorkerPool disk{system_runtime(), "disk", 1};
     StaticLease* lease = nullptr;
   };
   std::array<std::optional<Node>, kLeaseNodes> nodes_;

@@ -35,7 +35,9 @@ struct Owner {
     options.candidate = true;
     options.hostname = "here";
     options.listen = HostPort{"127.0.0.1", 0};
-    node = Node::create({*files, *clock, *random, Log(std::make_shared<Sink>(), LogLevel::kError), metrics}, options)
+    node = Node::create(
+               {*files, *clock, *random, system_runtime(), Log(std::make_shared<Sink>(), LogLevel::kError), metrics},
+               options)
                .value();
     node->set_front_end(&front_end);
   }

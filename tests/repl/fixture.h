@@ -170,7 +170,7 @@ class TestPrimary final : public PrimarySource {
   int replicas_ = 0;  // under signal_
   std::atomic<size_t> queue_peak_{0};
   uint16_t port_ = 0;
-  WorkerPool workers_{"test", 2};
+  WorkerPool workers_{system_runtime(), "test", 2};
   LoopThread thread_;
   std::unique_ptr<PeerServer> server_;
   std::unique_ptr<Timer> sampler_;

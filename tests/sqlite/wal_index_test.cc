@@ -166,13 +166,13 @@ TEST_CASE("the poison makes a live connection fail") {
   SqliteProcess app(dir.file("a.db"));
   app.exec("PRAGMA journal_mode=WAL; CREATE TABLE t(a); SELECT * FROM t");
   auto shm = posix_file_system()->open(dir.file("a.db-shm"), OpenMode::kReadWrite).value();
-  std::optional<WalIndexHeader> said = poison_wal_index(*shm).value();
+  std::optional<WalIndexHeader> said = poison_wal_index(*shm, system_runtime()).value();
   REQUIRE(said);
   CHECK(said->max_frame > 0);
   uint8_t header[2 * kWalIndexHeaderBytes];
   shm->read_at(0, header).value();
   CHECK_FALSE(WalIndexHeader::parse(header));
-  CHECK_FALSE(poison_wal_index(*shm).value());
+  CHECK_FALSE(poison_wal_index(*shm, system_runtime()).value());
   CHECK((app.run("SELECT * FROM t").code & 0xff) == kSqliteCantOpen);
   CHECK((app.run("INSERT INTO t VALUES(1)").code & 0xff) == kSqliteCantOpen);
   SqliteProcess other(dir.file("a.db"));
@@ -196,7 +196,7 @@ TEST_CASE("a writer that is in a transaction when the index is poisoned leaves c
   };
   Bytes committed = bytes_of(*wal);
   app.exec("BEGIN; UPDATE t SET v = 'not committed' WHERE id = 1");
-  poison_wal_index(*shm).value();
+  poison_wal_index(*shm, system_runtime()).value();
   app.run("UPDATE t SET v = randomblob(1000)");  // spills
   Bytes now = bytes_of(*wal);
   REQUIRE(now.size() > committed.size());

@@ -33,6 +33,7 @@ Result<std::unique_ptr<WalWriter>> ReplicaFiles::open_writer(uint32_t page_size,
   env_.observer.file_created(paths_.name() + "-shm");
   WalWriterOptions options;
   options.page_size = page_size;
+  options.runtime = env_.runtime;
   options.on_resize = [this] { return env_.observer.file_resized(paths_.name()); };
   options.on_write = [this] { return env_.observer.file_written(paths_.name()); };
   options.lends = [this] { return lends_write_lock(); };
@@ -124,7 +125,7 @@ Status ReplicaFiles::try_put_file_in_place(const FileInfo* like) {
 Status ReplicaFiles::remove_companions() {
   end_writer();
   Result<std::unique_ptr<File>> shm = env_.files.open(paths_.shm(), OpenMode::kReadWrite);
-  if (shm.ok()) TRY(poison_wal_index(*shm.value()));
+  if (shm.ok()) TRY(poison_wal_index(*shm.value(), *env_.runtime));
   return files_.remove_companions();
 }
 

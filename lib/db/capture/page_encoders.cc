@@ -13,10 +13,10 @@ constexpr size_t kPostedMax = 3;
 
 // The caller may be an application's thread in the middle of a commit, with SQLite's frames below it: no exception may
 // pass those, and its signal handlers are not to run on a thread of ours.
-PageEncoders::PageEncoders(RecordEncoder& record) : record_(record) {
+PageEncoders::PageEncoders(RecordEncoder& record, Runtime& runtime) : record_(record) {
   const QuietSignals quiet;
   try {
-    pool_ = std::make_unique<WorkerPool>("encoder", 1);
+    pool_ = std::make_unique<WorkerPool>(runtime, "encoder", 1);
     other_ = Strand::create(*pool_);
   } catch (const std::system_error&) {
     // There is no room for another thread.

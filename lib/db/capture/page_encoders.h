@@ -20,7 +20,7 @@ namespace litefs {
 class PageEncoders {
  public:
   // For this record.
-  explicit PageEncoders(RecordEncoder& record);
+  PageEncoders(RecordEncoder& record, Runtime& runtime);
 
   // As RecordEncoder::add_page(). The record may get the page later.
   void add_page(Pgno pgno, ByteView page, Checksum hash, ByteView previous);

@@ -116,7 +116,7 @@ Status TransactionRecorder::record(const ChangedPages& pages, PageSource& source
     changed.emplace_back(pgno, hash);
     if (!large && encoder->buffer().size() > kLargeRecordBytes) {
       TRY(write_in_pieces());
-      encoders.emplace(*encoder);
+      encoders.emplace(*encoder, *env_.runtime);
     }
   }
   for (Pgno pgno = pages.size_after + 1; pgno <= batch_.size_pages; ++pgno) {

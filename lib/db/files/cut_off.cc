@@ -30,8 +30,8 @@ Error waits_for(const std::vector<ProcessName>& processes, const std::string& wh
 
 }  // namespace
 
-Result<bool> poison_for_fence(File& shm, WalTail& tail) {
-  const std::optional<WalIndexHeader> index = TRY(poison_wal_index(shm));
+Result<bool> poison_for_fence(File& shm, WalTail& tail, Runtime& runtime) {
+  const std::optional<WalIndexHeader> index = TRY(poison_wal_index(shm, runtime));
   if (index) tail.set_last_index(index);
   return index.has_value();
 }
@@ -42,7 +42,7 @@ Status CutOff::run(File* shm, WalTail& tail) {
   TRY(check_all_will_fail(shm != nullptr, sees_all));
   const std::vector<ProcessName> active = in_transaction();
   // A transaction that has ended since the poison has replaced it, and its connection may be in the next one.
-  const bool has_gone_on = shm && TRY(poison_for_fence(*shm, tail));
+  const bool has_gone_on = shm && TRY(poison_for_fence(*shm, tail, *env_.runtime));
   if (!active.empty() || has_gone_on) {
     const int64_t now_ns = env_.clock.monotonic_ns();
     waits_since_ns_ = waits_since_ns_.value_or(now_ns);
@@ -124,7 +124,7 @@ Status CutOff::stop_commits(File& shm, WalTail& tail, bool sees_all) {
   const std::unique_ptr<File> wal = TRY(env_.files.open_if_there(paths_.wal(), OpenMode::kReadOnly));
   if (!TRY(can_commit_despite_jam(shm, wal.get()))) return {};
   // Without a writer only the poison counts.
-  if (sees_all && writers.empty() && !TRY(poison_for_fence(shm, tail))) return {};
+  if (sees_all && writers.empty() && !TRY(poison_for_fence(shm, tail, *env_.runtime))) return {};
   return Error(ErrorCode::kBusy,
                "a transaction" + (writers.empty() ? "" : " of " + process_list_text(writers)) + " may still commit");
 }

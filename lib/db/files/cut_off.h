@@ -16,7 +16,7 @@
 namespace litefs {
 
 // Poisons the wal-index, and tells `tail` what that had published. False: it was poisoned already, or said nothing.
-Result<bool> poison_for_fence(File& shm, WalTail& tail);
+Result<bool> poison_for_fence(File& shm, WalTail& tail, Runtime& runtime);
 
 class CutOff {
  public:

@@ -12,7 +12,7 @@ Status Fence::close(bool as_replica) {
   if (shm.ok()) {
     // A process that still maps this index cannot start another statement. A writer in the middle of one may publish
     // over it, which is why the whole fence is tried again until nobody is left.
-    TRY(poison_for_fence(*shm.value(), files_.tail));
+    TRY(poison_for_fence(*shm.value(), files_.tail, *env_.runtime));
   } else if (shm.error().code() != ErrorCode::kNotFound) {
     return shm.error();
   }
@@ -71,7 +71,7 @@ Status Fence::check_readers(File* shm) {
   const std::vector<ProcessName> readers =
       env_.dead_mounts->lockers(paths_.name() + "-shm", kShmLockBase, kDmsByte - 1);
   if (!readers.empty()) return held_by(readers, "");
-  if (shm && TRY(poison_for_fence(*shm, files_.tail)))
+  if (shm && TRY(poison_for_fence(*shm, files_.tail, *env_.runtime)))
     return held_by(left_over(), "its index has just been built anew");
   return {};
 }

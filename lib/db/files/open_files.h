@@ -24,7 +24,7 @@ namespace litefs {
 class OpenFiles {
  public:
   explicit OpenFiles(CommittedState& state)
-      : tail(state.env.files, state.env.clock, state.paths),
+      : tail(state.env.files, state.env.clock, *state.env.runtime, state.paths),
         permissions(state),
         state_(state),
         env_(state.env),

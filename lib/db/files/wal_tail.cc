@@ -1,6 +1,5 @@
 #include <algorithm>
 #include <chrono>
-#include <thread>
 
 #include "changelog/page_codec.h"
 #include "db/files/wal_tail_frames.h"
@@ -38,8 +37,8 @@ Status WalTail::Transaction::read(const Page& page, MutableByteView out) const {
   return wal_->read_exactly(header_->frame_offset(page.frame) + kWalFrameHeaderBytes, out);
 }
 
-WalTail::WalTail(FileSystem& files, Clock& clock, const DatabasePaths& paths)
-    : files_(files), clock_(clock), paths_(paths) {}
+WalTail::WalTail(FileSystem& files, Clock& clock, Runtime& runtime, const DatabasePaths& paths)
+    : files_(files), clock_(clock), runtime_(runtime), paths_(paths) {}
 
 Status WalTail::reopen(const std::string& path, std::unique_ptr<File>& held) {
   Result<FileInfo> there = files_.info(path);
@@ -152,7 +151,7 @@ Result<WalTail::Outcome> WalTail::drain(const Deliver& deliver, const DrainOptio
       case TailAction::kMismatch: return Error(ErrorCode::kDiverged, paths_.wal() + ": " + decision.why);
       case TailAction::kWait:
         if (!options.patient || clock_.monotonic_ns() >= give_up_ns) return Outcome::kWait;
-        std::this_thread::sleep_for(kRereadAfter);
+        runtime_.sleep_for(kRereadAfter);
         continue;
       case TailAction::kFollowChain:
       case TailAction::kDeliver: {

@@ -23,6 +23,7 @@
 #include "db/state/paths.h"
 #include "env/clock.h"
 #include "env/file.h"
+#include "env/runtime.h"
 #include "sqlite/tail.h"
 
 namespace litefs {
@@ -72,7 +73,7 @@ class WalTail {
     WalAnchor withheld{};  // a commit at the chain's end that does not count, whatever `chain_end` says
   };
 
-  WalTail(FileSystem& files, Clock& clock, const DatabasePaths& paths);
+  WalTail(FileSystem& files, Clock& clock, Runtime& runtime, const DatabasePaths& paths);
 
   // (Re)opens -wal and -shm when the names lead to other files than those it holds, or to none. What the old
   // ones still had must have been drained.
@@ -173,6 +174,7 @@ class WalTail {
 
   FileSystem& files_;
   Clock& clock_;
+  Runtime& runtime_;
   DatabasePaths paths_;
   std::unique_ptr<File> wal_;
   std::unique_ptr<File> shm_;

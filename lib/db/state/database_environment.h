@@ -17,6 +17,7 @@
 #include "env/dead_mounts.h"
 #include "env/file.h"
 #include "env/process.h"
+#include "env/runtime.h"
 #include "sqlite/locks.h"
 
 namespace litefs {
@@ -100,6 +101,7 @@ struct DatabaseEnvironment {
   bool skip_drains = false;
   uint64_t segment_bytes = 16u << 20;
   NodeMetrics* metrics = nullptr;  // null: nothing is measured
+  Runtime* runtime = &system_runtime();
 };
 
 }  // namespace litefs

@@ -21,7 +21,8 @@ class RaftLease final : public Lease {
         node_({clock_, environment.random, environment.log, environment.self, options}, image),
         links_(loop_, std::max(kBeatMsMin, options.election_timeout_ms * 2 / 5),
                [this](ByteView message) { return receive(message); }),
-        timer_(loop_.timer([this] { advance_soon(); })) {}
+        timer_(loop_.timer([this] { advance_soon(); })),
+        disk_(environment.runtime, "raft", 1) {}
 
   void start(LeaseListener& listener) override {
     listener_ = &listener;
@@ -95,7 +96,7 @@ class RaftLease final : public Lease {
   LeaseListener* listener_ = nullptr;
   bool is_advance_posted_ = false;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>();
-  WorkerPool disk_{"raft", 1};  // the last, so that its thread ends first
+  WorkerPool disk_;  // the last, so that its thread ends first
 };
 
 }  // namespace

@@ -29,8 +29,8 @@ Roster stored_roster(FileSystem& files, const Options& options) {
   return roster.ok() ? roster.value() : Roster();
 }
 
-bool runs_at(const Log& log, NodeFile& node, const std::string& url) {
-  const std::unique_ptr<EventLoop> loop = uv_event_loop(log);
+bool runs_at(const NodeEnvironment& environment, NodeFile& node, const std::string& url) {
+  const std::unique_ptr<EventLoop> loop = environment.runtime.make_loop(environment.log);
   const Inquiry inquiry(*loop, {url}, question_of(node, wire::kKindWhoIsThere), [&] { loop->stop(); });
   const std::unique_ptr<Timer> deadline = loop->timer([&] { loop->stop(); });
   deadline->start(kOriginalAnswerMs);
@@ -53,7 +53,7 @@ std::string why_new_id(const NodeEnvironment& environment, const Options& option
   const Roster::Node* listed = roster.find(node.node());
   if (!listed) return "";
   const std::string asked = last.url.empty() ? listed->peer.url : last.url;
-  return runs_at(environment.log, node, asked) ? "a node with its id runs at " + asked : "";
+  return runs_at(environment, node, asked) ? "a node with its id runs at " + asked : "";
 }
 
 // A node that moves again before it has become a voter still stands for the same one.

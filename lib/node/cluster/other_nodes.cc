@@ -24,10 +24,10 @@ wire::Hello question_of(NodeFile& self, uint8_t kind) {
   return {.kind = kind, .cluster_id = self.cluster(), .node = self.node(), .epoch = Epoch(), .hostname = "", .url = ""};
 }
 
-std::vector<OtherNode> ask_nodes(const Log& log, NodeFile& self, const std::vector<std::string>& urls, int64_t max_ms,
-                                 uint8_t kind) {
+std::vector<OtherNode> ask_nodes(const NodeEnvironment& environment, NodeFile& self,
+                                 const std::vector<std::string>& urls, int64_t max_ms, uint8_t kind) {
   if (urls.empty()) return {};
-  const std::unique_ptr<EventLoop> loop = uv_event_loop(log);
+  const std::unique_ptr<EventLoop> loop = environment.runtime.make_loop(environment.log);
   Inquiry inquiry(*loop, urls, question_of(self, kind), [&] {
     if (inquiry.is_complete()) loop->stop();
   });

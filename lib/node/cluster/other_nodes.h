@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "base/log.h"
+#include "node/core/node_environment.h"
 #include "node/core/node_file.h"
 #include "repl/introduction.h"
 
@@ -40,7 +40,8 @@ wire::Hello question_of(NodeFile& self, uint8_t kind);
 
 // In the order of `urls`. A node of another cluster, and one that has not answered after `max_ms`, has no answer. This
 // node itself is left out. Thread rule: any thread but the loop's: it runs a loop of its own.
-std::vector<OtherNode> ask_nodes(const Log& log, NodeFile& self, const std::vector<std::string>& urls, int64_t max_ms,
+std::vector<OtherNode> ask_nodes(const NodeEnvironment& environment, NodeFile& self,
+                                 const std::vector<std::string>& urls, int64_t max_ms,
                                  uint8_t kind = wire::kKindWhoIsThere);
 
 }  // namespace litefs

@@ -46,20 +46,17 @@ Status check_roster_file(FileSystem& files, const std::string& path) {
   return roster.ok() ? Status() : roster.error().with_context(path);
 }
 
-Status try_making_lease(FileSystem& files, const Options& options) {
-  const Log log(null_log_sink());
-  const std::unique_ptr<Clock> clock = system_clock();
-  const std::unique_ptr<Random> random = system_random();
-  const std::unique_ptr<EventLoop> loop = uv_event_loop(log);
+Status try_making_lease(const NodeEnvironment& env, const Options& options) {
+  const std::unique_ptr<EventLoop> loop = env.runtime.make_loop(env.log);
   // A port of 0 is replaced at the start, by the one that the node listens on.
   const HostPort address{options.primary.host,
                          options.primary.port != 0 ? options.primary.port : Options().listen.port};
-  const LeasePeer self{NodeId{random->nonzero_u64()}, options.hostname, "http://" + address.text()};
+  const LeasePeer self{NodeId{env.random.nonzero_u64()}, options.hostname, "http://" + address.text()};
   auto make = raft_lease;
   if (options.lease.type == LeaseType::kEtcd) make = etcd_lease;
   if (options.lease.type == LeaseType::kConsul) make = consul_lease;
   const Result<std::unique_ptr<Lease>> lease =
-      make({*loop, files, *clock, *random, log, options.data_dir, self}, options.lease);
+      make({env.runtime, *loop, env.files, env.clock, env.random, env.log, options.data_dir, self}, options.lease);
   return lease.ok() ? Status() : lease.error();
 }
 
@@ -75,21 +72,20 @@ Status check_data_path(FileSystem& files, const std::string& data_dir) {
   return check_no_litefs(files, data_dir);
 }
 
-Status check_data_directory(FileSystem& files, const std::string& data_dir) {
+Status check_data_directory(FileSystem& files, Clock& clock, const std::string& data_dir) {
   TRY(check_data_path(files, data_dir));
   TRY(check_data_formats(files, data_dir));
   TRY(NodeFile::check(files, data_dir));
-  const std::unique_ptr<Clock> clock = system_clock();
-  const Result<std::unique_ptr<DeadMounts>> mounts = DeadMounts::open(files, *clock, data_dir + "/mounts");
+  const Result<std::unique_ptr<DeadMounts>> mounts = DeadMounts::open(files, clock, data_dir + "/mounts");
   return mounts.ok() ? Status() : mounts.error();
 }
 
-Status check_lease(FileSystem& files, const Options& options) {
+Status check_lease(const NodeEnvironment& environment, const Options& options) {
   if (!options.lease.elects()) return {};
-  Status made = try_making_lease(files, options);
-  for (int reads = 1; reads < kLeaseReadsMax && !made.ok(); ++reads) made = try_making_lease(files, options);
+  Status made = try_making_lease(environment, options);
+  for (int reads = 1; reads < kLeaseReadsMax && !made.ok(); ++reads) made = try_making_lease(environment, options);
   TRY(made);
-  return check_roster_file(files, options.data_dir + "/roster");
+  return check_roster_file(environment.files, options.data_dir + "/roster");
 }
 
 }  // namespace litefs

@@ -10,6 +10,7 @@
 
 #include "config/options.h"
 #include "env/file.h"
+#include "node/core/node_environment.h"
 
 namespace litefs {
 
@@ -19,9 +20,9 @@ Status check_data_path(FileSystem& files, const std::string& data_dir);
 
 // Makes that check, and reads the files that a start reads before its databases. kUnsupported: they are of a later
 // release. kCorrupt: one is damaged. kReadOnly: this user may not read them.
-Status check_data_directory(FileSystem& files, const std::string& data_dir);
+Status check_data_directory(FileSystem& files, Clock& clock, const std::string& data_dir);
 
 // Makes the configured lease from its options and its files, without starting it.
-Status check_lease(FileSystem& files, const Options& options);
+Status check_lease(const NodeEnvironment& environment, const Options& options);
 
 }  // namespace litefs

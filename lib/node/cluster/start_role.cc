@@ -30,7 +30,7 @@ Result<Options> with_start_role(const NodeEnvironment& environment, const Option
     std::vector<std::string> there;
     Epoch epoch = node.epoch();
     std::string successor;
-    for (const OtherNode& other : ask_nodes(environment.log, node, replicas, kAnswerMaxMs)) {
+    for (const OtherNode& other : ask_nodes(environment, node, replicas, kAnswerMaxMs)) {
       if (!other.answer) continue;
       there.push_back(other.url);
       // Not one that was only started with the wrong configuration for a while.

@@ -14,10 +14,10 @@ uint64_t DatabaseRelay::changes() {
   return changes_;
 }
 
-bool DatabaseRelay::wait_change(uint64_t seen, std::chrono::steady_clock::time_point until) {
+bool DatabaseRelay::wait_change(uint64_t seen, Runtime& runtime, Runtime::TimePoint until) {
   MutexLock lock(mutex_);
   while (changes_ == seen) {
-    if (!changed_.wait_until(mutex_, until)) return false;
+    if (!runtime.wait_until(changed_, mutex_, until)) return false;
   }
   return true;
 }

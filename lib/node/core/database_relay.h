@@ -13,6 +13,7 @@
 #include "base/mutex.h"
 #include "db/database.h"
 #include "env/net/loop.h"
+#include "env/runtime.h"
 #include "node/core/front_end.h"
 #include "node/core/watchers.h"
 #include "repl/peer_server.h"
@@ -35,7 +36,7 @@ class DatabaseRelay final : public DatabaseObserver, public LockProvider {
 
   // How often databases have changed their state; wait_change() waits for another number. False: the time is up.
   uint64_t changes();
-  bool wait_change(uint64_t seen, std::chrono::steady_clock::time_point until);
+  bool wait_change(uint64_t seen, Runtime& runtime, Runtime::TimePoint until);
 
   // DatabaseObserver
   void committed(const std::string& name, CommitBatch batch) override;

@@ -1,10 +1,9 @@
 #include "node/core/deferred_jobs.h"
 
-#include "env/worker_pool.h"
-
 namespace litefs {
 
-DeferredJobs::DeferredJobs() : thread_([this] { run(); }) {}
+DeferredJobs::DeferredJobs(Runtime& runtime)
+    : runtime_(runtime), thread_(runtime.start_thread("deferred jobs", [this] { run(); })) {}
 
 DeferredJobs::~DeferredJobs() { stop(); }
 
@@ -25,18 +24,17 @@ void DeferredJobs::stop() {
     stopping_ = true;
   }
   wake_.notify_one();
-  if (thread_.joinable()) thread_.join();
+  thread_.reset();
 }
 
 void DeferredJobs::run() {
-  name_thread("deferred jobs");
   for (;;) {
     std::vector<std::function<void()>> jobs;
     {
       MutexLock lock(mutex_);
       while (jobs_.empty() && !stopping_) wake_.wait(mutex_);
-      const auto until = std::chrono::steady_clock::now() + kPause;
-      while (!stopping_ && wake_.wait_until(mutex_, until)) {
+      const auto until = runtime_.now() + kPause;
+      while (!stopping_ && runtime_.wait_until(wake_, mutex_, until)) {
       }
       if (jobs_.empty()) return;
       jobs.swap(jobs_);

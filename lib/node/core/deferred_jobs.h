@@ -6,10 +6,10 @@
 
 #include <chrono>
 #include <functional>
-#include <thread>
 #include <vector>
 
 #include "base/mutex.h"
+#include "env/runtime.h"
 
 namespace litefs {
 
@@ -18,7 +18,7 @@ class DeferredJobs {
   // How long a job waits; longer where a batch is still running.
   static constexpr std::chrono::milliseconds kPause{50};
 
-  DeferredJobs();
+  explicit DeferredJobs(Runtime& runtime);
   ~DeferredJobs();
   DeferredJobs(const DeferredJobs&) = delete;
   DeferredJobs& operator=(const DeferredJobs&) = delete;
@@ -30,11 +30,12 @@ class DeferredJobs {
  private:
   void run();
 
+  Runtime& runtime_;
   Mutex mutex_;
   CondVar wake_;
   std::vector<std::function<void()>> jobs_ GUARDED_BY(mutex_);
   bool stopping_ GUARDED_BY(mutex_) = false;
-  std::thread thread_;
+  std::unique_ptr<Thread> thread_;
 };
 
 }  // namespace litefs

@@ -6,6 +6,7 @@
 #include "env/clock.h"
 #include "env/file.h"
 #include "env/net/loop.h"
+#include "env/runtime.h"
 #include "env/worker_pool.h"
 
 namespace litefs {
@@ -14,6 +15,7 @@ struct NodeEnvironment {
   FileSystem& files;
   Clock& clock;
   Random& random;
+  Runtime& runtime;
   Log log;
   NodeMetrics& metrics;
 };

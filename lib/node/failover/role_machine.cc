@@ -1,7 +1,5 @@
 #include "node/failover/role_machine.h"
 
-#include <thread>
-
 #include "lease/coordinator/coordinator_lease.h"
 #include "lease/raft/raft_lease.h"
 #include "node/cluster/identity.h"
@@ -35,7 +33,8 @@ RoleMachine::RoleMachine(const RoleParts& parts, Settings settings)
 Status RoleMachine::open() {
   const Options& options = parts_.options;
   const NodeEnvironment& env = parts_.env;
-  const LeaseEnvironment environment{loop_, env.files, env.clock, env.random, env.log, options.data_dir, self()};
+  const LeaseEnvironment environment{env.runtime, loop_,   env.files,        env.clock,
+                                     env.random,  env.log, options.data_dir, self()};
   if (!elects()) {
     if (!options.candidate) noted_primary_ = primary_.url = "http://" + options.primary.text();
     is_promoted_ = TRY(parts_.node.promoted(settings_.configured_role)) == kSelf;
@@ -74,7 +73,7 @@ void RoleMachine::look_for_lost_transactions() {
   std::vector<SurveyAnswer> answers = {parts_.own_answer()};
   Epoch seen;
   for (const OtherNode& other :
-       ask_nodes(parts_.env.log, parts_.node, parts_.node.replicas(), kAnswerMaxMs, wire::kKindSurvey)) {
+       ask_nodes(parts_.env, parts_.node, parts_.node.replicas(), kAnswerMaxMs, wire::kKindSurvey)) {
     // Not one that has been a primary itself since, or has followed another.
     if (!other.answer || other.answer->seen_of != parts_.node.node()) continue;
     answers.push_back({other.answer->node, other.url, Epoch(), other.databases});
@@ -253,11 +252,11 @@ void RoleMachine::align_soon() {
 
 // Nothing tells when an application ends its transaction.
 Status RoleMachine::align_for(int64_t max_ms) {
-  const auto until = std::chrono::steady_clock::now() + std::chrono::milliseconds(max_ms);
-  for (const uint64_t term = term_;; std::this_thread::sleep_for(kAlignPause)) {
+  const auto until = parts_.env.runtime.now() + std::chrono::milliseconds(max_ms);
+  for (const uint64_t term = term_;; parts_.env.runtime.sleep_for(kAlignPause)) {
     const Status aligned = parts_.databases.align();
     if (aligned.ok()) settings_.changed();
-    if (aligned.ok() || term != term_ || std::chrono::steady_clock::now() >= until) return aligned;
+    if (aligned.ok() || term != term_ || parts_.env.runtime.now() >= until) return aligned;
   }
 }
 

@@ -185,7 +185,7 @@ class RoleMachine final : public PrimaryRole::Owner, private LeaseListener {
   std::string primary_url_ GUARDED_BY(mutex_);
   std::optional<int64_t> lag_ms_ GUARDED_BY(mutex_);
 
-  WorkerPool jobs_{"roles", 1};
+  WorkerPool jobs_{parts_.env.runtime, "roles", 1};
 };
 
 }  // namespace litefs

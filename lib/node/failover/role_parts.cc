@@ -15,9 +15,9 @@ void LoopAccess::run(const std::function<void()>& job) {
 }
 
 bool LoopAccess::wait(int64_t max_ms, const std::function<bool()>& holds) {
-  const auto until = std::chrono::steady_clock::now() + std::chrono::milliseconds(max_ms);
+  const auto until = runtime_.now() + std::chrono::milliseconds(max_ms);
   for (;;) {
-    const bool is_last = std::chrono::steady_clock::now() >= until;
+    const bool is_last = runtime_.now() >= until;
     uint64_t seen = 0;
     bool held = false;
     run([&] {
@@ -29,7 +29,7 @@ bool LoopAccess::wait(int64_t max_ms, const std::function<bool()>& holds) {
     });
     if (held || is_last) return held;
     MutexLock lock(mutex_);
-    while (notifications_ == seen && notified_.wait_until(mutex_, until)) continue;
+    while (notifications_ == seen && runtime_.wait_until(notified_, mutex_, until)) continue;
   }
 }
 

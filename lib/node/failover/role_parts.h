@@ -17,7 +17,7 @@ class LoopAccess {
  public:
   static constexpr int64_t kForEverMs = int64_t{1} << 40;
 
-  explicit LoopAccess(EventLoop& loop) : loop_(loop) {}
+  LoopAccess(Runtime& runtime, EventLoop& loop) : runtime_(runtime), loop_(loop) {}
 
   void run(const std::function<void()>& job);
   // Asks `holds` on the loop's thread, now and after each notify(). False: it does not hold after `max_ms`.
@@ -25,6 +25,7 @@ class LoopAccess {
   void notify();
 
  private:
+  Runtime& runtime_;
   EventLoop& loop_;
   Mutex mutex_;
   CondVar notified_ GUARDED_BY(mutex_);

@@ -137,7 +137,7 @@ Status RoleRequests::take_static_lease(bool force) {
   if (holds) return wait_taken_over();
   if (!force) TRY(check_has_all());
   Epoch known;
-  for (const OtherNode& other : ask_nodes(parts_.env.log, parts_.node, others, kEpochsMaxMs)) {
+  for (const OtherNode& other : ask_nodes(parts_.env, parts_.node, others, kEpochsMaxMs)) {
     if (other.answer) known = std::max({known, other.answer->seen, other.answer->epoch});
   }
   if (is_stopping_) return node_stops();
@@ -152,7 +152,7 @@ Status RoleRequests::check_has_all() {
   const std::string primary = machine_.primary_url();
   std::vector<std::string> urls = parts_.node.replicas();
   urls.push_back(primary);
-  for (const OtherNode& other : ask_nodes(parts_.env.log, parts_.node, urls, kAnswerMaxMs)) {
+  for (const OtherNode& other : ask_nodes(parts_.env, parts_.node, urls, kAnswerMaxMs)) {
     if (other.answer && other.answer->epoch.value != 0) {
       return Error(ErrorCode::kBusy, "the primary, " + other.url +
                                          ", answers, but this node does not follow it: 'litefs status' says why. "

@@ -47,7 +47,7 @@ class RoleRequests {
   const RoleParts parts_;
   RoleMachine& machine_;
   std::atomic<bool> is_stopping_{false};
-  WorkerPool thread_{"requests", 1};
+  WorkerPool thread_{parts_.env.runtime, "requests", 1};
 };
 
 }  // namespace litefs

@@ -70,10 +70,10 @@ TailPoller::TailPoller(Clock& clock, const Log& log, std::unique_ptr<WriteWatch>
   sleep_->watch = std::move(watch);
 }
 
-Result<std::unique_ptr<TailPoller>> TailPoller::start(Clock& clock, const Log& log) {
+Result<std::unique_ptr<TailPoller>> TailPoller::start(Runtime& runtime, Clock& clock, const Log& log) {
   std::unique_ptr<WriteWatch> watch = TRY(WriteWatch::create());
   auto poller = std::unique_ptr<TailPoller>(new TailPoller(clock, log, std::move(watch)));
-  poller->thread_ = std::thread([p = poller.get()] { p->run(); });
+  poller->thread_ = runtime.start_thread("tail", [p = poller.get()] { p->run(); });
   return poller;
 }
 
@@ -112,7 +112,7 @@ void TailPoller::stop() {
     stopping_ = true;
   }
   sleep_->watch->wake();
-  if (thread_.joinable()) thread_.join();
+  thread_.reset();
 }
 
 TailPoller::Followed& TailPoller::followed(const std::shared_ptr<Database>& database) {
@@ -283,7 +283,6 @@ void TailPoller::sleep() {
 }
 
 void TailPoller::run() {
-  name_thread("tail");
   precise_sleeps();
   int64_t pause_us = kPollUs;
   int64_t told_ns = 0;

@@ -17,7 +17,6 @@
 #include <memory>
 #include <set>
 #include <string>
-#include <thread>
 #include <unordered_map>
 #include <vector>
 
@@ -25,6 +24,7 @@
 #include "base/mutex.h"
 #include "db/database.h"
 #include "env/clock.h"
+#include "env/runtime.h"
 #include "env/write_watch.h"
 
 namespace litefs {
@@ -50,7 +50,7 @@ class CommitSignal {
 
 class TailPoller {
  public:
-  static Result<std::unique_ptr<TailPoller>> start(Clock& clock, const Log& log);
+  static Result<std::unique_ptr<TailPoller>> start(Runtime& runtime, Clock& clock, const Log& log);
   ~TailPoller();
 
   // Begins to follow a database whose WAL was opened or written.
@@ -94,7 +94,7 @@ class TailPoller {
   std::set<std::shared_ptr<Database>> watched_ GUARDED_BY(mutex_);
   std::vector<std::pair<std::shared_ptr<Database>, std::shared_ptr<CommitSignal>>> signals_ GUARDED_BY(mutex_);
   bool stopping_ GUARDED_BY(mutex_) = false;
-  std::thread thread_;
+  std::unique_ptr<Thread> thread_;
 };
 
 }  // namespace litefs
