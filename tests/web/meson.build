@@ -21,7 +21,8 @@ if has_coordinators
   test('identity', python, args: [files('identity_test.py'), '--medium'], kwargs: web_settings)
 endif
 test('name-lookups', python, args: [files('names_test.py'), '--medium'], kwargs: web_settings)
-test('exec-groups', python, args: files('exec_test.py'), kwargs: web_settings)
+# The thread sanitizer starts a symbolizer as the node's child, which the supervisor would wait for.
+test('exec-groups', python, args: files('exec_test.py'), suite: 'one-thread', kwargs: web_settings)
 test('web-metrics', python, args: files('metrics_test.py'), kwargs: web_settings)
 test('verify', python, args: [files('verify_test.py'), '--medium'], kwargs: web_settings)
 test('web-page', python, args: files('page_test.py'), suite: 'slow', kwargs: web_settings)
