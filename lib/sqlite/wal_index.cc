@@ -221,6 +221,16 @@ Result<bool> can_commit_despite_jam(File& shm, File* wal) {
   return can_reach_block || TRY(read_second_copy(shm)).version != kPoisonVersion;
 }
 
+Result<std::optional<WalAnchor>> find_unpublished_first_commit(File& shm, File& wal) {
+  uint8_t bytes[kWalHeaderBytes] = {};
+  TRY(wal.read_at(0, bytes));
+  const std::optional<WalHeader> header = TRY(WalHeader::parse(bytes));
+  if (!header || TRY(read_second_copy(shm)).max_frame != 0) return std::optional<WalAnchor>();
+  const auto until_commit = [](uint32_t, const WalFrame& frame, ByteView) { return frame.commit_size == 0; };
+  const WalAnchor end = TRY(scan_wal(wal, *header, {header->salts, 0, {}}, until_commit)).end;
+  return end.frame != 0 ? std::optional(end) : std::nullopt;
+}
+
 // One block's entries. Readers of other processes look at them while they change: slots are stored
 // last.
 struct WalIndexWriter::Table {

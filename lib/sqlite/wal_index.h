@@ -86,6 +86,9 @@ Status jam_wal_index(File& shm);
 // ROLLBACK TO. It is also true if the poison is gone. `wal` is null if there is no WAL.
 Result<bool> can_commit_despite_jam(File& shm, File* wal);
 
+// The end of the WAL's first transaction, if that is written whole and the index, poisoned or not, is still empty.
+Result<std::optional<WalAnchor>> find_unpublished_first_commit(File& shm, File& wal);
+
 // The wal-index as a writer sees it: blocks mapped from the file, which it grows. The file must not
 // be truncated while this lives: hold DMS. Machines whose memory pages are larger than a block are
 // refused by map().

@@ -6,6 +6,7 @@ The sandbox is a PID namespace, so here a node cannot know that it sees all proc
 import contextlib
 import os
 import shutil
+import signal
 import sqlite3
 import subprocess
 import sys
@@ -160,6 +161,20 @@ class Pools(Case):
         self.check_is_cut_off(old)
         primary.sql("app.db", "INSERT INTO t VALUES(2)")
         self.check_rows(primary, replica, [1, 2])
+
+    def test_an_idle_connection_is_cut_off_where_the_first_commit_of_a_wal_has_waited_for_replicas(self):
+        primary, replica = self.cluster(2, durability={"replicas": 1, "timeout": "1h"})
+        primary = write([primary], "app.db", "PRAGMA journal_mode=WAL", CREATE)
+        old = self.connection(primary, ROWS, "PRAGMA busy_timeout=60000", "PRAGMA wal_checkpoint(TRUNCATE)")
+        replica.process.send_signal(signal.SIGSTOP)
+        insert = f"import sqlite3; sqlite3.connect('{primary.mount}/app.db').executescript('INSERT INTO t VALUES(1)')"
+        with subprocess.Popen([sys.executable, "-c", insert], stderr=subprocess.DEVNULL) as writer:
+            until(lambda: (primary.data / "db/app.db-wal").stat().st_size > 4096 or writer.poll() is not None)
+            primary.kill()
+        replica.process.send_signal(signal.SIGCONT)
+        primary.start()
+        until(lambda: state_of(primary, "app.db").get("state") == "ready")
+        self.check_is_cut_off(old)
 
     def test_the_first_commit_of_a_wal_is_not_lost(self):
         primary, replica, old = self.wal_writer("PRAGMA wal_checkpoint(TRUNCATE)", "BEGIN", "INSERT INTO t VALUES(1)")

@@ -10,6 +10,7 @@
 #include "db/files/cut_off.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "env/new_inode.h"
 #include "sqlite/locks.h"
@@ -124,9 +125,19 @@ Status CutOff::stop_commits(File& shm, WalTail& tail, bool sees_all) {
   const std::unique_ptr<File> wal = TRY(env_.files.open_if_there(paths_.wal(), OpenMode::kReadOnly));
   if (!TRY(can_commit_despite_jam(shm, wal.get()))) return {};
   // Without a writer only the poison counts.
-  if (sees_all && writers.empty() && !TRY(poison_for_fence(shm, tail, *env_.runtime))) return {};
+  const bool has_no_writer = writers.empty() && (sees_all || (wal && TRY(has_first_commit_failed(shm, *wal))));
+  if (has_no_writer && !TRY(poison_for_fence(shm, tail, *env_.runtime))) return {};
   return Error(ErrorCode::kBusy,
                "a transaction" + (writers.empty() ? "" : " of " + process_list_text(writers)) + " may still commit");
+}
+
+// SQLite publishes a commit right after its last frame, unless the sync in between fails, as it does when the node is
+// killed. So the writer of a commit that stays unpublished has rolled back.
+Result<bool> CutOff::has_first_commit_failed(File& shm, File& wal) {
+  const std::optional<WalAnchor> end = TRY(find_unpublished_first_commit(shm, wal));
+  const int64_t now_ns = env_.clock.monotonic_ns();
+  if (std::exchange(unpublished_, end) != end) unpublished_since_ns_ = now_ns;
+  return end && now_ns - unpublished_since_ns_ >= kPublishMaxMs * 1'000'000;
 }
 
 Status CutOff::move_files() {

@@ -22,6 +22,8 @@ class CutOff {
  public:
   // How long a transaction of an earlier mount may keep its database from everybody else.
   static constexpr int64_t kTransactionMaxMs = 3000;
+  // How long a writer that the node cannot see may take from its last frame to publishing the commit.
+  static constexpr int64_t kPublishMaxMs = 1000;
 
   CutOff(const DatabaseEnvironment& environment, const DatabasePaths& paths) : env_(environment), paths_(paths) {}
 
@@ -36,11 +38,14 @@ class CutOff {
   Status check_all_will_fail(bool has_index, bool sees_all);
   std::vector<ProcessName> in_transaction();
   Status stop_commits(File& shm, WalTail& tail, bool sees_all);
+  Result<bool> has_first_commit_failed(File& shm, File& wal);
   Status move_files();
 
   const DatabaseEnvironment& env_;
   const DatabasePaths& paths_;
   std::optional<int64_t> waits_since_ns_;
+  std::optional<WalAnchor> unpublished_;  // the end of a commit that is in the WAL, but not in the index
+  int64_t unpublished_since_ns_ = 0;
 };
 
 }  // namespace litefs
