@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <cstring>
+#include <memory>
+#include <optional>
 #include <string>
 
 #include "env/write_watch.h"
+#include "sqlite/empty_wal_index.h"
 #include "sqlite/header.h"
-#include "sqlite/wal_writer_state.h"
 
 namespace litefs {
 namespace {
@@ -17,7 +19,107 @@ constexpr size_t kKeptBytes = 64 * 1024;
 constexpr int kReclaimTries = 8;
 constexpr int64_t kReclaimPauseUs = 100;
 
+// WAL_CKPT, WAL_RECOVER and the read locks lie side by side.
+constexpr uint64_t kRecoveryLocks = kDmsByte - kWalCheckpointLock;
+
+// Pages that one frame each may add to the database, and what SQLite allows besides: the lock page.
+constexpr uint64_t kGrowthSlackBytes = 65536;
+
+struct PageFrame {
+  Pgno pgno;
+  uint32_t frame;
+};
+
+// The newest frame above `from` of each page, in ascending order of pages.
+std::vector<PageFrame> newest_frames(const WalIndexWriter& index, uint32_t from, uint32_t max_frame) {
+  std::vector<PageFrame> frames;
+  frames.reserve(max_frame - from);
+  for (uint32_t frame = from + 1; frame <= max_frame; ++frame) {
+    frames.push_back({index.page_of(frame), frame});
+  }
+  std::sort(frames.begin(), frames.end(), [](const PageFrame& a, const PageFrame& b) {
+    return a.pgno != b.pgno ? a.pgno < b.pgno : a.frame > b.frame;
+  });
+  auto same_page = [](const PageFrame& a, const PageFrame& b) { return a.pgno == b.pgno; };
+  frames.erase(std::unique(frames.begin(), frames.end(), same_page), frames.end());
+  return frames;
+}
+
 }  // namespace
+
+struct WalWriter::State {
+  State(WalWriterFiles files_in, std::unique_ptr<LockClient> locks_in, const WalWriterOptions& options_in,
+        Random& random_in)
+      : files(std::move(files_in)), locks(std::move(locks_in)), options(options_in), random(random_in) {}
+
+  // Attaching.
+  Status join_shared_memory();
+  Status load_or_recover();
+  Status adopt(const WalIndexHeader& header);
+  Status recover();
+  Status check_database();
+  Error other_page_size(uint32_t found) const;
+
+  // Writing.
+  // The WAL or its index has been unlinked: what is written there nobody finds who opens the database.
+  Result<bool> has_lost_files();
+  Status reclaim_write_lock();
+  Status restart_if_possible();
+  void start_generation();
+  Status write_wal_header();
+  void seal_last_frame(Pgno commit_size);
+  Status enter_run();
+  Status write_run();
+  Status read_page(Pgno pgno, MutableByteView page);
+
+  // Checkpoints.
+  Result<uint32_t> safe_frame();
+  Status backfill(uint32_t from, uint32_t to, bool sync);
+  Status copy_pages(uint32_t from, uint32_t to);
+
+  size_t frame_bytes() const { return kWalFrameHeaderBytes + options.page_size; }
+  size_t frames_in_run() const { return run.size() / frame_bytes(); }
+  uint64_t frame_offset(uint32_t frame) const {
+    return kWalHeaderBytes + static_cast<uint64_t>(frame - 1) * frame_bytes();
+  }
+  Result<HeldLock> lock_shm(uint64_t start, uint64_t length, LockKind kind) {
+    return HeldLock::take(*locks, LockFile::kShm, start, length, kind);
+  }
+
+  // The order of these is the order of their end, backwards: the mapping goes before DMS, DMS
+  // before the files.
+  WalWriterFiles files;
+  std::unique_ptr<LockClient> locks;
+  std::optional<HeldLock> shared;  // the database
+  std::optional<HeldLock> write;   // WAL_WRITE
+  std::optional<HeldLock> read;    // in its place, while that is lent
+  std::optional<HeldLock> dms;
+  std::unique_ptr<WalIndexWriter> index;
+
+  WalWriterOptions options;
+  Random& random;
+
+  WalIndexHeader published;
+  Pgno size_pages = 0;
+  // As in the file, or about to be written there.
+  std::optional<WalHeader> wal_header;
+  enum class Generation {
+    kUnknown,  // max_frame is 0: to be begun
+    kBegun,    // in the wal-index, its header not yet in the file
+    kReady,
+  };
+  Generation generation = Generation::kUnknown;
+  // The database holds pages of a checkpoint without sync.
+  bool database_unsynced = false;
+
+  enum class Phase { kIdle, kOpen, kPrepared, kFailed };
+  Phase phase = Phase::kIdle;
+  Bytes run;               // frames not written yet, the last one not sealed
+  uint32_t run_first = 0;  // frame number of the run's first
+  uint32_t entered = 0;    // frames up to here are in the wal-index
+  WalChecksum running;     // after the last sealed frame
+  Pgno size_after = 0;     // of the prepared transaction
+};
 
 WalWriter::WalWriter(std::unique_ptr<State> state) : state_(std::move(state)) {}
 
@@ -265,6 +367,249 @@ void WalWriter::abort() {
   if (s.entered != s.published.max_frame) s.index->clean_above(s.published.max_frame);
   Bytes().swap(s.run);
   s.phase = State::Phase::kIdle;
+}
+
+// ---- attaching: joining the wal-index, or recovering it ----
+
+Result<std::unique_ptr<WalWriter>> WalWriter::attach(WalWriterFiles files, std::unique_ptr<LockClient> locks,
+                                                     const WalWriterOptions& options, Random& random) {
+  CHECK(valid_page_size(options.page_size));
+  auto state = std::make_unique<State>(std::move(files), std::move(locks), options, random);
+  // SHARED first: it keeps a closing connection from taking the files for its own and unlinking
+  // them.
+  state->shared.emplace(TRY(take_shared(*state->locks)));
+  // Then WAL_WRITE: whoever is recovering the wal-index holds it, so from here on its header stays
+  // as it is.
+  state->write.emplace(TRY(state->lock_shm(kWalWriteLock, 1, LockKind::kExclusive)));
+  TRY(state->join_shared_memory());
+  state->index = TRY(WalIndexWriter::open(*state->files.shm));
+  TRY(state->load_or_recover());
+  TRY(state->check_database());
+  return std::unique_ptr<WalWriter>(new WalWriter(std::move(state)));
+}
+
+// SQLite asks with F_GETLK whether somebody holds DMS; a lock client can only try. Exclusive first:
+// granted, we are alone and what the file holds may be from before a power cut. Shared after it was
+// refused joins those who hold it shared, and asking for exclusive once more covers a holder that
+// died in between.
+Status WalWriter::State::join_shared_memory() {
+  Result<HeldLock> lock = lock_shm(kDmsByte, 1, LockKind::kExclusive);
+  bool alone = lock.ok();
+  if (!alone) {
+    if (lock.error().code() != ErrorCode::kBusy) return lock.error();
+    lock = lock_shm(kDmsByte, 1, LockKind::kShared);
+    if (!lock.ok()) return lock.error();
+    Status again = lock.value().convert(LockKind::kExclusive);
+    if (!again.ok() && again.error().code() != ErrorCode::kBusy) return again;
+    alone = again.ok();
+  }
+  dms.emplace(std::move(lock).value());
+  if (!alone) return {};
+  TRY(files.shm->truncate(kTruncatedShmBytes));
+  return dms->convert(LockKind::kShared);
+}
+
+Status WalWriter::State::load_or_recover() {
+  uint8_t bytes[kWalHeaderBytes];
+  size_t n = TRY(files.wal->read_at(0, bytes));
+  wal_header = TRY(WalHeader::parse(ByteView(bytes, n)));
+  std::optional<WalIndexHeader> header = index->header();
+  return header ? adopt(*header) : recover();
+}
+
+Error WalWriter::State::other_page_size(uint32_t found) const {
+  return Error(ErrorCode::kInvalid, files.wal->path() + " has pages of " + std::to_string(found) + " bytes, not " +
+                                        std::to_string(options.page_size));
+}
+
+// Others have the wal-index open and it is valid: it says what is committed, even where the WAL
+// goes on with a commit that its writer did not live to publish.
+Status WalWriter::State::adopt(const WalIndexHeader& header) {
+  published = header;
+  if (header.max_frame == 0) return {};
+  if (header.page_size != options.page_size) return other_page_size(header.page_size);
+  uint8_t frame[kWalFrameHeaderBytes];
+  TRY(files.wal->read_exactly(frame_offset(header.max_frame), frame));
+  WalSalts salts{load_be32(frame + 8), load_be32(frame + 12)};
+  WalChecksum checksum{load_be32(frame + 16), load_be32(frame + 20)};
+  uint32_t backfilled = index->checkpoint_info().backfilled;
+  if (!wal_header || wal_header->salts != header.salts || salts != header.salts ||
+      wal_header->big_endian != header.big_endian_checksum || checksum != header.frame_checksum ||
+      backfilled > header.max_frame) {
+    return Error(ErrorCode::kCorrupt, files.shm->path() + " and " + files.wal->path() + " disagree at frame " +
+                                          std::to_string(header.max_frame));
+  }
+  TRY(index->map_to(header.max_frame));
+  index->clean_above(header.max_frame);
+  generation = Generation::kReady;
+  return {};
+}
+
+// walIndexRecover, but for the read locks: SQLite leaves the mark of a reader that is there as it
+// is; we want all readers gone, as nothing then depends on the rebuilt index being the one that
+// they began with.
+Status WalWriter::State::recover() {
+  HeldLock others = TRY(lock_shm(kWalCheckpointLock, kRecoveryLocks, LockKind::kExclusive));
+  index->reset();
+  published = WalIndexHeader{};
+  if (wal_header) {
+    published.salts = wal_header->salts;
+    published.big_endian_checksum = wal_header->big_endian;
+  }
+  if (wal_header) {
+    Status entered_all;
+    WalAnchor start{wal_header->salts, 0, wal_header->checksum};
+    WalScanResult found =
+        TRY(scan_wal(*files.wal, *wal_header, start, [&](uint32_t frame, const WalFrame& meaning, ByteView) {
+          entered_all = index->append(frame, meaning.pgno);
+          return entered_all.ok();
+        }));
+    TRY(entered_all);
+    if (found.end.frame != 0) {
+      if (wal_header->page_size != options.page_size) return other_page_size(wal_header->page_size);
+      published.page_size = options.page_size;
+      published.max_frame = found.end.frame;
+      published.size_pages = found.size_pages;
+      published.frame_checksum = found.end.checksum;
+      generation = Generation::kReady;
+    }
+    index->clean_above(published.max_frame);
+  }
+  index->write_header(published);
+  index->set_backfilled(0);
+  index->set_backfill_attempted(published.max_frame);
+  index->set_read_mark(0, 0);
+  index->set_read_mark(1, published.max_frame != 0 ? published.max_frame : kReadMarkUnused);
+  for (int i = 2; i < kWalReaders; ++i) index->set_read_mark(i, kReadMarkUnused);
+  return {};
+}
+
+// By the newest page 1, as the database file's may be older than the WAL, and torn by a power cut.
+Status WalWriter::State::check_database() {
+  Bytes page1(options.page_size);
+  TRY(read_page(1, page1));
+  Result<DatabaseHeader> header = DatabaseHeader::parse(page1);
+  if (!header.ok()) return header.error().with_context(files.database->path());
+  if (header.value().page_size != options.page_size || !header.value().is_wal()) {
+    return Error(ErrorCode::kInvalid,
+                 files.database->path() + " is not in WAL mode with page size " + std::to_string(options.page_size));
+  }
+  size_pages = published.size_pages;
+  if (size_pages != 0) return {};
+  size_pages = header.value().effective_size(TRY(files.database->info()).size_bytes);
+  if (published.max_frame != 0) return {};
+  // As make_empty_wal_index() has it: else each read transaction asks for the file's size.
+  published.page_size = options.page_size;
+  published.size_pages = size_pages;
+  index->write_header(published);
+  return {};
+}
+
+// ---- checkpoints ----
+//
+// walCheckpoint of wal.c, PASSIVE: what may be moved to the database without waiting for anybody.
+
+Result<CheckpointOutcome> WalWriter::checkpoint(bool sync) {
+  State& s = *state_;
+  CHECK(s.phase == State::Phase::kIdle);
+  // A connection that still reads the removed files would never see anything new. So it gets an error, and the
+  // application opens the database again.
+  if (TRY(s.has_lost_files())) TRY(poison_wal_index(*s.files.shm, *s.options.runtime));
+  TRY(s.reclaim_write_lock());
+  HeldLock checkpoint = TRY(s.lock_shm(kWalCheckpointLock, 1, LockKind::kExclusive));
+  uint32_t max_frame = s.published.max_frame;
+  uint32_t backfilled = s.index->checkpoint_info().backfilled;
+  if (backfilled < max_frame) {
+    uint32_t safe = TRY(s.safe_frame());
+    if (backfilled < safe) TRY(s.backfill(backfilled, safe, sync));
+    backfilled = s.index->checkpoint_info().backfilled;
+  }
+  if (sync && s.database_unsynced && backfilled == max_frame) {
+    TRY(s.files.database->sync());
+    s.database_unsynced = false;
+  }
+  lend();
+  return CheckpointOutcome{max_frame, backfilled};
+}
+
+// The last frame that no reader's snapshot forbids to move. A mark that nobody holds is moved out
+// of the way.
+Result<uint32_t> WalWriter::State::safe_frame() {
+  uint32_t safe = published.max_frame;
+  WalCheckpointInfo info = index->checkpoint_info();
+  for (int i = 1; i < kWalReaders; ++i) {
+    uint32_t mark = info.read_marks[i];
+    if (safe <= mark) continue;
+    Result<HeldLock> reader = lock_shm(wal_read_lock(i), 1, LockKind::kExclusive);
+    if (reader.ok()) {
+      index->set_read_mark(i, i == 1 ? safe : kReadMarkUnused);
+    } else if (reader.error().code() == ErrorCode::kBusy) {
+      safe = mark;
+    } else {
+      return reader.error();
+    }
+  }
+  return safe;
+}
+
+Status WalWriter::State::backfill(uint32_t from, uint32_t to, bool sync) {
+  // READ0 is held by readers that look at the database alone.
+  Result<HeldLock> database_readers = lock_shm(wal_read_lock(0), 1, LockKind::kExclusive);
+  if (!database_readers.ok()) {
+    return database_readers.error().code() == ErrorCode::kBusy ? Status() : database_readers.error();
+  }
+  index->set_backfill_attempted(to);
+  // What overwrites the database must be recoverable from the WAL first.
+  if (sync) TRY(files.wal->sync());
+
+  uint64_t old_size = TRY(files.database->info()).size_bytes;
+  uint64_t new_size = static_cast<uint64_t>(size_pages) * options.page_size;
+  uint64_t frames_bytes = static_cast<uint64_t>(published.max_frame) * options.page_size;
+  if (old_size + kGrowthSlackBytes + frames_bytes < new_size) {
+    return Error(ErrorCode::kCorrupt, files.wal->path() + " makes the database larger than its frames can");
+  }
+  if (!sync) database_unsynced = true;
+  TRY(copy_pages(from, to));
+  bool complete = to == published.max_frame;
+  if (complete && TRY(files.database->info()).size_bytes != new_size) {
+    TRY(files.database->truncate(new_size));
+  }
+  if (complete && sync) {
+    TRY(files.database->sync());
+    database_unsynced = false;
+  }
+  // Only what every reader can see in the database may count as moved there.
+  if (options.on_write && !options.on_write().ok()) return {};
+  if (TRY(files.database->info()).size_bytes != old_size && options.on_resize && !options.on_resize().ok()) {
+    return {};
+  }
+  index->set_backfilled(to);
+  return {};
+}
+
+// Copies the newest images of the pages whose newest frame lies in (from, to]. A page with a newer
+// frame above `to` is left: whoever reads it finds that frame, or one that its own snapshot keeps
+// in the WAL.
+Status WalWriter::State::copy_pages(uint32_t from, uint32_t to) {
+  std::vector<PageFrame> frames = newest_frames(*index, from, published.max_frame);
+  size_t page_size = options.page_size;
+  Bytes run;
+  Pgno run_first = 0;
+  auto write_run = [&]() -> Status {
+    if (run.empty()) return {};
+    TRY(files.database->write_at(static_cast<uint64_t>(run_first - 1) * page_size, run));
+    run.clear();
+    return {};
+  };
+  for (const PageFrame& f : frames) {
+    if (f.frame > to || f.pgno > size_pages || f.pgno == 0) continue;
+    bool adjoins = f.pgno == run_first + run.size() / page_size;
+    if (!adjoins || run.size() + page_size > kRunBytes) TRY(write_run());
+    if (run.empty()) run_first = f.pgno;
+    run.resize(run.size() + page_size);
+    TRY(files.wal->read_exactly(frame_offset(f.frame) + kWalFrameHeaderBytes, MutableByteView(run).last(page_size)));
+  }
+  return write_run();
 }
 
 }  // namespace litefs

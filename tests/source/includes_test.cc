@@ -133,8 +133,7 @@ TEST_CASE("the modules of lib/db include each other in no cycle") {
   std::map<std::string, std::set<std::string>> needs;
   for (const Include& include : includes_below(LITEFS_SOURCE_DIR, "lib/db")) {
     const std::string from = fs::path(include.file).stem(), to = fs::path(include.header).stem();
-    // wal_tail_frames.h is the inside of wal_tail.
-    if (first_part(include.header) == "db" && !to.starts_with(from)) needs[from].insert(to);
+    if (first_part(include.header) == "db" && to != from) needs[from].insert(to);
   }
   CHECK(needs.size() > 30);
   // What needs none of those that are left is taken away, from the bottom up.

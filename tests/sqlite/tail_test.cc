@@ -242,7 +242,7 @@ namespace {
 
 constexpr int64_t kMs = 1'000'000;
 
-// One user at a time, without a wal-index; and the reader that follows the chain as wal_tail_chain.cc does.
+// One user at a time, without a wal-index; and the reader that follows the chain as WalTail does.
 class ExclusiveModel {
  public:
   explicit ExclusiveModel(uint32_t seed) : random_(seed) { begin_generation(); }

@@ -11,16 +11,11 @@
 // are a transaction then.
 #include "db/capture/journal_capture.h"
 
-#include <algorithm>
-
 #include "db/capture/whole_comparison.h"
-#include "sqlite/free_list.h"
 #include "sqlite/header.h"
 
 namespace litefs {
 namespace {
-constexpr uint64_t kPgnoMax = 0xfffffffe;  // of SQLite
-constexpr size_t kManyFreeLeaves = 10000;
 
 Error unreadable_header(const std::string& name) {
   return Error(ErrorCode::kUnsupported,
@@ -69,19 +64,10 @@ void JournalCapture::set_writes_unseen(bool unseen) {
 }
 
 void JournalCapture::forget() {
-  written_.clear();
-  journal_active_ = journal_unseen_ = false;
-  unseen_journal_.reset();
-  note_stamp(0);
-}
-
-void JournalCapture::note_written(uint64_t offset_bytes, uint64_t size_bytes) {
-  const uint32_t page_size = state_.control().page_size;
-  if (page_size == 0 || size_bytes == 0) return;  // a new database: all of it is captured
-  const uint64_t last = (offset_bytes + size_bytes - 1) / page_size;
-  for (uint64_t index = offset_bytes / page_size; index <= last && index < kPgnoMax; ++index) {
-    written_.add(static_cast<Pgno>(index + 1));
-  }
+  write_set_.clear();
+  journal_active_ = false;
+  unseen_.reset(false);
+  unseen_.note_stamp(0);
 }
 
 Status JournalCapture::finalize(SyncLog sync) {
@@ -112,55 +98,10 @@ Result<bool> JournalCapture::transaction_decided() {
   return files_.transaction_undone();
 }
 
-// The pages that the transaction may have changed.
-Status JournalCapture::add_unseen_writes(const JournalIndex& journal, Pgno size_after, PageSet& pages) {
-  for (const auto& [pgno, offset] : journal.places()) pages.add(pgno);
-  for (Pgno pgno = journal.header().original_size + 1; pgno <= size_after; ++pgno) pages.add(pgno);
-  Bytes page(journal.header().page_size);
-  if (!TRY(journal.original(1, page)) || !has_reached_commit(page)) return add_free_leaves(journal, pages);
-  if (!has_free_pages(page)) return {};
-  // SQLite journals a trunk before it takes one of its leaves into use (allocateBtreePage).
-  for (const auto& [pgno, offset] : journal.places()) {
-    TRY(journal.original(pgno, page));
-    visit_trunk_leaves(page, journal.header().original_size, [&](Pgno leaf) { pages.add(leaf); });
-  }
-  return {};
-}
-
-// The first page is never spilled. So the file has another change counter only when a commit has synced all of the
-// journal. Before that a leaf may be written whose trunk is in a part of the journal that does not count yet.
-bool JournalCapture::has_reached_commit(ByteView first_page_before) {
-  const Result<DatabaseHeader> before = DatabaseHeader::parse(first_page_before);
-  const Result<std::optional<DatabaseHeader>> now = files_.read_header();
-  return before.ok() && now.ok() && now.value() && now.value()->change_counter != before.value().change_counter;
-}
-
-Status JournalCapture::add_free_leaves(const JournalIndex& journal, PageSet& pages) {
-  size_t leaves = 0;
-  auto read_old = [&](Pgno pgno, MutableByteView page) NO_THREAD_SAFETY_ANALYSIS -> Status {
-    if (TRY(journal.original(pgno, page))) return {};
-    return files_.read_file_page(pgno, page);
-  };
-  TRY(visit_free_leaves(journal.header().page_size, journal.header().original_size, read_old, [&](Pgno leaf) {
-    pages.add(leaf);
-    ++leaves;
-  }));
-  if (leaves > kManyFreeLeaves && !warned_of_leaves_) {
-    warned_of_leaves_ = true;
-    env_.log
-        .warning(
-            "all free pages are compared after a rollback, and after commits in locking_mode=EXCLUSIVE, where the node "
-            "does not see the writes: VACUUM ends this")
-        .kv("database", paths_.name())
-        .kv("pages", leaves);
-  }
-  return {};
-}
-
 Status JournalCapture::end_transaction(SyncLog sync) {
-  written_.clear();
+  write_set_.clear();
   compare_all_ = false;
-  note_stamp(0);
+  unseen_.note_stamp(0);
   super_.forget();
   recorder_.succeeded();
   if (transaction_synced_) TRY(sync == SyncLog::kLater && env_.run_later ? state_.sync_log_later() : state_.sync_log());
@@ -208,9 +149,10 @@ Result<std::unique_ptr<FileChanges>> JournalCapture::changes() {
   }
   if (header && !pages.replaces && !compare_all_) {
     changes->journal = TRY(files_.open_journal());
-    PageSet changed = written_;
+    PageSet changed = write_set_.seen();
     // Also where only a process before this one wrote so: the journal may be of that process, which died.
-    if (were_writes_unseen_ && changes->journal) TRY(add_unseen_writes(*changes->journal, pages.size_after, changed));
+    if (were_writes_unseen_ && changes->journal)
+      TRY(write_set_.add_unseen(*changes->journal, pages.size_after, changed));
     // SQLite may write none of the pages by which the database grew (sqlite3PagerDontWrite).
     for (Pgno pgno = recorder_.size_pages() + 1; pgno <= pages.size_after; ++pgno) changed.add(pgno);
     changed.for_each([&](Pgno pgno) {
@@ -243,7 +185,7 @@ Status JournalCapture::take_over() {
   set_writes_unseen(true);
   transaction_synced_ = true;  // as far as we know
   if (state_.control().journal_stamp != 0 || state_.control().file_suspect) compare_all_ = true;
-  note_stamp(0);
+  unseen_.note_stamp(0);
   journal_active_ = inherited_ = TRY(files_.journal_is_hot_now());
   return capture_at_rest();
 }
@@ -299,17 +241,17 @@ Status JournalCapture::capture_at_rest() {
 }
 
 Status JournalCapture::before_database_write(uint64_t offset_bytes, ByteView data) {
-  if (journal_unseen_) {
+  if (unseen_.is_unseen()) {
     TRY(follow());
     // Its syncs ask for it, where there are any.
-    if (!transaction_synced_) TRY(note_unseen_super());
+    if (!transaction_synced_) TRY(unseen_.note_super());
   }
   if (TRY(has_active_journal())) {
     // In WAL nothing would tell later: its pages are taken as they are.
     if (offset_bytes == 0 && !DatabaseHeader::parse(data).ok()) {
       return unreadable_header(paths_.name());
     }
-    note_written(offset_bytes, data.size());
+    write_set_.note_write(offset_bytes, data.size());
     return {};
   }
   if (offset_bytes == 0 && !DatabaseHeader::parse(data).ok()) {
@@ -319,6 +261,59 @@ Status JournalCapture::before_database_write(uint64_t offset_bytes, ByteView dat
   return Error(ErrorCode::kReadOnly, "'" + paths_.name() +
                                          "' is written without a rollback journal (journal_mode MEMORY or OFF, or a "
                                          "plain copy), which cannot be captured");
+}
+
+// ---- a journal whose writes are not seen (unseen_journal.h) ----
+
+Status JournalCapture::opened(bool unseen) {
+  Status ended = capture_missed_end();
+  CaptureLock lock(state_.mutex);
+  if (!ended.ok()) return ended;  // it is tried again: the journal still tells
+  unseen_.reset(unseen);
+  return {};
+}
+
+void JournalCapture::truncated() {
+  CaptureLock lock(state_.mutex);
+  journal_active_ = false;
+  unlinks_journal_ = false;
+}
+
+void JournalCapture::unlinked() {
+  CaptureLock lock(state_.mutex);
+  journal_active_ = false;
+  unseen_.reset(false);
+  unlinks_journal_ = true;
+}
+
+Status JournalCapture::before_sync() {
+  if (!unseen_.is_unseen()) return {};
+  TRY(capture_missed_end());
+  CaptureLock lock(state_.mutex);
+  return unseen_.note_super();
+}
+
+Status JournalCapture::capture_missed_end() {
+  if (!unseen_.is_unseen()) return {};
+  CaptureLock lock(state_.mutex);
+  if (state_.is_replica) return {};
+  TRY(state_.usable());
+  return files_.in_wal_mode() ? Status() : follow();
+}
+
+// Where the last transaction seen to write is not in flight any more, the file is as it left it.
+Status JournalCapture::follow() {
+  const uint64_t stamp = TRY(unseen_.read_stamp());
+  const uint64_t known = state_.control().journal_stamp;
+  if (known != 0 && known != stamp) {
+    unlinks_journal_ = false;
+    recorder_.begin();
+    TRY(recorder_.forget_failed(capture()));
+    TRY(end_transaction());
+  }
+  journal_active_ = stamp != 0;
+  unseen_.note_stamp(stamp);
+  return {};
 }
 
 }  // namespace litefs

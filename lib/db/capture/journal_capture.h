@@ -2,7 +2,7 @@
 // its journal becomes final. journal_capture.cc says how that is known.
 //
 // Where the front end does not see the journal's writes, the end of a transaction is found by the journal's header
-// (unseen_journal.cc).
+// (unseen_journal.h).
 //
 // Thread rule: any thread; the capture mutex is taken where REQUIRES does not ask for it.
 #pragma once
@@ -13,7 +13,8 @@
 
 #include "db/capture/page_sources.h"
 #include "db/capture/super_journal.h"
-#include "db/state/page_set.h"
+#include "db/capture/unseen_journal.h"
+#include "db/capture/write_set.h"
 
 namespace litefs {
 
@@ -52,7 +53,8 @@ class JournalCapture {
   Status closed() { return opened(false); }
   // Records what a transaction has changed whose end was not seen.
   Status capture_missed_end();
-  bool is_unseen() const { return journal_unseen_; }
+  bool is_unseen() const { return unseen_.is_unseen(); }
+  UnseenJournal& unseen_journal() { return unseen_; }
 
   // ---- and with the database file ----
 
@@ -91,21 +93,17 @@ class JournalCapture {
   Status capture_whole_file() REQUIRES(capture_mutex);
   // Records which of these pages of the file differ from the captured state.
   Status record(const ChangedPages& pages, PageSource& source) REQUIRES(capture_mutex);
-  // The pages that a transaction may have changed whose writes were not seen.
-  Status add_unseen_writes(const JournalIndex& journal, Pgno size_after, PageSet& pages) REQUIRES(capture_mutex);
+  WriteSet& write_set() { return write_set_; }
 
   bool is_active() const { return journal_active_; }
   // Whether no transaction is under way, and none is left to be captured.
   bool is_idle() REQUIRES(capture_mutex) {
-    return !journal_active_ && !journal_unseen_ && written_.empty() && !compare_all_;
+    return !journal_active_ && !is_unseen() && write_set_.seen().empty() && !compare_all_;
   }
   // Where the write that was to make the journal final has failed, after it was seen, the journal is played back.
   Result<bool> has_active_journal() REQUIRES(capture_mutex);
   // Where the last transaction seen to write is not in flight any more, the file is as it left it.
   Status follow() REQUIRES(capture_mutex);
-  // What tells one transaction's journal from another's; 0: it is not hot, so that the database is at rest.
-  static Result<uint64_t> stamp_of(File& journal);
-  void note_stamp(uint64_t stamp) REQUIRES(capture_mutex);
   // The database has been deleted, or the node has removed its journal.
   void forget() REQUIRES(capture_mutex);
 
@@ -116,15 +114,10 @@ class JournalCapture {
   Status before_playback() REQUIRES(capture_mutex);
   // The journal's transaction counts, should its writer die: before_playback() removes the journal.
   void let_log_decide() REQUIRES(capture_mutex) { inherited_ = true; }
-  void release() REQUIRES(capture_mutex) { unseen_journal_.reset(); }
 
  private:
-  void note_written(uint64_t offset_bytes, uint64_t size_bytes) REQUIRES(capture_mutex);
   Result<bool> transaction_recorded() REQUIRES(capture_mutex);
   bool missed_transaction(const DatabaseHeader& header) REQUIRES(capture_mutex);
-  bool has_reached_commit(ByteView first_page_before) REQUIRES(capture_mutex);
-  Status add_free_leaves(const JournalIndex& journal, PageSet& pages) REQUIRES(capture_mutex);
-  Status note_unseen_super() REQUIRES(capture_mutex);
   Status capture_at_rest() REQUIRES(capture_mutex);
 
   CommittedState& state_;
@@ -133,18 +126,16 @@ class JournalCapture {
   OpenFiles& files_;
   SuperJournal& super_;
   TransactionRecorder& recorder_;
+  UnseenJournal unseen_{state_, super_};
+  WriteSet write_set_{state_, files_};  // not captured yet
 
   std::atomic<bool> journal_active_{false};
-  std::atomic<bool> journal_unseen_{false};
-  std::atomic<bool> unlinks_journal_{false};  // the last transaction ended so, and no connection has come since
-  std::unique_ptr<File> unseen_journal_ GUARDED_BY(capture_mutex);  // where journal_unseen_; null: not opened yet
+  std::atomic<bool> unlinks_journal_{false};     // the last transaction ended so, and no connection has come since
   std::atomic<bool> transaction_synced_{false};  // the file, since the journal's last end
   std::atomic<bool> writes_unseen_{false};
   std::atomic<bool> were_writes_unseen_{false};         // and it is not known whether there were any
-  PageSet written_ GUARDED_BY(capture_mutex);           // in a rollback mode, and not captured yet
   bool compare_all_ GUARDED_BY(capture_mutex) = false;  // what changed is not known
   bool inherited_ GUARDED_BY(capture_mutex) = false;    // the journal was hot when its owner died, and has not ended
-  bool warned_of_leaves_ GUARDED_BY(capture_mutex) = false;
 };
 
 }  // namespace litefs

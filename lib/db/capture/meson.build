@@ -13,7 +13,7 @@ db_sources += files(
   'transaction_recorder.cc',
   'unseen_journal.cc',
   'wal_capture.cc',
-  'wal_chain.cc',
   'wal_index_use.cc',
   'whole_comparison.cc',
+  'write_set.cc',
 )

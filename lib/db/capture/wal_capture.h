@@ -1,5 +1,5 @@
 // Capture on a primary, of what SQLite has committed in the WAL. The WAL is followed by the wal-index, or, where none
-// is in use, by the chain of frame checksums (wal_chain.cc). A commit cannot be refused there.
+// is in use, by the chain of frame checksums. A commit cannot be refused there.
 //
 // Thread rule: any thread; the capture mutex is taken where REQUIRES does not ask for it.
 #pragma once

@@ -1,5 +1,5 @@
 // Whether the wal-index (-shm) of a database is in use, on a primary. What is committed in the WAL is told by the index
-// where there is one, and by the chain of frame checksums where there is none (wal_chain.cc).
+// where there is one, and by the chain of frame checksums where there is none (WalCapture).
 //
 // Thread rule: any thread; the capture mutex is taken where REQUIRES does not ask for it.
 #pragma once

@@ -6,6 +6,4 @@ db_sources += files(
   'frames_ahead.cc',
   'open_files.cc',
   'wal_tail.cc',
-  'wal_tail_chain.cc',
-  'wal_tail_unpublished.cc',
 )

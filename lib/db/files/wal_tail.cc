@@ -1,8 +1,12 @@
+#include "db/files/wal_tail.h"
+
 #include <algorithm>
 #include <chrono>
+#include <cstring>
+#include <memory>
+#include <optional>
 
 #include "changelog/page_codec.h"
-#include "db/files/wal_tail_frames.h"
 #include "sqlite/header.h"
 
 namespace litefs {
@@ -24,7 +28,67 @@ std::optional<WalFrame> published_frame(ByteView frame, WalChecksum& running) {
   return meaning;
 }
 
+// Reading a transaction again and again while it is being written takes at most a fifth of a
+// processor.
+constexpr uint64_t kLongChainBytes = 1u << 20;
+constexpr int64_t kRestFactor = 4;
+
 }  // namespace
+
+// A window of frames read from the WAL, and the generation they are of. It lives for one drain, so that a database
+// keeps no memory between two.
+class WalTail::Frames {
+ public:
+  // A transaction that does not fit is read twice, the second time page by page.
+  static constexpr size_t kWindowBytesMax = 1u << 20;
+  // Where it is not known how many frames there are, what is read beyond the last one is read in vain.
+  static constexpr size_t kGuessedBytes = 256u << 10;
+
+  // `expected`: how many frames will be asked for; nothing: it is not known.
+  Frames(File& wal, const WalHeader& header, std::optional<uint32_t> expected)
+      : wal_(wal),
+        header_(header),
+        capacity_(capacity_for(header, expected)),
+        buffer_(std::make_unique_for_overwrite<uint8_t[]>(capacity_ * header.frame_bytes())) {}
+
+  // The frame, read with those behind it up to `last`; nothing where the file ends before its end.
+  // Frames from `keep_from` on stay in the window where they take no more than half of it.
+  Result<std::optional<ByteView>> get(uint32_t frame, uint32_t last, uint32_t keep_from) {
+    if (frame < first_ || frame >= first_ + count_) {
+      uint32_t kept = 0;
+      if (frame == first_ + count_ && keep_from >= first_ && keep_from < frame && frame - keep_from <= capacity_ / 2) {
+        kept = frame - keep_from;
+        std::memmove(buffer_.get(), at(keep_from), kept * header_.frame_bytes());
+      }
+      uint32_t want = std::min(capacity_ - kept, last - frame + 1);
+      MutableByteView out(buffer_.get() + kept * header_.frame_bytes(), want * header_.frame_bytes());
+      size_t got = TRY(wal_.read_at(header_.frame_offset(frame), out));
+      first_ = frame - kept;
+      count_ = kept + static_cast<uint32_t>(got / header_.frame_bytes());
+      if (frame >= first_ + count_) return std::optional<ByteView>();
+    }
+    return std::optional<ByteView>(ByteView(at(frame), header_.frame_bytes()));
+  }
+
+  File& wal() { return wal_; }
+  const WalHeader& header() const { return header_; }
+  uint32_t first() const { return first_; }
+  ByteView window() const { return ByteView(buffer_.get(), count_ * header_.frame_bytes()); }
+
+ private:
+  static uint32_t capacity_for(const WalHeader& header, std::optional<uint32_t> expected) {
+    const auto fitting = static_cast<uint32_t>((expected ? kWindowBytesMax : kGuessedBytes) / header.frame_bytes());
+    return std::clamp(expected.value_or(fitting), 1u, fitting);
+  }
+  uint8_t* at(uint32_t frame) { return buffer_.get() + (frame - first_) * header_.frame_bytes(); }
+
+  File& wal_;
+  const WalHeader& header_;
+  const uint32_t capacity_;
+  const std::unique_ptr<uint8_t[]> buffer_;
+  uint32_t first_ = 1;
+  uint32_t count_ = 0;
+};
 
 Status WalTail::Transaction::read(const Page& page, MutableByteView out) const {
   size_t frame_bytes = header_->frame_bytes();
@@ -311,6 +375,157 @@ Result<bool> WalTail::holds_image(Pgno pgno, Checksum hash) {
   // again.
   if (!held && !published) ahead_.clear();
   return held;
+}
+
+// ---- no wal-index is in use ----
+//
+// The chain of frame checksums says what is committed (sqlite/tail.h).
+
+bool WalTail::index_unlinked() {
+  if (!shm_) return false;
+  Result<FileInfo> info = shm_->info();
+  return info.ok() && info.value().links == 0;
+}
+
+Status WalTail::look_at_anchor(TailInput& input) {
+  if (!input.wal || input.wal->salts != anchor_.salts || anchor_.frame == 0) return {};
+  uint8_t bytes[kWalFrameHeaderBytes];
+  size_t n = TRY(wal_->read_at(input.wal->frame_offset(anchor_.frame), bytes));
+  if (n == sizeof bytes) input.at_anchor = WalChecksum{load_be32(bytes + 16), load_be32(bytes + 20)};
+  if (input.at_anchor == anchor_.checksum) return {};
+  // Has the WAL been truncated or begun anew between the two reads? Its header goes first.
+  input.wal = TRY(read_wal_header());
+  return {};
+}
+
+Result<WalTail::Outcome> WalTail::deliver_chain(const WalAnchor& from, const Deliver& deliver,
+                                                const DrainOptions& options) {
+  const int64_t began_ns = clock_.monotonic_ns();
+  if (!options.patient && began_ns < chain_not_before_ns_) {
+    holds_commit_ = true;
+    return Outcome::kIdle;
+  }
+  uint8_t header[kWalFrameHeaderBytes];
+  size_t n = TRY(wal_->read_at(header_.frame_offset(from.frame + 1), header));
+  if (n != sizeof header || load_salts(header + 8) != header_.salts) return Outcome::kIdle;
+
+  Frames frames(*wal_, header_, std::nullopt);
+  WalChecksum running = from.checksum;
+  uint32_t first = from.frame + 1;  // of the transaction being read
+  std::vector<Transaction::Page> pages;
+  WalAnchor end;  // of the transaction being read, once its commit frame has been: frame 0 before
+  Pgno size_after = 0;
+  Outcome outcome = Outcome::kIdle;
+  uint32_t at = first;
+  for (; at != 0; ++at) {
+    std::optional<ByteView> bytes = TRY(frames.get(at, UINT32_MAX, first));
+    std::optional<WalFrame> frame;
+    if (bytes) frame = WalFrame::verify(header_, *bytes, running);
+    if (!frame) break;
+    // A frame that goes on from a commit says that SQLite does, too. Not so a commit frame that
+    // repeats the one before it: that is padding up to a sector, written before the sync.
+    if (end.frame != 0 && !(frame->commit_size == size_after && frame->pgno == pages.back().pgno &&
+                            TRY(repeats_frame_before(at, *bytes)))) {
+      TRY(deliver_one(frames, pages, size_after, end, deliver));
+      outcome = Outcome::kDelivered;
+      pages.clear();
+      first = at;
+      end = WalAnchor();
+    }
+    pages.push_back({frame->pgno, at});
+    if (frame->commit_size == 0) continue;
+    end = WalAnchor{header_.salts, at, running};
+    size_after = frame->commit_size;
+  }
+  const int64_t now_ns = clock_.monotonic_ns();
+  if (end.frame == 0) {
+    const bool is_long = static_cast<uint64_t>(at - first) * header_.frame_bytes() > kLongChainBytes;
+    if (is_long) chain_not_before_ns_ = now_ns + kRestFactor * (now_ns - began_ns);
+    return outcome;
+  }
+  if (end == options.withheld) return outcome;
+  if (!trust_.accepts(end, options.chain_end, options.syncing, now_ns)) {
+    holds_commit_ = !trust_.refuses(end) && !options.syncing;
+    return outcome;
+  }
+  TRY(deliver_one(frames, pages, size_after, end, deliver));
+  return Outcome::kDelivered;
+}
+
+Result<bool> WalTail::repeats_frame_before(uint32_t frame, ByteView bytes) {
+  Bytes before(header_.page_size);
+  TRY(wal_->read_exactly(header_.frame_offset(frame - 1) + kWalFrameHeaderBytes, before));
+  return std::memcmp(before.data(), bytes.data() + kWalFrameHeaderBytes, before.size()) == 0;
+}
+
+Status WalTail::for_each_unchained_page(const std::function<void(Pgno)>& visit) {
+  std::optional<WalHeader> header = TRY(read_wal_header());
+  if (!header || !follows_chain()) return {};
+  const uint32_t last = TRY(frames_in_file(*header));
+  uint32_t from = header->salts == anchor_.salts ? anchor_.frame : 0;
+  for (uint32_t frame = from + 1; frame <= last; ++frame) {
+    uint8_t bytes[kWalFrameHeaderBytes];
+    TRY(wal_->read_exactly(header->frame_offset(frame), bytes));
+    // While it has frames overwritten SQLite writes new ones without salts (walEncodeFrame). Other
+    // salts: nothing has been written here since the WAL began anew.
+    WalSalts salts = load_salts(bytes + 8);
+    if (salts != header->salts && salts != WalSalts()) break;
+    if (Pgno pgno = load_be32(bytes)) visit(pgno);
+  }
+  return {};
+}
+
+void WalTail::moved_to_file(Pgno pgno) {
+  if (map_.get(pgno) != 0) map_.set(pgno, 0);
+}
+
+// ---- a transaction that is written whole, and not published yet ----
+//
+// Its writer waits, with the lock, so its frames stay as they are. They may have no checksums yet
+// (sqlite/commit_frame.h).
+
+Result<WalAnchor> WalTail::commit_at(uint64_t offset_bytes) {
+  const std::optional<WalHeader> header = TRY(read_wal_header());
+  if (!header || offset_bytes < kWalHeaderBytes || (offset_bytes - kWalHeaderBytes) % header->frame_bytes() != 0) {
+    return Error(ErrorCode::kInvalid, paths_.wal() + " has no frame at byte " + std::to_string(offset_bytes));
+  }
+  uint8_t bytes[kWalFrameHeaderBytes];
+  TRY(wal_->read_exactly(offset_bytes, bytes));
+  const auto frame = static_cast<uint32_t>((offset_bytes - kWalHeaderBytes) / header->frame_bytes() + 1);
+  return WalAnchor{header->salts, frame, WalChecksum{load_be32(bytes + 16), load_be32(bytes + 20)}};
+}
+
+Result<bool> WalTail::is_padding(const WalAnchor& commit, const WalAnchor& end) {
+  const std::optional<WalHeader> header = TRY(read_wal_header());
+  if (!header || commit.salts != end.salts || commit.frame == 0 || end.frame <= commit.frame) return false;
+  uint8_t first[8], other[8];  // page number and commit size
+  TRY(wal_->read_exactly(header->frame_offset(commit.frame), first));
+  for (uint32_t frame = commit.frame + 1; frame <= end.frame; ++frame) {
+    TRY(wal_->read_exactly(header->frame_offset(frame), other));
+    if (std::memcmp(first, other, sizeof first) != 0) return false;
+  }
+  return true;
+}
+
+Status WalTail::peek(const WalAnchor& end, const Deliver& deliver) {
+  const std::optional<WalHeader> header = TRY(read_wal_header());
+  const auto gone = [&] { return Error(ErrorCode::kBusy, paths_.wal() + " has changed under a commit"); };
+  if (!header || header->salts != end.salts) return gone();
+  const bool is_new = end.salts != anchor_.salts;
+  if (is_new) forget_frames();
+  const uint32_t first = is_new ? 1 : anchor_.frame + 1;
+  if (first > end.frame) return {};  // the chain of checksums has delivered it
+  Frames frames(*wal_, *header, end.frame - first + 1);
+  std::vector<Transaction::Page> pages;
+  Pgno size_after = 0;
+  for (uint32_t at = first; at <= end.frame; ++at) {
+    const std::optional<ByteView> bytes = TRY(frames.get(at, end.frame, first));
+    if (!bytes || load_be32(bytes->data()) == 0) return gone();
+    pages.push_back({load_be32(bytes->data()), at});
+    size_after = load_be32(bytes->data() + 4);
+  }
+  if (size_after == 0) return gone();
+  return deliver(transaction_of(frames, std::move(pages), size_after, end));
 }
 
 }  // namespace litefs

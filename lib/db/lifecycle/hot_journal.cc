@@ -25,15 +25,15 @@ Result<bool> HotJournal::recover() {
   std::optional<JournalIndex> journal = TRY(files_.open_journal());
   // Final, or never synced: the database has not been touched since.
   if (!journal) return false;
-  // Another transaction had begun to write, and its end was not seen (unseen_journal.cc).
-  if (state.journal_stamp != 0 && state.journal_stamp != TRY(JournalCapture::stamp_of(journal->file()))) return false;
+  // Another transaction had begun to write, and its end was not seen (unseen_journal.h).
+  if (state.journal_stamp != 0 && state.journal_stamp != TRY(UnseenJournal::stamp_of(journal->file()))) return false;
   PageSet pages;
   for (const auto& [pgno, offset] : journal->places()) pages.add(pgno);
   if (TRY(super_.has_committed())) {
     std::optional<DatabaseHeader> header = TRY(files_.read_file_header());
     if (!header || header->page_size != state.page_size || journal->header().page_size != state.page_size) return false;
     FileInfo info = TRY(files_.file->info());
-    TRY(journal_.add_unseen_writes(*journal, header->effective_size(info.size_bytes), pages));
+    TRY(journal_.write_set().add_unseen(*journal, header->effective_size(info.size_bytes), pages));
     TRY(capture_leftover_pages(pages));
     return true;
   }

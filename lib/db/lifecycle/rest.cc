@@ -138,7 +138,7 @@ bool Rest::replica_is_idle() {
 
 void Rest::close_files() {
   files_.close();
-  journal_.release();
+  journal_.unseen_journal().release();
   recorder_.release();
   wal_.release();
   foreign_.forget_trace();

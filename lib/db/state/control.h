@@ -58,7 +58,7 @@ struct ControlState {
   uint32_t change_counter = 0;
   uint32_t change_counter_before = 0;
   // The transaction whose writes to the file have been seen while those to its journal are not
-  // (unseen_journal.cc); 0: there is none.
+  // (unseen_journal.h); 0: there is none.
   uint64_t journal_stamp = 0;
   // The page sums are being made anew from what the files hold. Until the position is moved to where they are, they are
   // no state's, and a start that finds it so takes them from the files again (CommittedState::doubt_sums()).

@@ -46,7 +46,7 @@ class DatabasePaths {
   std::string room() const { return meta_ + "/room"; }
   // A copy that is being loaded, until it is published.
   std::string load() const { return meta_ + "/load"; }
-  // What the database held before the file that is just being copied over it (adoption_former.cc).
+  // What the database held before the file that is just being copied over it (adoption.cc).
   std::string former() const { return meta_ + "/former"; }
   // A copy of the database or its WAL that is about to take the original's place (cut_off.h).
   std::string moving() const { return meta_ + "/moving"; }

@@ -157,7 +157,8 @@ Status clear_stale_socket(const std::string& path) {
 
 }  // namespace
 
-Result<std::unique_ptr<Listener>> UvLoop::listen(const std::string& address, OnAccept on_accept) {
+Result<std::unique_ptr<Listener>> listen_on_port(UvLoop& loop, const std::string& address,
+                                                 const EventLoop::OnAccept& on_accept) {
   HostPort target = TRY(parse_address(address));
   std::string what = "listening on " + address;
   std::vector<sockaddr_storage> candidates;
@@ -172,7 +173,7 @@ Result<std::unique_ptr<Listener>> UvLoop::listen(const std::string& address, OnA
   }
   int code = UV_EADDRNOTAVAIL;
   for (const sockaddr_storage& candidate : candidates) {
-    auto listener = std::make_unique<UvListener>(*this, UvSocket::Kind::kTcp, on_accept);
+    auto listener = std::make_unique<UvListener>(loop, UvSocket::Kind::kTcp, on_accept);
     code = listener->listen_tcp(candidate);
     if (code == 0 && is_ipv4_wildcard) listener->show_host_as(target.host);
     if (code == 0) return std::unique_ptr<Listener>(std::move(listener));
@@ -185,13 +186,13 @@ Result<std::unique_ptr<Listener>> UvLoop::listen(const std::string& address, OnA
   return uv_error(code, what);
 }
 
-Result<std::unique_ptr<Listener>> UvLoop::listen_unix(const std::string& path, OnAccept on_accept) {
+Result<std::unique_ptr<Listener>> listen_on_path(UvLoop& loop, const std::string& path, EventLoop::OnAccept on_accept) {
   std::string what = "listening on " + path;
   if (path.empty() || path.size() >= sizeof(sockaddr_un::sun_path)) {
     return Error(ErrorCode::kInvalid, what + ": a socket's path has 1 to 107 bytes");
   }
   TRY(clear_stale_socket(path));
-  auto listener = std::make_unique<UvListener>(*this, UvSocket::Kind::kPipe, std::move(on_accept));
+  auto listener = std::make_unique<UvListener>(loop, UvSocket::Kind::kPipe, std::move(on_accept));
   int code = listener->listen_pipe(path);
   if (code != 0) return uv_error(code, what);
   return std::unique_ptr<Listener>(std::move(listener));

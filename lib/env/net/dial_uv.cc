@@ -210,16 +210,18 @@ class UvDial final : public Dial {
 
 }  // namespace
 
-std::unique_ptr<Dial> UvLoop::connect(const std::string& address, int64_t deadline_ms, OnConnected done) {
-  CHECK(in_loop_thread());
-  auto state = std::make_shared<DialState>(*this, address, deadline_ms, std::move(done));
+std::unique_ptr<Dial> dial_port(UvLoop& loop, const std::string& address, int64_t deadline_ms,
+                                EventLoop::OnConnected done) {
+  CHECK(loop.in_loop_thread());
+  auto state = std::make_shared<DialState>(loop, address, deadline_ms, std::move(done));
   state->begin_tcp(address);
   return std::make_unique<UvDial>(std::move(state));
 }
 
-std::unique_ptr<Dial> UvLoop::connect_unix(const std::string& path, int64_t deadline_ms, OnConnected done) {
-  CHECK(in_loop_thread());
-  auto state = std::make_shared<DialState>(*this, path, deadline_ms, std::move(done));
+std::unique_ptr<Dial> dial_path(UvLoop& loop, const std::string& path, int64_t deadline_ms,
+                                EventLoop::OnConnected done) {
+  CHECK(loop.in_loop_thread());
+  auto state = std::make_shared<DialState>(loop, path, deadline_ms, std::move(done));
   state->begin_unix(path);
   return std::make_unique<UvDial>(std::move(state));
 }

@@ -190,6 +190,33 @@ std::unique_ptr<Timer> UvLoop::timer(std::function<void()> fn) {
   return std::make_unique<UvTimer>(*this, std::move(fn));
 }
 
+Result<std::unique_ptr<Listener>> UvLoop::listen(const std::string& address, OnAccept on_accept) {
+  return listen_on_port(*this, address, on_accept);
+}
+
+Result<std::unique_ptr<Listener>> UvLoop::listen_unix(const std::string& path, OnAccept on_accept) {
+  return listen_on_path(*this, path, std::move(on_accept));
+}
+
+std::unique_ptr<Dial> UvLoop::connect(const std::string& address, int64_t deadline_ms, OnConnected done) {
+  return dial_port(*this, address, deadline_ms, std::move(done));
+}
+
+std::unique_ptr<Dial> UvLoop::connect_unix(const std::string& path, int64_t deadline_ms, OnConnected done) {
+  return dial_path(*this, path, deadline_ms, std::move(done));
+}
+
+std::unique_ptr<Stream> UvLoop::adopt(OwnedDescriptor socket) {
+  if (socket.get() < 0) return nullptr;
+  UvSocket* adopted = new UvSocket(*this, UvSocket::Kind::kTcp);
+  if (uv_tcp_open(adopted->tcp(), socket.get()) != 0) {
+    adopted->close();
+    return nullptr;
+  }
+  socket.release();
+  return adopted->hand_out("");
+}
+
 uv_buf_t UvLoop::read_buffer() {
   read_buffer_.resize(kReadBytes);
   return uv_buf_init(reinterpret_cast<char*>(read_buffer_.data()), kReadBytes);

@@ -95,6 +95,15 @@ class UvLoop final : public EventLoop {
   std::vector<std::function<void()>> posted_ GUARDED_BY(mutex_);
 };
 
+// Listening (connect_uv.cc) and connecting (dial_uv.cc) on a loop, as EventLoop describes them.
+Result<std::unique_ptr<Listener>> listen_on_port(UvLoop& loop, const std::string& address,
+                                                 const EventLoop::OnAccept& on_accept);
+Result<std::unique_ptr<Listener>> listen_on_path(UvLoop& loop, const std::string& path, EventLoop::OnAccept on_accept);
+std::unique_ptr<Dial> dial_port(UvLoop& loop, const std::string& address, int64_t deadline_ms,
+                                EventLoop::OnConnected done);
+std::unique_ptr<Dial> dial_path(UvLoop& loop, const std::string& path, int64_t deadline_ms,
+                                EventLoop::OnConnected done);
+
 // A socket's handle, queue and callbacks. Freed in its close callback. It has over 25 fields, as libuv's requests and
 // all that their callbacks read must live exactly as long as the handle.
 class UvSocket {

@@ -116,17 +116,6 @@ class UvStream final : public Stream {
   uint64_t bytes_written_ = 0;
 };
 
-std::unique_ptr<Stream> UvLoop::adopt(OwnedDescriptor socket) {
-  if (socket.get() < 0) return nullptr;
-  UvSocket* adopted = new UvSocket(*this, UvSocket::Kind::kTcp);
-  if (uv_tcp_open(adopted->tcp(), socket.get()) != 0) {
-    adopted->close();
-    return nullptr;
-  }
-  socket.release();
-  return adopted->hand_out("");
-}
-
 UvSocket::UvSocket(UvLoop& loop, Kind kind) : loop_(loop), kind_(kind) {
   CHECK(loop.in_loop_thread());
   if (kind == Kind::kTcp) {
