@@ -21,6 +21,8 @@ uv_dep = dependency('libuv', version: '>=1.44', include_type: 'system')
 raft_dep = dependency('raft', version: ['>=0.22.1', '<0.23'], include_type: 'system')
 fuse_dep = dependency('fuse3', version: '>=3.14', include_type: 'system')
 yaml_dep = dependency('yaml-0.1', version: '>=0.2', include_type: 'system')
+jansson_dep = dependency('jansson', version: '>=2.10', include_type: 'system')
+lz4_dep = dependency('liblz4', version: '>=1.9', include_type: 'system')
 doctest_dep = dependency('doctest', version: '>=2.4', required: get_option('tests'), include_type: 'system')
 
 # An application and liblitefs need one SQLite between them. So a static one is in programs, and not in liblitefs.so,
@@ -37,7 +39,7 @@ subdir('vfs')
 
 liblitefs = both_libraries('litefs',
   link_whole: [base_lib, env_lib, config_lib, changelog_lib, sqlite_room_lib, db_lib, repl_lib, lease_lib, node_lib,
-               build_commit_lib, http_lib, web_lib, embed_lib, vfs_lib],
+               build_commit_lib, http_lib, web_lib, embed_lib, vfs_lib] + (has_coordinators ? [json_lib] : []),
   dependencies: [raft_dep, sqlite_library_dep, threads_dep, uv_dep, xxhash_dep, yaml_dep, zstd_dep], link_language: 'cpp',
   # nodelete: the thread of a name's look-up may outlive its node.
   link_args: ['-Wl,-z,nodelete', '-Wl,--version-script=' + (meson.current_source_dir() / 'lib/litefs.map')],

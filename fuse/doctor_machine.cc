@@ -217,7 +217,7 @@ void examine_limits(Examination& exam, NodeClient* node) {
 }
 
 void examine_machine(Examination& exam) {
-  const std::string mount = exam.status ? (*exam.status)["mount"] : exam.options ? exam.options->fuse_dir : "";
+  const std::string mount = exam.status ? (*exam.status)["mount"].text() : exam.options ? exam.options->fuse_dir : "";
   if (!exam.status) {
     examine_kernel(exam);
     examine_capabilities(exam);

@@ -12,7 +12,7 @@ fuse_room_dep = declare_dependency(link_with: fuse_room_lib,
 executable('litefs-passthrough', files('passthrough_main.cc'), dependencies: fuse_room_dep)
 
 # The command line and what it needs to run an application; main.cc adds the mount.
-cli_deps = [fuse_room_dep, node_dep, sqlite_dep, web_dep]
+cli_deps = [fuse_room_dep, json_dep, lz4_dep, node_dep, sqlite_dep, web_dep]
 cli_lib = static_library('litefs-cli', tools_sources, files('doctor_machine.cc', 'doctor_start.cc'),
   dependencies: cli_deps, include_directories: [lib_inc, top_inc])
 cli_dep = declare_dependency(link_with: cli_lib, dependencies: cli_deps, include_directories: top_inc)

@@ -4,6 +4,7 @@ room_args = ['-fvisibility=hidden']
 subdir('base')
 subdir('env')
 subdir('config')
+subdir('json')
 subdir('http')
 subdir('changelog')
 subdir('sqlite')

@@ -4,8 +4,8 @@
 
 #include "contract.h"
 #include "http_relay.h"
+#include "json/json.h"
 #include "lease/coordinator/coordinator_lease.h"
-#include "lease/coordinator/json.h"
 #include "servers.h"
 
 namespace litefs::test {

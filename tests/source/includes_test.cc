@@ -16,8 +16,8 @@ namespace {
 namespace fs = std::filesystem;
 
 // Bottom up. A room may include itself and what stands before it.
-const std::vector<std::string> kRooms = {"base", "env",   "config", "http",  "changelog", "sqlite", "db",
-                                         "repl", "lease", "node",   "proxy", "web",       "embed",  "tools"};
+const std::vector<std::string> kRooms = {"base", "env",   "config", "json",  "http", "changelog", "sqlite", "db",
+                                         "repl", "lease", "node",   "proxy", "web",  "embed",     "tools"};
 
 // The folders within a room, bottom up. A folder may include itself and those before it; "" is the room's own files.
 const std::map<std::string, std::vector<std::string>> kFolders = {

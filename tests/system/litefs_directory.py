@@ -59,15 +59,38 @@ def lz4_block(data):
     return out + bytes([min(len(literals), 15) << 4]) + lz4_length(len(literals)) + literals
 
 
+def xxh32(data):
+    p1, p2, p3, p4, p5, mask = 2654435761, 2246822519, 3266489917, 668265263, 374761393, 0xFFFFFFFF
+
+    def turn(value, bits):
+        value &= mask
+        return (value << bits | value >> 32 - bits) & mask
+
+    stripes, words = len(data) // 16 * 16, len(data) // 4 * 4
+    lanes = [p1 + p2, p2, 0, -p1]
+    for stripe in struct.iter_unpack("<4I", data[:stripes]):
+        lanes = [turn(lane + word * p2, 13) * p1 for lane, word in zip(lanes, stripe)]
+    total = len(data) + (sum(map(turn, lanes, (1, 7, 12, 18))) if stripes else p5)
+    for word, in struct.iter_unpack("<I", data[stripes:words]):
+        total = turn(total + word * p3, 17) * p4
+    for byte in data[words:]:
+        total = turn(total + byte * p5, 11) * p1
+    for bits, factor in (15, p2), (13, p3), (16, 1):
+        total &= mask
+        total = (total ^ total >> bits) * factor
+    return total
+
+
 def lz4_frame(data):
-    out = struct.pack("<IBBB", 0x184D2204, 0x64, 0x40, 0)
+    flags = b"\x64\x40"
+    out = struct.pack("<I2sB", 0x184D2204, flags, xxh32(flags) >> 8 & 255)
     for at in range(0, len(data), 65536):
         block = lz4_block(data[at:at + 65536])
         if len(block) < len(data[at:at + 65536]):
             out += struct.pack("<I", len(block)) + block
         else:
             out += struct.pack("<I", 1 << 31 | len(data[at:at + 65536])) + data[at:at + 65536]
-    return out + b"\0\0\0\0" + b"sum?"
+    return out + struct.pack("<II", 0, xxh32(data))
 
 
 # ---- making ----

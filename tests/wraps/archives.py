@@ -97,9 +97,11 @@ def installed_llhttp(_source, directory):
 WRAPS = {
     "doctest": ("doctest", without_some_files, "content of Debian's, which lacks the generated documentation"),
     "fuse3": ("fuse3", same, "Debian's"),
+    "jansson": ("jansson", same, "Debian's"),
     "libuv": ("libuv1", other_top, "Debian's, under upstream's name of the directory"),
     "libyaml": ("libyaml", same, "Debian's"),
     "llhttp": (None, installed_llhttp, "the files of Debian's node-llhttp, which are of an older version"),
+    "lz4": ("lz4", same, "Debian's"),
     "raft": ("raft", same, "Debian's, from backports"),
     "sqlite3": ("sqlite3", amalgamation, "made from Debian's; sqlite3.c has the hash of SQLite's release notes"),
     "xxhash": ("xxhash", same, "Debian's"),

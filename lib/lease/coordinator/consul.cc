@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "json/json.h"
 #include "lease/coordinator/coordinator.h"
 #include "lease/coordinator/coordinator_lease.h"
 #include "lease/coordinator/coordinator_link.h"
-#include "lease/coordinator/json.h"
 
 namespace litefs {
 namespace {

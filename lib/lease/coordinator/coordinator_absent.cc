@@ -5,9 +5,8 @@ namespace litefs {
 namespace {
 
 Error built_without(const std::string& name) {
-  return Error(
-      ErrorCode::kUnsupported,
-      "this build has no " + name + " lease: install libcurl and jansson, and build with -Dcoordinators=enabled");
+  return Error(ErrorCode::kUnsupported,
+               "this build has no " + name + " lease: install libcurl, and build with -Dcoordinators=enabled");
 }
 
 }  // namespace

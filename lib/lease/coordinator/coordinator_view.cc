@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "lease/coordinator/json.h"
+#include "json/json.h"
 
 namespace litefs {
 namespace {

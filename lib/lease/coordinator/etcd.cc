@@ -1,8 +1,8 @@
 // A Coordinator by etcd's v3 JSON gateway. A version is a key's mod_revision; the session is what etcd calls a lease.
+#include "json/json.h"
 #include "lease/coordinator/coordinator.h"
 #include "lease/coordinator/coordinator_lease.h"
 #include "lease/coordinator/coordinator_link.h"
-#include "lease/coordinator/json.h"
 
 namespace litefs {
 namespace {

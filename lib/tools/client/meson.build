@@ -1,7 +1,6 @@
 tools_sources += files(
   'blocking_http.cc',
   'command.cc',
-  'json_reader.cc',
   'node_client.cc',
   'progress.cc',
   'signals.cc',

@@ -6,7 +6,6 @@
 #include "env/net/unix_client.h"
 #include "node/admin/local_requests.h"
 #include "node/status/status.h"
-#include "tools/client/json_reader.h"
 
 namespace litefs {
 namespace {
@@ -72,6 +71,11 @@ Status NodeClient::receive(const std::string& request, const std::function<Statu
   return {};
 }
 
+Result<Json> parse_answer(std::string_view text) {
+  if (std::optional<Json> json = Json::parse_written(text)) return *std::move(json);
+  return Error(ErrorCode::kCorrupt, "the answer is no JSON: is that the port of a node (http.addr)?");
+}
+
 HostPort reachable_here(HostPort listen) {
   if (listen.host.empty() || listen.host == "0.0.0.0" || listen.host == "::") listen.host = "localhost";
   return listen;
@@ -102,7 +106,7 @@ Result<HostPort> NodeClient::find_address() {
     return address_.port != 0 ? Result<HostPort>(reachable_here(address_)) : report.error();
   }
   if (!report.ok()) return Error(ErrorCode::kUnavailable, report.error().message());
-  const Result<HostPort> listen = parse_address(TRY(JsonReader().read(report.value().text))["addr"]);
+  const Result<HostPort> listen = parse_address(TRY(parse_answer(report.value().text))["addr"].text());
   if (!listen.ok()) return Error(ErrorCode::kUnavailable, "the node does not listen on a port yet");
   return reachable_here(listen.value());
 }

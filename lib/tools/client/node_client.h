@@ -11,6 +11,7 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "json/json.h"
 #include "node/status/status_view.h"
 #include "tools/client/blocking_http.h"
 
@@ -18,6 +19,9 @@ namespace litefs {
 
 // Where a program of this machine reaches what listens at `listen`.
 HostPort reachable_here(HostPort listen);
+
+// Reads a node's JSON answer, or one line of it. kCorrupt: it is no JSON.
+Result<Json> parse_answer(std::string_view text);
 
 class NodeClient {
  public:

@@ -152,6 +152,7 @@ Status LtxFile::apply(File& database) {
     TRY(read(page));
     TRY(database.write_at(static_cast<uint64_t>(pgno - 1) * page_size_, page));
   }
+  if (is_compressed_) TRY(packed.finish());
   uint8_t trailer[kLtxTrailerBytes];
   TRY(file_->read_exactly(TRY(file_->info()).size_bytes - kLtxTrailerBytes, trailer));
   crc.update(ByteView(trailer, 8));

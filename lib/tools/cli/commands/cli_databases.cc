@@ -4,8 +4,8 @@
 
 #include "base/text_table.h"
 #include "db/state/paths.h"
+#include "json/json.h"
 #include "node/status/status.h"
-#include "tools/client/json_reader.h"
 
 namespace litefs {
 namespace {
@@ -22,20 +22,20 @@ Result<std::string> database_target(const std::string& name) {
   return "/databases/" + percent_encode(name);
 }
 
-Result<std::string> databases_table(const std::vector<JsonMembers>& databases, JsonReader& json) {
+std::string databases_table(const std::vector<Json>& databases) {
   Table table({"DATABASE", "SIZE", "POSITION", "STATE", "LAG", "LOG", "LOST"});
-  for (const JsonMembers& db : databases) {
-    const size_t lost = TRY(json.read(db["lost"])).all.size();
-    table.row({printable(db["name"]), size_text(db.number("size_bytes")), printable(db["position"]),
-               printable(db["state"]),
-               db["lag_ms"].empty() ? "-" : duration_text(static_cast<int64_t>(db.number("lag_ms"))),
-               size_text(db.number("log_bytes")), lost == 0 ? "-" : std::to_string(lost)});
+  for (const Json& db : databases) {
+    const size_t lost = db["lost"].size();
+    table.row({printable(db["name"].text()), size_text(db["size_bytes"].number()), printable(db["position"].text()),
+               printable(db["state"].text()),
+               db["lag_ms"].is_null() ? "-" : duration_text(static_cast<int64_t>(db["lag_ms"].number())),
+               size_text(db["log_bytes"].number()), lost == 0 ? "-" : std::to_string(lost)});
   }
   return table.text();
 }
 
 Result<int> show_position(CliCall& call, const std::string& answer) {
-  const std::string position = TRY(JsonReader().read(answer))["position"];
+  const std::string position = TRY(parse_answer(answer))["position"].text();
   call.out() << (call.has("json") ? answer : printable(position) + "\n");
   return 0;
 }
@@ -66,20 +66,20 @@ Result<int> list_command(CliCall& call) {
   NodeClient node = TRY(call.node());
   const std::string pattern = call.words().empty() ? "*" : call.words()[0];
   const std::string answer = TRY(node.fetch("GET", "/databases?match=" + percent_encode(pattern)));
-  JsonReader json;
-  const JsonMembers listing = TRY(json.read(answer));
+  const Json listing = TRY(parse_answer(answer));
   if (call.has("json")) {
     call.out() << answer;
     return 0;
   }
-  const std::vector<JsonMembers> databases = TRY(json.read_items(listing["databases"]));
+  const std::vector<Json> databases = listing["databases"].items();
   if (call.has("names")) {
     // Scripts pass these names on, so they get their bytes. run_cli() escapes them for a terminal.
-    for (const JsonMembers& db : databases) {
-      call.out() << (has_control_characters(db["name"]) ? printable(db["name"]) : db["name"]) << "\n";
+    for (const Json& db : databases) {
+      call.out() << (has_control_characters(db["name"].text()) ? printable(db["name"].text()) : db["name"].text())
+                 << "\n";
     }
   } else {
-    call.show(TRY(databases_table(databases, json)));
+    call.show(databases_table(databases));
   }
   return 0;
 }

@@ -3,8 +3,8 @@
 #include <thread>
 
 #include "base/text_table.h"
+#include "json/json.h"
 #include "node/status/status.h"
-#include "tools/client/json_reader.h"
 
 namespace litefs {
 namespace {
@@ -60,11 +60,11 @@ class EventFollower {
   // Asks where the databases stand, and takes note of those that are new.
   Result<EventPositions> look() {
     const std::string answer = TRY(node_.fetch("GET", "/databases" + query_));
-    const JsonMembers listing = TRY(json_.read(answer));
+    const Json listing = TRY(parse_answer(answer));
     EventPositions now;
-    for (const JsonMembers& db : TRY(json_.read_items(listing["databases"]))) {
-      now[db["name"]] = db["position"];
-      shown_.emplace(db["name"], has_begun_ ? hex16(0) : db["position"]);
+    for (const Json& db : listing["databases"].items()) {
+      now[db["name"].text()] = db["position"].text();
+      shown_.emplace(db["name"].text(), has_begun_ ? hex16(0) : db["position"].text());
     }
     return now;
   }
@@ -90,27 +90,27 @@ class EventFollower {
 
   Status show(const std::string& line) {
     if (line == "\n") return {};
-    const JsonMembers event = TRY(json_.read(line));
-    const JsonMembers data = TRY(json_.read(event["data"]));
-    const std::string text = event["type"] == "tx"       ? take_transaction(event["db"], data)
-                             : data.is_true("isPrimary") ? "this node is the primary"
-                             : data["hostname"].empty()  ? "no primary is known"
-                                                         : data["hostname"] + " is the primary";
+    const Json event = TRY(parse_answer(line));
+    const Json data = event["data"];
+    const std::string text = event["type"].text() == "tx"      ? take_transaction(event["db"].text(), data)
+                             : data["isPrimary"].is_true()     ? "this node is the primary"
+                             : data["hostname"].text().empty() ? "no primary is known"
+                                                               : data["hostname"].text() + " is the primary";
     call_.show(call_.has("json") ? line : printable(text) + "\n");
     return {};
   }
 
   // Answers its line for people.
-  std::string take_transaction(const std::string& name, const JsonMembers& data) {
-    const std::string position = data["txID"] + "/" + data["postApplyChecksum"];
+  std::string take_transaction(const std::string& name, const Json& data) {
+    const std::string position = data["txID"].text() + "/" + data["postApplyChecksum"].text();
     const std::string before = std::exchange(shown_[name], position);
     const auto txid = [](const std::string& text) { return std::strtoull(text.c_str(), nullptr, 16); };
-    const bool has_gap = data.is_true("gap") || (!before.empty() && txid(position) != txid(before) + 1);
-    const uint64_t size_bytes = data.number("commit") * data.number("pageSize");
+    const bool has_gap = data["gap"].is_true() || (!before.empty() && txid(position) != txid(before) + 1);
+    const uint64_t size_bytes = data["commit"].number() * data["pageSize"].number();
     std::string size = size_bytes == 0 ? "deleted" : size_text(size_bytes);
     size.resize(std::max<size_t>(size.size(), 7), ' ');
     --left_;
-    return data["timestamp"] + "  " + position + "  " + size + "  " + name + (has_gap ? "  after a gap" : "");
+    return data["timestamp"].text() + "  " + position + "  " + size + "  " + name + (has_gap ? "  after a gap" : "");
   }
 
   CliCall& call_;
@@ -118,7 +118,6 @@ class EventFollower {
   EventPositions shown_;
   uint64_t left_;  // transactions to show
   const std::string query_;
-  JsonReader json_;
   bool has_begun_ = false;
   bool is_connected_ = false;
 };

@@ -2,7 +2,7 @@
 
 #include <unistd.h>
 
-#include "tools/client/json_reader.h"
+#include "json/json.h"
 
 namespace litefs {
 namespace {
@@ -31,12 +31,12 @@ Result<bool> prepare_node(CliCall& call) {
   if (!call.has("if-candidate") && !call.has("promote") && !call.has("with-halt-lock-on")) return true;
   NodeClient node = TRY(call.node());
   const std::string answer = TRY(node.fetch("GET", "/info"));
-  const JsonMembers info = TRY(JsonReader().read(answer));
-  if (call.has("if-candidate") && !info.is_true("candidate")) return false;
+  const Json info = TRY(parse_answer(answer));
+  if (call.has("if-candidate") && !info["candidate"].is_true()) return false;
   if (call.has("with-halt-lock-on"))
-    TRY(ask_for_halt(call.value("with-halt-lock-on"), node, info.is_true("isPrimary")));
+    TRY(ask_for_halt(call.value("with-halt-lock-on"), node, info["isPrimary"].is_true()));
   if (!call.has("promote")) return true;
-  if (!info.is_true("isPrimary")) {
+  if (!info["isPrimary"].is_true()) {
     tell_step(call, "asking for this node to be the primary");
     const Result<std::string> promoted = node.fetch("POST", "/promote");
     if (!promoted.ok()) return promoted.error().with_context("the command is not run, as this node was not promoted");

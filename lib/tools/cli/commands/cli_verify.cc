@@ -7,9 +7,9 @@
 
 #include "base/text_table.h"
 #include "db/state/paths.h"
+#include "json/json.h"
 #include "node/admin/local_requests.h"
 #include "node/status/status.h"
-#include "tools/client/json_reader.h"
 
 namespace litefs {
 namespace {
@@ -44,35 +44,35 @@ class VerifyReport {
 
  private:
   Status take_line(const std::string& line) {
-    const JsonMembers members = TRY(reader_.read(line));
-    if (members.is_true("end")) {
+    const Json members = TRY(parse_answer(line));
+    if (members["end"].is_true()) {
       has_ended_ = true;
-    } else if (members["name"].empty()) {
-      if (progress_) progress_->update(members.number("bytes"), members.number("total_bytes"));
+    } else if (members["name"].text().empty()) {
+      if (progress_) progress_->update(members["bytes"].number(), members["total_bytes"].number());
     } else {
-      is_ok_ = is_ok_ && members.is_true("ok");
+      is_ok_ = is_ok_ && members["ok"].is_true();
       found_ += call_.has("json") ? (found_.empty() ? "" : ",") + line : text_of(members);
     }
     return {};
   }
 
-  static std::string text_of(const JsonMembers& database) {
-    const std::string name = printable(database["name"]) + ": ";
-    if (database.is_true("ok")) {
-      return name + "ok, " + size_text(database.number("checked_bytes")) + ", at " + database["position"] + "\n";
+  static std::string text_of(const Json& database) {
+    const std::string name = printable(database["name"].text()) + ": ";
+    if (database["ok"].is_true()) {
+      return name + "ok, " + size_text(database["checked_bytes"].number()) + ", at " + database["position"].text() +
+             "\n";
     }
     std::string text;
-    if (!database["error"].empty()) text = name + "not verified: " + printable(database["error"]) + "\n";
-    if (database["damage"].empty()) return text;
-    return text + name + "damaged: " + database["damage"] + "\n" +
-           (database["role"] == "replica"
+    if (!database["error"].text().empty()) text = name + "not verified: " + printable(database["error"].text()) + "\n";
+    if (database["damage"].text().empty()) return text;
+    return text + name + "damaged: " + database["damage"].text() + "\n" +
+           (database["role"].text() == "replica"
                 ? "  this replica repairs it as soon as it reaches the primary\n"
                 : "  this primary repairs it from its change log or from a replica; run 'litefs verify' again\n");
   }
 
   CliCall& call_;
   std::optional<Progress> progress_;
-  JsonReader reader_;
   std::string pending_;  // a line that has not arrived whole
   std::string found_;    // is shown when the progress bar has gone
   bool is_ok_ = true;

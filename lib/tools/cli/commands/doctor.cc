@@ -30,7 +30,7 @@ Status find_running_node(CliCall& call, Examination& exam) {
   exam.data_dir = node.value().data_dir();
   const Result<NodeClient::Report> report = node.value().status({.json = true});
   if (report.ok()) {
-    exam.status = TRY(JsonReader().read(report.value().text));
+    exam.status = TRY(parse_answer(report.value().text));
     if (!exam.data_dir.empty()) exam.node_process = find_node_process(exam.data_dir);
   } else if (call.has("url")) {
     exam.problem("node", report.error().message(), "run 'litefs doctor' on its machine");

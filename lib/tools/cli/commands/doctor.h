@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "json/json.h"
 #include "tools/cli/cli_call.h"
-#include "tools/client/json_reader.h"
 
 namespace litefs {
 
@@ -20,7 +20,7 @@ struct Examination {
   };
 
   std::optional<Options> options;     // where there is a configuration
-  std::optional<JsonMembers> status;  // where the node runs
+  std::optional<Json> status;         // where the node runs
   std::string data_dir;               // empty: not known
   std::optional<pid_t> node_process;  // where one listens in data_dir; 0: it cannot be seen from here
   bool is_node_mute = false;          // it may run, but cannot be asked

@@ -11,29 +11,30 @@ namespace {
 constexpr size_t kDoctorDatabasesMax = 10;
 constexpr std::chrono::seconds kDoctorPeerMax{10};
 
-Status examine_role(Examination& exam, JsonReader& json) {
-  const JsonMembers& status = *exam.status;
-  const JsonMembers primary = TRY(json.read(status["primary"]));
-  const std::string name = status["hostname"];
-  if (status["role"] == "replica" && !primary.is_true("connected")) {
-    exam.problem("node", name + " has no primary" + (primary["error"].empty() ? "" : ": " + primary["error"]),
+void examine_role(Examination& exam) {
+  const Json& status = *exam.status;
+  const Json primary = status["primary"];
+  const std::string name = status["hostname"].text();
+  if (status["role"].text() == "replica" && !primary["connected"].is_true()) {
+    exam.problem("node",
+                 name + " has no primary" + (primary["error"].text().empty() ? "" : ": " + primary["error"].text()),
                  "start the primary, or a majority of the voters; if they are lost, see 'litefs help promote'");
-  } else if (!status["waits_for"].empty()) {
-    exam.warning("node", name + " waits for " + status["waits_for"], "'litefs status' shows how far it is");
+  } else if (!status["waits_for"].text().empty()) {
+    exam.warning("node", name + " waits for " + status["waits_for"].text(), "'litefs status' shows how far it is");
   } else {
-    exam.ok("node", name + " runs: " + status["role"] + ", version " + status["version"]);
+    exam.ok("node", name + " runs: " + status["role"].text() + ", version " + status["version"].text());
   }
-  if (!status["detail"].empty()) exam.warning("node", status["detail"], "see the node's log");
-  return {};
+  if (!status["detail"].text().empty()) exam.warning("node", status["detail"].text(), "see the node's log");
 }
 
-Status examine_databases(Examination& exam, JsonReader& json) {
-  const std::vector<JsonMembers> databases = TRY(json.read_items((*exam.status)["databases"]));
+void examine_databases(Examination& exam) {
+  const std::vector<Json> databases = (*exam.status)["databases"].items();
   size_t problems = 0, warnings = 0;
-  for (const JsonMembers& db : databases) {
-    const std::string state = db["state"];
-    if (state == "ready" && db["detail"].empty()) continue;
-    const std::string what = db["name"] + " is " + state + (db["detail"].empty() ? "" : ": " + db["detail"]);
+  for (const Json& db : databases) {
+    const std::string state = db["state"].text();
+    if (state == "ready" && db["detail"].text().empty()) continue;
+    const std::string what =
+        db["name"].text() + " is " + state + (db["detail"].text().empty() ? "" : ": " + db["detail"].text());
     if (state != "stopped" && state != "fenced") {
       if (++warnings <= kDoctorDatabasesMax) exam.warning("databases", what, "if that lasts, see the node's log");
     } else if (++problems <= kDoctorDatabasesMax) {
@@ -46,7 +47,6 @@ Status examine_databases(Examination& exam, JsonReader& json) {
   if (std::max(problems, warnings) > kDoctorDatabasesMax) {
     exam.warning("databases", std::to_string(problems + warnings) + " in all need a look", "see 'litefs list'");
   }
-  return {};
 }
 
 void examine_lost_states(Examination& exam) {
@@ -58,53 +58,52 @@ void examine_lost_states(Examination& exam) {
 }
 
 // Without a running node the voters are those that the configuration names.
-Status examine_voters(Examination& exam, JsonReader& json) {
+void examine_voters(Examination& exam) {
   size_t voters = 0;
   if (exam.status) {
-    const JsonMembers lease = TRY(json.read((*exam.status)["lease"]));
-    if (lease["type"] != "raft") return {};
-    for (const JsonMembers& member : TRY(json.read_items(lease["members"]))) voters += member.is_true("voter") ? 1 : 0;
+    const Json lease = (*exam.status)["lease"];
+    if (lease["type"].text() != "raft") return;
+    for (const Json& member : lease["members"].items()) voters += member["voter"].is_true() ? 1 : 0;
   } else if (exam.options && exam.options->lease.type == LeaseType::kRaft) {
     voters = exam.options->lease.raft.peers.size();
   }
-  if (voters != 2) return {};
+  if (voters != 2) return;
   exam.warning("lease", "the cluster has two voters: when either one is down, there is no primary",
                "add a third with 'litefs cluster add URL', or before the first start to lease.raft.peers");
-  return {};
 }
 
-Result<JsonMembers> status_of_peer(const std::string& url, JsonReader& json) {
+Result<Json> status_of_peer(const std::string& url) {
   NodeClient peer("", TRY(parse_http_url(url)));
-  return json.read(TRY(peer.status(NodeClient::no_databases(), {.silence_max = kDoctorPeerMax})).text);
+  return parse_answer(TRY(peer.status(NodeClient::no_databases(), {.silence_max = kDoctorPeerMax})).text);
 }
 
-void examine_peer(Examination& exam, const std::string& url, JsonReader& json) {
-  const Result<JsonMembers> answer = status_of_peer(url, json);
+void examine_peer(Examination& exam, const std::string& url) {
+  const Result<Json> answer = status_of_peer(url);
   if (!answer.ok()) {
     return exam.warning("peers", answer.error().message(),
                         "start that node; if it runs, check its http.addr, its name and the firewall");
   }
-  const JsonMembers &peer = answer.value(), own = exam.status.value_or(JsonMembers());
-  const std::string who = url + " is " + peer["hostname"];
-  const auto has_cluster = [](const JsonMembers& node) {
-    return node["cluster_id"].find_first_not_of('0') != std::string::npos;
+  const Json &peer = answer.value(), own = exam.status.value_or(Json());
+  const std::string who = url + " is " + peer["hostname"].text();
+  const auto has_cluster = [](const Json& node) {
+    return node["cluster_id"].text().find_first_not_of('0') != std::string::npos;
   };
-  if (peer["node_id"] == own["node_id"] && peer["hostname"] == own["hostname"]) {
+  if (peer["node_id"].text() == own["node_id"].text() && peer["hostname"].text() == own["hostname"].text()) {
     exam.ok("peers", url + " is this node");
-  } else if (peer["role"] == "primary" && own["role"] == "primary") {
+  } else if (peer["role"].text() == "primary" && own["role"].text() == "primary") {
     exam.problem("peers", who + ", a primary as this node is",
                  "correct lease.advertise-url; with the static lease give one node alone lease.candidate: true");
-  } else if (has_cluster(peer) && has_cluster(own) && peer["cluster_id"] != own["cluster_id"]) {
+  } else if (has_cluster(peer) && has_cluster(own) && peer["cluster_id"].text() != own["cluster_id"].text()) {
     exam.problem("peers", who + ", of another cluster",
                  "correct the URL, or see which of the two has lost its data.dir");
-  } else if (peer["version"] != (exam.status ? own["version"] : litefs_version())) {
-    exam.warning("peers", who + ", of version " + peer["version"], "bring all nodes to one version");
+  } else if (peer["version"].text() != (exam.status ? own["version"].text() : litefs_version())) {
+    exam.warning("peers", who + ", of version " + peer["version"].text(), "bring all nodes to one version");
   } else {
-    exam.ok("peers", who + ": " + peer["role"]);
+    exam.ok("peers", who + ": " + peer["role"].text());
   }
 }
 
-Result<std::set<std::string>> urls_to_examine(const Examination& exam, JsonReader& json) {
+std::set<std::string> urls_to_examine(const Examination& exam) {
   std::set<std::string> urls;
   if (exam.options) {
     const Options& options = *exam.options;
@@ -115,9 +114,9 @@ Result<std::set<std::string>> urls_to_examine(const Examination& exam, JsonReade
     if (advertises_itself && !exam.status) urls.erase(http_url(options.primary));
   }
   if (exam.status) {
-    urls.insert(TRY(json.read((*exam.status)["primary"]))["url"]);
-    const JsonMembers lease = TRY(json.read((*exam.status)["lease"]));
-    for (const JsonMembers& member : TRY(json.read_items(lease["members"]))) urls.insert(member["url"]);
+    urls.insert((*exam.status)["primary"]["url"].text());
+    const Json lease = (*exam.status)["lease"];
+    for (const Json& member : lease["members"].items()) urls.insert(member["url"].text());
   }
   urls.erase("");
   return urls;
@@ -138,14 +137,13 @@ void examine_coordinator(Examination& exam, const std::string& url) {
 }  // namespace
 
 Status examine_cluster(Examination& exam) {
-  JsonReader json;
   if (exam.status) {
-    TRY(examine_role(exam, json));
-    TRY(examine_databases(exam, json));
+    examine_role(exam);
+    examine_databases(exam);
   }
   if (!exam.data_dir.empty()) examine_lost_states(exam);
-  TRY(examine_voters(exam, json));
-  for (const std::string& url : TRY(urls_to_examine(exam, json))) examine_peer(exam, url, json);
+  examine_voters(exam);
+  for (const std::string& url : urls_to_examine(exam)) examine_peer(exam, url);
   if (!exam.options || !exam.options->lease.elects()) return {};
   for (const std::string& url : exam.options->lease.coordinator.urls) examine_coordinator(exam, url);
   return {};

@@ -1,4 +1,5 @@
-// JSON values over jansson, and the base64 in which coordinators carry bytes in them.
+// JSON values over jansson, and the base64 in which coordinators carry bytes in them. All JSON is read here; a node's
+// answers are written by base/json_writer.h.
 //
 // Reading never fails: what is absent, malformed or of another type reads as null, "", 0 or false. That is also how
 // etcd writes such values. Thread rule: a value and its parts belong to one thread.
@@ -6,6 +7,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -16,6 +18,7 @@ namespace litefs {
 
 class Json {
  public:
+  Json() = default;                                    // null
   Json(const std::string& text);                       // NOLINT: implicit on purpose
   Json(const char* text) : Json(std::string(text)) {}  // NOLINT
   Json(uint64_t number);                               // NOLINT: below 2^63
@@ -23,6 +26,9 @@ class Json {
   static Json array(const std::vector<Json>& items);
   static Json base64(std::string_view bytes);
   static Json parse(std::string_view text);
+  // Reads what a JsonWriter wrote: numbers have 64 bits without a sign, and strings have any bytes, which text() gives
+  // back. Of two members with one key the last counts. An empty text is null. Nothing: the text is no JSON.
+  static std::optional<Json> parse_written(std::string_view text);
 
   void set(const char* name, const Json& value);
   std::string dump() const;
@@ -31,6 +37,8 @@ class Json {
   Json at(size_t index) const;
   // Of an array.
   size_t size() const;
+  std::vector<Json> items() const;
+  bool is_null() const;
   bool is_object() const;
   bool is_true() const;
   std::string text() const;
