@@ -11,37 +11,46 @@
 //           for it) · over (dropped, or not there)
 //
 // Everything that needs the disk is one asynchronous step, taken when the session gives the sender
-// a turn. Thread rule: the loop's thread.
+// a turn. This class decides what is sent next; record_writer.h and snapshot_transfer.h write it.
+// Thread rule: the loop's thread.
 #pragma once
 
 #include <memory>
 #include <optional>
 #include <string>
 
-#include "base/repeat_log.h"
-#include "env/net/stream.h"
-#include "repl/session_interfaces.h"
+#include "repl/record_writer.h"
+#include "repl/snapshot_transfer.h"
 
 namespace litefs {
 
 class DatabaseSender;
 
-// What senders need of their session.
-class SenderContext {
+// What all senders of a session work with.
+struct SenderContext {
+  PrimarySource& source;
+  ReplicaLink& link;
+  int64_t retry_ms = 0;
+  Epoch fed_epoch{};  // of the primary, where this node is a replica that feeds another one; else 0
+};
+
+// What the primary knows of one database of a replica, for people.
+struct SenderStatus {
+  std::string name;
+  const char* state = "";
+  std::string trouble;  // why nothing is sent; empty: no reason
+  Position sent;
+  Position latest;
+  TxId received;
+  TxId durable;
+};
+
+// What a sender asks of the set that it is in.
+class SenderOwner {
  public:
-  virtual ~SenderContext() = default;
-  virtual PrimarySource& source() = 0;
-  virtual Stream& stream() = 0;
-  virtual const Log& log() const = 0;
-  virtual RepeatLog& repeats() = 0;
-  virtual int64_t now_ms() const = 0;
-  virtual int64_t retry_ms() const = 0;
-  // Of the primary, where this node is a replica that feeds another one; else 0.
-  virtual Epoch fed_epoch() const = 0;
+  virtual ~SenderOwner() = default;
   // The replica is known to have what `sender` says.
   virtual void acknowledged(const DatabaseSender& sender) = 0;
-  // Whether so many bytes may be queued from memory.
-  virtual bool has_room(size_t bytes) const = 0;
   // A fresh stream id, which stands for this sender until it is given back.
   virtual uint32_t take_stream_id(DatabaseSender& sender) = 0;
   virtual void give_back_stream_id(uint32_t stream_id) = 0;
@@ -52,17 +61,14 @@ class SenderContext {
 };
 
 // It has over 30 functions and 25 fields: a database on its way to one replica is a state machine whose steps are
-// functions, and the steps of a copy and of the log share what was sent and acknowledged.
+// functions.
 class DatabaseSender {
  public:
   static constexpr size_t kReadBytes = 256u << 10;
-  // A copy goes on at the next tick where a transaction's pages could not be read; after so long
-  // without any it fails, and begins anew.
-  static constexpr int64_t kPagesBusyMaxMs = 60'000;
   static constexpr int kRetryDoublingsMax = 4;
 
   enum class State {
-    kAwaited,
+    kAwaited,  // the database cannot be read yet: even its id may not be known
     kOpening,
     kReading,
     kLive,
@@ -77,7 +83,8 @@ class DatabaseSender {
 
   // `held` is what the replica has under this name; null: nothing. A database that cannot be read now is
   // waited for, and the replica hears nothing of it until then.
-  DatabaseSender(SenderContext& context, const PrimaryDatabase& database, const wire::DatabaseHeld* held);
+  DatabaseSender(const SenderContext& context, SenderOwner& owner, const PrimaryDatabase& database,
+                 const wire::DatabaseHeld* held);
   DatabaseSender(const DatabaseSender&) = delete;
   DatabaseSender& operator=(const DatabaseSender&) = delete;
 
@@ -99,36 +106,27 @@ class DatabaseSender {
   // Tells the replica that this stream is over.
   void end(wire::EndReason reason, const std::string& text);
 
-  // Waits for the database to be readable: even its id may not be known.
-  bool awaits_database() const { return state_ == State::kAwaited; }
   // The replica will hear of it as soon as there is a turn.
   bool is_to_begin() const {
     return stream_id_ == 0 && (state_ == State::kOpening || state_ == State::kStartingSnapshot);
   }
 
-  bool has_sent_all() const { return state_ == State::kOver || (state_ == State::kLive && sent_ == latest_); }
+  bool has_sent_all() const { return state_ == State::kOver || (state_ == State::kLive && records_.sent() == latest_); }
   bool is_sending_log() const { return state_ == State::kOpening || state_ == State::kReading; }
 
   const std::string& name() const { return name_; }
   DatabaseId id() const { return id_; }
   State state() const { return state_; }
-  const char* state_name() const;
-  const std::string& trouble() const { return trouble_; }  // why nothing is sent; empty: no reason
-  uint32_t stream_id() const { return stream_id_; }        // 0: none now
-  const Position& sent() const { return sent_; }
   const Position& latest() const { return latest_; }
-  TxId commit() const { return std::min(commit_, latest_.txid); }
   TxId received() const { return received_; }
   TxId durable() const { return durable_; }
   bool in_turn() const { return in_turn_; }
-
-  // Of its log, as of the last read.
-  uint64_t left_bytes() const { return left_bytes_; }
+  SenderStatus status() const;
 
   // Nothing will happen to it by time, nor before it is asked for something.
   bool is_at_rest() const { return state_ == State::kLive || state_ == State::kRefused; }
-  // Whether the position, or how much is left, changed since this was last asked.
-  bool take_changed() { return std::exchange(changed_, false); }
+  // Nothing: no stream is open, or neither the position nor how much is left has changed since the last call.
+  std::optional<wire::HeartbeatEntry> take_heartbeat_entry();
 
   bool waits_for_turn = false;  // the session's: it stands in the queue
 
@@ -139,7 +137,6 @@ class DatabaseSender {
   void read(Result<FeedChunk> chunk);
   void snapshot_started(Result<SnapshotStart> start);
   void snapshot_read(Result<SnapshotChunk> chunk);
-  void wait_for_pages(const Error& why);
 
   void look_for_database();
   void say_unknown();
@@ -147,46 +144,35 @@ class DatabaseSender {
   void announce(wire::DatabaseHow how);
   void snapshot_instead(const Error& why);
   void fail(const Error& error);
-  bool follows(const RecordPlace& place) const;
-  Status send_piece(const FeedChunk& chunk, const FeedPiece& piece);
-  void send_record(const std::shared_ptr<const CommitBatch>& batch, const CommitBatch::Record& record);
-  void write_piece(wire::LogPiece piece, TxId txid, std::shared_ptr<const void> owner);
   void send_batch(const std::shared_ptr<const CommitBatch>& batch);
   void send_commit();
-  void record_sent(const RecordPlace& place);
+  void record_sent(bool drops);
 
-  SenderContext& context_;
+  const SenderContext& context_;
+  SenderOwner& owner_;
   std::string name_;
   DatabaseId id_;
   DatabaseId held_id_;
   bool readable_;
   State state_ = State::kOpening;
   uint32_t stream_id_ = 0;
-  Position sent_;         // after the last whole record; before the first, where the replica stands
+  RecordWriter records_;
   Position latest_;       // of the database, as far as told
-  TxId commit_;           // likewise. A feed may read records before they are told: they do not count as committed
-  TxId commit_sent_;
-  TxId sync_wanted_;
-  TxId sync_sent_;
   Position read_target_;  // latest_ when the read under way was asked for
-  uint64_t left_bytes_ = 0;
-  uint64_t record_bytes_sent_ = 0;  // of a record that is not whole yet
+  uint64_t left_bytes_ = 0;  // of the log, as of the last read
   wire::SnapshotReason snapshot_reason_ = wire::SnapshotReason::kNew;
   bool compares_ = false;        // the replica has something that a snapshot can build on
-  ChecksumRequest question_;     // in kComparing
   bool needs_snapshot_ = false;  // until its copy is sent and the log was opened behind it
   TxId received_;
   TxId durable_;
   std::string trouble_;
   int64_t retry_at_ms_ = 0;
   int failures_ = 0;  // in a row
-  std::optional<int64_t> pages_busy_since_ms_;
   bool changed_ = true;
   bool in_turn_ = false;
-  Bytes scratch_;
   std::unique_ptr<LogHold> hold_;
   std::unique_ptr<LogFeed> feed_;
-  std::unique_ptr<SnapshotFeed> snapshot_;
+  std::unique_ptr<SnapshotTransfer> snapshot_;
   std::shared_ptr<char> alive_ = std::make_shared<char>();  // callbacks watch it
 };
 

@@ -1,7 +1,5 @@
 #include "repl/primary_session.h"
 
-#include <algorithm>
-#include <iterator>
 #include <utility>
 
 namespace litefs {
@@ -11,18 +9,27 @@ using wire::RefuseCode;
 
 PrimarySession::PrimarySession(PrimarySource& source, Owner& owner, Clock& clock, const Log& log,
                                const PrimarySessionOptions& options, std::unique_ptr<Stream> stream)
-    : source_(source), owner_(owner), clock_(clock), log_(log), options_(options), stream_(std::move(stream)) {}
+    : source_(source),
+      owner_(owner),
+      clock_(clock),
+      options_(options),
+      link_(std::move(stream), options.queue_bytes_max, log, owner.repeats()),
+      handshake_(source, link_, clock, *this) {}
 
 void PrimarySession::start(ByteView received_bytes, int64_t now_ms) {
-  now_ms_ = heartbeat_ms_ = now_ms;
+  link_.set_now_ms(now_ms);
+  heartbeat_ms_ = now_ms;
   watch_.start(now_ms);
   connected_wall_ms_ = clock_.wall_ms();
-  stream_->set_low_water(options_.queue_bytes_max / 4);
-  stream_->start(StreamEvents{.on_data = [this](ByteView data) { received(data); },
-                              .on_closed = [this](const Status& why) { end(why); },
-                              .on_drained = [this] { run_turns(); },
-                              .on_turn_end = [this] { run_turns(); }});
-  stream_->write(ByteView(wire::kPreface));
+  link_.stream().set_low_water(options_.queue_bytes_max / 4);
+  const auto run_turns = [this] {
+    if (senders_) senders_->run_turns();
+  };
+  link_.stream().start(StreamEvents{.on_data = [this](ByteView data) { received(data); },
+                                    .on_closed = [this](const Status& why) { end(why); },
+                                    .on_drained = run_turns,
+                                    .on_turn_end = run_turns});
+  link_.stream().write(ByteView(wire::kPreface));
   if (!received_bytes.empty()) received(received_bytes);
 }
 
@@ -50,7 +57,10 @@ void PrimarySession::received(ByteView data) {
 Status PrimarySession::dispatch(const wire::Frame& frame) {
   switch (phase_) {
     case Phase::kHello:
-      if (frame.type == FrameType::kHello) return on_hello(TRY(wire::Hello::parse(frame.payload)));
+      if (frame.type == FrameType::kHello) {
+        handshake_.answer(TRY(wire::Hello::parse(frame.payload)));
+        return {};
+      }
       break;
     case Phase::kDatabasesHeld:
       if (frame.type == FrameType::kDatabasesHeld) {
@@ -58,25 +68,25 @@ Status PrimarySession::dispatch(const wire::Frame& frame) {
       }
       break;
     case Phase::kStreaming:
-      if (frame.type == FrameType::kAck) return on_ack(TRY(wire::Ack::parse(frame.payload)));
-      if (frame.type == FrameType::kSums) return on_sums(TRY(wire::Sums::parse(frame.payload)));
+      if (frame.type == FrameType::kAck) return senders_->on_ack(TRY(wire::Ack::parse(frame.payload)));
+      if (frame.type == FrameType::kSums) return senders_->on_sums(TRY(wire::Sums::parse(frame.payload)));
       if (frame.type == FrameType::kDatabaseRefused) {
-        return on_database_refused(TRY(wire::DatabaseRefused::parse(frame.payload)));
+        return senders_->on_database_refused(TRY(wire::DatabaseRefused::parse(frame.payload)));
       }
       if (frame.type == FrameType::kDatabaseWanted) {
-        return on_database_wanted(TRY(wire::DatabaseWanted::parse(frame.payload)));
+        return senders_->on_database_wanted(TRY(wire::DatabaseWanted::parse(frame.payload)));
       }
       if (frame.type == FrameType::kSoftware) {
-        replica_.software = TRY(wire::Software::parse(frame.payload));
+        link_.set_peer_software(TRY(wire::Software::parse(frame.payload)));
         return {};
       }
       if (frame.type == FrameType::kSynced) {
-        source_.replica_synced(replica_.node);
+        source_.replica_synced(link_.peer().node);
         return {};
       }
       if (frame.type == FrameType::kHandoff) {
         TRY(wire::Handoff::parse(frame.payload));
-        source_.handoff_wanted(replica_.node);
+        source_.handoff_wanted(link_.peer().node);
         return {};
       }
       if (frame.type == FrameType::kHeartbeat) {
@@ -94,23 +104,21 @@ Status PrimarySession::dispatch(const wire::Frame& frame) {
                                         " where none is expected");
 }
 
-// About the peer, by its host: a port is another one each time, and a node id is what it says.
-LogLine PrimarySession::line(LogLevel level, std::string_view message, const std::string& kind) {
-  return repeats()
-      .line(level, message, host_of_peer(stream_->peer()), kind, now_ms_)
-      .kv("address", stream_->peer())
-      .kv("node", replica_.node);
+void PrimarySession::admit_waiting() {
+  if (!is_waiting()) return;
+  handshake_.admit_waiting();
+  received({});
 }
 
 Status PrimarySession::on_databases_held(wire::DatabasesHeld page) {
   if (held_.size() + page.databases.size() > wire::kDatabasesMax) {
-    refuse(RefuseCode::kTooMany,
-           "this node takes " + std::to_string(wire::kDatabasesMax) + " databases from a replica at most", "");
+    handshake_.refuse(RefuseCode::kTooMany,
+                      "this node takes " + std::to_string(wire::kDatabasesMax) + " databases from a replica at most",
+                      "");
     return {};
   }
   for (wire::DatabaseHeld& d : page.databases) {
     std::string name = d.name;
-    if (replica_.kind == wire::kKindFetch) fetched_.insert(name);
     if (!held_.emplace(name, std::move(d)).second) {
       return Error(ErrorCode::kCorrupt, "DATABASES_HELD: " + name + " is named twice");
     }
@@ -120,110 +128,27 @@ Status PrimarySession::on_databases_held(wire::DatabasesHeld page) {
 }
 
 void PrimarySession::begin_streaming() {
+  const size_t held_count = held_.size();
+  const SenderContext context{.source = source_,
+                              .link = link_,
+                              .retry_ms = options_.times.database_retry_ms,
+                              .fed_epoch = handshake_.fed_epoch()};
+  senders_ = std::make_unique<SenderSet>(context, std::exchange(held_, {}));
   phase_ = Phase::kStreaming;
-  line(LogLevel::kInfo, "replica connected", "connected " + hex16(replica_.node.value) + hex16(replica_.epoch.value))
-      .kv("host", replica_.hostname)
-      .kv("databases", held_.size());
+  link_
+      .line(LogLevel::kInfo, "replica connected",
+            "connected " + hex16(link_.peer().node.value) + hex16(link_.peer().epoch.value))
+      .kv("host", link_.peer().hostname)
+      .kv("databases", held_count);
   owner_.joined(*this);
-  source_.replica_joined(replica_);
+  source_.replica_joined(link_.peer());
   if (phase_ == Phase::kEnded) return;
-  std::vector<PrimaryDatabase> databases = source_.databases();
-  std::erase_if(databases, [this](const PrimaryDatabase& database) { return !wants(database.name); });
-  source_.replica_compared(replica_.node, databases, held_);
-  say_what_is_here(databases);
-  for (const PrimaryDatabase& database : databases) {
-    auto held = held_.find(database.name);
-    add_sender(database, held == held_.end() ? nullptr : &held->second);
-    if (held != held_.end()) held_.erase(held);
-  }
-  for (const auto& [name, held] : held_) say_unknown(held);
-  held_.clear();
+  senders_->begin();
   heartbeat();
 }
 
-bool PrimarySession::wants(const std::string& name) const {
-  return replica_.kind == wire::kKindFetch ? fetched_.contains(name) : replica_.filter.takes(name);
-}
-
-void PrimarySession::say_what_is_here(const std::vector<PrimaryDatabase>& databases) {
-  std::vector<wire::DatabaseHeld> here;
-  for (const PrimaryDatabase& database : databases) {
-    if (database.name.empty() || database.name.size() > wire::kNameBytesMax) continue;  // add_sender() says so
-    wire::DatabaseHeld& held = here.emplace_back(wire::DatabaseHeld{.name = database.name, .id = {}, .position = {}});
-    if (database.readable) held.id = database.id;
-    if (database.readable || replica_.kind == wire::kKindSurvey) held.position = database.position;
-  }
-  Bytes pages;
-  wire::append_databases_held(here, pages);
-  stream_->write(std::move(pages));
-}
-
-Status PrimarySession::on_ack(const wire::Ack& ack) {
-  for (const wire::AckEntry& entry : ack.databases) {
-    auto found = by_stream_id_.find(entry.stream_id);
-    if (found == by_stream_id_.end()) {
-      if (entry.stream_id < next_stream_id_) continue;  // on its way while we ended it
-      return Error(ErrorCode::kCorrupt, "ACK: a stream id that was never given");
-    }
-    DatabaseSender& sender = *found->second;
-    TRY(sender.acked(entry.received, entry.durable));
-    acknowledged(sender);
-    if (phase_ == Phase::kEnded) return {};
-  }
-  return {};
-}
-
-void PrimarySession::acknowledged(const DatabaseSender& sender) {
-  source_.replica_acked(replica_.node, sender.name(), sender.received(), sender.durable());
-}
-
-Status PrimarySession::on_sums(wire::Sums sums) {
-  auto found = by_stream_id_.find(sums.stream_id);
-  if (found != by_stream_id_.end()) return found->second->answered(std::move(sums));
-  if (sums.stream_id < next_stream_id_) return {};  // on its way while we ended it
-  return Error(ErrorCode::kCorrupt, "SUMS: a stream id that was never given");
-}
-
-Status PrimarySession::on_database_refused(const wire::DatabaseRefused& said) {
-  auto found = by_stream_id_.find(said.stream_id);
-  if (found == by_stream_id_.end()) {
-    if (said.stream_id < next_stream_id_) return {};  // on its way while we ended it
-    return Error(ErrorCode::kCorrupt, "DATABASE_REFUSED: a stream id that was never given");
-  }
-  const DatabaseSender& refused = *found->second;
-  const PrimaryDatabase database{.name = refused.name(), .id = refused.id(), .position = refused.latest()};
-  SenderContext& context = *this;
-  auto waits = std::make_unique<DatabaseSender>(context, database, nullptr);
-  waits->refused_by_replica(refused.received(), said.text);
-  remove_sender(database.name);
-  senders_[database.name] = std::move(waits);
-  return {};
-}
-
-Status PrimarySession::on_database_wanted(const wire::DatabaseWanted& wanted) {
-  const std::string& name = wanted.held.name;
-  auto found = senders_.find(name);
-  if (found != senders_.end()) {
-    const DatabaseSender::State state = found->second->state();
-    if (state != DatabaseSender::State::kRefused && state != DatabaseSender::State::kOver) return {};
-    remove_sender(name);
-  }
-  if (std::optional<PrimaryDatabase> database = source_.database(name); database && wants(name)) {
-    add_sender(*database, &wanted.held);
-  } else {
-    say_unknown(wanted.held);
-  }
-  return {};
-}
-
-// The replica has a database that is not here.
-void PrimarySession::say_unknown(const wire::DatabaseHeld& held) {
-  send(wire::Database{
-      .stream_id = next_stream_id_++, .name = held.name, .id = held.id, .how = wire::DatabaseHow::kUnknown});
-}
-
 Status PrimarySession::on_goodbye(const wire::Goodbye& said) {
-  stream_->finish();
+  link_.stream().finish();
   end(said.reason == wire::GoodbyeReason::kFailed ? Status(Error(ErrorCode::kUnavailable, "the replica: " + said.text))
                                                   : Status());
   return {};
@@ -232,92 +157,17 @@ Status PrimarySession::on_goodbye(const wire::Goodbye& said) {
 // ---- databases
 // --------------------------------------------------------------------------------------
 
-void PrimarySession::add_sender(const PrimaryDatabase& database, const wire::DatabaseHeld* held) {
-  if (database.name.empty() || database.name.size() > wire::kNameBytesMax) {
-    log_.error("a database's name is too long to be replicated").kv("database", database.name);
-    return;
-  }
-  SenderContext& context = *this;  // a private base: make_unique could not convert
-  auto sender = std::make_unique<DatabaseSender>(context, database, held);
-  DatabaseSender& s = *sender;
-  senders_[database.name] = std::move(sender);
-  restless_.insert(&s);
-  s.begin();
-}
-
-void PrimarySession::remove_sender(const std::string& name) {
-  auto found = senders_.find(name);
-  DatabaseSender* sender = found->second.get();
-  std::erase(waiting_for_turn_, sender);
-  restless_.erase(sender);
-  if (sender->in_turn()) turn_done();
-  sender->end(wire::EndReason::kReplaced, "");
-  senders_.erase(found);
-}
-
 void PrimarySession::committed(const std::string& name, const std::shared_ptr<const CommitBatch>& batch) {
   // Before that, what is committed will be in the source's list.
-  if (phase_ != Phase::kStreaming) return;
-  auto found = senders_.find(name);
-  if (found != senders_.end()) {
-    DatabaseSender& sender = *found->second;
-    restless_.insert(&sender);
-    if (sender.awaits_database()) return sender.committed(batch);
-    if (sender.id() == batch->id && sender.state() != DatabaseSender::State::kOver) {
-      return sender.committed(batch);
-    }
-    remove_sender(name);
-  }
-  if (!wants(name)) return;
-  add_sender({.name = name, .id = batch->id, .position = batch->after, .commit = batch->commit}, nullptr);
+  if (is_streaming()) senders_->committed(name, batch);
 }
 
 void PrimarySession::want_sync(const std::string& name, TxId through) {
-  auto found = senders_.find(name);
-  if (phase_ == Phase::kStreaming && found != senders_.end()) found->second->want_sync(through);
+  if (is_streaming()) senders_->want_sync(name, through);
 }
 
 void PrimarySession::permissions_changed(const std::string& name) {
-  auto found = senders_.find(name);
-  if (phase_ == Phase::kStreaming && found != senders_.end()) found->second->send_permissions();
-}
-
-bool PrimarySession::has_room(size_t bytes) const {
-  return stream_->queued_bytes() + bytes <= options_.queue_bytes_max;
-}
-
-uint32_t PrimarySession::take_stream_id(DatabaseSender& sender) {
-  by_stream_id_[next_stream_id_] = &sender;
-  return next_stream_id_++;
-}
-
-void PrimarySession::give_back_stream_id(uint32_t stream_id) { by_stream_id_.erase(stream_id); }
-
-void PrimarySession::want_turn(DatabaseSender& sender) {
-  if (sender.waits_for_turn) return;
-  sender.waits_for_turn = true;
-  waiting_for_turn_.push_back(&sender);
-  stream_->at_turn_end();
-}
-
-void PrimarySession::turn_done() {
-  CHECK(!running_turns_);  // a source answered from within the call
-  --turns_;
-  stream_->at_turn_end();
-}
-
-// First come, first served, one step each: no database keeps the others waiting. Stops when the
-// queue is full; on_drained comes back here.
-void PrimarySession::run_turns() {
-  running_turns_ = true;
-  while (phase_ == Phase::kStreaming && turns_ < kTurnsMax && !waiting_for_turn_.empty() && has_room(0)) {
-    DatabaseSender* sender = waiting_for_turn_.front();
-    waiting_for_turn_.pop_front();
-    sender->waits_for_turn = false;
-    ++turns_;
-    sender->take_turn();
-  }
-  running_turns_ = false;
+  if (is_streaming()) senders_->permissions_changed(name);
 }
 
 // ---- time
@@ -325,10 +175,10 @@ void PrimarySession::run_turns() {
 
 void PrimarySession::tick(int64_t now_ms) {
   if (phase_ == Phase::kEnded) return;
-  now_ms_ = now_ms;
-  watch_.tick(now_ms, stream_->bytes_read(), options_.times);
-  if (waiting_ && watch_.age_ms() >= options_.times.hello_deadline_ms / 2) {
-    return refuse(RefuseCode::kStarting, "it has the lease, and is catching up", "");
+  link_.set_now_ms(now_ms);
+  watch_.tick(now_ms, link_.stream().bytes_read(), options_.times);
+  if (handshake_.is_waiting() && watch_.age_ms() >= options_.times.hello_deadline_ms / 2) {
+    return handshake_.refuse(RefuseCode::kStarting, "it has the lease, and is catching up", "");
   }
   if (phase_ != Phase::kStreaming && watch_.age_ms() >= options_.times.hello_deadline_ms) {
     return end(Error(ErrorCode::kTimedOut, "the replica did not introduce itself in time"));
@@ -343,42 +193,15 @@ void PrimarySession::tick(int64_t now_ms) {
 }
 
 bool PrimarySession::heartbeat() {
-  heartbeat_ms_ = now_ms_;
-  std::vector<std::string> over;
-  for (DatabaseSender* sender : std::vector<DatabaseSender*>(restless_.begin(), restless_.end())) {
-    sender->tick();
-    if (sender->state() == DatabaseSender::State::kOver) over.push_back(sender->name());
-  }
-  for (const std::string& name : over) remove_sender(name);
+  heartbeat_ms_ = link_.now_ms();
+  senders_->tick();
   // A replica that is behind needs it to know how far. One that takes nothing must not lengthen the queue for ever.
-  if (stream_->queued_bytes() > 2 * options_.queue_bytes_max) return false;
+  if (link_.stream().queued_bytes() > 2 * options_.queue_bytes_max) return false;
   wire::Heartbeat beat{.wall_ms = clock_.wall_ms(), .databases = {}, .not_begun = 0};
-  for (DatabaseSender* sender : restless_) beat.not_begun += sender->is_to_begin();
-  for (auto it = restless_.begin(); it != restless_.end();) {
-    DatabaseSender& sender = **it;
-    it = sender.is_at_rest() ? restless_.erase(it) : std::next(it);
-    if (sender.stream_id() == 0 || !sender.take_changed()) continue;
-    const Position& p = sender.latest();
-    beat.databases.push_back(
-        {.stream_id = sender.stream_id(), .position = p, .commit = sender.commit(), .left_bytes = sender.left_bytes()});
-    if (beat.databases.size() < wire::kHeartbeatEntriesMax) continue;
-    send(beat);
-    beat.databases.clear();
-  }
+  senders_->fill_heartbeat(beat);
   beat.replicas = std::exchange(replicas_, std::nullopt);
-  send(beat);
+  link_.send(beat);
   return true;
-}
-
-bool PrimarySession::has_sent_all() const {
-  if (phase_ != Phase::kStreaming) return false;
-  return std::all_of(senders_.begin(), senders_.end(),
-                     [](const auto& sender) { return sender.second->has_sent_all(); });
-}
-
-bool PrimarySession::is_sending_log() const {
-  return phase_ == Phase::kStreaming && std::any_of(senders_.begin(), senders_.end(),
-                                                    [](const auto& sender) { return sender.second->is_sending_log(); });
 }
 
 void PrimarySession::goodbye(wire::GoodbyeReason reason, const std::string& text, const std::string& new_primary_url) {
@@ -387,9 +210,9 @@ void PrimarySession::goodbye(wire::GoodbyeReason reason, const std::string& text
   // end for an orderly one.
   const bool has_all = has_sent_all() && heartbeat();
   const bool may_lack = reason == wire::GoodbyeReason::kStopping && !has_all;
-  send(wire::Goodbye{
+  link_.send(wire::Goodbye{
       .reason = may_lack ? wire::GoodbyeReason::kOther : reason, .text = text, .new_primary_url = new_primary_url});
-  stream_->finish();
+  link_.stream().finish();
   end(reason == wire::GoodbyeReason::kFailed ? Status(Error(ErrorCode::kCorrupt, text)) : Status());
 }
 
@@ -398,38 +221,28 @@ void PrimarySession::end(const Status& why) {
   if (phase_ == Phase::kEnded) return;
   bool had_joined = phase_ == Phase::kStreaming;
   phase_ = Phase::kEnded;
-  if (stream_->is_open()) stream_->close();  // unless it is sending our last words
+  link_.close();
   if (had_joined) {
     const bool held = watch_.age_ms() >= options_.times.dead_peer_ms;
-    if (held) repeats().over(host_of_peer(stream_->peer()));
-    line(why.ok() ? LogLevel::kInfo : LogLevel::kWarning, "replica gone", "gone " + hex16(replica_.node.value))
-        .kv("host", replica_.hostname)
+    if (held) link_.repeats().over(host_of_peer(link_.stream().peer()));
+    link_
+        .line(why.ok() ? LogLevel::kInfo : LogLevel::kWarning, "replica gone", "gone " + hex16(link_.peer().node.value))
+        .kv("host", link_.peer().hostname)
         .kv("why", why.ok() ? "it or this node said goodbye" : why.error().message());
   } else if (!why.ok()) {
-    line(LogLevel::kWarning, "connection ended before it was a replica's", "ended").error(why.error());
+    link_.line(LogLevel::kWarning, "connection ended before it was a replica's", "ended").error(why.error());
   }
-  if (had_joined) source_.replica_left(replica_, why);
+  if (had_joined) source_.replica_left(link_.peer(), why);
   owner_.ended(*this);
 }
 
 ReplicaStatus PrimarySession::status() const {
-  ReplicaStatus out{.replica = replica_,
-                    .address = stream_->peer(),
-                    .connected_wall_ms = connected_wall_ms_,
-                    .bytes_sent = stream_->bytes_written(),
-                    .queued_bytes = stream_->queued_bytes(),
-                    .databases = {}};
-  for (const auto& [name, s] : senders_) {
-    out.databases.push_back({.name = name,
-                             .state = s->state_name(),
-                             .trouble = s->trouble(),
-                             .sent = s->sent(),
-                             .latest = s->latest(),
-                             .received = s->received(),
-                             .durable = s->durable()});
-  }
-  std::sort(out.databases.begin(), out.databases.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
-  return out;
+  return {.replica = link_.peer(),
+          .address = link_.stream().peer(),
+          .connected_wall_ms = connected_wall_ms_,
+          .bytes_sent = link_.stream().bytes_written(),
+          .queued_bytes = link_.stream().queued_bytes(),
+          .databases = senders_ ? senders_->status() : std::vector<SenderStatus>()};
 }
 
 }  // namespace litefs

@@ -1,5 +1,5 @@
-// The primary's side of one connection: introductions, then every database to the replica and its
-// acknowledgements back. A state machine without waiting and without files.
+// The primary's side of one connection: the handshake (primary_handshake.h), then every database to the replica and its
+// acknowledgements back (sender_set.h). A state machine without waiting and without files.
 //
 //   hello ──► (waiting) ──► databases held ──► streaming ──► ended
 //
@@ -10,23 +10,19 @@
 // but not inside it.
 #pragma once
 
-#include <deque>
-#include <functional>
-#include <map>
 #include <memory>
+#include <optional>
 #include <string>
-#include <unordered_map>
-#include <unordered_set>
 #include <vector>
 
 #include "env/clock.h"
-#include "repl/database_sender.h"
+#include "repl/primary_handshake.h"
+#include "repl/sender_set.h"
 #include "repl/session_times.h"
 
 namespace litefs {
 
 inline constexpr size_t kSendQueueBytesMax = 4u << 20;
-inline constexpr size_t kTurnsMax = 4;  // steps on the disk at a time, for one replica
 
 struct PrimarySessionOptions {
   SessionTimes times;
@@ -35,15 +31,7 @@ struct PrimarySessionOptions {
 
 // What the primary knows of a replica, for people.
 struct ReplicaStatus {
-  struct Database {
-    std::string name;
-    const char* state = "";
-    std::string trouble;  // why nothing is sent; empty: no reason
-    Position sent;
-    Position latest;
-    TxId received;
-    TxId durable;
-  };
+  using Database = SenderStatus;
   NodeIdentity replica;
   std::string address;
   int64_t connected_wall_ms = 0;
@@ -52,8 +40,7 @@ struct ReplicaStatus {
   std::vector<Database> databases;  // by name
 };
 
-// It has over 30 functions and 25 fields, as each message of the protocol has its own.
-class PrimarySession final : private SenderContext {
+class PrimarySession final : private PrimaryHandshake::Listener {
  public:
   class Owner {
    public:
@@ -82,107 +69,58 @@ class PrimarySession final : private SenderContext {
   // The source has others for this database now.
   void permissions_changed(const std::string& name);
   void want_sync(const std::string& name, TxId through);
-  void tell(const wire::Handoff& handoff) { send(handoff); }
+  void tell(const wire::Handoff& handoff) { link_.send(handoff); }
   // Answers a HELLO that has waited for this node to catch up.
   void admit_waiting();
   // The replica hears of the others with the next heartbeat.
   void tell_replicas(std::vector<std::string> urls) { replicas_ = std::move(urls); }
   // Whether nothing of any database is still to be sent.
-  bool has_sent_all() const;
+  bool has_sent_all() const { return is_streaming() && senders_->has_sent_all(); }
   // Whether something of a log is still to be sent, and will be.
-  bool is_sending_log() const;
+  bool is_sending_log() const { return is_streaming() && senders_->is_sending_log(); }
   // Says why and ends the session.
   void goodbye(wire::GoodbyeReason reason, const std::string& text, const std::string& new_primary_url);
 
   bool is_streaming() const { return phase_ == Phase::kStreaming; }
-  bool is_waiting() const { return phase_ == Phase::kWaiting && waiting_; }
+  bool is_waiting() const { return phase_ == Phase::kWaiting && handshake_.is_waiting(); }
   bool is_welcomed() const { return phase_ == Phase::kDatabasesHeld || is_streaming(); }
   bool is_ended() const { return phase_ == Phase::kEnded; }
-  const std::string& url() const { return replica_.url; }
-  NodeId replica() const { return replica_.node; }
+  const std::string& url() const { return link_.peer().url; }
+  NodeId replica() const { return link_.peer().node; }
   ReplicaStatus status() const;
 
  private:
   enum class Phase { kHello, kWaiting, kDatabasesHeld, kStreaming, kEnded };
 
-  PrimarySource& source() override { return source_; }
-  Stream& stream() override { return *stream_; }
-  const Log& log() const override { return log_; }
-  RepeatLog& repeats() override { return owner_.repeats(); }
-  int64_t now_ms() const override { return now_ms_; }
-  int64_t retry_ms() const override { return options_.times.database_retry_ms; }
-  Epoch fed_epoch() const override { return fed_epoch_; }
-  void acknowledged(const DatabaseSender& sender) override;
-  bool has_room(size_t bytes) const override;
-  uint32_t take_stream_id(DatabaseSender& sender) override;
-  void give_back_stream_id(uint32_t stream_id) override;
-  void want_turn(DatabaseSender& sender) override;
-  void turn_done() override;
+  void handshake_waits() override { phase_ = Phase::kWaiting; }
+  void handshake_admitted() override { phase_ = Phase::kDatabasesHeld; }
+  void handshake_ended() override { end({}); }
 
   void received(ByteView data);
   Status dispatch(const wire::Frame& frame);
-  Status on_hello(const wire::Hello& hello);
   Status on_databases_held(wire::DatabasesHeld page);
-  Status on_ack(const wire::Ack& ack);
-  Status on_sums(wire::Sums sums);
-  Status on_database_refused(const wire::DatabaseRefused& said);
-  Status on_database_wanted(const wire::DatabaseWanted& wanted);
-  Status on_goodbye(const wire::Goodbye& goodbye);
-  LogLine line(LogLevel level, std::string_view message, const std::string& kind);
-  void hear_of_primary(const wire::Hello& hello, const NodeIdentity& self);
-  void answer_survey(const wire::Hello& hello);
-  void admit_replica(const wire::Hello& hello, const NodeIdentity& self);
-  void feed(const wire::Hello& hello);
-  bool wants(const std::string& name) const;
-  void welcome(const wire::Hello& hello, const NodeIdentity& self);
-  void refuse(wire::RefuseCode code, const std::string& text, const std::string& primary_url);
+  Status on_goodbye(const wire::Goodbye& said);
   void begin_streaming();
-  void say_unknown(const wire::DatabaseHeld& held);
-  void say_what_is_here(const std::vector<PrimaryDatabase>& databases);
-  void add_sender(const PrimaryDatabase& database, const wire::DatabaseHeld* held);
-  void remove_sender(const std::string& name);
-  void run_turns();
   // False: none was sent, as too much is queued.
   bool heartbeat();
-  template <class F>
-  void send(const F& frame) {
-    scratch_.clear();
-    frame.append_to(scratch_);
-    if (wire::is_known_in(version_, scratch_)) stream_->write(ByteView(scratch_));
-  }
   void end(const Status& why);
 
   PrimarySource& source_;
   Owner& owner_;
   Clock& clock_;
-  Log log_;
   PrimarySessionOptions options_;
-  std::unique_ptr<Stream> stream_;
+  ReplicaLink link_;
+  PrimaryHandshake handshake_;
   Phase phase_ = Phase::kHello;
   wire::FrameReader reader_{wire::FrameReader::Preface::kSeen};
-  NodeIdentity replica_;
-  uint64_t version_ = wire::kVersionMin;  // of the protocol, on this connection
-  std::optional<wire::Hello> waiting_;
-  Epoch fed_epoch_;
-  std::unordered_set<std::string> fetched_;  // the databases of a fetch
   int64_t connected_wall_ms_ = 0;
 
-  int64_t now_ms_ = 0;
   std::optional<std::vector<std::string>> replicas_;  // that this one is to hear of
   int64_t heartbeat_ms_ = 0;
   PeerWatch watch_;
 
-  std::map<std::string, wire::DatabaseHeld> held_;  // while it is being told
-  std::unordered_map<std::string, std::unique_ptr<DatabaseSender>> senders_;
-  // Those that have something to tell or to do at the next heartbeat: the others may be many.
-  std::unordered_set<DatabaseSender*> restless_;
-  std::unordered_map<uint32_t, DatabaseSender*> by_stream_id_;
-  uint32_t next_stream_id_ = 1;
-  std::deque<DatabaseSender*> waiting_for_turn_;
-  size_t turns_ = 0;
-  bool running_turns_ = false;
-  Bytes scratch_;
-  std::shared_ptr<char> alive_ = std::make_shared<char>();  // callbacks watch it
+  SenderSet::Held held_;                // while it is being told
+  std::unique_ptr<SenderSet> senders_;  // null until streaming begins
 };
 
 }  // namespace litefs

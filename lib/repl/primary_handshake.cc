@@ -1,8 +1,9 @@
-// PrimarySession: who the other node is, and whether it is served.
+#include "repl/primary_handshake.h"
+
 #include <algorithm>
 #include <utility>
 
-#include "repl/primary_session.h"
+#include "repl/session_times.h"
 
 namespace litefs {
 namespace {
@@ -22,16 +23,16 @@ std::string complete_url(const std::string& url, const std::string& peer) {
 
 using wire::RefuseCode;
 
-Status PrimarySession::on_hello(const wire::Hello& hello) {
-  replica_ = NodeIdentity{.cluster_id = hello.cluster_id,
-                          .node = hello.node,
-                          .epoch = hello.epoch,
-                          .hostname = hello.hostname,
-                          .url = complete_url(hello.url, stream_->peer()),
-                          .kind = hello.kind,
-                          .is_candidate = hello.is_candidate,
-                          .takes_replica = hello.takes_replica,
-                          .filter = hello.filter};
+void PrimaryHandshake::answer(const wire::Hello& hello) {
+  link_.set_peer({.cluster_id = hello.cluster_id,
+                  .node = hello.node,
+                  .epoch = hello.epoch,
+                  .hostname = hello.hostname,
+                  .url = complete_url(hello.url, link_.stream().peer()),
+                  .kind = hello.kind,
+                  .is_candidate = hello.is_candidate,
+                  .takes_replica = hello.takes_replica,
+                  .filter = hello.filter});
   NodeIdentity self = source_.identity();
   if (hello.version_max < wire::kVersionMin) {
     refuse(RefuseCode::kVersion, wire::no_common_version(hello.hostname, self.hostname), "");
@@ -39,8 +40,7 @@ Status PrimarySession::on_hello(const wire::Hello& hello) {
     refuse(RefuseCode::kVersion, wire::no_common_version(self.hostname, hello.hostname), "");
   } else if (hello.kind == wire::kKindWhoIsThere) {
     welcome(hello, self);
-    stream_->finish();
-    end({});
+    finish();
   } else if (hello.kind == wire::kKindPrimary) {
     hear_of_primary(hello, self);
   } else if (hello.kind == wire::kKindSurvey) {
@@ -48,23 +48,20 @@ Status PrimarySession::on_hello(const wire::Hello& hello) {
   } else if (hello.kind != wire::kKindReplication && hello.kind != wire::kKindFetch) {
     refuse(RefuseCode::kOther, "this node serves no such kind of stream", "");
   } else if (source_.is_catching_up()) {
-    phase_ = Phase::kWaiting;
+    listener_.handshake_waits();
     waiting_ = hello;
-    stream_->pause_reading();
+    link_.stream().pause_reading();
   } else {
     admit_replica(hello, self);
   }
-  return {};
 }
 
-void PrimarySession::admit_waiting() {
-  if (!is_waiting()) return;
-  stream_->resume_reading();
+void PrimaryHandshake::admit_waiting() {
+  link_.stream().resume_reading();
   admit_replica(*std::exchange(waiting_, std::nullopt), source_.identity());
-  received({});
 }
 
-void PrimarySession::admit_replica(const wire::Hello& hello, const NodeIdentity& self) {
+void PrimaryHandshake::admit_replica(const wire::Hello& hello, const NodeIdentity& self) {
   std::string primary_url;
   const bool is_primary = source_.is_primary(&primary_url);
   if (hello.cluster_id != 0 && hello.cluster_id != self.cluster_id) {
@@ -103,78 +100,81 @@ void PrimarySession::admit_replica(const wire::Hello& hello, const NodeIdentity&
            "");
     source_.higher_epoch_seen(hello.epoch, hello.node);
   } else {
-    phase_ = Phase::kDatabasesHeld;
+    listener_.handshake_admitted();
     welcome(hello, self);
   }
 }
 
-void PrimarySession::feed(const wire::Hello& hello) {
-  const Result<NodeIdentity> as = source_.feeds_as(replica_);
+void PrimaryHandshake::feed(const wire::Hello& hello) {
+  const Result<NodeIdentity> as = source_.feeds_as(link_.peer());
   if (!as.ok()) {
     const bool passes = as.error().code() == ErrorCode::kBusy;
     return refuse(passes ? RefuseCode::kStarting : RefuseCode::kOther, as.error().message(), "");
   }
   fed_epoch_ = as.value().epoch;
-  phase_ = Phase::kDatabasesHeld;
+  listener_.handshake_admitted();
   welcome(hello, as.value());
 }
 
-void PrimarySession::answer_survey(const wire::Hello& hello) {
-  phase_ = Phase::kWaiting;
-  stream_->pause_reading();
-  source_.promise(replica_, [this, hello, alive = std::weak_ptr<char>(alive_)](const Status& promised) {
-    if (alive.expired() || phase_ == Phase::kEnded) return;
-    stream_->resume_reading();
+void PrimaryHandshake::answer_survey(const wire::Hello& hello) {
+  listener_.handshake_waits();
+  link_.stream().pause_reading();
+  source_.promise(link_.peer(), [this, hello, alive = std::weak_ptr<char>(alive_)](const Status& promised) {
+    if (alive.expired() || link_.is_closed()) return;
+    link_.stream().resume_reading();
     if (!promised.ok()) return refuse(RefuseCode::kStarting, promised.error().message(), "");
     welcome(hello, source_.identity());
-    say_what_is_here(source_.databases());
-    stream_->finish();
-    end({});
+    link_.list_databases(source_.databases());
+    finish();
   });
 }
 
-void PrimarySession::hear_of_primary(const wire::Hello& hello, const NodeIdentity& self) {
+void PrimaryHandshake::hear_of_primary(const wire::Hello& hello, const NodeIdentity& self) {
   // It takes no writes yet, and is told again.
-  if (source_.is_starting()) return end({});
+  if (source_.is_starting()) return listener_.handshake_ended();
   std::string primary_url;
   // A primary that has lost its data has begun a cluster of its own.
   const bool has_lost_data = source_.is_primary(&primary_url) && source_.databases().empty();
   if (hello.node == self.node || (hello.cluster_id != self.cluster_id && !has_lost_data)) {
     return refuse(RefuseCode::kWrongCluster, "this node is of another cluster, or the same node", "");
   }
-  if (!source_.heard_of_primary(replica_)) {
+  if (!source_.heard_of_primary(link_.peer())) {
     return refuse(RefuseCode::kNotPrimary, "this node follows a newer primary", primary_url);
   }
   welcome(hello, self);
-  stream_->finish();
-  end({});
+  finish();
 }
 
-void PrimarySession::welcome(const wire::Hello& hello, const NodeIdentity& self) {
+void PrimaryHandshake::welcome(const wire::Hello& hello, const NodeIdentity& self) {
   const EpochsSeen epochs = source_.epochs_seen();
-  version_ = std::min(wire::kVersionMax, hello.version_max);
-  send(wire::Welcome{.version = version_,
-                     .cluster_id = self.cluster_id,
-                     .node = self.node,
-                     .epoch = self.epoch,
-                     .hostname = self.hostname,
-                     .url = self.url,
-                     .wall_ms = clock_.wall_ms(),
-                     .seen = epochs.seen,
-                     .seen_of = epochs.seen_of,
-                     .synced = epochs.synced});
+  const uint64_t version = std::min(wire::kVersionMax, hello.version_max);
+  link_.set_version(version);
+  link_.send(wire::Welcome{.version = version,
+                           .cluster_id = self.cluster_id,
+                           .node = self.node,
+                           .epoch = self.epoch,
+                           .hostname = self.hostname,
+                           .url = self.url,
+                           .wall_ms = clock_.wall_ms(),
+                           .seen = epochs.seen,
+                           .seen_of = epochs.seen_of,
+                           .synced = epochs.synced});
   // A replica that feeds another one names its primary in `self`.
-  if (hello.kind == wire::kKindReplication) send(source_.identity().software);
+  if (hello.kind == wire::kKindReplication) link_.send(source_.identity().software);
 }
 
-void PrimarySession::refuse(RefuseCode code, const std::string& text, const std::string& primary_url) {
+void PrimaryHandshake::refuse(RefuseCode code, const std::string& text, const std::string& primary_url) {
   const bool passes = code == RefuseCode::kStarting;
-  line(passes ? LogLevel::kInfo : LogLevel::kWarning, "replica refused", wire::refuse_code_name(code))
+  link_.line(passes ? LogLevel::kInfo : LogLevel::kWarning, "replica refused", wire::refuse_code_name(code))
       .kv("code", wire::refuse_code_name(code))
       .kv("reason", text);
-  send(wire::Refuse{.code = code, .text = text, .primary_url = primary_url});
-  stream_->finish();
-  end({});
+  link_.send(wire::Refuse{.code = code, .text = text, .primary_url = primary_url});
+  finish();
+}
+
+void PrimaryHandshake::finish() {
+  link_.stream().finish();
+  listener_.handshake_ended();
 }
 
 }  // namespace litefs

@@ -1,0 +1,64 @@
+// Writes one database's records to one replica as LOG frames, and says by COMMIT frames which of them may be applied
+// and which are to be synced.
+//
+// Knows where the stream stands, also in the middle of a record. A record is written only if it follows exactly on the
+// one before (TXID and checksum). Where records come from is the matter of its DatabaseSender. Thread rule: the loop's
+// thread.
+#pragma once
+
+#include <algorithm>
+#include <memory>
+#include <string>
+
+#include "repl/replica_link.h"
+
+namespace litefs {
+
+class RecordWriter {
+ public:
+  // `name`, the database's, outlives the writer.
+  RecordWriter(PrimarySource& source, ReplicaLink& link, const std::string& name)
+      : source_(source), link_(link), name_(name) {}
+
+  // After the last whole record; before the first, where the replica stands.
+  const Position& sent() const { return sent_; }
+  void continue_from(const Position& position) { sent_ = position; }
+  // Through where the log is committed, as far as told. A feed may read records before they are told: they do not count
+  // as committed.
+  TxId commit() const { return commit_; }
+  void set_commit(TxId commit) { commit_ = commit; }
+  // The replica is to sync its log, as soon as it has been sent this transaction.
+  void want_sync(TxId through) { sync_wanted_ = std::max(sync_wanted_, through); }
+  // Whether a record has been written in part.
+  bool is_within_record() const { return record_bytes_sent_ != 0; }
+
+  // On a new stream the replica has heard of no commit and no sync.
+  void stream_begun() { commit_sent_ = sync_sent_ = TxId(); }
+  // The replica forgets what it had of a record.
+  void stream_ended() { record_bytes_sent_ = 0; }
+
+  // Writes a piece that was read from the log. kCorrupt: it does not follow, and nothing is written.
+  Status send_piece(uint32_t stream_id, const FeedChunk& chunk, const FeedPiece& piece);
+  // Writes a record of `batch` from memory. False: it does not follow, and nothing is written.
+  bool send_record(uint32_t stream_id, const std::shared_ptr<const CommitBatch>& batch,
+                   const CommitBatch::Record& record);
+  // Writes a COMMIT if there is news of a commit or a sync, except within a record.
+  void send_commit(uint32_t stream_id);
+
+ private:
+  bool follows(const RecordPlace& place) const;
+  void write_piece(wire::LogPiece piece, TxId txid, std::shared_ptr<const void> owner);
+  void record_sent(const RecordPlace& place);
+
+  PrimarySource& source_;
+  ReplicaLink& link_;
+  const std::string& name_;
+  Position sent_;
+  uint64_t record_bytes_sent_ = 0;  // of a record that is not whole yet
+  TxId commit_;
+  TxId commit_sent_;
+  TxId sync_wanted_;
+  TxId sync_sent_;
+};
+
+}  // namespace litefs

@@ -1,0 +1,73 @@
+// The primary's end of one connection, as the parts of a session share it: the stream, the peer's identity, the
+// protocol's version and the time of the last tick. Writes frames, and log lines about the peer.
+//
+// A frame that the peer's version does not know is not sent. Reading is the session's job (primary_session.h). Thread
+// rule: the loop's thread.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/repeat_log.h"
+#include "env/net/stream.h"
+#include "repl/session_interfaces.h"
+
+namespace litefs {
+
+class ReplicaLink {
+ public:
+  ReplicaLink(std::unique_ptr<Stream> stream, size_t queue_bytes_max, Log log, RepeatLog& repeats)
+      : stream_(std::move(stream)), queue_bytes_max_(queue_bytes_max), log_(std::move(log)), repeats_(repeats) {}
+
+  Stream& stream() const { return *stream_; }
+  // Empty until the peer's HELLO has come.
+  const NodeIdentity& peer() const { return peer_; }
+  void set_peer(NodeIdentity peer) { peer_ = std::move(peer); }
+  void set_peer_software(wire::Software software) { peer_.software = std::move(software); }
+  void set_version(uint64_t version) { version_ = version; }
+  int64_t now_ms() const { return now_ms_; }
+  void set_now_ms(int64_t now_ms) { now_ms_ = now_ms; }
+
+  template <class Frame>
+  void send(const Frame& frame) {
+    scratch_.clear();
+    frame.append_to(scratch_);
+    if (wire::is_known_in(version_, scratch_)) stream_->write(ByteView(scratch_));
+  }
+  // Sends a piece of a record or of a snapshot. `owner` keeps the piece's bytes alive, so that they need no copy.
+  template <class Piece>
+  void send_piece(const Piece& piece, std::shared_ptr<const void> owner) {
+    scratch_.clear();
+    piece.append_head_to(scratch_);
+    stream_->write(ByteView(scratch_));
+    stream_->write(std::move(owner), piece.bytes);
+  }
+  // Tells the peer which databases this node has, and where they stand.
+  void list_databases(const std::vector<PrimaryDatabase>& databases);
+  // Whether so many bytes may be queued from memory.
+  bool has_room(size_t bytes) const { return stream_->queued_bytes() + bytes <= queue_bytes_max_; }
+
+  // The session is over. A stream that was finished still sends its last frames.
+  void close();
+  bool is_closed() const { return is_closed_; }
+
+  const Log& log() const { return log_; }
+  RepeatLog& repeats() const { return repeats_; }
+  // Begins a line about the peer, which is dropped if it is a repeat of its `kind`.
+  LogLine line(LogLevel level, std::string_view message, const std::string& kind);
+
+ private:
+  const std::unique_ptr<Stream> stream_;
+  const size_t queue_bytes_max_;
+  Log log_;
+  RepeatLog& repeats_;
+  NodeIdentity peer_;
+  uint64_t version_ = wire::kVersionMin;
+  int64_t now_ms_ = 0;
+  bool is_closed_ = false;
+  Bytes scratch_;
+};
+
+}  // namespace litefs
