@@ -309,7 +309,7 @@ Error Node::read_only() {
 }
 
 // Starts a database that was fenced. What would have stopped it at the node's start stops it here, so that it is seen.
-// (A replica tries again by itself: replica_trouble.cc.)
+// (A replica tries again by itself: node/replica/apply_retry.h.)
 Status Node::start_fenced(Database& database) {
   const Status started = start_database(database);
   const bool fails = !started.ok() && started.error().code() != ErrorCode::kBusy;

@@ -14,7 +14,13 @@ Error protocol_error(const std::string& what) { return Error(ErrorCode::kCorrupt
 
 ReplicaSession::ReplicaSession(ReplicaSink& sink, Owner& owner, Clock& clock, const Log& log, const SessionTimes& times,
                                std::unique_ptr<Stream> stream)
-    : sink_(sink), owner_(owner), clock_(clock), log_(log), times_(times), stream_(std::move(stream)) {}
+    : sink_(sink),
+      databases_(sink.database_sink()),
+      owner_(owner),
+      clock_(clock),
+      log_(log),
+      times_(times),
+      stream_(std::move(stream)) {}
 
 template <class F>
 void ReplicaSession::send(const F& frame) {
@@ -81,7 +87,7 @@ void ReplicaSession::process() {
     if (!handled.ok()) failed(handled.error());
   }
   processing_ = false;
-  if (phase_ == Phase::kStreaming) sink_.end_of_read();
+  if (phase_ == Phase::kStreaming) databases_.end_of_read();
 }
 
 Status ReplicaSession::dispatch(const wire::Frame& frame) {
@@ -196,19 +202,19 @@ Status ReplicaSession::on_database(const wire::Database& database) {
     by_name_[database.name] = made.get();
     by_stream_id_[database.stream_id] = std::move(made);
   }
-  sink_.database_started(DatabaseStart{.name = database.name,
-                                       .id = database.id,
-                                       .how = database.how,
-                                       .from = database.from,
-                                       .reason = database.reason,
-                                       .stream_id = database.stream_id});
+  databases_.database_started(DatabaseStart{.name = database.name,
+                                            .id = database.id,
+                                            .how = database.how,
+                                            .from = database.from,
+                                            .reason = database.reason,
+                                            .stream_id = database.stream_id});
   return {};
 }
 
 Status ReplicaSession::on_permissions(const wire::DatabasePermissions& said) {
   auto found = by_stream_id_.find(said.stream_id);
   if (found == by_stream_id_.end()) return protocol_error("PERMISSIONS for an unknown stream id");
-  sink_.permissions(found->second->name, said.permissions);
+  databases_.permissions(found->second->name, said.permissions);
   return {};
 }
 
@@ -223,19 +229,19 @@ Status ReplicaSession::on_log(const wire::LogPiece& piece) {
   }
   e.record_missing -= piece.bytes.size();
   if (e.refused) return {};
-  sink_.log_piece(e.name, IncomingPiece{.begins = piece.begins,
-                                        .ends = piece.ends,
-                                        .record_bytes = piece.record_bytes,
-                                        .committed = piece.committed,
-                                        .commit = piece.commit,
-                                        .bytes = piece.bytes});
+  databases_.log_piece(e.name, IncomingPiece{.begins = piece.begins,
+                                             .ends = piece.ends,
+                                             .record_bytes = piece.record_bytes,
+                                             .committed = piece.committed,
+                                             .commit = piece.commit,
+                                             .bytes = piece.bytes});
   return {};
 }
 
 Status ReplicaSession::on_commit(const wire::Commit& commit) {
   Entry& e = *TRY(entry(commit.stream_id, Stage::kLog, "COMMIT"));
   if (e.record_missing != 0) return protocol_error("COMMIT within a record of " + e.name);
-  if (!e.refused) sink_.commit(e.name, commit);
+  if (!e.refused) databases_.commit(e.name, commit);
   return {};
 }
 
@@ -243,11 +249,11 @@ Status ReplicaSession::on_snapshot_begin(const wire::SnapshotBegin& begin) {
   Entry& e = *TRY(entry(begin.stream_id, Stage::kBeforeSnapshot, "SNAPSHOT_BEGIN"));
   e.stage = Stage::kSnapshot;
   if (e.refused) return {};
-  sink_.snapshot_begin(e.name, {.start = begin.start,
-                                .estimated_bytes = begin.estimated_bytes,
-                                .page_size = begin.page_size,
-                                .size_pages = begin.size_pages,
-                                .compares = e.compares});
+  databases_.snapshot_begin(e.name, {.start = begin.start,
+                                     .estimated_bytes = begin.estimated_bytes,
+                                     .page_size = begin.page_size,
+                                     .size_pages = begin.size_pages,
+                                     .compares = e.compares});
   return {};
 }
 
@@ -256,13 +262,13 @@ Status ReplicaSession::on_sums_wanted(wire::SumsWanted wanted) {
   if (!e.compares) return protocol_error("SUMS_WANTED for a whole copy of " + e.name);
   if (e.question) return protocol_error("SUMS_WANTED for " + e.name + " before the last answer");
   e.question = std::move(wanted.question);
-  if (!e.refused) sink_.sums_wanted(e.name, ChecksumRequest(*e.question));
+  if (!e.refused) databases_.sums_wanted(e.name, ChecksumRequest(*e.question));
   return {};
 }
 
 Status ReplicaSession::on_snapshot_data(const wire::SnapshotData& data) {
   Entry& e = *TRY(entry(data.stream_id, Stage::kSnapshot, "SNAPSHOT_DATA"));
-  if (!e.refused) sink_.snapshot_piece(e.name, data.bytes);
+  if (!e.refused) databases_.snapshot_piece(e.name, data.bytes);
   return {};
 }
 
@@ -270,7 +276,7 @@ Status ReplicaSession::on_snapshot_end(const wire::SnapshotEnd& end) {
   Entry& e = *TRY(entry(end.stream_id, Stage::kSnapshot, "SNAPSHOT_END"));
   if (e.question) return protocol_error("SNAPSHOT_END for " + e.name + " before the last answer");
   e.stage = Stage::kLog;
-  if (!e.refused) sink_.snapshot_end(e.name, end.consistent_at);
+  if (!e.refused) databases_.snapshot_end(e.name, end.consistent_at);
   return {};
 }
 
@@ -285,7 +291,7 @@ void ReplicaSession::forget(Entry& e, wire::EndReason reason, const std::string&
   std::string name = e.name;
   by_name_.erase(name);
   by_stream_id_.erase(e.stream_id);
-  sink_.database_ended(name, reason, text);
+  databases_.database_ended(name, reason, text);
 }
 
 Status ReplicaSession::on_heartbeat(const wire::Heartbeat& beat) {
@@ -297,7 +303,7 @@ Status ReplicaSession::on_heartbeat(const wire::Heartbeat& beat) {
     Entry& e = *found->second;
     e.primary = named.position;
     e.left_bytes = named.left_bytes;
-    sink_.primary_position(e.name, named.position, named.commit);
+    databases_.primary_position(e.name, named.position, named.commit);
     if (phase_ == Phase::kEnded) break;
   }
   return {};

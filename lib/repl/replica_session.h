@@ -125,6 +125,7 @@ class ReplicaSession {
   void end(const Status& why);
 
   ReplicaSink& sink_;
+  DatabaseSink& databases_;
   Owner& owner_;
   Clock& clock_;
   Log log_;

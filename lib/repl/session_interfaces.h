@@ -234,23 +234,15 @@ struct IncomingPiece {
 
 class ReplicaSession;
 
+// Takes what the primary sends of each database.
+//
 // What the sink cannot take for one database it refuses by ReplicaSession::refuse_database(), also
 // from inside these calls; the connection and the other databases go on. A sink whose queue is over
 // its bound calls ReplicaSession::pause(), likewise, and resume() later.
-class ReplicaSink {
+class DatabaseSink {
  public:
-  virtual ~ReplicaSink() = default;
+  virtual ~DatabaseSink() = default;
 
-  virtual NodeIdentity identity() = 0;
-  // All databases with the positions that records must continue from: everything received, also
-  // what is not applied yet. From memory.
-  virtual std::vector<wire::DatabaseHeld> databases() = 0;
-
-  // A session was welcomed; `session` lives until session_ended. An error when this is not a
-  // primary to follow (another cluster, an older epoch).
-  virtual Status session_welcomed(ReplicaSession& session, const wire::Welcome& welcome) = 0;
-  // A page of what the primary had when it welcomed us; before any database_started. Id zero: it cannot be read now.
-  virtual Status primary_has(const wire::DatabasesHeld&) { return {}; }
   virtual void database_started(const DatabaseStart& start) = 0;
   // Of the primary's file: behind database_started, and when they change.
   virtual void permissions(const std::string& /*name*/, const Permissions&) {}
@@ -267,10 +259,29 @@ class ReplicaSink {
   virtual void database_ended(const std::string& name, wire::EndReason reason, const std::string& text) = 0;
   // Where the primary stood at its last heartbeat, and through where records may be applied.
   virtual void primary_position(const std::string& name, const Position& position, TxId commit) = 0;
-  // Where the primary's other replicas are reached, all of them.
-  virtual void other_replicas(const std::vector<std::string>&) {}
   // Everything that arrived together has been handed over: a place to pass collected work on.
   virtual void end_of_read() = 0;
+};
+
+// Takes what concerns the connection and the node as a whole.
+class ReplicaSink {
+ public:
+  virtual ~ReplicaSink() = default;
+
+  // Lives as long as this sink.
+  virtual DatabaseSink& database_sink() = 0;
+  virtual NodeIdentity identity() = 0;
+  // All databases with the positions that records must continue from: everything received, also
+  // what is not applied yet. From memory.
+  virtual std::vector<wire::DatabaseHeld> databases() = 0;
+
+  // A session was welcomed; `session` lives until session_ended. An error when this is not a
+  // primary to follow (another cluster, an older epoch).
+  virtual Status session_welcomed(ReplicaSession& session, const wire::Welcome& welcome) = 0;
+  // A page of what the primary had when it welcomed us; before any database_started. Id zero: it cannot be read now.
+  virtual Status primary_has(const wire::DatabasesHeld&) { return {}; }
+  // Where the primary's other replicas are reached, all of them.
+  virtual void other_replicas(const std::vector<std::string>&) {}
 
   // The primary refuses or grants a handoff.
   virtual void handoff(const wire::Handoff&) {}

@@ -181,7 +181,7 @@ struct TestReplicaOptions {
   ReplicaConnectorOptions connector{.times = {}, .backoff_min_ms = 10, .backoff_max_ms = 50};
 };
 
-class TestReplica final : public ReplicaSink {
+class TestReplica final : public ReplicaSink, public DatabaseSink {
  public:
   struct Db {
     DatabaseId id;
@@ -224,6 +224,7 @@ class TestReplica final : public ReplicaSink {
   std::set<std::string> unknown;  // likewise
   std::string database_error;     // why a database was refused; likewise
 
+  DatabaseSink& database_sink() override { return *this; }
   NodeIdentity identity() override;
   std::vector<wire::DatabaseHeld> databases() override;
   Status session_welcomed(ReplicaSession& session, const wire::Welcome& welcome) override;

@@ -1,8 +1,9 @@
 node_sources += files(
   'apply_queue.cc',
+  'apply_retry.cc',
+  'database_receiver.cc',
   'first_sync.cc',
-  'replica_lag.cc',
+  'lag_tracker.cc',
   'replica_role.cc',
   'replica_source.cc',
-  'replica_trouble.cc',
 )
