@@ -1,4 +1,4 @@
-// What a node counts and times while it works. docs/operate/monitoring.md says where each measurement begins and ends.
+// What a node counts and times while it works. docs/reference/metrics.md says where each measurement begins and ends.
 //
 // A measurement costs two readings of the clock and two atomic additions. Nothing is decided by it, so the clock is the
 // system's own and not the environment's. Thread rule: any thread; nothing locks or allocates.

@@ -10,7 +10,7 @@
 //            or the page size where that is more, so that the whole prefix stays in reach)
 // Every encoding but raw is shorter than the page. Varints are LEB128. encode() tries patch with a
 // bound of 256 bytes when there is a previous image, then delta; without one, zstd; raw where
-// nothing is smaller than the page. Source of the choice: docs/internals/architecture.md section 6 (measured).
+// nothing is smaller than the page. Source of the choice: docs/internals/architecture.md section 6.
 //
 // The page hash is XXH3-64 of the page's bytes, seeded with the page number. Callers hand in page 1
 // with its local bytes zeroed (sqlite/header.h), in every argument.

@@ -38,7 +38,7 @@ Status refuse_remote_write(Api&, const HttpExchangePtr&) {
 
 }  // namespace
 
-// A new one goes into openapi.json and README.md, too.
+// A new one goes into openapi.json and docs/reference/http-api.md, too.
 const Api::Route Api::kRoutes[] = {
     {"/healthz", kReads, [](Api&, auto& exchange) { return respond_ok(*exchange); }},
     {"/readyz", kReads, [](Api& api, auto& exchange) { return api.readiness(*exchange); }},

@@ -1,4 +1,4 @@
-// GET /metrics, in Prometheus's text format. A new metric also goes into docs/operate/monitoring.md.
+// GET /metrics, in Prometheus's text format. A new metric also goes into docs/reference/metrics.md.
 // Thread rule: a worker, as the system is asked.
 #pragma once
 

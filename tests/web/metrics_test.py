@@ -97,7 +97,7 @@ class Metrics(Case):
         primary.sql("app.db", TABLE)
         series = until(lambda: (now := scrape(primary))["litefs_subscriber_count"] and now)
         self.assertEqual(set(re.findall(r"# TYPE (\w+)", primary.request("/metrics").text)),
-                         set(METRIC.findall((TOP / "docs/operate/monitoring.md").read_text())))
+                         set(METRIC.findall((TOP / "docs/reference/metrics.md").read_text())))
         examples = TOP / "examples/monitoring"
         for text in (str(json.loads((examples / "dashboard.json").read_text())), (examples / "alerts.yml").read_text()):
             named = set(METRIC.findall(text))
