@@ -1,9 +1,8 @@
 #include "node/failover/role_machine.h"
 
-#include "lease/coordinator/coordinator_lease.h"
-#include "lease/raft/raft_lease.h"
-#include "node/cluster/identity.h"
-#include "node/core/version.h"
+#include <future>
+
+#include "base/check.h"
 #include "node/failover/candidacy.h"
 
 namespace litefs {
@@ -12,7 +11,8 @@ namespace {
 constexpr int64_t kRoleTickMs = 100;
 // So long before its lease ends a primary begins to take its writers' locks.
 constexpr int64_t kStepDownEarlyMs = 30;
-constexpr std::chrono::milliseconds kAlignPause{1};
+// A candidate that cannot take over leaves the lease to others for this long, and by chance up to twice as long.
+constexpr int64_t kFailedPauseMs = 1000;
 
 }  // namespace
 
@@ -21,55 +21,29 @@ RoleMachine::RoleMachine(const RoleParts& parts, Settings settings)
       settings_(std::move(settings)),
       loop_(parts.threads.loop),
       repeats_(parts.env.log),
-      disk_(Strand::create(parts.threads.workers)),
+      peers_(parts_, settings_, state_, lease_, tracker_, jobs_,
+             {.step_down = [this](const Error& why) { step_down(why, 0); },
+              .hand_off = [this](const std::string& name, const LeaseDone& done) { hand_off(name, done); }}),
       ticker_(loop_.timer([this] { tick(); })),
       expiry_(loop_.timer([this] { step_down(Error(ErrorCode::kTimedOut, "its lease has run out"), 0); })) {
-  parts_.primary.set_owner(*this);
+  parts_.primary.set_owner(peers_);
   parts_.server.share_port(kLeasePreface, [this](std::unique_ptr<Stream> stream, ByteView received) {
-    if (replica_) lease_->accept(std::move(stream), received);  // else the node is starting
+    if (replica()) lease_.backend().accept(std::move(stream), received);  // else the node is starting
   });
 }
 
 Status RoleMachine::open() {
+  if (parts_.elects()) return lease_.open_elected();
   const Options& options = parts_.options;
-  const NodeEnvironment& env = parts_.env;
-  const LeaseEnvironment environment{env.runtime, loop_,   env.files,        env.clock,
-                                     env.random,  env.log, options.data_dir, self()};
-  if (!elects()) {
-    if (!options.candidate) noted_primary_ = primary_.url = "http://" + options.primary.text();
-    is_promoted_ = TRY(parts_.node.promoted(settings_.configured_role)) == kSelf;
-    const auto grant = [this](const LeasePeer& to) {
-      parts_.server.tell(to.node, {.step = wire::Handoff::Step::kGranted});
-      parts_.server.goodbye(wire::GoodbyeReason::kHandoff, "another node has been made the primary", to.url);
-    };
-    auto lease = std::make_unique<StaticLease>(
-        environment,
-        StaticLease::Parts{parts_.node, parts_.reserve, disk_, settings_.configured_role, primary_.url, grant});
-    static_ = lease.get();
-    lease_ = std::move(lease);
-    if (options.candidate) parts_.databases.set_epoch(parts_.node.epoch());
-    if (options.candidate) parts_.gate.set_lease_end(kLeaseForEver);
-    return env.files.remove_if_there(roster_path(options));
-  }
-  const LeaseType type = options.lease.type;
-  const auto make = type == LeaseType::kRaft ? raft_lease : type == LeaseType::kEtcd ? etcd_lease : consul_lease;
-  lease_ = TRY(make(environment, options.lease));
-  if (!TRY(env.files.exists(roster_path(options)))) {
-    // The lease was static. The first candidate overwrites what DATA/node says of its last primary.
-    const NodeId last = parts_.node.epochs().seen_of;
-    if (last == NodeId() || last == parts_.node.node()) return {};
-    const std::string text = roster_after_static_lease(last).text();
-    TRY(parts_.reserve.lend([&] { return env.files.write_atomically(roster_path(options), as_bytes(text)); }));
-  }
-  const Bytes text = TRY(env.files.read_all(roster_path(options), kLeaseNoteBytesMax));
-  const Result<Roster> roster = Roster::parse(std::string(text.begin(), text.end()));
-  if (!roster.ok()) return roster.error().with_context(roster_path(options));
-  roster_ = roster.value();
-  return {};
+  if (!options.candidate) tracker_.start_with("http://" + options.primary.text());
+  is_promoted_ = TRY(parts_.node.promoted(settings_.configured_role)) == kSelf;
+  if (options.candidate) parts_.databases.set_epoch(parts_.node.epoch());
+  if (options.candidate) parts_.gate.set_lease_end(kLeaseForEver);
+  return lease_.open_static(tracker_.primary().url);
 }
 
 void RoleMachine::look_for_lost_transactions() {
-  if (elects() || !parts_.options.candidate) return;
+  if (parts_.elects() || !parts_.options.candidate) return;
   std::vector<SurveyAnswer> answers = {parts_.own_answer()};
   Epoch seen;
   for (const OtherNode& other :
@@ -97,108 +71,77 @@ void RoleMachine::look_for_lost_transactions() {
 }
 
 void RoleMachine::serve(int64_t primary_wait_ms) {
-  const bool is_static_primary = !elects() && parts_.options.candidate;
-  if (!is_static_primary) static_cast<void>(align_for(0).ok());  // the tick goes on with it
+  const bool is_static_primary = !parts_.elects() && parts_.options.candidate;
+  if (!is_static_primary) static_cast<void>(jobs_.align_for(0).ok());  // the tick goes on with it
   parts_.access.run([&] {
-    make_replica(primary_wait_ms);
-    lease_->start(*this);
+    tracker_.make_replica(primary_wait_ms, [this] { trouble_.clear(); });
+    lease_.backend().start(*this);
     ticker_->start(0, kRoleTickMs);
     if (is_static_primary) return;
-    replica_->attach_all();
+    replica()->attach_all();
     set_role(NodeRole::kReplica);
-    follow_known();
+    tracker_.follow_known();
   });
-  parts_.access.wait(LoopAccess::kForEverMs,
-                     [&] { return !is_static_primary || role_ == NodeRole::kPrimary || role_ == NodeRole::kReplica; });
+  parts_.access.wait(LoopAccess::kForEverMs, [&] {
+    return !is_static_primary || role() == NodeRole::kPrimary || role() == NodeRole::kReplica;
+  });
 }
 
-void RoleMachine::make_replica(int64_t primary_wait_ms) {
-  const Options& options = parts_.options;
-  const bool has_source = !options.source_url.empty();
-  ReplicaRoleOptions replica;
-  replica.self.hostname = options.hostname;
-  replica.self.url = settings_.url;
-  replica.self.software = this_software();
-  replica.self.is_candidate = may_be_primary(options);
-  replica.self.takes_replica = has_source;
-  replica.self.filter = options.filter;
-  replica.is_elected = elects();
-  replica.primary_url = has_source ? options.source_url : primary_.url;
-  if (!elects() && !has_source) replica.configured_url = settings_.configured_primary;
-  replica.primary_wait_ms = primary_wait_ms;
-  replica.reconnect_max_ms = options.lease.reconnect_delay_ms;
-  replica.welcomed = [this] { welcomed(); };
-  replica.ready = settings_.ready;
-  replica.changed = [this] { parts_.access.notify(); };
-  replica.source_changed = [this] {
-    if (!held_) parts_.server.goodbye(wire::GoodbyeReason::kOther, "its own source has changed", "");
+void RoleMachine::stop() {
+  const Error stops(ErrorCode::kReadOnly, "the node stops");
+  const auto is_released = std::make_shared<bool>(true);
+  const auto release = [&] {
+    if (!state_.holds_lease() || (!parts_.elects() && role() != NodeRole::kCatchingUp)) return;
+    end_term(stops);
+    set_role(NodeRole::kSteppingDown);
+    *is_released = false;
+    lease_.backend().release(std::nullopt, [this, is_released](const Status&) {
+      *is_released = true;
+      parts_.access.notify();
+    });
   };
-  replica.handoff = [this](const wire::Handoff& answer) { handoff_answered(answer); };
-  replica_ = std::make_unique<ReplicaRole>(parts_.store, parts_.node, parts_.threads, parts_.env.clock,
-                                           parts_.env.random, parts_.env.log, replica);
+  const Epoch epoch = parts_.node.epoch();
+  const auto left = std::make_shared<std::promise<bool>>();
+  std::future<bool> has_passed = left->get_future();
+  parts_.access.run([&] {
+    state_.begin_stop();
+    election_.update();
+    if (role() == NodeRole::kCatchingUp) release();
+    jobs_.post([this, left, term = state_.term()] {
+      left->set_value(parts_.elects() && term && handoff(term).run_at_stop());
+    });
+  });
+  // The successor may need this node for its majority.
+  if (has_passed.get()) parts_.access.wait(LeaseHandoff::kStopStepMs, [&] { return tracker_.announced() > epoch; });
+  parts_.access.run(release);
+  parts_.access.wait(LeaseHandoff::kStopStepMs, [&] { return *is_released; });
+  jobs_.stop();
+  parts_.access.run([&] {
+    ticker_->stop();
+    parts_.followers.close(stops);
+    if (replica()) replica()->stop();
+  });
 }
 
 // ---- what others may ask ----
 
-void RoleMachine::set_role(NodeRole role) {
-  role_ = role;
-  observe();
-  settings_.changed();
-  parts_.access.notify();
-}
-
-// Notes what other threads may ask for: .primary and .lag.
-void RoleMachine::observe() {
-  const bool follows = role_ == NodeRole::kReplica;
-  if (follows) replica_->look_at_lag();
-  const bool is_named = !replica_->connected() && !primary_.hostname.empty();
-  std::string hostname = replica_->primary() && !is_named ? replica_->primary()->hostname : primary_.hostname;
-  if (role_ == NodeRole::kPrimary) hostname.clear();
-  bool is_other;
-  {
-    MutexLock lock(mutex_);
-    lag_ms_ = follows ? replica_->lag_ms() : std::nullopt;
-    is_other = std::exchange(primary_hostname_, hostname) != hostname;
-    primary_url_ = primary_.url;
-    reaches_primary_ = follows && replica_->connected();
-  }
-  if (is_other) settings_.changed();
-}
-
-std::string RoleMachine::primary_hostname() {
-  MutexLock lock(mutex_);
-  return primary_hostname_;
-}
-
-std::string RoleMachine::primary_url() {
-  MutexLock lock(mutex_);
-  return primary_url_;
-}
-
-std::optional<int64_t> RoleMachine::lag_ms() {
-  if (parts_.databases.epoch().value != 0) return 0;
-  MutexLock lock(mutex_);
-  return lag_ms_;
-}
-
 std::string RoleMachine::trouble() {
-  const uint64_t cluster_id = observed_.note.cluster_id;
-  if (cluster_id != 0 && !parts_.may_join(cluster_id))
-    return other_cluster(parts_.node.cluster(), cluster_id).message();
-  const std::string lease = replica_ ? lease_->trouble() : "";
+  if (lease_.is_of_other_cluster())
+    return other_cluster(parts_.node.cluster(), lease_.observed().note.cluster_id).message();
+  const std::string lease = replica() ? lease_.backend().trouble() : "";
   return trouble_.empty() || lease.empty() ? trouble_ + lease : trouble_ + "; " + lease;
 }
 
 std::vector<std::string> RoleMachine::other_nodes() {
   std::vector<std::string> urls;
   if (roster().nodes.empty()) urls = parts_.node.replicas();
-  if (!elects()) urls.insert(urls.end(), {settings_.configured_primary, primary_.url});
+  if (!parts_.elects()) urls.insert(urls.end(), {settings_.configured_primary, tracker_.primary().url});
   // They may have other addresses than the roster knows.
   for (const std::string& url : parts_.server.waiting_urls()) urls.push_back(url);
   for (const Roster::Node& node : roster().nodes) {
     if (node.peer.node != parts_.node.node()) urls.push_back(node.peer.url);
   }
-  if (Membership* membership = lease_->membership()) {
+  if (Membership* membership = lease_.backend().membership()) {
     for (const Membership::Member& member : membership->members()) urls.push_back(member.peer.url);
   }
   std::sort(urls.begin(), urls.end());
@@ -210,12 +153,12 @@ std::vector<std::string> RoleMachine::other_nodes() {
 
 std::vector<LeaseMemberStatus> RoleMachine::members() {
   // Only a primary keeps the roster true.
-  const bool has_primary = keeper_ || (replica_ && replica_->connected());
+  const bool has_primary = state_.keeper() || (replica() && replica()->connected());
   std::vector<LeaseMemberStatus> members;
   const auto add = [&](const LeasePeer& peer, bool is_voter, bool is_in_sync) {
     members.push_back({peer, is_voter, is_in_sync && has_primary, is_in_sync && !has_primary});
   };
-  if (Membership* membership = lease_->membership()) {
+  if (Membership* membership = lease_.backend().membership()) {
     for (const Membership::Member& member : membership->members()) {
       const Roster::Node* known = roster().find(member.peer.node);
       add(member.peer, member.is_voter, known && known->is_in_sync);
@@ -230,65 +173,56 @@ std::vector<LeaseMemberStatus> RoleMachine::members() {
 
 void RoleMachine::tick() {
   // The loop's clock stands still while the machine is suspended.
-  if (held_) lease_renewed(held_until_ms_);
+  if (state_.holds_lease()) lease_renewed(state_.term()->until_ms());
   parts_.gate.tick();
-  if (keeper_) keeper_->look();
-  if (keeper_) check_majority();
-  if (role_ != NodeRole::kPrimary) replica_->tick();
+  if (state_.keeper()) state_.keeper()->look();
+  if (state_.keeper()) check_majority();
+  if (role() != NodeRole::kPrimary) replica()->tick();
   if (parts_.databases.is_due()) align_soon();
-  if (elects()) check_fitness();
-  compete();
-  observe();
+  if (parts_.elects()) check_fitness();
+  election_.update();
+  tracker_.publish();
   parts_.access.notify();
 }
 
-void RoleMachine::align_soon() {
-  if (role_ == NodeRole::kStarting || is_aligning_.exchange(true)) return;
-  jobs_.post([this] {
-    is_aligning_ = false;
-    if (parts_.databases.is_due()) static_cast<void>(align_for(0).ok());  // the tick goes on with it
-  });
+void RoleMachine::check_majority() {
+  const bool is_primary = role() != NodeRole::kCatchingUp;
+  if (!state_.term()->has_lost_majority(is_primary)) return;
+  trouble_ = "no majority of the voters follows this node";
+  step_down(Error(ErrorCode::kUnavailable, trouble_),
+            is_primary ? parts_.options.lease.demote_delay_ms : kFailedPauseMs);
 }
 
-// Nothing tells when an application ends its transaction.
-Status RoleMachine::align_for(int64_t max_ms) {
-  const auto until = parts_.env.runtime.now() + std::chrono::milliseconds(max_ms);
-  for (const uint64_t term = term_;; parts_.env.runtime.sleep_for(kAlignPause)) {
-    const Status aligned = parts_.databases.align();
-    if (aligned.ok()) settings_.changed();
-    if (aligned.ok() || term != term_ || parts_.env.runtime.now() >= until) return aligned;
-  }
+void RoleMachine::check_fitness() {
+  fitness_.look(role() == NodeRole::kPrimary || replica()->connected(), loop_.now_ms());
+  if (role() != NodeRole::kPrimary || state_.is_handing_off() || state_.keeps_lease()) return;
+  if (!fitness_.take_handoff(loop_.now_ms())) return;
+  hand_off("", [this](const Status& passed) {
+    if (passed.ok()) loop_.post([this] { fitness_.handed_off(); });
+  });
 }
 
 // ---- the lease ----
 
-void RoleMachine::compete() {
-  const uint64_t cluster_id = observed_.note.cluster_id;
-  const bool yields = !is_forced_ && roster_.nodes.size() > 1 && fitness_.yields(loop_.now_ms());
-  const bool competes = elects() && parts_.options.candidate && !is_stopping_ && loop_.now_ms() >= competes_from_ms_ &&
-                        !yields && (cluster_id == 0 || parts_.may_join(cluster_id));
-  if (std::exchange(is_competing_, competes) != competes) lease_->set_candidate(competes);
-}
-
-void RoleMachine::compete_now(bool is_forced) {
-  is_forced_ = is_forced;
-  competes_from_ms_ = 0;
-  compete();
-}
-
 void RoleMachine::lease_acquired(const LeaseState& state, int64_t until_ms) {
-  if (is_stopping_ || !may_be_primary(parts_.options)) return lease_->release(std::nullopt, [](const Status&) {});
-  if (held_) end_term(Error(ErrorCode::kReadOnly, "another epoch begins"));
-  held_ = state;
+  if (state_.is_stopping() || !may_be_primary(parts_.options))
+    return lease_.backend().release(std::nullopt, [](const Status&) {});
+  if (state_.holds_lease()) end_term(Error(ErrorCode::kReadOnly, "another epoch begins"));
+  // A static primary has started its databases so.
+  const bool captures = parts_.databases.epoch() == state.epoch;
+  if (!captures && role() != NodeRole::kStarting) is_promoted_ = true;
+  state_.begin_term(std::make_shared<PrimaryTerm>(parts_, state, is_promoted_));
   must_release_ = false;
-  take_note(state.note);
+  lease_.take_note(state.note);
   lease_renewed(until_ms);
-  begin_term();
+  parts_.followers.open();
+  if (captures) return announce();
+  catch_up();
 }
 
 void RoleMachine::lease_renewed(int64_t until_ms) {
-  if (!held_) return;
-  held_until_ms_ = until_ms;
+  if (!state_.holds_lease()) return;
+  state_.term()->set_until_ms(until_ms);
   if (until_ms == kLeaseForEver) return;
   parts_.gate.extend_lease(until_ms);
   expiry_->start(std::max<int64_t>(0, until_ms - kStepDownEarlyMs - parts_.env.clock.boottime_ms()));
@@ -300,47 +234,140 @@ void RoleMachine::lease_lost(const Error& why) {
 }
 
 void RoleMachine::lease_observed(const LeaseState& state) {
-  observed_ = state;
-  take_note(state.note);
-  compete();
-  if (state.holder && state.holder->node != parts_.node.node()) follow(*state.holder, state.epoch);
+  lease_.observe(state);
+  election_.update();
+  if (state.holder && state.holder->node != parts_.node.node()) tracker_.follow(*state.holder, state.epoch);
   parts_.access.notify();
 }
 
-void RoleMachine::take_note(const LeaseNote& note) {
-  if (note.cluster_id == 0) return;
-  const Result<Roster> roster = parts_.may_join(note.cluster_id)
-                                    ? Roster::parse(note.text)
-                                    : other_cluster(parts_.node.cluster(), note.cluster_id);
-  if (!roster.ok()) {
-    repeats_.line(LogLevel::kError, "the lease is not for this node", "note", "other", loop_.now_ms())
-        .error(roster.error());
-    return;
-  }
-  const bool is_same_cluster = note.cluster_id == parts_.node.cluster();
-  if (is_same_cluster && (roster.value().epoch < roster_.epoch || roster.value() == roster_)) return;
-  roster_ = roster.value();
-  disk_->post([this, note] {
-    Status stored = parts_.join(note.cluster_id, Epoch(), NodeId());
-    if (stored.ok()) stored = parts_.env.files.write_atomically(roster_path(parts_.options), as_bytes(note.text));
-    if (!stored.ok()) parts_.env.log.warning("cannot note the cluster's nodes").error(stored.error());
+// ---- becoming the primary ----
+
+void RoleMachine::set_role(NodeRole role) {
+  state_.set_role(role);
+  tracker_.publish();
+  settings_.changed();
+  parts_.access.notify();
+}
+
+void RoleMachine::catch_up() {
+  tracker_.lease_acquired();
+  parts_.primary.catch_up();
+  parts_.server.goodbye(wire::GoodbyeReason::kOther, "this node is becoming the primary", "");
+  set_role(NodeRole::kCatchingUp);
+  jobs_.post([this, term = state_.term()] {
+    const Status taken = activation(term).run();
+    if (taken.ok()) return;
+    term->run([&] {
+      const bool is_outbid = taken.error().code() == ErrorCode::kBusy;
+      trouble_ = taken.error().message();
+      const int64_t pause_ms = kFailedPauseMs + static_cast<int64_t>(parts_.env.random.u64() % kFailedPauseMs);
+      step_down(taken.error(), is_outbid || election_.is_forced() ? kFailedPauseMs / 10 : pause_ms);
+    });
   });
 }
 
-void RoleMachine::follow(const LeasePeer& primary, Epoch epoch) {
-  if (elects() && epoch < primary_epoch_) return;
-  if (primary.url != primary_.url || primary_epoch_ == Epoch())
-    parts_.env.log.info("replica").kv("primary", primary.url);
-  primary_ = primary;
-  primary_epoch_ = epoch;
-  follow_known();
+PrimaryActivation RoleMachine::activation(const std::shared_ptr<PrimaryTerm>& term) {
+  PrimaryActivation::Calls calls;
+  calls.others = [this] { return ahead_.empty() ? other_nodes() : ahead_; };
+  calls.waits = [this](const std::string& why) { trouble_ = why; };
+  calls.announce = [this] { announce(); };
+  return {parts_, {settings_, state_, election_, lease_, *replica(), jobs_}, std::move(calls), term};
 }
 
-void RoleMachine::follow_known() {
-  parts_.primary.set_primary_url(primary_.url);
-  const std::string& url = parts_.options.source_url.empty() ? primary_.url : parts_.options.source_url;
-  if (role_ == NodeRole::kReplica && promises_ == 0 && !url.empty()) replica_->follow(url);
-  observe();
+void RoleMachine::announce() {
+  CHECK(state_.holds_lease());
+  const std::shared_ptr<PrimaryTerm> term = state_.term();
+  parts_.env.log.info("primary").kv("epoch", term->epoch()).kv("addr", parts_.server.address());
+  const std::vector<std::string> others = other_nodes();
+  ahead_.clear();
+  trouble_.clear();
+  election_.won();
+  tracker_.became_primary(term->epoch());
+  term->serve_replicas();
+  if (term->is_over()) return;  // one of them has seen a higher epoch
+  set_role(NodeRole::kPrimary);
+  settings_.ready();
+  term->tell_others(others, settings_.url, [this](const wire::Welcome& there, const std::string& url) {
+    // In a later turn, as it ends the succession.
+    loop_.post([=, this] {
+      peers_.heard_of_primary({there.cluster_id, there.node, there.epoch, there.hostname, url});
+    });
+  });
+}
+
+// ---- stepping down ----
+
+void RoleMachine::end_term(const Error& why) {
+  expiry_->stop();
+  state_.end_term(why);
+  lease_.forget_holder();
+  ahead_.clear();
+}
+
+// Commits are refused, each database becomes a replica's (db/lifecycle/demotion.h), the lease is given back.
+// `pause_ms`: for how long the node does not compete then.
+void RoleMachine::step_down(const Error& why, int64_t pause_ms) {
+  if (!state_.holds_lease()) return;
+  if (role() == NodeRole::kCatchingUp) {
+    repeats_.line(LogLevel::kWarning, "this node cannot become the primary", "candidate", why.message(), loop_.now_ms())
+        .error(why);
+  } else {
+    parts_.env.log.warning("this node is not the primary any more").error(why);
+  }
+  end_term(why);
+  must_release_ = parts_.elects();
+  election_.pause(pause_ms);
+  set_role(NodeRole::kSteppingDown);
+  parts_.server.goodbye(wire::GoodbyeReason::kHandoff, why.message(), tracker_.primary().url);
+  parts_.server.admit_waiting();
+  jobs_.post([this, generation = state_.generation()] {
+    const Status aligned = jobs_.align_for(RoleJobs::kAlignMs);
+    if (!aligned.ok()) {
+      parts_.env.log.warning("a database follows the new primary when its transaction has ended")
+          .error(aligned.error());
+    }
+    parts_.access.run([&] {
+      if (generation != state_.generation()) return;
+      if (std::exchange(must_release_, false)) lease_.backend().release(std::nullopt, [](const Status&) {});
+      set_role(NodeRole::kReplica);
+      tracker_.follow_known();
+    });
+  });
+}
+
+// ---- handoff ----
+
+void RoleMachine::hand_off(const std::string& name, const LeaseDone& done) {
+  if (state_.is_handing_off()) return done(Error(ErrorCode::kBusy, LeaseHandoff::kLater));
+  if (!state_.holds_lease()) return done(Error(ErrorCode::kReadOnly, "this node is not the primary"));
+  if (is_called(lease_.self(), name)) return done(Error(ErrorCode::kInvalid, "'" + name + "' is this node"));
+  state_.begin_handoff();
+  jobs_.post([=, this, term = state_.term()] {
+    const Status passed = handoff(term).run(name, LeaseHandoff::kMaxMs);
+    parts_.access.run([this] { state_.end_handoff(); });
+    done(passed);
+  });
+}
+
+LeaseHandoff RoleMachine::handoff(const std::shared_ptr<PrimaryTerm>& term) {
+  LeaseHandoff::Calls calls;
+  calls.pause_writes = [this] {
+    parts_.databases.set_epoch(Epoch());
+    set_role(NodeRole::kSteppingDown);
+  };
+  calls.pass_lease = [this](const LeasePeer& to) { pass_lease(to); };
+  calls.resume_writes = [this, term] { return activation(term).take_writes(); };
+  return {parts_, state_, lease_, jobs_, std::move(calls), term};
+}
+
+void RoleMachine::pass_lease(const LeasePeer& to) {
+  parts_.env.log.info("handing off").kv("to", to.hostname).kv("url", to.url);
+  end_term(Error(ErrorCode::kReadOnly, "it has handed off"));
+  lease_.backend().release(to, [](const Status&) {});
+  if (parts_.elects())
+    parts_.server.goodbye(wire::GoodbyeReason::kHandoff, "another node is to be the primary", to.url);
+  tracker_.handed_off(to);
+  set_role(NodeRole::kReplica);
 }
 
 }  // namespace litefs

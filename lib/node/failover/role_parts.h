@@ -32,6 +32,16 @@ class LoopAccess {
   uint64_t notifications_ GUARDED_BY(mutex_) = 0;
 };
 
+struct RoleSettings {
+  std::string url;                 // of this node
+  std::string configured_role;     // start_role.h
+  std::string configured_primary;  // likewise
+  // These are called on any thread.
+  std::function<void()> changed;          // the role, the primary's name, or DatabaseRoles::may_capture()
+  std::function<void()> ready;            // applications may begin; perhaps more than once
+  std::function<Status()> before_writes;  // may do disk I/O
+};
+
 // All outlive the role machine.
 struct RoleParts {
   NodeEnvironment env;
@@ -47,6 +57,8 @@ struct RoleParts {
   CommitGate& gate;
   DatabaseRoles& databases;
 
+  // Whether the lease is elected, and not static. Any thread.
+  bool elects() const { return options.lease.elects(); }
   // Of the logs of all databases, also of those that cannot be read now. Any thread.
   Positions positions() const;
   // What this node would answer to a survey. Any thread.

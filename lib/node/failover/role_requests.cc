@@ -6,7 +6,7 @@ namespace litefs {
 namespace {
 
 // How long a primary that is connected may take for a handoff: when asked, and before it is passed over by force.
-constexpr int64_t kAskedMaxMs = 4 * RoleMachine::kHandoffMaxMs;
+constexpr int64_t kAskedMaxMs = 4 * LeaseHandoff::kMaxMs;
 constexpr int64_t kForcedMaxMs = 2000;
 // From a handoff until the lease is here, or the successor has announced itself.
 constexpr int64_t kPassMaxMs = 10'000;
@@ -66,7 +66,7 @@ void RoleRequests::promote(bool force, Done done) {
 void RoleRequests::promote_in_turn(Done done) {
   promote(false, [this, done, epoch = parts_.node.epoch()](const Result<std::string>& promoted) {
     if (promoted.ok() || is_stopping_) return done(promoted);
-    const bool is_later = promoted.error().message().ends_with(RoleMachine::kHandoffLater);
+    const bool is_later = promoted.error().message().ends_with(LeaseHandoff::kLater);
     bool follows = false;
     parts_.access.run([&] { follows = machine_.replica()->connected(); });
     if (!is_later && !(follows && parts_.node.epoch() > epoch)) return done(promoted);
@@ -97,17 +97,17 @@ Status RoleRequests::ask_for_handoff(int64_t max_ms) {
   const Epoch epoch = parts_.node.epoch();
   std::optional<std::string> refusal;
   parts_.access.run([this] {
-    machine_.take_refusal();
+    machine_.tracker().take_refusal();
     machine_.replica()->want_handoff();
   });
   const bool has_ended = wait(max_ms, [&] {
-    refusal = machine_.take_refusal();
-    return refusal || machine_.holds_lease() || !machine_.replica()->connected() || parts_.node.epoch() > epoch;
+    refusal = machine_.tracker().take_refusal();
+    return refusal || machine_.state().holds_lease() || !machine_.replica()->connected() || parts_.node.epoch() > epoch;
   });
   if (refusal) return Error(ErrorCode::kBusy, "the primary does not hand off: " + *refusal);
   bool holds = false;
   const auto is_decided = [&] {
-    holds = machine_.holds_lease();
+    holds = machine_.state().holds_lease();
     return holds || (machine_.replica()->connected() && parts_.node.epoch() > epoch);
   };
   if (has_ended && wait(std::min(max_ms, kPassMaxMs), is_decided) && holds) return {};
@@ -117,9 +117,9 @@ Status RoleRequests::ask_for_handoff(int64_t max_ms) {
 Status RoleRequests::wait_taken_over() {
   Status taken = node_stops();
   wait(LoopAccess::kForEverMs, [&] {
-    if (machine_.holds_lease() && machine_.role() == NodeRole::kCatchingUp) return false;
+    if (machine_.state().holds_lease() && machine_.role() == NodeRole::kCatchingUp) return false;
     const std::string why = machine_.trouble();
-    taken = machine_.holds_lease()
+    taken = machine_.state().holds_lease()
                 ? Status()
                 : Error(ErrorCode::kUnavailable, why.empty() ? "another node has got the lease" : why);
     return true;
@@ -131,7 +131,7 @@ Status RoleRequests::take_static_lease(bool force) {
   bool holds = false;
   std::vector<std::string> others;
   parts_.access.run([&] {
-    holds = machine_.holds_lease();
+    holds = machine_.state().holds_lease();
     others = machine_.other_nodes();
   });
   if (holds) return wait_taken_over();
@@ -141,7 +141,7 @@ Status RoleRequests::take_static_lease(bool force) {
     if (other.answer) known = std::max({known, other.answer->seen, other.answer->epoch});
   }
   if (is_stopping_) return node_stops();
-  TRY(wait_for([&](LeaseDone done) { machine_.static_lease()->take(known, std::move(done)); }));
+  TRY(wait_for([&](LeaseDone done) { machine_.lease().static_lease()->take(known, std::move(done)); }));
   return wait_taken_over();
 }
 
@@ -183,20 +183,20 @@ Status RoleRequests::win_election(bool force) {
   const LeaseOptions& lease = parts_.options.lease;
   const int64_t expiry_ms = lease.type == LeaseType::kRaft ? lease.raft.election_timeout_ms : lease.coordinator.ttl_ms;
   if (force) TRY(check_majority(kMajorityTimeouts * expiry_ms));
-  parts_.access.run([&] { machine_.compete_now(force); });
+  parts_.access.run([&] { machine_.election().compete_now(force); });
   Status won = node_stops();
   // An attempt that is under way may not be a forced one, and the next may be outbid.
   for (int attempts = force ? 3 : 1; attempts > 0 && !won.ok(); --attempts) {
     bool follows = false;
     const bool is_decided = wait(2 * expiry_ms + kPassMaxMs, [&] {
-      follows = !machine_.holds_lease() && machine_.replica()->connected();
-      return follows || machine_.holds_lease();
+      follows = !machine_.state().holds_lease() && machine_.replica()->connected();
+      return follows || machine_.state().holds_lease();
     });
     won = follows ? ask_for_handoff(kAskedMaxMs) : Status();
     if (won.ok()) won = wait_taken_over();
     if (!is_decided) break;
   }
-  parts_.access.run([this] { machine_.compete_now(false); });
+  parts_.access.run([this] { machine_.election().compete_now(false); });
   if (!won.ok()) TRY(check_majority(0));
   return won;
 }
@@ -205,8 +205,8 @@ Status RoleRequests::win_election(bool force) {
 Status RoleRequests::check_majority(int64_t max_ms) {
   std::string why;
   const auto has_majority = [&] {
-    const Membership* const membership = machine_.lease().membership();
-    why = machine_.lease().trouble();
+    const Membership* const membership = machine_.lease().backend().membership();
+    why = machine_.lease().backend().trouble();
     return !membership || !membership->lacks_majority();
   };
   if (wait(max_ms, has_majority)) return {};
@@ -229,7 +229,7 @@ Result<std::string> RoleRequests::pass_lease(const std::string& name) {
   }
   const Epoch epoch = parts_.node.epoch();
   TRY(wait_for([&](LeaseDone done) { machine_.hand_off(name, std::move(done)); }));
-  if (wait(kPassMaxMs, [&] { return machine_.announced() > epoch; })) {
+  if (wait(kPassMaxMs, [&] { return machine_.tracker().announced() > epoch; })) {
     return "'" + machine_.primary_hostname() + "' is the primary";
   }
   return Error(ErrorCode::kTimedOut,
@@ -249,7 +249,7 @@ void RoleRequests::change_cluster(const std::vector<std::string>& words, Done do
 Result<std::string> RoleRequests::change_members(const std::vector<std::string>& words) {
   const std::string& verb = words[0];
   const auto change = [this](const std::function<void(Membership&, LeaseDone)>& begin) {
-    return wait_for([&](LeaseDone done) { begin(*machine_.lease().membership(), std::move(done)); });
+    return wait_for([&](LeaseDone done) { begin(*machine_.lease().backend().membership(), std::move(done)); });
   };
   if (verb == "init" || verb == "recover") {
     if (!parts_.options.candidate) return Error(ErrorCode::kInvalid, "this node is no candidate (lease.candidate)");
@@ -277,7 +277,7 @@ Result<std::string> RoleRequests::change_members(const std::vector<std::string>&
     return Error(ErrorCode::kInvalid, "a node with lease.databases or replication.source joins with --non-voter");
   }
   TRY(change([&](Membership& members, LeaseDone done) { members.join(url, cluster_id, is_voter, done); }));
-  TRY(wait_counted(machine_.url(), is_voter));
+  TRY(wait_counted(machine_.lease().self().url, is_voter));
   return "this node" + as;
 }
 
@@ -309,9 +309,10 @@ Result<std::string> RoleRequests::remove(const std::string& name) {
     const std::optional<LeasePeer>& holder = machine_.lease_state().holder;
     if (holder && holder->node == found->node)
       return done(Error(ErrorCode::kBusy, "it is the primary: hand off first"));
-    if (Membership* membership = machine_.lease().membership()) return membership->remove(found->url, done);
-    if (!machine_.keeper()) return done(Error(ErrorCode::kReadOnly, "this node is not the primary: remove it there"));
-    machine_.keeper()->forget(found->node);
+    if (Membership* membership = machine_.lease().backend().membership()) return membership->remove(found->url, done);
+    if (!machine_.state().keeper())
+      return done(Error(ErrorCode::kReadOnly, "this node is not the primary: remove it there"));
+    machine_.state().keeper()->forget(found->node);
     done({});
   });
   if (!removed.ok() && removed.error().code() == ErrorCode::kTimedOut) TRY(check_majority(0));

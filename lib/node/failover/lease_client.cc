@@ -1,0 +1,78 @@
+#include "node/failover/lease_client.h"
+
+#include "lease/coordinator/coordinator_lease.h"
+#include "lease/raft/raft_lease.h"
+#include "node/cluster/identity.h"
+#include "node/failover/candidacy.h"
+
+namespace litefs {
+
+LeaseEnvironment LeaseClient::environment() const {
+  const NodeEnvironment& env = parts_.env;
+  return {env.runtime, parts_.threads.loop, env.files, env.clock, env.random, env.log, parts_.options.data_dir, self()};
+}
+
+Status LeaseClient::open_static(const std::string& holder_url) {
+  const auto grant = [this](const LeasePeer& to) {
+    parts_.server.tell(to.node, {.step = wire::Handoff::Step::kGranted});
+    parts_.server.goodbye(wire::GoodbyeReason::kHandoff, "another node has been made the primary", to.url);
+  };
+  auto lease = std::make_unique<StaticLease>(
+      environment(),
+      StaticLease::Parts{parts_.node, parts_.reserve, disk_, settings_.configured_role, holder_url, grant});
+  static_ = lease.get();
+  backend_ = std::move(lease);
+  return parts_.env.files.remove_if_there(roster_path(parts_.options));
+}
+
+Status LeaseClient::open_elected() {
+  const Options& options = parts_.options;
+  const NodeEnvironment& env = parts_.env;
+  const LeaseType type = options.lease.type;
+  const auto make = type == LeaseType::kRaft ? raft_lease : type == LeaseType::kEtcd ? etcd_lease : consul_lease;
+  backend_ = TRY(make(environment(), options.lease));
+  if (!TRY(env.files.exists(roster_path(options)))) {
+    // The lease was static. The first candidate overwrites what DATA/node says of its last primary.
+    const NodeId last = parts_.node.epochs().seen_of;
+    if (last == NodeId() || last == parts_.node.node()) return {};
+    const std::string text = roster_after_static_lease(last).text();
+    TRY(parts_.reserve.lend([&] { return env.files.write_atomically(roster_path(options), as_bytes(text)); }));
+  }
+  const Bytes text = TRY(env.files.read_all(roster_path(options), kLeaseNoteBytesMax));
+  const Result<Roster> roster = Roster::parse(std::string(text.begin(), text.end()));
+  if (!roster.ok()) return roster.error().with_context(roster_path(options));
+  roster_ = roster.value();
+  return {};
+}
+
+void LeaseClient::observe(const LeaseState& state) {
+  observed_ = state;
+  take_note(state.note);
+}
+
+bool LeaseClient::is_of_other_cluster() const {
+  const uint64_t cluster_id = observed_.note.cluster_id;
+  return cluster_id != 0 && !parts_.may_join(cluster_id);
+}
+
+void LeaseClient::take_note(const LeaseNote& note) {
+  if (note.cluster_id == 0) return;
+  const Result<Roster> roster = parts_.may_join(note.cluster_id)
+                                    ? Roster::parse(note.text)
+                                    : other_cluster(parts_.node.cluster(), note.cluster_id);
+  if (!roster.ok()) {
+    repeats_.line(LogLevel::kError, "the lease is not for this node", "note", "other", parts_.threads.loop.now_ms())
+        .error(roster.error());
+    return;
+  }
+  const bool is_same_cluster = note.cluster_id == parts_.node.cluster();
+  if (is_same_cluster && (roster.value().epoch < roster_.epoch || roster.value() == roster_)) return;
+  roster_ = roster.value();
+  disk_->post([this, note] {
+    Status stored = parts_.join(note.cluster_id, Epoch(), NodeId());
+    if (stored.ok()) stored = parts_.env.files.write_atomically(roster_path(parts_.options), as_bytes(note.text));
+    if (!stored.ok()) parts_.env.log.warning("cannot note the cluster's nodes").error(stored.error());
+  });
+}
+
+}  // namespace litefs

@@ -1,0 +1,89 @@
+// 1. A successor catches up while writes go on.
+// 2. Each database becomes a replica's (db/lifecycle/demotion.h), while commits under way still pass.
+// 3. The successor gets the rest.
+// 4. The lease passes.
+//
+// Before step 4 the handoff can be taken back.
+#include "node/failover/lease_handoff.h"
+
+#include "node/cluster/roster.h"
+
+namespace litefs {
+
+Status LeaseHandoff::run(const std::string& name, int64_t max_ms) {
+  TRY(find_successor(name, max_ms));
+  bool stops = false;
+  const auto pause = [&] {
+    calls_.pause_writes();
+    stops = state_.is_stopping();
+  };
+  if (!term_->run(pause)) return term_is_over();
+  const Status paused = jobs_.align_for(max_ms);
+  const Result<LeasePeer> successor =
+      paused.ok() ? find_successor(name, max_ms)
+                  : Error(ErrorCode::kBusy, "a transaction does not end, in " + paused.error().message());
+  if (!successor.ok()) {
+    if (!stops) TRY(calls_.resume_writes());
+    return successor.error();
+  }
+  if (stops && parts_.elects()) close_roster();
+  return term_->run([&] { calls_.pass_lease(successor.value()); }) ? Status() : term_is_over();
+}
+
+bool LeaseHandoff::run_at_stop() {
+  const Status passed = run("", kStopStepMs);
+  if (!term_->run([this] { parts_.databases.set_epoch(Epoch()); })) return passed.ok();
+  parts_.env.log.info("no handoff").kv("why", passed.error().message());
+  static_cast<void>(jobs_.align_for(RoleJobs::kAlignMs).ok());  // the stop captures the rest
+  const Positions positions = parts_.positions();
+  parts_.access.wait(kStopStepMs, [&] {
+    const std::vector<Followers::Follower> all = parts_.followers.all();
+    return std::all_of(all.begin(), all.end(), [&](const auto& one) {
+      return !one.is_synced || parts_.followers.has_all(one.peer.node, positions);
+    });
+  });
+  close_roster();
+  return false;
+}
+
+// The first to have all that is here now.
+Result<LeasePeer> LeaseHandoff::find_successor(const std::string& name, int64_t max_ms) {
+  const Positions positions = parts_.positions();
+  const std::string who = name.empty() ? "" : " '" + name + "'";
+  Result<LeasePeer> found = term_is_over();
+  parts_.access.wait(max_ms, [&] {
+    if (term_->is_over()) return true;
+    found = Error(ErrorCode::kNotFound, "no replica" + who + " is connected");
+    bool may_come = false;
+    for (const Followers::Follower& follower : parts_.followers.all()) {
+      const LeasePeer& peer = follower.peer;
+      if (!name.empty() && !is_called(peer, name)) continue;
+      if (!follower.is_candidate || !may_lead(peer.node)) {
+        if (!may_come) found = Error(ErrorCode::kInvalid, "'" + peer.hostname + "' is no candidate, or has no vote");
+      } else if (parts_.followers.has_all(peer.node, positions)) {
+        found = peer;
+        return true;
+      } else {
+        found = Error(ErrorCode::kBusy, "'" + peer.hostname + "' has not caught up");
+        may_come = true;
+      }
+    }
+    return !may_come;
+  });
+  return found;
+}
+
+bool LeaseHandoff::may_lead(NodeId node) const {
+  Membership* const membership = lease_.backend().membership();
+  if (!membership) return true;
+  const std::vector<Membership::Member> members = membership->members();
+  return std::any_of(members.begin(), members.end(),
+                     [&](const auto& one) { return one.is_voter && one.peer.node == node; });
+}
+
+void LeaseHandoff::close_roster() {
+  if (!term_->run([this] { term_->keeper()->close(); })) return;
+  parts_.access.wait(kStopStepMs, [&] { return term_->is_over() || term_->keeper()->is_stored(); });
+}
+
+}  // namespace litefs

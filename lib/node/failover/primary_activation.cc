@@ -1,0 +1,96 @@
+// 1. The node gets every transaction (candidacy.cc).
+// 2. Where commits wait for a quorum, a majority of the voters gets them, too. Until then another candidate could go on
+//    without some that were never acknowledged, and so they are not shown.
+// 3. Each database begins to capture (db/lifecycle/promotion.h). The role is announced.
+#include "node/failover/primary_activation.h"
+
+#include "node/failover/candidacy.h"
+
+namespace litefs {
+namespace {
+
+constexpr int64_t kShownMaxMs = 1000;
+
+}  // namespace
+
+Status PrimaryActivation::run() {
+  Candidacy::Terms terms;
+  terms.others = calls_.others;
+  terms.is_over = [this] { return term_->is_over(); };
+  const auto read_terms = [&] {
+    terms.epoch = term_->epoch();
+    terms.cluster_id = term_->lease().note.cluster_id;
+    terms.roster = machine_.lease.roster();
+    terms.url = term_->is_promoted() ? machine_.settings.url : "";
+    terms.is_forced = machine_.election.is_forced() || !parts_.elects();
+  };
+  if (!term_->run(read_terms)) return term_is_over();
+  parts_.gate.forget_doubts();
+  // One that still captures stands where it does, and can fetch nothing.
+  if (parts_.databases.is_due()) static_cast<void>(machine_.jobs.align_for(RoleJobs::kAlignMs).ok());
+  const Roster roster = TRY(Candidacy(parts_, machine_.replica, std::move(terms)).run());
+  TRY(machine_.settings.before_writes());
+  if (parts_.elects()) TRY(establish(roster));
+  return take_writes();
+}
+
+Status PrimaryActivation::establish(const Roster& roster) {
+  const bool needs_majority = roster.has_quorum_commits || parts_.gate.wants_quorum();
+  term_->run([&] {
+    term_->keep_roster(machine_.lease, roster);
+    if (!needs_majority) return;
+    calls_.waits("this node waits until a majority of the voters has caught up with it");
+    term_->serve_replicas();
+  });
+  // The role machine ends the term where too few come.
+  // A database that this node cannot read is not shown, and so need not be on a majority.
+  const auto is_synced = [this](NodeId node) {
+    const std::vector<Followers::Follower> all = parts_.followers.all();
+    return node == parts_.node.node() || std::any_of(all.begin(), all.end(), [&](const auto& one) {
+             return one.peer.node == node && one.has_said_synced;
+           });
+  };
+  parts_.access.wait(LoopAccess::kForEverMs, [&] {
+    if (term_->is_over()) return true;
+    const RosterKeeper& keeper = *term_->keeper();
+    // The note must name this node before it writes what a successor needs.
+    const Roster::Node* noted = keeper.roster().find(parts_.node.node());
+    const bool is_noted = keeper.is_stored() || (term_->lease().note.cluster_id != 0 && noted && noted->is_in_sync);
+    return is_noted &&
+           (!needs_majority || machine_.election.is_forced() || is_majority(keeper.roster().voters, is_synced));
+  });
+  return term_->is_over() ? term_is_over() : Status();
+}
+
+Status PrimaryActivation::take_writes() {
+  const auto open = [this] {
+    parts_.gate.set_lease_end(term_->until_ms());
+    parts_.databases.set_epoch(term_->epoch());
+    machine_.settings.changed();
+  };
+  if (!term_->run(open)) return term_is_over();
+  // The tick goes on with it.
+  const bool is_aligned = machine_.jobs.align_for(RoleJobs::kAlignMs).ok();
+  if (!is_aligned && machine_.state.role() == NodeRole::kCatchingUp && parts_.elects()) TRY(wait_shown());
+  return term_->run(calls_.announce) ? Status() : term_is_over();
+}
+
+// A full disk, or an application that has borrowed a write lock, keeps commits from being applied. A primary must show
+// them.
+Status PrimaryActivation::wait_shown() {
+  bool is_forced = false;
+  const auto read_force = [&] { is_forced = machine_.election.is_forced(); };
+  for (int64_t waited_ms = 0; term_->run(read_force) && !is_forced; waited_ms += RoleJobs::kAlignMs) {
+    const std::string name = parts_.databases.held_back();
+    if (name.empty()) break;
+    const Status aligned = machine_.jobs.align_for(RoleJobs::kAlignMs);
+    if (aligned.ok()) break;
+    if (waited_ms < kShownMaxMs) continue;
+    const bool is_locked = aligned.error().code() == ErrorCode::kBusy;
+    return Error(ErrorCode::kUnavailable,
+                 is_locked ? "an application has the write lock of '" + name + "'" : aligned.error().message());
+  }
+  return {};
+}
+
+}  // namespace litefs

@@ -1,0 +1,81 @@
+#include "node/failover/primary_term.h"
+
+#include "base/check.h"
+#include "node/failover/candidacy.h"
+#include "node/failover/lease_client.h"
+
+namespace litefs {
+
+Error term_is_over() { return Error(ErrorCode::kCancelled, "this node has lost the lease"); }
+
+bool PrimaryTerm::run(const std::function<void()>& job) const {
+  bool lasts = false;
+  parts_.access.run([&] {
+    lasts = !is_over_;
+    if (lasts) job();
+  });
+  return lasts;
+}
+
+void PrimaryTerm::keep_roster(LeaseClient& client, const Roster& found) {
+  CHECK(!is_over_ && !keeper_);
+  const auto stored = [&client, &access = parts_.access](const LeaseNote& note) {
+    client.take_note(note);
+    access.notify();
+  };
+  keeper_ = std::make_unique<RosterKeeper>(
+      RosterKeeper::Parts{client.backend(), parts_.followers, parts_.threads.loop, client.self(), parts_.node.cluster(),
+                          [this] { return parts_.positions(); }, [this] { return parts_.gate.wants_quorum(); }, stored},
+      found, epoch());
+  had_majority_ms_ = parts_.threads.loop.now_ms();
+  keeper_->look();
+}
+
+// A coordinator leaves the lease to a primary that has lost its voters, though they may reach each other.
+bool PrimaryTerm::has_lost_majority(bool is_primary) {
+  const std::vector<Followers::Follower> followers = parts_.followers.all();
+  const auto is_there = [&](NodeId node) {
+    return node == parts_.node.node() ||
+           std::any_of(followers.begin(), followers.end(), [&](const auto& one) { return one.peer.node == node; });
+  };
+  const Durability& usual = parts_.options.durability.otherwise;
+  const bool is_needed =
+      is_primary ? usual.level == Durability::Level::kQuorum && !usual.falls_back : parts_.databases.epoch().value == 0;
+  if (!is_needed || is_majority(keeper_->roster().voters, is_there)) had_majority_ms_ = parts_.threads.loop.now_ms();
+  return parts_.threads.loop.now_ms() - had_majority_ms_ >= Candidacy::kPatienceMs;
+}
+
+void PrimaryTerm::serve_replicas() {
+  CHECK(!is_over_);
+  parts_.primary.begin(epoch());
+  parts_.server.admit_waiting();
+}
+
+void PrimaryTerm::tell_others(const std::vector<std::string>& urls, const std::string& own_url,
+                              const Succession::Superseded& superseded) {
+  CHECK(!is_over_);
+  if (urls.empty() || succession_) return;
+  wire::Hello hello = question_of(parts_.node, wire::kKindPrimary);
+  hello.epoch = epoch();
+  hello.hostname = parts_.options.hostname;
+  // Replicas know where the configured primary is: they only dial again at once.
+  hello.url = is_promoted_ ? own_url : "";
+  succession_ = std::make_unique<Succession>(parts_.threads.loop, parts_.env.log, urls, hello, superseded);
+}
+
+void PrimaryTerm::tell_others_again() {
+  if (succession_) succession_->tell_again();
+}
+
+void PrimaryTerm::end(const Error& why) {
+  is_over_ = true;
+  parts_.gate.set_lease_end(0);
+  parts_.databases.set_epoch(Epoch());
+  parts_.followers.close(Error(ErrorCode::kReadOnly, "this node is not the primary any more: " + why.message()));
+  parts_.followers.set_voters({});
+  parts_.primary.end();
+  keeper_.reset();
+  succession_.reset();
+}
+
+}  // namespace litefs
