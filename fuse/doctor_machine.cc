@@ -20,7 +20,7 @@
 namespace litefs {
 namespace {
 
-// docs/develop/mount.md, "Many databases".
+// docs/reference/limits.md, "Databases and open files".
 constexpr uint64_t kFilesOfDatabase = 10;
 constexpr uint64_t kOpenFilesAdvised = 8192;
 constexpr uint64_t kFreeBytesAdvised = uint64_t{1} << 30;
