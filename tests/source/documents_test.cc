@@ -1,6 +1,7 @@
-// The documents of the tree: what sources cite and documents link to is there, and the table of configuration keys has
-// the program's keys.
+// The documents of the tree. Whatever sources cite and documents link to or name exists, every page can be reached from
+// the README, tables are well formed, and the tables of configuration keys have the program's keys.
 #include <algorithm>
+#include <array>
 #include <cctype>
 #include <cstring>
 #include <fstream>
@@ -17,6 +18,7 @@ namespace {
 namespace fs = std::filesystem;
 
 const fs::path kTop = LITEFS_SOURCE_DIR;
+constexpr std::array kTopFolders = {".ci", "docs", "examples", "fuse", "lib", "tests", "vfs"};
 
 std::string text_of(const fs::path& path) {
   std::ostringstream text;
@@ -30,7 +32,7 @@ std::vector<fs::path> files_of_tree() {
   for (const fs::directory_entry& entry : fs::directory_iterator(kTop)) {
     if (entry.is_regular_file()) found.push_back(entry.path());
   }
-  for (const char* directory : {".ci", "docs", "examples", "fuse", "lib", "tests", "vfs"}) {
+  for (const char* directory : kTopFolders) {
     for (fs::recursive_directory_iterator it(kTop / directory), end; it != end; ++it) {
       const std::string name = it->path().filename().string();
       if (it->is_directory() && (name == "node_modules" || name == "__pycache__")) it.disable_recursion_pending();
@@ -131,6 +133,96 @@ bool leads_somewhere(const fs::path& document, const std::string& link) {
                      [&](const std::string& heading) { return anchor_of(heading) == link.substr(link.find('#') + 1); });
 }
 
+// The lines of a document without their indentation. Lines of code blocks are empty.
+std::vector<std::string> prose_lines(const std::string& document) {
+  constexpr size_t kCodeIndent = 4;
+  std::istringstream lines(document);
+  std::vector<std::string> prose;
+  bool fenced = false;
+  for (std::string line; std::getline(lines, line);) {
+    const size_t indent = std::min(line.find_first_not_of(' '), line.size());
+    line.erase(0, indent);
+    const bool is_fence = line.starts_with("```");
+    if (is_fence) fenced = !fenced;
+    prose.push_back(is_fence || fenced || indent >= kCodeIndent ? "" : line);
+  }
+  return prose;
+}
+
+// A bar divides cells even between backticks, unless it is escaped.
+size_t cells_in(const std::string& row) {
+  size_t cells = 0;
+  for (size_t i = 1; i < row.size(); ++i) {
+    if ((row[i] == '|' && row[i - 1] != '\\') || i + 1 == row.size()) ++cells;
+  }
+  return cells;
+}
+
+// Each fault as "LINE: what\n"; empty if there is none.
+std::string table_faults(const std::string& document) {
+  const std::vector<std::string> lines = prose_lines(document);
+  const auto is_delimiter = [&](size_t i) {
+    return i < lines.size() && lines[i].starts_with('|') && lines[i].find('-') != std::string::npos &&
+           lines[i].find_first_not_of("|-: ") == std::string::npos;
+  };
+  std::string faults;
+  size_t columns = 0;  // 0 outside a table
+  for (size_t i = 0; i < lines.size(); ++i) {
+    const auto report = [&](const char* what) { faults += std::to_string(i + 1) + ": " + what + "\n"; };
+    if (!lines[i].starts_with('|')) {
+      if (columns != 0 && !lines[i].empty()) report("text directly below a table becomes a row");
+      columns = 0;
+    } else if (columns != 0) {
+      if (cells_in(lines[i]) != columns) report("the row has the wrong number of cells");
+    } else if (is_delimiter(i + 1)) {
+      columns = cells_in(lines[i]);
+    } else {
+      report("the row is cut off from its table");
+    }
+  }
+  return faults;
+}
+
+// The documents that links lead to from `start`, directly or through other documents, and `start` itself.
+std::set<fs::path> reachable_from(const fs::path& start) {
+  std::set<fs::path> reached;
+  for (std::vector<fs::path> pending = {start}; !pending.empty();) {
+    const fs::path document = pending.back().lexically_normal();
+    pending.pop_back();
+    if (document.extension() != ".md" || !reached.insert(document).second) continue;
+    for (const std::string& link : links_in(text_of(document))) {
+      pending.push_back(document.parent_path() / link.substr(0, link.find('#')));
+    }
+  }
+  return reached;
+}
+
+bool begins_at_top(const std::string& path) {
+  return std::any_of(kTopFolders.begin(), kTopFolders.end(),
+                     [&](const char* folder) { return path.starts_with(std::string(folder) + "/"); });
+}
+
+// What a document has in backticks that is a path from the top of the tree, or the name of a C++ file.
+std::vector<std::string> source_paths_in(const std::string& document) {
+  std::string text;
+  for (const std::string& line : prose_lines(document)) text += line + " ";
+  std::istringstream pieces(text);
+  std::vector<std::string> paths;
+  for (std::string outside, code; std::getline(pieces, outside, '`') && std::getline(pieces, code, '`');) {
+    if (code.find_first_of(" *<") != std::string::npos) continue;
+    const fs::path extension = fs::path(code).extension();
+    if (begins_at_top(code) || extension == ".h" || extension == ".hpp" || extension == ".cc") paths.push_back(code);
+  }
+  return paths;
+}
+
+// A path that does not begin at the top may be the end of any file's path.
+bool is_in_tree(const std::string& path, const std::vector<fs::path>& files) {
+  if (begins_at_top(path)) return fs::exists(kTop / path);
+  const std::string end = "/" + path;
+  return std::any_of(files.begin(), files.end(), [&](const fs::path& file) { return file.string().ends_with(end); });
+}
+
 std::string in_words(const std::set<std::string>& words) {
   std::string text;
   for (const std::string& word : words) text += word + " ";
@@ -161,6 +253,58 @@ TEST_CASE("every link in a document leads somewhere") {
     }
   }
   CHECK(seen > 20);
+}
+
+TEST_CASE("every page can be reached from the README") {
+  const std::set<fs::path> reached = reachable_from(kTop / "README.md");
+  size_t seen = 0;
+  for (const fs::directory_entry& entry : fs::recursive_directory_iterator(kTop / "docs")) {
+    if (entry.path().extension() != ".md") continue;
+    ++seen;
+    if (!reached.contains(entry.path().lexically_normal())) FAIL_CHECK("no link leads to " << entry.path().string());
+  }
+  CHECK(seen > 10);
+}
+
+TEST_CASE("every table row belongs to a table and has its number of cells") {
+  for (const fs::path& path : files_of_tree()) {
+    if (path.extension() != ".md") continue;
+    const std::string faults = table_faults(text_of(path));
+    if (!faults.empty()) FAIL_CHECK(fs::relative(path, kTop).string() << ":" << faults);
+  }
+}
+
+TEST_CASE("every source path that a document names exists") {
+  const std::vector<fs::path> files = files_of_tree();
+  size_t seen = 0;
+  for (const fs::path& path : files) {
+    if (path.extension() != ".md") continue;
+    for (const std::string& named : source_paths_in(text_of(path))) {
+      ++seen;
+      if (!is_in_tree(named, files)) FAIL_CHECK(fs::relative(path, kTop).string() << ": no " << named);
+    }
+  }
+  CHECK(seen > 50);
+}
+
+TEST_CASE("a broken table is found") {
+  const std::string table = "| a | b |\n|---|---|\n| `x \\| y` | |\n";
+  CHECK(table_faults(table + "\nText.\n\n    | code\n\n```\n| code\n```\n" + table) == "");
+  CHECK(table_faults(table + "\nText.\n| 1 | 2 |\n") == "6: the row is cut off from its table\n");
+  CHECK(table_faults(table + "| 1 |\n") == "4: the row has the wrong number of cells\n");
+  CHECK(table_faults(table + "| `x | y` | 2 |\n") == "4: the row has the wrong number of cells\n");
+  CHECK(table_faults(table + "Text.\n") == "4: text directly below a table becomes a row\n");
+}
+
+TEST_CASE("a source path that does not exist is found") {
+  const std::vector<std::string> named =
+      source_paths_in("`lib/db` and `db/store.h`, not `data.dir/db`, `lib/*.h` or lib/x; `lib/gone`, `tore.h`.");
+  REQUIRE(named.size() == 4);
+  const std::vector<fs::path> files = files_of_tree();
+  CHECK(is_in_tree(named[0], files));
+  CHECK(is_in_tree(named[1], files));
+  CHECK_FALSE(is_in_tree(named[2], files));
+  CHECK_FALSE(is_in_tree(named[3], files));
 }
 
 TEST_CASE("the document of the configuration has exactly the program's keys") {
