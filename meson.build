@@ -19,7 +19,7 @@ zstd_dep = dependency('libzstd', version: '>=1.5', include_type: 'system')
 xxhash_dep = dependency('libxxhash', version: '>=0.8', include_type: 'system')
 uv_dep = dependency('libuv', version: '>=1.44', include_type: 'system')
 raft_dep = dependency('raft', version: ['>=0.22.1', '<0.23'], include_type: 'system')
-fuse_dep = dependency('fuse3', version: '>=3.14', include_type: 'system')
+fuse_dep = dependency('fuse3', version: '>=3.14', required: get_option('fuse'), include_type: 'system')
 yaml_dep = dependency('yaml-0.1', version: '>=0.2', include_type: 'system')
 jansson_dep = dependency('jansson', version: '>=2.10', include_type: 'system')
 lz4_dep = dependency('liblz4', version: '>=1.9', include_type: 'system')
@@ -39,7 +39,8 @@ subdir('vfs')
 
 liblitefs = both_libraries('litefs',
   link_whole: [base_lib, env_lib, config_lib, changelog_lib, sqlite_room_lib, db_lib, repl_lib, lease_lib, node_lib,
-               build_commit_lib, http_lib, web_lib, embed_lib, vfs_lib] + (has_coordinators ? [json_lib] : []),
+               build_commit_lib, http_lib, proxy_lib, web_lib, services_lib, embed_lib, vfs_lib]
+              + (has_coordinators ? [json_lib] : []),
   dependencies: [raft_dep, sqlite_library_dep, threads_dep, uv_dep, xxhash_dep, yaml_dep, zstd_dep], link_language: 'cpp',
   # nodelete: the thread of a name's look-up may outlive its node.
   link_args: ['-Wl,-z,nodelete', '-Wl,--version-script=' + (meson.current_source_dir() / 'lib/litefs.map')],
@@ -50,7 +51,26 @@ liblitefs = both_libraries('litefs',
   install: true)
 import('pkgconfig').generate(liblitefs, name: 'litefs', description: 'Replicated SQLite',
   requires: 'sqlite3 >=3.40', libraries_private: '-lstdc++', variables: {'extension': '${libdir}/litefs_vfs'})
-subdir('fuse')
+
+# litefs_exe is the program with the mount. Tests that need a mount are left out if it is not defined.
+subdir('lib/tools')
+if fuse_dep.found()
+  subdir('fuse')
+endif
+litefs_program = get_variable('litefs_exe', litefs_no_mount_exe)
+
+# The program writes its own man pages and completion scripts, where it can run as a part of the build.
+cli_documents = []
+if meson.can_run_host_binaries() and get_option('b_sanitize') == 'none'
+  cli_documents += custom_target('man-pages', output: 'man1', command: [litefs_program, 'help', '-man', '@OUTPUT@'],
+    install: true, install_dir: get_option('mandir'))
+  foreach shell, to : {'bash': ['litefs.bash', 'bash-completion/completions'], 'zsh': ['_litefs', 'zsh/site-functions'],
+                       'fish': ['litefs.fish', 'fish/vendor_completions.d']}
+    cli_documents += custom_target(shell + '-completion', output: to[0], command: [litefs_program, 'completion', shell],
+      capture: true, install: true, install_dir: get_option('datadir') / to[1])
+  endforeach
+endif
+
 if get_option('examples')
   subdir('examples')
 endif

@@ -14,7 +14,7 @@ subdir('lease')
 subdir('node')
 subdir('proxy')
 subdir('web')
+subdir('services')
 subdir('embed')
-subdir('tools')
 
 install_headers('include/litefs/litefs.h', 'include/litefs/litefs.hpp', subdir: 'litefs')

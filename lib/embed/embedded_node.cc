@@ -21,13 +21,13 @@ Result<std::unique_ptr<EmbeddedNode>> EmbeddedNode::open(const Options& options,
   auto self = std::unique_ptr<EmbeddedNode>(new EmbeddedNode(listener, context.files, options.data_dir + "/db"));
   const NodeEnvironment environment{self->files_,     *self->clock_, *self->random_,
                                     system_runtime(), log,           context.metrics};
-  self->node_ = TRY(Node::create(environment, options));
-  self->web_.emplace(*self->node_);
+  self->services_ = TRY(NodeServices::create(environment, options, {}));
+  self->node_ = &self->services_->node();
   const OtherProcesses others = TRY(context.taken());
   self->node_->set_front_end(self.get());
   TRY(self->node_->open_databases(others.clients || others.orphans));
   if (others.clients && self->node_->may_capture()) self->follow_all();
-  TRY(self->node_->serve());
+  TRY(self->services_->serve());
   return self;
 }
 
@@ -64,10 +64,7 @@ EmbeddedNode::~EmbeddedNode() {
   node_->set_front_end(nullptr);
 }
 
-void EmbeddedNode::stop() {
-  web_.reset();
-  node_->stop();
-}
+void EmbeddedNode::stop() { services_->stop(); }
 
 void EmbeddedNode::cancel_waits() {
   MutexLock lock(mutex_);

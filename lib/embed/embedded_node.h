@@ -14,8 +14,7 @@
 #include "base/mutex.h"
 #include "embed/node_listener.h"
 #include "env/deferred_close.h"
-#include "node/node.h"
-#include "web/web_service.h"
+#include "services/node_services.h"
 
 namespace litefs {
 
@@ -96,8 +95,8 @@ class EmbeddedNode final : private FrontEnd {
   const std::string root_;
   const std::unique_ptr<Clock> clock_ = system_clock();
   const std::unique_ptr<Random> random_ = system_random();
-  std::unique_ptr<Node> node_;
-  std::optional<WebService> web_;
+  std::unique_ptr<NodeServices> services_;
+  Node* node_ = nullptr;  // that of services_
 
   Mutex mutex_;
   CondVar changed_ GUARDED_BY(mutex_);

@@ -5,3 +5,11 @@ subdir('ltx')
 subdir('transfer')
 subdir('daemon')
 subdir('cli')
+
+cli_deps = [json_dep, lz4_dep, services_dep, sqlite_dep]
+cli_lib = static_library('litefs-cli', tools_sources, dependencies: cli_deps, include_directories: [lib_inc, public_inc])
+cli_dep = declare_dependency(link_with: cli_lib, dependencies: cli_deps)
+
+# The program without the mount. A build with the mount links it too, for a test that it needs no libfuse.
+litefs_no_mount_exe = executable(fuse_dep.found() ? 'litefs-no-mount' : 'litefs', files('main.cc'),
+  dependencies: cli_dep, install: not fuse_dep.found())

@@ -7,6 +7,11 @@ test('compat-wire', executable('test_compat_wire', files('wire_golden_test.cc'),
 executable('old_program', files('old_program.cc'), link_with: liblitefs.get_shared_lib(), build_by_default: false,
   include_directories: public_inc, dependencies: [sqlite_dep, threads_dep], cpp_args: '-DHAS_LITEFS_DELETE')
 
+# The other tests mount.
+if not is_variable('litefs_exe')
+  subdir_done()
+endif
+
 compat_settings = {
   'timeout': test_seconds,
   'depends': [litefs_exe, liblitefs.get_shared_lib(), litefs_extension],

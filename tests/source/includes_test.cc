@@ -17,7 +17,7 @@ namespace fs = std::filesystem;
 
 // Bottom up. A room may include itself and what stands before it.
 const std::vector<std::string> kRooms = {"base", "env",   "config", "json",  "http", "changelog", "sqlite", "db",
-                                         "repl", "lease", "node",   "proxy", "web",  "embed",     "tools"};
+                                         "repl", "lease", "node",   "proxy", "web",  "services",  "embed",  "tools"};
 
 // The folders within a room, bottom up. A folder may include itself and those before it; "" is the room's own files.
 const std::map<std::string, std::vector<std::string>> kFolders = {

@@ -44,13 +44,14 @@ class Shell {
     for (const std::string& word : words) argv.push_back(word.c_str());
     std::ostringstream out_stream, err_stream;
     options.reset();
-    int code = run_cli(static_cast<int>(argv.size()), argv.data(), {out_stream, err_stream},
-                       [&](RunningConfig& given, Signals& signals) -> Result<int> {
-                         options = given.options();
-                         signals.release();
-                         if (mount_error) return *mount_error;
-                         return 42;
-                       });
+    MountSupport mount;
+    mount.run = [&](RunningConfig& given, Signals& signals) -> Result<int> {
+      options = given.options();
+      signals.release();
+      if (mount_error) return *mount_error;
+      return 42;
+    };
+    int code = run_cli(static_cast<int>(argv.size()), argv.data(), {out_stream, err_stream}, mount);
     out = out_stream.str();
     err = err_stream.str();
     return code;

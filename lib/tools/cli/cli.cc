@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <iostream>
 #include <string>
 #include <vector>
 
@@ -12,7 +13,7 @@
 namespace litefs {
 namespace {
 
-int run_command_line(int argc, const char* const* argv, const CliStreams& streams, const MountFunction& mount) {
+int run_command_line(int argc, const char* const* argv, const CliStreams& streams, const MountSupport& mount) {
   if (argc < 2) {
     streams.err << overview_help();
     return kExitUsage;
@@ -45,7 +46,7 @@ int run_command_line(int argc, const char* const* argv, const CliStreams& stream
 
 }  // namespace
 
-int run_cli(int argc, const char* const* argv, const CliStreams& streams, const MountFunction& mount) {
+int run_cli(int argc, const char* const* argv, const CliStreams& streams, const MountSupport& mount) {
   EscapingStream out(streams.out), err(streams.err);
   // A program that reads the output gets names as they are.
   const CliStreams escaping{isatty(streams.out_fd) == 1 ? out : streams.out,
@@ -55,6 +56,10 @@ int run_cli(int argc, const char* const* argv, const CliStreams& streams, const 
                             streams.in_fd,
                             streams.out_fd};
   return run_command_line(argc, argv, escaping, mount);
+}
+
+int run_cli(int argc, const char* const* argv, const MountSupport& mount) {
+  return run_cli(argc, argv, CliStreams{std::cout, std::cerr, isatty(2) == 1, takes_colour(1)}, mount);
 }
 
 }  // namespace litefs

@@ -18,11 +18,22 @@ inline constexpr int kExitFailure = 1;   // it could not be done; a line "litefs
 inline constexpr int kExitUsage = 2;     // the command line is wrong; that line is followed by the usage
 inline constexpr int kExitStarting = 3;  // `litefs status` found a node whose mount does not serve yet
 
-class RunningConfig;
+inline constexpr const char* kNoMount = "this build of litefs has no mount, as it was built without FUSE";
 
-// Starts the node, mounts, runs `exec`, stops again. The value is the exit code; an error is shown as
-// "litefs: cannot start: …". Signals are blocked already.
-using MountFunction = std::function<Result<int>(RunningConfig& config, Signals& signals)>;
+class RunningConfig;
+struct Examination;
+
+// What the mount adds to the command line. It is empty in a build without the mount.
+struct MountSupport {
+  // Starts the node, mounts, runs `exec`, stops again. The value is the exit code; an error is shown as
+  // "litefs: cannot start: …". Signals are blocked already.
+  std::function<Result<int>(RunningConfig& config, Signals& signals)> run{};
+  // For `doctor` and `config check`: all that the mount needs of this machine, and its mount point alone.
+  std::function<void(Examination& exam)> examine_machine{};
+  std::function<void(Examination& exam, const std::string& directory)> examine_mount_point{};
+
+  bool exists() const { return run != nullptr; }
+};
 
 struct CliStreams {
   std::ostream& out;
@@ -34,7 +45,9 @@ struct CliStreams {
   int out_fd = 1;
 };
 
-// What main() calls and whose value it returns.
-int run_cli(int argc, const char* const* argv, const CliStreams& streams, const MountFunction& mount);
+// Runs the command line, and answers the exit code.
+int run_cli(int argc, const char* const* argv, const CliStreams& streams, const MountSupport& mount);
+// Runs it with the standard streams of the process. main() returns its value.
+int run_cli(int argc, const char* const* argv, const MountSupport& mount);
 
 }  // namespace litefs

@@ -19,7 +19,7 @@ namespace litefs {
 
 class CliCall {
  public:
-  CliCall(const CliStreams& streams, const MountFunction& mount) : streams_(streams), mount_(mount) {}
+  CliCall(const CliStreams& streams, const MountSupport& mount) : streams_(streams), mount_(mount) {}
 
   // Reads what follows the command's name. Every command has the flag "help", at which the reading ends.
   Status parse(const CliCommand& command, const std::vector<std::string>& args);
@@ -45,7 +45,7 @@ class CliCall {
   const CliStreams& streams() const { return streams_; }
   std::ostream& out() const { return streams_.out; }
   std::ostream& err() const { return streams_.err; }
-  const MountFunction& mount() const { return mount_; }
+  const MountSupport& mount() const { return mount_; }
 
   // The absolute data directory that -data names, or else the configuration.
   Result<std::string> data_dir();
@@ -68,7 +68,7 @@ class CliCall {
   Status parse_flag(const CliCommand& command, const std::vector<std::string>& args, size_t* at);
 
   const CliStreams& streams_;
-  const MountFunction& mount_;
+  const MountSupport& mount_;
   std::vector<std::string> words_;
   std::map<std::string, std::vector<std::string>> flags_;
   bool takes_url_ = false;

@@ -1,6 +1,7 @@
 tools_sources += files(
   'cli_config.cc',
   'cli_log.cc',
+  'daemon.cc',
   'exec.cc',
   'process_group.cc',
   'running_config.cc',

@@ -36,6 +36,7 @@ Result<std::vector<std::string>> application_words(CliCall& call) {
 }
 
 Result<int> run_mount(CliCall& call) {
+  if (!call.mount().exists()) return Error(ErrorCode::kUnsupported, kNoMount);
   const std::vector<std::string> command = TRY(application_words(call));
   const MountFlags flags{.command = command,
                          .debug = call.has("debug"),
@@ -46,7 +47,7 @@ Result<int> run_mount(CliCall& call) {
   const ConfigSource source{
       .path = call.value("config"), .expand_variables = !call.has("no-expand-env"), .needs_mount = true};
   const std::unique_ptr<RunningConfig> config = TRY(RunningConfig::load(source, flags));
-  const Result<int> code = call.mount()(*config, *signals);
+  const Result<int> code = call.mount().run(*config, *signals);
   if (code.ok() || config->options().program.exit_on_error) return code;
   // So that an operator can log in to a machine which ends with this process.
   config->log().error("cannot start; waiting for a signal, as exit-on-error is false").error(code.error());

@@ -1,4 +1,4 @@
-// `litefs mount`: reads the configuration, and hands over to the MountFunction. Thread rule: the main thread.
+// `litefs mount`: reads the configuration, and hands over to MountSupport::run. Thread rule: the main thread.
 #pragma once
 
 #include "tools/cli/cli_call.h"

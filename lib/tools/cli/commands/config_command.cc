@@ -33,18 +33,18 @@ JsonWriter config_findings_json(const ConfigReport& report) {
   return json;
 }
 
-std::string configured_node_text(const Options& options) {
+std::string configured_node_text(const Options& options, const MountSupport& mount) {
   const char* role = !options.candidate ? "a replica" : options.lease.elects() ? "a candidate" : "the primary";
   return "'" + options.hostname + "' is " + role + " with the " +
-         kLeaseTypeNames[static_cast<int>(options.lease.type)] + " lease, mounts " + options.fuse_dir +
-         ", and keeps its data in " + options.data_dir;
+         kLeaseTypeNames[static_cast<int>(options.lease.type)] + " lease" +
+         (mount.exists() ? ", mounts " + options.fuse_dir : "") + ", and keeps its data in " + options.data_dir;
 }
 
 // What only this user or this moment lacks is a warning: a file is often checked elsewhere than it is used, as while an
 // image is built.
-void add_start_findings(ConfigReport& report) {
+void add_start_findings(ConfigReport& report, const MountSupport& mount) {
   using Severity = ConfigFinding::Severity;
-  for (const Examination::Finding& found : examine_start(report.options).findings) {
+  for (const Examination::Finding& found : examine_start(report.options, mount).findings) {
     const bool is_unchecked = found.level == "warning" && (found.check == "data directory" || found.check == "lease");
     if (found.level != "problem" && !is_unchecked) continue;
     report.findings.push_back({.severity = found.is_refusal ? Severity::kError : Severity::kWarning,
@@ -55,14 +55,14 @@ void add_start_findings(ConfigReport& report) {
 
 Result<ConfigReport> show_config_check(CliCall& call, const ConfigSource& source) {
   ConfigReport report = TRY(examine_config(source));
-  if (report.status().ok()) add_start_findings(report);
+  if (report.status().ok()) add_start_findings(report, call.mount());
   if (call.has("json")) {
     call.out() << config_findings_json(report).end_object().take();
     return report;
   }
   call.out() << config_findings_text(report);
   if (report.status().ok())
-    call.out() << report.file_name << " is valid: " << configured_node_text(report.options) << "\n";
+    call.out() << report.file_name << " is valid: " << configured_node_text(report.options, call.mount()) << "\n";
   return report;
 }
 

@@ -10,7 +10,7 @@ namespace litefs {
 namespace {
 
 void examine_configuration(CliCall& call, Examination& exam) {
-  const Result<LoadedConfig> config = load_config({.path = call.value("config"), .needs_mount = true});
+  const Result<LoadedConfig> config = load_config({.path = call.value("config"), .needs_mount = call.mount().exists()});
   if (config.ok()) {
     exam.options = config.value().options;
     return exam.ok("configuration", config.value().path);
@@ -35,7 +35,8 @@ Status find_running_node(CliCall& call, Examination& exam) {
   } else if (call.has("url")) {
     exam.problem("node", report.error().message(), "run 'litefs doctor' on its machine");
   } else if (exam.data_dir.empty() || report.error().code() == ErrorCode::kNotFound) {
-    exam.warning("node", "it does not run", "start it with 'litefs mount'");
+    exam.warning("node", "it does not run",
+                 call.mount().exists() ? "start it with 'litefs mount'" : "start its application");
   } else {
     exam.is_node_mute = true;
     exam.problem("node", report.error().message(), "run this as the node's user; else see the node's log");
@@ -78,7 +79,7 @@ Result<int> doctor_command(CliCall& call) {
   if (!call.has("url") && !call.has("data")) examine_configuration(call, exam);
   TRY(find_running_node(call, exam));
   // The mount and the ports of a mute node would look like another program's, and in its way.
-  if (!call.has("url") && !exam.is_node_mute) examine_machine(exam);
+  if (!call.has("url") && !exam.is_node_mute) examine_machine(exam, call.mount());
   if (exam.status) {
     NodeClient node = TRY(call.node());
     examine_limits(exam, &node);

@@ -43,16 +43,16 @@ struct Examination {
 std::optional<pid_t> find_node_process(const std::string& data_dir);
 // The data directory and the lease, as a start checks them (doctor_start.cc).
 void examine_data_directory(Examination& exam);
-// What a start checks of `fuse.dir`, or whether the running node's mount is there (doctor_start.cc).
-void examine_mount_point(Examination& exam, const std::string& directory);
 // The limit of open files: of the running node, or with a null `node` of this process (doctor_machine.cc).
 void examine_limits(Examination& exam, NodeClient* node);
 // All that would keep a node with these options from starting, but for a node that runs with them now
 // (doctor_start.cc).
-Examination examine_start(const Options& options);
+Examination examine_start(const Options& options, const MountSupport& mount);
 
-// Kernel, FUSE, capabilities, mount point, file system, clock, ports (doctor_machine.cc).
-void examine_machine(Examination& exam);
+// The directory itself, or the one in which a node would make it (doctor_machine.cc).
+std::string nearest_existing(std::string path);
+// The mount's own checks, then file system, clock and ports (doctor_machine.cc).
+void examine_machine(Examination& exam, const MountSupport& mount);
 // The running node, its databases, its peers and its coordinator (doctor_cluster.cc).
 Status examine_cluster(Examination& exam);
 

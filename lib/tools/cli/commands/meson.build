@@ -12,4 +12,6 @@ tools_sources += files(
   'config_command.cc',
   'doctor.cc',
   'doctor_cluster.cc',
+  'doctor_machine.cc',
+  'doctor_start.cc',
 )

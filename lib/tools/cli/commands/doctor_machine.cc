@@ -1,19 +1,17 @@
 // What `litefs doctor` (doctor.h) finds out about this machine. Where it can, it tries what a node would do.
-#include <fcntl.h>
-#include <linux/capability.h>
 #include <linux/magic.h>
 #include <netdb.h>
 #include <sys/socket.h>
 #include <sys/statfs.h>
-#include <sys/syscall.h>
 #include <sys/timex.h>
-#include <sys/utsname.h>
+#include <unistd.h>
 
-#include <cstdio>
+#include <cerrno>
+#include <cstdlib>
 
+#include "env/descriptor.h"
 #include "env/process.h"
 #include "env/write_watch.h"
-#include "fuse/fs/mount.h"
 #include "node/status/status.h"
 #include "tools/cli/commands/doctor.h"
 
@@ -44,70 +42,6 @@ constexpr FileSystemKind kFileSystemKinds[] = {
     {V9FS_MAGIC, "9p", kSharedFlaw},
     {FUSE_SUPER_MAGIC, "FUSE", kSharedFlaw},
 };
-
-// The directory itself, or the one in which a node would make it.
-std::string nearest_existing(std::string path) {
-  while (path.size() > 1 && access(path.c_str(), F_OK) != 0 && errno == ENOENT) path = directory_of(path);
-  return path;
-}
-
-// Process 0 is this one.
-bool has_capability(int capability, pid_t process = 0) {
-  __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, process};
-  __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {};
-  return syscall(SYS_capget, &header, sets) == 0 &&
-         (sets[CAP_TO_INDEX(capability)].effective & CAP_TO_MASK(capability));
-}
-
-void examine_kernel(Examination& exam) {
-  utsname system{};
-  uname(&system);
-  std::pair<int, int> version;
-  std::sscanf(system.release, "%d.%d", &version.first, &version.second);
-  const std::string name = std::string("Linux ") + system.release;
-  if (version >= std::pair(6, 9)) return exam.ok("kernel", name);
-  exam.problem("kernel", name + " has no FUSE passthrough",
-               "boot Linux 6.9 or newer, or run the node inside the application, which needs no mount");
-}
-
-void examine_capabilities(Examination& exam) {
-  if (!has_capability(CAP_SYS_ADMIN)) {
-    exam.problem("capabilities", "this process lacks CAP_SYS_ADMIN, which mounting needs",
-                 "run litefs as root; give a container --cap-add SYS_ADMIN");
-  } else if (!has_capability(CAP_SYS_PTRACE)) {
-    exam.warning("capabilities", "without CAP_SYS_PTRACE litefs cannot see what other users have open",
-                 "give a container --cap-add SYS_PTRACE");
-  } else {
-    exam.ok("capabilities", "CAP_SYS_ADMIN and CAP_SYS_PTRACE");
-  }
-}
-
-// It has mounted, so it has CAP_SYS_ADMIN.
-void examine_node_capabilities(Examination& exam) {
-  const pid_t process = exam.node_process.value_or(0);
-  if (process == 0) {
-    exam.ok("capabilities", "the node has CAP_SYS_ADMIN; its others cannot be seen from this process namespace");
-  } else if (!has_capability(CAP_SYS_PTRACE, process)) {
-    exam.warning("capabilities", "without CAP_SYS_PTRACE the node cannot see what other users have open",
-                 "give its container --cap-add SYS_PTRACE");
-  } else {
-    exam.ok("capabilities", "the node has CAP_SYS_ADMIN and CAP_SYS_PTRACE");
-  }
-}
-
-void examine_fuse(Examination& exam) {
-  if (!Descriptor(open("/dev/fuse", O_RDWR | O_CLOEXEC)).valid()) {
-    const std::string why = errno_text(errno);
-    return exam.problem("fuse", "/dev/fuse: " + why,
-                        "run 'modprobe fuse', and litefs as root; give a container --device /dev/fuse");
-  }
-  if (!has_capability(CAP_SYS_ADMIN)) return exam.ok("fuse", "/dev/fuse opens; no mount was tried");
-  const Status tried = try_mounting(nearest_existing(exam.data_dir.empty() ? "/var/lib" : exam.data_dir));
-  if (tried.ok()) return exam.ok("fuse", "a trial mount with passthrough works");
-  exam.problem("fuse", tried.error().message(),
-               "use a kernel with CONFIG_FUSE_PASSTHROUGH and a local disk for data.dir; a container must not be "
-               "rootless, and may need --security-opt apparmor=unconfined");
-}
 
 // The limits of this command say nothing of a node that systemd or a container has started.
 Result<uint64_t> open_files_max_of(NodeClient& node) {
@@ -193,7 +127,18 @@ void examine_ports(Examination& exam) {
   exam.problem("ports", "proxy.target: " + reached.error().message(), "start the application, or change proxy.target");
 }
 
+// A node that runs needs no mount of this program.
+void tell_of_no_mount(Examination& exam) {
+  if (exam.status) return exam.ok("fuse", kNoMount);
+  exam.warning("fuse", kNoMount, "run the node inside the application, or build with -Dfuse=enabled");
+}
+
 }  // namespace
+
+std::string nearest_existing(std::string path) {
+  while (path.size() > 1 && access(path.c_str(), F_OK) != 0 && errno == ENOENT) path = directory_of(path);
+  return path;
+}
 
 void examine_limits(Examination& exam, NodeClient* node) {
   const Result<uint64_t> limit = node ? open_files_max_of(*node) : own_open_files_max();
@@ -216,18 +161,9 @@ void examine_limits(Examination& exam, NodeClient* node) {
   }
 }
 
-void examine_machine(Examination& exam) {
-  const std::string mount = exam.status ? (*exam.status)["mount"].text() : exam.options ? exam.options->fuse_dir : "";
-  if (!exam.status) {
-    examine_kernel(exam);
-    examine_capabilities(exam);
-    examine_fuse(exam);
-  } else if (!mount.empty()) {  // a node that runs inside an application needs none of these
-    examine_kernel(exam);
-    examine_node_capabilities(exam);
-    exam.ok("fuse", "the node has mounted with passthrough");
-  }
-  if (!mount.empty()) examine_mount_point(exam, mount);
+void examine_machine(Examination& exam, const MountSupport& mount) {
+  if (!mount.exists()) tell_of_no_mount(exam);
+  if (mount.examine_machine) mount.examine_machine(exam);
   if (!exam.data_dir.empty()) examine_file_system(exam);
   examine_clock(exam);
   if (exam.options) examine_ports(exam);

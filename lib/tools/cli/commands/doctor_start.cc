@@ -1,11 +1,10 @@
 // What `litefs doctor` (doctor.h) and `litefs config check` find out by the checks that a start makes.
-#include <fcntl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 
 #include <cerrno>
 
-#include "fuse/kernel/mount_point.h"
+#include "env/descriptor.h"
 #include "node/cluster/start_checks.h"
 #include "node/status/status.h"
 #include "tools/cli/commands/doctor.h"
@@ -19,40 +18,6 @@ void note_start_error(Examination& exam, const std::string& check, const Error& 
   } else {
     exam.refusal(check, error.message(), advice);
   }
-}
-
-Status examine_running_mount(Examination& exam, const std::string& directory) {
-  const Result<std::string> path = canonical_mount_point(directory);
-  std::optional<MountedHere> mounted;
-  if (path.ok()) mounted = TRY(mounted_on(path.value()));
-  if (mounted && mounted->is_fuse()) {
-    exam.ok("mount point", directory + " is mounted");
-  } else {
-    exam.warning("mount point", "the node's mount " + directory + " cannot be seen from here",
-                 "if applications run in another container than the node, share the directory above it as rshared");
-  }
-  return {};
-}
-
-Status examine_unused_mount_point(Examination& exam, const std::string& directory) {
-  // Only the directory above is looked at: what is mounted on this one may not answer.
-  if (access((directory_of(directory) + "/.").c_str(), F_OK) != 0 && errno == ENOTDIR) {
-    return Error(ErrorCode::kInvalid, "the mount point " + directory + " cannot be made: a file is in its path");
-  }
-  const std::unique_ptr<MountClient> client = TRY(MountClient::start(directory));
-  const Result<std::string> path = canonical_mount_point(directory);
-  const Result<MountPointState> state =
-      path.ok() ? inspect_mount_point(path.value(), *client, Log(nullptr)) : Result<MountPointState>(path.error());
-  if (!state.ok() && state.error().code() != ErrorCode::kNotFound) return state.error();
-  if (!state.ok()) {
-    exam.ok("mount point", directory + " will be made");
-  } else if (state.value() == MountPointState::kDeadMount) {
-    exam.warning("mount point", directory + " has the dead mount of a node that was killed",
-                 "start the node, which takes its place");
-  } else {
-    exam.ok("mount point", directory + " is free");
-  }
-  return {};
 }
 
 }  // namespace
@@ -92,31 +57,19 @@ void examine_data_directory(Examination& exam) {
   }
 }
 
-void examine_mount_point(Examination& exam, const std::string& directory) {
-  const Status usable =
-      exam.status ? examine_running_mount(exam, directory) : examine_unused_mount_point(exam, directory);
-  if (usable.ok()) return;
-  const std::string advice = "fuse.dir must name an empty directory or volume, without a FUSE mount on it";
-  if (usable.error().code() == ErrorCode::kInvalid) {
-    exam.refusal("mount point", usable.error().message(), advice);
-  } else {
-    exam.problem("mount point", usable.error().message(), advice);
-  }
-}
-
-Examination examine_start(const Options& options) {
+Examination examine_start(const Options& options, const MountSupport& mount) {
   Examination exam;
   exam.options = options;
   exam.data_dir = options.data_dir;
   exam.node_process = find_node_process(exam.data_dir);
   examine_data_directory(exam);
   if (!exam.node_process) {
-    examine_machine(exam);
+    examine_machine(exam, mount);
     examine_limits(exam, nullptr);
     return exam;
   }
   // The mount and the ports of the running node are free at its next start. A new fuse.dir may still be wrong.
-  examine_mount_point(exam, options.fuse_dir);
+  if (mount.examine_mount_point) mount.examine_mount_point(exam, options.fuse_dir);
   std::erase_if(exam.findings,
                 [](const Examination::Finding& one) { return one.level == "problem" && !one.is_refusal; });
   return exam;

@@ -1,0 +1,139 @@
+#include "fuse/mount_checks.h"
+
+#include <fcntl.h>
+#include <linux/capability.h>
+#include <sys/syscall.h>
+#include <sys/utsname.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+
+#include "env/descriptor.h"
+#include "fuse/fs/mount.h"
+#include "fuse/kernel/mount_point.h"
+
+namespace litefs {
+namespace {
+
+// Process 0 is this one.
+bool has_capability(int capability, pid_t process = 0) {
+  __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, process};
+  __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {};
+  return syscall(SYS_capget, &header, sets) == 0 &&
+         (sets[CAP_TO_INDEX(capability)].effective & CAP_TO_MASK(capability));
+}
+
+void examine_kernel(Examination& exam) {
+  utsname system{};
+  uname(&system);
+  std::pair<int, int> version;
+  std::sscanf(system.release, "%d.%d", &version.first, &version.second);
+  const std::string name = std::string("Linux ") + system.release;
+  if (version >= std::pair(6, 9)) return exam.ok("kernel", name);
+  exam.problem("kernel", name + " has no FUSE passthrough",
+               "boot Linux 6.9 or newer, or run the node inside the application, which needs no mount");
+}
+
+void examine_capabilities(Examination& exam) {
+  if (!has_capability(CAP_SYS_ADMIN)) {
+    exam.problem("capabilities", "this process lacks CAP_SYS_ADMIN, which mounting needs",
+                 "run litefs as root; give a container --cap-add SYS_ADMIN");
+  } else if (!has_capability(CAP_SYS_PTRACE)) {
+    exam.warning("capabilities", "without CAP_SYS_PTRACE litefs cannot see what other users have open",
+                 "give a container --cap-add SYS_PTRACE");
+  } else {
+    exam.ok("capabilities", "CAP_SYS_ADMIN and CAP_SYS_PTRACE");
+  }
+}
+
+// It has mounted, so it has CAP_SYS_ADMIN.
+void examine_node_capabilities(Examination& exam) {
+  const pid_t process = exam.node_process.value_or(0);
+  if (process == 0) {
+    exam.ok("capabilities", "the node has CAP_SYS_ADMIN; its others cannot be seen from this process namespace");
+  } else if (!has_capability(CAP_SYS_PTRACE, process)) {
+    exam.warning("capabilities", "without CAP_SYS_PTRACE the node cannot see what other users have open",
+                 "give its container --cap-add SYS_PTRACE");
+  } else {
+    exam.ok("capabilities", "the node has CAP_SYS_ADMIN and CAP_SYS_PTRACE");
+  }
+}
+
+void examine_fuse(Examination& exam) {
+  if (!Descriptor(open("/dev/fuse", O_RDWR | O_CLOEXEC)).valid()) {
+    const std::string why = errno_text(errno);
+    return exam.problem("fuse", "/dev/fuse: " + why,
+                        "run 'modprobe fuse', and litefs as root; give a container --device /dev/fuse");
+  }
+  if (!has_capability(CAP_SYS_ADMIN)) return exam.ok("fuse", "/dev/fuse opens; no mount was tried");
+  const Status tried = try_mounting(nearest_existing(exam.data_dir.empty() ? "/var/lib" : exam.data_dir));
+  if (tried.ok()) return exam.ok("fuse", "a trial mount with passthrough works");
+  exam.problem("fuse", tried.error().message(),
+               "use a kernel with CONFIG_FUSE_PASSTHROUGH and a local disk for data.dir; a container must not be "
+               "rootless, and may need --security-opt apparmor=unconfined");
+}
+
+Status examine_running_mount(Examination& exam, const std::string& directory) {
+  const Result<std::string> path = canonical_mount_point(directory);
+  std::optional<MountedHere> mounted;
+  if (path.ok()) mounted = TRY(mounted_on(path.value()));
+  if (mounted && mounted->is_fuse()) {
+    exam.ok("mount point", directory + " is mounted");
+  } else {
+    exam.warning("mount point", "the node's mount " + directory + " cannot be seen from here",
+                 "if applications run in another container than the node, share the directory above it as rshared");
+  }
+  return {};
+}
+
+Status examine_unused_mount_point(Examination& exam, const std::string& directory) {
+  // Only the directory above is looked at: what is mounted on this one may not answer.
+  if (access((directory_of(directory) + "/.").c_str(), F_OK) != 0 && errno == ENOTDIR) {
+    return Error(ErrorCode::kInvalid, "the mount point " + directory + " cannot be made: a file is in its path");
+  }
+  const std::unique_ptr<MountClient> client = TRY(MountClient::start(directory));
+  const Result<std::string> path = canonical_mount_point(directory);
+  const Result<MountPointState> state =
+      path.ok() ? inspect_mount_point(path.value(), *client, Log(nullptr)) : Result<MountPointState>(path.error());
+  if (!state.ok() && state.error().code() != ErrorCode::kNotFound) return state.error();
+  if (!state.ok()) {
+    exam.ok("mount point", directory + " will be made");
+  } else if (state.value() == MountPointState::kDeadMount) {
+    exam.warning("mount point", directory + " has the dead mount of a node that was killed",
+                 "start the node, which takes its place");
+  } else {
+    exam.ok("mount point", directory + " is free");
+  }
+  return {};
+}
+
+}  // namespace
+
+void examine_mounting(Examination& exam) {
+  const std::string mount = exam.status ? (*exam.status)["mount"].text() : exam.options ? exam.options->fuse_dir : "";
+  if (!exam.status) {
+    examine_kernel(exam);
+    examine_capabilities(exam);
+    examine_fuse(exam);
+  } else if (!mount.empty()) {  // a node that runs inside an application needs none of these
+    examine_kernel(exam);
+    examine_node_capabilities(exam);
+    exam.ok("fuse", "the node has mounted with passthrough");
+  }
+  if (!mount.empty()) examine_mount_point(exam, mount);
+}
+
+void examine_mount_point(Examination& exam, const std::string& directory) {
+  const Status usable =
+      exam.status ? examine_running_mount(exam, directory) : examine_unused_mount_point(exam, directory);
+  if (usable.ok()) return;
+  const std::string advice = "fuse.dir must name an empty directory or volume, without a FUSE mount on it";
+  if (usable.error().code() == ErrorCode::kInvalid) {
+    exam.refusal("mount point", usable.error().message(), advice);
+  } else {
+    exam.problem("mount point", usable.error().message(), advice);
+  }
+}
+
+}  // namespace litefs

@@ -1,0 +1,15 @@
+// What `litefs doctor` and `litefs config check` find out about the mount. Thread rule: the main thread.
+#pragma once
+
+#include <string>
+
+#include "tools/cli/commands/doctor.h"
+
+namespace litefs {
+
+// The kernel, the capabilities, FUSE and the mount point. If no node runs, it tries what a start would do.
+void examine_mounting(Examination& exam);
+// What a start checks of `fuse.dir`, or whether the running node's mount is there.
+void examine_mount_point(Examination& exam, const std::string& directory);
+
+}  // namespace litefs

@@ -1,0 +1,127 @@
+#include "fuse/mount_front_end.h"
+
+#include <sys/stat.h>
+
+#include <atomic>
+#include <cerrno>
+#include <cstdio>
+#include <cstdlib>
+
+#include "fuse/databases/database_hooks.h"
+#include "fuse/fs/mount.h"
+#include "fuse/kernel/mount_point.h"
+
+namespace litefs {
+namespace {
+
+// How long a predecessor that was killed may take to end.
+constexpr std::chrono::milliseconds kPredecessorMax{5'000};
+
+// The mount's owner is that of the directory which it shows, and databases from the primary get it.
+Status take_owner(FileSystem& files, const Options& options) {
+  if (!options.fuse_uid && !options.fuse_gid) return {};
+  const std::string directory = options.data_dir + "/db";
+  TRY(files.make_directories(directory));
+  const FileInfo now = TRY(files.info(directory));
+  return files.set_owner(directory, options.fuse_uid.value_or(now.uid), options.fuse_gid.value_or(now.gid), now.mode);
+}
+
+// Without a stat(): what is mounted there may not answer.
+Status make_mount_point(FileSystem& files, const std::string& path) {
+  TRY(files.make_directories(directory_of(path)));
+  if (mkdir(path.c_str(), 0755) == 0 || errno == EEXIST) return {};
+  return errno_error(errno, "make the mount point " + path);
+}
+
+// An option that has changed must not look like a loss.
+void tell_of_hidden_files(FileSystem& files, const Options& options, const Log& log) {
+  if (options.fuse_other_files == OtherFiles::kLocal) return;
+  const std::string directory = options.data_dir + "/local";
+  Result<std::vector<std::string>> kept = files.list(directory);
+  if (!kept.ok() || kept.value().empty()) return;
+  log.warning("files that are no databases are kept, but not shown, as fuse.other-files is 'refuse'")
+      .kv("directory", directory);
+}
+
+MountOptions mount_options_of(const Options& options) {
+  MountOptions mount;
+  mount.mount_dir = options.fuse_dir;
+  mount.backing_dir = options.data_dir + "/db";
+  if (options.fuse_other_files == OtherFiles::kLocal) mount.local_dir = options.data_dir + "/local";
+  mount.allow_other = options.fuse_allow_other;
+  mount.mode = options.fuse_mode;
+  mount.debug = options.program.fuse_debug;
+  if (options.fuse_allow_other && !options.fuse_mode) mount.mode = 0777;
+  return mount;
+}
+
+class MountFrontEnd final : public DaemonFrontEnd {
+ public:
+  MountFrontEnd(const Options& options, Log log) : options_(options), log_(std::move(log)) {}
+  ~MountFrontEnd() override;
+
+  Result<std::chrono::milliseconds> prepare(FileSystem& files) override;
+  Status start(Node& node, const std::function<void()>& failed) override;
+  const char* failure() const override { return has_ended_ ? "the mount was taken away; stopping" : nullptr; }
+  void stop() override;
+
+ private:
+  const Options& options_;
+  const Log log_;
+  std::atomic<bool> has_ended_{false};
+  Node* node_ = nullptr;  // set while the hooks are its front end
+  std::shared_ptr<DatabaseHooks> hooks_;
+  std::unique_ptr<Mount> mount_;
+};
+
+// After a start that failed the node has not stopped yet, and must not call hooks that are gone.
+MountFrontEnd::~MountFrontEnd() {
+  if (node_) node_->set_front_end(nullptr);
+}
+
+Result<std::chrono::milliseconds> MountFrontEnd::prepare(FileSystem& files) {
+  TRY(make_mount_point(files, options_.fuse_dir));
+  // Only looked at: a dead mount stays until the new one stands (mount_point.h says why).
+  const std::unique_ptr<MountClient> client = TRY(MountClient::start(options_.fuse_dir));
+  const MountPointState state = TRY(check_mount_point(TRY(canonical_mount_point(options_.fuse_dir)), *client, log_));
+  return state == MountPointState::kDeadMount ? kPredecessorMax : std::chrono::milliseconds(0);
+}
+
+Status MountFrontEnd::start(Node& node, const std::function<void()>& failed) {
+  FileSystem& files = node.environment().files;
+  TRY(take_owner(files, options_));
+  TRY(node.open_databases());
+  tell_of_hidden_files(files, options_, log_);
+  hooks_ = std::make_shared<DatabaseHooks>(node, log_);
+  MountOptions mount_options = mount_options_of(options_);
+  mount_options.metrics = &node.environment().metrics;
+  mount_options.mounting = [&node](uint64_t device) { return node.mounting(device); };
+  mount_options.ended = [this, failed] {
+    has_ended_ = true;
+    failed();
+  };
+  mount_ = TRY(Mount::start(mount_options, hooks_, log_));
+  hooks_->set_mount(mount_.get());
+  node.set_front_end(hooks_.get());
+  node_ = &node;
+  node.start_released();
+  hooks_->take_opens();
+  return {};
+}
+
+void MountFrontEnd::stop() {
+  node_ = nullptr;
+  const Status stopped = mount_->stop();
+  if (stopped.ok()) return;
+  log_.error("the mount did not end in order").error(stopped.error());
+  std::fflush(nullptr);
+  std::_Exit(1);  // a thread of it still runs
+}
+
+}  // namespace
+
+std::unique_ptr<DaemonFrontEnd> mount_front_end(const Options& options, const Log& log) {
+  return std::make_unique<MountFrontEnd>(options, log);
+}
+
+}  // namespace litefs

@@ -1,0 +1,63 @@
+// A node with the services around it: the HTTP API and the proxy. Every front end gets its node from here, so a service
+// is wired in one place, and starts and stops in one order.
+//
+// The steps of a run:
+//   1. create() takes the data directory and the ports.
+//   2. The front end opens the databases, and gives itself to the node.
+//   3. serve() admits peers and clients.
+//   4. wind_down() makes the health checks fail. Requests under way go on until is_drained().
+//   5. stop() ends the HTTP API, and then the node, which hands its role over.
+//   6. close_proxy() lets the requests that have waited go to the next primary, until is_drained().
+// Steps 4 and 6 may be left out.
+//
+// Thread rule: node() by any thread; the rest by one thread at a time.
+#pragma once
+
+#include <chrono>
+#include <memory>
+
+#include "node/node.h"
+#include "web/importer.h"
+
+namespace litefs {
+
+class Proxy;
+class WebService;
+
+class NodeServices {
+ public:
+  struct Settings {
+    Importer importer{};  // for POST /import
+    // False: the keys below `proxy` have no effect. An application may share its configuration file with a daemon.
+    bool runs_proxy = false;
+    // How long a predecessor that was killed may keep the data directory and the port.
+    std::chrono::milliseconds predecessor_max{0};
+  };
+  static Result<std::unique_ptr<NodeServices>> create(const NodeEnvironment& environment, const Options& options,
+                                                      const Settings& settings);
+  ~NodeServices();
+  NodeServices(const NodeServices&) = delete;
+  NodeServices& operator=(const NodeServices&) = delete;
+
+  Node& node() { return *node_; }
+
+  Status serve();
+  // May be called again.
+  void wind_down();
+  // Whether the proxy is ready for the next step of a stop. The proxy limits how long that takes.
+  bool is_drained() const;
+  // May be called again.
+  void stop();
+  void close_proxy();
+  // Ends the proxy and frees its port, at any step.
+  void end_proxy();
+
+ private:
+  explicit NodeServices(std::unique_ptr<Node> node);
+
+  const std::unique_ptr<Node> node_;
+  std::unique_ptr<WebService> web_;  // null after stop()
+  std::unique_ptr<Proxy> proxy_;     // null if there is none
+};
+
+}  // namespace litefs

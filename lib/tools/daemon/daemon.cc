@@ -1,0 +1,102 @@
+#include "tools/daemon/daemon.h"
+
+#include "env/process.h"
+#include "services/node_services.h"
+#include "tools/daemon/exec.h"
+#include "tools/daemon/trace_file.h"
+#include "tools/transfer/import_process.h"
+
+namespace litefs {
+namespace {
+
+// An application is started when its databases can be read, or after this long.
+constexpr std::chrono::seconds kReadableMax{30};
+// How often a stop asks the proxy whether its requests have ended.
+constexpr std::chrono::milliseconds kProxyLookEvery{5};
+
+// Waits until applications may begin, and runs `exec` until it ends, a signal asks to stop, or the front end fails.
+// Answers the exit code.
+Result<int> run_application(Node& node, RunningConfig& config, Signals& signals, Supervision supervision) {
+  const Options& options = config.options();
+  supervision.before_last = [&] { node.requests().keep_lease(false); };
+  supervision.reload = [&] { config.reload([&](const Options& now) { node.set_retention(now); }); };
+  supervision.exit_on_error = options.program.exit_on_error;
+  // With lease.promote the commands are to run on the primary.
+  const bool waits = !options.program.skip_sync || (options.lease.promote && options.candidate);
+  while (waits && !node.is_ready()) {
+    const Signals::Event event = signals.wait(std::nullopt);
+    if (supervision.node_failed()) return 1;
+    if (event.stops()) return 0;
+    if (event.reloads()) supervision.reload();
+  }
+  if (waits && !options.exec.empty() && !node.wait_readable(kReadableMax)) {
+    config.log().warning("starting the application before every database can be read");
+  }
+  supervision.candidate = node.options().candidate || node.is_primary();
+  return supervise(supervision, signals, config.log());
+}
+
+// Waits until the proxy, which has the limits of time, is ready for the next step of a stop, or a signal says not to.
+void wait_for_proxy(const NodeServices& services, Signals& signals) {
+  while (!services.is_drained() && !signals.wait(std::chrono::steady_clock::now() + kProxyLookEvery).stops()) {
+  }
+}
+
+void stop_daemon(NodeServices& services, DaemonFrontEnd& front_end, const RunningConfig& config, Signals& signals) {
+  if (const char* failure = front_end.failure()) config.log().error(failure);
+  services.wind_down();
+  if (config.options().exec.empty())
+    wait_for_proxy(services, signals);  // requests under way still have their databases
+  services.stop();
+  services.node().set_front_end(nullptr);
+  services.close_proxy();  // after the handoff, so that requests which have waited go to the next primary
+  front_end.stop();
+  wait_for_proxy(services, signals);
+  services.end_proxy();
+}
+
+// `descriptors`: the application's limit of open files.
+Result<int> run_services(NodeServices& services, DaemonFrontEnd& front_end, RunningConfig& config, Signals& signals,
+                         const rlimit& descriptors) {
+  const Options& options = config.options();
+  Node& node = services.node();
+  TRY(front_end.start(node, [&signals] { signals.wake(); }));
+  node.set_ready_callback([&signals] { signals.wake(); });
+  // The commands before the last are migrations, mostly.
+  node.requests().keep_lease(options.lease.promote && options.exec.size() > 1);
+  TRY(services.serve());
+
+  Supervision supervision{.commands = options.exec,
+                          .node_failed = [&] { return front_end.failure() != nullptr; },
+                          .descriptors = descriptors};
+  supervision.gave_up = [&] { services.end_proxy(); };  // no health check may pass without an application
+  supervision.wind_down = [&] { services.wind_down(); };
+  supervision.is_drained = [&] { return services.is_drained(); };
+  Result<int> exit_code = run_application(node, config, signals, supervision);
+  stop_daemon(services, front_end, config, signals);
+  return exit_code;
+}
+
+}  // namespace
+
+Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<DaemonFrontEnd> front_end) {
+  const Options& options = config.options();
+  NodeMetrics metrics;
+  const std::unique_ptr<FileSystem> files = posix_file_system(&metrics.fsync);
+  const std::unique_ptr<Clock> clock = system_clock();
+  const std::unique_ptr<Random> random = system_random();
+  const NodeEnvironment environment{*files, *clock, *random, system_runtime(), config.log(), metrics};
+  const rlimit descriptors = TRY(open_files_limit());
+  NodeServices::Settings settings{.importer = std::bind_front(import_by_process, options.data_dir), .runs_proxy = true};
+  settings.predecessor_max = TRY(front_end->prepare(*files));
+  // The usual 1,024 would do for some hundred databases.
+  share_open_files(TRY(raise_open_files_max()));
+  const std::unique_ptr<NodeServices> services = TRY(NodeServices::create(environment, options, settings));
+  std::optional<TransactionTrace> trace;
+  if (config.has_trace()) trace.emplace(services->node().watchers(), config.trace());
+  Result<int> exit_code = run_services(*services, *front_end, config, signals, descriptors);
+  front_end.reset();  // it uses the node
+  return exit_code;
+}
+
+}  // namespace litefs
