@@ -16,5 +16,6 @@ subdir('proxy')
 subdir('web')
 subdir('services')
 subdir('embed')
+subdir('sql')
 
 install_headers('include/litefs/litefs.h', 'include/litefs/litefs.hpp', subdir: 'litefs')

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "base/result.h"
-#include "vfs/sqlite_api.h"
+#include "sql/sqlite_api.h"
 
 namespace litefs {
 

@@ -10,7 +10,7 @@
 #include "base/mutex.h"
 #include "embed/c_api.h"
 #include "embed/retrying_gate.h"
-#include "vfs/sqlite_api.h"
+#include "sql/sqlite_api.h"
 
 namespace litefs {
 

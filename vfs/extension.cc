@@ -21,9 +21,9 @@
 #include "env/fork_guard.h"
 #include "env/quiet_signals.h"
 #include "litefs/litefs.h"
+#include "sql/sqlite_api.h"
 #include "vfs/functions.h"
 #include "vfs/registration.h"
-#include "vfs/sqlite_api.h"
 
 SQLITE_EXTENSION_INIT1
 

@@ -6,10 +6,10 @@
 
 #include <memory>
 
+#include "sql/sqlite_api.h"
 #include "sqlite/commit_frame.h"
 #include "vfs/binding.h"
 #include "vfs/checkpoint_guard.h"
-#include "vfs/sqlite_api.h"
 
 namespace litefs {
 

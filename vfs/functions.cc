@@ -5,10 +5,10 @@
 
 #include "base/types.h"
 #include "litefs/litefs.h"
+#include "sql/sqlite_api.h"
 #include "vfs/answers.h"
 #include "vfs/file.h"
 #include "vfs/registration.h"
-#include "vfs/sqlite_api.h"
 
 namespace litefs {
 namespace {

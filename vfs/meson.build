@@ -1,12 +1,12 @@
 # The SQLite VFS: a part of liblitefs, and once more as a loadable extension, which calls the SQLite that loads it.
 vfs_sources = files('answers.cc', 'binding.cc', 'elsewhere.cc', 'file.cc', 'functions.cc', 'tables.cc', 'vfs.cc')
 vfs_lib = static_library('litefs-vfs', vfs_sources,
-  dependencies: [embed_dep, sqlite_library_dep], include_directories: [lib_inc, top_inc], cpp_args: room_args, pic: true)
-vfs_dep = declare_dependency(link_with: vfs_lib, dependencies: [embed_dep, sqlite_dep],
+  dependencies: [sql_dep, sqlite_library_dep], include_directories: [lib_inc, top_inc], cpp_args: room_args, pic: true)
+vfs_dep = declare_dependency(link_with: vfs_lib, dependencies: [sql_dep, sqlite_dep],
   include_directories: [public_inc, top_inc])
 
 # nodelete: its threads run on where SQLite lets go of it after an error.
-litefs_extension = shared_module('litefs_vfs', vfs_sources + files('extension.cc'), name_prefix: '',
+litefs_extension = shared_module('litefs_vfs', sql_sources + vfs_sources + files('extension.cc'), name_prefix: '',
   dependencies: [embed_dep, sqlite_headers_dep],
   include_directories: [lib_inc, top_inc],
   cpp_args: room_args + ['-DLITEFS_SQLITE_EXTENSION'],

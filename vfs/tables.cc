@@ -6,9 +6,9 @@
 
 #include "base/types.h"
 #include "litefs/litefs.h"
+#include "sql/sqlite_api.h"
 #include "vfs/functions.h"
 #include "vfs/registration.h"
-#include "vfs/sqlite_api.h"
 
 namespace litefs {
 namespace {

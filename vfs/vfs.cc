@@ -7,11 +7,12 @@
 
 #include "env/owned_descriptor.h"
 #include "litefs/litefs.h"
+#include "sql/sqlite_api.h"
+#include "sql/upload_import.h"
 #include "vfs/answers.h"
 #include "vfs/elsewhere.h"
 #include "vfs/file.h"
 #include "vfs/registration.h"
-#include "vfs/sqlite_api.h"
 
 namespace litefs {
 namespace {
@@ -350,6 +351,8 @@ int bind(Registration& one, litefs_node& node) REQUIRES(one.mutex) {
   if (open_files() > 0) return SQLITE_BUSY;
   one.binding = std::make_shared<Binding>(node);
   set_databases_root(one.binding->root());
+  NodeAccess& access = *node.access();
+  access.importer().set([&access](const ImportJob& job) { return import_upload(access, job); });
   node.set_before_close([&node]() -> Status {
     if (unregister_node(&node) == SQLITE_OK) return {};
     return Error(ErrorCode::kBusy, "SQLite connections are open by the VFS; close them first");
@@ -382,6 +385,9 @@ int bind_node(litefs_node* node) {
 
 int unregister_node(litefs_node* node) {
   if (const int code = initialize_sqlite(); code != SQLITE_OK) return code;  // as in find_real
+  if (!node->access()) return SQLITE_OK;
+  // An import's connection is not one that the application could close. Before the mutex, which an import takes.
+  const ImporterSlot::Suspension no_imports(node->access()->importer());
   Registration& one = registration();
   MutexLock lock(one.mutex);
   if (!one.binding || &one.binding->handle() != node) return SQLITE_OK;
@@ -390,6 +396,7 @@ int unregister_node(litefs_node* node) {
   // Whoever could start a node again still needs it. And a process that ends asks nothing of SQLite any more.
   if (!one.starter) sqlite3_vfs_unregister(&registered().vfs);
   one.binding.reset();
+  node->access()->importer().set(nullptr);
   return SQLITE_OK;
 }
 

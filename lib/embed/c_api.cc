@@ -115,7 +115,14 @@ Status ask_roles(NodeAccess& access, const std::string& command,
 Status litefs_node::open(const litefs_options& options) {
   guard_ = TRY(ForkGuard::create());
   OpenOptions read = TRY(read_open_options(options));
-  access_ = TRY(NodeAccess::open(read.options, read.log, *this));
+  access_ = TRY(NodeAccess::open(read.options, read.log, *this, NodeAccess::Mode::kOwnerOrClient));
+  return {};
+}
+
+Status litefs_node::open_client(const std::string& data_dir) {
+  Options options;
+  options.data_dir = data_dir;
+  access_ = TRY(NodeAccess::open(options, Log(null_log_sink()), *this, NodeAccess::Mode::kClientOnly));
   return {};
 }
 

@@ -15,6 +15,8 @@
 struct litefs_node final : private litefs::NodeListener {
  public:
   litefs::Status open(const struct litefs_options& options);
+  // As a client that never runs the node itself.
+  litefs::Status open_client(const std::string& data_dir);
   litefs::Status close();
 
   // Null: it could not be opened.

@@ -21,7 +21,7 @@ Result<std::unique_ptr<EmbeddedNode>> EmbeddedNode::open(const Options& options,
   auto self = std::unique_ptr<EmbeddedNode>(new EmbeddedNode(listener, context.files, options.data_dir + "/db"));
   const NodeEnvironment environment{self->files_,     *self->clock_, *self->random_,
                                     system_runtime(), log,           context.metrics};
-  self->services_ = TRY(NodeServices::create(environment, options, {}));
+  self->services_ = TRY(NodeServices::create(environment, options, {.importer = context.importer}));
   self->node_ = &self->services_->node();
   const OtherProcesses others = TRY(context.taken());
   self->node_->set_front_end(self.get());

@@ -32,6 +32,7 @@ class EmbeddedNode final : private FrontEnd {
   struct StartContext {
     DeferredCloseFileSystem& files;
     NodeMetrics& metrics;
+    Importer importer;
     // Called when the node has taken the data directory and the port. An error ends the start.
     std::function<Result<OtherProcesses>()> taken{};
   };

@@ -38,8 +38,9 @@ Result<PositionList> all_positions(const NodeOwner& owner) {
 
 }  // namespace
 
-Result<std::unique_ptr<NodeAccess>> NodeAccess::open(const Options& options, const Log& log, NodeListener& listener) {
-  auto access = std::unique_ptr<NodeAccess>(new NodeAccess(options, log, listener));
+Result<std::unique_ptr<NodeAccess>> NodeAccess::open(const Options& options, const Log& log, NodeListener& listener,
+                                                     Mode mode) {
+  auto access = std::unique_ptr<NodeAccess>(new NodeAccess(options, log, listener, mode));
   access->directory_ = TRY(DirectoryUse::begin(access->files_, options.data_dir));
   access->options_.data_dir = access->directory_->data_dir();
   TRY(access->join());
@@ -95,8 +96,11 @@ NodeAccess::~NodeAccess() {
 // ---- owner or client ----
 
 Status NodeAccess::become_owner() {
+  // kBusy makes the callers try to become a client.
+  if (mode_ == Mode::kClientOnly)
+    return Error(ErrorCode::kBusy, "no application runs the node of " + options_.data_dir);
   std::shared_ptr<IpcServer> server;
-  EmbeddedNode::StartContext context{files_, metrics_};
+  EmbeddedNode::StartContext context{files_, metrics_, [this](const ImportJob& job) { return importer_.run(job); }};
   context.taken = [&]() -> Result<EmbeddedNode::OtherProcesses> {
     // An owner that ends in order removes its socket, and a mount removes that of a previous owner. So a socket that is
     // there was left by an owner that was killed.
@@ -124,7 +128,8 @@ Status NodeAccess::become_owner() {
 Status NodeAccess::become_client() {
   NodeOwner owner;
   owner.client = TRY(IpcClient::connect(options_.data_dir));
-  if (owner.client->role() != NodeRole::kStarting && owner.client->is_candidate() != options_.candidate) {
+  const bool may_own = mode_ == Mode::kOwnerOrClient;
+  if (may_own && owner.client->role() != NodeRole::kStarting && owner.client->is_candidate() != options_.candidate) {
     return Error(ErrorCode::kInvalid, "the node of " + options_.data_dir + ", which another process runs, is " +
                                           (options_.candidate ? "a replica" : "the primary") +
                                           "; all processes need the same options");

@@ -26,6 +26,7 @@
 #include "base/mutex.h"
 #include "embed/current_owner.h"
 #include "embed/directory_use.h"
+#include "embed/importer_slot.h"
 #include "embed/ipc_server.h"
 #include "embed/node_listener.h"
 #include "env/deferred_close.h"
@@ -37,7 +38,10 @@ class NodeAccess final : private NodeListener {
  public:
   static constexpr std::chrono::milliseconds kOwnerMax{30'000};
 
-  static Result<std::unique_ptr<NodeAccess>> open(const Options& options, const Log& log, NodeListener& listener);
+  // kClientOnly is for a command, which knows no option but the data directory, and so must never run the node.
+  enum class Mode { kOwnerOrClient, kClientOnly };
+  static Result<std::unique_ptr<NodeAccess>> open(const Options& options, const Log& log, NodeListener& listener,
+                                                  Mode mode);
   ~NodeAccess() override;
   // For a process that ends while its threads still use databases. Stops this process's node in order, and frees
   // nothing. The next owner captures what is committed from then on.
@@ -65,10 +69,12 @@ class NodeAccess final : private NodeListener {
 
   // For the gates of this process.
   CurrentOwner& owner() { return owner_; }
+  // For POST /import, whenever this process runs the node.
+  ImporterSlot& importer() { return importer_; }
 
  private:
-  NodeAccess(const Options& options, const Log& log, NodeListener& listener)
-      : options_(options), log_(log), listener_(listener) {}
+  NodeAccess(const Options& options, const Log& log, NodeListener& listener, Mode mode)
+      : options_(options), log_(log), listener_(listener), mode_(mode) {}
   Status become_owner();
   Status become_client();
   Status join();
@@ -87,6 +93,8 @@ class NodeAccess final : private NodeListener {
   Options options_;
   const Log log_;
   NodeListener& listener_;
+  const Mode mode_;
+  ImporterSlot importer_;
   NodeMetrics metrics_;
   const std::unique_ptr<FileSystem> real_files_ = posix_file_system(&metrics_.fsync);
   DeferredCloseFileSystem files_{*real_files_};

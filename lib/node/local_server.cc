@@ -8,6 +8,31 @@
 #include "node/verify_work.h"
 
 namespace litefs {
+namespace {
+
+Error not_the_primary(Node& node, const std::string& what) {
+  if (node.primary_url().empty()) return node.read_only();
+  const std::string hostname = node.primary_hostname();
+  return Error(ErrorCode::kReadOnly, "this node is a replica; " + what + " on the primary, " +
+                                         (hostname.empty() ? "" : hostname + " ") + "(" + node.primary_url() + ")");
+}
+
+}  // namespace
+
+Status may_import(Node& node, const std::string& name) {
+  TRY(check_database_name(name));
+  if (!node.is_primary()) return not_the_primary(node, "import");
+  if (node.store().is_foreign(name)) {
+    return Error(ErrorCode::kExists, node.options().data_dir + "/db/" + name + " is no SQLite database and in the way");
+  }
+  std::shared_ptr<Database> database = node.store().find(name);
+  if (!database) return {};
+  DatabaseInfo info = database->info();
+  // One that does not exist yet, or was deleted, is opened by its creation.
+  if (info.state == DatabaseState::kReady || (info.state == DatabaseState::kOpening && info.size_pages == 0)) return {};
+  return Error(ErrorCode::kBusy, "'" + name + "' is " + database_state_name(info.state) +
+                                     (info.detail.empty() ? "" : ": " + info.detail));
+}
 
 LocalServer::LocalServer(Node& node, const NodeEnvironment& environment, const NodeThreads& threads)
     : node_(node), env_(environment), threads_(threads) {
@@ -61,9 +86,10 @@ void LocalServer::answer(Stream* program, const std::string& line, const std::we
       });
     });
   } else if (request.value().kind == LocalRequest::Kind::kImport) {
-    Status allowed = may_import(request.value().argument);
-    reply = allowed.ok() ? kLocalOk + node_.options().fuse_dir + "/" + request.value().argument + "\n"
-                         : local_error(allowed.error());
+    const Status allowed = may_import(node_, request.value().argument);
+    const std::string& mount = node_.options().fuse_dir;
+    const std::string path_line = mount.empty() ? "" : mount + "/" + request.value().argument + "\n";
+    reply = allowed.ok() ? kLocalOk + path_line : local_error(allowed.error());
   } else if (request.value().kind == LocalRequest::Kind::kDelete) {
     return start_delete(program, request.value().argument);
   } else if (request.value().kind == LocalRequest::Kind::kVerify) {
@@ -88,13 +114,6 @@ void LocalServer::answer_status(Stream* program, const std::string& line, std::o
   program->finish();
 }
 
-Error LocalServer::not_the_primary(const std::string& what) {
-  if (node_.primary_url().empty()) return node_.read_only();
-  const std::string hostname = node_.primary_hostname();
-  return Error(ErrorCode::kReadOnly, "this node is a replica; " + what + " on the primary, " +
-                                         (hostname.empty() ? "" : hostname + " ") + "(" + node_.primary_url() + ")");
-}
-
 // `program` is one of programs_.
 std::unique_ptr<Stream> LocalServer::take(Stream* program) {
   auto it =
@@ -103,29 +122,6 @@ std::unique_ptr<Stream> LocalServer::take(Stream* program) {
   std::unique_ptr<Stream> stream = std::move(*it);
   programs_.erase(it);
   return stream;
-}
-
-Status LocalServer::may_import(const std::string& name) {
-  TRY(check_database_name(name));
-  if (node_.options().fuse_dir.empty()) {
-    return Error(
-        ErrorCode::kUnsupported,
-        "this node has no mount to import through, as it runs in an application; that can copy the "
-        "database, by SQLite's backup interface, or VACUUM INTO 'file:NAME?vfs=litefs'. 'litefs migrate' works "
-        "while it is stopped");
-  }
-  if (!node_.is_primary()) return not_the_primary("import");
-  if (node_.store().is_foreign(name)) {
-    return Error(ErrorCode::kExists,
-                 node_.options().data_dir + "/db/" + name + " is no SQLite database and in the way");
-  }
-  std::shared_ptr<Database> database = node_.store().find(name);
-  if (!database) return {};
-  DatabaseInfo info = database->info();
-  // One that does not exist yet, or was deleted, is opened by its creation.
-  if (info.state == DatabaseState::kReady || (info.state == DatabaseState::kOpening && info.size_pages == 0)) return {};
-  return Error(ErrorCode::kBusy, "'" + name + "' is " + database_state_name(info.state) +
-                                     (info.detail.empty() ? "" : ": " + info.detail));
 }
 
 void LocalServer::start_export(Stream* program, std::shared_ptr<Database> database) {
@@ -197,7 +193,7 @@ void LocalServer::ask_roles(const LocalRequest& request, Done done) {
 // Answers what is left to do for the program: the line with the path to unlink, or nothing.
 Result<std::string> LocalServer::delete_database(const std::string& name) {
   TRY(check_database_name(name));
-  if (!node_.is_primary()) return not_the_primary("delete '" + name + "'");
+  if (!node_.is_primary()) return not_the_primary(node_, "delete '" + name + "'");
   FrontEnd* front_end = node_.front_end();
   if (!front_end) return Error(ErrorCode::kBusy, "the node is starting");
   const Options& options = node_.options();

@@ -23,6 +23,9 @@ namespace litefs {
 
 class Node;
 
+// Whether an application of this node may replace the database `name` now. Any thread may ask.
+Status may_import(Node& node, const std::string& name);
+
 class LocalServer {
  public:
   static constexpr size_t kProgramsMax = 16;
@@ -40,8 +43,6 @@ class LocalServer {
   // `alive` expires with the program's connection.
   void answer(Stream* program, const std::string& line, const std::weak_ptr<std::string>& alive);
   void answer_status(Stream* program, const std::string& line, std::optional<LocalFilesStatus> local_files);
-  Error not_the_primary(const std::string& what);
-  Status may_import(const std::string& name);
   void start_export(Stream* program, std::shared_ptr<Database> database);
   void start_verify(Stream* program, const std::string& name);
   void start_session(Stream* program, ExportSession::Work work);

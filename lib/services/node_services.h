@@ -27,7 +27,7 @@ class WebService;
 class NodeServices {
  public:
   struct Settings {
-    Importer importer{};  // for POST /import
+    Importer importer;  // for POST /import
     // False: the keys below `proxy` have no effect. An application may share its configuration file with a daemon.
     bool runs_proxy = false;
     // How long a predecessor that was killed may keep the data directory and the port.

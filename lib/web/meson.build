@@ -7,7 +7,7 @@ endforeach
 
 web_lib = static_library('litefs-web', web_texts,
   files('answers.cc', 'api.cc', 'browser_guard.cc', 'database_api.cc', 'event_feed.cc', 'event_replay.cc',
-        'metrics_text.cc', 'monitor.cc',
+        'importer.cc', 'metrics_text.cc', 'monitor.cc',
     'overview.cc', 'report.cc', 'totals.cc', 'transfers.cc', 'web_service.cc'),
   dependencies: [http_dep, node_dep], include_directories: lib_inc, cpp_args: room_args, pic: true)
 web_dep = declare_dependency(link_with: web_lib, dependencies: [http_dep, node_dep])

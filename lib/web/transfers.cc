@@ -86,8 +86,6 @@ Result<std::shared_ptr<Transfers::Spool>> Transfers::new_spool(const HttpExchang
 // ---- import ----
 
 Status Transfers::begin_import(const HttpExchangePtr& exchange) {
-  if (!importer_)
-    return Error(ErrorCode::kUnsupported, "this node runs in an application, and has no mount to import by");
   const std::shared_ptr<Spool> spool = TRY(new_spool(exchange));
   if (!node_.takes_writes()) return node_.read_only();
   if (!importing_.expired()) return Error(ErrorCode::kBusy, "another import is under way; try again later");

@@ -13,8 +13,7 @@ class Node;
 
 class WebService {
  public:
-  // Without an importer POST /import is answered 501.
-  explicit WebService(Node& node, Importer importer = nullptr);
+  WebService(Node& node, Importer importer);
   // Ends all connections, and waits for an import to be rolled back.
   ~WebService();
 

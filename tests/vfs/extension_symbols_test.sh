@@ -5,7 +5,7 @@ set -eu
 extension=$1
 failed=0
 if nm -D --undefined-only "$extension" | grep -i sqlite; then
-  echo "asked of the loader; it must come by sqlite3_api (vfs/sqlite_api.h)"
+  echo "asked of the loader; it must come by sqlite3_api (sql/sqlite_api.h)"
   failed=1
 fi
 if readelf -d "$extension" | grep NEEDED | grep -i sqlite; then

@@ -40,6 +40,10 @@ test('extension-symbols', find_program('extension_symbols_test.sh'), args: litef
   timeout: test_seconds)
 if get_option('b_sanitize') == 'none'
   test('extension', python, args: [files('extension_test.py'), litefs_extension], timeout: test_seconds, env: python_env)
+  test('vfs-import', python, args: files('import_test.py'), timeout: test_seconds,
+    depends: [litefs_program, litefs_extension, liblitefs.get_shared_lib()],
+    env: python_env + ['LITEFS_BIN=' + litefs_program.full_path(), 'LITEFS_EXTENSION=' + litefs_extension.full_path(),
+      'LITEFS_LIBRARY=' + liblitefs.get_shared_lib().full_path()])
   examples = meson.project_source_root() / 'examples'
   test('example-python', python, args: [examples / 'python/notes.py'], depends: litefs_extension,
     env: python_env + ['LITEFS_EXTENSION=' + litefs_extension.full_path()], timeout: test_seconds)

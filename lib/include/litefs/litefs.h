@@ -179,7 +179,7 @@ LITEFS_API int litefs_open(const litefs_options *options, litefs_node **node);
 
 /** @brief Captures what has been committed, tells the peers, ends the threads, and frees the handle.
  *
- * Unregisters the VFS where it is registered for this node.
+ * Unregisters the VFS where it is registered for this node. An import by HTTP that is under way is rolled back.
  *
  * @param node  NULL is allowed, and has no effect.
  * Errors: LITEFS_BUSY: SQLite connections are open by the VFS, or this is a callback; the node goes on as before.
@@ -416,7 +416,7 @@ LITEFS_API int litefs_on_transaction(litefs_node *node, litefs_transaction_funct
  */
 LITEFS_API int sqlite3_litefs_register(litefs_node *node, int make_default);
 
-/** @brief Takes the VFS away again.
+/** @brief Takes the VFS away again. An import by HTTP that is under way is rolled back.
  *
  * @return an SQLite result: SQLITE_OK, also where it is not registered for this node; SQLITE_BUSY: connections are open
  * by it, and it stays.

@@ -4,8 +4,8 @@
 // A program sends one line and ends its direction; the node answers and closes:
 //
 //   text, json       its status, rendered (status.h)
-//   import 1 NAME    whether an application here may replace the database NAME now. "ok", a line
-//                    end, then the path of NAME on the mount and a line end
+//   import 1 NAME    whether an application here may replace the database NAME now. "ok" and a line
+//                    end; if the node has a mount, also the path of NAME there and a line end
 //   delete 1 NAME    the deletion of NAME. "ok" and a line end when it is done; where the node has a mount also NAME's
 //                    path there and a line end, for the program to unlink it
 //   promote 1 HOW    this node becomes the primary; HOW is "" or "force". "ok", a line end and a sentence when it is

@@ -4,6 +4,6 @@ tools_sources += files(
   'node_client.cc',
   'progress.cc',
   'signals.cc',
-  'sqlite_connection.cc',
   'terminal.cc',
+  'vfs_client.cc',
 )

@@ -1,7 +1,7 @@
 #include "tools/ltx/litefs_recovery.h"
 
+#include "sql/sqlite_connection.h"
 #include "sqlite/wal.h"
-#include "tools/client/sqlite_connection.h"
 #include "tools/ltx/ltx.h"
 
 namespace litefs {

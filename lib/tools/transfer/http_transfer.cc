@@ -18,7 +18,7 @@ HttpPatience transfer_patience(CommandContext& context) {
 }
 
 // Answers the path of a file that is the source by itself, for as long as that is open.
-Result<std::string> whole_file_of(ImportSource& source, const std::string& directory, CommandContext& context) {
+Result<std::string> whole_file_of(SourceDatabase& source, const std::string& directory, CommandContext& context) {
   // The source's read transaction keeps writers out.
   if (!source.is_wal()) return source.connection().path();
   const std::string path = directory + "/whole";
@@ -79,9 +79,9 @@ Result<std::string> upload_database(FileSystem& files, const ImportRequest& requ
   TemporaryDirectory temporary;
   const std::string directory = TRY(temporary.make("import"));
   std::unique_ptr<ImportSource> source = TRY(ImportSource::open(files, request.file, directory, request.wait, context));
-  const std::string shown = source->shown_name();
-  const uint64_t size_bytes = source->size_bytes();
-  const std::string path = TRY(whole_file_of(*source, directory, context));
+  const std::string shown = source->database().shown_name();
+  const uint64_t size_bytes = source->database().size_bytes();
+  const std::string path = TRY(whole_file_of(source->database(), directory, context));
   const std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kReadOnly));
   BlockingHttp call(transfer_patience(context));
   TRY(context.node.connect(call));

@@ -1,20 +1,9 @@
 // `litefs import`: a SQLite file becomes the content of a database of the running primary, as one
 // transaction.
 //
-// The file is checked first (import_source.h). Then this program writes its pages into NAME through
-// the mount, as an ordinary SQLite application does, by SQLite's backup interface: so locks,
-// atomicity, disk-full and crashes of this program or the node are SQLite's own, and the node
-// captures the commit like any other. What that means for others:
-//
-//   NAME in WAL, same page size    readers keep their snapshot and then see the new content; a writer is waited for
-//   NAME in WAL, other page size   only while no other process has NAME open
-//   NAME in a rollback mode        readers and writers are waited for (SQLite's EXCLUSIVE lock); connections stay open
-//   no NAME                        it is made, in the file's journal mode
-//
-// Who is in the way longer than `wait` is named in the error. The schema's version is raised, so
-// that connections forget the schema they know. On every error NAME is as it was; one that did not
-// exist may be left as an empty file, which SQLite takes for an empty database and no replica sees;
-// one that had to leave WAL for another page size is in DELETE mode where this program was killed.
+// The file is checked first (import_source.h). Then this program writes it as an application does
+// (sql/database_import.h): through the node's mount, or through the VFS as a client of a node that runs inside an
+// application.
 // Thread rule: the main thread.
 #pragma once
 
@@ -22,6 +11,7 @@
 #include <string>
 
 #include "env/file.h"
+#include "sql/database_import.h"
 #include "tools/client/command.h"
 
 namespace litefs {
@@ -29,7 +19,7 @@ namespace litefs {
 struct ImportRequest {
   std::string file;  // "-": standard input
   std::string name;
-  std::chrono::milliseconds wait{30'000};
+  std::chrono::milliseconds wait = kImportWaitDefault;
 };
 
 // The line that says what has been done.

@@ -38,17 +38,8 @@ Result<pid_t> spawn_import(const std::string& data_dir, const ImportJob& job, in
   return pid;
 }
 
-// Whether the message of `litefs import` finds fault with the file or the name, so that trying again is of no use.
-bool blames_request(const std::string& text) {
-  const auto has = [&](const char* part) { return text.find(part) != std::string::npos; };
-  if (!text.starts_with("the upload"))
-    return has("there is no directory") || has("and no directory for") || has("is a directory");
-  return has(" is empty") || has(" is not a SQLite database") || has(" is damaged") || has("malformed") ||
-         has("unsupported file format") || has("no such collation") || has("unknown function");
-}
-
-// The process's last message, for a client that knows nothing of the file.
-Error complaint_in(int err_fd, const std::string& file) {
+// The process's last message.
+Error complaint_in(int err_fd, const ImportJob& job) {
   constexpr std::string_view kSpeaker = "litefs: ";
   char last[kComplaintBytesMax];
   const off_t from = std::max<off_t>(0, lseek(err_fd, 0, SEEK_END) - kComplaintBytesMax);
@@ -57,9 +48,7 @@ Error complaint_in(int err_fd, const std::string& file) {
   if (begin == std::string::npos) {
     return Error(ErrorCode::kIo, "the import was killed; the database is as it was, or wholly the new one");
   }
-  text = text.substr(0, text.find_last_not_of('\n') + 1).substr(begin + kSpeaker.size());
-  for (size_t at; (at = text.find(file)) != std::string::npos;) text.replace(at, file.size(), "the upload");
-  return Error(blames_request(text) ? ErrorCode::kInvalid : ErrorCode::kIo, text);
+  return import_failure(text.substr(0, text.find_last_not_of('\n') + 1).substr(begin + kSpeaker.size()), job);
 }
 
 }  // namespace
@@ -79,7 +68,7 @@ Status import_by_process(const std::string& data_dir, const ImportJob& job) {
   }
   waitpid(pid, nullptr, 0);
   char printed;
-  return read(out.get(), &printed, 1) == 1 ? Status() : complaint_in(err.get(), job.file);
+  return read(out.get(), &printed, 1) == 1 ? Status() : complaint_in(err.get(), job);
 }
 
 }  // namespace litefs

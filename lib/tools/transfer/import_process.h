@@ -1,4 +1,4 @@
-// The mount's Importer (web/importer.h): runs `litefs import` as a process of its own.
+// A daemon's Importer (web/importer.h): runs `litefs import` as a process of its own.
 //
 // That one writes through the mount, as an application does. The node must not: killed in the midst of a request to
 // itself, it would wait for its own answer for ever. And SQLite reads a stranger's file outside of the node.

@@ -13,7 +13,6 @@
 
 #include "env/descriptor.h"
 #include "env/process.h"
-#include "sqlite/header.h"
 #include "sqlite/locks.h"
 #include "tools/ltx/litefs_recovery.h"
 
@@ -85,12 +84,12 @@ Result<std::unique_ptr<ImportSource>> ImportSource::open(FileSystem& files, cons
     TRY(begun);
     return source;
   }
-  if (!source->connection_) TRY(source->begin(source->staged(), SqliteConnection::Mode::kReadWrite));
+  if (!source->database_) TRY(source->begin(source->staged(), SqliteConnection::Mode::kReadWrite));
   return source;
 }
 
 ImportSource::~ImportSource() {
-  connection_.reset();
+  database_.reset();
   // The next import removes what cannot be removed now.
   if (staging_lock_) static_cast<void>(clear_staging());
 }
@@ -122,14 +121,8 @@ Result<bool> ImportSource::needs_copy(const std::string& file) {
   // An index beside a WAL: somebody has it open, and reads and writes it with us by SQLite's rules.
   if (look(files_, file + "-shm")) return false;
   if (std::optional<FileInfo> wal = look(files_, file + "-wal"); wal && wal->size_bytes > 0) return true;
-  std::unique_ptr<File> database = TRY(files_.open(file, OpenMode::kReadOnly));
-  uint8_t first[kDatabaseHeaderBytes];
-  size_t n = TRY(database->read_at(0, first));
-  if (n == 0) return Error(ErrorCode::kInvalid, file + " is empty");
-  Result<DatabaseHeader> header = DatabaseHeader::parse(ByteView(first, n));
-  if (!header.ok()) return Error(ErrorCode::kInvalid, file + " is not a SQLite database, or it is encrypted");
   // SQLite makes a -wal and a -shm to read such a file.
-  return header.value().is_wal();
+  return TRY(read_source_header(files_, file)).is_wal();
 }
 
 Status ImportSource::stage_stream(int fd) {
@@ -154,7 +147,7 @@ Status ImportSource::stage_stream(int fd) {
 
 Status ImportSource::stage_file(const std::string& file, std::chrono::milliseconds wait) {
   is_staged_ = true;
-  connection_.reset();
+  database_.reset();
   TRY(copy_under_lock({file, file + "-wal", file + "-journal"}, wait));
   return begin(staged(), SqliteConnection::Mode::kReadWrite);
 }
@@ -166,7 +159,7 @@ Status ImportSource::stage_litefs(const LitefsFiles& from, std::chrono::millisec
 }
 
 std::string ImportSource::release() {
-  connection_.reset();
+  database_.reset();
   return is_staged_ ? staged() : "";
 }
 
@@ -220,31 +213,8 @@ Status ImportSource::copy_under_lock(const Files& source, std::chrono::milliseco
 }
 
 Status ImportSource::begin(const std::string& path, SqliteConnection::Mode mode) {
-  connection_ = TRY(SqliteConnection::open(path, mode));
-  // A transaction that is read from: only then it stands on one state.
-  Status begun = connection_->exec("BEGIN");
-  Result<std::vector<std::string>> read = connection_->rows("SELECT count(*) FROM sqlite_schema");
-  if (!read.ok()) begun = read.error();
-  if (!begun.ok()) {
-    if (begun.error().code() == ErrorCode::kInvalid) {
-      return Error(ErrorCode::kInvalid, shown_name_ + " is not a SQLite database, or it is encrypted");
-    }
-    if (begun.error().code() == ErrorCode::kCorrupt) {
-      return Error(ErrorCode::kCorrupt, shown_name_ + " is damaged: " + begun.error().message());
-    }
-    return begun;
-  }
-  page_size_ = static_cast<uint32_t>(std::stoul(TRY(connection_->value("PRAGMA page_size"))));
-  size_pages_ = std::stoull(TRY(connection_->value("PRAGMA page_count")));
-  is_wal_ = TRY(connection_->value("PRAGMA journal_mode")) == "wal";
-  // Of a file without a page SQLite says that it is an empty database.
-  if (size_pages_ == 0) return Error(ErrorCode::kInvalid, shown_name_ + " is empty");
-  // SQLite reads the missing end of a page as zeros, which no check of its own finds.
-  const std::optional<FileInfo> file = look(files_, path), wal = look(files_, path + "-wal");
-  if (file && file->size_bytes % page_size_ != 0 && file->size_bytes < size_bytes() && S_ISREG(file->mode) &&
-      (!wal || wal->size_bytes == 0)) {
-    return Error(ErrorCode::kCorrupt, shown_name_ + " is damaged: it ends in the middle of a page");
-  }
+  database_.reset();
+  database_ = TRY(SourceDatabase::open(files_, path, mode, shown_name_));
   return {};
 }
 
@@ -255,28 +225,22 @@ Status ImportSource::check() {
     Status interrupted;
   } state{this, {context_.err, context_.err_is_terminal, "checking " + shown_name_}, {}};
   sqlite3_progress_handler(
-      connection_->handle(), kCheckSteps,
+      database_->connection().handle(), kCheckSteps,
       [](void* argument) -> int {
         State& now = *static_cast<State*>(argument);
         now.interrupted = now.source->context_.check_interrupted();
         // Pages that SQLite had to read; it may come to some of them twice.
         int misses = 0, high = 0;
-        sqlite3_db_status(now.source->connection_->handle(), SQLITE_DBSTATUS_CACHE_MISS, &misses, &high, 0);
-        now.progress.update(static_cast<uint64_t>(misses) * now.source->page_size_, now.source->size_bytes());
+        sqlite3_db_status(now.source->database_->connection().handle(), SQLITE_DBSTATUS_CACHE_MISS, &misses, &high, 0);
+        now.progress.update(static_cast<uint64_t>(misses) * now.source->database_->page_size(),
+                            now.source->database_->size_bytes());
         return now.interrupted.ok() ? 0 : 1;
       },
       &state);
-  Result<std::vector<std::string>> found = connection_->rows("PRAGMA integrity_check");
-  sqlite3_progress_handler(connection_->handle(), 0, nullptr, nullptr);
+  Status checked = database_->check();
+  sqlite3_progress_handler(database_->connection().handle(), 0, nullptr, nullptr);
   TRY(state.interrupted);
-  if (!found.ok()) {
-    return Error(found.error().code(), shown_name_ + " cannot be checked: " + found.error().message());
-  }
-  if (found.value().size() == 1 && found.value()[0] == "ok") return {};
-  std::string first = found.value().empty() ? "no answer" : found.value()[0];
-  std::replace(first.begin(), first.end(), '\n', ' ');
-  return Error(ErrorCode::kCorrupt,
-               shown_name_ + " is damaged: " + first + (found.value().size() > 1 ? ", and more" : ""));
+  return checked;
 }
 
 }  // namespace litefs

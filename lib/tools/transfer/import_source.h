@@ -15,8 +15,8 @@
 
 #include "db/state/litefs_layout.h"
 #include "env/file.h"
+#include "sql/source_database.h"
 #include "tools/client/command.h"
-#include "tools/client/sqlite_connection.h"
 
 namespace litefs {
 
@@ -32,18 +32,13 @@ class ImportSource {
   ImportSource(const ImportSource&) = delete;
   ImportSource& operator=(const ImportSource&) = delete;
 
-  // PRAGMA integrity_check. kCorrupt, with what it found.
+  // SourceDatabase::check(), which shows its progress and ends at a signal.
   Status check();
 
-  SqliteConnection& connection() { return *connection_; }
-  uint32_t page_size() const { return page_size_; }
-  uint64_t size_pages() const { return size_pages_; }
-  uint64_t size_bytes() const { return size_pages_ * page_size_; }
-  bool is_wal() const { return is_wal_; }
+  // Until release().
+  SourceDatabase& database() { return *database_; }
   // Ends the reading, and answers the path of a file that is the database by itself. Empty: it was not staged.
   std::string release();
-  // For messages.
-  const std::string& shown_name() const { return shown_name_; }
 
  private:
   ImportSource(FileSystem& files, CommandContext& context) : files_(files), context_(context) {}
@@ -69,10 +64,7 @@ class ImportSource {
   std::string staging_dir_;
   std::unique_ptr<File> staging_lock_;
   bool is_staged_ = false;
-  std::unique_ptr<SqliteConnection> connection_;
-  uint32_t page_size_ = 0;
-  uint64_t size_pages_ = 0;
-  bool is_wal_ = false;
+  std::unique_ptr<SourceDatabase> database_;
 };
 
 }  // namespace litefs

@@ -108,6 +108,11 @@ class Migration {
 
   Result<std::string> ask_path(const std::string& name) {
     std::string answer = TRY(context_.node.ask(import_request(name)));
+    if (answer == kLocalOk) {
+      return Error(ErrorCode::kUnsupported,
+                   "this node runs in an application, and 'litefs migrate' works only while it is stopped; 'litefs "
+                   "import' brings in one database while it runs");
+    }
     const size_t begin = std::string(kLocalOk).size();
     if (answer.size() <= begin || answer.back() != '\n') {
       return Error(ErrorCode::kUnsupported, "the node answers in a way that is not understood");
@@ -136,7 +141,7 @@ class Migration {
   Result<std::string> put_in_place(const LitefsFiles& from, const std::string& name, const std::string& path) {
     std::unique_ptr<ImportSource> source = TRY(open_source(from));
     TRY(source->check());
-    const std::string text = size_text(source->size_bytes());
+    const std::string text = size_text(source->database().size_bytes());
     const std::string staged = source->release();
     TRY(files_.make_directories(directory_of(path)));
     // Who decides by one chown who may use the databases has done it there.

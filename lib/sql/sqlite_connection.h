@@ -1,4 +1,4 @@
-// One SQLite connection of a command line program, with errors as values. The node itself has none:
+// One SQLite connection of a command or of an import, with errors as values. The node itself has none:
 // its own locks and files live below SQLite (docs/internals/fuse.md section 7).
 //
 // Codes: SQLITE_BUSY and SQLITE_LOCKED are kBusy, NOTADB kInvalid, CORRUPT kCorrupt, FULL kNoSpace,
@@ -21,7 +21,8 @@ namespace litefs {
 class SqliteConnection {
  public:
   enum class Mode { kReadOnly, kReadWrite, kCreate };
-  static Result<std::unique_ptr<SqliteConnection>> open(const std::string& path, Mode mode);
+  // The default VFS of an application may be "litefs", so each connection names its own.
+  static Result<std::unique_ptr<SqliteConnection>> open(const std::string& path, Mode mode, const char* vfs = "unix");
   ~SqliteConnection();
   SqliteConnection(const SqliteConnection&) = delete;
   SqliteConnection& operator=(const SqliteConnection&) = delete;

@@ -1,6 +1,6 @@
-#include "tools/client/sqlite_connection.h"
+#include "sql/sqlite_connection.h"
 
-#include <sqlite3.h>
+#include "sql/sqlite_api.h"
 
 namespace litefs {
 namespace {
@@ -33,11 +33,13 @@ int flags_of(SqliteConnection::Mode mode) {
 
 }  // namespace
 
-Result<std::unique_ptr<SqliteConnection>> SqliteConnection::open(const std::string& path, Mode mode) {
+Result<std::unique_ptr<SqliteConnection>> SqliteConnection::open(const std::string& path, Mode mode, const char* vfs) {
   std::unique_ptr<SqliteConnection> connection(new SqliteConnection(path));
   // Said explicitly: a build of SQLite may take "file:" at the start of a name for a URI.
   std::string name = path.rfind("file:", 0) == 0 ? "./" + path : path;
-  int code = sqlite3_open_v2(name.c_str(), &connection->db_, flags_of(mode), nullptr);
+  // These two hold whatever an application has made the default.
+  const int flags = flags_of(mode) | SQLITE_OPEN_PRIVATECACHE | SQLITE_OPEN_FULLMUTEX;
+  int code = sqlite3_open_v2(name.c_str(), &connection->db_, flags, vfs);
   if (code != SQLITE_OK) return connection->error(code);
   sqlite3_extended_result_codes(connection->db_, 1);
   return connection;

@@ -1,0 +1,182 @@
+#include "sql/database_import.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "env/process.h"
+#include "sql/sqlite_api.h"
+
+namespace litefs {
+namespace {
+
+constexpr std::chrono::milliseconds kLockRetry{50};
+constexpr int kStepBytes = 1 << 20;
+
+class DatabaseImport {
+ public:
+  DatabaseImport(ImportDestination& destination, SourceDatabase& source, const ImportOptions& options)
+      : destination_(destination), source_(source), options_(options), path_(destination.path()) {}
+
+  Result<std::string> run() {
+    TRY(open_destination());
+    TRY(copy());
+    set_mode();
+    connection_.reset();
+    Result<std::string> position = destination_.position();
+    if (position.ok()) return position;
+    return Error(position.error().code(), "'" + options_.name +
+                                              "' has the new content on this node, but its position cannot be had: " +
+                                              position.error().message());
+  }
+
+ private:
+  // Asked again and again, as long as SQLite says that somebody is in the way.
+  template <class Try>
+  Status until_free(Try attempt) {
+    const auto until = std::chrono::steady_clock::now() + options_.wait;
+    for (;;) {
+      Status tried = attempt();
+      if (tried.ok() || tried.error().code() != ErrorCode::kBusy) return tried;
+      if (std::chrono::steady_clock::now() >= until) return in_the_way();
+      TRY(options_.pause(kLockRetry));
+      TRY(options_.ask_node());  // a node that has become a replica keeps the lock itself
+    }
+  }
+
+  Error in_the_way() const {
+    std::string who =
+        process_list_text(processes_with_open({path_, path_ + "-wal", path_ + "-shm", path_ + "-journal"}));
+    std::string text = "'" + options_.name + "' is in use";
+    if (!who.empty()) text += " by " + who;
+    if (needs_alone_) {
+      text += "; it has pages of " + std::to_string(page_size_before_) + " bytes and " + source_.shown_name() + " of " +
+              std::to_string(source_.page_size()) + ", so nobody else may have it open";
+    }
+    return Error(ErrorCode::kBusy, text + ". Nothing was changed");
+  }
+
+  Status open_destination() {
+    connection_ = TRY(destination_.connect());
+    std::string mode;
+    TRY(until_free([&] { return look_at_destination(&mode); }));
+    wal_after_ = is_new_ ? source_.is_wal() : mode == "wal";
+    // Durable before it is said to be done; and not one write a page where the cache can hold them.
+    TRY(connection_->exec("PRAGMA synchronous=FULL"));
+    TRY(connection_->exec("PRAGMA cache_size=-65536"));
+    if (mode != "wal" || page_size_before_ == source_.page_size()) return {};
+    // A WAL holds pages of one size. Leaving WAL needs the database alone, which is what a new size
+    // needs anyway.
+    needs_alone_ = true;
+    TRY(until_free([&] { return connection_->exec("PRAGMA journal_mode=DELETE"); }));
+    needs_alone_ = false;
+    left_wal_ = true;
+    return {};
+  }
+
+  Status look_at_destination(std::string* mode) {
+    // It reads a file that may be locked, so it may be asked again.
+    Result<std::string> pages = connection_->value("PRAGMA page_count");
+    if (!pages.ok()) return pages.error();
+    is_new_ = pages.value() == "0";
+    *mode = TRY(connection_->value("PRAGMA journal_mode"));
+    page_size_before_ = static_cast<uint32_t>(std::stoul(TRY(connection_->value("PRAGMA page_size"))));
+    return {};
+  }
+
+  Status copy() {
+    sqlite3_backup* raw = sqlite3_backup_init(connection_->handle(), "main", source_.connection().handle(), "main");
+    if (!raw) return connection_->error(sqlite3_errcode(connection_->handle()));
+    Status copied;
+    const int pages = std::max(1, kStepBytes / static_cast<int>(source_.page_size()));
+    bool more = true;
+    while (copied.ok() && more) {
+      copied = until_free([&]() -> Status {
+        int code = sqlite3_backup_step(raw, pages);
+        more = code == SQLITE_OK;
+        return more || code == SQLITE_DONE ? Status() : Status(backup_error(code));
+      });
+      if (copied.ok() && more) copied = options_.pause(std::chrono::milliseconds(0));
+      uint64_t left = static_cast<uint64_t>(sqlite3_backup_remaining(raw)) * source_.page_size();
+      options_.progress(source_.size_bytes() - std::min(left, source_.size_bytes()));
+    }
+    // Of a copy that is not complete this rolls back.
+    int finished = sqlite3_backup_finish(raw);
+    if (copied.ok() && finished != SQLITE_OK) copied = backup_error(finished);
+    return copied.ok() ? copied : Status(not_done(copied.error()));
+  }
+
+  // The backup's own code: the connections' may be of another call.
+  Error backup_error(int code) const {
+    const int kind = code & 0xff;
+    ErrorCode means = kind == SQLITE_BUSY || kind == SQLITE_LOCKED ? ErrorCode::kBusy
+                      : kind == SQLITE_FULL                        ? ErrorCode::kNoSpace
+                      : kind == SQLITE_CORRUPT                     ? ErrorCode::kCorrupt
+                                                                   : ErrorCode::kIo;
+    return Error(means, path_ + ": " + sqlite3_errstr(code) + " (" + std::to_string(code) + ")");
+  }
+
+  Error not_done(const Error& error) {
+    std::string text = error.message();
+    if (error.code() == ErrorCode::kCancelled || error.code() == ErrorCode::kNoSpace) {
+      text += "; '" + options_.name + "' is as it was";
+    } else if (error.code() != ErrorCode::kBusy) {
+      // SQLite reports an I/O error also where the node died with the commit on its way.
+      text +=
+          "; '" + options_.name + "' is as it was, or wholly the new one where the node ended. The node's log says why";
+    }
+    if (left_wal_ && !connection_->exec("PRAGMA journal_mode=WAL").ok()) {
+      text += ". It has left WAL for this import and is in DELETE mode now";
+    }
+    return Error(error.code(), text);
+  }
+
+  void set_mode() {
+    Status set;
+    if (wal_after_ && (is_new_ || left_wal_)) {
+      set = until_free([&] { return connection_->exec("PRAGMA journal_mode=WAL"); });
+    } else if (wal_after_) {
+      // A WAL as large as the database need not wait for the next commit. Readers may be in the
+      // way, and that is all.
+      static_cast<void>(connection_->exec("PRAGMA wal_checkpoint(PASSIVE)").ok());
+    }
+    if (!set.ok())
+      options_.warn("'" + options_.name + "' is imported, but could not be set to WAL: " + set.error().message());
+  }
+
+  ImportDestination& destination_;
+  SourceDatabase& source_;
+  const ImportOptions& options_;
+  const std::string path_;
+  std::unique_ptr<SqliteConnection> connection_;
+  bool is_new_ = false;
+  bool wal_after_ = false;
+  bool left_wal_ = false;  // for the import alone
+  bool needs_alone_ = false;
+  uint32_t page_size_before_ = 0;
+};
+
+}  // namespace
+
+Status check_import_name(FileSystem& files, const std::string& top, const std::string& name, const std::string& where) {
+  for (size_t end = name.find('/'); end != std::string::npos; end = name.find('/', end + 1)) {
+    const std::string part = name.substr(0, end);
+    Result<FileInfo> there = files.info(top + "/" + part);
+    if (!there.ok() && there.error().code() == ErrorCode::kNotFound) {
+      return Error(ErrorCode::kNotFound, "there is no directory '" + part + "' " + where +
+                                             ": make it first, as by mkdir " + top + "/" + part);
+    }
+    if (!there.ok()) return there.error();
+    if (S_ISDIR(there.value().mode)) continue;
+    return Error(ErrorCode::kInvalid, "'" + part + "' is a database, and no directory for '" + name + "'");
+  }
+  const Result<FileInfo> there = files.info(top + "/" + name);
+  if (there.ok() && S_ISDIR(there.value().mode)) return Error(ErrorCode::kInvalid, "'" + name + "' is a directory");
+  return {};
+}
+
+Result<std::string> import_into(ImportDestination& destination, SourceDatabase& source, const ImportOptions& options) {
+  return DatabaseImport(destination, source, options).run();
+}
+
+}  // namespace litefs

@@ -1,0 +1,44 @@
+// The database that an import reads: a connection with an open read transaction, and the checks that every import
+// makes of it. Thread rule: one thread at a time.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "env/file.h"
+#include "sql/sqlite_connection.h"
+#include "sqlite/header.h"
+
+namespace litefs {
+
+// kInvalid: the file is empty, or no SQLite database. It closes the file, so no connection may have that open yet.
+Result<DatabaseHeader> read_source_header(FileSystem& files, const std::string& file);
+
+class SourceDatabase {
+ public:
+  // Messages call it `shown_name`. kInvalid: it is empty, encrypted or no SQLite database; kCorrupt: it is damaged.
+  static Result<std::unique_ptr<SourceDatabase>> open(FileSystem& files, const std::string& path,
+                                                      SqliteConnection::Mode mode, const std::string& shown_name);
+
+  // Runs PRAGMA integrity_check. kCorrupt, with what it found.
+  Status check();
+
+  SqliteConnection& connection() { return *connection_; }
+  uint32_t page_size() const { return page_size_; }
+  uint64_t size_bytes() const { return size_pages_ * page_size_; }
+  bool is_wal() const { return is_wal_; }
+  const std::string& shown_name() const { return shown_name_; }
+
+ private:
+  SourceDatabase(std::unique_ptr<SqliteConnection> connection, std::string shown_name)
+      : connection_(std::move(connection)), shown_name_(std::move(shown_name)) {}
+  Status begin(FileSystem& files);
+
+  const std::unique_ptr<SqliteConnection> connection_;
+  const std::string shown_name_;
+  uint32_t page_size_ = 0;
+  uint64_t size_pages_ = 0;
+  bool is_wal_ = false;
+};
+
+}  // namespace litefs

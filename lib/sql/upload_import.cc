@@ -1,0 +1,73 @@
+#include "sql/upload_import.h"
+
+#include <future>
+#include <thread>
+
+#include "node/local_server.h"
+#include "sql/sqlite_api.h"
+#include "sql/vfs_destination.h"
+
+namespace litefs {
+namespace {
+
+constexpr std::chrono::milliseconds kCancelLookEvery{50};
+
+Status check_cancelled(const ImportJob& job) {
+  return job.is_cancelled() ? Status(Error(ErrorCode::kCancelled, "interrupted")) : Status();
+}
+
+// SQLite may be built without mutexes, or be configured so. Only a connection tells of the latter.
+Result<bool> takes_threads() {
+  if (sqlite3_threadsafe() == 0) return false;
+  const std::unique_ptr<SqliteConnection> trial =
+      TRY(SqliteConnection::open(":memory:", SqliteConnection::Mode::kReadOnly));
+  return sqlite3_db_mutex(trial->handle()) != nullptr;
+}
+
+// The check of a large file takes minutes, and SQLite may have no progress handler. So another thread interrupts it.
+Status check_until_cancelled(SourceDatabase& source, const ImportJob& job) {
+  std::future<Status> checked = std::async(std::launch::async, [&] { return source.check(); });
+  while (checked.wait_for(kCancelLookEvery) == std::future_status::timeout) {
+    if (job.is_cancelled()) sqlite3_interrupt(source.connection().handle());
+  }
+  TRY(check_cancelled(job));
+  return checked.get();
+}
+
+Status import_through_vfs(NodeAccess& access, Node& node, const ImportJob& job) {
+  ImportOptions options{.name = job.name};
+  options.ask_node = [&] { return may_import(node, job.name); };
+  options.pause = [&](std::chrono::milliseconds time) {
+    std::this_thread::sleep_for(time);
+    return check_cancelled(job);
+  };
+  options.warn = [&](const std::string& what) { access.log().warning("import incomplete").kv("detail", what); };
+  TRY(options.ask_node());
+  const std::unique_ptr<ImportDestination> destination = TRY(vfs_destination(access, job.name));
+  TRY(read_source_header(access.files(), job.file));
+  // The file is the node's own copy, so SQLite may write beside it, as it does to read one in WAL mode.
+  const std::unique_ptr<SourceDatabase> source =
+      TRY(SourceDatabase::open(access.files(), job.file, SqliteConnection::Mode::kReadWrite, job.file));
+  TRY(check_until_cancelled(*source, job));
+  TRY(import_into(*destination, *source, options));
+  return {};
+}
+
+}  // namespace
+
+// An exception, as when no thread can be started, must not end the application.
+Status import_upload(NodeAccess& access, const ImportJob& job) try {
+  if (!TRY(takes_threads())) {
+    return Error(ErrorCode::kUnsupported,
+                 "the application's SQLite is single-threaded; use 'litefs import -data DIR' on its machine");
+  }
+  const std::shared_ptr<EmbeddedNode> own = access.own_node();
+  if (!own) return Error(ErrorCode::kBusy, "the node is starting");
+  Status imported = import_through_vfs(access, own->node(), job);
+  if (imported.ok() || imported.error().code() == ErrorCode::kCancelled) return imported;
+  return import_failure(imported.error().message(), job);
+} catch (const std::exception& error) {
+  return Error(ErrorCode::kIo, std::string("the import has failed: ") + error.what());
+}
+
+}  // namespace litefs
