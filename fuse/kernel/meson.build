@@ -6,7 +6,6 @@ fuse_sources += files(
   'mount_client.cc',
   'mount_point.cc',
   'node_table.cc',
-  'node_table_local.cc',
   'notifier.cc',
   'open_replies.cc',
   'quiet_thread.cc',

@@ -17,6 +17,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -91,7 +92,7 @@ struct NameState {
   uint64_t open_files GUARDED_BY(mutex) = 0;
   CondVar closed;  // open_files has become 0
   // How often the file of a database's name has become another thing without a request that asked for it: a copy has
-  // ended, or an ordinary file has become a database. See Operations::until_settled().
+  // ended, or an ordinary file has become a database. See until_settled().
   uint64_t remakes GUARDED_BY(mutex) = 0;
   // Of a database: how many files beside it were removed unasked while the kernel may still have their names cached.
   // See Operations::getattr_when_told().
@@ -100,6 +101,11 @@ struct NameState {
   std::multiset<pid_t> openers GUARDED_BY(mutex);
   CommitFrameWatch commit_frames;  // of a -wal, whose writes the kernel sends one at a time
 };
+
+// A close is served beside the requests that follow it, and may remake the file that they are about
+// (NameState::remakes). `attempt` gets that count, and answers an errno. Before it changes the file it compares the
+// count under the name's mutex, and fails where that differs. What has failed beside a remaking is tried again.
+int until_settled(NameState& name, const std::function<int(uint64_t remakes)>& attempt);
 
 struct FileNode {
   uint64_t id = 0;
@@ -135,7 +141,7 @@ class NodeTable {
   NodeView look_up(const std::shared_ptr<NameState>& name, const struct stat& info) REQUIRES(name->mutex);
   NodeView look_up_virtual(const std::string& name);
 
-  // node_table_local.cc: ordinary files. As look_up(); hard links of one real file have one node.
+  // Ordinary files. As look_up(); hard links of one real file have one node.
   NodeView look_up_local(const std::shared_ptr<NameState>& name, const struct stat& info) REQUIRES(name->mutex);
   // A name of an ordinary file is gone; `last` says whether it was the real file's last one.
   void unlink_local(const NameState& name, const struct stat& info, bool last);
