@@ -1,7 +1,10 @@
 program_sources += files(
+  'access_policy.cc',
   'copies_in.cc',
   'database_hooks.cc',
-  'database_hooks_emptied.cc',
-  'database_hooks_role.cc',
-  'database_hooks_virtual.cc',
+  'database_names.cc',
+  'database_writes.cc',
+  'open_admission.cc',
+  'refusal_log.cc',
+  'virtual_files.cc',
 )

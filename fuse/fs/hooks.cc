@@ -4,8 +4,12 @@ namespace litefs {
 
 namespace {
 
-class NoHooks final : public MountHooks {
+class NoHooks final : public MountHooks, public WriteHooks, public NameHooks, public VirtualFileHooks {
  public:
+  WriteHooks& writes() override { return *this; }
+  NameHooks& names() override { return *this; }
+  VirtualFileHooks& virtual_files() override { return *this; }
+
   void before_open(const Opening&, std::function<void(Status)> done) override { done(Status()); }
   void opened(const FileName&, const HowOpened&) override {}
   void closed(const FileName&) override {}

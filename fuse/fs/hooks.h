@@ -25,10 +25,115 @@
 
 namespace litefs {
 
-// It has over 30 functions, as each kind of request has its own, many of them one before it is done and one after.
+// The requests that change or sync a file.
+class WriteHooks {
+ public:
+  virtual ~WriteHooks() = default;
+
+  // Before the bytes reach the real file. Passed-through files' writes are not seen. A -journal's write comes as the
+  // application made it (up to 1 MiB), a cached database's may come in pieces of pages.
+  virtual Status before_write(const FileName& file, uint64_t offset_bytes, ByteView data) = 0;
+  // Called before before_write() of a database's file: whether this application may write it now. SQLite has the file
+  // locked then, and never opens it for writing only.
+  struct Writer {
+    uint32_t pid = 0;         // as in MountHooks::Opening
+    bool write_only = false;  // of the open file
+  };
+  virtual Status may_write(const FileName&, const Writer&) { return {}; }
+  virtual Status before_resize(const FileName& file, uint64_t size_bytes) = 0;
+  // The real file has this size now.
+  virtual void after_resize(const FileName&, uint64_t /*size_bytes*/) {}
+  // The real file has been given an owner, a group or a mode.
+  virtual void after_chmod(const FileName&) {}
+  // Instead of before_resize(), where a database's file is cut to nothing; `pid` as in MountHooks::Opening.
+  virtual Status before_emptying(const FileName& file, uint32_t /*pid*/) { return before_resize(file, 0); }
+  virtual Status before_sync(const FileName& file) = 0;
+  // The real file has been synced; `synced` says whether that worked.
+  virtual void after_sync(const FileName& file, const Status& synced) = 0;
+
+  // A write of a -wal (MountHooks::guards_wal) has completed the commit frame at this offset. `done` is called once,
+  // from any thread, before the mount stops; until then the application waits, and no serving thread. After an error
+  // the frame is spoiled.
+  virtual void commit_frame_written(const FileName&, uint64_t /*offset_bytes*/, std::function<void(Status)> done) {
+    done({});
+  }
+};
+
+// Which names exist, and the requests that remove or change one, or make a directory.
+class NameHooks {
+ public:
+  virtual ~NameHooks() = default;
+
+  virtual Status before_unlink(const FileName& file) = 0;
+  virtual void after_unlink(const FileName& file) = 0;
+  // The mount has removed a file by itself, so that the kernel must be told of it.
+  virtual void removed_unasked(const FileName&) {}
+
+  // A database's file is to get another name, which would be a database's too. `exists`: another file has that name and
+  // is to be replaced. Quick: decides by the names.
+  struct Renaming {
+    FileName from;
+    FileName to;
+    bool exists = false;
+  };
+  virtual Status may_rename(const Renaming& renaming) = 0;
+  // Nobody has the file or its companions open, and nobody can open it before this returns. Companions that say nothing
+  // may be there: an empty -wal, a -journal that is final, a -shm.
+  // Whatever the hook has made under the new name is replaced by the file itself.
+  virtual Status before_rename(const Renaming& renaming) = 0;
+  virtual void after_rename(const Renaming& renaming) = 0;
+
+  // A directory is to be made or removed; `name` is a path. An error is the answer.
+  virtual Status before_mkdir(const std::string& name) = 0;
+  virtual Status before_rmdir(const std::string& name) = 0;
+
+  // Whether a database's file may be shown and looked up (false: the name does not exist for applications, and cannot
+  // be made: EBUSY). Asked of names that do not exist, too. The kernel may know the name from before: post
+  // Notifier::Change::kEntry when the answer changes from true. The node itself sees hidden files through MountClient.
+  // Must be quick, as every look-up asks.
+  virtual bool is_visible(const FileName& file) = 0;
+
+  // Whether the file changes only through the mount or with a notification: if not, the kernel does not keep its
+  // attributes. Must be quick.
+  virtual bool is_settled(const FileName& file) = 0;
+
+  // Whether files are made behind the mount: then the kernel does not remember that one of this name is missing. To
+  // tell it later would not do: that waits for the directory's lock, and some kernels (from 6.19 on) then forget a file
+  // that was there, but not that there was none. Must be quick.
+  virtual bool made_behind_mount(const FileName& file) = 0;
+};
+
+// Files that exist only in the mount: ".primary", ".role", ".lag", "NAME-pos".
+class VirtualFileHooks {
+ public:
+  virtual ~VirtualFileHooks() = default;
+
+  virtual bool is_virtual_name(const std::string& name) = 0;
+  // The content of such a name now, or nothing when there is no such file now. May drain a database (NAME-pos).
+  virtual Result<std::optional<std::string>> virtual_file(const std::string& name) = 0;
+  // How long that content is. Must be quick: each look-up and stat asks.
+  virtual std::optional<size_t> virtual_size(const std::string& name) = 0;
+  // When the content was last true, in ms since 1970; nothing: the file has the directory's times. Must be quick.
+  virtual std::optional<int64_t> virtual_time_ms(const std::string&) { return {}; }
+  // Whether a virtual file is "NAME-lock": empty, and opened for writing, as a write lock needs that. Must be quick.
+  virtual bool is_lock_file(const std::string&) { return false; }
+  virtual void lock_file_opened(const std::string&) {}
+  // Those that exist now in the root, for its listing. Other directories do not list theirs: `rm -r` would try to
+  // remove them.
+  virtual std::vector<std::string> virtual_names() = 0;
+  // Whether an ordinary file may have a virtual file's name as long as there is none. Must be quick.
+  virtual bool yields_name(const std::string&) { return false; }
+};
+
+// The opening and closing of files, and the way to the other hooks.
 class MountHooks {
  public:
   virtual ~MountHooks() = default;
+
+  // Each lives as long as this object.
+  virtual WriteHooks& writes() = 0;
+  virtual NameHooks& names() = 0;
+  virtual VirtualFileHooks& virtual_files() = 0;
 
   // An application (not the node itself) opens or creates a file. `done` is called once, now or later, from any
   // thread, with the answer; while it waits, no serving thread is held. The mount answers kBusy itself when
@@ -68,92 +173,12 @@ class MountHooks {
   // at the same time.
   virtual void closed(const FileName& file) = 0;
 
-  // Before the bytes reach the real file. Passed-through files' writes are not seen. A -journal's write comes as the
-  // application made it (up to 1 MiB), a cached database's may come in pieces of pages.
-  virtual Status before_write(const FileName& file, uint64_t offset_bytes, ByteView data) = 0;
-  // Called before before_write() of a database's file: whether this application may write it now. SQLite has the file
-  // locked then, and never opens it for writing only.
-  struct Writer {
-    uint32_t pid = 0;         // as in Opening
-    bool write_only = false;  // of the open file
-  };
-  virtual Status may_write(const FileName&, const Writer&) { return {}; }
-  virtual Status before_resize(const FileName& file, uint64_t size_bytes) = 0;
-  // The real file has this size now.
-  virtual void after_resize(const FileName&, uint64_t /*size_bytes*/) {}
-  // The real file has been given an owner, a group or a mode.
-  virtual void after_chmod(const FileName&) {}
-  // Instead of before_resize(), where a database's file is cut to nothing; `pid` as in Opening.
-  virtual Status before_emptying(const FileName& file, uint32_t /*pid*/) { return before_resize(file, 0); }
-  virtual Status before_sync(const FileName& file) = 0;
-  // The real file has been synced; `synced` says whether that worked.
-  virtual void after_sync(const FileName& file, const Status& synced) = 0;
-  virtual Status before_unlink(const FileName& file) = 0;
-  virtual void after_unlink(const FileName& file) = 0;
-  // The mount has removed a file by itself, so that the kernel must be told of it.
-  virtual void removed_unasked(const FileName&) {}
-
-  // A database's file is to get another name, which would be a database's too. `exists`: another file has that name and
-  // is to be replaced. Quick: decides by the names.
-  struct Renaming {
-    FileName from;
-    FileName to;
-    bool exists = false;
-  };
-  virtual Status may_rename(const Renaming& renaming) = 0;
-  // Nobody has the file or its companions open, and nobody can open it before this returns. Companions that say nothing
-  // may be there: an empty -wal, a -journal that is final, a -shm.
-  // Whatever the hook has made under the new name is replaced by the file itself.
-  virtual Status before_rename(const Renaming& renaming) = 0;
-  virtual void after_rename(const Renaming& renaming) = 0;
-
-  // A directory is to be made or removed; `name` is a path. An error is the answer.
-  virtual Status before_mkdir(const std::string& name) = 0;
-  virtual Status before_rmdir(const std::string& name) = 0;
-
-  // Files that exist only in the mount: ".primary", ".role", ".lag", "NAME-pos". The content of such a name now, or
-  // nothing when there is no such file now. May drain a database (NAME-pos).
-  virtual bool is_virtual_name(const std::string& name) = 0;
-  virtual Result<std::optional<std::string>> virtual_file(const std::string& name) = 0;
-  // How long that content is. Must be quick: each look-up and stat asks.
-  virtual std::optional<size_t> virtual_size(const std::string& name) = 0;
-  // When the content was last true, in ms since 1970; nothing: the file has the directory's times. Must be quick.
-  virtual std::optional<int64_t> virtual_time_ms(const std::string&) { return {}; }
-  // Whether a virtual file is "NAME-lock": empty, and opened for writing, as a write lock needs that. Must be quick.
-  virtual bool is_lock_file(const std::string&) { return false; }
-  virtual void lock_file_opened(const std::string&) {}
-  // Those that exist now in the root, for its listing. Other directories do not list theirs: `rm -r` would try to
-  // remove them.
-  virtual std::vector<std::string> virtual_names() = 0;
-
-  // Whether a database's file may be shown and looked up (false: the name does not exist for applications, and cannot
-  // be made: EBUSY). Asked of names that do not exist, too. The kernel may know the name from before: post
-  // Notifier::Change::kEntry when the answer changes from true. The node itself sees hidden files through MountClient.
-  // Must be quick, as every look-up asks.
-  virtual bool is_visible(const FileName& file) = 0;
-
-  // Whether the file changes only through the mount or with a notification: if not, the kernel does not keep its
-  // attributes. Must be quick.
-  virtual bool is_settled(const FileName& file) = 0;
-
-  // Whether files are made behind the mount: then the kernel does not remember that one of this name is missing. To
-  // tell it later would not do: that waits for the directory's lock, and some kernels (from 6.19 on) then forget a file
-  // that was there, but not that there was none. Must be quick.
-  virtual bool made_behind_mount(const FileName& file) = 0;
-
   // Whether a -journal that an application is about to make may be passed through: its writes will not be seen.
   virtual bool may_pass_through(const FileName& journal) = 0;
 
   // Whether the writes of a -wal that an application is opening are to be requests, so that they can be refused.
   virtual bool guards_wal(const FileName&) { return false; }
-  // Such a write has completed the commit frame at this offset. `done` is called once, from any thread, before the
-  // mount stops; until then the application waits, and no serving thread. After an error the frame is spoiled.
-  virtual void commit_frame_written(const FileName&, uint64_t /*offset_bytes*/, std::function<void(Status)> done) {
-    done({});
-  }
 
-  // Whether an ordinary file may have a virtual file's name as long as there is none. Must be quick.
-  virtual bool yields_name(const std::string&) { return false; }
   // Whether applications can make databases here now. Must be quick.
   virtual bool takes_databases() { return true; }
 };

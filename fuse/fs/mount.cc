@@ -75,8 +75,10 @@ struct Mount::Core {
   std::unique_ptr<MountClient> client;
   std::shared_ptr<DatabaseJobs> jobs;
   std::shared_ptr<PendingOpens> pending;
-  std::unique_ptr<Operations> operations;
   std::unique_ptr<Notifier> notifier;
+  std::unique_ptr<IoModePolicy> io_modes;
+  std::atomic<dev_t> mounted_as{0};  // known before the mount is on its path
+  std::unique_ptr<Operations> operations;
   std::unique_ptr<ServingThreads> serving;
   std::atomic<dev_t> mounted_device{0};  // 0: not mounted
 };
@@ -104,11 +106,8 @@ Status Mount::Core::start() {
       .time_max = options.open_max,
       .log = log,
   });
-  operations = std::make_unique<Operations>(Operations::Parts{directory.get(), nodes, *pending, *jobs, *hooks,
-                                                              client->thread_id(), log, options.mode, local.get()});
-  device = TRY(Device::open(Operations::table(), operations.get(), options.debug));
+  device = TRY(Device::open(Operations::table(), options.debug));
   notifier = std::make_unique<Notifier>(*device, nodes, log);
-  operations->attach(*device, *notifier);
   serving = std::make_unique<ServingThreads>(*device, log, options.ended, options.metrics);
 
   detached = TRY(make_mount({device->fd(), options.fs_name, options.allow_other}));
@@ -119,6 +118,21 @@ Status Mount::Core::start() {
 Status Mount::Core::serve() {
   TRY(device->handshake(deadline_in(kHandshakeMax), is_roots_alone(options.allow_other)));
   TRY(check_passthrough(*device, directory.get(), options.backing_dir));
+  io_modes = passthrough_policy();
+  MountParts parts{.directory = directory.get(),
+                   .local = local.get(),
+                   .device = *device,
+                   .notifier = *notifier,
+                   .nodes = nodes,
+                   .pending = *pending,
+                   .jobs = *jobs,
+                   .hooks = *hooks,
+                   .io_modes = *io_modes,
+                   .mounted_as = mounted_as,
+                   .own_client = client->thread_id(),
+                   .log = log};
+  operations = std::make_unique<Operations>(std::move(parts), options.mode);
+  device->set_user(operations.get());
   TRY(jobs->start());
   TRY(pending->start());
   TRY(notifier->start());
@@ -132,7 +146,7 @@ Status Mount::Core::attach(MountPointState on_it) {
   if (statx(detached.get(), "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_TYPE, &info) != 0) {
     return errno_error(errno, "asking for the device of the mount for " + path);
   }
-  operations->mounted_as(makedev(info.stx_dev_major, info.stx_dev_minor));
+  mounted_as = makedev(info.stx_dev_major, info.stx_dev_minor);
   if (options.mounting) TRY(options.mounting(makedev(info.stx_dev_major, info.stx_dev_minor)));
   TRY(attach_mount(detached, path, on_it, log));
   detached.reset();  // else it would keep the mount busy
@@ -223,7 +237,7 @@ size_t Mount::known_nodes() { return core_->nodes.size(); }
 Status try_mounting(const std::string& backing_dir) {
   const Descriptor directory(open(backing_dir.c_str(), O_PATH | O_CLOEXEC));
   Descriptor detached;  // ends after the device, so that the kernel waits for no answer
-  const std::unique_ptr<Device> device = TRY(Device::open(fuse_lowlevel_ops{}, nullptr));
+  const std::unique_ptr<Device> device = TRY(Device::open(fuse_lowlevel_ops{}));
   detached = TRY(make_mount({device->fd(), "litefs"}));
   TRY(device->handshake(deadline_in(kHandshakeMax)));
   return check_passthrough(*device, directory.get(), backing_dir);

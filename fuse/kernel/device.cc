@@ -79,11 +79,11 @@ bool notes_passed_growth(ByteView init_request) {
          minor >= kInitMinorNotesGrowth;
 }
 
-Result<std::unique_ptr<Device>> Device::open(const fuse_lowlevel_ops& operations, void* user, bool debug) {
+Result<std::unique_ptr<Device>> Device::open(const fuse_lowlevel_ops& operations, bool debug) {
   Descriptor fd(::open(kDevicePath, O_RDWR | O_CLOEXEC));
   if (!fd.valid()) return device_error(errno);
 
-  std::unique_ptr<Device> device(new Device(fd.get(), user));
+  std::unique_ptr<Device> device(new Device(fd.get()));
   char program[] = "litefs", debug_flag[] = "-d";
   char* argv[] = {program, debug ? debug_flag : nullptr, nullptr};
   fuse_args args = FUSE_ARGS_INIT(debug ? 2 : 1, argv);

@@ -39,9 +39,9 @@ bool notes_passed_growth(ByteView init_request);
 
 class Device {
  public:
-  // `user` is what handlers get from fuse_req_userdata(). kUnavailable when there is no device or no
+  // Handlers get the device from fuse_req_userdata(). kUnavailable when there is no device or no
   // permission. `debug`: libfuse describes each request and reply on standard error.
-  static Result<std::unique_ptr<Device>> open(const fuse_lowlevel_ops& operations, void* user, bool debug = false);
+  static Result<std::unique_ptr<Device>> open(const fuse_lowlevel_ops& operations, bool debug = false);
   // Closes the device, which ends the connection.
   ~Device();
   Device(const Device&) = delete;
@@ -49,6 +49,8 @@ class Device {
 
   int fd() const { return fd_; }
   bool notes_passed_growth() const { return notes_passed_growth_; }
+  // What the handlers work on. It is set before any thread serves requests.
+  void set_user(void* user) { user_ = user; }
   void* user() const { return user_; }
 
   // Receives and answers the kernel's INIT, which comes as soon as the device is mounted. `keeps_set_id`: a write need
@@ -78,11 +80,11 @@ class Device {
   void expect_end();
 
  private:
-  Device(int fd, void* user) : fd_(fd), user_(user) {}
+  explicit Device(int fd) : fd_(fd) {}
   static ssize_t write_reply(int fd, iovec* iov, int count, void* userdata);
 
   int fd_;  // the session's, which closes it
-  void* user_;
+  void* user_ = nullptr;
   fuse_session* session_ = nullptr;
   uint64_t init_unique_ = 0;  // the INIT request whose reply is still to be written; 0: none
   bool init_accepted_ = false;

@@ -7,7 +7,6 @@
 #pragma once
 
 #include "base/result.h"
-#include "base/result.h"
 #include "sqlite/file_name.h"
 
 namespace litefs {

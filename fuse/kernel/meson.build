@@ -3,6 +3,7 @@ fuse_sources += files(
   'device.cc',
   'errno_table.cc',
   'file_locks.cc',
+  'io_mode_policy.cc',
   'mount_client.cc',
   'mount_point.cc',
   'node_table.cc',

@@ -95,7 +95,7 @@ struct NameState {
   // ended, or an ordinary file has become a database. See until_settled().
   uint64_t remakes GUARDED_BY(mutex) = 0;
   // Of a database: how many files beside it were removed unasked while the kernel may still have their names cached.
-  // See Operations::getattr_when_told().
+  // See InodeOps::getattr_when_told().
   std::atomic<uint64_t> untold_removals{0};
   // Of a -shm: for each file that an application has open, the thread that opened it.
   std::multiset<pid_t> openers GUARDED_BY(mutex);

@@ -1,6 +1,6 @@
 // Tells the kernel what has changed behind the mount.
 //
-// The kernel keeps names, attributes and cached pages for a day (operations.h). Whoever removes, replaces, resizes or
+// The kernel keeps names, attributes and cached pages for a day (inode_ops.h). Whoever removes, replaces, resizes or
 // writes a real file other than through the mount must say so here: after the change, as the kernel asks again at once.
 // Without a word of ours the change may stay unseen until the day is over.
 //

@@ -47,9 +47,13 @@ std::string key_name(const FileName& file) {
   return file.kind == FileKind::kSuperJournal ? file.database + "-mj" : file.text();
 }
 
-class TestHooks final : public MountHooks {
+class TestHooks final : public MountHooks, public WriteHooks, public NameHooks, public VirtualFileHooks {
  public:
   using Key = std::pair<std::string, std::string>;  // hook, name
+
+  WriteHooks& writes() override { return *this; }
+  NameHooks& names() override { return *this; }
+  VirtualFileHooks& virtual_files() override { return *this; }
 
   void before_open(const Opening& opening, std::function<void(Status)> done) override {
     Key key("open", key_name(opening.file));

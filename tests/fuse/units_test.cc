@@ -99,7 +99,7 @@ TEST_CASE("a kernel that does not offer passthrough is refused by name") {
 
 TEST_CASE("each open of a file that was written past the mount drops the kernel's pages, until the last close") {
   const fuse_lowlevel_ops operations{};
-  const std::unique_ptr<Device> device = std::move(Device::open(operations, nullptr)).value();
+  const std::unique_ptr<Device> device = std::move(Device::open(operations)).value();
   NodeTable nodes;
   struct stat info = {};
   info.st_mode = S_IFREG;

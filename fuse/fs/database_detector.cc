@@ -1,28 +1,15 @@
-// What makes a file a database, where there are ordinary files, too (local_files.h).
-//
-// SQLite makes a database's file long before it writes it. So a new file is an ordinary one, and its writes are seen as
-// long as it is empty. It becomes a database, which the hooks are then told of as of one that is being made:
-//   1. when its -journal or -wal is made while it is empty and open: SQLite begins its first transaction. Where there
-//      are such files already it is a database from the start;
-//   2. when what is first written begins as a database does: a program puts one in. Where that is not whole when it is
-//      closed, it is an ordinary file again (copies_in.h). SQLite without a journal is told by its locks, and refused;
-//   3. when it is closed, or is to be opened, or gets its name, and is a whole one: what came in pieces, was written
-//      over other content, or came with the renaming of a directory.
-// Where the hooks refuse that (a replica), the application gets the refusal. A file with a dot in front of its name, or
-// of a directory on its way, stays ordinary, SQLite's too.
+#include "fuse/fs/database_detector.h"
 
 #include <fcntl.h>
-#include <fuse_lowlevel.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <array>
 #include <cerrno>
 
-#include "env/file.h"
-#include "fuse/fs/operations.h"
 #include "fuse/kernel/errno_table.h"
 #include "fuse/kernel/file_locks.h"
+#include "fuse/kernel/open_flags.h"
 #include "sqlite/header.h"
 #include "sqlite/journal.h"
 #include "sqlite/wal.h"
@@ -31,9 +18,6 @@
 namespace litefs {
 
 namespace {
-
-// Of files that were being renamed when this process was killed.
-constexpr int kMovedNamesMax = 100;
 
 bool holds_database(int file) {
   std::array<uint8_t, kDatabaseHeaderBytes> bytes;
@@ -46,20 +30,11 @@ bool holds_database(int file) {
 
 }  // namespace
 
-bool Operations::opens_as_sqlite(int flags) {
-  constexpr int kAsked = O_ACCMODE | O_NOFOLLOW | O_TRUNC | O_EXCL | O_APPEND;
-  return (flags & kAsked) == (O_RDWR | O_NOFOLLOW);
-}
-
-bool Operations::is_dotted(const std::string& path) {
-  return path.starts_with('.') || path.find("/.") != std::string::npos;
-}
-
-int Operations::begins_local(const std::string& path, int flags, bool* local) {
+int DatabaseDetector::begins_local(const std::string& path, int flags, bool* local) {
   *local = false;
   const FileName file = FileName::parse(path);
-  if (!is_local(path)) return parts_.local->make_way_for_database(path);
-  if (is_dotted(path)) {
+  if (!tree_.is_local(path)) return parts_.local->make_way_for_database(path);
+  if (MountTree::is_dotted(path)) {
     *local = true;
     return 0;
   }
@@ -77,7 +52,7 @@ int Operations::begins_local(const std::string& path, int flags, bool* local) {
   if (!begins) {
     // SQLite asks for a companion of a database that has just been deleted, or another thread has just made it one.
     const bool orphan = opens_as_sqlite(flags) && parts_.local->stat(file.database, &info) != 0;
-    *local = !orphan && is_local(path);
+    *local = !orphan && tree_.is_local(path);
     if (*local && view && opens_as_sqlite(flags) && may_become_database(file.database)) warn_stays_local(*view);
     return 0;
   }
@@ -88,18 +63,20 @@ int Operations::begins_local(const std::string& path, int flags, bool* local) {
   return error == EROFS && file.kind == FileKind::kJournal ? EACCES : error;
 }
 
-int Operations::before_local_write(Request request, const NodeView& view, ByteView data, off_t offset, int flags) {
+int DatabaseDetector::before_local_write(fuse_req* request, const NodeView& view, ByteView data, off_t offset,
+                                         int flags) {
   struct stat info;
   std::shared_ptr<NameState> name = view.node.name;
-  if ((offset != 0 && !opens_as_sqlite(flags)) || view.unlinked || is_dotted(name->text)) return 0;
+  if ((offset != 0 && !opens_as_sqlite(flags)) || view.unlinked || MountTree::is_dotted(name->text)) return 0;
   if (fstat(view.file->fd(), &info) != 0) return errno;
   if (info.st_size != 0) return 0;
   const FileKind kind = name->file.kind;
   if (kind == FileKind::kDatabase) {
     // Without a journal SQLite may begin with any page. Its locks tell that it is SQLite.
     const pid_t process = offset == 0 ? 0 : process_of(fuse_req_ctx(request)->pid);
-    const bool is_database = offset == 0 ? DatabaseHeader::parse(data).ok()
-                                         : process != 0 && writer_of(mounted_as_, view.node.id, process) == process;
+    const bool is_database = offset == 0
+                                 ? DatabaseHeader::parse(data).ok()
+                                 : process != 0 && writer_of(parts_.mounted_as, view.node.id, process) == process;
     if (!is_database) return 0;
     // A copy is refused where others have the file open.
     if (!opens_as_sqlite(flags)) parts_.nodes.wait_for_closes(view.node.id, 1);
@@ -118,12 +95,12 @@ int Operations::before_local_write(Request request, const NodeView& view, ByteVi
   return EROFS;
 }
 
-int Operations::become_database(const std::shared_ptr<NameState>& name, uint64_t id, bool copied) {
+int DatabaseDetector::become_database(const std::shared_ptr<NameState>& name, uint64_t id, bool copied) {
   std::optional<NodeView> view = parts_.nodes.find(id);
   if (!view || view->unlinked) return ESTALE;
   if (!view->node.is_local) return 0;  // by another thread
   struct stat info;
-  if (int error = local_attributes(*view, &info)) return error;
+  if (int error = inodes_.local_attributes(*view, &info)) return error;
   if (info.st_nlink > 1) {
     parts_.log.warning("request refused").kv("file", name->text).kv("reason", "a database can have one name only");
     return EPERM;
@@ -136,7 +113,7 @@ int Operations::become_database(const std::shared_ptr<NameState>& name, uint64_t
   parts_.hooks.before_open(opening, [answer](Status status) { *answer = std::move(status); });
   if (!*answer) return EBUSY;
   if (!(*answer)->ok()) return open_errno_of((*answer)->error(), FileKind::kDatabase);
-  if (copied) remove_left_over(name->text);
+  if (copied) companions_.remove_left_over(name->text);
   if (int error = parts_.local->give_to_databases(name->text, name->text)) {
     parts_.hooks.not_opened(opening);
     return error;
@@ -149,11 +126,12 @@ int Operations::become_database(const std::shared_ptr<NameState>& name, uint64_t
   return 0;
 }
 
-bool Operations::may_become_database(const std::string& path) {
-  return FileName::parse(path).kind == FileKind::kDatabase && !is_dotted(path) && parts_.hooks.takes_databases();
+bool DatabaseDetector::may_become_database(const std::string& path) {
+  return FileName::parse(path).kind == FileKind::kDatabase && !MountTree::is_dotted(path) &&
+         parts_.hooks.takes_databases();
 }
 
-bool Operations::awaits_close(const NodeView& view) {
+bool DatabaseDetector::awaits_close(const NodeView& view) {
   struct stat info;
   return view.node.is_local && view.file && !view.unlinked && may_become_database(view.node.name->text) &&
          holds_database(view.file->fd()) && fstat(view.file->fd(), &info) == 0 && info.st_nlink == 1;
@@ -161,17 +139,17 @@ bool Operations::awaits_close(const NodeView& view) {
 
 // A connection that opened it now would keep it an ordinary file for as long as it lives, and nothing that it commits
 // would be replicated until then.
-void Operations::wait_for_writer(const NodeView& view) {
+void DatabaseDetector::wait_for_writer(const NodeView& view) {
   if (!parts_.nodes.wait_for_closes(view.node.id, 0)) warn_stays_local(view);
 }
 
-void Operations::warn_stays_local(const NodeView& view) {
+void DatabaseDetector::warn_stays_local(const NodeView& view) {
   if (!view.node.is_local || !parts_.nodes.give_up_closes(view.node.id)) return;
   parts_.log.warning("a database stays on this node alone until all have closed it (or while it has hard links)")
       .kv("file", view.node.name->text);
 }
 
-bool Operations::take_if_database(const std::string& path, uint64_t id) {
+bool DatabaseDetector::take_if_database(const std::string& path, uint64_t id) {
   if (!may_become_database(path)) return false;
   // To the end: the last close and the next open both come here.
   std::shared_ptr<NameState> name = parts_.nodes.name(path);
@@ -197,59 +175,12 @@ bool Operations::take_if_database(const std::string& path, uint64_t id) {
   // The hooks take in at the close what was written.
   constexpr char kBeginning[] = "SQLite format 3";
   const ByteView beginning(reinterpret_cast<const uint8_t*>(kBeginning), sizeof kBeginning);
-  Status noted = parts_.hooks.before_write(name->file, 0, beginning);
+  Status noted = parts_.hooks.writes().before_write(name->file, 0, beginning);
   if (!noted.ok()) parts_.log.error("a database is taken in at the next start").kv("file", path).error(noted.error());
   if (name->open_files != 0) return true;
   parts_.hooks.opened(name->file, {.write = true, .passed_through = false});
   parts_.hooks.closed(name->file);
   return true;
-}
-
-// For the cluster it is a deletion. The file goes first, as a start after a crash removes what is left of a database
-// that was deleted:
-//
-//   1. The file is moved, to a name of its own where a file is to be replaced. A crash here: the database's file is
-//      gone, as if an application had removed it; what has the name of its own stays, and the next one gets another.
-//   2. The database is deleted. Where that is refused its file goes back.
-//   3. The file takes the place of the one that it replaces. A crash before this leaves both.
-int Operations::rename_to_local(const std::string& from, const std::string& to) {
-  std::shared_ptr<NameState> state = parts_.nodes.name(from);
-  if (state->file.kind != FileKind::kDatabase) return EPERM;
-  {
-    MutexLock lock(state->mutex);
-    const Status may = parts_.hooks.may_rename({state->file, state->file});
-    if (!may.ok()) return errno_of(may.error());
-    if (int error = check_closed(*state)) return error;
-    struct stat replaced;
-    const bool replaces = parts_.local->stat_file(to, &replaced) == 0;
-    if (replaces && S_ISDIR(replaced.st_mode)) return EISDIR;
-    std::string moved = replaces ? to + ".litefs-moved" : to;
-    int error = parts_.local->take_from_databases(from, moved);
-    for (int i = 2; error == EEXIST && replaces && i <= kMovedNamesMax; ++i) {
-      moved = to + ".litefs-moved" + std::to_string(i);
-      error = parts_.local->take_from_databases(from, moved);
-    }
-    if (error) return error;
-    const Status allowed = parts_.hooks.before_unlink(state->file);
-    if (!allowed.ok()) {
-      log_left(parts_.local->give_to_databases(moved, from), moved);
-      return errno_of(allowed.error());
-    }
-    parts_.nodes.unlink(*state);
-    if (replaces) {
-      log_left(parts_.local->rename(moved, to, 0), moved);
-      parts_.nodes.unlink_local(*parts_.nodes.name(to), replaced, replaced.st_nlink <= 1);
-    }
-  }
-  parts_.hooks.after_unlink(state->file);
-  return 0;
-}
-
-void Operations::log_left(int error, const std::string& moved) {
-  if (!error) return;
-  parts_.log.error("a database that was to be renamed has got this name")
-      .kv("file", moved)
-      .kv("reason", errno_text(error));
 }
 
 }  // namespace litefs

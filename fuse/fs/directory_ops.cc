@@ -1,15 +1,12 @@
+#include "fuse/fs/directory_ops.h"
+
 #include <dirent.h>
 #include <fcntl.h>
-#include <fuse_lowlevel.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <set>
-#include <utility>
 
-#include "fuse/fs/operations.h"
-#include "fuse/fs/operations_cache.h"
 #include "fuse/kernel/errno_table.h"
 
 namespace litefs {
@@ -21,7 +18,7 @@ constexpr ino_t kUnknownInode = 0xffffffff;
 
 }  // namespace
 
-int Operations::list(const std::string& directory, Listing* listing) {
+int DirectoryOps::list(const std::string& directory, Listing* listing) {
   listing->directory = directory.empty() ? "" : directory + "/";
   listing->names = {{".", S_IFDIR}, {"..", S_IFDIR}};
   Descriptor fd(openat(parts_.directory, directory.empty() ? "." : directory.c_str(),
@@ -34,15 +31,16 @@ int Operations::list(const std::string& directory, Listing* listing) {
     if (!stream) return errno;
     fd.release();
     errno = 0;
+    // NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread has this stream
     for (const dirent* entry; (entry = ::readdir(stream.get())); errno = 0) {
       std::string name = entry->d_name;
       if (name == "." || name == "..") continue;
       struct stat info;
       bool known = entry->d_type != DT_UNKNOWN;
-      if (!known && stat_name(listing->directory + name, &info) != 0) continue;
+      if (!known && tree_.stat_name(listing->directory + name, &info) != 0) continue;
       bool is_directory = known ? entry->d_type == DT_DIR : S_ISDIR(info.st_mode);
       if (known && !is_directory && entry->d_type != DT_REG) continue;
-      if (classify(listing->directory + name) != NameClass::kPlain) continue;
+      if (tree_.classify(listing->directory + name) != NameClass::kPlain) continue;
       listing->names.emplace_back(std::move(name), is_directory ? S_IFDIR : S_IFREG);
     }
     if (errno != 0) return errno;
@@ -58,7 +56,7 @@ int Operations::list(const std::string& directory, Listing* listing) {
     }
   }
   if (directory.empty()) {
-    for (std::string& name : parts_.hooks.virtual_names()) {
+    for (std::string& name : parts_.hooks.virtual_files().virtual_names()) {
       listing->names.emplace_back(std::move(name), S_IFREG);
     }
   }
@@ -66,9 +64,9 @@ int Operations::list(const std::string& directory, Listing* listing) {
 }
 
 // SQLite opens the directory for each journal, only to sync it: names are listed when they are read.
-void Operations::opendir(Request request, uint64_t id, fuse_file_info* info) {
+void DirectoryOps::opendir(fuse_req* request, uint64_t id, fuse_file_info* info) {
   std::string directory;
-  const int error = path_of_directory(id, &directory);
+  const int error = tree_.path_of_directory(id, &directory);
   if (error) {
     fuse_reply_err(request, error);
     return;
@@ -90,7 +88,7 @@ void Operations::opendir(Request request, uint64_t id, fuse_file_info* info) {
 
 // A listing stays as it is until the directory is rewound: offsets into it stay right while names come and go, as
 // `rm *` needs it.
-int Operations::listing_at(uint64_t id, off_t offset, uint64_t listing, std::shared_ptr<const Listing>* names) {
+int DirectoryOps::listing_at(uint64_t id, off_t offset, uint64_t listing, std::shared_ptr<const Listing>* names) {
   {
     MutexLock lock(mutex_);
     auto it = listings_.find(listing);
@@ -100,7 +98,7 @@ int Operations::listing_at(uint64_t id, off_t offset, uint64_t listing, std::sha
   if (*names && offset != 0) return 0;
   std::string directory;
   auto now = std::make_shared<Listing>();
-  int error = path_of_directory(id, &directory);
+  int error = tree_.path_of_directory(id, &directory);
   if (!error) error = list(directory, now.get());
   if (error) return error;
   *names = std::move(now);
@@ -109,7 +107,7 @@ int Operations::listing_at(uint64_t id, off_t offset, uint64_t listing, std::sha
   return 0;
 }
 
-void Operations::readdir(Request request, uint64_t id, size_t size, off_t offset, uint64_t listing) {
+void DirectoryOps::readdir(fuse_req* request, uint64_t id, size_t size, off_t offset, uint64_t listing) {
   std::shared_ptr<const Listing> names;
   if (const int error = listing_at(id, offset, listing, &names)) {
     fuse_reply_err(request, error);
@@ -131,7 +129,7 @@ void Operations::readdir(Request request, uint64_t id, size_t size, off_t offset
   fuse_reply_buf(request, buffer.data(), used);
 }
 
-void Operations::releasedir(Request request, uint64_t listing) {
+void DirectoryOps::releasedir(fuse_req* request, uint64_t listing) {
   {
     MutexLock lock(mutex_);
     listings_.erase(listing);
@@ -141,9 +139,9 @@ void Operations::releasedir(Request request, uint64_t listing) {
 
 // SQLite syncs the directory after it has made or removed a journal: its transaction is durable
 // only then.
-void Operations::fsyncdir(Request request, uint64_t id) {
+void DirectoryOps::fsyncdir(fuse_req* request, uint64_t id) {
   std::string path;
-  int error = path_of_directory(id, &path);
+  int error = tree_.path_of_directory(id, &path);
   if (!error && parts_.local) {
     error = parts_.local->sync_directory(path);
   } else if (!error) {
@@ -154,36 +152,20 @@ void Operations::fsyncdir(Request request, uint64_t id) {
   fuse_reply_err(request, error);
 }
 
-// From who makes something to whose it is to be. What root makes is the directory's owner's, so that a database which
-// an administrator brings in is the applications'.
-int Operations::give_owner(const std::string& path, Owner* owner) {
-  struct stat above;
-  const size_t slash = path.rfind('/');
-  const std::string directory = slash == std::string::npos ? "." : path.substr(0, slash);
-  if (fstatat(parts_.directory, directory.c_str(), &above, AT_SYMLINK_NOFOLLOW) != 0) return errno;
-  if (owner->uid == 0) {
-    owner->uid = above.st_uid;
-    if (owner->gid == 0) owner->gid = above.st_gid;
-  }
-  // In a set-group-id directory it has the directory's group already.
-  if (above.st_mode & S_ISGID) owner->gid = static_cast<gid_t>(-1);
-  return 0;
-}
-
 // The maker's, whatever this process runs as and whatever its umask is.
-int Operations::make_directory(Request request, const std::string& path, mode_t mode, struct stat* info) {
-  switch (classify(path)) {
+int DirectoryOps::make_directory(fuse_req* request, const std::string& path, mode_t mode, struct stat* info) {
+  switch (tree_.classify(path)) {
     case NameClass::kVirtual: return EEXIST;
     case NameClass::kHidden: return EBUSY;
     case NameClass::kPlain: break;
   }
-  if (stat_name(path, info) == 0) return EEXIST;
-  Status allowed = parts_.hooks.before_mkdir(path);
+  if (tree_.stat_name(path, info) == 0) return EEXIST;
+  Status allowed = parts_.hooks.names().before_mkdir(path);
   if (!allowed) return errno_of(allowed.error());
   if (mkdirat(parts_.directory, path.c_str(), 0700) != 0) return errno;
   const fuse_ctx* caller = fuse_req_ctx(request);
-  Owner owner{caller->uid, caller->gid};
-  int error = give_owner(path, &owner);
+  MountTree::Owner owner{caller->uid, caller->gid};
+  int error = tree_.give_owner(path, &owner);
   Descriptor fd(openat(parts_.directory, path.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
   bool ok = !error && fd.valid() && fstat(fd.get(), info) == 0;
   // In a set-group-id directory the new one has that bit already.
@@ -196,15 +178,10 @@ int Operations::make_directory(Request request, const std::string& path, mode_t 
   return error;
 }
 
-void Operations::mkdir(Request request, uint64_t parent, const std::string& entry, mode_t mode) {
-  if (parts_.local) {
-    return make_local(request, parent, entry, mode, [this](const auto& path, const auto& creation, struct stat* info) {
-      return parts_.local->make_directory(path, creation, info);
-    });
-  }
+void DirectoryOps::mkdir(fuse_req* request, uint64_t parent, const std::string& entry, mode_t mode) {
   std::string path;
   struct stat info;
-  int error = path_of(parent, entry, &path);
+  int error = tree_.path_of(parent, entry, &path);
   if (!error) {
     std::shared_ptr<NameState> state = parts_.nodes.name(path);
     MutexLock lock(state->mutex);
@@ -212,18 +189,18 @@ void Operations::mkdir(Request request, uint64_t parent, const std::string& entr
     if (!error) {
       NodeView view = parts_.nodes.look_up(state, info);
       info.st_ino = view.node.id;
-      return reply_entry(request, view, info, kCacheSeconds);
+      return inodes_.reply_entry(request, view, info, kCacheSeconds);
     }
   }
   fuse_reply_err(request, error);
 }
 
-void Operations::rmdir(Request request, uint64_t parent, const std::string& entry) {
+void DirectoryOps::rmdir(fuse_req* request, uint64_t parent, const std::string& entry) {
   std::string path;
-  int error = path_of(parent, entry, &path);
-  if (!error && classify(path) != NameClass::kPlain) error = ENOENT;
+  int error = tree_.path_of(parent, entry, &path);
+  if (!error && tree_.classify(path) != NameClass::kPlain) error = ENOENT;
   if (!error && !parts_.local) {
-    Status allowed = parts_.hooks.before_rmdir(path);
+    Status allowed = parts_.hooks.names().before_rmdir(path);
     if (!allowed) error = errno_of(allowed.error());
   }
   if (!error) {

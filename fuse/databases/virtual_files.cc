@@ -1,9 +1,9 @@
-// The files that the mount shows beside the databases: the node's role, which node is the primary, how far this one is
-// behind, where each database stands, and the file on which LiteFS's clients take the HALT lock.
-#include "fuse/databases/database_hooks.h"
+#include "fuse/databases/virtual_files.h"
+
 #include "fuse/fs/commit_outcomes.h"
 
 namespace litefs {
+
 namespace {
 
 constexpr const char* kPrimaryFile = ".primary";
@@ -33,39 +33,39 @@ bool has_real_file(Node& node, const std::string& name) {
 
 }  // namespace
 
-bool DatabaseHooks::is_virtual_name(const std::string& name) {
+bool VirtualFiles::is_virtual_name(const std::string& name) {
   return name == kPrimaryFile || name == kRoleFile || name == kLagFile || name.ends_with(kPositionSuffix) ||
          shows_lock_file(name) || (name == CommitOutcomes::kFile && !has_real_file(node_, name));
 }
 
-bool DatabaseHooks::is_lock_file(const std::string& name) { return name.ends_with(kLockSuffix); }
+bool VirtualFiles::is_lock_file(const std::string& name) { return name.ends_with(kLockSuffix); }
 
 // The ending is not reserved: a database, a directory or an ordinary file that has the name keeps it.
-bool DatabaseHooks::shows_lock_file(const std::string& name) {
+bool VirtualFiles::shows_lock_file(const std::string& name) {
   if (!is_lock_file(name)) return false;
   const std::string database = name.substr(0, name.size() - kLockSuffix.size());
   return node_.store().find(database) && is_in_data_dir(node_, "/db/" + database) && !has_real_file(node_, name);
 }
 
 // The lock itself is the kernel's (docs/internals/fuse.md section 1), and gives its holder no right to write.
-void DatabaseHooks::lock_file_opened(const std::string& name) {
+void VirtualFiles::lock_file_opened(const std::string& name) {
   if (node_.is_primary() || told_of_halt_.exchange(true)) return;
   log_.warning("the HALT lock does not let a replica write: send writes to the primary, as the proxy does")
       .kv("file", name);
 }
 
-std::optional<int64_t> DatabaseHooks::virtual_time_ms(const std::string& name) {
+std::optional<int64_t> VirtualFiles::virtual_time_ms(const std::string& name) {
   if (name != kLagFile) return std::nullopt;
   const std::optional<int64_t> lag_ms = node_.lag_ms();
   return lag_ms ? node_.environment().clock.wall_ms() - *lag_ms : 0;
 }
 
-bool DatabaseHooks::yields_name(const std::string& name) {
+bool VirtualFiles::yields_name(const std::string& name) {
   return name.ends_with(kPositionSuffix) && !node_.store().find(database_of_position_file(name));
 }
 
 // The content of a virtual file that says nothing of a database.
-std::optional<std::string> DatabaseHooks::node_file(const std::string& name) {
+std::optional<std::string> VirtualFiles::node_file(const std::string& name) {
   if (is_lock_file(name)) return "";
   if (name == CommitOutcomes::kFile) return std::string(CommitOutcomes::kUnknown);  // the mount knows who asks
   if (name == kRoleFile) return std::string(node_role_name(node_.role())) + "\n";
@@ -75,12 +75,12 @@ std::optional<std::string> DatabaseHooks::node_file(const std::string& name) {
 }
 
 // The database of a NAME-pos, if it has a position.
-std::shared_ptr<Database> DatabaseHooks::positioned(const std::string& name) {
+std::shared_ptr<Database> VirtualFiles::positioned(const std::string& name) {
   std::shared_ptr<Database> database = node_.store().find(database_of_position_file(name));
   return database && has_position(*database) ? database : nullptr;
 }
 
-Result<std::optional<std::string>> DatabaseHooks::virtual_file(const std::string& name) {
+Result<std::optional<std::string>> VirtualFiles::virtual_file(const std::string& name) {
   if (!name.ends_with(kPositionSuffix)) return node_file(name);
   std::shared_ptr<Database> database = positioned(name);
   if (!database) return std::optional<std::string>();
@@ -89,7 +89,7 @@ Result<std::optional<std::string>> DatabaseHooks::virtual_file(const std::string
 }
 
 // That of a position is always the same.
-std::optional<size_t> DatabaseHooks::virtual_size(const std::string& name) {
+std::optional<size_t> VirtualFiles::virtual_size(const std::string& name) {
   if (name.ends_with(kPositionSuffix)) {
     return positioned(name) ? position_text(Position()).size() + 1 : std::optional<size_t>();
   }
@@ -99,7 +99,7 @@ std::optional<size_t> DatabaseHooks::virtual_size(const std::string& name) {
   return text ? text->size() : std::optional<size_t>();
 }
 
-std::vector<std::string> DatabaseHooks::virtual_names() {
+std::vector<std::string> VirtualFiles::virtual_names() {
   std::vector<std::string> names;
   if (virtual_size(kPrimaryFile)) names.push_back(kPrimaryFile);
   names.push_back(kLagFile);

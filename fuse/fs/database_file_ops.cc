@@ -1,0 +1,304 @@
+#include "fuse/fs/database_file_ops.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
+
+#include "env/file.h"
+#include "env/held_blocks.h"
+#include "env/process.h"
+#include "fuse/kernel/errno_table.h"
+#include "fuse/kernel/open_flags.h"
+#include "fuse/kernel/open_replies.h"
+#include "fuse/kernel/protocol.h"
+
+namespace litefs {
+
+namespace {
+
+// The handle of a file that the node itself has open. An application's has the thread that opened it in the other bits.
+constexpr uint64_t kOwnHandle = 1;
+uint64_t handle_of(pid_t thread) { return static_cast<uint64_t>(thread) << 1; }
+pid_t opener_of(uint64_t handle) { return static_cast<pid_t>(handle >> 1); }
+
+bool has_no_name(const BackingFile& file) {
+  struct stat info;
+  return fstat(file.fd(), &info) == 0 && info.st_nlink == 0;
+}
+
+}  // namespace
+
+void DatabaseFileOps::open(fuse_req* request, const NodeView& view, int flags) {
+  const FileName& file = view.node.name->file;
+  // A copy that was not whole has become an ordinary file, which gets its node when the kernel looks it up again.
+  if (struct stat info;
+      parts_.local && file.kind == FileKind::kDatabase && !view.file && parts_.local->stat(file.database, &info) == 0) {
+    fuse_reply_err(request, ESTALE);
+    return;
+  }
+  // A -journal may be looked at: it is asked whether it is hot.
+  if ((writes(flags) || file.kind != FileKind::kJournal) && companions_.is_former_user(request, file)) {
+    fuse_reply_err(request, ENOENT);
+    return;
+  }
+  OpenRequest open;
+  open.request = request;
+  open.name = view.node.name->text;
+  open.node = view.node.id;
+  open.flags = flags;
+  submit(open);
+}
+
+void DatabaseFileOps::create(const OpenRequest& open) {
+  if (struct stat info; tree_.stat_name(open.name, &info) == 0) {
+    // Made behind the kernel, which remembers that there was none: ESTALE has it look again, and open.
+    fuse_reply_err(open.request, open.flags & O_EXCL ? EEXIST : ESTALE);
+  } else if (companions_.is_former_user(open.request, FileName::parse(open.name))) {
+    fuse_reply_err(open.request, ENOENT);
+  } else {
+    submit(open);
+  }
+}
+
+void DatabaseFileOps::submit(const OpenRequest& open) {
+  if (parts_.is_own(open.request)) return finish_open(open, Status());
+  MountHooks::Opening opening = opening_of(open);
+  opening.pid = static_cast<uint32_t>(fuse_req_ctx(open.request)->pid);
+  parts_.pending.submit(open, [&](PendingOpens::Done done) { parts_.hooks.before_open(opening, std::move(done)); });
+}
+
+void DatabaseFileOps::finish_open(const OpenRequest& open, const Status& admitted) {
+  if (!admitted) {
+    FileKind kind = FileName::parse(open.name).kind;
+    fuse_reply_err(open.request, open_errno_of(admitted.error(), kind));
+    return;
+  }
+  const uint64_t handle = handle_of(fuse_req_ctx(open.request)->pid);
+  if (open.node != 0) {
+    OpenReply reply = {};
+    reply.fh = parts_.is_own(open.request) ? kOwnHandle : handle;
+    int error = open_node(open, &reply);
+    if (error) {
+      refuse_admitted(open, error);
+    } else if (!send_reply(open.request, reply)) {
+      parts_.nodes.doubt_pages(open.node);
+      close(parts_.nodes.find(open.node), open.flags, reply.fh);
+    }
+    return;
+  }
+  CreateReply reply = {};
+  reply.open.fh = handle;
+  uint64_t id = 0;
+  int error = create_node(open, &reply, &id);
+  if (error) {
+    refuse_admitted(open, error);
+  } else if (!send_reply(open.request, reply)) {
+    close(parts_.nodes.find(id), open.flags, handle);
+    parts_.nodes.forget(id, 1);
+  }
+}
+
+void DatabaseFileOps::refuse_admitted(const OpenRequest& open, int error) {
+  if (!parts_.is_own(open.request)) parts_.hooks.not_opened(opening_of(open));
+  fuse_reply_err(open.request, error);
+}
+
+int DatabaseFileOps::open_node(const OpenRequest& open, OpenReply* reply) {
+  std::optional<NodeView> view = parts_.nodes.find(open.node);
+  if (!view) return ESTALE;
+  NameState& name = *view->node.name;
+  MutexLock lock(name.mutex);
+  // Again: it may have been unlinked or opened until now.
+  view = parts_.nodes.find(open.node);
+  // Or renamed: then it was decided on under another name.
+  if (!view || view->node.name.get() != &name) return ESTALE;
+  // The kernel may not know yet that this one of a deleted database has gone (remove_left_over).
+  if (view->unlinked && name.file.kind != FileKind::kDatabase) return ESTALE;
+  // Nor that a replica has replaced a file which is still open. Locks on the old one would keep nobody from the new.
+  if (view->file && parts_.hooks.names().made_behind_mount(name.file) && has_no_name(*view->file)) return ESTALE;
+  return open_locked(name, *view, open.flags, reply);
+}
+
+int DatabaseFileOps::create_node(const OpenRequest& open, CreateReply* reply, uint64_t* id) {
+  std::shared_ptr<NameState> name = parts_.nodes.name(open.name);
+  MutexLock lock(name->mutex);
+  const FileKind kind = name->file.kind;
+  if (kind == FileKind::kDatabase) companions_.remove_left_over(open.name);
+  struct stat info;
+  Descriptor fd;
+  int error = make_file(open, &fd, &info);
+  if (error) return error;
+  NodeView view = parts_.nodes.look_up(name, info);
+  *id = view.node.id;
+  const IoMode mode = parts_.io_modes.mode_of_database_file({
+      .kind = kind,
+      .fd = fd.get(),
+      .begun_by_sqlite = kind == FileKind::kDatabase && opens_as_sqlite(open.flags),
+      .may_be_unseen = kind == FileKind::kJournal && parts_.hooks.may_pass_through(name->file),
+  });
+  error = keep_backing(*name, std::move(fd), mode, &view.file);
+  if (!error) error = open_locked(*name, view, open.flags, &reply->open);
+  if (error) {
+    // Else a refused journal would be left beside its database. ESTALE: the name is another file's by now.
+    if (error != ESTALE) unlinkat(parts_.directory, open.name.c_str(), 0);
+    parts_.nodes.forget(*id, 1);
+    return error;
+  }
+  fill_entry_reply(info, view.node, &reply->entry);
+  reply->entry.entry_valid = parts_.hooks.names().is_visible(name->file) ? static_cast<uint64_t>(kCacheSeconds) : 0;
+  const auto valid_ms = static_cast<uint64_t>(inodes_.attribute_timeout_s(view.node) * 1000);
+  reply->entry.attr_valid = valid_ms / 1000;
+  reply->entry.attr_valid_nsec = static_cast<uint32_t>(valid_ms % 1000 * 1'000'000);
+  return 0;
+}
+
+// The creator's, whatever this process runs as and whatever its umask is.
+int DatabaseFileOps::make_file(const OpenRequest& open, Descriptor* made, struct stat* info) {
+  MountTree::Owner owner{open.uid, open.gid};
+  if (const int error = tree_.give_owner(open.name, &owner)) return error;
+  *made =
+      Descriptor(openat(parts_.directory, open.name.c_str(), O_CREAT | O_EXCL | O_RDWR | O_NOFOLLOW | O_CLOEXEC, 0600));
+  if (!made->valid()) return errno == EEXIST && !(open.flags & O_EXCL) ? ESTALE : errno;
+  const int fd = made->get();
+  if (fchown(fd, owner.uid, owner.gid) == 0 && fchmod(fd, open.mode & 07777) == 0 && fstat(fd, info) == 0) return 0;
+  const int error = errno;
+  unlinkat(parts_.directory, open.name.c_str(), 0);
+  return error;
+}
+
+int DatabaseFileOps::open_locked(NameState& name, NodeView view, int flags, OpenReply* reply) {
+  if (!view.file) {
+    if (view.unlinked) return ESTALE;
+    int error = open_backing(view, opens_as_sqlite(flags) && reply->fh != kOwnHandle, &view.file);
+    if (error) return error;
+  }
+  std::optional<bool> keep_cache = parts_.nodes.add_open(view.node.id, view.file);
+  if (!keep_cache) return ESTALE;
+  if (!view.is_deleted_database()) {
+    ++name.open_files;
+    if (name.file.kind == FileKind::kShm && reply->fh != kOwnHandle) name.openers.insert(opener_of(reply->fh));
+    parts_.hooks.opened(name.file, {.write = writes(flags),
+                                    .write_only = only_writes(flags),
+                                    .as_sqlite = opens_as_sqlite(flags),
+                                    .passed_through = view.file->mode() == IoMode::kPassthrough,
+                                    .by_node = reply->fh == kOwnHandle});
+  } else if (only_writes(flags) && reply->fh != kOwnHandle) {
+    parts_.hooks.not_opened({.file = name.file, .write = true, .write_only = true});
+  }
+  if (!*keep_cache && reply->fh == kOwnHandle) {
+    // It only takes locks. To drop the pages the kernel would wait for one that a WRITE has locked, which may be
+    // waiting for these locks.
+    parts_.nodes.doubt_pages(view.node.id);
+    keep_cache = true;
+  }
+  fill_open_reply(*view.file, *keep_cache, reply);
+  // A copy: its writer is told at the close whether it has come about. Never a file of the node itself, whose end would
+  // wait for the answer.
+  if (name.file.kind == FileKind::kDatabase && only_writes(flags) && reply->fh != kOwnHandle) {
+    reply->open_flags &= ~static_cast<uint32_t>(FOPEN_NOFLUSH);
+  }
+  const bool is_guarded = name.file.kind == FileKind::kWal && writes(flags) && parts_.hooks.guards_wal(name.file);
+  if (parts_.io_modes.is_direct(*view.file, name.file.kind, flags, is_guarded)) reply->open_flags |= FOPEN_DIRECT_IO;
+  return 0;
+}
+
+int DatabaseFileOps::open_backing(const NodeView& view, bool by_sqlite, std::shared_ptr<const BackingFile>* file) {
+  const NameState& name = *view.node.name;
+  // Read-write whatever the application wants: others will open it through the same descriptor and
+  // id.
+  Descriptor fd(openat(parts_.directory, name.text.c_str(), O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  struct stat info;
+  if (!fd.valid() || fstat(fd.get(), &info) != 0) return errno == ENOENT ? ESTALE : errno;
+  if (FileIdentity::of(info) != view.node.identity) return ESTALE;
+  // Made by touch or mkstemp: as new as one that SQLite makes.
+  const bool is_new = by_sqlite && name.file.kind == FileKind::kDatabase && info.st_size == 0;
+  const IoMode mode =
+      parts_.io_modes.mode_of_database_file({.kind = name.file.kind, .fd = fd.get(), .begun_by_sqlite = is_new});
+  return keep_backing(name, std::move(fd), mode, file);
+}
+
+int DatabaseFileOps::keep_backing(const NameState& name, Descriptor fd, IoMode mode,
+                                  std::shared_ptr<const BackingFile>* file) {
+  // The database of a journal has been admitted, and goes on.
+  const FileKind kind = name.file.kind;
+  const bool is_journal = kind == FileKind::kJournal || kind == FileKind::kSuperJournal;
+  if (!may_keep_descriptor(fd.get(), is_journal ? DescriptorUse::kNode : DescriptorUse::kApplications)) return EMFILE;
+  int id = 0;
+  if (mode == IoMode::kPassthrough) {
+    id = parts_.device.register_backing(fd.get());
+    if (id < 0) {
+      parts_.log.error("a file cannot be passed through").kv("file", name.text).kv("reason", errno_text(-id));
+      return EIO;
+    }
+  }
+  *file = std::make_shared<const BackingFile>(std::move(fd), mode, parts_.device, id);
+  return 0;
+}
+
+// Only what was opened without FOPEN_NOFLUSH asks.
+void DatabaseFileOps::flush(fuse_req* request, uint64_t id) {
+  std::optional<NodeView> view = parts_.nodes.find(id);
+  if (!view || view->node.is_local || view->is_deleted_database()) {
+    fuse_reply_err(request, 0);
+    return;
+  }
+  const FileName file = view->node.name->file;
+  const uint32_t pid = static_cast<uint32_t>(fuse_req_ctx(request)->pid);
+  const Status begun = parts_.jobs.run(file.database, [=, this] {
+    const Status closed = parts_.hooks.before_close(file, pid);
+    fuse_reply_err(request, closed.ok() ? 0 : errno_of(closed.error()));
+  });
+  if (!begun.ok()) fuse_reply_err(request, 0);
+}
+
+void DatabaseFileOps::close(std::optional<NodeView> view, int flags, uint64_t handle) {
+  if (!view) return;
+  const uint64_t id = view->node.id;
+  NameState& name = *view->node.name;
+  MutexLock lock(name.mutex);
+  view = parts_.nodes.find(id);  // it may have been unlinked until now
+  if (!view) return;
+  view->file = nullptr;  // so that it is closed before the hooks hear of it
+  if (!parts_.nodes.remove_open(id) || view->is_deleted_database()) return;
+  if (handle != kOwnHandle) name.openers.extract(opener_of(handle));
+  if (name.file.kind == FileKind::kDatabase && parts_.hooks.is_being_copied(name.file)) ++name.remakes;
+  if (--name.open_files != 0) {
+    if (handle != kOwnHandle) {
+      parts_.hooks.one_closed(
+          name.file, {.write = writes(flags), .write_only = only_writes(flags), .as_sqlite = opens_as_sqlite(flags)});
+    }
+    return;
+  }
+  parts_.hooks.closed(name.file);
+  name.closed.notify_all();
+}
+
+int DatabaseFileOps::unlink(fuse_req* request, NameState& name, uint64_t remakes,
+                            std::optional<OwnedDescriptor>* blocks) {
+  struct stat info;
+  if (int error = tree_.stat_file(name.text, &info)) return error;
+  // Where no database has the name, what is left of the last one may go.
+  if (companions_.is_former_user(request, name.file, true) && tree_.stat_file(name.file.database, &info) == 0)
+    return ENOENT;
+  if (companions_.is_needed_by_others(request, name.file)) {
+    parts_.log.warning("a file that SQLite still needs was not removed").kv("file", name.text);
+    return EBUSY;
+  }
+  const Status allowed = parts_.hooks.names().before_unlink(name.file);
+  if (!allowed) outcomes_.failed(fuse_req_ctx(request)->pid, name.file, allowed.error());
+  if (!allowed) return errno_of(allowed.error());
+  blocks->emplace(hold_blocks(parts_.directory, name.text));
+  {
+    // No OPEN of the old node may find the real file of a new one under this name.
+    MutexLock lock(name.mutex);
+    // Else a copy that has become a database since before_unlink() would stay one on the replicas.
+    if (name.remakes != remakes) return EBUSY;
+    if (unlinkat(parts_.directory, name.text.c_str(), 0) != 0) return errno;
+    parts_.nodes.unlink(name);
+  }
+  parts_.hooks.names().after_unlink(name.file);
+  return 0;
+}
+
+}  // namespace litefs

@@ -1,0 +1,138 @@
+#include "fuse/fs/file_io_ops.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "env/file.h"
+#include "fuse/fs/local_file_ops.h"
+#include "fuse/kernel/errno_table.h"
+#include "fuse/kernel/open_flags.h"
+
+namespace litefs {
+
+void FileIoOps::read_virtual(fuse_req* request, const std::string& name, size_t size, off_t offset) {
+  Result<std::optional<std::string>> content = parts_.hooks.virtual_files().virtual_file(name);
+  if (!content) {
+    fuse_reply_err(request, errno_of(content.error()));
+    return;
+  }
+  std::string text = content.value().value_or("");
+  if (name == CommitOutcomes::kFile && offset == 0) text = outcomes_.take(fuse_req_ctx(request)->pid);
+  size_t from = std::min(static_cast<size_t>(offset), text.size());
+  fuse_reply_buf(request, text.data() + from, std::min(size, text.size() - from));
+}
+
+void FileIoOps::read(fuse_req* request, uint64_t id, size_t size, off_t offset) {
+  std::optional<NodeView> view = parts_.nodes.find(id);
+  if (view && view->node.is_virtual) {
+    const std::string& name = view->node.name->text;
+    const Status begun = parts_.jobs.run(name, [=, this] { read_virtual(request, name, size, offset); });
+    if (!begun.ok()) fuse_reply_err(request, errno_of(begun.error()));
+    return;
+  }
+  if (!view || !view->file) {
+    fuse_reply_err(request, EBADF);
+    return;
+  }
+  auto buffer = std::make_unique_for_overwrite<char[]>(size);
+  ssize_t n = pread(view->file->fd(), buffer.get(), size, offset);
+  if (n < 0) {
+    fuse_reply_err(request, errno);
+  } else {
+    fuse_reply_buf(request, buffer.get(), static_cast<size_t>(n));
+  }
+}
+
+void FileIoOps::write(fuse_req* request, uint64_t id, ByteView data, off_t offset, const fuse_file_info& info) {
+  std::optional<NodeView> view = parts_.nodes.find(id);
+  if (!view || !view->file) {
+    fuse_reply_err(request, EBADF);
+    return;
+  }
+  if (view->node.is_local) {
+    if (int error = detector_.before_local_write(request, *view, data, offset, info.flags)) {
+      fuse_reply_err(request, error);
+      return;
+    }
+    view = parts_.nodes.find(id);
+  }
+  if (view->node.was_local && info.fh == kLocalHandle && only_writes(info.flags)) {
+    // Another program has opened the file before it was a database, and SQLite's journal would cover for it.
+    fuse_reply_err(request, EROFS);
+    return;
+  }
+  const FileName& file = view->node.name->file;
+  // A journal that is unlinked is nobody's any more, and the name's next one tells of the database.
+  const bool is_void =
+      view->node.is_local || view->is_deleted_database() || (view->unlinked && file.kind == FileKind::kJournal);
+  Status allowed;
+  if (!is_void && file.kind == FileKind::kDatabase) {
+    const uint32_t pid = static_cast<uint32_t>(fuse_req_ctx(request)->pid);
+    allowed = parts_.hooks.writes().may_write(file, {.pid = pid, .write_only = only_writes(info.flags)});
+  }
+  if (!is_void && allowed.ok()) allowed = parts_.hooks.writes().before_write(file, static_cast<uint64_t>(offset), data);
+  if (!allowed) {
+    outcomes_.failed(fuse_req_ctx(request)->pid, file, allowed.error());
+    fuse_reply_err(request, errno_of(allowed.error()));
+    return;
+  }
+  size_t done = 0;
+  while (done < data.size()) {
+    ssize_t n = pwrite(view->file->fd(), data.data() + done, data.size() - done, offset + static_cast<off_t>(done));
+    if (n < 0 && errno == EINTR) continue;
+    if (n < 0 && done == 0) {
+      fuse_reply_err(request, errno);
+      return;
+    }
+    // A short count tells the application that the rest did not fit.
+    if (n <= 0) break;
+    done += static_cast<size_t>(n);
+  }
+  if (file.kind == FileKind::kWal && !is_void) return wal_written(request, *view, data, offset, done);
+  fuse_reply_write(request, done);
+}
+
+// A write in part fails: SQLite would send the rest in a piece that is no frame's page.
+void FileIoOps::wal_written(fuse_req* request, const NodeView& view, ByteView data, off_t offset, size_t written) {
+  NameState& name = *view.node.name;
+  const std::optional<uint64_t> frame = name.commit_frames.written(static_cast<uint64_t>(offset), data);
+  const auto answer = [this, request, frame, written, file = view.file, state = view.node.name](const Status& passed) {
+    const ByteView spoiled(kSpoiledFrameHeader);
+    const pid_t thread = fuse_req_ctx(request)->pid;
+    if (!passed.ok()) outcomes_.failed(thread, state->file, passed.error());
+    if (passed.ok() && frame) outcomes_.passed(thread);
+    if (!passed.ok() && frame && pwrite(file->fd(), spoiled.data(), spoiled.size(), static_cast<off_t>(*frame)) < 0) {
+      parts_.log.error("a refused commit stays in the WAL").kv("reason", errno_text(errno));
+      outcomes_.failed(thread, state->file, Error(ErrorCode::kOutcomeUnknown, ""));
+    }
+    passed.ok() ? fuse_reply_write(request, written) : fuse_reply_err(request, errno_of(passed.error()));
+  };
+  if (written != data.size()) return answer(Error(ErrorCode::kNoSpace, "the WAL cannot grow"));
+  if (!frame) return answer({});
+  parts_.hooks.writes().commit_frame_written(name.file, *frame, answer);
+}
+
+void FileIoOps::fsync(fuse_req* request, uint64_t id, bool data_only) {
+  std::optional<NodeView> view = parts_.nodes.find(id);
+  if (!view || !view->file) {
+    fuse_reply_err(request, EBADF);
+    return;
+  }
+  const FileName& file = view->node.name->file;
+  const bool is_void = view->node.is_local || view->is_deleted_database();
+  Status allowed = is_void ? Status() : parts_.hooks.writes().before_sync(file);
+  if (!allowed) {
+    fuse_reply_err(request, errno_of(allowed.error()));
+    return;
+  }
+  int fd = view->file->fd();
+  int error = (data_only ? fdatasync(fd) : ::fsync(fd)) == 0 ? 0 : errno;
+  Status synced;
+  if (error) synced = errno_error(error, "syncing " + view->node.name->text);
+  if (!is_void) parts_.hooks.writes().after_sync(file, synced);
+  fuse_reply_err(request, error);
+}
+
+}  // namespace litefs

@@ -1,0 +1,48 @@
+// Chooses how the kernel reads and writes a file of the mount: passed through, cached or direct (IoMode).
+//
+// The first open of a file chooses the mode, which holds until the last close. A single open may be direct although
+// the file has another mode. A policy only decides: its caller opens the file, registers it and answers the kernel.
+//
+// Thread rule: any thread. A policy has no state, and takes no lock.
+#pragma once
+
+#include <memory>
+
+#include "fuse/kernel/node_table.h"
+#include "sqlite/file_name.h"
+
+namespace litefs {
+
+class IoModePolicy {
+ public:
+  virtual ~IoModePolicy() = default;
+
+  // A database's file or one of its companions, which nobody has open.
+  struct FirstOpen {
+    FileKind kind = FileKind::kDatabase;
+    int fd = -1;                   // of the real file
+    bool begun_by_sqlite = false;  // a database that SQLite makes, or finds empty
+    bool may_be_unseen = false;    // a new -journal whose writes the hooks need not see
+  };
+  virtual IoMode mode_of_database_file(const FirstOpen& open) const = 0;
+
+  // An ordinary file, which nobody has open. `undecided`: its first write must be seen, as that may make it a database.
+  virtual IoMode mode_of_ordinary_file(bool undecided) const = 0;
+
+  // Whether one open of a database's file or of a companion is direct, whatever mode the file has. `flags` are those of
+  // open(2). `intercepted`: the hooks must be able to refuse each write of this open.
+  virtual bool is_direct(const BackingFile& file, FileKind kind, int flags, bool intercepted) const = 0;
+};
+
+// The policy for a kernel that passes files through.
+//
+// NAME: passed through when its header says WAL at the first open, or when SQLite finds it empty, else cached; a
+// program that writes past SQLite what others pass through has it direct. -wal, -shm: passed through.
+// -journal, super-journals: direct, as SQLite writes it once from front to end and reads it only to roll back: a cache
+// would copy every page once more, and split a refused write into pieces. A journal that an application makes is passed
+// through where the hooks expect its end to be an UNLINK, as SQLite writes three times a page: of a transaction of 200
+// pages they are three quarters of the requests. Elsewhere it is not: zeros in the header (PERSIST, EXCLUSIVE; the mode
+// may change in mid-transaction) must be seen before they take effect.
+std::unique_ptr<IoModePolicy> passthrough_policy();
+
+}  // namespace litefs
