@@ -156,19 +156,24 @@ class DatabaseImport {
   uint32_t page_size_before_ = 0;
 };
 
+// `part` is a beginning of `name`.
+Status check_directory(FileSystem& files, const std::string& top, const std::string& part, const std::string& name,
+                       const std::string& where) {
+  const Result<FileInfo> there = files.info(top + "/" + part);
+  if (!there.ok() && there.error().code() == ErrorCode::kNotFound) {
+    return Error(ErrorCode::kNotFound,
+                 "there is no directory '" + part + "' " + where + ": make it first, as by mkdir " + top + "/" + part);
+  }
+  if (!there.ok()) return there.error();
+  if (S_ISDIR(there.value().mode)) return {};
+  return Error(ErrorCode::kInvalid, "'" + part + "' is a database, and no directory for '" + name + "'");
+}
+
 }  // namespace
 
 Status check_import_name(FileSystem& files, const std::string& top, const std::string& name, const std::string& where) {
   for (size_t end = name.find('/'); end != std::string::npos; end = name.find('/', end + 1)) {
-    const std::string part = name.substr(0, end);
-    Result<FileInfo> there = files.info(top + "/" + part);
-    if (!there.ok() && there.error().code() == ErrorCode::kNotFound) {
-      return Error(ErrorCode::kNotFound, "there is no directory '" + part + "' " + where +
-                                             ": make it first, as by mkdir " + top + "/" + part);
-    }
-    if (!there.ok()) return there.error();
-    if (S_ISDIR(there.value().mode)) continue;
-    return Error(ErrorCode::kInvalid, "'" + part + "' is a database, and no directory for '" + name + "'");
+    TRY(check_directory(files, top, name.substr(0, end), name, where));
   }
   const Result<FileInfo> there = files.info(top + "/" + name);
   if (there.ok() && S_ISDIR(there.value().mode)) return Error(ErrorCode::kInvalid, "'" + name + "' is a directory");
