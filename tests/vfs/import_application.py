@@ -49,6 +49,7 @@ def main(way, config, uid=None):
         except sqlite3.Error as error:
             answer = str(error)
         print(json.dumps(answer), flush=True)
+    ctypes.CDLL(None).exit(0)  # Python would close the connections first, and so give up their locks
 
 
 main(*sys.argv[1:])
