@@ -63,7 +63,7 @@ Result<bool> CopiesIn::begin(const MountHooks::Opening& opening) {
     TRY(database->adoption().may_be_emptied());
     return false;
   }
-  TRY(node_.create_database(name));
+  TRY(node_.catalog().create_database(name));
   MutexLock lock(mutex_);
   auto open = open_.find(name);
   if (open != open_.end() && open->second.files != 0) return false;

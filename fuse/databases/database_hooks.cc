@@ -42,7 +42,7 @@ void DatabaseHooks::opened(const FileName& file, const HowOpened& how) {
   if (!database || file.kind == FileKind::kSuperJournal) return;
   if (file.kind == FileKind::kDatabase) {
     // On a replica, too, which may become the primary.
-    database->set_file_open(true);
+    database->lifecycle().set_file_open(true);
     database->journal().set_writes_unseen(how.passed_through);
   }
   if (!node_.captures(*database)) return;
@@ -53,15 +53,15 @@ void DatabaseHooks::opened(const FileName& file, const HowOpened& how) {
   if (file.kind == FileKind::kDatabase) {
     // By the node itself, which may hold the database's mutex while it waits for this.
     if (how.by_node) return;
-    static_cast<void>(database->wake());  // it may have begun to rest since the open was admitted
+    static_cast<void>(database->lifecycle().wake());  // it may have begun to rest since the open was admitted
     // The process may have its WAL elsewhere, so that nothing but the file tells of its commits.
-    if (how.passed_through && how.write) node_.follow_tail(std::move(database));
+    if (how.passed_through && how.write) node_.tail_poller().follow(std::move(database));
     return;
   }
   if (!how.write || how.by_node) return;
   Status attached = file.kind == FileKind::kShm ? database->wal_index().opened() : database->wal().wal_opened();
   if (!attached.ok()) log_.error("cannot follow a WAL").kv("database", file.database).error(attached.error());
-  node_.follow_tail(std::move(database));
+  node_.tail_poller().follow(std::move(database));
 }
 
 // What fails here is told by `cp` and `mv`, which then keep their source.
@@ -96,7 +96,7 @@ void DatabaseHooks::closed(const FileName& file) {
   if (!database || file.kind == FileKind::kSuperJournal) return;
   if (file.kind == FileKind::kDatabase) {
     database->journal().set_writes_unseen(false);
-    return database->set_file_open(false);
+    return database->lifecycle().set_file_open(false);
   }
   if (file.kind == FileKind::kWal) database->replica().wal_closed();
   if (!node_.captures(*database)) return;
@@ -107,7 +107,7 @@ void DatabaseHooks::closed(const FileName& file) {
   }
   database->wal_index().closed();
   // Whoever had it open may have been killed with a commit that it had not published.
-  node_.follow_tail(std::move(database));
+  node_.tail_poller().follow(std::move(database));
 }
 
 bool DatabaseHooks::may_pass_through(const FileName& journal) {
@@ -142,7 +142,7 @@ Status DatabaseHooks::file_written(const std::string& name) {
   Mount* mount = mount_;
   const std::shared_ptr<Database> database = node_.store().find(name);
   if (!mount || !database || database->journal().are_writes_unseen()) return {};
-  if (!database->is_file_open()) return mount->notifier().tell_attributes(name);
+  if (!database->lifecycle().is_file_open()) return mount->notifier().tell_attributes(name);
   TRY(mount->notifier().post(Notifier::Change::kData, name));
   if (mount->notifier().wait_told(deadline_in(kPagesDroppedMax))) return {};
   return Error(ErrorCode::kTimedOut, "the kernel does not drop its pages of '" + name + "'");

@@ -10,7 +10,7 @@ Status DatabaseNames::before_unlink(const FileName& file) {
   if (file.kind == FileKind::kJournal) TRY(access_.commit_journal(file, database));
   if (file.kind == FileKind::kSuperJournal) TRY(refusals_.refused(file, node_.commits().commit_group(file.text(), {})));
   switch (file.kind) {
-    case FileKind::kDatabase: return refusals_.refused(file, node_.delete_database(*database));
+    case FileKind::kDatabase: return refusals_.refused(file, node_.catalog().delete_database(*database));
     case FileKind::kWal:
     case FileKind::kShm:
     case FileKind::kJournal: return refusals_.refused(file, database->gate().before_unlink(file.kind));
@@ -25,7 +25,7 @@ void DatabaseNames::after_unlink(const FileName& file) {
   database->gate().unlinked(file.kind);
   if (file.kind == FileKind::kDatabase) {
     database->removal().removed();
-    database->set_file_open(false);  // of a deleted one nothing is told any more
+    database->lifecycle().set_file_open(false);  // of a deleted one nothing is told any more
     copies_.unlinked(file.database);
   }
 }
@@ -44,8 +44,8 @@ Status DatabaseNames::make_renamed(const Renaming& renaming) {
   Status why;
   std::shared_ptr<Database> from = access_.started(renaming.from, &why);
   if (!from) return why;
-  std::shared_ptr<Database> to = TRY(node_.create_database(renaming.to.database));
-  if (!from->exists()) return to->exists() ? node_.delete_database(*to) : Status();  // an empty file
+  std::shared_ptr<Database> to = TRY(node_.catalog().create_database(renaming.to.database));
+  if (!from->exists()) return to->exists() ? node_.catalog().delete_database(*to) : Status();  // an empty file
   TRY(from->wal().drain(true));
   TRY(to->adoption().become_copy_of(from->paths().database()));
   // The deletion would reach replicas first.

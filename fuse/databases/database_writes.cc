@@ -77,7 +77,7 @@ void DatabaseWrites::commit_frame_written(const FileName& wal, uint64_t offset_b
   if (!database) return done({});
   node_.commits().commit_later(database, {.point = {.frame_offset = offset_bytes}}, [=, this](const Status& passed) {
     // The wait may have taken longer than the WAL was followed.
-    if (passed.ok()) node_.follow_tail(database);
+    if (passed.ok()) node_.tail_poller().follow(database);
     done(refusals_.refused(wal, passed));
   });
 }
@@ -91,7 +91,8 @@ Status DatabaseWrites::before_resize(const FileName& file, uint64_t size_bytes) 
   }
   // Where applications can write on a replica, their checkpoints are SQLite's own business. SQLite cuts no wal-index
   // that the node has locked and mapped: that would end the node by SIGBUS.
-  const bool is_harmless = file.kind == FileKind::kShm ? !database->is_wal_writer() : !access_.replica_is_read_only();
+  const bool is_harmless =
+      file.kind == FileKind::kShm ? !database->replica().attached() : !access_.replica_is_read_only();
   if (!node_.captures(*database) && is_harmless) return {};
   TRY(access_.check_captured(file, *database));
   if (file.kind == FileKind::kJournal && size_bytes == 0) TRY(access_.commit_journal(file, database));
@@ -152,10 +153,10 @@ Status DatabaseWrites::empty_database(Database& database) {
   if (!mount) return Error(ErrorCode::kBusy, "the mount does not stand yet");
   if (copies_.count_open(name) == 0) database.journal().set_writes_unseen(false);
   const std::unique_ptr<MountClient::KeptOut> kept_out = TRY(mount->keep_out(name));
-  if (!copies_.may_be_copied_over(name)) return node_.empty_database(database);
+  if (!copies_.may_be_copied_over(name)) return node_.catalog().empty_database(database);
   TRY(database.adoption().keep_former());
   copies_.note_former(name);
-  return node_.empty_database(database);
+  return node_.catalog().empty_database(database);
 }
 
 void DatabaseWrites::after_chmod(const FileName& file) {
@@ -182,7 +183,7 @@ void DatabaseWrites::after_sync(const FileName& file, const Status& synced) {
   if (std::shared_ptr<Database> database = told_of_sync(file)) {
     database->gate().synced(file.kind, synced);
     // The commit is published after the sync, which may have taken longer than the WAL was followed.
-    if (file.kind == FileKind::kWal) node_.follow_tail(std::move(database));
+    if (file.kind == FileKind::kWal) node_.tail_poller().follow(std::move(database));
   }
 }
 

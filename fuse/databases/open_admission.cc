@@ -53,8 +53,8 @@ void OpenAdmission::open_on_primary(const Opening& opening, std::function<void(S
   if (!allowed.ok()) return woken(allowed);
   // What was changed past the mount is compared then, which may take minutes. (A creation cannot wait: the directory is
   // locked. It finds a database that is open, or empty.)
-  if (database->is_awake() || opening.create) return woken(database->wake());
-  node_.wake_database(std::move(database), std::move(woken));
+  if (database->lifecycle().is_awake() || opening.create) return woken(database->lifecycle().wake());
+  node_.catalog().wake_database(std::move(database), std::move(woken));
 }
 
 Status OpenAdmission::may_open_on_primary(const Opening& opening) {
@@ -62,7 +62,7 @@ Status OpenAdmission::may_open_on_primary(const Opening& opening) {
   std::shared_ptr<Database> database = node_.store().find(name);
   if (opening.file.kind == FileKind::kDatabase && opening.create) {
     const bool is_new = !database || database->info().state == DatabaseState::kOpening;
-    if (is_new || database->is_replica()) TRY(node_.create_database(name));
+    if (is_new || database->is_replica()) TRY(node_.catalog().create_database(name));
     database = node_.store().find(name);
   }
   if (!database) {
@@ -116,7 +116,7 @@ void OpenAdmission::open_on_replica(const Opening& opening, std::function<void(S
   const bool borrows =
       kind == FileKind::kWal && opening.write && !opening.create && access_.wants_guard(opening.file, *database);
   if (borrows) database->replica().open_guarded_wal();
-  if (database->readable() && database->is_awake() && !borrows) return done({});
+  if (database->readable() && database->lifecycle().is_awake() && !borrows) return done({});
   if (database->readable() && !opening.create) return wake_on_replica(database, {std::move(done)});
   if (opening.create) {
     // Where a database can be read its -wal and -shm are there. A creation cannot wait, either: the directory is
@@ -137,7 +137,7 @@ void OpenAdmission::wait_readable(const std::string& name, const Opens& opens) {
 }
 
 void OpenAdmission::wake_on_replica(const std::shared_ptr<Database>& database, const Opens& opens) {
-  node_.wake_database(database, [this, database, opens](const Status& woken) {
+  node_.catalog().wake_database(database, [this, database, opens](const Status& woken) {
     // Its files were changed: the node compares them with the primary's.
     if (!woken.ok() && !database->is_resting()) return wait_readable(database->name(), opens);
     for (const std::function<void(Status)>& done : opens) done(woken);
@@ -166,7 +166,7 @@ void OpenAdmission::database_changed(const std::string& name) {
     ready = std::move(it->second);
     waiting_.erase(it);
   }
-  if (answer.ok() && !database->is_awake()) return wake_on_replica(database, ready);
+  if (answer.ok() && !database->lifecycle().is_awake()) return wake_on_replica(database, ready);
   for (const std::function<void(Status)>& done : ready) done(answer);
 }
 

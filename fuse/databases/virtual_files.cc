@@ -19,7 +19,7 @@ std::string database_of_position_file(const std::string& name) {
 // What a stopped database had before says nothing of what its files hold.
 bool has_position(Database& database) {
   const DatabaseInfo info = database.info();
-  return info.size_pages != 0 && info.state != DatabaseState::kStopped && database.shown();
+  return info.size_pages != 0 && info.state != DatabaseState::kStopped && database.replica().shown();
 }
 
 bool is_in_data_dir(Node& node, const std::string& path) {

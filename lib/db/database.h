@@ -1,6 +1,6 @@
 // One replicated database: its SQLite files, its change log, its position.
 //
-// This class is a face: it starts and stops the database, and leads to its parts, each of which has one subject. They
+// This class is a face: it opens the database, and leads to its parts, each of which has one subject. They
 // stand here in the order in which they build on each other; none knows a later one, and none knows this class.
 //
 // On a primary the database captures: CaptureGate is asked before an application's request takes effect, and finds out
@@ -24,14 +24,10 @@
 #include "db/capture/group_commit.h"
 #include "db/capture/page_repair.h"
 #include "db/capture/prepared_commit.h"
-#include "db/files/fence.h"
-#include "db/lifecycle/promotion.h"
-#include "db/lifecycle/rest.h"
-#include "db/lifecycle/start_parts.h"
+#include "db/lifecycle/lifecycle.h"
 
 namespace litefs {
 
-// It has over 30 functions, as each part has one that leads to it. Its own work is to start, wake and stop the parts.
 class Database {
  public:
   // Opens (or makes) the node's own files of this database. Touches no SQLite file. Where they cannot be opened the
@@ -49,66 +45,17 @@ class Database {
   Position position() { return info().position; }
   bool exists() { return info().size_pages != 0; }  // has at least one page
 
-  // ---- start and stop ----
-
-  // Tries the fence (db/files/fence.h): kBusy while a process from before the node's start may still write.
-  // `as_replica`: the start that follows is start_replica(). Idempotent.
-  Status fence(bool as_replica = false) { return fence_.close(as_replica); }
-  Result<bool> is_open_elsewhere() { return fence_.is_open_elsewhere(); }
-  // After the fence. Brings files, log, sums and control together (db/lifecycle/recovery.h); on a primary captures what
-  // was committed and not captured, under its old epoch, and begins `epoch`.
-  Status start_primary(Epoch epoch);
-  // After the fence. The log's tail beyond the files is applied by attach().
-  Status start_replica();
-  // After the fence. Starts a database that needs no recovery, which then rests; else does nothing. `epoch` 0: as a
-  // replica's.
-  void start_at_rest(Epoch epoch);
-  // Starts without a fence, while other processes go on using the files (db/lifecycle/takeover.h). Idempotent.
-  Status take_over_as_primary(Epoch epoch);
-  // attach() included. What the log has beyond the files may still have to be applied: attach() says. Where the
-  // dead owner was the primary the database goes on capturing, in its last epoch, until become_replica().
-  Status take_over_as_replica();
-  // Starts a database that has just appeared: by take_over_as_replica() where the node has clients and some process has
-  // the database open, else by fence() and start_replica().
-  Status ensure_replica();
-  // A replica becomes the WAL's writer and applies what its log has beyond the files. Until then there must be no
-  // readers. kBusy: an application holds a lock that is needed; call again.
-  Status attach();
-  // Makes a replica's database a primary's, while applications go on using it (db/lifecycle/promotion.h). One that is
-  // not started is left alone. Idempotent. kBusy: call again.
-  Status become_primary(Epoch epoch);
-  // The way back (db/lifecycle/demotion.h). Idempotent. kBusy: call again. Not for a thread that serves the mount.
-  Status become_replica();
   // Whether the database is a primary's, or a replica's. One that has not been started may be neither.
   bool captures() const { return state_.captures(); }
   Epoch capture_epoch() const { return state_.start_epoch; }
   bool is_replica() const { return state_.is_replica; }
-  // Drains or finishes, syncs the log, records a clean stop.
-  Status stop();
-  // After a start that has failed for something that passes (kBusy): holds no files until it is tried again, and says
-  // why.
-  void wait_free(const Error& why);
   // On a replica, to be called every few seconds: where nothing has come since the last call, brings what is in the WAL
   // alone into the database's file. So a copy of that file by itself has all of it.
   void checkpoint_if_quiet();
-  // Gives back all that the database holds open, where nobody uses it (db/lifecycle/rest.h). Whether it rests now;
-  // never waits.
-  bool rest();
-  // Ends the rest, for somebody who is about to open the database. kBusy: a program uses the
-  // real file, past the mount; or the node has too many files open.
-  Status wake();
   bool is_resting() const { return state_.resting; }
-  // Whether it can be opened without wake(): it does not rest, and is neither beginning nor ending to.
-  bool is_awake() const { return state_.awake; }
-  // Whether anything was asked of the database since the last call.
-  bool take_used() { return state_.used.exchange(false); }
-  void note_used() { state_.used = true; }
   // Captures what was committed before this call, so that the position is exact. That is no use: it neither ends a
   // rest, nor puts one off.
   Status update_position();
-  // Whether the file is open on the mount, which tells. On a primary only applications open it.
-  void set_file_open(bool open) { rest_.set_file_open(open); }
-  bool is_file_open() const { return rest_.is_file_open(); }
 
   // Refuses work from here on, for this reason.
   void stop_for(const Error& why) { state_.stop_for(why); }
@@ -117,21 +64,12 @@ class Database {
 
   // What applications may see (db/apply/replica_files.h).
   bool attached() const { return replica_.attached() || !state_.awake; }
-  bool is_wal_writer() const { return replica_.attached(); }  // not while it rests
-  bool shown() const { return replica_.shown(); }
-  bool is_held() const { return replica_.is_held(); }
-  bool was_shown() const { return replica_.was_shown(); }
-  bool readable() const { return attached() && shown(); }
-  Status show() { return replica_.show(); }
+  bool readable() const { return attached() && replica_.shown(); }
   // Lends WAL_WRITE to a replica's applications, where ReplicaFiles::lends_write_lock() says so.
   void lend_write_lock();
 
   // On a replica: the primary's file has these (db/files/file_permissions.h).
   void take_permissions(const Permissions& permissions);
-
-  // The content turned out to be another than log and page sums say: kept under lost/, and put at a position of its
-  // own, so that the primary compares.
-  Status mark_diverged(const std::string& why);
 
   // Held while something is done to the files for another process, which has them locked and may die meanwhile. The
   // process that has them next waits for it: before a journal is played back, and before a WAL is read. Locked before
@@ -140,6 +78,7 @@ class Database {
 
   // ---- parts ----
 
+  Lifecycle& lifecycle() { return lifecycle_; }
   History& history() { return history_; }
   OpenFiles& files() { return files_; }
   SuperJournal& super_journal() { return super_; }
@@ -161,11 +100,6 @@ class Database {
 
  private:
   Database(const DatabaseEnvironment& environment, const std::string& name) : state_(environment, name) {}
-  StartParts start_parts();
-  Promotion promotion();
-  Error no_replica_error() const;
-  Status wake_locked() REQUIRES(capture_mutex);
-  Status end_rest() REQUIRES(capture_mutex);
 
   CommittedState state_;
   const DatabaseEnvironment& env_ = state_.env;
@@ -174,7 +108,6 @@ class Database {
 
   History history_{state_};
   OpenFiles files_{state_};
-  Fence fence_{state_, files_};
   // Of a primary.
   SuperJournal super_{state_, files_};
   TransactionRecorder recorder_{state_, files_};
@@ -195,7 +128,11 @@ class Database {
   Removal removal_{state_, files_, recorder_, journal_, applier_};
   Adoption adoption_{state_, files_, recorder_, journal_, removal_};
 
-  Rest rest_{state_, files_, super_, recorder_, journal_, wal_, foreign_, replica_, applier_, records_};
+  Lifecycle lifecycle_{{state_, files_, super_, recorder_, journal_, wal_, replica_, applier_, divergence_, adoption_},
+                       wal_index_,
+                       foreign_,
+                       snapshot_,
+                       records_};
 };
 
 }  // namespace litefs

@@ -36,7 +36,7 @@ OpenDatabases::Look OpenDatabases::next() {
   if (queue_.size() <= max_) return {};
   queue_.splice(queue_.end(), queue_, queue_.begin());
   Open& open = queue_.back();
-  const bool was_used = open.database->take_used();
+  const bool was_used = open.database->lifecycle().take_used();
   if (was_used) open.used_ns = now_ns;
   // One that was used since the last look has another round in any case.
   const bool is_kept = open.came_back && queue_.size() <= recent_max_ && now_ns - open.used_ns < kUnusedNs;
@@ -54,7 +54,7 @@ void OpenDatabases::make_room(size_t looks_max) {
   for (size_t looks = 0; looks < looks_max; ++looks) {
     const Look look = next();
     if (!look.database) return;
-    if (look.is_unused) static_cast<void>(look.database->rest());
+    if (look.is_unused) static_cast<void>(look.database->lifecycle().rest());
   }
 }
 

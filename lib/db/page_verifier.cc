@@ -30,8 +30,8 @@ Result<uint64_t> PageVerifier::check_piece() {
     return Error(ErrorCode::kBusy, std::string("it is ") + database_state_name(info.state));
   }
   // Who wakes a replica's database has to tell the primary of what it finds (Node::wake_database).
-  if (!database_->is_awake()) return Error(ErrorCode::kBusy, "its files cannot be opened now");
-  if (!database_->shown() && info.size_pages != 0) {
+  if (!database_->lifecycle().is_awake()) return Error(ErrorCode::kBusy, "its files cannot be opened now");
+  if (!database_->replica().shown() && info.size_pages != 0) {
     return Error(ErrorCode::kBusy, "it is not known to be as on the primary yet");
   }
   if (next_ > info.size_pages) {

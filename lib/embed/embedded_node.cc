@@ -36,14 +36,14 @@ void EmbeddedNode::follow_all() {
   for (const std::shared_ptr<Database>& database : node_->store().all()) {
     database->journal().set_writes_unseen(true);
     Result<bool> wal = files_.exists(root_ + "/" + database->name() + "-wal");
-    if (!wal.ok() || wal.value()) node_->watch_commits(database);
+    if (!wal.ok() || wal.value()) node_->tail_poller().watch_writes(database);
   }
 }
 
 // Connections that were opened on the replica tell nothing of their commits.
 void EmbeddedNode::begins_capture(const std::shared_ptr<Database>& database) {
   database->journal().set_writes_unseen(true);
-  node_->watch_commits(database);
+  node_->tail_poller().watch_writes(database);
   const uint64_t opens = database->wal_index().opens();
   const Result<bool> used = index_in_use(database->name());
   if (used.ok() && !used.value()) database->wal_index().unused(opens);
@@ -139,7 +139,7 @@ Status EmbeddedNode::delete_database(const std::string& name) {
     return Error(ErrorCode::kBusy, "'" + name + "' is " + database_state_name(info.state) + ": " + info.detail);
   }
   TRY(check_closed(*database));
-  return node_->delete_closed(*database);
+  return node_->catalog().delete_closed(*database);
 }
 
 // A process that has the database open would go on with a file that has no name any more.

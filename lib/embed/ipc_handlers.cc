@@ -249,7 +249,7 @@ class FileCall {
 
 // What a client asks of the node itself.
 Result<Bytes> answer(EmbeddedNode& node, const ipc::GetState&) { return state_of(node); }
-Result<Bytes> answer(EmbeddedNode& node, const ipc::GetStatus&) { return encode(node.node().status()); }
+Result<Bytes> answer(EmbeddedNode& node, const ipc::GetStatus&) { return encode(node.node().reporter().status()); }
 Result<Bytes> answer(EmbeddedNode& node, const ipc::GetPosition& message) {
   return encoded(TRY(node.position(message.database, message.drains)));
 }

@@ -30,7 +30,7 @@ void LocalGate::notify_commit(const std::shared_ptr<Database>& database) {
   if (std::shared_ptr<CommitSignal> signal = this->signal()) {
     signal->committed();
   } else {
-    node_.node().follow_tail(database);
+    node_.node().tail_poller().follow(database);
   }
 }
 
@@ -76,10 +76,10 @@ Status LocalGate::open(bool create) {
   if (is_primary()) database->files().permissions.refresh();  // without a mount nothing tells of a chmod
   if (who_ == For::kClient && is_primary()) {
     database->journal().set_writes_unseen(true);
-    node_.node().watch_commits(database);
+    node_.node().tail_poller().watch_writes(database);
   }
   MutexLock lock(mutex_);
-  if (!signal_ && is_primary() && who_ == For::kThisProcess) signal_ = node_.node().commit_signal(database);
+  if (!signal_ && is_primary() && who_ == For::kThisProcess) signal_ = node_.node().tail_poller().make_signal(database);
   database_ = std::move(database);
   return {};
 }
@@ -91,12 +91,12 @@ Status LocalGate::may_open_on_primary(bool create) {
   if (create) TRY(node_.files().make_directories(directory_of(node_.root() + "/" + name_)));
   const bool is_new = !database || database->state() == DatabaseState::kOpening;
   if (create && (is_new || database->is_replica())) {
-    database = TRY(node.create_database(name_));
+    database = TRY(node.catalog().create_database(name_));
   }
   if (!database) return Error(ErrorCode::kNotFound, "there is no such database");
   // There is no file of this name. Either an application has removed it past the node, or it is being deleted: this
   // waits for the deletion.
-  if (create) TRY(node.free_name(*database));
+  if (create) TRY(node.catalog().free_name(*database));
   const DatabaseInfo info = database->info();
   if (info.state == DatabaseState::kReady) return {};
   const ErrorCode code = info.state == DatabaseState::kStopped ? ErrorCode::kIo : ErrorCode::kBusy;
@@ -142,7 +142,7 @@ void LocalGate::write_unlocked() {
 void LocalGate::commit_frame_written() {
   if (write_locked_) return;
   Result<std::shared_ptr<Database>> database = this->database();
-  if (database.ok()) node_.node().follow_tail(database.value());
+  if (database.ok()) node_.node().tail_poller().follow(database.value());
 }
 
 // ---- changing ----
@@ -163,7 +163,7 @@ Status LocalGate::commit(const CommitCall& call, std::function<Status()> check_w
   const std::shared_ptr<Database> database = TRY(this->database());
   TRY(node_.node().commits().commit(database, request));
   // The wait may have taken longer than the WAL was followed.
-  if (call.file.kind == FileKind::kWal && !signal()) node_.node().follow_tail(database);
+  if (call.file.kind == FileKind::kWal && !signal()) node_.node().tail_poller().follow(database);
   return {};
 }
 

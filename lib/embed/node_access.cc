@@ -234,7 +234,7 @@ Result<std::string> NodeAccess::address() {
 
 Result<NodeStatus> NodeAccess::status() {
   return with_owner([](const NodeOwner& owner) -> Result<NodeStatus> {
-    if (owner.node) return owner.node->node().status();
+    if (owner.node) return owner.node->node().reporter().status();
     return decode_node_status(TRY(owner.client->call({ipc::GetStatus()})));
   });
 }

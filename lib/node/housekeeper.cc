@@ -108,7 +108,7 @@ void Housekeeper::start_fenced() {
     if (database->state() != DatabaseState::kFenced) continue;
     post_once("database " + database->name(), [this, database] {
       Status started = start_database_(*database);
-      if (started.ok() && !is_primary_()) started = database->attach();
+      if (started.ok() && !is_primary_()) started = database->lifecycle().attach();
       if (started.ok()) env_.log.info("database is free again").kv("database", database->name());
     });
   }
@@ -170,7 +170,7 @@ void Housekeeper::recreate_missing_files() {
     database->lend_write_lock();  // where a reader was in the way of it
     const DatabasePaths& paths = database->paths();
     if (!is_missing(paths.database()) && !is_missing(paths.wal()) && !is_missing(paths.shm())) continue;
-    const Status attached = database->attach();
+    const Status attached = database->lifecycle().attach();
     if (attached.ok() || attached.error().code() == ErrorCode::kBusy) continue;
     env_.log.error("cannot make removed files anew").kv("database", database->name()).error(attached.error());
   }

@@ -108,7 +108,7 @@ void LocalServer::answer(Stream* program, const std::string& line, const std::we
 }
 
 void LocalServer::answer_status(Stream* program, const std::string& line, std::optional<LocalFilesStatus> local_files) {
-  NodeStatus status = node_.status_on_loop();
+  NodeStatus status = node_.reporter().status_on_loop();
   status.local_files = std::move(local_files);
   program->write(as_bytes(status_reply(std::move(status), line, env_.clock.wall_ms())));
   program->finish();
@@ -183,10 +183,11 @@ void LocalServer::ask_roles(const LocalRequest& request, Done done) {
   std::istringstream in(request.argument);
   const std::vector<std::string> words(std::istream_iterator<std::string>(in), {});
   if (words.empty() || words[0] != "list") return node_.requests().change_cluster(words, done);
-  if (words.size() == 1) return done("cluster " + hex16(node_.cluster_id()) + "\n" + lease_text(node_.lease_status()));
+  if (words.size() == 1)
+    return done("cluster " + hex16(node_.node_file().cluster()) + "\n" + lease_text(node_.reporter().lease_status()));
   JsonWriter json;
-  write_lease(json.begin_object().key("cluster_id").value(hex16(node_.cluster_id())).key("lease"),
-              node_.lease_status());
+  write_lease(json.begin_object().key("cluster_id").value(hex16(node_.node_file().cluster())).key("lease"),
+              node_.reporter().lease_status());
   done(json.end_object().take());
 }
 
@@ -207,7 +208,7 @@ Result<std::string> LocalServer::delete_database(const std::string& name) {
   if (!database || database->state() != DatabaseState::kStopped) {
     return Error(ErrorCode::kNotFound, "there is no database '" + name + "'");
   }
-  TRY(node_.delete_closed(*database));
+  TRY(node_.catalog().delete_closed(*database));
   return std::string();
 }
 

@@ -6,12 +6,14 @@ build_commit_lib = static_library('litefs-commit',
   cpp_args: room_args, pic: true)
 
 node_sources = files(
+  'database_catalog.cc',
+  'database_starter.cc',
   'housekeeper.cc',
   'local_server.cc',
   'node.cc',
-  'node_status.cc',
   'primary_repair.cc',
   'scrubber.cc',
+  'status_reporter.cc',
   'verify_work.cc',
 )
 subdir('core')

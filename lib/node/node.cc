@@ -11,9 +11,6 @@ namespace {
 
 constexpr size_t kWorkers = 3;
 constexpr std::chrono::milliseconds kTakePause{20};
-constexpr int64_t kDeadMountFilesMaxNs = 1'000'000'000;
-// In the log of a start. After a kill all databases that were open may wait for a moment.
-constexpr size_t kWaitingNamedMax = 10;
 // How long a primary that stops sends to replicas what they do not have yet.
 constexpr std::chrono::milliseconds kSendRestMax{2000};
 constexpr std::chrono::milliseconds kSendRestPause{5};
@@ -32,23 +29,60 @@ auto take_within(Runtime& runtime, std::chrono::milliseconds time_max, Take take
   }
 }
 
-}  // namespace
+std::string own_url(const Options& options, PeerServer& server) {
+  if (options.lease.elects()) {
+    const HostPort& given = options.primary;
+    return "http://" + HostPort{given.host, given.port != 0 ? given.port : server.port()}.text();
+  }
+  const std::string& host = options.listen.host;
+  if (!host.empty() && host != "0.0.0.0" && host != "::") return "http://" + server.address();
+  // Each node finds the address by itself.
+  const Result<HostPort> address = parse_address(server.address());
+  return address.ok() ? "http://:" + std::to_string(address.value().port) : "";
+}
 
-DatabaseEnvironment Node::database_environment(Node& node) {
-  DatabaseEnvironment environment{node.env_.files,        node.env_.clock,         node.env_.random, node.env_.log,
-                                  node.options_.data_dir, node.node_file_->node(), node.relay_,      node.relay_};
-  environment.runtime = &node.env_.runtime;
-  environment.metrics = &node.env_.metrics;
-  environment.dead_mounts = node.dead_mounts_.get();
-  environment.run_later = [&jobs = node.deferred_jobs_](std::function<void()> job) { jobs.post(std::move(job)); };
-  environment.locked_elsewhere = !node.options_.fuse_dir.empty();
-  environment.replica_uid = node.options_.fuse_uid;
-  environment.replica_gid = node.options_.fuse_gid;
-  environment.has_clients = [&node] { return node.live_.load(); };
+// So that a replica can take this node's place.
+void send_rest(Runtime& runtime, Store& store, LoopAccess& access, PeerServer& server) {
+  for (const std::shared_ptr<Database>& database : store.open_ones()) {
+    // Lifecycle::stop() tells of what fails here.
+    static_cast<void>(database->wal().drain(true));
+    static_cast<void>(database->foreign_writes().capture());
+  }
+  const auto until = runtime.now() + kSendRestMax;
+  for (bool is_sending = true; is_sending && runtime.now() < until;) {
+    access.run([&] { is_sending = server.is_sending_logs(); });
+    if (is_sending) runtime.sleep_for(kSendRestPause);
+  }
+}
+
+// Whether no application has a database open.
+bool wait_unused(Runtime& runtime, const Options& options, FrontEnd* front_end) {
+  const auto until = runtime.now() + (options.fuse_dir.empty() ? std::chrono::milliseconds(0) : kClosesMax);
+  while (front_end && front_end->has_users()) {
+    if (runtime.now() >= until) return false;
+    runtime.sleep_for(kSendRestPause);
+  }
+  return true;
+}
+
+DatabaseEnvironment database_environment(const NodeEnvironment& env, const Options& options, NodeId node,
+                                         DatabaseRelay& relay, DeadMounts& dead_mounts, DeferredJobs& jobs,
+                                         const std::atomic<bool>& live) {
+  DatabaseEnvironment environment{env.files, env.clock, env.random, env.log, options.data_dir, node, relay, relay};
+  environment.runtime = &env.runtime;
+  environment.metrics = &env.metrics;
+  environment.dead_mounts = &dead_mounts;
+  environment.run_later = [&jobs](std::function<void()> job) { jobs.post(std::move(job)); };
+  environment.locked_elsewhere = !options.fuse_dir.empty();
+  environment.replica_uid = options.fuse_uid;
+  environment.replica_gid = options.fuse_gid;
+  environment.has_clients = [&live] { return live.load(); };
   const char* skip = std::getenv("LITEFS_TEST_NO_DRAINS");
   environment.skip_drains = skip && std::string(skip) == "1";
   return environment;
 }
+
+}  // namespace
 
 Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, const Options& options,
                                            std::chrono::milliseconds predecessor_max) {
@@ -99,27 +133,22 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
       dead_mounts_(std::move(taken.dead_mounts)),
       reserve_(environment.files, options.data_dir),
       was_primary_(options.candidate && !options.lease.elects()),
-      store_(database_environment(*this)),
+      store_(database_environment(env_, options_, node_file_->node(), relay_, *dead_mounts_, deferred_jobs_, live_)),
       workers_(env_.runtime, "worker", kWorkers),
       deferred_jobs_(env_.runtime),
       loop_(env_.runtime.make_loop(env_.log)),
       access_(env_.runtime, *loop_),
       followers_(node_file_->node()),
-      commits_(env_, options_, store_, followers_, workers_, commit_calls()),
+      commits_(env_, options_, store_, followers_, workers_,
+               {.want_sync = [this](const std::string& name,
+                                    TxId through) { loop_->post([=, this] { server_->want_sync(name, through); }); },
+                .doubts_changed =
+                    [this] {
+                      databases_.set_due();
+                      roles_->align_soon();
+                    }}),
       databases_(env_, store_, commits_,
                  [this](const std::shared_ptr<Database>& database) { begins_capture(database); }) {}
-
-CommitGate::Calls Node::commit_calls() {
-  CommitGate::Calls calls;
-  calls.want_sync = [this](const std::string& name, TxId through) {
-    loop_->post([=, this] { server_->want_sync(name, through); });
-  };
-  calls.doubts_changed = [this] {
-    databases_.set_due();
-    roles_->align_soon();
-  };
-  return calls;
-}
 
 // These live until now, as a front end may still serve requests after stop(). What such a request captures is posted to
 // the loop, for the server.
@@ -154,23 +183,26 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   }));
   relay_.set_peers(*loop_, *server_, env_.metrics.send);
   address_ = server_->address();
-  TRY(make_roles());
+  const RoleParts parts{env_,    options_,       *node_file_, store_,     reserve_, {*loop_, workers_},
+                        access_, *primary_role_, *server_,    followers_, commits_, databases_};
+  TRY(make_roles(parts));
+  starter_ = std::make_unique<DatabaseStarter>(*this, parts, *dead_mounts_, live_);
+  reporter_ = std::make_unique<StatusReporter>(*this, parts, *roles_, address_check_);
   local_server_ = std::make_unique<LocalServer>(*this, env_, threads);
   TRY(take_within(env_.runtime, predecessor_max, [&] { return local_server_->listen(); }));
   housekeeper_ = std::make_unique<Housekeeper>(
-      env_, options_, store_, reserve_, threads, [this](Database& database) { return start_fenced(database); },
-      [this] { return is_primary(); });
+      env_, options_, store_, reserve_, threads,
+      [this](Database& database) { return starter_->start_fenced(database); }, [this] { return is_primary(); });
   housekeeper_->start();
+  catalog_ = std::make_unique<DatabaseCatalog>(*this, parts, *roles_, *starter_, *housekeeper_, relay_);
   scrubber_ = std::make_unique<Scrubber>(*this, threads, *server_);
   loop_thread_ = env_.runtime.start_thread("loop", [this] { loop_->run(); });
   return {};
 }
 
-Status Node::make_roles() {
-  const RoleParts parts{env_,    options_,       *node_file_, store_,     reserve_, {*loop_, workers_},
-                        access_, *primary_role_, *server_,    followers_, commits_, databases_};
+Status Node::make_roles(const RoleParts& parts) {
   RoleMachine::Settings settings;
-  settings.url = own_url();
+  settings.url = own_url(options_, *server_);
   settings.configured_role = configured_role(configured_);
   settings.configured_primary = configured_primary(configured_);
   settings.changed = [this] {
@@ -193,67 +225,10 @@ void Node::share_port(ByteView preface, PeerServer::Accept accept) {
   if (loop_thread_) access_.run([&] { server_->share_port(preface, std::move(accept)); });
 }
 
-std::string Node::own_url() const {
-  if (options_.lease.elects()) {
-    const HostPort& given = options_.primary;
-    return "http://" + HostPort{given.host, given.port != 0 ? given.port : server_->port()}.text();
-  }
-  const std::string& host = options_.listen.host;
-  if (!host.empty() && host != "0.0.0.0" && host != "::") return "http://" + address_;
-  // Each node finds the address by itself.
-  const Result<HostPort> address = parse_address(address_);
-  return address.ok() ? "http://:" + std::to_string(address.value().port) : "";
-}
-
-Status Node::start_database(Database& database) {
-  const Status started = try_to_start(database);
-  // The role may have changed meanwhile. And a primary's database that is taken over goes on capturing.
-  if (started.ok() && database.capture_epoch() != databases_.epoch()) databases_.set_due();
-  if (started.ok() || started.error().code() != ErrorCode::kBusy || options_.fuse_dir.empty()) return started;
-  // Not only processes that have it open pass: there may be too many files open. The housekeeper tries again.
-  database.wait_free(started.error());
-  return started;
-}
-
-Status Node::try_to_start(Database& database) {
-  // No race here: a closed database cannot be opened meanwhile, because every open asks this node first.
-  const bool live = live_ && TRY(database.is_open_elsewhere());
-  const Epoch epoch = databases_.epoch();
-  const bool as_primary = epoch.value != 0;
-  if (live) return as_primary ? database.take_over_as_primary(epoch) : database.take_over_as_replica();
-  TRY(database.fence(!as_primary));
-  return as_primary ? database.start_primary(epoch) : database.start_replica();
-}
-
 Status Node::open_databases(bool live) {
   live_ = live;
   TRY(store_.open());
-  const std::vector<std::shared_ptr<Database>> all = store_.all();
-  // Recoveries follow one after the other, as databases may share a transaction. What fails here fails there again.
-  share_out(env_.runtime, options_.fuse_dir.empty() || live ? 0 : all.size(), [&](size_t i) {
-    if (all[i]->fence(!is_primary()).ok()) all[i]->start_at_rest(databases_.epoch());
-  });
-  size_t waiting = 0;
-  for (const std::shared_ptr<Database>& database : all) {
-    Status started = database->is_resting() ? Status() : start_database(*database);
-    if (started.ok()) {
-      if (database->commit().is_open()) commits_.watch(database);
-      static_cast<void>(database->rest());
-      continue;
-    }
-    if (started.error().code() == ErrorCode::kNotFound && housekeeper_->was_removed(*database)) continue;
-    if (started.error().code() == ErrorCode::kBusy) {
-      if (++waiting > kWaitingNamedMax) continue;
-      env_.log.warning("database waits for the processes that have it open")
-          .kv("database", database->name())
-          .error(started.error());
-    } else if (database->info().state != DatabaseState::kStopped) {
-      database->stop_for(started.error());
-    }
-  }
-  if (waiting > kWaitingNamedMax) {
-    env_.log.warning("more databases wait so; 'litefs status' names them").kv("databases", waiting - kWaitingNamedMax);
-  }
+  starter_->start_all(*housekeeper_);
   housekeeper_->remember_directory();
   roles_->look_for_lost_transactions();
   reserve_.fill();
@@ -308,143 +283,12 @@ Error Node::read_only() {
   return Error(ErrorCode::kReadOnly, "this node is a replica; the primary is " + primary);
 }
 
-// Starts a database that was fenced. What would have stopped it at the node's start stops it here, so that it is seen.
-// (A replica tries again by itself: node/replica/apply_retry.h.)
-Status Node::start_fenced(Database& database) {
-  const Status started = start_database(database);
-  const bool fails = !started.ok() && started.error().code() != ErrorCode::kBusy;
-  if (fails && is_primary() && database.state() != DatabaseState::kStopped) database.stop_for(started.error());
-  return started;
-}
-
-void Node::start_released_now() {
-  const int64_t until_ns = env_.clock.monotonic_ns() + kDeadMountFilesMaxNs;
-  for (bool is_closing = true; is_closing && !stopping_ && env_.clock.monotonic_ns() < until_ns;) {
-    // Until the earlier mounts have expired no connection can be cut off.
-    const bool have_expired = dead_mounts_->have_expired();
-    is_closing = false;
-    for (const std::shared_ptr<Database>& database : store_.all()) {
-      // Those that are opening the housekeeper has just begun to start, which start_fenced() waits for.
-      const DatabaseState state = database->state();
-      if (state != DatabaseState::kFenced && state != DatabaseState::kOpening) continue;
-      if (start_fenced(*database).ok() || database->state() != DatabaseState::kFenced) continue;
-      const std::string& name = database->name();
-      const bool is_held = !dead_mounts_->holders({name, name + "-wal", name + "-shm", name + "-journal"}).empty();
-      if (!is_held || !have_expired) is_closing = true;
-    }
-    if (is_closing) env_.runtime.sleep_for(kTakePause);
-  }
-}
-
-// On a worker, as the recovery of one database may take long and is to keep no other one waiting.
-void Node::start_released() {
-  const auto has_ended = std::make_shared<std::atomic<bool>>(false);
-  workers_.post([this, has_ended] {
-    start_released_now();
-    *has_ended = true;
-    access_.notify();
-  });
-  access_.wait(kDeadMountFilesMaxNs / 1'000'000, [&] { return has_ended->load(); });
-}
-
-bool Node::wait_readable(std::chrono::milliseconds deadline) {
-  auto until = env_.runtime.now() + deadline;
-  for (;;) {
-    const uint64_t seen = relay_.changes();
-    bool all = true;
-    for (const std::shared_ptr<Database>& database : store_.all()) {
-      DatabaseState state = database->info().state;
-      bool readable = is_primary() || !database->exists() || database->attached();
-      if (state != DatabaseState::kStopped && (!readable || state == DatabaseState::kFenced)) all = false;
-    }
-    if (all) return true;
-    if (!relay_.wait_change(seen, env_.runtime, until)) return false;
-  }
-}
-
-Result<std::shared_ptr<Database>> Node::create_database(const std::string& name) {
-  if (stopping_) return Error(ErrorCode::kBusy, "the node is stopping");
-  if (!takes_writes()) return read_only();
-  store_.open_databases().make_room();
-  std::shared_ptr<Database> database = TRY(store_.find_or_create(name));
-  if (!database->is_replica()) TRY(start_database(*database));
-  if (!database->captures()) return Error(ErrorCode::kBusy, "'" + name + "' cannot be written here now");
-  return database;
-}
-
-void Node::wake_database(std::shared_ptr<Database> database, std::function<void(const Status&)> done) {
-  const std::string& name = database->name();
-  {
-    MutexLock lock(mutex_);
-    std::vector<std::function<void(const Status&)>>& waiting = waking_[name];
-    waiting.push_back(std::move(done));
-    if (waiting.size() > 1) return;
-  }
-  workers_.post([this, database] {
-    const Status woken = database->wake();
-    if (woken.ok()) database->lend_write_lock();
-    if (!woken.ok() && !is_primary() && !database->is_resting()) {
-      // Its files were changed. The primary knows nothing of that, and may have nothing to send for long.
-      loop_->post([this, name = database->name(), error = woken.error()] { compare_with_primary(name, error); });
-    }
-    std::vector<std::function<void(const Status&)>> waiting;
-    {
-      MutexLock lock(mutex_);
-      waiting = std::move(waking_.extract(database->name()).mapped());
-    }
-    for (const std::function<void(const Status&)>& done : waiting) done(woken);
-  });
-}
-
-Status Node::delete_database(Database& database) {
-  const bool stopped = database.info().state == DatabaseState::kStopped;
-  return reserve_.lend([&] { return stopped ? database.removal().drop_stopped() : database.removal().drop(); });
-}
-
-Status Node::empty_database(Database& database) {
-  return reserve_.lend([&] { return database.adoption().empty_file(); });
-}
-
-Status Node::delete_closed(Database& database) {
-  return reserve_.lend([&] { return database.removal().remove_closed(); });
-}
-
-Status Node::free_name(Database& database) {
-  if (is_primary()) TRY(housekeeper_->take_removal(database, std::nullopt));
-  return {};
-}
-
-// So that a replica can take this node's place.
-void Node::send_rest() {
-  for (const std::shared_ptr<Database>& database : store_.open_ones()) {
-    // Database::stop() tells of what fails here.
-    static_cast<void>(database->wal().drain(true));
-    static_cast<void>(database->foreign_writes().capture());
-  }
-  const auto until = env_.runtime.now() + kSendRestMax;
-  for (bool is_sending = true; is_sending && env_.runtime.now() < until;) {
-    access_.run([&] { is_sending = server_->is_sending_logs(); });
-    if (is_sending) env_.runtime.sleep_for(kSendRestPause);
-  }
-}
-
-// Whether no application has a database open.
-bool Node::wait_unused() {
-  FrontEnd* const front_end = this->front_end();
-  const auto until = env_.runtime.now() + (options_.fuse_dir.empty() ? std::chrono::milliseconds(0) : kClosesMax);
-  while (front_end && front_end->has_users()) {
-    if (env_.runtime.now() >= until) return false;
-    env_.runtime.sleep_for(kSendRestPause);
-  }
-  return true;
-}
-
 void Node::stop() {
   if (stopping_.exchange(true)) return;
   if (loop_thread_) {
     requests_->stop();
     roles_->stop();
-    if (role() == NodeRole::kPrimary) send_rest();
+    if (role() == NodeRole::kPrimary) send_rest(env_.runtime, store_, access_, *server_);
     access_.run([this] { housekeeper_->stop(); });
     access_.run([this] { scrubber_->stop(); });
   }
@@ -453,9 +297,9 @@ void Node::stop() {
   if (local_server_) local_server_->stop();
   deferred_jobs_.stop();
   // What an application commits behind its database's last drain no replica gets.
-  bool has_all = !is_primary() || !server_ || !server_->has_peers() || wait_unused();
+  bool has_all = !is_primary() || !server_ || !server_->has_peers() || wait_unused(env_.runtime, options_, front_end());
   for (const std::shared_ptr<Database>& database : store_.all()) {
-    Status stopped = database->stop();
+    Status stopped = database->lifecycle().stop();
     if (stopped.ok()) continue;
     has_all = false;
     env_.log.warning("unclean stop").kv("database", database->name()).error(stopped.error());

@@ -10,13 +10,12 @@
 // it needs the front end's locks for that: set_front_end() comes before it, and the front end is called from then on.
 //
 // Thread rule: create, open_databases, set_front_end, serve and stop by the thread that made the node, in this order
-// (but for a takeover); status_on_loop by the loop's thread; the rest by any thread.
+// (but for a takeover); the rest by any thread.
 #pragma once
 
 #include <atomic>
 #include <chrono>
 #include <functional>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -39,18 +38,17 @@
 #include "node/core/front_end.h"
 #include "node/core/node_environment.h"
 #include "node/core/node_file.h"
+#include "node/database_catalog.h"
 #include "node/failover/role_requests.h"
 #include "node/housekeeper.h"
 #include "node/local_server.h"
 #include "node/primary/tail_poller.h"
 #include "node/scrubber.h"
-#include "node/status/status.h"
+#include "node/status_reporter.h"
 #include "repl/peer_server.h"
 
 namespace litefs {
 
-// It has over 30 functions and 25 fields: each part that it makes and ends is a field, and front ends see the node as
-// one thing. What is done is done by the parts; a function here has a few lines, or belongs to the start or the stop.
 class Node {
  public:
   // `predecessor_max`: how long a data directory or a port that is in use is tried again, where a predecessor has been
@@ -61,13 +59,12 @@ class Node {
 
   // Fences and recovers every database. One that processes from before the start still have open is tried again in the
   // background. `live`: the process that ran the node has died, and other processes go on using the files
-  // (Database::take_over_as_primary). Then nothing is fenced as long as the node lives; a database that cannot be taken
-  // over has the state kFenced, says what it needs, and is tried again.
+  // (Lifecycle::take_over_as_primary). Then nothing is fenced as long as the node lives; a database that cannot be
+  // taken over has the state kFenced, says what it needs, and is tried again.
   Status open_databases(bool live = false);
   // Starts databases that only a mount that has just gone may have kept from it: the kernel closes its files a moment
-  // later, and tells nobody. Ends after a second (kDeadMountFilesMaxNs), or when all that is left is open in
-  // processes. Before serve().
-  void start_released();
+  // later, and tells nobody. Ends after a second, or when all that is left is open in processes. Before serve().
+  void start_released() { starter_->start_released(); }
   void set_front_end(FrontEnd* front_end) { relay_.set_front_end(front_end); }
   // Null: there is none yet, or none any more.
   FrontEnd* front_end() const { return relay_.front_end(); }
@@ -80,8 +77,6 @@ class Node {
   bool is_ready() const { return ready_; }
   // What a replica that is not ready waits for; for people.
   std::string waits_for();
-  // Whether every database that is here can be read, waiting until it is so or the deadline has passed.
-  bool wait_readable(std::chrono::milliseconds deadline);
   // Hands off where the lease is elected, ends sessions, drains, syncs. The front end still stands; it goes afterwards.
   void stop();
 
@@ -115,33 +110,11 @@ class Node {
   // Takes the keys data.retention* from `options`. What options() says stays as it is.
   void set_retention(const Options& options) { housekeeper_->set_retention(options); }
   Store& store() { return store_; }
-  // A database that an application makes on a primary, ready for its first write.
-  Result<std::shared_ptr<Database>> create_database(const std::string& name);
-  // For an application that is about to open a database, where this may take the front end's locks, or compare all of
-  // a large file: on a worker, and on one for all who wait for the same database. `done` is called once.
-  void wake_database(std::shared_ptr<Database> database, std::function<void(const Status&)> done);
-  // For the loop's thread: what a replica has of this database is no state of the primary's any more.
-  void compare_with_primary(const std::string& name, const Error& why) {
-    if (roles_->replica()) roles_->replica()->files_changed(name, why);
-  }
-  // Records a database's deletion, before the front end removes its file. Works on a full disk: it is how room is made.
-  Status delete_database(Database& database);
-  // Records that a database has become empty; its file stays.
-  Status empty_database(Database& database);
-  // Records the deletion of a database that no process has open, and removes its files. For nodes whose front end
-  // removes none.
-  Status delete_closed(Database& database);
-  // Records the deletion of a database whose file an application has removed past the node, if it has: the name is
-  // wanted for a new one.
-  Status free_name(Database& database);
-  // Begins to follow a database's WAL, which has been opened.
-  void follow_tail(std::shared_ptr<Database> database) { poller_->follow(std::move(database)); }
-  // Watches a database's files from here on: processes have it open that do not tell the node of their commits.
-  void watch_commits(std::shared_ptr<Database> database) { poller_->watch_writes(std::move(database)); }
-  // Through this the front end tells of a database's commits from here on.
-  std::shared_ptr<CommitSignal> commit_signal(std::shared_ptr<Database> database) {
-    return poller_->make_signal(std::move(database));
-  }
+  DatabaseCatalog& catalog() { return *catalog_; }
+  TailPoller& tail_poller() { return *poller_; }
+  StatusReporter& reporter() { return *reporter_; }
+  // The ids of the node and its cluster, the highest epoch that it has heard of, and its known replicas.
+  NodeFile& node_file() { return *node_file_; }
 
   // Notes the mount that is about to be put where applications find it.
   Status mounting(uint64_t device) {
@@ -158,19 +131,6 @@ class Node {
   std::string primary_url() { return roles_->primary_url(); }
   // Milliseconds behind the primary; 0 on the primary, nothing while unknown.
   std::optional<int64_t> lag_ms() { return roles_->lag_ms(); }
-  NodeStatus status();
-  // What status() has of one database, if anything.
-  std::optional<DatabaseStatus> database_status(const std::shared_ptr<Database>& database);
-  // As status(), for the loop's thread.
-  NodeStatus status_on_loop();
-  // For the loop's thread.
-  LeaseStatus lease_status();
-  NodeId id() const { return node_file_->node(); }
-  // That this node has heard of.
-  Epoch highest_epoch() { return node_file_->epoch(); }
-  // See NodeFile::replicas().
-  std::vector<std::string> known_replicas() { return node_file_->replicas(); }
-  uint64_t cluster_id() { return node_file_->cluster(); }
 
  private:
   struct TakenFiles {
@@ -180,25 +140,14 @@ class Node {
   // `configured`: before the start role was found (start_role.h).
   Node(const NodeEnvironment& environment, const Options& options, const Options& configured, TakenFiles taken);
 
-  static DatabaseEnvironment database_environment(Node& node);
   Status start_loop(std::chrono::milliseconds predecessor_max);
-  CommitGate::Calls commit_calls();
-  Status make_roles();
-  void send_rest();
-  bool wait_unused();
-  Status start_database(Database& database);
-  Status try_to_start(Database& database);
-  Status start_fenced(Database& database);
-  void start_released_now();
+  Status make_roles(const RoleParts& parts);
   void has_caught_up();
   void become_ready();
-  std::string own_url() const;
   Status note_mount(bool writable) {
     return reserve_.lend([&] { return dead_mounts_->add(mounted_device_, !writable); });
   }
   void begins_capture(const std::shared_ptr<Database>& database);
-  void add_databases(NodeStatus& status, const std::vector<std::shared_ptr<Database>>& databases,
-                     const ReplicaRole* replica);
 
   const NodeEnvironment env_;
   const Options options_;
@@ -208,6 +157,7 @@ class Node {
   Reserve reserve_;
   std::atomic<bool> was_primary_;
   std::atomic<uint64_t> mounted_device_{0};
+  std::atomic<bool> live_{false};  // other processes use the databases, which are never fenced
   DatabaseRelay relay_;
   Store store_;
   WorkerPool workers_;
@@ -224,7 +174,6 @@ class Node {
   std::atomic<bool> has_caught_up_{false};
   std::atomic<bool> ready_{false};
   std::function<void()> ready_callback_;
-  std::atomic<bool> live_{false};  // other processes use the databases, which are never fenced
 
   // Each says which of its functions are for the loop's thread.
   std::unique_ptr<PrimaryRole> primary_role_;
@@ -235,10 +184,9 @@ class Node {
   std::unique_ptr<LocalServer> local_server_;
   std::unique_ptr<Housekeeper> housekeeper_;
   std::unique_ptr<Scrubber> scrubber_;
-
-  Mutex mutex_;
-  // Who waits for a database that is being woken, by its name.
-  std::map<std::string, std::vector<std::function<void(const Status&)>>> waking_ GUARDED_BY(mutex_);
+  std::unique_ptr<DatabaseStarter> starter_;
+  std::unique_ptr<DatabaseCatalog> catalog_;
+  std::unique_ptr<StatusReporter> reporter_;
 };
 
 }  // namespace litefs

@@ -28,10 +28,10 @@ PageImages pages_with_hashes(const std::shared_ptr<Database>& database, const st
 
 PageServer::Find PrimaryRepair::page_finder(Node& node, const NodeThreads& threads) {
   return [&node, &loop = threads.loop](const PagesWanted& wanted, const std::function<void(const PageImages&)>& done) {
-    const bool serves = wanted.cluster_id == node.cluster_id() && node.is_ready();
+    const bool serves = wanted.cluster_id == node.node_file().cluster() && node.is_ready();
     const std::shared_ptr<Database> database = serves ? node.store().find(wanted.database) : nullptr;
     if (!database) return loop.post([done] { done({}); });
-    node.wake_database(database, [&loop, database, wanted, done](const Status& woken) {
+    node.catalog().wake_database(database, [&loop, database, wanted, done](const Status& woken) {
       loop.post(
           [done, images = woken.ok() ? pages_with_hashes(database, wanted.pages) : PageImages()] { done(images); });
     });
@@ -49,7 +49,7 @@ PrimaryRepair::PrimaryRepair(Node& node, const NodeThreads& threads, std::shared
 void PrimaryRepair::run(std::function<Status(Batch&)> job, std::function<void(const Status&)> then) {
   threads_.workers.post([&loop = threads_.loop, batch = batch_, alive = std::weak_ptr<char>(alive_),
                          job = std::move(job), then = std::move(then)] {
-    Status result = batch->database->wake();
+    Status result = batch->database->lifecycle().wake();
     if (result.ok()) result = job(*batch);
     loop.post([alive, then, result] {
       if (!alive.expired()) then(result);
@@ -72,14 +72,14 @@ void PrimaryRepair::begin_batch(Pgno after) {
   };
   run(search, [this](const Status& begun) {
     if (!begun.ok() || batch_->last == 0) return end(begun);
-    unasked_ = node_.known_replicas();
+    unasked_ = node_.node_file().replicas();
     write_tries_ = 0;
     ask_next();
   });
 }
 
 void PrimaryRepair::ask_next() {
-  const PagesWanted wanted{node_.cluster_id(), database_->name(), batch_->repair.wanted()};
+  const PagesWanted wanted{node_.node_file().cluster(), database_->name(), batch_->repair.wanted()};
   if (wanted.pages.empty() || unasked_.empty()) return write();
   const std::string url = std::move(unasked_.back());
   unasked_.pop_back();

@@ -73,7 +73,7 @@ void Scrubber::repair_damaged() {
     if (info.state != DatabaseState::kReady || now_ms < repair.again_ms) continue;
     if (is_replica) {
       repair.pause_ms = std::clamp(2 * repair.pause_ms, kRepairPauseMinMs, kRepairPauseMaxMs);
-      node_.compare_with_primary(info.name, Error(ErrorCode::kDiverged, info.damage));
+      node_.catalog().compare_with_primary(info.name, Error(ErrorCode::kDiverged, info.damage));
     } else if (!primary_repair_) {
       repair.pause_ms = std::clamp(2 * repair.pause_ms, kPrimaryRepairPauseMinMs, kPrimaryRepairPauseMaxMs);
       primary_repair_ = std::make_unique<PrimaryRepair>(node_, threads_, database);

@@ -20,10 +20,10 @@ Bytes bytes_of_line(const std::string& line) { return Bytes(line.begin(), line.e
 Status WakingVerifier::step(uint64_t bytes_max) {
   if (database_->is_resting()) {
     was_resting_ = true;
-    node_.wake_database(database_, [](const Status&) {});
+    node_.catalog().wake_database(database_, [](const Status&) {});
   }
   Status checked = pages_.step(bytes_max);
-  if (pages_.is_done() && was_resting_ && pages_.damage().text().empty()) database_->rest();
+  if (pages_.is_done() && was_resting_ && pages_.damage().text().empty()) database_->lifecycle().rest();
   return checked;
 }
 

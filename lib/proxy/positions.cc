@@ -60,7 +60,7 @@ ReadPlace ProxyPositions::place_of_read(const WriteCookie& cookie) {
     // A later epoch tells of a newer primary only in a mark that this cluster has made lately. Others may be of a
     // cluster that was wiped, or restored from a backup.
     const bool is_other_history =
-        mark.epoch > node_.highest_epoch() && (cookie.cluster_key == 0 || mark.at_s < started_s_);
+        mark.epoch > node_.node_file().epoch() && (cookie.cluster_key == 0 || mark.at_s < started_s_);
     return is_other_history ? ReadPlace{ReadPlace::Kind::kPrimary} : place;
   }
   if (cookie.all_s == 0) return {};
@@ -77,7 +77,7 @@ ReadPlace ProxyPositions::place_for(const std::string& name, std::optional<Epoch
     const bool has_it = !info.position.before({epoch.value_or(info.position.epoch), txid, {}});
     if (has_it && (info.size_pages == 0 || database->readable())) return {};
   }
-  const Epoch present = node_.highest_epoch();
+  const Epoch present = node_.node_file().epoch();
   const Epoch written = epoch.value_or(present);
   // What the primary lacks nobody will get, unless there is a newer primary of which this one has not heard.
   if (is_on_primary()) return written > present ? ReadPlace{ReadPlace::Kind::kHereLater, name} : ReadPlace{};

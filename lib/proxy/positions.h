@@ -45,7 +45,7 @@ class ProxyPositions final : private NodeWatcher {
   void position_moved(const std::string& name, std::span<const TransactionInfo>) override;
   Known& know(const std::string& name) REQUIRES(mutex_);
   std::string name_of(uint64_t key);
-  uint64_t cluster_key() { return database_key(hex16(node_.cluster_id())); }
+  uint64_t cluster_key() { return database_key(hex16(node_.node_file().cluster())); }
   bool is_foreign(const WriteCookie& cookie) { return cookie.cluster_key != 0 && cookie.cluster_key != cluster_key(); }
   ReadPlace place_for(const std::string& name, std::optional<Epoch> epoch, TxId txid);
   void begin_drain();

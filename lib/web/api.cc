@@ -71,8 +71,9 @@ Api::Api(Node& node, WebThreads& threads, Importer importer)
       transfers_(node, threads, std::move(importer)) {}
 
 void Api::serve(const HttpExchangePtr& exchange) {
-  exchange->add_header("Litefs-Id", capital_hex16(node_.id().value));
-  if (const uint64_t id = node_.cluster_id()) exchange->add_header("Litefs-Cluster-Id", "LFSC" + capital_hex16(id));
+  exchange->add_header("Litefs-Id", capital_hex16(node_.node_file().node().value));
+  if (const uint64_t id = node_.node_file().cluster())
+    exchange->add_header("Litefs-Cluster-Id", "LFSC" + capital_hex16(id));
   exchange->add_header("Date", http_date(node_.environment().clock.wall_ms()));
   std::string_view path = exchange->request().raw_path();
   // A client that has closed its connection looks the same, and these must end with their clients.
@@ -105,7 +106,7 @@ Status Api::info(HttpExchange& exchange) {
   const Options& options = node_.options();
   JsonWriter json;
   json.begin_object();
-  if (const uint64_t id = node_.cluster_id()) json.key("clusterID").value("LFSC" + capital_hex16(id));
+  if (const uint64_t id = node_.node_file().cluster()) json.key("clusterID").value("LFSC" + capital_hex16(id));
   json.key("isPrimary").value(is_primary).key("candidate").value(is_primary || node_.is_configured_candidate());
   json.key("path").value(options.data_dir).key("primary").begin_object();
   json.key("hostname").value(is_primary ? options.hostname : node_.primary_hostname());

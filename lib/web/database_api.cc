@@ -119,7 +119,7 @@ bool DatabaseApi::answer_if_there(const HttpExchangePtr& exchange, const std::st
     exchange->respond_line(503, "'" + name + "' is stopped: " + info.detail);
     return true;
   }
-  if (info.position.txid < wanted.txid || (info.size_pages != 0 && !database->shown())) return false;
+  if (info.position.txid < wanted.txid || (info.size_pages != 0 && !database->replica().shown())) return false;
   threads_.work([=, now = info.position] { return reached_json(*database, now, wanted); },
                 [exchange, ticket = ticket_](const Result<std::string>& json) { respond_json(*exchange, json); });
   return true;

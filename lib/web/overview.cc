@@ -103,7 +103,7 @@ std::string overview_json(Node& node, const NodeReport& report, const WalSizes& 
   json.key("peers").begin_array();
   for (const PeerStatus& peer : status.peers) write_peer_summary(json, peer);
   json.end_array().key("known_replicas").begin_array();
-  for (const std::string& url : node.known_replicas()) json.value(url);
+  for (const std::string& url : node.node_file().replicas()) json.value(url);
   json.end_array().key("uptime_ms").value(uptime_ms(metrics));
   write_times(json.key("commit"), metrics.commit);
   write_times(json.key("visible"), metrics.commit_to_visible);

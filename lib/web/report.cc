@@ -70,7 +70,7 @@ std::vector<Reporter::Text> Reporter::render_all(const std::vector<Render>& rend
     if (text) unsent_bytes += text->size();
     return !text;
   });
-  NodeReport report{node_.status(), {}};
+  NodeReport report{node_.reporter().status(), {}};
   add_lost(report, nullptr);
   std::vector<Text> texts(renders.size());
   for (size_t i = 0; i < texts.size() && unsent_bytes < kUnsentBytesMax; ++i) {
@@ -83,7 +83,8 @@ std::vector<Reporter::Text> Reporter::render_all(const std::vector<Render>& rend
 
 NodeReport Reporter::of_database(const std::shared_ptr<Database>& database) {
   NodeReport report;
-  if (std::optional<DatabaseStatus> status = node_.database_status(database)) report.status.databases = {*status};
+  if (std::optional<DatabaseStatus> status = node_.reporter().database_status(database))
+    report.status.databases = {*status};
   add_lost(report, &database->name());
   return report;
 }

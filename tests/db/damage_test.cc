@@ -66,7 +66,7 @@ struct DamageStory {
   void stop() {
     app.reset();
     file.reset();  // a start waits for all who have it open
-    REQUIRE(db->stop().ok());
+    REQUIRE(db->lifecycle().stop().ok());
     db.reset();
   }
   void start() {

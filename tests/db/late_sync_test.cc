@@ -199,7 +199,7 @@ TEST_CASE("what a power cut takes back to the last clean stop is behind the log"
     std::shared_ptr<Database> db = node.start_primary("app.db", 1);
     Shell(node.file("app.db")).run("PRAGMA journal_mode=WAL; CREATE TABLE t(v); INSERT INTO t VALUES(0);");
     REQUIRE(db->gate().finalize_transaction().ok());
-    REQUIRE(db->stop().ok());
+    REQUIRE(db->lifecycle().stop().ok());
     const AtRest at_rest(dir.path());
     db.reset();
     node.restart();
@@ -231,7 +231,7 @@ TEST_CASE("a database that was begun before a power cut keeps its id") {
   TempDir dir;
   TestNode node(dir.path());
   std::shared_ptr<Database> db = node.start_primary("app.db", 1);
-  REQUIRE(db->stop().ok());
+  REQUIRE(db->lifecycle().stop().ok());
   const AtRest at_rest(dir.path());
   db.reset();
   node.restart();
@@ -261,7 +261,7 @@ TEST_CASE("a removal that a power cut takes back from the node's own files is in
       std::filesystem::create_directories(dir.path() + "/db");
       Shell(file).run("PRAGMA journal_mode=" + mode + "; CREATE TABLE t(v);");
       std::shared_ptr<Database> db = node.start_primary("app.db", 1);
-      REQUIRE(db->stop().ok());
+      REQUIRE(db->lifecycle().stop().ok());
       const AtRest at_rest(dir.path());
       std::filesystem::copy_file(file, file + ".kept");
       db.reset();
@@ -310,8 +310,8 @@ TEST_CASE("a file whose name a power cut may have taken counts as removed only w
     put_on_another_boot(dir.path() + "/meta/app.db/control");
     node.restart();
     db = node.database("app.db");
-    REQUIRE(db->fence().ok());
-    REQUIRE_FALSE(db->start_primary(Epoch{2}).ok());
+    REQUIRE(db->lifecycle().fence().ok());
+    REQUIRE_FALSE(db->lifecycle().start_primary(Epoch{2}).ok());
     CHECK(db->removal().take_removal_while_stopped().value() == synced);
   }
 }
@@ -333,7 +333,7 @@ TEST_CASE("a log that was found by the next commit not to be synced stops the da
   REQUIRE(story.due.size() == 1);
   story.files.plan({.at = 1, .error = ErrorCode::kIo, .kinds = kFaultSync});
   // Somebody who wants it synced now comes before its time.
-  CHECK_FALSE(story.db->stop().ok());
+  CHECK_FALSE(story.db->lifecycle().stop().ok());
   story.due.front()();
   CHECK(story.db->state() == DatabaseState::kStopped);
 }

@@ -59,8 +59,8 @@ class TestNode : private DatabaseObserver, private LockProvider {
   std::shared_ptr<Database> database(const std::string& name) { return store_->find_or_create(name).value(); }
   std::shared_ptr<Database> start_primary(const std::string& name, uint64_t epoch) {
     auto db = database(name);
-    REQUIRE(db->fence().ok());
-    Status started = db->start_primary(Epoch{epoch});
+    REQUIRE(db->lifecycle().fence().ok());
+    Status started = db->lifecycle().start_primary(Epoch{epoch});
     INFO((started.ok() ? "" : started.error().message()));
     REQUIRE(started.ok());
     return db;
@@ -68,25 +68,25 @@ class TestNode : private DatabaseObserver, private LockProvider {
   // While others go on using the files.
   std::shared_ptr<Database> take_over(const std::string& name, uint64_t epoch) {
     auto db = database(name);
-    Status started = db->take_over_as_primary(Epoch{epoch});
+    Status started = db->lifecycle().take_over_as_primary(Epoch{epoch});
     INFO((started.ok() ? "" : started.error().message()));
     REQUIRE(started.ok());
     return db;
   }
   std::shared_ptr<Database> take_over_replica(const std::string& name) {
     auto db = database(name);
-    Status started = db->take_over_as_replica();
+    Status started = db->lifecycle().take_over_as_replica();
     INFO((started.ok() ? "" : started.error().message()));
     REQUIRE(started.ok());
     return db;
   }
   std::shared_ptr<Database> start_replica(const std::string& name) {
     auto db = database(name);
-    REQUIRE(db->fence().ok());
-    Status started = db->start_replica();
+    REQUIRE(db->lifecycle().fence().ok());
+    Status started = db->lifecycle().start_replica();
     INFO((started.ok() ? "" : started.error().message()));
     REQUIRE(started.ok());
-    Status attached = db->attach();
+    Status attached = db->lifecycle().attach();
     INFO((attached.ok() ? "" : attached.error().message()));
     REQUIRE(attached.ok());
     return db;

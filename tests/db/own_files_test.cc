@@ -9,7 +9,7 @@ using namespace litefs::test;
 
 TEST_CASE("a start changes no file of a database that rested; holes in its own are filled when it wakes") {
   RestingPair pair;
-  REQUIRE(pair.db->rest());
+  REQUIRE(pair.db->lifecycle().rest());
   const std::string sums = pair.db->paths().sums();
   const auto real = posix_file_system();
   // As cp and rsync leave zeros.
@@ -21,7 +21,7 @@ TEST_CASE("a start changes no file of a database that rested; holes in its own a
   pair.db = pair.primary.start_primary("app.db", 2);
   CHECK(pair.db->is_resting());
   CHECK(real->info(sums).value().may_have_holes);
-  REQUIRE(pair.db->wake().ok());
+  REQUIRE(pair.db->lifecycle().wake().ok());
   CHECK_FALSE(real->info(sums).value().may_have_holes);
   pair.replicate();
 }
@@ -30,8 +30,8 @@ TEST_CASE("page sums with a wrong byte are made anew, whether or not their datab
   for (const bool rests : {false, true}) {
     CAPTURE(rests);
     RestingPair pair;
-    REQUIRE(pair.db->rest());
-    REQUIRE(pair.copy->rest());
+    REQUIRE(pair.db->lifecycle().rest());
+    REQUIRE(pair.copy->lifecycle().rest());
     const Position position = pair.db->position();
     for (Database* database : {pair.db.get(), pair.copy.get()}) {
       std::fstream(database->paths().sums()).seekp(8) << "damaged";
@@ -42,22 +42,22 @@ TEST_CASE("page sums with a wrong byte are made anew, whether or not their datab
     pair.db = pair.primary.start_primary("app.db", 2);
     pair.copy = pair.replica.start_replica("app.db");
     CHECK(pair.db->is_resting() == rests);
-    REQUIRE(pair.db->wake().ok());
+    REQUIRE(pair.db->lifecycle().wake().ok());
     CHECK(pair.db->position() == position);
-    REQUIRE(pair.db->rest());
+    REQUIRE(pair.db->lifecycle().rest());
     write_past_mount(pair.primary.file("app.db"), "INSERT INTO t VALUES(3);");
-    REQUIRE(pair.db->wake().ok());
-    static_cast<void>(pair.copy->wake());  // it is not shown before it has been compared
+    REQUIRE(pair.db->lifecycle().wake().ok());
+    static_cast<void>(pair.copy->lifecycle().wake());  // it is not shown before it has been compared
     pair.replicate();
   }
 }
 
 TEST_CASE("a database whose own files are lost while it rests is stopped, and the next start makes them anew") {
   RestingPair pair;
-  REQUIRE(pair.db->rest());
+  REQUIRE(pair.db->lifecycle().rest());
   const Position position = pair.db->position();
   std::filesystem::remove(pair.db->paths().sums());
-  CHECK_FALSE(pair.db->wake().ok());
+  CHECK_FALSE(pair.db->lifecycle().wake().ok());
   CHECK(pair.db->state() == DatabaseState::kStopped);
   pair.primary.restart();
   CHECK(pair.primary.start_primary("app.db", 2)->position() == position);

@@ -85,7 +85,7 @@ struct PrimaryLife {
     began = false;
     other.reset();
     writer.reset();
-    REQUIRE(db->stop().ok());
+    REQUIRE(db->lifecycle().stop().ok());
     db.reset();
     node.restart();
     db = node.start_primary("app.db", epoch);

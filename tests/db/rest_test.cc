@@ -32,8 +32,8 @@ TEST_CASE("a database that nobody uses holds no file, and goes on where it was")
   RestingPair pair;
   for (int round = 0; round < 3; ++round) {
     const Position position = pair.db->position();
-    REQUIRE(pair.db->rest());
-    REQUIRE(pair.copy->rest());
+    REQUIRE(pair.db->lifecycle().rest());
+    REQUIRE(pair.copy->lifecycle().rest());
     CHECK(files_held(pair.a.path()) == 0);
     CHECK(files_held(pair.b.path()) == 0);
     // It can be asked, and its log read.
@@ -42,7 +42,7 @@ TEST_CASE("a database that nobody uses holds no file, and goes on where it was")
     CHECK(pair.db->is_resting());
     // A program writes the real file, past the mount.
     write_past_mount(pair.primary.file("app.db"), "INSERT INTO t VALUES(2);");
-    REQUIRE(pair.db->wake().ok());
+    REQUIRE(pair.db->lifecycle().wake().ok());
     CHECK_FALSE(pair.db->is_resting());
     CHECK(pair.db->position().txid.value == position.txid.value + 1);
     pair.replicate();
@@ -52,9 +52,9 @@ TEST_CASE("a database that nobody uses holds no file, and goes on where it was")
 
 TEST_CASE("the file of a replica's database is whole by itself when it is quiet, and when it rests") {
   RestingPair pair;
-  REQUIRE(pair.db->rest());
+  REQUIRE(pair.db->lifecycle().rest());
   write_past_mount(pair.primary.file("app.db"), "INSERT INTO t VALUES(2);");
-  REQUIRE(pair.db->wake().ok());
+  REQUIRE(pair.db->lifecycle().wake().ok());
   pair.replicate();
   const std::string copy = pair.b.file("copy.db");
   auto rows_in_copy = [&] {
@@ -67,49 +67,49 @@ TEST_CASE("the file of a replica's database is whole by itself when it is quiet,
     CHECK(rows_in_copy() == "1");
     pair.copy->checkpoint_if_quiet();
   }
-  SUBCASE("resting") { REQUIRE(pair.copy->rest()); }
+  SUBCASE("resting") { REQUIRE(pair.copy->lifecycle().rest()); }
   CHECK(rows_in_copy() == "2");
 }
 
 TEST_CASE("a replica's database that got nothing since its last rest is not written by the next") {
   RestingPair pair;
-  REQUIRE(pair.db->rest());
+  REQUIRE(pair.db->lifecycle().rest());
   write_past_mount(pair.primary.file("app.db"), "INSERT INTO t VALUES(2);");
-  REQUIRE(pair.db->wake().ok());
+  REQUIRE(pair.db->lifecycle().wake().ok());
   pair.replicate();
-  REQUIRE(pair.copy->rest());
+  REQUIRE(pair.copy->lifecycle().rest());
   const auto written = std::filesystem::last_write_time(pair.replica.file("app.db"));
   for (int round = 0; round < 3; ++round) {
-    REQUIRE(pair.copy->wake().ok());
-    REQUIRE(pair.copy->rest());
+    REQUIRE(pair.copy->lifecycle().wake().ok());
+    REQUIRE(pair.copy->lifecycle().rest());
     CHECK(std::filesystem::last_write_time(pair.replica.file("app.db")) == written);
   }
 }
 
 TEST_CASE("a database in use does not rest") {
   RestingPair pair;
-  pair.db->set_file_open(true);
-  CHECK_FALSE(pair.db->rest());
-  pair.db->set_file_open(false);
+  pair.db->lifecycle().set_file_open(true);
+  CHECK_FALSE(pair.db->lifecycle().rest());
+  pair.db->lifecycle().set_file_open(false);
   // As an application leaves it that only reads.
   auto files = posix_file_system();
   REQUIRE(files->open(pair.primary.file("app.db-wal"), OpenMode::kCreate).ok());
-  CHECK(pair.db->rest());
-  CHECK(pair.db->wake().ok());
+  CHECK(pair.db->lifecycle().rest());
+  CHECK(pair.db->lifecycle().wake().ok());
 }
 
 TEST_CASE("a database does not begin to rest once it has been opened") {
   RestingPair pair;
   std::atomic<bool> done = false;
   std::thread room([&] {
-    while (!done) static_cast<void>(pair.db->rest());
+    while (!done) static_cast<void>(pair.db->lifecycle().rest());
   });
   bool rested = false;
   for (int i = 0; i < 2000 && !rested; ++i) {
-    pair.db->set_file_open(true);
-    rested = !pair.db->wake().ok();
+    pair.db->lifecycle().set_file_open(true);
+    rested = !pair.db->lifecycle().wake().ok();
     for (int looks = 0; looks < 20; ++looks) rested = rested || pair.db->is_resting();
-    pair.db->set_file_open(false);
+    pair.db->lifecycle().set_file_open(false);
   }
   done = true;
   room.join();
@@ -118,22 +118,22 @@ TEST_CASE("a database does not begin to rest once it has been opened") {
 
 TEST_CASE("whoever opens a database while its rest ends waits for the end") {
   RestingPair pair;
-  REQUIRE(pair.db->rest());
+  REQUIRE(pair.db->lifecycle().rest());
   write_past_mount(pair.primary.file("app.db"), "INSERT INTO t VALUES(2);");
   int told = 0;
   pair.primary.file_told = [&] {
     ++told;
-    CHECK_FALSE(pair.db->is_awake());
+    CHECK_FALSE(pair.db->lifecycle().is_awake());
   };
-  REQUIRE(pair.db->wake().ok());
+  REQUIRE(pair.db->lifecycle().wake().ok());
   CHECK(told > 0);
-  CHECK(pair.db->is_awake());
+  CHECK(pair.db->lifecycle().is_awake());
 }
 
 TEST_CASE("what a killed program has left past the mount is recovered when the rest ends") {
   RestingPair pair;
   const TxId before = pair.db->position().txid;
-  REQUIRE(pair.db->rest());
+  REQUIRE(pair.db->lifecycle().rest());
   {
     Shell writer(pair.primary.file("app.db"));
     CHECK(writer.run("INSERT INTO t VALUES(2);") == "");
@@ -144,20 +144,20 @@ TEST_CASE("what a killed program has left past the mount is recovered when the r
   }
   auto files = posix_file_system();
   REQUIRE(journal_is_hot(*files, pair.primary.file("app.db-journal")).value());
-  const Status woken = pair.db->wake();
+  const Status woken = pair.db->lifecycle().wake();
   INFO((woken.ok() ? "" : woken.error().message()));
   REQUIRE(woken.ok());
   CHECK_FALSE(files->exists(pair.primary.file("app.db-journal")).value());
   CHECK(pair.db->position().txid.value == before.value + 1);
   pair.replicate();
-  REQUIRE(pair.db->rest());
+  REQUIRE(pair.db->lifecycle().rest());
   CHECK(Shell(pair.primary.file("app.db")).run("SELECT group_concat(v) FROM t;") == "1,2");
 }
 
 TEST_CASE("a database rests beside the WAL that a killed program has left") {
   RestingPair pair;
   const auto wake = [&] {
-    const Status woken = pair.db->wake();
+    const Status woken = pair.db->lifecycle().wake();
     INFO((woken.ok() ? "" : woken.error().message()));
     REQUIRE(woken.ok());
     pair.replicate();
@@ -166,7 +166,7 @@ TEST_CASE("a database rests beside the WAL that a killed program has left") {
   const std::string wal = pair.primary.file("app.db-wal");
   for (int round = 0; round < 3; ++round) {
     CAPTURE(round);
-    REQUIRE(pair.db->rest());
+    REQUIRE(pair.db->lifecycle().rest());
     {
       Shell writer(pair.primary.file("app.db"));
       CHECK(writer.run("PRAGMA journal_mode=WAL;") == "wal");
@@ -180,25 +180,25 @@ TEST_CASE("a database rests beside the WAL that a killed program has left") {
     CHECK(pair.db->position().txid > before);
     before = pair.db->position().txid;
     for (int again = 0; again < 2; ++again) {
-      CHECK(pair.db->rest());
+      CHECK(pair.db->lifecycle().rest());
       CHECK(files_held(pair.a.path()) == 0);
       wake();
       CHECK(pair.db->position().txid == before);
     }
   }
   // Its checkpoint moves the frames into the file, and removes the WAL.
-  REQUIRE(pair.db->rest());
+  REQUIRE(pair.db->lifecycle().rest());
   write_past_mount(pair.primary.file("app.db"), "INSERT INTO t VALUES(5);");
   REQUIRE_FALSE(std::filesystem::exists(wal));
   wake();
   CHECK(pair.db->position().txid.value == before.value + 1);
-  REQUIRE(pair.db->rest());
+  REQUIRE(pair.db->lifecycle().rest());
   CHECK(Shell(pair.primary.file("app.db")).run("SELECT count(*) FROM t; PRAGMA integrity_check;") == "9\nok");
 }
 
 TEST_CASE("no connection takes a dead index for one in use while the node looks for writes past the WAL") {
   RestingPair pair;
-  REQUIRE(pair.db->rest());
+  REQUIRE(pair.db->lifecycle().rest());
   const std::string file = pair.primary.file("app.db");
   {
     Shell writer(file);
@@ -206,7 +206,7 @@ TEST_CASE("no connection takes a dead index for one in use while the node looks 
     writer.kill9();
   }
   REQUIRE(std::filesystem::exists(file + "-shm"));
-  REQUIRE(pair.db->wake().ok());
+  REQUIRE(pair.db->lifecycle().wake().ok());
   pair.db->journal().set_writes_unseen(true);
   auto files = posix_file_system();
   const Bytes text(100, 'x');
@@ -226,21 +226,21 @@ TEST_CASE("no connection takes a dead index for one in use while the node looks 
 TEST_CASE("a rest goes on as long as a program uses the real file") {
   RestingPair pair;
   const Position position = pair.db->position();
-  REQUIRE(pair.db->rest());
-  REQUIRE(pair.copy->rest());
+  REQUIRE(pair.db->lifecycle().rest());
+  REQUIRE(pair.copy->lifecycle().rest());
   {
     Shell writer(pair.primary.file("app.db")), reader(pair.replica.file("app.db"));
     CHECK(writer.run("BEGIN IMMEDIATE; INSERT INTO t VALUES(2);") == "");
     CHECK(reader.run("SELECT count(*) FROM t;") == "1");  // in WAL, where it keeps its lock
     for (Database* database : {pair.db.get(), pair.copy.get()}) {
-      const Status woken = database->wake();
+      const Status woken = database->lifecycle().wake();
       REQUIRE_FALSE(woken.ok());
       CHECK(woken.error().code() == ErrorCode::kBusy);
       CHECK(database->is_resting());
     }
     CHECK(writer.run("COMMIT;") == "");
   }
-  REQUIRE(pair.db->wake().ok());
+  REQUIRE(pair.db->lifecycle().wake().ok());
   CHECK(pair.db->position().txid.value == position.txid.value + 1);
   pair.replicate();
 }
@@ -249,10 +249,10 @@ TEST_CASE("a database that is empty can lose its file while it rests") {
   RestingPair pair;
   std::ofstream(pair.primary.file("empty.db")).flush();
   const std::shared_ptr<Database> empty = pair.primary.start_primary("empty.db", 1);
-  REQUIRE(empty->rest());
+  REQUIRE(empty->lifecycle().rest());
   std::filesystem::remove(pair.primary.file("empty.db"));
   empty->removal().removed();
-  CHECK(empty->wake().ok());
+  CHECK(empty->lifecycle().wake().ok());
   CHECK_FALSE(empty->exists());
 }
 
@@ -267,7 +267,7 @@ TEST_CASE("a deleted database does not come back from the file that is still to 
     }
     auto db = node.start_primary("app.db", 1);
     db->journal().set_writes_unseen(true);
-    db->set_file_open(true);
+    db->lifecycle().set_file_open(true);
     REQUIRE(db->removal().drop().ok());
     const Position deleted = db->position();
     CHECK_FALSE(db->foreign_writes().capture().value());
@@ -281,10 +281,10 @@ TEST_CASE("a deleted database does not come back from the file that is still to 
 
 TEST_CASE("a replica's files that were changed during the rest are compared with the primary's") {
   RestingPair pair;
-  REQUIRE(pair.copy->rest());
+  REQUIRE(pair.copy->lifecycle().rest());
   write_past_mount(pair.replica.file("app.db"), "INSERT INTO t VALUES('strange');");
   // Nobody may read them until then.
-  const Status woken = pair.copy->wake();
+  const Status woken = pair.copy->lifecycle().wake();
   REQUIRE_FALSE(woken.ok());
   CHECK(woken.error().code() == ErrorCode::kBusy);
   CHECK_FALSE(pair.copy->is_resting());
@@ -296,8 +296,8 @@ TEST_CASE("a replica's files that were changed during the rest are compared with
 TEST_CASE("a start finds what rested, and lets it rest") {
   RestingPair pair;
   const Position position = pair.db->position();
-  REQUIRE(pair.db->rest());
-  REQUIRE(pair.copy->rest());
+  REQUIRE(pair.db->lifecycle().rest());
+  REQUIRE(pair.copy->lifecycle().rest());
   pair.primary.restart();
   pair.replica.restart();
   pair.db = pair.primary.start_primary("app.db", 2);
@@ -307,7 +307,7 @@ TEST_CASE("a start finds what rested, and lets it rest") {
   CHECK(pair.db->position() == position);
   CHECK(pair.copy->position() == position);
   write_past_mount(pair.primary.file("app.db"), "INSERT INTO t VALUES(3);");
-  REQUIRE(pair.db->wake().ok());
+  REQUIRE(pair.db->lifecycle().wake().ok());
   CHECK(pair.db->position().epoch == Epoch{2});
   pair.replicate();
 }
@@ -318,8 +318,8 @@ TEST_CASE("the target of a renaming is guarded until the original takes its plac
   write_past_mount(original, "CREATE TABLE other(v);");
   REQUIRE(pair.db->adoption().become_copy_of(original).ok());
   CHECK(posix_file_system()->open(target, OpenMode::kReadOnly).value()->is_locked(kPendingByte, 1).value());
-  REQUIRE(pair.db->rest());
-  REQUIRE(pair.db->wake().ok());
+  REQUIRE(pair.db->lifecycle().rest());
+  REQUIRE(pair.db->lifecycle().wake().ok());
   std::filesystem::rename(original, target);
   pair.db->files().stop_if_replaced();
   pair.db->adoption().file_replaced();
@@ -329,19 +329,19 @@ TEST_CASE("the target of a renaming is guarded until the original takes its plac
 
 TEST_CASE("to trim a deleted database's log is no use of it, and a replica does not hold its file") {
   RestingPair pair;
-  REQUIRE(pair.copy->rest());
-  REQUIRE(pair.copy->wake().ok());
+  REQUIRE(pair.copy->lifecycle().rest());
+  REQUIRE(pair.copy->lifecycle().wake().ok());
   REQUIRE(pair.db->removal().drop().ok());
   pair.replicate();
   CHECK(files_held(pair.replica.file("app.db")) == 0);
-  pair.copy->take_used();
+  pair.copy->lifecycle().take_used();
   REQUIRE(pair.copy->history().trim(0, {.max = 1, .held_max = 2}).ok());
-  CHECK_FALSE(pair.copy->take_used());
+  CHECK_FALSE(pair.copy->lifecycle().take_used());
 }
 
 TEST_CASE("a database that was stopped while it rested can be deleted") {
   RestingPair pair;
-  REQUIRE(pair.db->rest());
+  REQUIRE(pair.db->lifecycle().rest());
   pair.db->stop_for(Error(ErrorCode::kIo, "damaged"));
   const Status deleted = pair.db->removal().drop_stopped();
   INFO((deleted.ok() ? "" : deleted.error().message()));
@@ -358,15 +358,15 @@ TEST_CASE("a start that finds too many files open is tried again, and holds none
   TestNode node(dir.path(), &files, NodeId{1}, false, behind_a_mount());
   write_past_mount(node.file("app.db"), "CREATE TABLE t(v); INSERT INTO t VALUES(1);");
   const std::shared_ptr<Database> db = node.database("app.db");
-  REQUIRE(db->fence().ok());
+  REQUIRE(db->lifecycle().fence().ok());
   files.plan({.at = 1, .error = ErrorCode::kBusy, .stays = true});
-  const Status failed = db->start_primary(Epoch{1});
+  const Status failed = db->lifecycle().start_primary(Epoch{1});
   REQUIRE_FALSE(failed.ok());
-  db->wait_free(failed.error());
+  db->lifecycle().wait_free(failed.error());
   CHECK(db->state() == DatabaseState::kFenced);
   CHECK(files_held(dir.path()) == 0);
   files.plan({});
-  REQUIRE(db->start_primary(Epoch{1}).ok());
+  REQUIRE(db->lifecycle().start_primary(Epoch{1}).ok());
   CHECK(db->state() == DatabaseState::kReady);
   CHECK(db->exists());
 }
@@ -388,16 +388,16 @@ TEST_CASE("where many are open those stay for a while that were soon needed agai
   open.set_limits(0, all.size());
   for (int round = 0; round < 3; ++round) open.make_room(all.size());
   CHECK(resting() == 4);  // used once
-  for (const std::shared_ptr<Database>& database : all) CHECK(database->wake().ok());
+  for (const std::shared_ptr<Database>& database : all) CHECK(database->lifecycle().wake().ok());
   open.set_limits(1, all.size());
   for (int round = 0; round < 3; ++round) open.make_room(all.size());
   CHECK(resting() == 0);
   clock.ahead_ns += OpenDatabases::kUnusedNs;
-  CHECK(all[2]->wake().ok());
+  CHECK(all[2]->lifecycle().wake().ok());
   for (int round = 0; round < 3; ++round) open.make_room(all.size());
   CHECK(resting() == 3);
   CHECK_FALSE(all[2]->is_resting());
-  CHECK(all[0]->wake().ok());
+  CHECK(all[0]->lifecycle().wake().ok());
   open.set_limits(1, 1);
   for (int round = 0; round < 3; ++round) open.make_room(all.size());
   CHECK(resting() == 3);

@@ -77,7 +77,7 @@ struct ResyncPair {
   }
   // The replica's node is a primary for a while; its application dies with it.
   void diverge(const std::vector<std::string>& transactions) {
-    REQUIRE_OK(copy->stop());
+    REQUIRE_OK(copy->lifecycle().stop());
     copy.reset();
     replica.restart();
     auto alone = replica.start_primary("app.db", 9);
@@ -283,7 +283,7 @@ TEST_CASE("a replica whose file was written by somebody else while it was stoppe
     REQUIRE_OK(pair.resync(""));
   }
   const Position before = pair.copy->position();
-  REQUIRE_OK(pair.copy->stop());
+  REQUIRE_OK(pair.copy->lifecycle().stop());
   pair.copy.reset();
   {
     Shell sqlite(pair.replica.file("app.db"));
@@ -309,14 +309,14 @@ TEST_CASE("a replica whose file was written by somebody else while it was stoppe
 
 TEST_CASE("a page that has changed under a running replica is found out, kept, and fetched anew") {
   ResyncPair pair;
-  REQUIRE_OK(pair.copy->stop());  // with a checkpoint
+  REQUIRE_OK(pair.copy->lifecycle().stop());  // with a checkpoint
   std::filesystem::remove(pair.replica.file("app.db-wal"));
   pair.restart_replica();
   {
     auto file = pair.posix->open(pair.replica.file("app.db"), OpenMode::kReadWrite).value();
     REQUIRE_OK(file->write_at(4096 * 100 + 4000, as_bytes("rotten")));
   }
-  REQUIRE_OK(pair.copy->mark_diverged("for the test"));
+  REQUIRE_OK(pair.copy->lifecycle().mark_diverged("for the test"));
   CHECK(pair.lost().entries.size() == 1);
   ResyncPair::Travelled travelled = pair.resync(kDiverged).value();
   CHECK(travelled.pages == 1);
@@ -398,7 +398,8 @@ TEST_CASE("a replica killed at any operation on its files has its old state or t
       pair.copy.reset();
       pair.replica.restart();
       auto next = pair.replica.database("app.db");
-      if (next->fence().ok() && next->start_replica().ok()) (void)next->attach().ok();
+      if (next->lifecycle().fence().ok() && next->lifecycle().start_replica().ok())
+        (void)next->lifecycle().attach().ok();
     } catch (const Killed&) {
     }
     pair.faults.revive();

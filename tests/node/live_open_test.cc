@@ -57,7 +57,7 @@ TEST_CASE("a node takes over what another process uses, and fences nothing that 
   {
     Owner owner(dir.path());
     REQUIRE(owner.node->open_databases().ok());
-    REQUIRE(owner.node->create_database("app.db").ok());
+    REQUIRE(owner.node->catalog().create_database("app.db").ok());
     Shell shell(path);
     CHECK(shell.run("PRAGMA journal_mode=WAL; CREATE TABLE t(x);") == "wal");
   }
@@ -77,7 +77,7 @@ TEST_CASE("a node takes over what another process uses, and fences nothing that 
     // One that appears later is taken over likewise.
     Shell other(dir.path() + "/db/other.db");
     CHECK(other.run("SELECT count(*) FROM sqlite_schema;") == "0");
-    REQUIRE(owner.node->create_database("other.db").ok());
+    REQUIRE(owner.node->catalog().create_database("other.db").ok());
     CHECK(other.run("SELECT count(*) FROM sqlite_schema;") == "0");
   }
   for (const auto& meta : std::filesystem::recursive_directory_iterator(dir.path() + "/meta")) {
@@ -88,6 +88,6 @@ TEST_CASE("a node takes over what another process uses, and fences nothing that 
   std::shared_ptr<Database> database = owner.node->store().find("app.db");
   CHECK(database->state() == DatabaseState::kFenced);
   CHECK(database->info().detail.find("Close it in all processes") != std::string::npos);
-  CHECK_FALSE(owner.node->create_database("app.db").ok());
+  CHECK_FALSE(owner.node->catalog().create_database("app.db").ok());
   CHECK(shell.run("INSERT INTO t VALUES(3); SELECT count(*) FROM t;") == "3");
 }

@@ -54,7 +54,7 @@ void adopt(litefs_node* node, const std::string& name, int rows, const std::stri
     REQUIRE(sqlite3_exec(db, "INSERT INTO t VALUES(randomblob(500))", nullptr, nullptr, nullptr) == SQLITE_OK);
   }
   sqlite3_close(db);
-  std::shared_ptr<Database> database = node->access()->own_node()->node().create_database(name).value();
+  std::shared_ptr<Database> database = node->access()->own_node()->node().catalog().create_database(name).value();
   Status adopted = database->adoption().become_copy_of(path);
   INFO((adopted.ok() ? "" : adopted.error().message()));
   REQUIRE(adopted.ok());

@@ -2,6 +2,7 @@ db_sources += files(
   'adoption.cc',
   'demotion.cc',
   'hot_journal.cc',
+  'lifecycle.cc',
   'log_repair.cc',
   'promotion.cc',
   'recovery.cc',

@@ -38,7 +38,7 @@ Result<std::unique_ptr<ExportSource>> ExportSource::open(std::shared_ptr<Databas
 }
 
 Status ExportSource::check_shown(Database& database) {
-  if (!database.exists() || database.shown() || database.state() == DatabaseState::kStopped) return {};
+  if (!database.exists() || database.replica().shown() || database.state() == DatabaseState::kStopped) return {};
   return Error(ErrorCode::kBusy, "'" + database.name() + "' is not known to be as on the primary yet");
 }
 

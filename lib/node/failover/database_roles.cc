@@ -39,9 +39,9 @@ Status DatabaseRoles::align() {
 
 Status DatabaseRoles::align(const std::shared_ptr<Database>& database, Epoch epoch) {
   using Doubt = CommitGate::Doubt;
-  if (epoch.value == 0) return database->become_replica();
+  if (epoch.value == 0) return database->lifecycle().become_replica();
   if (const Doubt doubt = gate_.doubt_of(*database); doubt != Doubt::kNone) {
-    if (const Status follows = database->become_replica(); !follows.ok()) {
+    if (const Status follows = database->lifecycle().become_replica(); !follows.ok()) {
       database->set_detail("its last commit has failed, and cannot be settled while a connection keeps the write lock");
       return follows;
     }
@@ -53,7 +53,7 @@ Status DatabaseRoles::align(const std::shared_ptr<Database>& database, Epoch epo
   }
   if (database->capture_epoch() == epoch) return {};
   const bool was_replica = database->is_replica();
-  TRY(database->become_primary(epoch));
+  TRY(database->lifecycle().become_primary(epoch));
   if (was_replica && !database->is_resting()) begins_capture_(database);
   if (database->commit().is_open()) gate_.watch(database);
   return {};

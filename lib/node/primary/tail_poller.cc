@@ -27,10 +27,10 @@ Result<bool> poll_unseen_writes(Database& database) {
 // To look is no use, where nothing is found: else a database beside a WAL that was left there would never rest.
 template <class Look>
 Result<bool> poll_unused(Database& database, Look look) {
-  const bool was_used = database.take_used();
+  const bool was_used = database.lifecycle().take_used();
   Result<bool> any = look();
-  database.take_used();
-  if (was_used || (any.ok() && any.value())) database.note_used();
+  database.lifecycle().take_used();
+  if (was_used || (any.ok() && any.value())) database.lifecycle().note_used();
   return any;
 }
 

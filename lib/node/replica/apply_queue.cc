@@ -121,7 +121,7 @@ void ApplyQueue::run(Load load, std::function<Status(Database&)> job) {
   strand_->post([this, database = database_, broken = broken_, load, job = std::move(job)] {
     std::optional<Status> done;
     if (!load.brings_data || !*broken) {
-      done = database->ensure_replica();
+      done = database->lifecycle().ensure_replica();
       if (done->ok()) done = job(*database);
       if (!done->ok() && load.brings_data) *broken = true;
     }

@@ -73,9 +73,9 @@ void ApplyRetry::try_again() {
       database.records().abort_large();
       if (code == ErrorCode::kNoSpace) TRY(database.files().check_room(kRoomToGoOnBytes));
       // What is here is no state that the primary could continue: it is kept, and compared.
-      if (code == ErrorCode::kDiverged) TRY(database.mark_diverged(why));
+      if (code == ErrorCode::kDiverged) TRY(database.lifecycle().mark_diverged(why));
     }
-    return database.attach();
+    return database.lifecycle().attach();
   });
 }
 

@@ -40,7 +40,7 @@ Status begin_repair(Database& database) {
   if (damage.empty()) return {};
   database.snapshot().abort();
   database.records().abort_large();
-  TRY(database.mark_diverged(damage));
+  TRY(database.lifecycle().mark_diverged(damage));
   return Error(ErrorCode::kBusy, damage);
 }
 
@@ -64,13 +64,13 @@ DatabaseReceiver::DatabaseReceiver(Store& store, const NodeThreads& threads, con
 void DatabaseReceiver::attach_all() {
   for (const std::shared_ptr<Database>& database : store_.all()) {
     ApplyQueue& queue = incoming(database->name()).queue;
-    if (queue.open(store_).ok()) queue.run({}, [](Database& db) { return db.attach(); });
+    if (queue.open(store_).ok()) queue.run({}, [](Database& db) { return db.lifecycle().attach(); });
   }
 }
 
 void DatabaseReceiver::show(const std::string& name) {
   ApplyQueue& queue = incoming(name).queue;
-  if (queue.open(store_).ok()) queue.run({}, [](Database& database) { return database.show(); });
+  if (queue.open(store_).ok()) queue.run({}, [](Database& database) { return database.replica().show(); });
 }
 
 std::vector<wire::DatabaseHeld> DatabaseReceiver::list_held() {
@@ -205,7 +205,7 @@ void DatabaseReceiver::database_started(const DatabaseStart& start) {
   } else if (start.how == wire::DatabaseHow::kContinue) {
     queue.run({.brings_data = true, .confirms = true},
               [told = incoming.told](Database& database) { return stands_at(database, told); });
-    queue.run({}, [](Database& database) { return database.attach(); });
+    queue.run({}, [](Database& database) { return database.lifecycle().attach(); });
   }
 }
 

@@ -38,11 +38,11 @@ void FirstSync::disconnected() { connected_ = false; }
 void FirstSync::primary_has(const wire::DatabasesHeld& page) {
   for (const wire::DatabaseHeld& there : page.databases) {
     std::shared_ptr<Database> here = store_.find(there.name);
-    if (here && here->shown()) continue;
+    if (here && here->replica().shown()) continue;
     // Of one that the primary cannot read now, what it last sent is good until it can.
     const bool readable = there.id.value != 0;
     Wanted& wanted = wanted_[there.name];
-    const bool was_shown = here && here->was_shown();
+    const bool was_shown = here && here->replica().was_shown();
     wanted = Wanted{.id = there.id, .position = there.position, .delays = readable || !was_shown};
     wanted.is_withheld = !readable;
     if (!readable && was_shown) wanted.confirmed = true;
@@ -56,14 +56,14 @@ void FirstSync::primary_has(const wire::DatabasesHeld& page) {
 // What the primary does not have goes before anything is served.
 void FirstSync::want_what_is_here() {
   for (const std::shared_ptr<Database>& database : store_.all()) {
-    if (!database->exists() || database->shown() || wanted_.contains(database->name())) continue;
+    if (!database->exists() || database->replica().shown() || wanted_.contains(database->name())) continue;
     wanted_[database->name()] = Wanted{.unknown = true, .delays = true};
   }
 }
 
 void FirstSync::started(const DatabaseStart& start) {
   std::shared_ptr<Database> here = store_.find(start.name);
-  if (here && here->shown()) return;
+  if (here && here->replica().shown()) return;
   Wanted& wanted = wanted_[start.name];
   if (start.how == wire::DatabaseHow::kUnknown) {
     wanted.unknown = true;
@@ -82,13 +82,13 @@ void FirstSync::copied(const std::string& name) {
 
 bool FirstSync::settled(Database& database, Wanted& wanted) {
   const DatabaseInfo info = database.info();
-  if (info.state == DatabaseState::kStopped || database.shown()) return true;
+  if (info.state == DatabaseState::kStopped || database.replica().shown()) return true;
   if (wanted.unknown) return info.size_pages == 0;
   if (!wanted.confirmed || info.state != DatabaseState::kReady) return false;
   // A database that the primary has deleted may never have been here.
   const bool same = wanted.id.value == 0 || info.id == wanted.id || info.size_pages == 0;
   const bool there = same && !info.position.before(wanted.position);
-  const bool goes_on = !there && !(database.was_shown() && stands_still(info.position, wanted));
+  const bool goes_on = !there && !(database.replica().was_shown() && stands_still(info.position, wanted));
   if (goes_on || info.position == Position()) return false;
   if (info.size_pages == 0) return true;  // it has been deleted
   if (!database.attached()) return false;
@@ -112,7 +112,7 @@ void FirstSync::look(const std::string& name) {
   if (!database) return;
   if (it == wanted_.end()) {
     // Deleted on the primary and made anew, all within what is sent of it.
-    const bool made_anew = list_complete_ && !database->shown() && database->attached();
+    const bool made_anew = list_complete_ && !database->replica().shown() && database->attached();
     if (made_anew && connected_ && database->state() == DatabaseState::kReady) options_.show(name);
     return;
   }
@@ -143,7 +143,7 @@ void FirstSync::look_whether_ready() {
 // Whether one that is not shown yet is to be waited for.
 bool FirstSync::delays(Database& database) {
   const DatabaseState state = database.state();
-  const bool held = (state == DatabaseState::kFenced || database.is_held()) &&
+  const bool held = (state == DatabaseState::kFenced || database.replica().is_held()) &&
                     clock_.monotonic_ns() - started_ns_ > kFencedMaxNs;
   return state != DatabaseState::kStopped && !held;
 }
@@ -152,8 +152,8 @@ bool FirstSync::delays(Database& database) {
 void FirstSync::show_as_last_seen(bool refused) {
   bool all = true, any = false;
   for (const std::shared_ptr<Database>& database : store_.all()) {
-    any = any || database->was_shown();
-    if (!database->was_shown() || database->shown()) continue;
+    any = any || database->replica().was_shown();
+    if (!database->replica().was_shown() || database->replica().shown()) continue;
     if (delays(*database)) all = false;
     if (database->attached()) options_.show(database->name());
   }

@@ -31,8 +31,9 @@
 // the primary had at its last heartbeat that this replica has not; null where it has heard none. The primary's
 // "version" is empty while there is no connection, and a "git_commit" is empty if it is not known.
 //
-// A new field of a database also goes into db/state/status_board.h, node_status.cc, embed/ipc_protocol.cc (with another
-// number in its hello), embed/c_api.cc, litefs.h, litefs.hpp and vfs/tables.cc. Thread rule: plain values, any thread.
+// A new field of a database also goes into db/state/status_board.h, status_reporter.cc, embed/ipc_protocol.cc (with
+// another number in its hello), embed/c_api.cc, litefs.h, litefs.hpp and vfs/tables.cc. Thread rule: plain values, any
+// thread.
 #pragma once
 
 #include <cstdint>

@@ -29,7 +29,7 @@ Result<int> run_application(Node& node, RunningConfig& config, Signals& signals,
     if (event.stops()) return 0;
     if (event.reloads()) supervision.reload();
   }
-  if (waits && !options.exec.empty() && !node.wait_readable(kReadableMax)) {
+  if (waits && !options.exec.empty() && !node.catalog().wait_readable(kReadableMax)) {
     config.log().warning("starting the application before every database can be read");
   }
   supervision.candidate = node.options().candidate || node.is_primary();

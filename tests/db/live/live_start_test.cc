@@ -70,7 +70,7 @@ TEST_CASE("pages that an owner had not compared when it died are compared by the
 TEST_CASE("a database that was only read since the machine's start is taken over") {
   LiveStory story;
   CHECK(story.client()->run("CREATE TABLE t(x); INSERT INTO t VALUES(1)") == "");
-  REQUIRE(story.db->stop().ok());
+  REQUIRE(story.db->lifecycle().stop().ok());
   story.owner_dies();
   put_on_another_boot(story.dir.path() + "/meta/app.db/control");
   story.node = std::make_unique<TestNode>(story.dir.path());

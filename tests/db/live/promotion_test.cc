@@ -47,7 +47,7 @@ struct Follower {
         node->file("app.db"), [this](const std::string& what, const std::string&) { return serve_client(*db, what); });
   }
   void promote() {
-    const Status promoted = db->become_primary(Epoch{2});
+    const Status promoted = db->lifecycle().become_primary(Epoch{2});
     INFO((promoted.ok() ? "" : promoted.error().message()));
     REQUIRE(promoted.ok());
     look_after_promotion();
@@ -130,7 +130,7 @@ TEST_CASE("a node that dies while it promotes a database loses nothing, in which
         files.plan({.at = at, .action = action});
         bool killed = false;
         try {
-          static_cast<void>(story.db->become_primary(Epoch{2}).ok());
+          static_cast<void>(story.db->lifecycle().become_primary(Epoch{2}).ok());
         } catch (const Killed&) {
           killed = true;
         }
@@ -165,8 +165,8 @@ TEST_CASE("a process that takes over from a replica becomes the primary under co
 TEST_CASE("records that come late are refused once the node is the primary") {
   Follower story;
   story.promote();
-  CHECK(story.db->ensure_replica().error().code() == ErrorCode::kBusy);
-  CHECK(story.db->become_primary(Epoch{3}).ok());
+  CHECK(story.db->lifecycle().ensure_replica().error().code() == ErrorCode::kBusy);
+  CHECK(story.db->lifecycle().become_primary(Epoch{3}).ok());
   auto app = story.client();
   CHECK(app->run("UPDATE n SET n = n + 1") == "");
   REQUIRE(story.difference(*app) == "");

@@ -1,4 +1,5 @@
-// Node: what it tells of itself (status.h).
+#include "node/status_reporter.h"
+
 #include "litefs/litefs.h"
 #include "node/node.h"
 
@@ -75,62 +76,63 @@ std::optional<PrimaryStatus> primary_of(const ReplicaRole& replica, const std::s
 
 }  // namespace
 
-NodeStatus Node::status() {
+NodeStatus StatusReporter::status() {
   NodeStatus status;
-  access_.run([&] { status = status_on_loop(); });
+  parts_.access.run([&] { status = status_on_loop(); });
   return status;
 }
 
-std::optional<DatabaseStatus> Node::database_status(const std::shared_ptr<Database>& database) {
+std::optional<DatabaseStatus> StatusReporter::database_status(const std::shared_ptr<Database>& database) {
   NodeStatus status;
-  access_.run([&] { add_databases(status, {database}, role() == NodeRole::kReplica ? roles_->replica() : nullptr); });
+  parts_.access.run(
+      [&] { add_databases(status, {database}, node_.role() == NodeRole::kReplica ? roles_.replica() : nullptr); });
   if (status.databases.empty() || status.databases[0].name != database->name()) return std::nullopt;
   return status.databases[0];
 }
 
-NodeStatus Node::status_on_loop() {
+NodeStatus StatusReporter::status_on_loop() {
   NodeStatus status;
   status.version = litefs_version();
   status.commit = build_commit();
-  status.role = role();
-  status.hostname = options_.hostname;
-  status.node_id = node_file_->node();
-  status.cluster_id = node_file_->cluster();
-  status.epoch = is_primary() ? databases_.epoch() : node_file_->epoch();
-  status.mount = options_.fuse_dir;
-  status.addr = address_;
+  status.role = node_.role();
+  status.hostname = parts_.options.hostname;
+  status.node_id = parts_.node.node();
+  status.cluster_id = parts_.node.cluster();
+  status.epoch = node_.is_primary() ? parts_.databases.epoch() : parts_.node.epoch();
+  status.mount = parts_.options.fuse_dir;
+  status.addr = node_.address();
   status.lease = lease_status();
-  ReplicaRole* const replica = status.role == NodeRole::kReplica ? roles_->replica() : nullptr;
+  ReplicaRole* const replica = status.role == NodeRole::kReplica ? roles_.replica() : nullptr;
   if (replica) {
     replica->look_at_lag();
-    status.primary = primary_of(*replica, primary_hostname());
+    status.primary = primary_of(*replica, node_.primary_hostname());
     status.would_lose_txids = replica->missing_transactions();
     status.lag_ms = replica->lag_ms();
     status.detail = replica->detail();
     status.waits_for = replica->first_sync().waits_for();
-  } else if (is_primary()) {
+  } else if (node_.is_primary()) {
     status.lag_ms = 0;
     if (address_check_) status.detail = address_check_->trouble();
   }
-  if (status.detail.empty()) status.detail = roles_->trouble();
-  add_databases(status, store_.all(), replica);
-  for (const ReplicaStatus& peer : server_->status()) status.peers.push_back(peer_of(peer));
-  status.rejected = list_rejected_files(env_.files, options_.data_dir);
+  if (status.detail.empty()) status.detail = roles_.trouble();
+  add_databases(status, parts_.store.all(), replica);
+  for (const ReplicaStatus& peer : parts_.server.status()) status.peers.push_back(peer_of(peer));
+  status.rejected = list_rejected_files(parts_.env.files, parts_.options.data_dir);
   return status;
 }
 
-LeaseStatus Node::lease_status() {
-  return {.type = options_.lease.type,
-          .holder = roles_->lease_state().holder.value_or(LeasePeer()),
-          .durability = options_.durability.otherwise.words(),
-          .members = roles_->members(),
-          .unknown_outcomes = commits_.unknown_outcomes(),
-          .fallbacks = commits_.fallbacks()};
+LeaseStatus StatusReporter::lease_status() {
+  return {.type = parts_.options.lease.type,
+          .holder = roles_.lease_state().holder.value_or(LeasePeer()),
+          .durability = parts_.options.durability.otherwise.words(),
+          .members = roles_.members(),
+          .unknown_outcomes = parts_.gate.unknown_outcomes(),
+          .fallbacks = parts_.gate.fallbacks()};
 }
 
-void Node::add_databases(NodeStatus& status, const std::vector<std::shared_ptr<Database>>& databases,
-                         const ReplicaRole* replica) {
-  const int64_t now_ns = env_.clock.monotonic_ns();
+void StatusReporter::add_databases(NodeStatus& status, const std::vector<std::shared_ptr<Database>>& databases,
+                                   const ReplicaRole* replica) {
+  const int64_t now_ns = parts_.env.clock.monotonic_ns();
   std::map<std::string, std::string> troubles;
   if (replica) {
     troubles = replica->troubles();
@@ -145,11 +147,11 @@ void Node::add_databases(NodeStatus& status, const std::vector<std::shared_ptr<D
         info.size_pages != 0 || info.state == DatabaseState::kLoading || info.state == DatabaseState::kStopped;
     if (!is_there && !trouble) continue;
     DatabaseStatus& out = status.databases.emplace_back(status_of(info, now_ns));
-    if (info.state == DatabaseState::kReady && !database->shown()) {
+    if (info.state == DatabaseState::kReady && !database->replica().shown()) {
       out.state = DatabaseState::kLoading;
       if (out.detail.empty()) out.detail = "opens wait until it is known to be as on the primary";
     }
-    if (is_primary()) out.lag_ms = 0;
+    if (node_.is_primary()) out.lag_ms = 0;
     if (replica) add_lag(*replica, out);
     if (out.detail.empty() && trouble) out.detail = trouble.mapped();
   }

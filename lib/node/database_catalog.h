@@ -1,0 +1,66 @@
+// What front ends and commands do to a node's databases as wholes: make, wake, empty and delete them.
+//
+// Thread rule: any thread that may do disk I/O, unless a function says otherwise.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "node/core/database_relay.h"
+#include "node/database_starter.h"
+#include "node/failover/role_machine.h"
+
+namespace litefs {
+
+class Node;
+
+class DatabaseCatalog {
+ public:
+  DatabaseCatalog(Node& node, RoleParts parts, RoleMachine& roles, DatabaseStarter& starter, Housekeeper& housekeeper,
+                  DatabaseRelay& relay)
+      : node_(node),
+        parts_(std::move(parts)),
+        roles_(roles),
+        starter_(starter),
+        housekeeper_(housekeeper),
+        relay_(relay) {}
+
+  // A database that an application makes on a primary, ready for its first write.
+  Result<std::shared_ptr<Database>> create_database(const std::string& name);
+  // For an application that is about to open a database, where this may take the front end's locks, or compare all of
+  // a large file: on a worker, and on one for all who wait for the same database. `done` is called once.
+  void wake_database(std::shared_ptr<Database> database, std::function<void(const Status&)> done);
+  // Records a database's deletion, before the front end removes its file. Works on a full disk: it is how room is made.
+  Status delete_database(Database& database);
+  // Records that a database has become empty; its file stays.
+  Status empty_database(Database& database);
+  // Records the deletion of a database that no process has open, and removes its files. For nodes whose front end
+  // removes none.
+  Status delete_closed(Database& database);
+  // Records the deletion of a database whose file an application has removed past the node, if it has: the name is
+  // wanted for a new one.
+  Status free_name(Database& database);
+  // Whether every database that is here can be read, waiting until it is so or the deadline has passed.
+  bool wait_readable(std::chrono::milliseconds deadline);
+  // For the loop's thread: what a replica has of this database is no state of the primary's any more.
+  void compare_with_primary(const std::string& name, const Error& why) {
+    if (roles_.replica()) roles_.replica()->files_changed(name, why);
+  }
+
+ private:
+  Node& node_;
+  const RoleParts parts_;
+  RoleMachine& roles_;
+  DatabaseStarter& starter_;
+  Housekeeper& housekeeper_;
+  DatabaseRelay& relay_;
+  Mutex mutex_;
+  // Who waits for a database that is being woken, by its name.
+  std::map<std::string, std::vector<std::function<void(const Status&)>>> waking_ GUARDED_BY(mutex_);
+};
+
+}  // namespace litefs

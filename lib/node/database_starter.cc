@@ -1,0 +1,106 @@
+#include "node/database_starter.h"
+
+#include "node/node.h"
+
+namespace litefs {
+namespace {
+
+constexpr std::chrono::milliseconds kReleasedPause{20};
+constexpr int64_t kDeadMountFilesMaxNs = 1'000'000'000;
+// In the log of a start. After a kill all databases that were open may wait for a moment.
+constexpr size_t kWaitingNamedMax = 10;
+
+}  // namespace
+
+void DatabaseStarter::start_all(Housekeeper& housekeeper) {
+  const std::vector<std::shared_ptr<Database>> all = parts_.store.all();
+  // Recoveries follow one after the other, as databases may share a transaction. What fails here fails there again.
+  share_out(parts_.env.runtime, parts_.options.fuse_dir.empty() || live_ ? 0 : all.size(), [&](size_t i) {
+    if (all[i]->lifecycle().fence(!node_.is_primary()).ok())
+      all[i]->lifecycle().start_at_rest(parts_.databases.epoch());
+  });
+  size_t waiting = 0;
+  for (const std::shared_ptr<Database>& database : all) {
+    Status started = database->is_resting() ? Status() : start(*database);
+    if (started.ok()) {
+      if (database->commit().is_open()) parts_.gate.watch(database);
+      static_cast<void>(database->lifecycle().rest());
+      continue;
+    }
+    if (started.error().code() == ErrorCode::kNotFound && housekeeper.was_removed(*database)) continue;
+    if (started.error().code() == ErrorCode::kBusy) {
+      if (++waiting > kWaitingNamedMax) continue;
+      parts_.env.log.warning("database waits for the processes that have it open")
+          .kv("database", database->name())
+          .error(started.error());
+    } else if (database->info().state != DatabaseState::kStopped) {
+      database->stop_for(started.error());
+    }
+  }
+  if (waiting > kWaitingNamedMax) {
+    parts_.env.log.warning("more databases wait so; 'litefs status' names them")
+        .kv("databases", waiting - kWaitingNamedMax);
+  }
+}
+
+Status DatabaseStarter::start(Database& database) {
+  const Status started = try_to_start(database);
+  // The role may have changed meanwhile. And a primary's database that is taken over goes on capturing.
+  if (started.ok() && database.capture_epoch() != parts_.databases.epoch()) parts_.databases.set_due();
+  if (started.ok() || started.error().code() != ErrorCode::kBusy || parts_.options.fuse_dir.empty()) return started;
+  // Not only processes that have it open pass: there may be too many files open. The housekeeper tries again.
+  database.lifecycle().wait_free(started.error());
+  return started;
+}
+
+Status DatabaseStarter::try_to_start(Database& database) {
+  // No race here: a closed database cannot be opened meanwhile, because every open asks this node first.
+  const bool live = live_ && TRY(database.lifecycle().is_open_elsewhere());
+  const Epoch epoch = parts_.databases.epoch();
+  const bool as_primary = epoch.value != 0;
+  if (live)
+    return as_primary ? database.lifecycle().take_over_as_primary(epoch) : database.lifecycle().take_over_as_replica();
+  TRY(database.lifecycle().fence(!as_primary));
+  return as_primary ? database.lifecycle().start_primary(epoch) : database.lifecycle().start_replica();
+}
+
+// Starts a database that was fenced. What would have stopped it at the node's start stops it here, so that it is seen.
+// (A replica tries again by itself: node/replica/apply_retry.h.)
+Status DatabaseStarter::start_fenced(Database& database) {
+  const Status started = start(database);
+  const bool fails = !started.ok() && started.error().code() != ErrorCode::kBusy;
+  if (fails && node_.is_primary() && database.state() != DatabaseState::kStopped) database.stop_for(started.error());
+  return started;
+}
+
+void DatabaseStarter::start_released_now() {
+  const int64_t until_ns = parts_.env.clock.monotonic_ns() + kDeadMountFilesMaxNs;
+  for (bool is_closing = true; is_closing && !node_.is_stopping() && parts_.env.clock.monotonic_ns() < until_ns;) {
+    // Until the earlier mounts have expired no connection can be cut off.
+    const bool have_expired = dead_mounts_.have_expired();
+    is_closing = false;
+    for (const std::shared_ptr<Database>& database : parts_.store.all()) {
+      // Those that are opening the housekeeper has just begun to start, which start_fenced() waits for.
+      const DatabaseState state = database->state();
+      if (state != DatabaseState::kFenced && state != DatabaseState::kOpening) continue;
+      if (start_fenced(*database).ok() || database->state() != DatabaseState::kFenced) continue;
+      const std::string& name = database->name();
+      const bool is_held = !dead_mounts_.holders({name, name + "-wal", name + "-shm", name + "-journal"}).empty();
+      if (!is_held || !have_expired) is_closing = true;
+    }
+    if (is_closing) parts_.env.runtime.sleep_for(kReleasedPause);
+  }
+}
+
+// On a worker, as the recovery of one database may take long and is to keep no other one waiting.
+void DatabaseStarter::start_released() {
+  const auto has_ended = std::make_shared<std::atomic<bool>>(false);
+  parts_.threads.workers.post([this, has_ended] {
+    start_released_now();
+    *has_ended = true;
+    parts_.access.notify();
+  });
+  parts_.access.wait(kDeadMountFilesMaxNs / 1'000'000, [&] { return has_ended->load(); });
+}
+
+}  // namespace litefs

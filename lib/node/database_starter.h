@@ -1,0 +1,38 @@
+// Starts a node's databases in the node's role: behind the fence, or by a takeover if other processes use them.
+//
+// Thread rule: any thread that may do disk I/O.
+#pragma once
+
+#include <atomic>
+
+#include "node/failover/role_parts.h"
+#include "node/housekeeper.h"
+
+namespace litefs {
+
+class Node;
+
+class DatabaseStarter {
+ public:
+  DatabaseStarter(Node& node, RoleParts parts, DeadMounts& dead_mounts, const std::atomic<bool>& live)
+      : node_(node), parts_(std::move(parts)), dead_mounts_(dead_mounts), live_(live) {}
+
+  // At the node's start. A database that cannot start waits or is stopped, and the log says why.
+  void start_all(Housekeeper& housekeeper);
+  // kBusy: the database waits for processes or for descriptors, and the housekeeper tries again.
+  Status start(Database& database);
+  Status start_fenced(Database& database);
+  // See Node::start_released().
+  void start_released();
+
+ private:
+  Status try_to_start(Database& database);
+  void start_released_now();
+
+  Node& node_;
+  const RoleParts parts_;
+  DeadMounts& dead_mounts_;
+  const std::atomic<bool>& live_;  // other processes use the databases, which are never fenced
+};
+
+}  // namespace litefs

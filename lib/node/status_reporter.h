@@ -1,0 +1,42 @@
+// Collects what a node tells of itself (status/status.h) from its parts.
+//
+// Thread rule: each function says.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "node/cluster/address_check.h"
+#include "node/failover/role_machine.h"
+#include "node/status/status.h"
+
+namespace litefs {
+
+class Node;
+
+class StatusReporter {
+ public:
+  StatusReporter(Node& node, RoleParts parts, RoleMachine& roles, const std::unique_ptr<AddressCheck>& address_check)
+      : node_(node), parts_(std::move(parts)), roles_(roles), address_check_(address_check) {}
+
+  // For any thread but the loop's.
+  NodeStatus status();
+  // What status() has of one database, if anything.
+  std::optional<DatabaseStatus> database_status(const std::shared_ptr<Database>& database);
+  // As status(), for the loop's thread.
+  NodeStatus status_on_loop();
+  // For the loop's thread.
+  LeaseStatus lease_status();
+
+ private:
+  void add_databases(NodeStatus& status, const std::vector<std::shared_ptr<Database>>& databases,
+                     const ReplicaRole* replica);
+
+  Node& node_;
+  const RoleParts parts_;
+  RoleMachine& roles_;
+  const std::unique_ptr<AddressCheck>& address_check_;  // null except on a static primary
+};
+
+}  // namespace litefs
