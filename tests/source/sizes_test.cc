@@ -18,8 +18,22 @@ namespace fs = std::filesystem;
 constexpr int kFolderFilesMax = 35;
 constexpr int kFileLinesMax = 800;
 constexpr int kFunctionLinesMax = 70;
-constexpr int kFunctionsMax = 30;
-constexpr int kFieldsMax = 25;
+constexpr int kFunctionsMax = 45;
+constexpr int kFewFunctionsMax = 30;
+constexpr int kFewFieldsMax = 25;
+
+// These lists may only shrink: split a class before it gets here.
+const std::set<std::string> kWithManyFunctions = {
+    "CommittedState", "Database",           "DatabaseSender", "JournalCapture", "LocalGate",
+    "Node",           "NodeAccess",         "RemoteGate",     "ReplicaRole",    "ReplicaSession",
+    "RoleMachine",    "SegmentedChangeLog", "WalCapture",     "WalTail"};
+const std::set<std::string> kWithManyFields = {"DatabaseSender", "Node", "Options", "UvSocket"};
+
+std::string joined(const std::set<std::string>& words) {
+  std::string text;
+  for (const std::string& word : words) text += word + " ";
+  return text;
+}
 
 struct SourceFile {
   std::string path;  // from the top of the tree
@@ -116,33 +130,30 @@ Width width_of(const std::string& text, size_t open) {
   return width;
 }
 
-// The comment right above a position.
-std::string comment_above(const std::string& text, size_t at) {
-  const std::vector<std::string> lines = lines_of(text.substr(0, at));
-  std::string comment;
-  for (size_t i = lines.size(); i-- > 0 && lines[i].find_first_not_of(' ') != std::string::npos;) {
-    const size_t begin = lines[i].find_first_not_of(' ');
-    if (lines[i].compare(begin, 2, "//") != 0) break;
-    comment = lines[i].substr(begin + 2) + " " + comment;
-  }
-  return comment;
-}
-
-// What is wrong with the classes of a file; empty: nothing.
-std::string wide_classes(const SourceFile& file) {
+// The classes of a file, by name.
+std::map<std::string, Width> classes_in(const SourceFile& file) {
   static const std::regex head("(^|\n) *(class|struct) (\\w+::)*(\\w+)( final)?( : [^;{]*)? \\{");
   const std::string text = without_comments(file.text);
-  std::string found;
+  std::map<std::string, Width> found;
   for (std::sregex_iterator it(text.begin(), text.end(), head), end; it != end; ++it) {
-    const size_t begin = static_cast<size_t>(it->position()) + (*it)[1].length();
     const Width width = width_of(text, static_cast<size_t>(it->position() + it->length()) - 1);
-    const std::string why = comment_above(file.text, begin);
-    const bool functions = width.functions > kFunctionsMax && why.find("30 functions") == std::string::npos;
-    const bool fields = width.fields > kFieldsMax && why.find("25 fields") == std::string::npos;
-    if (!functions && !fields) continue;
-    found += file.path + ": " + (*it)[4].str() + " has " + std::to_string(width.functions) + " functions and " +
-             std::to_string(width.fields) + " fields, and the comment above it does not say why it has over " +
-             (functions ? "30 functions" : "25 fields") + "\n";
+    Width& widest = found[(*it)[4].str()];
+    widest = {std::max(widest.functions, width.functions), std::max(widest.fields, width.fields)};
+  }
+  return found;
+}
+
+// The classes whose functions a file defines outside their bodies. A definition begins at a line's beginning.
+std::set<std::string> classes_defined_in(const SourceFile& file) {
+  static const std::regex definition("(?:^|[ &*])((?:[A-Z]\\w*::)+)~?\\w+\\(");
+  // The namespace of the protocol's frames repeats some names.
+  const std::string scope = file.text.find("wire {\n") != std::string::npos ? "wire::" : "";
+  std::set<std::string> found;
+  for (const std::string& line : lines_of(without_comments(file.text))) {
+    const bool starts = !line.empty() && std::isalpha(static_cast<unsigned char>(line[0]));
+    const std::string head = line.substr(0, line.find_first_of("={"));
+    std::smatch match;
+    if (starts && std::regex_search(head, match, definition)) found.insert(scope + match[1].str());
   }
   return found;
 }
@@ -190,8 +201,29 @@ TEST_CASE("no function has over 70 lines") {
   for (const SourceFile& file : source_files()) CHECK(long_functions(file) == "");
 }
 
-TEST_CASE("a class with over 30 functions or 25 fields says why") {
-  for (const SourceFile& file : source_files()) CHECK(wide_classes(file) == "");
+TEST_CASE("no class has over 45 functions, and only the listed ones are wide") {
+  std::set<std::string> with_many_functions, with_many_fields;
+  for (const SourceFile& file : source_files()) {
+    for (const auto& [name, width] : classes_in(file)) {
+      if (width.functions > kFunctionsMax) FAIL_CHECK(file.path << ": " << name << " has " << width.functions);
+      if (width.functions > kFewFunctionsMax) with_many_functions.insert(name);
+      if (width.fields > kFewFieldsMax) with_many_fields.insert(name);
+    }
+  }
+  CHECK(joined(with_many_functions) == joined(kWithManyFunctions));
+  CHECK(joined(with_many_fields) == joined(kWithManyFields));
+}
+
+TEST_CASE("a class is defined in one source file") {
+  std::map<std::string, std::set<std::string>> files_of;
+  for (const SourceFile& file : source_files()) {
+    if (!file.path.ends_with(".cc")) continue;
+    for (const std::string& name : classes_defined_in(file)) files_of[name].insert(file.path);
+  }
+  CHECK(files_of.size() > 100);
+  for (const auto& [name, files] : files_of) {
+    if (files.size() > 1) FAIL_CHECK(name << " is spread over " << joined(files));
+  }
 }
 
 TEST_CASE("what is too large is found") {
@@ -203,14 +235,14 @@ TEST_CASE("what is too large is found") {
   const std::string function = "  Status f(int a) REQUIRES(mutex_) { return g({a}); }\n  int g();\n";
   const std::string field =
       "  std::function<void(int)> f_ GUARDED_BY(mutex_);\n  std::atomic<bool> b_{false};  // why (1)\n";
-  auto text = [&](const std::string& comment, int functions, int fields) {
-    return SourceFile{"x.h", comment + "class X final : public Y {\n public:\n" + repeated(function, functions) +
-                                 " private:\n  struct Z {\n    int a, b;\n  };\n" + repeated(field, fields) + "};\n"};
-  };
-  CHECK(wide_classes(text("", 15, 12)) == "");
-  CHECK(wide_classes(text("", 16, 12)).find("X has 32 functions and 24 fields") != std::string::npos);
-  CHECK(wide_classes(text("", 15, 13)).find("over 25 fields") != std::string::npos);
-  CHECK(wide_classes(text("// It has over 30 functions, as it is a test.\n", 16, 12)) == "");
+  const Width width =
+      classes_in({"x.h", "class X final : public Y {\n public:\n" + repeated(function, 16) +
+                             " private:\n  struct Z {\n    int a, b;\n  };\n" + repeated(field, 12) + "};\n"})["X"];
+  CHECK(width.functions == 32);
+  CHECK(width.fields == 24);
+  CHECK(joined(classes_defined_in(
+            {"x.cc", "X::X() {}\nStatus Y::Z::f() { return W::g(); }\nint h() { return V::g(); }\n"})) ==
+        "X:: Y::Z:: ");
   CHECK(long_functions({"x.cc", "int f() {\n" + repeated("  g();\n", 68) + "}\n"}) == "");
   CHECK(long_functions({"x.cc", "int f() {\n" + repeated("  g();\n", 69) + "}\n"}) != "");
 }
