@@ -117,7 +117,7 @@ class Database {
   ForeignWrites foreign_{state_, files_, recorder_, journal_, wal_};
   CaptureGate gate_{state_, files_, wal_index_, super_, journal_, wal_, foreign_};
   PreparedCommit commit_{state_, files_, recorder_, journal_, wal_};
-  PageReader pages_{state_, files_, wal_, foreign_};
+  PageReader pages_{state_, files_, journal_, wal_, foreign_};
   // Of a replica, and of a start.
   ReplicaFiles replica_{state_, files_};
   Applier applier_{state_, history_, files_, replica_};

@@ -49,7 +49,7 @@ Result<uint64_t> PageVerifier::check_piece() {
 
 Status PageVerifier::finish() {
   damage_.in_sums = !TRY(database_->pages().sums_give_checksum());
-  database_->pages().set_damage(damage_.text());
+  TRY(database_->pages().review_damage());
   is_done_ = true;
   return {};
 }

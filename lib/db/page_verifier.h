@@ -18,8 +18,8 @@ class PageVerifier {
  public:
   explicit PageVerifier(std::shared_ptr<Database> database) : database_(std::move(database)), copier_(database_) {}
 
-  // Goes on for about this many bytes. At the end the database's status says what was found. kBusy: something is in
-  // the way, and the next call goes on. kTimedOut: that has been so for kPatienceMs.
+  // Goes on for about this many bytes. At the end the database's status names all damage that is known and still
+  // there. kBusy: something is in the way, and the next call goes on. kTimedOut: that has been so for kPatienceMs.
   Status step(uint64_t bytes_max);
   bool is_done() const { return is_done_; }
   uint64_t checked_bytes() const { return checked_bytes_; }

@@ -67,8 +67,10 @@ void Scrubber::repair_damaged() {
     const DatabaseInfo info = database->info();
     if (info.damage.empty() || database->is_replica() != is_replica) continue;
     Repair& repair = repairs.emplace(info.name, repairs_[info.name]).first->second;
-    if (repair.is_replica != is_replica || (!is_replica && repair.damage != info.damage)) {
-      repair = {.damage = info.damage, .is_replica = is_replica};
+    // A repair may have succeeded, and other damage been found, since the last tick.
+    const bool is_new = repair.times_damaged != info.times_damaged || (!is_replica && repair.damage != info.damage);
+    if (is_new || repair.is_replica != is_replica) {
+      repair = {.damage = info.damage, .times_damaged = info.times_damaged, .is_replica = is_replica};
     }
     if (info.state != DatabaseState::kReady || now_ms < repair.again_ms) continue;
     if (is_replica) {

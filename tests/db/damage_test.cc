@@ -1,5 +1,6 @@
 // Damaged pages on a primary: what is repaired, and that comparisons of all pages do not record them.
 #include <filesystem>
+#include <utility>
 
 #include "db/capture_vfs.h"
 #include "db/connection.h"
@@ -16,7 +17,7 @@ constexpr size_t kDamagePageBytes = 4096;
 // Row N is on page N + 2, and all pages are in the file.
 struct DamageStory {
   explicit DamageStory(const std::string& mode) {
-    vfs.set_databases([this](const std::string&) { return db; });
+    vfs.set_databases([this](const std::string&) { return is_deaf ? nullptr : db; });
     app.emplace(node.file("app.db"), "damage");
     app->run("PRAGMA journal_mode=" + mode + "; CREATE TABLE t(id INTEGER PRIMARY KEY, n, v)");
     app->run(
@@ -27,6 +28,13 @@ struct DamageStory {
   void change(int row) {
     app->run("UPDATE t SET n = n + 1 WHERE id = " + std::to_string(row));
     REQUIRE(db->wal().drain(true).ok());
+  }
+  // The database hears nothing of the transaction's end, and so still owes its record.
+  void commit_uncaptured(const std::string& sql) {
+    vfs.set_synced([this](const std::string& path) { is_deaf = is_deaf || path.ends_with("app.db"); });
+    app->run(sql);
+    vfs.set_synced([](const std::string&) {});
+    REQUIRE(std::exchange(is_deaf, false));
   }
   Bytes read(Pgno pgno) const {
     Bytes page(kDamagePageBytes);
@@ -75,6 +83,7 @@ struct DamageStory {
     file = open();
   }
 
+  bool is_deaf = false;
   TempDir directory;
   TestNode node{directory.path()};
   std::shared_ptr<Database> db = node.start_primary("app.db", 1);
@@ -123,6 +132,131 @@ TEST_CASE("a repair does not take back what was committed since it began") {
     const Bytes newer = story.read(10);
     REQUIRE(repair.write().ok());
     CHECK(story.read(10) == newer);
+    CHECK(story.verify() == "");
+  }
+}
+
+TEST_CASE("a commit that is not captured yet is no damage, and a repair does not take it back") {
+  // After a journal was unlinked, the writes of the next one are not seen.
+  for (const char* first_mode : {"PERSIST", "DELETE"}) {
+    CAPTURE(first_mode);
+    DamageStory story(first_mode);
+    story.flip(10);
+    story.note_damaged(10);
+    PageRepair repair = story.search();
+    story.commit_uncaptured("PRAGMA journal_mode=PERSIST; UPDATE t SET v = randomblob(3000) WHERE id IN (8, 9)");
+    const Bytes newer = story.read(10);
+    const Status written = repair.write();
+    CHECK((written.ok() || written.error().code() == ErrorCode::kBusy));
+    CHECK((story.read(10) == newer));
+    CHECK_FALSE(story.db->pages().is_damaged(11).value());
+  }
+}
+
+TEST_CASE("a page that has changed since its repair began is left to the next one") {
+  DamageStory story("DELETE");
+  story.flip(10);
+  story.note_damaged(10);
+  PageRepair repair = story.search();
+  const Bytes other(kDamagePageBytes, 7);
+  story.write(10, other);
+  REQUIRE(repair.write().ok());
+  CHECK((story.read(10) == other));
+  REQUIRE(story.search().write().ok());
+  CHECK(story.verify() == "");
+}
+
+TEST_CASE("the repair of page 1 gives it a header, in the database's journal mode") {
+  for (const std::string mode : {"WAL", "DELETE"}) {
+    for (const int filler : {0, 0xa5}) {
+      for (const bool is_open : {true, false}) {
+        CAPTURE(mode);
+        CAPTURE(filler);
+        CAPTURE(is_open);
+        DamageStory story(mode);
+        if (!is_open) story.app.reset();
+        story.write(1, Bytes(kDamagePageBytes, static_cast<uint8_t>(filler)));
+        story.note_damaged(1);
+        REQUIRE(story.search().write().ok());
+        const Result<DatabaseHeader> header = DatabaseHeader::parse(story.read(1));
+        REQUIRE(header.ok());
+        CHECK(header.value().is_wal() == (mode == "WAL"));
+        if (!is_open) story.app.emplace(story.node.file("app.db"), "damage");
+        story.change(2);
+        CHECK(story.verify() == "");
+      }
+    }
+  }
+}
+
+TEST_CASE("a file without a header or a WAL is not repaired under a reader") {
+  DamageStory story("DELETE");
+  const Bytes right = story.read(1);
+  story.write(1, Bytes(kDamagePageBytes));
+  story.note_damaged(1);  // before the reader has its lock, which this process loses as it closes the file
+  story.write(1, right);
+  story.app->run("BEGIN; SELECT count(*) FROM t");
+  story.write(1, Bytes(kDamagePageBytes));
+  const Status written = story.search().write();
+  CHECK((!written.ok() && written.error().code() == ErrorCode::kBusy));
+}
+
+TEST_CASE("a promoted replica repairs the damage that it found before") {
+  DamageStory story("WAL");
+  story.stop();
+  story.node.restart();
+  story.db = story.node.start_replica("app.db");
+  story.file = story.open();
+  story.flip(10);
+  story.note_damaged(10);
+  REQUIRE(story.db->lifecycle().become_primary(Epoch{2}).ok());
+  REQUIRE(story.search().write().ok());
+  CHECK(story.verify() == "");
+}
+
+TEST_CASE("the end of a pass keeps damage that was found behind it, and forgets what is sound again") {
+  DamageStory story("DELETE");
+  PageVerifier verifier(story.db);
+  REQUIRE(verifier.step(1).ok());
+  REQUIRE(!verifier.is_done());
+  for (const Pgno pgno : {10U, 12U}) {
+    story.flip(pgno);
+    story.note_damaged(pgno);
+  }
+  story.flip(12);
+  REQUIRE(verifier.step(UINT64_MAX).ok());
+  CHECK(story.db->info().damage == "page 10 does not match its checksum");
+  REQUIRE(story.search().write().ok());
+  CHECK(story.verify() == "");
+  CHECK(story.db->info().damage == "");
+}
+
+TEST_CASE("a damaged frame is not read again once its page is repaired") {
+  DamageStory story("WAL");
+  story.change(8);
+  Connection reader(story.node.file("app.db"), "damage");
+  reader.run("BEGIN; SELECT count(*) FROM t");  // it keeps the WAL from being restarted
+  const std::unique_ptr<File> wal = story.files->open(story.node.file("app.db-wal"), OpenMode::kReadWrite).value();
+  const uint64_t end_bytes = kWalHeaderBytes + 2 * (kWalFrameHeaderBytes + kDamagePageBytes);
+  REQUIRE(wal->write_at(end_bytes - 16, Bytes(16)).ok());
+  story.app->run("PRAGMA wal_checkpoint");
+  story.note_damaged(10);
+  REQUIRE(story.search().write().ok());
+  const TxId before = story.db->position().txid;
+  story.flip(12);
+  story.change(10);
+  CHECK(story.node.has_logged("comparing all pages"));
+  CHECK(story.db->position().txid.value == before.value + 1);
+}
+
+TEST_CASE("damage that is found after a repair is told from the damage before") {
+  DamageStory story("DELETE");
+  for (const uint64_t times : {1U, 2U}) {
+    story.flip(10);
+    story.note_damaged(10);
+    story.db->pages().set_damage("more of it");
+    CHECK(story.db->info().times_damaged == times);
+    REQUIRE(story.search().write().ok());
     CHECK(story.verify() == "");
   }
 }

@@ -61,6 +61,30 @@ class WalResetStory {
   }
   // Answers the result of a checkpoint in whose midst `meanwhile` restarts the WAL.
   int race(std::function<void()> meanwhile) { return checkpoint_around(checkpointer_, std::move(meanwhile)); }
+  // As race(), and calls `before_sync` just before the checkpoint syncs the WAL.
+  int race(std::function<void()> meanwhile, std::function<void()> before_sync) {
+    struct PausingMethods {
+      sqlite3_io_methods methods;
+      const sqlite3_io_methods* real;
+      std::function<void()>* pause;
+    };
+    sqlite3_file* wal = nullptr;
+    REQUIRE(sqlite3_file_control(checkpointer_, "main", SQLITE_FCNTL_JOURNAL_POINTER, &wal) == SQLITE_OK);
+    PausingMethods pausing{*wal->pMethods, wal->pMethods, &before_sync};
+    pausing.methods.xSync = [](sqlite3_file* paused, int flags) {
+      const auto* self = reinterpret_cast<const PausingMethods*>(paused->pMethods);
+      if (*self->pause) std::exchange(*self->pause, nullptr)();
+      return self->real->xSync(paused, flags);
+    };
+    wal->pMethods = &pausing.methods;
+    const int code = race(std::move(meanwhile));
+    wal->pMethods = pausing.real;
+    return code;
+  }
+  // A transaction of one frame, which may be refused.
+  void try_change() {
+    if (sqlite3_exec(writer, "UPDATE t SET n = n + 1 WHERE id=2", nullptr, nullptr, nullptr) == SQLITE_OK) ++sum_;
+  }
   void poll() { REQUIRE(db->wal().poll().ok()); }
   void check_refused(int code) { CHECK((code != SQLITE_OK) == has_wal_reset_bug()); }
   void check_rows() { CHECK(number(connect(), "SELECT sum(n) FROM t") == sum_); }
@@ -106,6 +130,13 @@ class WalResetStory {
 TEST_CASE("a stale checkpoint is refused at its sync, and later commits are not") {
   WalResetStory story("FULL");
   story.check_refused(story.race([&] { story.change_rows(1, 1); }));
+  story.change_rows(2, 10);
+  story.check_nothing_lost();
+}
+
+TEST_CASE("a stale checkpoint is refused though a commit's sync comes just before its own") {
+  WalResetStory story("FULL");
+  story.check_refused(story.race([&] { story.change_rows(1, 1); }, [&] { story.try_change(); }));
   story.change_rows(2, 10);
   story.check_nothing_lost();
 }

@@ -163,7 +163,7 @@ Status Divergence::mark_diverged(const std::string& why) {
   point.position.epoch = Epoch();  // so that no candidate takes it for the newest state
   state_.advance(point);
   replica_.forget_shown();
-  state_.known_damage.clear();  // of a time as the primary
+  state_.known_damage.clear();
   static_cast<void>(state_.known_damage.store().ok());
   state_.status.set_damage("");  // the sums are those of the pages now, and the primary's differ
   return {};

@@ -100,6 +100,10 @@ class JournalCapture {
   bool is_idle() REQUIRES(capture_mutex) {
     return !journal_active_ && !is_unseen() && write_set_.seen().empty() && !compare_all_;
   }
+  // Whether the file may have something of a transaction that is not recorded, though its journal may be final.
+  bool owes_capture() REQUIRES(capture_mutex) {
+    return !write_set_.seen().empty() || compare_all_ || (is_unseen() && state_.control().journal_stamp != 0);
+  }
   // Where the write that was to make the journal final has failed, after it was seen, the journal is played back.
   Result<bool> has_active_journal() REQUIRES(capture_mutex);
   // Where the last transaction seen to write is not in flight any more, the file is as it left it.

@@ -67,7 +67,7 @@ Result<bool> PageReader::is_damaged(Pgno pgno) {
   {
     CaptureLock lock(state_.mutex);
     if (TRY(may_be_written())) return false;
-    if (state_.is_replica || !files_.in_rollback_mode()) return stays_different(pgno);
+    if (state_.is_replica || mode() == Mode::kWal) return stays_different(pgno);
   }
   // Without a journal only the lock tells of a transaction that has written the file.
   const std::unique_ptr<LockClient> locks = TRY(env_.lock_provider.open(paths_.name()));
@@ -80,10 +80,78 @@ Result<bool> PageReader::is_damaged(Pgno pgno) {
 
 void PageReader::set_damage(const std::string& text) {
   CaptureLock lock(state_.mutex);
-  if (text.empty()) state_.known_damage.clear();
+  set_damage_locked(text);
+}
+
+void PageReader::set_damage_locked(const std::string& text) {
   const Status stored = state_.known_damage.store();
   if (!stored.ok()) env_.log.warning("cannot note damaged pages").kv("database", paths_.name()).error(stored.error());
   state_.status.set_damage(text);
+}
+
+Status PageReader::review_damage() {
+  for (Pgno after = 0;;) {
+    CaptureLock lock(state_.mutex);  // for one page at a time
+    TRY(state_.usable());
+    const KnownDamage::Pages& known = state_.known_damage.pages();
+    const auto next = known.upper_bound(after);
+    if (next == known.end()) {
+      publish_damage();
+      return {};
+    }
+    after = next->first;
+    TRY(forget_if_sound(after));
+  }
+}
+
+Result<bool> PageReader::forget_if_sound(Pgno pgno) {
+  const Checksum right = state_.known_damage.pages().at(pgno).right;
+  if (pgno <= state_.current().size_pages && state_.sums().get(pgno) == right) {
+    if (!files_.file) TRY(files_.open());
+    Bytes page(state_.control().page_size);
+    const bool is_in_file = !state_.is_replica && TRY(belongs_in_file(pgno));
+    if (is_in_file) {
+      TRY(files_.read_file_page(pgno, page));
+    } else if (const Result<bool> read = files_.read_current_page(pgno, page); !read.ok() || !read.value()) {
+      return false;
+    }
+    if (!state_.agrees(pgno, page)) return false;
+    // Its frame may be damaged, and a comparison of all pages would record that.
+    if (is_in_file) files_.tail.moved_to_file(pgno);
+  }
+  state_.known_damage.remove(pgno);
+  return true;
+}
+
+void PageReader::publish_damage() {
+  Damage left;
+  for (const auto& [pgno, hashes] : state_.known_damage.pages()) left.add(pgno);
+  const ControlPoint point = state_.current();
+  left.in_sums = point.size_pages != 0 && !state_.control().sums_in_doubt &&
+                 state_.sums().combined(point.size_pages) != point.position.checksum;
+  set_damage_locked(left.text());
+}
+
+// Where the newest frame is not checkpointed, readers of older snapshots need the image that the file has.
+Result<bool> PageReader::belongs_in_file(Pgno pgno) {
+  if (!files_.tail.has_wal()) return true;
+  const uint32_t frame = TRY(files_.tail.delivered_frame(pgno));
+  if (frame == 0) return true;
+  const std::optional<WalTail::Index> index = TRY(files_.tail.index());
+  return index && (index->header.salts != files_.tail.anchor().salts || frame <= index->checkpointed.backfilled);
+}
+
+PageReader::Mode PageReader::mode() {
+  if (files_.in_wal_mode()) return Mode::kWal;
+  const Result<std::optional<DatabaseHeader>> read = files_.read_file_header();
+  if (read.ok()) {
+    const std::optional<DatabaseHeader>& header = read.value();
+    if (!header) return Mode::kRollback;
+    if (header->write_version != 0 && header->write_version == header->read_version) {
+      return header->is_wal() ? Mode::kWal : Mode::kRollback;
+    }
+  }
+  return env_.files.info(paths_.wal()).ok() ? Mode::kWal : Mode::kUnknown;
 }
 
 Result<bool> PageReader::may_be_written() {
@@ -91,6 +159,7 @@ Result<bool> PageReader::may_be_written() {
   const ControlState& state = state_.control();
   if (state.sums_in_doubt || state.planned_kind != PlannedKind::kNone) return true;
   if (state_.is_replica) return !files_.writer;
+  if (journal_.owes_capture() && mode() != Mode::kWal) return true;
   return TRY(files_.journal_is_hot_now()) || foreign_.written_unjournaled() || foreign_.are_known();
 }
 
@@ -107,7 +176,7 @@ Result<bool> PageReader::stays_different(Pgno pgno) {
     if (state_.sums().get(pgno) != sum || (found && *found != image.hash)) return false;
     found = image.hash;
   }
-  if (!state_.is_replica) state_.known_damage.add(pgno, {.right = sum, .found = *found});
+  state_.known_damage.add(pgno, {.right = sum, .found = *found});
   return true;
 }
 

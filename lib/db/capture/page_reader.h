@@ -32,8 +32,20 @@ struct PageImage {
 
 class PageReader {
  public:
-  PageReader(CommittedState& state, OpenFiles& files, WalCapture& wal, ForeignWrites& foreign)
-      : state_(state), env_(state.env), paths_(state.paths), files_(files), wal_(wal), foreign_(foreign) {}
+  enum class Mode {
+    kRollback,
+    kWal,
+    kUnknown,  // the header does not say, and there is no WAL
+  };
+
+  PageReader(CommittedState& state, OpenFiles& files, JournalCapture& journal, WalCapture& wal, ForeignWrites& foreign)
+      : state_(state),
+        env_(state.env),
+        paths_(state.paths),
+        files_(files),
+        journal_(journal),
+        wal_(wal),
+        foreign_(foreign) {}
 
   // Decides which images are the captured ones; the others are read anew, one after the other, up to the first that
   // does not agree all the same. False: there was no time for that. kBusy: the page size is another one by now.
@@ -46,8 +58,17 @@ class PageReader {
   Result<bool> is_damaged(Pgno pgno);
   // Whether the page sums give the position's checksum. kBusy: they are being made anew.
   Result<bool> sums_give_checksum();
-  // See StatusBoard::set_damage(). Also stores the pages that is_damaged() has found on a primary, or forgets them.
+  // See StatusBoard::set_damage(). Also stores the pages that is_damaged() has found.
   void set_damage(const std::string& text);
+  // Forgets the known damage of pages that are sound by now, and has the status say what is left.
+  Status review_damage();
+  // Forgets a page's known damage if the page was rewritten, or agrees with its sum. Answers whether it is forgotten.
+  Result<bool> forget_if_sound(Pgno pgno) REQUIRES(capture_mutex);
+  // Stores the known damage, and has the status say what it is.
+  void publish_damage() REQUIRES(capture_mutex);
+  // On a primary: whether the page has no frame that a checkpoint has yet to copy.
+  Result<bool> belongs_in_file(Pgno pgno) REQUIRES(capture_mutex);
+  Mode mode() REQUIRES(capture_mutex);
   // Whether the files may rightly have something that the sums have not.
   Result<bool> may_be_written() REQUIRES(capture_mutex);
   int64_t now_ms() const { return env_.clock.monotonic_ns() / 1'000'000; }
@@ -56,11 +77,13 @@ class PageReader {
   bool verify(PageImage& image) REQUIRES(capture_mutex);
   Result<bool> verify_anew(PageImage& image) REQUIRES(capture_mutex);
   Result<bool> stays_different(Pgno pgno) REQUIRES(capture_mutex);
+  void set_damage_locked(const std::string& text) REQUIRES(capture_mutex);
 
   CommittedState& state_;
   const DatabaseEnvironment& env_;
   const DatabasePaths& paths_;
   OpenFiles& files_;
+  JournalCapture& journal_;
   WalCapture& wal_;
   ForeignWrites& foreign_;
 };

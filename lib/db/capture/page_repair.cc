@@ -14,26 +14,16 @@ Result<Pgno> PageRepair::begin(Pgno after, size_t pages_max) {
   const KnownDamage::Pages known = state_.known_damage.pages();
   for (auto entry = known.upper_bound(after); entry != known.end() && pages_.size() < pages_max; ++entry) {
     const Pgno pgno = entry->first;
-    Page page{.right = entry->second.right, .image = Bytes(state_.control().page_size)};
-    TRY(files_.read_file_page(pgno, page.image));
-    const bool is_rewritten = pgno > state_.current().size_pages || state_.sums().get(pgno) != page.right;
-    if (is_rewritten || state_.agrees(pgno, page.image)) {
-      state_.known_damage.remove(pgno);
-    } else {
-      pages_.emplace(pgno, std::move(page));
-    }
+    if (TRY(reader_.forget_if_sound(pgno))) continue;
+    Bytes image(state_.control().page_size);
+    TRY(files_.read_file_page(pgno, image));
+    PageImage in_file{.pgno = pgno, .bytes = image};
+    in_file.take_hash();
+    pages_.emplace(pgno, Page{.right = entry->second.right, .found = in_file.hash, .image = std::move(image)});
   }
   if (!pages_.empty()) return pages_.rbegin()->first;
-  TRY(publish_rest());
+  reader_.publish_damage();
   return Pgno{0};
-}
-
-Status PageRepair::publish_rest() {
-  Damage left;
-  for (const auto& [pgno, hashes] : state_.known_damage.pages()) left.add(pgno);
-  left.in_sums = state_.sums().combined(state_.current().size_pages) != state_.current().position.checksum;
-  state_.status.set_damage(left.text());
-  return state_.known_damage.store();
 }
 
 Status PageRepair::search_log(const std::function<bool()>& stops) {
@@ -93,9 +83,9 @@ Status PageRepair::write() {
   {
     CaptureLock lock(state_.mutex);
     TRY(check_quiet(locks));
-    const bool was_at_rest = locks.is_rollback_mode || files_.at_rest_as_noted();
+    const bool was_at_rest = locks.mode != PageReader::Mode::kWal || files_.at_rest_as_noted();
     const std::unique_ptr<File> file = TRY(state_.env.files.open(state_.paths.database(), OpenMode::kReadWrite));
-    const Result<Damage> repaired = write_pages(*file);
+    const Result<Damage> repaired = write_pages(*file, locks);
     Status written = repaired.ok() ? expire_caches(*file, locks) : repaired.error();
     if (written.ok()) written = file->sync();
     // Also after an error: the file's new time is not another program's doing.
@@ -112,16 +102,16 @@ Status PageRepair::write() {
   return state_.env.observer.file_written(state_.paths.name());
 }
 
-// In a rollback mode EXCLUSIVE, as the change counter is raised. In WAL the locks of a writer and of a checkpoint.
+// In WAL the locks of a writer and of a checkpoint. Else EXCLUSIVE, as the change counter is raised.
 Result<PageRepair::Locks> PageRepair::lock() {
   Locks locks{.client = TRY(state_.env.lock_provider.open(state_.paths.name()))};
   {
     CaptureLock lock(state_.mutex);
     TRY(state_.usable());
-    locks.is_rollback_mode = files_.in_rollback_mode() && !files_.in_wal_mode();
+    locks.mode = reader_.mode();
   }
   LockClient& client = *locks.client;
-  if (locks.is_rollback_mode) {
+  if (locks.mode != PageReader::Mode::kWal) {
     constexpr uint64_t kAllBytes = kSharedFirst + kSharedSize - kPendingByte;
     locks.held.push_back(
         TRY(HeldLock::take(client, LockFile::kDatabase, kPendingByte, kAllBytes, LockKind::kExclusive)));
@@ -143,7 +133,7 @@ Status PageRepair::check_quiet(const Locks& locks) {
   TRY(state_.usable());
   if (state_.is_replica) return Error(ErrorCode::kReadOnly, "this node is not the primary any more");
   const Error busy(ErrorCode::kBusy, "'" + state_.paths.name() + "' is being written");
-  if (locks.is_rollback_mode != (files_.in_rollback_mode() && !files_.in_wal_mode())) return busy;
+  if (locks.mode != reader_.mode()) return busy;
   if (files_.tail.has_wal()) {
     if (!locks.has_index && wal_.is_wal_open()) return busy;
     TRY(wal_.drain_locked(true));
@@ -154,43 +144,44 @@ Status PageRepair::check_quiet(const Locks& locks) {
   return {};
 }
 
-Result<Damage> PageRepair::write_pages(File& file) {
+Result<Damage> PageRepair::write_pages(File& file, const Locks& locks) {
   Damage repaired;
+  const Pgno size_pages = state_.current().size_pages;
   for (const auto& [pgno, page] : pages_) {
-    const bool is_wanted = pgno <= state_.current().size_pages && state_.sums().get(pgno) == page.right;
-    if (!page.is_found || !is_wanted || !TRY(belongs_in_file(pgno))) continue;
+    const bool is_wanted = pgno <= size_pages && state_.sums().get(pgno) == page.right;
+    if (!page.is_found || !is_wanted || !TRY(reader_.belongs_in_file(pgno))) continue;
+    Bytes now(page.image.size());
+    TRY(files_.read_file_page(pgno, now));
+    PageImage in_file{.pgno = pgno, .bytes = now};
+    in_file.take_hash();
+    if (in_file.hash != page.found) continue;  // whoever has written it since may have committed that
     Bytes image = page.image;
-    if (pgno == 1) {  // its local bytes stay as they are
-      Bytes now(image.size());
-      TRY(files_.read_file_page(pgno, now));
-      Bytes masked = now;
-      mask_local_bytes(masked);
-      for (size_t i = 0; i < kDatabaseHeaderBytes; ++i) image[i] |= static_cast<uint8_t>(now[i] ^ masked[i]);
-    }
+    // No checksum covers the local bytes, so those of a damaged page count as damaged.
+    if (pgno == 1) set_local_bytes(image, is_wal(locks), state_.control().change_counter + 1, size_pages);
     TRY(file.write_at(uint64_t{pgno - 1} * image.size(), image));
+    files_.tail.moved_to_file(pgno);  // the damage may have come from its frame
     repaired.add(pgno);
   }
   return repaired;
 }
 
-// Where the newest frame is not checkpointed, readers of older snapshots need the image that the file has.
-Result<bool> PageRepair::belongs_in_file(Pgno pgno) {
-  const uint32_t frame = TRY(files_.tail.delivered_frame(pgno));
-  if (frame == 0) return true;
-  const std::optional<WalTail::Index> index = TRY(files_.tail.index());
-  return index && (index->header.salts != files_.tail.anchor().salts || frame <= index->checkpointed.backfilled);
+// Where the files do not tell, the last transaction does: its note in the log has an anchor if it came from a WAL.
+bool PageRepair::is_wal(const Locks& locks) {
+  if (locks.mode != PageReader::Mode::kUnknown) return locks.mode == PageReader::Mode::kWal;
+  const std::optional<LogEntryInfo> last = state_.log().last();
+  return last && WalAnchor::load(last->note.data()) != WalAnchor();
 }
 
 // A connection that has read the damaged page would keep it, and write it back with its next change of that page.
 Status PageRepair::expire_caches(File& file, const Locks& locks) {
   const uint32_t page_size = state_.control().page_size;
   const Pgno size_pages = state_.current().size_pages;
-  if (locks.is_rollback_mode) {
+  if (locks.mode != PageReader::Mode::kWal) {
     Bytes first(page_size);
     TRY(files_.read_file_page(1, first));
-    const uint32_t counter = TRY(DatabaseHeader::parse(ByteView(first).first(kDatabaseHeaderBytes))).change_counter;
-    mask_local_bytes(first);
-    set_local_bytes(first, false, counter + 1, size_pages);
+    const Result<DatabaseHeader> header = DatabaseHeader::parse(first);
+    const uint32_t counter = header.ok() ? header.value().change_counter : state_.control().change_counter;
+    set_local_bytes(first, is_wal(locks), counter + 1, size_pages);
     return file.write_at(0, first);
   }
   const std::optional<WalTail::Index> index = TRY(files_.tail.index());

@@ -30,28 +30,29 @@ class PageRepair {
   // An image whose local bytes are zero. A wrong one is ignored. Touches no file.
   void offer(Pgno pgno, ByteView image);
   // Writes what was found, and makes connections drop the pages that they have cached. A page whose newest frame is not
-  // checkpointed yet stays damaged. kBusy: an application is in the way; call again.
+  // checkpointed yet, or that has changed since begin(), stays damaged. kBusy: an application is in the way, or its
+  // transaction is not captured yet; call again.
   Status write();
 
  private:
   struct Page {
     Checksum right;
+    Checksum found;  // in the file, by begin()
     Bytes image;  // the right one, or the last one that the log has led to
     bool is_found = false;
   };
   struct Locks {
     std::unique_ptr<LockClient> client;
     std::vector<HeldLock> held{};
-    bool is_rollback_mode = false;
+    PageReader::Mode mode = PageReader::Mode::kWal;
     bool has_index = false;
   };
   Status take_from(RecordSource& record);
   Result<Locks> lock();
   Status check_quiet(const Locks& locks) REQUIRES(capture_mutex);
-  Result<Damage> write_pages(File& file) REQUIRES(capture_mutex);
-  Result<bool> belongs_in_file(Pgno pgno) REQUIRES(capture_mutex);
+  Result<Damage> write_pages(File& file, const Locks& locks) REQUIRES(capture_mutex);
+  bool is_wal(const Locks& locks) REQUIRES(capture_mutex);
   Status expire_caches(File& file, const Locks& locks) REQUIRES(capture_mutex);
-  Status publish_rest() REQUIRES(capture_mutex);
 
   CommittedState& state_;
   OpenFiles& files_;

@@ -1,12 +1,15 @@
 #include "db/files/backfill_check.h"
 
 #include <cstring>
+#include <utility>
 
 namespace litefs {
 namespace {
 // In the wal-index (sqlite/wal_index.h).
 constexpr uint64_t kBackfilledOffset = 96;
 constexpr uint64_t kBackfillAttemptedOffset = 128;
+// In the header of a WAL frame.
+constexpr size_t kFrameSaltsOffset = 8;
 }  // namespace
 
 // Nothing: there is nothing to be checked.
@@ -24,8 +27,19 @@ Status BackfillCheck::before_wal_sync() {
   const std::optional<WalTail::Index> index = TRY(look());
   if (!index || index->checkpointed.backfilled != 0) return {};
   if (!TRY(is_beyond_end(*index, index->checkpointed.attempted))) return {};
+  // Nothing tells who syncs. If it may be a writer, the sign stays for one more sync: the checkpoint's comes next.
+  if (TRY(has_unpublished_frame(*index)) && !std::exchange(generation_.kept_sign, true)) return refusal();
   TRY(reset(*index));  // or the next sync would be refused, too
   return refusal();
+}
+
+// A writer syncs its commit after it has written the frames, and before it publishes them.
+Result<bool> BackfillCheck::has_unpublished_frame(const WalTail::Index& index) {
+  if (!files_.tail.has_wal()) return false;
+  const uint64_t frame_bytes = kWalFrameHeaderBytes + uint64_t{state_.control().page_size};
+  uint8_t header[kWalFrameHeaderBytes];
+  const size_t got = TRY(files_.tail.wal()->read_at(kWalHeaderBytes + index.header.max_frame * frame_bytes, header));
+  return got == sizeof header && load_salts(header + kFrameSaltsOffset) == index.header.salts;
 }
 
 Status BackfillCheck::before_truncation(uint64_t size_bytes) {

@@ -22,6 +22,7 @@ class BackfillCheck {
   BackfillCheck(CommittedState& state, OpenFiles& files) : state_(state), files_(files) {}
 
   // Refuses the sync of the WAL with which a stale checkpoint begins, where that is about to go beyond the WAL's end.
+  // One commit that syncs at that moment may be refused as well.
   Status before_wal_sync() REQUIRES(capture_mutex);
   // Refuses the truncation of the file with which a complete checkpoint ends, where frames have not been copied. To be
   // called after a drain.
@@ -34,6 +35,7 @@ class BackfillCheck {
   Result<std::optional<WalTail::Index>> look() REQUIRES(capture_mutex);
   Result<bool> mend(const WalTail::Index& index, uint32_t through_frame) REQUIRES(capture_mutex);
   Result<bool> is_beyond_end(const WalTail::Index& index, uint32_t frame) REQUIRES(capture_mutex);
+  Result<bool> has_unpublished_frame(const WalTail::Index& index) REQUIRES(capture_mutex);
   Result<bool> lacks_frames(uint32_t from_frame, uint32_t through_frame) REQUIRES(capture_mutex);
   Result<bool> lacks_page(Pgno pgno) REQUIRES(capture_mutex);
   Status reset(const WalTail::Index& index) REQUIRES(capture_mutex);
@@ -45,6 +47,7 @@ class BackfillCheck {
     bool is_restart = false;  // of the one that was seen before it
     bool is_sound = false;    // its first checkpoint is over, and has copied what it says
     bool was_reset = false;   // a checkpoint may be under way that has begun at the wrong nBackfill
+    bool kept_sign = false;   // a sync was refused that may have been a commit's
   };
 
   CommittedState& state_;

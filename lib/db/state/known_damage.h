@@ -1,5 +1,6 @@
-// The pages of a primary's database that were found damaged and are not repaired yet. A repair takes them from here,
-// and a comparison of all pages asks here, so that it does not record damage as a change.
+// The pages of a database that were found damaged and are not repaired yet. A primary's repair takes them from here,
+// and a comparison of all pages asks here, so that it does not record damage as a change. A replica keeps them in case
+// it is promoted.
 //
 // They outlast a restart in DATA/meta/NAME/damaged, which has 20 bytes for each, little-endian: u32 page number, u64
 // hash that the page should have, u64 hash that it has. The file needs no checksum: an entry counts only where both

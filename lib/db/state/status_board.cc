@@ -68,6 +68,7 @@ void StatusBoard::set_detail(const std::string& text) {
 void StatusBoard::set_damage(const std::string& text) {
   {
     MutexLock lock(mutex_);
+    if (info_.damage.empty() && !text.empty()) ++info_.times_damaged;
     if (std::exchange(info_.damage, text) == text) return;
   }
   if (!text.empty()) env_.log.error("the database is damaged").kv("database", name_).kv("what", text);

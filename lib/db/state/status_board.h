@@ -28,6 +28,7 @@ struct DatabaseInfo {
   std::optional<Permissions> permissions;  // of its file, on a primary; nothing: it has had none
   // What does not match its checksum, as a sentence (db/page_verifier.h); empty: nothing is known to.
   std::string damage{};
+  uint64_t times_damaged = 0;  // how often `damage` has ceased to be empty, since the node's start
   // Of a load, or of a hashing of the whole file; total 0: none is going on.
   uint64_t progress_bytes = 0;
   uint64_t progress_total_bytes = 0;
