@@ -27,7 +27,12 @@ void share_out(Runtime& runtime, size_t count, const std::function<void(size_t)>
 }
 
 WorkerPool::WorkerPool(Runtime& runtime, std::string name, size_t threads) : runtime_(runtime), name_(std::move(name)) {
-  while (threads_.size() < threads) start_thread();
+  try {
+    while (threads_.size() < threads) start_thread();
+  } catch (...) {
+    stop();  // the destructor does not run, and the threads that have started would be waited for without end
+    throw;
+  }
 }
 
 void WorkerPool::start_thread() {
