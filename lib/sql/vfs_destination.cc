@@ -10,24 +10,12 @@ class VfsDestination final : public ImportDestination {
   std::string path() const override { return access_.root() + "/" + name_; }
 
   Result<std::unique_ptr<SqliteConnection>> connect() override {
-    const bool existed = TRY(access_.files().exists(path()));
-    std::unique_ptr<SqliteConnection> connection =
-        TRY(SqliteConnection::open(path(), SqliteConnection::Mode::kCreate, "litefs"));
-    if (!existed) TRY(give_to_application());
-    return connection;
+    return SqliteConnection::open(path(), SqliteConnection::Mode::kCreate, "litefs");
   }
 
   Result<std::string> position() override { return position_text(TRY(access_.position(name_, true))); }
 
  private:
-  // A client may be root, and the application could not write a file of root's. The socket has the application's user.
-  Status give_to_application() {
-    FileSystem& files = access_.files();
-    const FileInfo socket = TRY(files.info(access_.options().data_dir + "/" + kIpcSocketName));
-    const FileInfo made = TRY(files.info(path()));
-    return made.uid == socket.uid ? Status() : files.set_owner(path(), socket.uid, socket.gid, made.mode);
-  }
-
   NodeAccess& access_;
   const std::string name_;
 };

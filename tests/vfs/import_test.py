@@ -209,6 +209,17 @@ class Import(unittest.TestCase):
         for mode in "wal", "delete":
             self.command("-data", node.data, self.file(mode, mode), mode)
             self.assertEqual(node.ask(mode, "DELETE FROM t"), [])
+        self.assertEqual({path.lstat().st_uid for path in Path(node.data).rglob("*")}, {NOBODY})
+
+    @unittest.skipUnless(os.geteuid() == 0, "it needs root")
+    def test_root_follows_no_link_of_the_application_s_user(self):
+        os.chown(self.top, NOBODY, -1)
+        node = self.start("library", uid=NOBODY)
+        (self.top / "roots").mkdir()
+        (self.top / "roots/copy").write_text("root's")
+        (Path(node.data) / "import").symlink_to(self.top / "roots")
+        self.command("-data", node.data, self.file("new", "wal"), "app.db")
+        self.assertEqual([path.read_text() for path in (self.top / "roots").iterdir()], ["root's"])
 
 
 signal.alarm(int(os.environ.get("LITEFS_TEST_LIMIT_S", 900)))

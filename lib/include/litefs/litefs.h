@@ -26,7 +26,8 @@
  *   the data directory nor the port when the parent ends. It may open a node of its own; on the same data directory it
  *   is a process like any other. To register the VFS for it, it first closes the connections of before (sqlite3_close,
  *   which then does nothing to their files). Like any child that uses SQLite, it must have been forked while no other
- *   thread was in a call of SQLite.
+ *   thread was in a call of SQLite. An import by HTTP is such a thread: if the program forks while its node runs, set
+ *   http.control to none.
  *
  * CONVENTIONS
  *

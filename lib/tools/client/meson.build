@@ -1,6 +1,7 @@
 tools_sources += files(
   'blocking_http.cc',
   'command.cc',
+  'effective_user.cc',
   'node_client.cc',
   'progress.cc',
   'signals.cc',

@@ -1,10 +1,14 @@
 #include "tools/transfer/import.h"
 
+#include <unistd.h>
+
 #include <optional>
 
 #include "db/state/paths.h"
 #include "node/admin/local_requests.h"
 #include "sql/vfs_destination.h"
+#include "tools/client/effective_user.h"
+#include "tools/client/temporary_directory.h"
 #include "tools/client/vfs_client.h"
 #include "tools/transfer/import_source.h"
 
@@ -58,12 +62,10 @@ Result<std::unique_ptr<ImportDestination>> mount_destination(FileSystem& files, 
   return std::unique_ptr<ImportDestination>(std::make_unique<MountDestination>(files, mount + "/" + name));
 }
 
-Result<std::string> import_file(FileSystem& files, const ImportRequest& request, ImportDestination& destination,
+Result<std::string> import_file(ImportSource& file, const ImportRequest& request, ImportDestination& destination,
                                 CommandContext& context) {
-  const std::unique_ptr<ImportSource> file =
-      TRY(ImportSource::open(files, request.file, context.node.data_dir() + "/import", request.wait, context));
-  TRY(file->check());
-  SourceDatabase& source = file->database();
+  TRY(file.check());
+  SourceDatabase& source = file.database();
   std::optional<Progress> progress;
   ImportOptions options{.name = request.name, .wait = request.wait};
   options.pause = [&](std::chrono::milliseconds time) { return context.wait(time); };
@@ -89,6 +91,19 @@ Result<std::string> import_database(FileSystem& files, const ImportRequest& requ
   // Before it is a part of a line that is sent.
   TRY(check_database_name(request.name));
   const std::string answer = TRY(context.node.ask(import_request(request.name)));
+  const auto open_source = [&](const std::string& staging) {
+    return ImportSource::open(files, request.file, staging, request.wait, context);
+  };
+  // If the node is another user's, so is its data directory. Root then reads the file, and does the rest as that user.
+  TemporaryDirectory private_staging;
+  std::unique_ptr<ImportSource> file;
+  std::unique_ptr<EffectiveUser> node_user;
+  const FileInfo socket = TRY(files.info(context.node.data_dir() + "/" + kStatusSocketName));
+  if (geteuid() == 0 && socket.uid != 0) {
+    const std::string staging = TRY(private_staging.make("import"));
+    file = TRY(open_source(staging));
+    node_user = TRY(EffectiveUser::become(socket.uid, socket.gid));
+  }
   std::unique_ptr<VfsClient> client;
   std::unique_ptr<ImportDestination> destination;
   if (answer == kLocalOk) {
@@ -97,7 +112,8 @@ Result<std::string> import_database(FileSystem& files, const ImportRequest& requ
   } else {
     destination = TRY(mount_destination(files, request.name, answer));
   }
-  return import_file(files, request, *destination, context);
+  if (!file) file = TRY(open_source(context.node.data_dir() + "/import"));
+  return import_file(*file, request, *destination, context);
 }
 
 }  // namespace litefs
