@@ -97,7 +97,7 @@ TEST_CASE("a timer repeats, and may destroy itself in its callback") {
   timer->start(1, 1);
   auto stopped = loop->timer([&] { FAIL("a stopped timer fired"); });
   stopped->start(0);
-  stopped->lifecycle().stop();
+  stopped->stop();
   CHECK(loop.run());
   CHECK(fired == 3);
 }
