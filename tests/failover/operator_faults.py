@@ -27,7 +27,7 @@ KINDS = (*LOSING, "remove_voter")
 # The node has none of faults.EXCLUSIVE beside one of these.
 EXCLUSIVE = ("wipe", "restore", "swap", "damage", "remove_voter")
 RETRY_S = 0.2
-# A node that finds damage within a second of a repair takes that repair for failed, and waits a minute.
+# Keeps two damages apart, so that each has a repair of its own.
 DAMAGE_PAUSE_S = 2
 
 

@@ -81,7 +81,8 @@ void examine_peer(Examination& exam, const std::string& url) {
   const Result<Json> answer = status_of_peer(url);
   if (!answer.ok()) {
     return exam.warning("peers", answer.error().message(),
-                        "start that node; if it runs, check its http.addr, its name and the firewall");
+                        "start that node; if it runs, check its http.addr, its name and the firewall; if it has left "
+                        "the cluster, take it out of the configuration");
   }
   const Json &peer = answer.value(), own = exam.status.value_or(Json());
   const std::string who = url + " is " + peer["hostname"].text();
