@@ -43,7 +43,10 @@ void DatabaseHooks::opened(const FileName& file, const HowOpened& how) {
   if (file.kind == FileKind::kDatabase) {
     // On a replica, too, which may become the primary.
     database->lifecycle().set_file_open(true);
-    database->journal().set_writes_unseen(how.passed_through);
+    // Nothing is written through a file that can only read, or through the node's own, which takes locks. If those
+    // counted, a new time of the real file would make its damage look like an application's commit.
+    const bool may_write = how.write && !how.by_node;
+    if (may_write || !how.passed_through) database->journal().set_writes_unseen(how.passed_through);
   }
   if (!node_.captures(*database)) return;
   if (file.kind == FileKind::kJournal) {

@@ -86,6 +86,8 @@ Result<Pgno> PageCopier::check_from(Pgno* next, size_t pages_max) {
     *next = count < images_.size() ? images_[count].pgno : end;
     return Pgno{0};
   }
+  // If the page may be a commit that nobody told of, it settles only once that is captured.
+  TRY(database_->foreign_writes().capture_unless_busy());
   TRY(check_damaged(images_[0].pgno));
   *next = images_[0].pgno + 1;
   return images_[0].pgno;

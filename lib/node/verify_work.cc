@@ -73,8 +73,11 @@ std::string VerifyWork::result(const Status& checked) {
   const Damage& damage = verifier_->pages().damage();
   const std::string text = damage.text();
   if (!checked.ok() && !text.empty()) database.pages().set_damage(text);
+  const std::optional<ForeignWrites::OutsideChange> change = database.foreign_writes().report_outside_change();
+  const bool is_ok = checked.ok() && text.empty() && !(change && change->is_new);
   JsonWriter json(JsonWriter::Layout::kOneLine);
-  json.begin_object().key("name").value(database.name()).key("ok").value(checked.ok() && text.empty());
+  json.begin_object().key("name").value(database.name()).key("ok").value(is_ok);
+  json.key("changed_outside_after").value(change ? position_text(change->before) : std::string());
   json.key("role").value(database.is_replica() ? "replica" : "primary");
   json.key("position").value(position_text(database.position()));
   json.key("checked_bytes").value(verifier_->pages().checked_bytes());

@@ -31,6 +31,12 @@ def flip_pages(node, *pages):
     flip(node.data / "db/app.db", *[page * PAGE - 10 for page in pages])
 
 
+def overwrite_pages(node, *pages):
+    """As dd does: the file gets a new time."""
+    flip_pages(node, *pages)
+    os.utime(node.data / "db/app.db")
+
+
 def verify(node):
     """What is said of the one database."""
     result = node.litefs("verify", "--json")
@@ -170,6 +176,49 @@ class Verify(Case):
             primary.start()
             replica.start()
             self.check_primary_repaired(primary, position)
+
+    def test_a_new_time_of_the_file_is_no_commit_if_nobody_has_had_it_open_for_writing(self):
+        primary, replica = self.pair()
+        position = primary.position("app.db")
+        flip_pages(primary, 20)  # by its repair the node has looked at the file since the last connection closed
+        self.assertEqual(verify(primary)["damaged_pages"], [20])
+        self.wait_for_repairs(primary, 1)
+        (primary.mount / "app.db").read_bytes()
+        overwrite_pages(primary, 30, 61)
+        self.assertEqual(verify(primary)["damaged_pages"], [30, 61])
+        self.wait_for_repairs(primary, 2)
+        self.check_primary_repaired(primary, position)
+        self.assertEqual(replica.sql("app.db", ROWS), self.rows)
+
+    def wait_for_repairs(self, primary, times):
+        """Opens no connection."""
+        until(lambda: primary.log.read_text().count("damaged pages are repaired") == times and not detail(primary))
+
+    def check_outside_change_is_said(self, node, position):
+        said = f"app.db: its file was changed past the node after {position}, and the difference became a transaction"
+        for code in 1, 0:
+            result = node.litefs("verify")
+            self.assertEqual(result.returncode, code, result)
+            self.assertIn(said, result.stdout)
+            self.assertEqual("app.db: ok" in result.stdout, code == 0)
+        self.assertEqual(verify(node)["changed_outside_after"], position)
+        self.assertNotEqual(node.position("app.db"), position)
+
+    def test_a_change_that_may_be_a_commit_becomes_a_transaction_and_verify_says_so(self):
+        node = self.node().start()
+        node.sql("app.db", "PRAGMA journal_mode=wal", *FILL)
+        with contextlib.closing(node.connect("app.db")) as connection:
+            connection.execute(ROWS).fetchall()
+            connection.executescript("CREATE TABLE u(x); PRAGMA wal_checkpoint(TRUNCATE)")
+            position = node.position("app.db")
+            self.assertEqual(verify(node)["changed_outside_after"], "")
+            overwrite_pages(node, 30)
+            self.check_outside_change_is_said(node, position)
+        position = node.position("app.db")
+        node.stop()
+        node.start()  # it rests, and its real file is not locked
+        overwrite_pages(node, 40)
+        self.check_outside_change_is_said(node, position)
 
     def test_a_replica_gives_no_wrong_page_and_survives_wrong_questions(self):
         primary, replica = self.promoted()

@@ -49,10 +49,21 @@ void ForeignWrites::say_past_wal() {
   were_found_ = true;
   env_.log
       .error(
-          "the database was written past its WAL, as by a program into whose container its file alone is bound (bind "
-          "the "
-          "directory): all of it was compared, and what differs is one transaction")
+          "the database was written past its WAL, by a program that wrote its file directly or into whose container "
+          "its file alone is bound (bind the directory): all of it was compared, and what differs is one transaction")
       .kv("database", paths_.name());
+}
+
+void ForeignWrites::note_outside_change(const Position& before) {
+  if (state_.current().position == before || (outside_change_ && outside_change_->is_new)) return;
+  outside_change_ = OutsideChange{.before = before};
+}
+
+std::optional<ForeignWrites::OutsideChange> ForeignWrites::report_outside_change() {
+  CaptureLock lock(state_.mutex);
+  const std::optional<OutsideChange> change = outside_change_;
+  if (outside_change_) outside_change_->is_new = false;
+  return change;
 }
 
 // The file is being written, or cut. Each checkpoint says so in the index before.
@@ -215,6 +226,7 @@ Result<Pgno> ForeignWrites::size_for_readers(const FileInfo& file) {
 Result<bool> ForeignWrites::compare_past_wal() {
   const Position before = state_.current().position;
   TRY(wal_.drain_locked(true));
+  const Position drained = state_.current().position;
   TRY(files_.open());
   // A page that is mapped raises the file's time only when it is first written after a sync.
   TRY(files_.file->sync());
@@ -232,6 +244,7 @@ Result<bool> ForeignWrites::compare_past_wal() {
     return compared.error();
   }
   if (state_.current().position == before) return false;
+  note_outside_change(drained);
   say_past_wal();
   return true;
 }
@@ -248,6 +261,10 @@ Status ForeignWrites::capture_unsettled() {
       state_.store(state);
     }
   }
+  return capture_unless_busy();
+}
+
+Status ForeignWrites::capture_unless_busy() {
   const Result<bool> captured = capture();
   if (captured.ok() || captured.error().code() == ErrorCode::kBusy) return {};
   return captured.error();
@@ -295,7 +312,7 @@ Result<bool> ForeignWrites::capture_unjournaled() {
 }
 
 Result<bool> ForeignWrites::capture_unjournaled_locked() {
-  const TxId before = state_.current().position.txid;
+  const Position before = state_.current().position;
   // A page that is mapped raises the file's time only when it is first written after a sync.
   if (files_.open().ok()) TRY(files_.file->sync());
   const Result<FileInfo> compared = files_.open();
@@ -309,9 +326,10 @@ Result<bool> ForeignWrites::capture_unjournaled_locked() {
     state.clean_unsynced = true;
     state_.store(state);
   }
-  if (state.current.position.txid == before) return false;
+  if (state.current.position.txid == before.txid) return false;
   were_found_ = true;
   if (!files_.in_rollback_mode()) {
+    note_outside_change(before);
     say_past_wal();
     return true;
   }

@@ -14,6 +14,13 @@ namespace litefs {
 
 class ForeignWrites {
  public:
+  // A change of the file by something that did not use the node's WAL or locks, which has become a transaction. It may
+  // have been a commit, or damage.
+  struct OutsideChange {
+    Position before;
+    bool is_new = true;  // report_outside_change() has not answered it before
+  };
+
   ForeignWrites(CommittedState& state, OpenFiles& files, TransactionRecorder& recorder, JournalCapture& journal,
                 WalCapture& wal)
       : state_(state),
@@ -35,6 +42,13 @@ class ForeignWrites {
   // overwrite the replicas' good pages. So it is taken for a write only where the file's time says so, or where such
   // writes were found before.
   Status capture_unsettled();
+  // As capture(), but a writer at work is no error: the caller comes again.
+  Status capture_unless_busy();
+
+  // A comparison that began at `before` has ended: what it has recorded, if anything, is an outside change.
+  void note_outside_change(const Position& before) REQUIRES(capture_mutex);
+  // For a verification: the first outside change since the last call; else the last one answered. Kept in memory only.
+  std::optional<OutsideChange> report_outside_change();
 
   // Where a WAL lies beside the file: what the file is now is known, and any other write from here on is found. To be
   // called before an application can open it.
@@ -90,6 +104,7 @@ class ForeignWrites {
   std::atomic<bool> were_found_{false};                     // since the node's start
   bool past_wal_hidden_ GUARDED_BY(capture_mutex) = false;  // some may lie under frames of the WAL
   std::optional<FileTrace> trace_ GUARDED_BY(capture_mutex);
+  std::optional<OutsideChange> outside_change_ GUARDED_BY(capture_mutex);
 };
 
 }  // namespace litefs

@@ -79,6 +79,7 @@ void PageRepair::offer(Pgno pgno, ByteView image) {
 
 Status PageRepair::write() {
   if (wanted().size() == pages_.size()) return {};
+  TRY(foreign_.capture_unless_busy());  // check_quiet() waits for that
   const Locks locks = TRY(lock());
   {
     CaptureLock lock(state_.mutex);
@@ -137,7 +138,11 @@ Status PageRepair::check_quiet(const Locks& locks) {
   if (files_.tail.has_wal()) {
     if (!locks.has_index && wal_.is_wal_open()) return busy;
     TRY(wal_.drain_locked(true));
-    if (foreign_.may_hide_past_wal()) return busy;
+    if (foreign_.may_hide_past_wal()) {
+      return Error(ErrorCode::kBusy, "the file of '" + state_.paths.name() +
+                                         "' was changed past its WAL, and may hold a commit that shows only after a "
+                                         "checkpoint: run PRAGMA wal_checkpoint(TRUNCATE), or close all connections");
+    }
   }
   if (TRY(reader_.may_be_written())) return busy;
   TRY(files_.open());

@@ -212,8 +212,11 @@ Status Rest::open_as_primary() {
     foreign_.note();  // it is compared when its users rest
     return {};
   }
+  const Position before = state_.current().position;
   recorder_.begin();
-  return recorder_.forget_failed(journal_.capture_whole_file());
+  TRY(recorder_.forget_failed(journal_.capture_whole_file()));
+  foreign_.note_outside_change(before);
+  return {};
 }
 
 Status Rest::open_as_replica() {

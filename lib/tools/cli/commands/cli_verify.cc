@@ -51,7 +51,7 @@ class VerifyReport {
       if (progress_) progress_->update(members["bytes"].number(), members["total_bytes"].number());
     } else {
       is_ok_ = is_ok_ && members["ok"].is_true();
-      found_ += call_.has("json") ? (found_.empty() ? "" : ",") + line : text_of(members);
+      found_ += call_.has("json") ? (found_.empty() ? "" : ",") + line : text_of(members) + outside_change_of(members);
     }
     return {};
   }
@@ -69,6 +69,14 @@ class VerifyReport {
            (database["role"].text() == "replica"
                 ? "  this replica repairs it as soon as it reaches the primary\n"
                 : "  this primary repairs it from its change log or from a replica; run 'litefs verify' again\n");
+  }
+
+  static std::string outside_change_of(const Json& database) {
+    const std::string before = printable(database["changed_outside_after"].text());
+    if (before.empty()) return "";
+    return printable(database["name"].text()) + ": its file was changed past the node after " + before +
+           ", and the difference became a transaction\n"
+           "  replicas get it too; if it was damage and not a program's commit, import a backup\n";
   }
 
   CliCall& call_;
