@@ -54,7 +54,7 @@ void OpenAdmission::open_on_primary(const Opening& opening, std::function<void(S
   // What was changed past the mount is compared then, which may take minutes. (A creation cannot wait: the directory is
   // locked. It finds a database that is open, or empty.)
   if (database->lifecycle().is_awake() || opening.create) return woken(database->lifecycle().wake());
-  node_.catalog().wake_database(std::move(database), std::move(woken));
+  node_.catalog().wake_database(database, std::move(woken));
 }
 
 Status OpenAdmission::may_open_on_primary(const Opening& opening) {

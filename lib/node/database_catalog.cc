@@ -14,7 +14,8 @@ Result<std::shared_ptr<Database>> DatabaseCatalog::create_database(const std::st
   return database;
 }
 
-void DatabaseCatalog::wake_database(std::shared_ptr<Database> database, std::function<void(const Status&)> done) {
+void DatabaseCatalog::wake_database(const std::shared_ptr<Database>& database,
+                                    std::function<void(const Status&)> done) {
   const std::string& name = database->name();
   {
     MutexLock lock(mutex_);

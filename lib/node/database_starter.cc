@@ -44,7 +44,7 @@ void DatabaseStarter::start_all(Housekeeper& housekeeper) {
 }
 
 Status DatabaseStarter::start(Database& database) {
-  const Status started = try_to_start(database);
+  Status started = try_to_start(database);
   // The role may have changed meanwhile. And a primary's database that is taken over goes on capturing.
   if (started.ok() && database.capture_epoch() != parts_.databases.epoch()) parts_.databases.set_due();
   if (started.ok() || started.error().code() != ErrorCode::kBusy || parts_.options.fuse_dir.empty()) return started;
@@ -67,7 +67,7 @@ Status DatabaseStarter::try_to_start(Database& database) {
 // Starts a database that was fenced. What would have stopped it at the node's start stops it here, so that it is seen.
 // (A replica tries again by itself: node/replica/apply_retry.h.)
 Status DatabaseStarter::start_fenced(Database& database) {
-  const Status started = start(database);
+  Status started = start(database);
   const bool fails = !started.ok() && started.error().code() != ErrorCode::kBusy;
   if (fails && node_.is_primary() && database.state() != DatabaseState::kStopped) database.stop_for(started.error());
   return started;

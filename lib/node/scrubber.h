@@ -31,7 +31,7 @@ class Scrubber {
   struct Repair {
     int64_t again_ms = 0;  // when it is asked for once more, if the damage is still there
     int64_t pause_ms = 0;
-    std::string damage{};  // as it was then
+    std::string damage{};        // as it was then
     uint64_t times_damaged = 0;  // DatabaseInfo's, then
     bool is_replica = false;
   };

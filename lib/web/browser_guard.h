@@ -1,5 +1,5 @@
-// Tells the requests that a web page has made its visitor's browser send from those of programs (docs/reference/http-api.md,
-// "Who may ask"). Thread rule: any thread.
+// Tells the requests that a web page has made its visitor's browser send from those of programs
+// (docs/reference/http-api.md, "Who may ask"). Thread rule: any thread.
 #pragma once
 
 #include "base/result.h"

@@ -1,4 +1,4 @@
-"""Data directories that are copied, restored or moved, and what commands say of voters (lib/node/cluster/identity.h)."""
+"""Copied, restored and moved data directories, and what commands say of voters (lib/node/cluster/identity.h)."""
 
 import re
 import shutil

@@ -1,4 +1,4 @@
-"""Provokes the WAL-reset bug of SQLite before 3.51.3 (lib/db/files/backfill_check.h), in the SQLite of the module sqlite3."""
+"""Provokes the WAL-reset bug of SQLite before 3.51.3 (lib/db/files/backfill_check.h) with the module sqlite3."""
 
 import ctypes
 import sqlite3

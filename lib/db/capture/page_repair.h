@@ -38,7 +38,7 @@ class PageRepair {
   struct Page {
     Checksum right;
     Checksum found;  // in the file, by begin()
-    Bytes image;  // the right one, or the last one that the log has led to
+    Bytes image;     // the right one, or the last one that the log has led to
     bool is_found = false;
   };
   struct Locks {

@@ -70,7 +70,7 @@ Status Lifecycle::take_over_as_primary(Epoch epoch) {
   if (state_.control().applied_last == 0) return Takeover(parts_).start_primary(epoch);
   // Its owner was a replica, or has died while it became the primary.
   if (!state_.started) TRY(Takeover(parts_).start_replica());
-  const Status begun = promotion().begin_capture(epoch);
+  Status begun = promotion().begin_capture(epoch);
   if (!begun.ok()) state_.status.set_state(DatabaseState::kFenced, begun.error().message());
   return begun;
 }
@@ -82,7 +82,7 @@ Status Lifecycle::take_over_as_replica() {
   if (state_.control().applied_last != 0 || state_.current().size_pages == 0) {
     return Takeover(parts_).start_replica();
   }
-  const Status taken = Takeover(parts_).start_primary(std::max(state_.last_epoch(), Epoch{1}));
+  Status taken = Takeover(parts_).start_primary(std::max(state_.last_epoch(), Epoch{1}));
   if (!taken.ok()) state_.start_epoch = Epoch();
   return taken;
 }
@@ -187,13 +187,13 @@ Status Lifecycle::wake() {
 }
 
 Status Lifecycle::wake_locked() {
-  const Status opened = end_rest();
+  Status opened = end_rest();
   state_.awake = !state_.resting;
   return opened;
 }
 
 Status Lifecycle::end_rest() {
-  const Status opened = rest_.end();
+  Status opened = rest_.end();
   if (opened.ok() || opened.error().code() != ErrorCode::kDiverged) return opened;
   // As after a change while the node was stopped.
   state_.started = false;
@@ -207,7 +207,7 @@ Status Lifecycle::end_rest() {
   }
   const bool is_demoted = rest_.has_other_role() && parts_.replica.shown();
   const Position before = state_.current().position;
-  if (const Status recovered = Recovery(parts_).start_replica(); !recovered.ok()) {
+  if (Status recovered = Recovery(parts_).start_replica(); !recovered.ok()) {
     state_.is_replica = true;
     return recovered;
   }
