@@ -82,8 +82,11 @@ class Faults:
         return self._dice.choice([self.kill, self.terminate])(node)
 
     def fence(self, node):
-        """The node restarts while a database's file is held past it, which no start can cut off."""
-        database = self._dice.choice(DATABASES)
+        """The node restarts while a database's file is held past it, which no start can cut off.
+
+        A VFS node takes such a database over. In a rollback mode that shows a commit which was waiting for replicas
+        (docs/operate/cluster.md), so the file is the one in WAL mode there."""
+        database = self._dice.choice(DATABASES if node.door == "mount" else ["wal.db"])
         node.end(self._dice.choice([signal.SIGKILL, signal.SIGTERM]))
         self._cluster.wait_for_end(node)
         with open(node.data / "db" / database, "r+b"):
