@@ -37,6 +37,13 @@ enum class OtherFiles {
   kLocal,  // keeps them, on this node alone
 };
 
+// Whether the kernel reads and writes the real files behind the mount by itself (docs/internals/fuse.md section 1).
+enum class Passthrough {
+  kAuto,  // where the kernel and the node's privileges allow it
+  kOn,    // the node does not start without it
+  kOff,
+};
+
 // Which clients may use /import, /export, /promote and /handoff on the node's port.
 enum class HttpControl {
   kAll,
@@ -55,11 +62,20 @@ struct ExecCommand {
   int64_t stop_timeout_ms = 300'000;  // from the signal to stop until the command is killed
 };
 
-// What only the program `litefs mount` heeds, and a node in an application does not.
+// What only `litefs serve` heeds: applications open the plain files in DATA/db.
+struct ServeOptions {
+  bool is_on = false;                           // set by the command, not by a key
+  bool switches_to_wal = true;                  // else a database in a rollback mode is not replicated
+  uint64_t wal_bytes_max = uint64_t{64} << 20;  // from here on writers wait for a checkpoint
+};
+
+// What only the program `litefs` heeds, and a node in an application does not.
 struct ProgramOptions {
   bool exit_on_error = true;  // else a process that could not start stays until a signal comes
   bool skip_sync = false;     // exec does not wait until a replica has what its primary has
   bool fuse_debug = false;    // each request of the kernel is logged
+  Passthrough fuse_passthrough = Passthrough::kAuto;
+  ServeOptions serve{};
   bool log_json = false;
   std::string trace_path{};  // of a file that gets the log at level debug; empty: none
   uint64_t trace_bytes_max = uint64_t{64} << 20;

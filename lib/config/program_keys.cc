@@ -9,6 +9,7 @@ namespace {
 
 constexpr uint32_t kTraceMegabytesMax = 1'000'000;
 constexpr uint32_t kTraceFilesMax = 1000;
+constexpr uint64_t kWalLimitMin = uint64_t{1} << 20;
 
 }  // namespace
 
@@ -19,6 +20,9 @@ const std::vector<ProgramKeys::Key>& ProgramKeys::keys() {
       {"skip-sync", &ProgramKeys::set_switch},
       {"strict-verify", &ProgramKeys::set_switch},
       {"fuse.debug", &ProgramKeys::set_switch},
+      {"fuse.passthrough", &ProgramKeys::set_passthrough},
+      {"serve.switch-to-wal", &ProgramKeys::set_switch},
+      {"serve.max-wal-size", &ProgramKeys::set_wal_limit},
       {"data.compress", &ProgramKeys::set_switch},
       {"http.snapshot-timeout", &ProgramKeys::take_snapshot_timeout},
       {"log.level", &ProgramKeys::set_log_level},
@@ -44,6 +48,7 @@ Status ProgramKeys::set_switch(const std::string& key, const YamlNode& value) {
   if (key == "exit-on-error") options_.program.exit_on_error = on;
   if (key == "skip-sync") options_.program.skip_sync = on;
   if (key == "fuse.debug") options_.program.fuse_debug = on;
+  if (key == "serve.switch-to-wal") options_.program.serve.switches_to_wal = on;
   if (key == "log.timestamp") options_.log_timestamps = on;
   if (key == "log.debug") debug_ = on;
   if (key == "tracing.enabled") traces_ = on;
@@ -52,6 +57,19 @@ Status ProgramKeys::set_switch(const std::string& key, const YamlNode& value) {
   if (key == "strict-verify" && on) note(key, "has no effect: pages are always verified by their checksums");
   if (key == "data.compress" && !on) note(key, "has no effect: change records are always compressed");
   if (key == "tracing.compress" && on) note(key, "has no effect: full trace files stay plain text");
+  return {};
+}
+
+Status ProgramKeys::set_passthrough(const std::string& key, const YamlNode& value) {
+  static constexpr Passthrough kValues[] = {Passthrough::kAuto, Passthrough::kOn, Passthrough::kOff};
+  options_.program.fuse_passthrough = kValues[TRY(reader_.one_of(key, value, {"auto", "on", "off"}))];
+  return {};
+}
+
+Status ProgramKeys::set_wal_limit(const std::string& key, const YamlNode& value) {
+  const uint64_t bytes = TRY(reader_.parsed(key, value, parse_size_bytes));
+  if (bytes < kWalLimitMin) return reader_.at(value.line, key, "is under 1MB");
+  options_.program.serve.wal_bytes_max = bytes;
   return {};
 }
 

@@ -24,6 +24,8 @@ class ProgramKeys {
  private:
   Status set_exec(const std::string& key, const YamlNode& value);
   Status set_switch(const std::string& key, const YamlNode& value);
+  Status set_passthrough(const std::string& key, const YamlNode& value);
+  Status set_wal_limit(const std::string& key, const YamlNode& value);
   Status set_log_level(const std::string& key, const YamlNode& value);
   Status set_log_format(const std::string& key, const YamlNode& value);
   Status set_trace_path(const std::string& key, const YamlNode& value);
