@@ -1,27 +1,20 @@
-// Slices of a few hundred milliseconds, one target after another, many rounds: what the machine
-// does meanwhile hits all targets alike, and each figure is a ratio to native SQLite in the same
+// Slices of a few hundred milliseconds, one column after another, many rounds: what the machine
+// does meanwhile hits all columns alike, and each figure is a ratio to native SQLite in the same
 // run.
-#include <signal.h>
-#include <unistd.h>
-
 #include <algorithm>
-#include <filesystem>
 #include <fstream>
 #include <iostream>
 #include <limits>
-#include <map>
-#include <numeric>
-#include <stdexcept>
+#include <random>
+#include <set>
 
 #include "bench/bench.h"
+#include "bench/columns.h"
 #include "bench/proc.h"
-#include "system/support/janitor.h"
 
 namespace litefs::bench {
 
 namespace {
-
-constexpr test::Millis kSettle{60000};
 
 struct LocalBench {
   const char* name;
@@ -59,14 +52,13 @@ constexpr LocalBench kBenches[] = {
     {"connect_insert_delete_server", "connect_insert_server", "small_delete", 1, true},
 };
 
-struct Target {
-  std::string name;
-  std::string directory;
-  pid_t server = 0;  // the process behind the mount
-};
-
-// Of all rounds together.
-struct CpuTime {
+// One column in one benchmark.
+struct Cell {
+  Column* column = nullptr;
+  std::vector<Worker> idle;  // it has committed something, so that the WAL is there and holds frames
+  std::vector<Worker> workers;
+  std::vector<double> rates;  // of each round
+  // Of all rounds together.
   double operations = 0;
   double application_ns = 0;
   double server_ns = 0;
@@ -79,82 +71,60 @@ std::vector<double> ratios(const std::vector<double>& rates, const std::vector<d
   return paired;
 }
 
-// The bare pass-through: its process and its directories.
-class Passthrough {
- public:
-  Passthrough(const std::string& program, const std::string& directory) {
-    for (const char* name : {"/backing", "/mount"}) std::filesystem::create_directories(directory + name);
-    test::SpawnOptions options;
-    options.argv = {program, directory + "/backing", directory + "/mount"};
-    process_ = test::Process::spawn(options);
-    std::optional<std::string> line = process_->read_line(test::Millis(10000));
-    if (!line || *line != "ready") throw std::runtime_error("the pass-through does not start");
-  }
-  pid_t pid() const { return process_->pid(); }
-  ~Passthrough() {
-    process_->signal(SIGTERM);
-    process_->wait(test::Millis(5000));
-  }
+const Cell* find_cell(const std::vector<Cell>& cells, const std::string& column) {
+  const auto found =
+      std::find_if(cells.begin(), cells.end(), [&](const Cell& cell) { return cell.column->name() == column; });
+  return found == cells.end() ? nullptr : &*found;
+}
 
- private:
-  std::unique_ptr<test::Process> process_;
-};
+std::string two_decimals(double value) {
+  char text[32];
+  snprintf(text, sizeof text, "%.2f", value);
+  return text;
+}
 
 class LocalRun {
  public:
   LocalRun(const Options& options, bool with_replica)
-      : options_(options), with_replica_(with_replica), cluster_(options.cluster(with_replica ? 2 : 1)) {
-    targets_.push_back({"native", cluster_.scratch("native")});
-    std::filesystem::create_directories(targets_[0].directory);
-    if (!options.passthrough.empty()) {
-      std::string directory = cluster_.directory() + "/passthrough";
-      passthrough_ = std::make_unique<Passthrough>(options.passthrough, directory);
-      targets_.push_back({"passthrough", directory + "/mount", passthrough_->pid()});
-    }
-    if (!options.baseline.empty()) {
-      test::ClusterOptions baseline = options.cluster(with_replica ? 2 : 1);
-      baseline.litefs = options.baseline;
-      add_target("baseline", baseline_.emplace(baseline));
-    }
-    if (!options.litefs.empty()) add_target("mount", cluster_);
-  }
+      : options_(options),
+        with_replica_(with_replica),
+        scratch_(options.cluster(0)),
+        columns_(start_columns(options, scratch_.directory(), with_replica)) {}
 
   void run(const LocalBench& bench) {
-    build(bench.database);
-    // Opened now, so that the mount passes the files of a database in WAL through.
-    std::vector<std::vector<Worker>> workers;
-    std::vector<Worker> idle;  // each has committed something, so that the WAL is there and holds frames
-    for (const Target& target : targets_) {
-      if (!bench.empty_wal) {
-        idle.emplace_back("update", target.directory + "/" + bench.database);
-        idle.back().command("update 1 0");
-        idle.back().times_answer();
-      }
-      workers.emplace_back();
-      for (int i = 0; i < bench.processes; i++) {
-        workers.back().emplace_back(bench.worker, target.directory + "/" + bench.database);
+    std::vector<Cell> cells;
+    for (const std::unique_ptr<Column>& column : columns_) {
+      if (column->has_rollback_modes() || !std::string_view(bench.database).ends_with("_delete")) {
+        cells.push_back(prepare(*column, bench));
       }
     }
-    std::map<std::string, std::vector<double>> rates;
-    std::map<std::string, CpuTime> cpu;
-    std::vector<size_t> order(targets_.size());
-    std::iota(order.begin(), order.end(), 0);
+    std::vector<Cell*> order;
+    for (Cell& cell : cells) order.push_back(&cell);
+    std::mt19937 random(1);
     for (int round = -1; round < options_.rounds; round++) {
-      // Each round has another order, so that no target always follows the same, whose writes the disk still has to do.
-      std::next_permutation(order.begin(), order.end());
-      for (size_t t : order) {
-        double rate = slice(targets_[t], workers[t], cpu[targets_[t].name]);
-        settle();
+      // Each round has another order, so that no column always follows the same, whose writes the disk still has to do.
+      std::shuffle(order.begin(), order.end(), random);
+      for (Cell* cell : order) {
+        const double rate = slice(*cell);
         // The first round warms caches.
-        if (round >= 0) rates[targets_[t].name].push_back(rate);
+        if (round >= 0) cell->rates.push_back(rate);
       }
     }
-    report(bench.name, rates, cpu);
+    for (Cell& cell : cells) cell.column->end_benchmark();
+    report(bench.name, cells);
+  }
+
+  void print_table() const {
+    if (table_.empty()) return;
+    std::cerr << "\nRatios to native" << (with_replica_ ? ", with a replica" : "")
+              << "; in brackets, to the bare pass-through:\n| benchmark |";
+    for (size_t i = 1; i < columns_.size(); i++) std::cerr << " " << columns_[i]->name() << " |";
+    std::cerr << "\n" << table_ << std::endl;
   }
 
   // The disk's own noise, by the same rounds.
   void run_fsync() {
-    Worker worker("fsync", targets_[0].directory + "/disk");
+    Worker worker("fsync", columns_[0]->path("disk"));
     std::vector<double> rates;
     for (int round = 0; round < options_.rounds; round++) {
       worker.command("run " + std::to_string(options_.slice_ms));
@@ -173,85 +143,102 @@ class LocalRun {
   }
 
  private:
-  void add_target(const std::string& name, test::Cluster& cluster) {
-    cluster.start_primary();
-    if (with_replica_) cluster.start_replica(1);
-    targets_.push_back({name, cluster.node(0).mount(), cluster.node(0).process()->pid()});
-  }
-
-  void build(const std::string& database) {
-    for (const Target& target : targets_) {
-      std::string path = target.directory + "/" + database;
-      if (!built_[path]) {
-        run_builder("build_" + database, path, options_.big_bytes());
-        // The native file is in the kernel's cache now. A mount's is not, where it was passed through for its maker.
-        std::ifstream(path, std::ios::binary).ignore(std::numeric_limits<std::streamsize>::max());
-        built_[path] = true;
-      }
+  Cell prepare(Column& column, const LocalBench& bench) {
+    const std::string path = column.path(bench.database);
+    if (built_.insert(path).second) {
+      run_builder(std::string("build_") + bench.database, path, options_.big_bytes());
+      // The native file is in the kernel's cache now. A mount's is not, where it was passed through for its maker.
+      std::ifstream(path, std::ios::binary).ignore(std::numeric_limits<std::streamsize>::max());
     }
-    settle();
+    column.begin_benchmark(bench.database);
+    Cell cell;
+    cell.column = &column;
+    // Opened now, so that the mount passes the files of a database in WAL through.
+    if (!bench.empty_wal) {
+      cell.idle.emplace_back("update", path);
+      cell.idle.back().command("update 1 0");
+      cell.idle.back().times_answer();
+    }
+    for (int i = 0; i < bench.processes; i++) {
+      cell.workers.emplace_back(bench.worker, path);
+      // It has opened the database when it answers.
+      cell.workers.back().command("run 0");
+      cell.workers.back().slice_answer();
+    }
+    column.end_slice();
+    return cell;
   }
 
-  // A replica that still applies would take CPU from the next target's slice.
-  void settle() {
-    if (!with_replica_) return;
-    cluster_.wait_for_equal(kSettle);
-    if (baseline_) baseline_->wait_for_equal(kSettle);
-  }
-
-  double slice(const Target& target, std::vector<Worker>& workers, CpuTime& cpu) {
+  double slice(Cell& cell) const {
     std::vector<pid_t> applications, servers;
-    for (Worker& worker : workers) applications.push_back(worker.process().pid());
-    if (target.server != 0) servers.push_back(target.server);
+    for (Worker& worker : cell.workers) applications.push_back(worker.process().pid());
+    if (cell.column->server() != 0) servers.push_back(cell.column->server());
     const int64_t application_ns = cpu_ns(applications), server_ns = cpu_ns(servers);
-    for (Worker& worker : workers) worker.command("run " + std::to_string(options_.slice_ms));
+    cell.column->begin_slice();
+    for (Worker& worker : cell.workers) worker.command("run " + std::to_string(options_.slice_ms));
     double rate = 0;
-    for (Worker& worker : workers) {
+    for (Worker& worker : cell.workers) {
       const Slice done = worker.slice_answer();
       rate += done.rate();
-      cpu.operations += done.operations;
+      cell.operations += done.operations;
     }
-    cpu.application_ns += static_cast<double>(cpu_ns(applications) - application_ns);
-    cpu.server_ns += static_cast<double>(cpu_ns(servers) - server_ns);
+    cell.application_ns += static_cast<double>(cpu_ns(applications) - application_ns);
+    cell.server_ns += static_cast<double>(cpu_ns(servers) - server_ns);
+    cell.column->end_slice();
     return rate;
   }
 
-  void report(const std::string& name, const std::map<std::string, std::vector<double>>& rates,
-              const std::map<std::string, CpuTime>& cpu) {
-    const std::vector<double>& native = rates.at("native");
-    for (const Target& target : targets_) {
-      const std::vector<double>& own = rates.at(target.name);
-      const std::vector<double> paired = ratios(own, native);
-      double ratio = median(own) / median(native);
-      const CpuTime& time = cpu.at(target.name);
-      const double application_ns = time.application_ns / time.operations, server_ns = time.server_ns / time.operations;
-      char summary[200];
-      snprintf(summary, sizeof summary,
-               "%-20s %-12s %10s/s  ratio %.2f  (paired %.2f, %.2f to %.2f)  CPU %.0f + %.0f us%s", name.c_str(),
-               target.name.c_str(), short_number(median(own)).c_str(), ratio, median(paired), percentile(paired, 0),
-               percentile(paired, 1), application_ns / 1e3, server_ns / 1e3, with_replica_ ? "  with a replica" : "");
-      Record(name)
-          .number("replica", with_replica_)
-          .text("target", target.name)
-          .text("unit", "1/s")
-          .number("median", median(own))
-          .number("ratio", ratio)
-          .number("ratio_paired", median(paired))
-          .number("application_cpu_ns", application_ns)
-          .number("server_cpu_ns", server_ns)
-          .numbers("rounds", own)
-          .print(summary);
+  void report(const std::string& name, const std::vector<Cell>& cells) {
+    table_ += "| " + name + " |";
+    for (const std::unique_ptr<Column>& column : columns_) {
+      const Cell* cell = find_cell(cells, column->name());
+      const std::string text = cell ? report_cell(name, *cell, cells) : "-";
+      if (column != columns_[0]) table_ += " " + text + " |";
     }
-    if (baseline_ && rates.contains("mount")) report_change(name, ratios(rates.at("mount"), rates.at("baseline")));
+    table_ += "\n";
+    const Cell* baseline = find_cell(cells, "baseline");
+    const Cell* changed = baseline ? find_cell(cells, chosen_front_ends(options_).front()) : nullptr;
+    if (changed) report_change(name, changed->column->name(), ratios(changed->rates, baseline->rates));
   }
 
-  void report_change(const std::string& name, const std::vector<double>& paired) {
+  // Answers the cell's text in the table.
+  std::string report_cell(const std::string& name, const Cell& cell, const std::vector<Cell>& cells) const {
+    const std::vector<double>& native = cells[0].rates;
+    const std::vector<double> paired = ratios(cell.rates, native);
+    const double rate = median(cell.rates), ratio = rate / median(native);
+    const double application_ns = cell.application_ns / cell.operations, server_ns = cell.server_ns / cell.operations;
+    char line[200];
+    snprintf(line, sizeof line, "%-20s %-12s %10s/s  ratio %.2f  (paired %.2f, %.2f to %.2f)  CPU %.0f + %.0f us",
+             name.c_str(), cell.column->name().c_str(), short_number(rate).c_str(), ratio, median(paired),
+             percentile(paired, 0), percentile(paired, 1), application_ns / 1e3, server_ns / 1e3);
+    std::string summary = line, text = two_decimals(ratio);
+    Record record(name);
+    record.number("replica", with_replica_)
+        .text("target", cell.column->name())
+        .text("unit", "1/s")
+        .number("median", rate)
+        .number("ratio", ratio)
+        .number("ratio_paired", median(paired))
+        .number("application_cpu_ns", application_ns)
+        .number("server_cpu_ns", server_ns)
+        .numbers("rounds", cell.rates);
+    if (const Cell* bare = find_cell(cells, "passthrough"); bare && cell.column->is_mount()) {
+      const double to_bare = rate / median(bare->rates);
+      record.number("ratio_to_passthrough", to_bare);
+      summary += "  " + two_decimals(to_bare) + " of the pass-through";
+      text += " (" + two_decimals(to_bare) + ")";
+    }
+    record.print(summary + (with_replica_ ? "  with a replica" : ""));
+    return text;
+  }
+
+  void report_change(const std::string& name, const std::string& column, const std::vector<double>& paired) const {
     char summary[160];
-    snprintf(summary, sizeof summary, "%-20s mount to baseline %.2f  (half of the rounds: %.2f to %.2f)", name.c_str(),
-             median(paired), percentile(paired, 0.25), percentile(paired, 0.75));
+    snprintf(summary, sizeof summary, "%-20s %s to baseline %.2f  (half of the rounds: %.2f to %.2f)", name.c_str(),
+             column.c_str(), median(paired), percentile(paired, 0.25), percentile(paired, 0.75));
     Record(name)
         .number("replica", with_replica_)
-        .text("target", "mount_to_baseline")
+        .text("target", column + "_to_baseline")
         .number("ratio_paired", median(paired))
         .numbers("rounds", paired)
         .print(summary);
@@ -259,11 +246,10 @@ class LocalRun {
 
   Options options_;
   bool with_replica_;
-  test::Cluster cluster_;
-  std::optional<test::Cluster> baseline_;
-  std::unique_ptr<Passthrough> passthrough_;
-  std::vector<Target> targets_;
-  std::map<std::string, bool> built_;  // by path
+  test::Cluster scratch_;  // has no nodes: a directory that is cleaned up, with what is mounted in it
+  std::vector<std::unique_ptr<Column>> columns_;
+  std::set<std::string> built_;  // paths
+  std::string table_;
 };
 
 }  // namespace
@@ -280,6 +266,7 @@ void run_local(const Options& options, bool with_replica) {
   for (const LocalBench& bench : kBenches) {
     if (options.wants(bench.name)) run.run(bench);
   }
+  run.print_table();
 }
 
 }  // namespace litefs::bench

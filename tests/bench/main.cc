@@ -1,6 +1,6 @@
-// litefs-bench: measures SQLite on native files, on a bare pass-through and on the litefs mount,
-// and what replication costs. JSON lines on stdout, a table on stderr; see usage(). Needs root and
-// FUSE.
+// litefs-bench: measures SQLite on native files, on a bare pass-through, on the front ends of the program litefs and
+// beside Litestream, and what replication costs. JSON lines on stdout, a table on stderr; see usage(). The mounts need
+// root and FUSE.
 #include <signal.h>
 #include <sqlite3.h>
 #include <sys/utsname.h>
@@ -13,6 +13,7 @@
 #include <stdexcept>
 
 #include "bench/bench.h"
+#include "bench/columns.h"
 
 namespace litefs::bench {
 
@@ -33,14 +34,18 @@ std::vector<std::string> all_names() {
 }
 
 void usage() {
-  std::cerr << "usage: litefs-bench [--only NAME[,NAME]…] [--replica no|yes|both] [--rounds N] "
-               "[--slice-ms N]\n"
-               "                    [--quick] [--databases N] [--litefs PATH] [--passthrough PATH]\n"
-               "                    [--baseline PATH] [--directory DIR] [--soak-minutes N]\n"
-               "Without --litefs and --passthrough the programs of the same build are taken.\n"
-               "--baseline: the litefs of another build, which takes turns with this one in each round.\n"
-               "names: "
-            << joined(all_names()) << "\n";
+  std::cerr << "usage: litefs-bench [--only NAME[,NAME]…] [--columns COLUMN[,COLUMN]…] [--replica no|yes|both]\n"
+               "                    [--rounds N] [--slice-ms N] [--quick] [--databases N] [--soak-minutes N]\n"
+               "                    [--litefs PATH] [--passthrough PATH] [--litestream PATH] [--baseline PATH]\n"
+               "                    [--directory DIR]\n"
+               "Without --litefs and --passthrough the programs of the same build are taken, and without\n"
+               "--litestream the one on the PATH.\n"
+               "--columns: what is compared with native files; all by default. mount_off is the mount with\n"
+               "  fuse.passthrough: off.\n"
+               "--baseline: the litefs of another build, which takes turns with this one in each round. It runs as\n"
+               "  the first of mount, mount_off and serve that is chosen.\n"
+               "columns: "
+            << joined(column_names()) << "\nnames: " << joined(all_names()) << "\n";
 }
 
 // A program of the build that this one is of: BUILD/NAME, where this is
@@ -51,18 +56,36 @@ std::string of_this_build(const std::string& name) {
   return access(path.c_str(), X_OK) == 0 ? path.string() : "";
 }
 
-std::vector<std::string> split(const std::string& text) {
+std::vector<std::string> split(const std::string& text, char separator = ',') {
   std::vector<std::string> words;
   std::istringstream in(text);
   std::string word;
-  while (std::getline(in, word, ',')) words.push_back(word);
+  while (std::getline(in, word, separator)) words.push_back(word);
   return words;
+}
+
+// Empty where there is none.
+std::string on_the_path(const std::string& name) {
+  const char* path = getenv("PATH");
+  for (const std::string& directory : split(path ? path : "", ':')) {
+    if (access((directory + "/" + name).c_str(), X_OK) == 0) return directory + "/" + name;
+  }
+  return "";
+}
+
+void check_names(const std::vector<std::string>& given, const std::vector<std::string>& all, const std::string& what) {
+  for (const std::string& name : given) {
+    if (std::find(all.begin(), all.end(), name) == all.end()) {
+      throw std::invalid_argument("there is no " + what + " " + name);
+    }
+  }
 }
 
 Options parse(const std::vector<std::string>& words) {
   Options options;
   options.litefs = of_this_build("fuse/litefs");
   options.passthrough = of_this_build("fuse/litefs-passthrough");
+  options.litestream = on_the_path("litestream");
   for (size_t i = 0; i < words.size(); i++) {
     const std::string& word = words[i];
     if (word == "--quick") {
@@ -76,6 +99,10 @@ Options parse(const std::vector<std::string>& words) {
     const std::string& value = words[++i];
     if (word == "--only")
       options.only = split(value);
+    else if (word == "--columns")
+      options.columns = split(value);
+    else if (word == "--litestream")
+      options.litestream = value;
     else if (word == "--replica")
       options.replica = value;
     else if (word == "--rounds")
@@ -97,12 +124,8 @@ Options parse(const std::vector<std::string>& words) {
     else
       throw std::invalid_argument(word + " is unknown");
   }
-  std::vector<std::string> names = all_names();
-  for (const std::string& name : options.only) {
-    if (std::find(names.begin(), names.end(), name) == names.end()) {
-      throw std::invalid_argument("there is no benchmark " + name);
-    }
-  }
+  check_names(options.only, all_names(), "benchmark");
+  check_names(options.columns, column_names(), "column");
   return options;
 }
 
@@ -125,7 +148,7 @@ void run(const Options& options) {
     if (options.replica != "no" && !options.litefs.empty()) run_local(options, true);
   }
   if (options.litefs.empty()) {
-    std::cerr << "no litefs program: only native files and the pass-through were measured\n";
+    std::cerr << "no litefs program: its columns and benchmarks are left out\n";
     return;
   }
   if (wants_any(options, history_names())) run_history(options);
@@ -141,11 +164,15 @@ bool Options::wants(const std::string& name) const {
   return only.empty() || std::find(only.begin(), only.end(), name) != only.end();
 }
 
+bool Options::wants_column(const std::string& name) const {
+  return columns.empty() || std::find(columns.begin(), columns.end(), name) != columns.end();
+}
+
 test::ClusterOptions Options::cluster(size_t nodes) const {
   test::ClusterOptions cluster;
   cluster.nodes = nodes;
   cluster.litefs = litefs;
-  cluster.application = of_this_build("tests/system/app");
+  cluster.application = of_this_build("tests/system/support/app");
   cluster.parent = directory;
   int exceptions = std::uncaught_exceptions();
   cluster.failed = [exceptions] { return std::uncaught_exceptions() > exceptions; };
@@ -157,7 +184,7 @@ test::ClusterOptions Options::cluster(size_t nodes) const {
 int main(int argc, char** argv) {
   std::vector<std::string> words(argv + 1, argv + argc);
   if (!words.empty() && words[0] == "worker") {
-    if (words.size() >= 3 && words[1] == "lives") return litefs::bench::run_lives(words[2]);
+    if (words.size() >= 3 && words[1] == "lives") return litefs::bench::run_lives(words[2], words.back() == "WAL");
     return litefs::bench::run_worker({words.begin() + 1, words.end()});
   }
   signal(SIGPIPE, SIG_IGN);

@@ -1,7 +1,7 @@
 # Figures, never assertions: run by hand, see `litefs-bench --help`, `litefs-vfs-bench --help`.
 litefs_bench = executable('litefs-bench',
-  files('history.cc', 'local.cc', 'main.cc', 'many.cc', 'proc.cc', 'replication.cc', 'report.cc', 'restart.cc',
-    'soak.cc', 'worker.cc'),
+  files('columns.cc', 'history.cc', 'local.cc', 'main.cc', 'many.cc', 'proc.cc', 'replication.cc', 'report.cc',
+    'restart.cc', 'soak.cc', 'worker.cc'),
   dependencies: [cluster_dep, sql_helper_dep], override_options: ['unity=off'], build_by_default: false)
 litefs_vfs_bench = executable('litefs-vfs-bench', files('report.cc', 'vfs.cc'),
   link_with: liblitefs.get_shared_lib(),

@@ -101,6 +101,7 @@ Memory memory_of(const std::vector<pid_t>& processes) {
     std::string directory = "/proc/" + std::to_string(process);
     const std::string status = test::read_text_file(directory + "/status");
     memory.resident_bytes += kilobytes_line(status, "VmRSS");
+    memory.peak_resident_bytes += kilobytes_line(status, "VmHWM");
     memory.anonymous_bytes += kilobytes_line(status, "RssAnon");
     memory.proportional_bytes += kilobytes_line(test::read_text_file(directory + "/smaps_rollup"), "Pss");
   }

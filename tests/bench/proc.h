@@ -13,6 +13,7 @@ std::vector<pid_t> process_tree(pid_t root);
 
 struct Memory {
   int64_t resident_bytes = 0;      // VmRSS, added up: pages shared between the processes count several times
+  int64_t peak_resident_bytes = 0;  // VmHWM
   int64_t proportional_bytes = 0;  // Pss
   int64_t anonymous_bytes = 0;     // heap and stacks: what the kernel cannot drop
 };

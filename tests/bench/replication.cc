@@ -1,9 +1,12 @@
 // A primary and a replica on loopback: how long, how many bytes.
 #include <unistd.h>
 
+#include <algorithm>
+#include <filesystem>
 #include <stdexcept>
 
 #include "bench/bench.h"
+#include "bench/columns.h"
 #include "bench/proc.h"
 #include "system/support/sql.h"
 
@@ -16,6 +19,7 @@ constexpr unsigned kRetentionS = 4;  // until what is too much for the log is go
 constexpr int64_t kLatencyPauseUs = 1000;
 constexpr int64_t kCatchUpPollUs = 500;
 constexpr int64_t kPacedPauseUs = 2000;
+constexpr useconds_t kWalLookPauseUs = 5000;
 constexpr int kResyncRows = 100;
 
 std::string ms(double ns) { return short_number(ns / 1e6) + " ms"; }
@@ -40,7 +44,7 @@ Observed write_and_watch(Worker& writer, Worker& watcher, int64_t last, int64_t 
   return observed;
 }
 
-void latency(const Options& options, test::Cluster& cluster) {
+void latency(const Options& options, test::Cluster& cluster, const std::string& front_end) {
   int64_t count = options.quick ? 200 : 3000;
   Worker writer("insert", cluster.node(0).path("latency"));
   Worker watcher("watch", cluster.node(1).path("latency"));
@@ -50,17 +54,18 @@ void latency(const Options& options, test::Cluster& cluster) {
     latencies.push_back(static_cast<double>(observed.visible[i] - observed.committed[i]));
   }
   Record("latency")
+      .text("target", front_end)
       .text("unit", "ns")
       .number("median", median(latencies))
       .number("p90", percentile(latencies, 0.9))
       .number("p99", percentile(latencies, 0.99))
       .number("max", percentile(latencies, 1))
       .number("samples", static_cast<double>(latencies.size()))
-      .print("latency          commit to visible: median " + ms(median(latencies)) + ", p99 " +
+      .print("latency          " + front_end + ", commit to visible: median " + ms(median(latencies)) + ", p99 " +
              ms(percentile(latencies, 0.99)));
 }
 
-void catch_up(const Options& options, test::Cluster& cluster) {
+void catch_up(const Options& options, test::Cluster& cluster, const std::string& front_end) {
   int64_t count = options.quick ? 2000 : 20000;
   int tries = options.quick ? 1 : 3;
   Worker writer("insert", cluster.node(0).path("catch_up"));
@@ -70,15 +75,74 @@ void catch_up(const Options& options, test::Cluster& cluster) {
     Observed observed = write_and_watch(writer, watcher, kSmallRows + count * i, count, 0, kCatchUpPollUs);
     times.push_back(static_cast<double>(observed.visible.back() - observed.committed.back()));
     double seconds = static_cast<double>(observed.committed.back() - observed.committed.front()) / 1e9;
-    cluster.wait_for_equal(kConvergence);
+    wait_for_replicas(cluster, front_end);
     Record("catch_up")
+        .text("target", front_end)
         .text("unit", "ns")
         .number("transactions", static_cast<double>(count))
         .number("time", times.back())
         .number("writer_rate", static_cast<double>(count) / seconds)
-        .print("catch_up         " + ms(times.back()) + " after " + std::to_string(count) + " transactions at " +
-               short_number(static_cast<double>(count) / seconds) + "/s");
+        .print("catch_up         " + front_end + ", " + ms(times.back()) + " after " + std::to_string(count) +
+               " transactions at " + short_number(static_cast<double>(count) / seconds) + "/s");
   }
+}
+
+struct WalLoad {
+  const char* worker;
+  const char* database;
+  int writers;
+};
+constexpr WalLoad kWalLoads[] = {
+    {"one_row_normal", "small", 1}, {"one_row_normal", "small", 4}, {"update_200", "big", 1}};
+
+// The largest -wal of each node while writers go at full speed, without the pauses that slices have.
+void wal_size(const Options& options, test::Cluster& cluster, const std::string& front_end, const WalLoad& load) {
+  const std::string database = std::string("wal_") + load.worker + "_" + std::to_string(load.writers);
+  run_builder(std::string("build_") + load.database, cluster.node(0).path(database), options.big_bytes());
+  cluster.wait_for_state(0, database, "ready", kConvergence);
+  wait_for_replicas(cluster, front_end);
+  const test::Millis duration(options.quick ? 1000 : 10000);
+  std::vector<Worker> writers;
+  for (int i = 0; i < load.writers; i++) writers.emplace_back(load.worker, cluster.node(0).path(database));
+  for (Worker& writer : writers) writer.command("run " + std::to_string(duration.count()));
+  double largest_bytes[2] = {};
+  for (const test::Deadline end(duration); !end.passed(); usleep(kWalLookPauseUs)) {
+    for (size_t i : {0u, 1u}) {
+      std::error_code error;
+      const uintmax_t bytes = std::filesystem::file_size(cluster.node(i).data() + "/db/" + database + "-wal", error);
+      if (!error) largest_bytes[i] = std::max(largest_bytes[i], static_cast<double>(bytes));
+    }
+  }
+  double rate = 0;
+  for (Worker& writer : writers) rate += writer.slice_answer().rate();
+  Record("wal_size")
+      .text("target", front_end)
+      .text("unit", "bytes")
+      .text("writer", load.worker)
+      .number("writers", load.writers)
+      .number("writer_rate", rate)
+      .number("primary", largest_bytes[0])
+      .number("replica", largest_bytes[1])
+      .print("wal_size         " + front_end + ", " + std::to_string(load.writers) + " x " + load.worker + " at " +
+             short_number(rate) + "/s: at most " + short_number(largest_bytes[0] / 1e6) + " MB, on the replica " +
+             short_number(largest_bytes[1] / 1e6) + " MB");
+}
+
+// What is measured for each front end.
+void run_front_end(const Options& options, const std::string& front_end) {
+  const std::unique_ptr<test::Cluster> cluster = start_nodes(options, front_end, 2);
+  if (!cluster) return;
+  const auto prepared = [&](const std::string& bench) {
+    if (!options.wants(bench)) return false;
+    run_builder("build_small", cluster->node(0).path(bench));
+    cluster->wait_for_state(0, bench, "ready", kConvergence);
+    wait_for_replicas(*cluster, front_end);
+    return true;
+  };
+  if (prepared("latency")) latency(options, *cluster, front_end);
+  if (prepared("catch_up")) catch_up(options, *cluster, front_end);
+  if (!options.wants("wal_size")) return;
+  for (const WalLoad& load : kWalLoads) wal_size(options, *cluster, front_end, load);
 }
 
 void wire_bytes(const Options& options, test::Cluster& cluster, const std::string& kind, int64_t pause_us) {
@@ -223,13 +287,14 @@ void join_delete(const Options& options, const std::string& kind) {
 }  // namespace
 
 std::vector<std::string> replication_names() {
-  return {"latency", "catch_up", "wire_insert", "wire_update", "first_load", "resync", "join_delete"};
+  return {"latency", "catch_up", "wal_size", "wire_insert", "wire_update", "first_load", "resync", "join_delete"};
 }
 
 void run_replication(const Options& options) {
-  bool pair = options.wants("latency") || options.wants("catch_up") || options.wants("wire_insert") ||
-              options.wants("wire_update");
-  if (pair) {
+  if (options.wants("latency") || options.wants("catch_up") || options.wants("wal_size")) {
+    for (const std::string& front_end : chosen_front_ends(options)) run_front_end(options, front_end);
+  }
+  if (options.wants("wire_insert") || options.wants("wire_update")) {
     test::Cluster cluster(options.cluster(2));
     cluster.start_primary();
     cluster.start_replica(1);
@@ -237,14 +302,6 @@ void run_replication(const Options& options) {
       run_builder(kind, cluster.node(0).path(database));
       cluster.wait_for_equal(kConvergence);
     };
-    if (options.wants("latency")) {
-      build("build_small", "latency");
-      latency(options, cluster);
-    }
-    if (options.wants("catch_up")) {
-      build("build_small", "catch_up");
-      catch_up(options, cluster);
-    }
     for (const std::string kind : {"insert", "update"}) {
       if (!options.wants("wire_" + kind)) continue;
       build(kind == "insert" ? "build_small" : "build_many", "wire_" + kind);

@@ -226,7 +226,8 @@ Node& Cluster::add_node() {
   node->directory_ = directory_ + "/node" + std::to_string(node->index_);
   node->port_ = free_port();
   node->address_ = loopback_text() + ":" + std::to_string(node->port_);
-  std::filesystem::create_directories(node->mount());
+  node->serves_ = options_.serves;
+  if (!node->serves_) std::filesystem::create_directories(node->mount());
   std::filesystem::create_directories(node->data());
   nodes_.push_back(std::move(node));
   write_config(*nodes_.back());
@@ -235,7 +236,7 @@ Node& Cluster::add_node() {
 
 void Cluster::write_config(const Node& node) {
   std::ofstream out(node.directory() + "/litefs.yml");
-  out << "fuse:\n  dir: \"" << node.mount() << "\"\n";
+  out << "fuse:\n  dir: \"" << node.directory() << "/mount\"\n";
   for (const std::string& line : options_.fuse_settings) out << "  " << line << "\n";
   out << "data:\n  dir: \"" << node.data() << "\"\n  retention: \"24h\"\n";
   for (const std::string& line : options_.data_settings) out << "  " << line << "\n";
@@ -268,7 +269,8 @@ void Cluster::configure_lease(size_t index, const std::string& lines) {
 
 void Cluster::launch(size_t index, const std::vector<std::string>& environment) {
   SpawnOptions options;
-  options.argv = {options_.litefs, "mount", "-config", node(index).directory() + "/litefs.yml"};
+  options.argv = {options_.litefs, options_.serves ? "serve" : "mount", "-config",
+                  node(index).directory() + "/litefs.yml"};
   options.environment = environment;
   options.output_path = node(index).log_path();
   node(index).process_ = Process::spawn(options);
@@ -285,7 +287,7 @@ void Cluster::wait_until_up(size_t index, Millis timeout) {
                                target.process_->wait(Millis(0))->text() + ": " + read_text_file(target.log_path()));
     }
     std::vector<std::string> mounts = mounts_below(target.directory());
-    if (!mounts.empty()) {
+    if (options_.serves || !mounts.empty()) {
       try {
         std::string role = status(index).role;
         if (role == "primary" || role == "replica") return;

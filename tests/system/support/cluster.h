@@ -49,6 +49,7 @@ struct ClusterOptions {
   std::string parent;                      // where the directory is made; empty: the system's temporary directory
   std::vector<std::string> data_settings;  // lines for the section `data`, as "retention-size: 1MB"
   std::vector<std::string> fuse_settings;
+  bool serves = false;  // the nodes run `litefs serve`, and Node::mount() is DATA/db
   std::vector<std::string> lease_settings;
   std::function<std::string(const Node&)> exec;  // the command; null: none
   // Whether the nodes' logs are to be printed when the cluster is destroyed.
@@ -59,7 +60,7 @@ class Node {
  public:
   size_t index() const { return index_; }
   const std::string& directory() const { return directory_; }
-  std::string mount() const { return directory_ + "/mount"; }
+  std::string mount() const { return serves_ ? data() + "/db" : directory_ + "/mount"; }
   std::string data() const { return directory_ + "/data"; }
   std::string log_path() const { return directory_ + "/log"; }
   std::string path(const std::string& database) const { return mount() + "/" + database; }
@@ -72,6 +73,7 @@ class Node {
   friend class Cluster;
   size_t index_ = 0;
   std::string directory_;
+  bool serves_ = false;
   uint16_t port_ = 0;
   std::string address_;
   std::string lease_;  // Cluster::configure_lease()
