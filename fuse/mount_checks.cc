@@ -30,15 +30,16 @@ void examine_kernel(Examination& exam) {
   std::pair<int, int> version;
   std::sscanf(system.release, "%d.%d", &version.first, &version.second);
   const std::string name = std::string("Linux ") + system.release;
-  if (version >= std::pair(6, 9)) return exam.ok("kernel", name);
-  exam.problem("kernel", name + " has no FUSE passthrough",
-               "boot Linux 6.9 or newer, or run the node inside the application, which needs no mount");
+  if (version >= std::pair(5, 10)) return exam.ok("kernel", name);
+  exam.problem("kernel", name + " is too old for the mount", std::string("boot Linux 5.10 or newer; ") + kServeAdvice);
 }
 
 void examine_capabilities(Examination& exam) {
-  if (!has_capability(CAP_SYS_ADMIN)) {
-    exam.problem("capabilities", "this process lacks CAP_SYS_ADMIN, which mounting needs",
-                 "run litefs as root; give a container --cap-add SYS_ADMIN");
+  if (!has_capability(CAP_SYS_ADMIN) && geteuid() != 0) {
+    exam.ok("capabilities", "without CAP_SYS_ADMIN the node mounts through fusermount3");
+  } else if (!has_capability(CAP_SYS_ADMIN)) {
+    exam.problem("capabilities", "this process lacks CAP_SYS_ADMIN, which root needs for mounting",
+                 std::string("give a container --cap-add SYS_ADMIN; ") + kServeAdvice);
   } else if (!has_capability(CAP_SYS_PTRACE)) {
     exam.warning("capabilities", "without CAP_SYS_PTRACE litefs cannot see what other users have open",
                  "give a container --cap-add SYS_PTRACE");
@@ -47,11 +48,13 @@ void examine_capabilities(Examination& exam) {
   }
 }
 
-// It has mounted, so it has CAP_SYS_ADMIN.
+// It has mounted, so it has CAP_SYS_ADMIN or needs none.
 void examine_node_capabilities(Examination& exam) {
   const pid_t process = exam.node_process.value_or(0);
   if (process == 0) {
-    exam.ok("capabilities", "the node has CAP_SYS_ADMIN; its others cannot be seen from this process namespace");
+    exam.ok("capabilities", "the node may mount; its capabilities cannot be seen from this process namespace");
+  } else if (!has_capability(CAP_SYS_ADMIN, process)) {
+    exam.ok("capabilities", "the node has mounted through fusermount3");
   } else if (!has_capability(CAP_SYS_PTRACE, process)) {
     exam.warning("capabilities", "without CAP_SYS_PTRACE the node cannot see what other users have open",
                  "give its container --cap-add SYS_PTRACE");
@@ -60,18 +63,33 @@ void examine_node_capabilities(Examination& exam) {
   }
 }
 
+// `why_not`: empty with passthrough.
+std::string passthrough_text(const std::string& why_not) {
+  return why_not.empty() ? "with passthrough" : "without passthrough, so writes are slower: " + why_not;
+}
+
 void examine_fuse(Examination& exam) {
   if (!Descriptor(open("/dev/fuse", O_RDWR | O_CLOEXEC)).valid()) {
     const std::string why = errno_text(errno);
     return exam.problem("fuse", "/dev/fuse: " + why,
-                        "run 'modprobe fuse', and litefs as root; give a container --device /dev/fuse");
+                        std::string("run 'modprobe fuse', and give /dev/fuse mode 0666 or run litefs as root; give a "
+                                    "container --device /dev/fuse; ") +
+                            kServeAdvice);
   }
-  if (!has_capability(CAP_SYS_ADMIN)) return exam.ok("fuse", "/dev/fuse opens; no mount was tried");
-  const Status tried = try_mounting(nearest_existing(exam.data_dir.empty() ? "/var/lib" : exam.data_dir));
-  if (tried.ok()) return exam.ok("fuse", "a trial mount with passthrough works");
-  exam.problem("fuse", tried.error().message(),
-               "use a kernel with CONFIG_FUSE_PASSTHROUGH and a local disk for data.dir; a container must not be "
-               "rootless, and may need --security-opt apparmor=unconfined");
+  if (!has_capability(CAP_SYS_ADMIN) && geteuid() == 0) return exam.ok("fuse", "/dev/fuse opens; no mount was tried");
+  MountOptions trial;
+  trial.backing_dir = nearest_existing(exam.data_dir.empty() ? "/var/lib" : exam.data_dir);
+  if (exam.options) {
+    trial.allow_other = exam.options->fuse_allow_other;
+    trial.passthrough = exam.options->program.fuse_passthrough;
+  }
+  const Result<std::string> tried = try_mounting(trial);
+  if (!tried.ok()) {
+    return exam.problem("fuse", tried.error().message(),
+                        std::string("a container may need --security-opt apparmor=unconfined; ") + kServeAdvice);
+  }
+  const std::string how = passthrough_text(tried.value());
+  exam.ok("fuse", tried.value().empty() ? "a trial mount " + how + " works" : "a trial mount works " + how);
 }
 
 Status examine_running_mount(Examination& exam, const std::string& directory) {
@@ -119,7 +137,7 @@ void examine_mounting(Examination& exam) {
   } else if (!mount.empty()) {  // a node that runs inside an application needs none of these
     examine_kernel(exam);
     examine_node_capabilities(exam);
-    exam.ok("fuse", "the node has mounted with passthrough");
+    exam.ok("fuse", "the node has mounted " + passthrough_text((*exam.status)["passthrough"]["reason"].text()));
   }
   if (!mount.empty()) examine_mount_point(exam, mount);
 }

@@ -7,6 +7,9 @@
 
 namespace litefs {
 
+// For a machine that cannot mount.
+inline constexpr const char* kServeAdvice = "'litefs serve' needs no mount and no privilege";
+
 // The kernel, the capabilities, FUSE and the mount point. If no node runs, it tries what a start would do.
 void examine_mounting(Examination& exam);
 // What a start checks of `fuse.dir`, or whether the running node's mount is there.

@@ -10,6 +10,7 @@
 #include "fuse/databases/database_hooks.h"
 #include "fuse/fs/mount.h"
 #include "fuse/kernel/mount_point.h"
+#include "fuse/mount_checks.h"
 
 namespace litefs {
 namespace {
@@ -50,6 +51,7 @@ MountOptions mount_options_of(const Options& options) {
   if (options.fuse_other_files == OtherFiles::kLocal) mount.local_dir = options.data_dir + "/local";
   mount.allow_other = options.fuse_allow_other;
   mount.mode = options.fuse_mode;
+  mount.passthrough = options.program.fuse_passthrough;
   mount.debug = options.program.fuse_debug;
   if (options.fuse_allow_other && !options.fuse_mode) mount.mode = 0777;
   return mount;
@@ -100,10 +102,14 @@ Status MountFrontEnd::start(Node& node, const std::function<void()>& failed) {
     has_ended_ = true;
     failed();
   };
-  mount_ = TRY(Mount::start(mount_options, hooks_, log_));
+  node_ = &node;
+  Result<std::unique_ptr<Mount>> mounted = Mount::start(mount_options, hooks_, log_);
+  if (!mounted.ok() && mounted.error().code() == ErrorCode::kUnavailable) {
+    return Error(ErrorCode::kUnavailable, mounted.error().message() + "; " + kServeAdvice);
+  }
+  mount_ = TRY(std::move(mounted));
   hooks_->set_mount(mount_.get());
   node.set_front_end(hooks_.get());
-  node_ = &node;
   node.start_released();
   hooks_->take_opens();
   return {};

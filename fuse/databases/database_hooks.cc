@@ -2,6 +2,7 @@
 
 #include <chrono>
 
+#include "fuse/kernel/cached_file.h"
 #include "fuse/kernel/file_locks.h"
 
 namespace litefs {
@@ -31,6 +32,13 @@ DatabaseHooks::DatabaseHooks(Node& node, const Log& log)
       virtual_files_(node, log) {}
 
 // ---- MountHooks ----
+
+// From the first request on, no index may be followed in its real file.
+void DatabaseHooks::serves_from(const std::shared_ptr<PageCache>& cache) {
+  cache_ = cache;
+  writes_.see_checkpoints();
+  node_.set_front_end(this);
+}
 
 void DatabaseHooks::not_opened(const Opening& opening) {
   if (opening.file.kind == FileKind::kDatabase && opening.write_only) copies_.not_opened(opening.file.database);
@@ -131,7 +139,7 @@ bool DatabaseHooks::guards_wal(const FileName& wal) {
 Result<std::unique_ptr<LockClient>> DatabaseHooks::lock_client(const std::string& name) {
   Mount* mount = mount_;
   if (!mount) return Error(ErrorCode::kBusy, "the mount does not stand yet");
-  return mount->client().lock_client(name);
+  return mount->client().lock_client(name, cache_);
 }
 
 Status DatabaseHooks::file_resized(const std::string& file_name) {
@@ -146,9 +154,17 @@ Status DatabaseHooks::file_written(const std::string& name) {
   const std::shared_ptr<Database> database = node_.store().find(name);
   if (!mount || !database || database->journal().are_writes_unseen()) return {};
   if (!database->lifecycle().is_file_open()) return mount->notifier().tell_attributes(name);
+  if (cache_) {
+    TRY(mount->notifier().tell_attributes(name));
+    return cache_->drop_pages(name);
+  }
   TRY(mount->notifier().post(Notifier::Change::kData, name));
   if (mount->notifier().wait_told(deadline_in(kPagesDroppedMax))) return {};
   return Error(ErrorCode::kTimedOut, "the kernel does not drop its pages of '" + name + "'");
+}
+
+std::unique_ptr<File> DatabaseHooks::shared_index(std::unique_ptr<File> real) {
+  return cache_ ? cached_index(cache_, std::move(real)) : std::move(real);
 }
 
 void DatabaseHooks::begins_capture(const std::shared_ptr<Database>& database) {

@@ -37,6 +37,7 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   WriteHooks& writes() override { return writes_; }
   NameHooks& names() override { return names_; }
   VirtualFileHooks& virtual_files() override { return virtual_files_; }
+  void serves_from(const std::shared_ptr<PageCache>& cache) override;
   void before_open(const Opening& opening, std::function<void(Status)> done) override {
     admission_.before_open(opening, std::move(done));
   }
@@ -54,16 +55,22 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   Result<std::unique_ptr<LockClient>> lock_client(const std::string& name) override;
   Status file_resized(const std::string& file_name) override;
   Status file_written(const std::string& name) override;
+  std::unique_ptr<File> shared_index(std::unique_ptr<File> real) override;
   void file_created(const std::string& file_name) override { names_.tell_kernel(file_name); }
   void file_removed(const std::string& file_name) override { names_.tell_kernel(file_name); }
   void database_changed(const std::string& name) override { admission_.database_changed(name); }
   void begins_capture(const std::shared_ptr<Database>& database) override;
+  std::optional<Status> passthrough() override {
+    Mount* mount = mount_;
+    return mount ? std::optional(mount->passthrough()) : std::nullopt;
+  }
   bool has_users() override { return copies_.has_open(); }
 
  private:
   Node& node_;
   Log log_;
   std::atomic<Mount*> mount_{nullptr};
+  std::shared_ptr<PageCache> cache_;  // null: the mount has passthrough. Set before any other thread calls
   RefusalLog refusals_;
   AccessPolicy access_;
   CopiesIn copies_;

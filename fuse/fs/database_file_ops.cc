@@ -8,6 +8,7 @@
 #include "env/file.h"
 #include "env/held_blocks.h"
 #include "env/process.h"
+#include "fuse/fs/file_handle.h"
 #include "fuse/kernel/errno_table.h"
 #include "fuse/kernel/open_flags.h"
 #include "fuse/kernel/open_replies.h"
@@ -16,11 +17,6 @@
 namespace litefs {
 
 namespace {
-
-// The handle of a file that the node itself has open. An application's has the thread that opened it in the other bits.
-constexpr uint64_t kOwnHandle = 1;
-uint64_t handle_of(pid_t thread) { return static_cast<uint64_t>(thread) << 1; }
-pid_t opener_of(uint64_t handle) { return static_cast<pid_t>(handle >> 1); }
 
 bool has_no_name(const BackingFile& file) {
   struct stat info;
@@ -74,27 +70,42 @@ void DatabaseFileOps::finish_open(const OpenRequest& open, const Status& admitte
     fuse_reply_err(open.request, open_errno_of(admitted.error(), kind));
     return;
   }
-  const uint64_t handle = handle_of(fuse_req_ctx(open.request)->pid);
-  if (open.node != 0) {
-    OpenReply reply = {};
-    reply.fh = parts_.is_own(open.request) ? kOwnHandle : handle;
-    int error = open_node(open, &reply);
-    if (error) {
-      refuse_admitted(open, error);
-    } else if (!send_reply(open.request, reply)) {
-      parts_.nodes.doubt_pages(open.node);
-      close(parts_.nodes.find(open.node), open.flags, reply.fh);
-    }
+  if (open.node == 0) return answer_create(open);
+  if (!counts_as_user(FileName::parse(open.name).kind) || parts_.is_own(open.request)) {
+    answer_open(open);
     return;
   }
-  CreateReply reply = {};
-  reply.open.fh = handle;
-  uint64_t id = 0;
-  int error = create_node(open, &reply, &id);
-  if (error) {
+  parts_.cache->add_user(open.node, false);
+  const auto go_on = [this, open](int error) {
+    if (error) refuse_admitted(open, error);
+    if (error || !answer_open(open)) parts_.cache->remove_user(open.node);
+  };
+  parts_.lacks_index(open.request, open.node) ? parts_.hold_index(open.node, go_on) : go_on(0);
+}
+
+bool DatabaseFileOps::answer_open(const OpenRequest& open) {
+  OpenReply reply = {};
+  reply.fh = parts_.is_own(open.request) ? kOwnHandle : handle_of(fuse_req_ctx(open.request)->pid);
+  if (parts_.is_of_cache(open.request)) reply.fh = kCacheHandle;
+  if (const int error = open_node(open, &reply)) {
     refuse_admitted(open, error);
-  } else if (!send_reply(open.request, reply)) {
-    close(parts_.nodes.find(id), open.flags, handle);
+    return false;
+  }
+  if (!send_reply(open.request, reply)) {
+    parts_.nodes.doubt_pages(open.node);
+    close(parts_.nodes.find(open.node), open.flags, reply.fh);
+  }
+  return true;
+}
+
+void DatabaseFileOps::answer_create(const OpenRequest& open) {
+  CreateReply reply = {};
+  reply.open.fh = handle_of(fuse_req_ctx(open.request)->pid);
+  uint64_t id = 0;
+  if (const int error = create_node(open, &reply, &id)) return refuse_admitted(open, error);
+  if (counts_as_user(FileName::parse(open.name).kind)) parts_.cache->add_user(id, true);
+  if (!send_reply(open.request, reply)) {
+    close(parts_.nodes.find(id), open.flags, reply.open.fh);
     parts_.nodes.forget(id, 1);
   }
 }
@@ -175,6 +186,14 @@ int DatabaseFileOps::open_locked(NameState& name, NodeView view, int flags, Open
   }
   std::optional<bool> keep_cache = parts_.nodes.add_open(view.node.id, view.file);
   if (!keep_cache) return ESTALE;
+  if (reply->fh == kCacheHandle) {
+    const bool drops = parts_.cache->drops_pages();
+    if (!*keep_cache && !drops) parts_.nodes.doubt_pages(view.node.id);
+    fill_open_reply(*view.file, !drops, reply);
+    return 0;
+  }
+  // While it is in use the cached index is the true one.
+  if (counts_as_user(name.file.kind)) keep_cache = true;
   if (!view.is_deleted_database()) {
     ++name.open_files;
     if (name.file.kind == FileKind::kShm && reply->fh != kOwnHandle) name.openers.insert(opener_of(reply->fh));
@@ -197,8 +216,10 @@ int DatabaseFileOps::open_locked(NameState& name, NodeView view, int flags, Open
   // wait for the answer.
   if (name.file.kind == FileKind::kDatabase && only_writes(flags) && reply->fh != kOwnHandle) {
     reply->open_flags &= ~static_cast<uint32_t>(FOPEN_NOFLUSH);
+    reply->fh |= kCopyFlag;
   }
   const bool is_guarded = name.file.kind == FileKind::kWal && writes(flags) && parts_.hooks.guards_wal(name.file);
+  if (is_guarded) reply->fh |= kInterceptedFlag;
   if (parts_.io_modes.is_direct(*view.file, name.file.kind, flags, is_guarded)) reply->open_flags |= FOPEN_DIRECT_IO;
   return 0;
 }
@@ -236,10 +257,10 @@ int DatabaseFileOps::keep_backing(const NameState& name, Descriptor fd, IoMode m
   return 0;
 }
 
-// Only what was opened without FOPEN_NOFLUSH asks.
-void DatabaseFileOps::flush(fuse_req* request, uint64_t id) {
+// Only what was opened without FOPEN_NOFLUSH asks; but before Linux 5.16 every file does.
+void DatabaseFileOps::flush(fuse_req* request, uint64_t id, uint64_t handle) {
   std::optional<NodeView> view = parts_.nodes.find(id);
-  if (!view || view->node.is_local || view->is_deleted_database()) {
+  if (!(handle & kCopyFlag) || !view || view->node.is_local || view->is_deleted_database()) {
     fuse_reply_err(request, 0);
     return;
   }
@@ -260,7 +281,8 @@ void DatabaseFileOps::close(std::optional<NodeView> view, int flags, uint64_t ha
   view = parts_.nodes.find(id);  // it may have been unlinked until now
   if (!view) return;
   view->file = nullptr;  // so that it is closed before the hooks hear of it
-  if (!parts_.nodes.remove_open(id) || view->is_deleted_database()) return;
+  if (!parts_.nodes.remove_open(id) || view->is_deleted_database() || handle == kCacheHandle) return;
+  if (handle != kOwnHandle && counts_as_user(name.file.kind)) parts_.cache->remove_user(id);
   if (handle != kOwnHandle) name.openers.extract(opener_of(handle));
   if (name.file.kind == FileKind::kDatabase && parts_.hooks.is_being_copied(name.file)) ++name.remakes;
   if (--name.open_files != 0) {

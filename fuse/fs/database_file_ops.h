@@ -5,7 +5,7 @@
 //   2. Under the name's mutex the real file is made or opened, unless it is open already. IoModePolicy gives its mode.
 //   3. The hooks hear of the open, and then the kernel gets its answer.
 // The hooks hear of an admitted open that fails, too. An open whose answer the kernel no longer wants is closed again.
-// A file handle carries no state, except for the thread that has opened the file.
+// file_handle.h says what a handle carries.
 //
 // Thread rule: serving threads and those of PendingOpens and DatabaseJobs. An int result is 0 or an errno.
 #pragma once
@@ -38,7 +38,7 @@ class DatabaseFileOps {
   void create(const OpenRequest& open);
   // For PendingOpens: opens or creates the file, or refuses it, and answers.
   void finish_open(const OpenRequest& open, const Status& admitted);
-  void flush(fuse_req* request, uint64_t id);
+  void flush(fuse_req* request, uint64_t id, uint64_t handle);
   // Closes one open file of a node, if the node is still there. The caller gives its view up, as that holds the real
   // file open.
   void close(std::optional<NodeView> view, int flags, uint64_t handle = 0);
@@ -47,6 +47,11 @@ class DatabaseFileOps {
 
  private:
   void submit(const OpenRequest& open);
+  // Whether an application's open of such a file is told to PageCache.
+  bool counts_as_user(FileKind kind) const { return parts_.cache && kind == FileKind::kShm; }
+  // False: the open has failed, and no close follows.
+  bool answer_open(const OpenRequest& open);
+  void answer_create(const OpenRequest& open);
   void refuse_admitted(const OpenRequest& open, int error);
   int open_node(const OpenRequest& open, OpenReply* reply);
   int create_node(const OpenRequest& open, CreateReply* reply, uint64_t* id);

@@ -6,11 +6,21 @@
 #include <cerrno>
 
 #include "env/file.h"
+#include "fuse/fs/file_handle.h"
 #include "fuse/fs/local_file_ops.h"
 #include "fuse/kernel/errno_table.h"
 #include "fuse/kernel/open_flags.h"
 
 namespace litefs {
+namespace {
+
+// The writes that are requests only on a mount without passthrough: of an index, of a WAL that is not intercepted, and
+// the node's own.
+bool is_unhooked(FileKind kind, uint64_t handle) {
+  return kind == FileKind::kShm || (kind == FileKind::kWal && !(handle & kInterceptedFlag)) || handle == kCacheHandle;
+}
+
+}  // namespace
 
 void FileIoOps::read_virtual(fuse_req* request, const std::string& name, size_t size, off_t offset) {
   Result<std::optional<std::string>> content = parts_.hooks.virtual_files().virtual_file(name);
@@ -51,6 +61,11 @@ void FileIoOps::write(fuse_req* request, uint64_t id, ByteView data, off_t offse
     fuse_reply_err(request, EBADF);
     return;
   }
+  if (parts_.lacks_index(request, id)) {
+    return parts_.hold_index(id, [=, this, bytes = Bytes(data.begin(), data.end())](int error) {
+      error ? static_cast<void>(fuse_reply_err(request, error)) : write(request, id, bytes, offset, info);
+    });
+  }
   if (view->node.is_local) {
     if (int error = detector_.before_local_write(request, *view, data, offset, info.flags)) {
       fuse_reply_err(request, error);
@@ -65,8 +80,8 @@ void FileIoOps::write(fuse_req* request, uint64_t id, ByteView data, off_t offse
   }
   const FileName& file = view->node.name->file;
   // A journal that is unlinked is nobody's any more, and the name's next one tells of the database.
-  const bool is_void =
-      view->node.is_local || view->is_deleted_database() || (view->unlinked && file.kind == FileKind::kJournal);
+  const bool is_void = view->node.is_local || view->is_deleted_database() ||
+                       (view->unlinked && file.kind == FileKind::kJournal) || is_unhooked(file.kind, info.fh);
   Status allowed;
   if (!is_void && file.kind == FileKind::kDatabase) {
     const uint32_t pid = static_cast<uint32_t>(fuse_req_ctx(request)->pid);

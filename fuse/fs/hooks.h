@@ -25,6 +25,8 @@
 
 namespace litefs {
 
+class PageCache;
+
 // The requests that change or sync a file.
 class WriteHooks {
  public:
@@ -134,6 +136,9 @@ class MountHooks {
   virtual WriteHooks& writes() = 0;
   virtual NameHooks& names() = 0;
   virtual VirtualFileHooks& virtual_files() = 0;
+
+  // The mount has no passthrough, and this is the way to its cache. Called before any request is served.
+  virtual void serves_from(const std::shared_ptr<PageCache>&) {}
 
   // An application (not the node itself) opens or creates a file. `done` is called once, now or later, from any
   // thread, with the answer; while it waits, no serving thread is held. The mount answers kBusy itself when

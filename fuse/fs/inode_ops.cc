@@ -36,6 +36,8 @@ double InodeOps::attribute_timeout_s(const FileNode& node) {
   if (!parts_.hooks.names().is_settled(file) || node.name->untold_removals != 0) return 0;
   // On a replica the node writes them. Elsewhere SQLite does, which would take no notice of a WAL whose size is old.
   if (file.kind == FileKind::kWal || file.kind == FileKind::kShm) {
+    // A connection of a dead mount must fail at the WAL's size (kernel/index_watchdog.h).
+    if (parts_.cache) return 0;
     return parts_.hooks.names().made_behind_mount(file) || !parts_.device.notes_passed_growth() ? 0 : kCacheSeconds;
   }
   if (file.kind != FileKind::kDatabase) return kCacheSeconds;
@@ -236,6 +238,11 @@ int InodeOps::root_attributes(struct stat* info) {
 }
 
 void InodeOps::setattr(fuse_req* request, uint64_t id, const struct stat& wanted, int which) {
+  if ((which & FUSE_SET_ATTR_SIZE) && parts_.lacks_index(request, id)) {
+    return parts_.hold_index(id, [=, this](int error) {
+      error ? static_cast<void>(fuse_reply_err(request, error)) : setattr(request, id, wanted, which);
+    });
+  }
   std::optional<NodeView> view = parts_.nodes.find(id);
   int error = 0;
   if (id == kRootNode) {
@@ -296,7 +303,8 @@ int InodeOps::change_attributes(const NodeView& view, const struct stat& wanted,
     Status allowed;
     // An index or a journal that is unlinked is nobody's any more, and the name may be another's.
     const FileKind kind = view.node.name->file.kind;
-    const bool is_void = view.unlinked && (kind == FileKind::kShm || kind == FileKind::kJournal);
+    const bool is_void = (view.unlinked && (kind == FileKind::kShm || kind == FileKind::kJournal)) ||
+                         (parts_.cache && parts_.cache->is_own(static_cast<pid_t>(pid)));
     if (is_void || view.is_deleted_database()) {
       // Nobody's.
     } else if (kind == FileKind::kDatabase && wanted.st_size == 0) {
@@ -307,7 +315,10 @@ int InodeOps::change_attributes(const NodeView& view, const struct stat& wanted,
     if (!allowed) outcomes_.failed(static_cast<pid_t>(pid), view.node.name->file, allowed.error());
     if (!allowed) return errno_of(allowed.error());
     if (int error = resize(*view.node.name, remakes, fd, wanted.st_size)) return error;
-    if (!is_void) parts_.hooks.writes().after_resize(view.node.name->file, static_cast<uint64_t>(wanted.st_size));
+    // The hook would build an index in the real file, and the kernel would keep its old pages if the size is the same.
+    const bool is_cached_index = parts_.cache && kind == FileKind::kShm;
+    if (!is_void && !is_cached_index)
+      parts_.hooks.writes().after_resize(view.node.name->file, static_cast<uint64_t>(wanted.st_size));
   }
   const int error = set_attributes(fd, wanted, which);
   if (which & kSetsPermissions) parts_.hooks.writes().after_chmod(view.node.name->file);

@@ -8,9 +8,12 @@
 
 #include <atomic>
 #include <cerrno>
+#include <cstdlib>
+#include <filesystem>
 
 #include "fuse/fs/operations.h"
 #include "fuse/kernel/file_locks.h"
+#include "fuse/kernel/fusermount.h"
 #include "fuse/kernel/mount_point.h"
 #include "fuse/kernel/serving.h"
 
@@ -22,10 +25,9 @@ constexpr std::chrono::milliseconds kHandshakeMax{10'000};
 
 // Asks before anybody relies on it: the privilege, and the file system under the data directory.
 Status check_passthrough(Device& device, int directory, const std::string& backing_dir) {
+  TRY(device.offers_passthrough());
   Descriptor file(openat(directory, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600));
-  // A file system without nameless files may still do; the first open will tell.
-  if (!file.valid()) return {};
-  int id = device.register_backing(file.get());
+  int id = device.register_backing(file.valid() ? file.get() : directory);
   if (id > 0) {
     device.unregister_backing(id);
     return {};
@@ -33,8 +35,33 @@ Status check_passthrough(Device& device, int directory, const std::string& backi
   if (id == -EPERM) {
     return Error(ErrorCode::kUnavailable, "no permission for FUSE passthrough: CAP_SYS_ADMIN of the machine is needed");
   }
+  // A file system without nameless files may still do; the first open will tell.
+  if (!file.valid()) return {};
   Error error = errno_error(-id, "the file system of " + backing_dir + " cannot be passed through");
   return Error(ErrorCode::kUnavailable, error.message());
+}
+
+// Answers the kernel's INIT. `passthrough` gets an error that says why the mount has none.
+Status negotiate(Device& device, int directory, const MountOptions& options, Status* passthrough) {
+  const bool is_off = options.passthrough == Passthrough::kOff;
+  TRY(device.handshake(deadline_in(kHandshakeMax),
+                       {.passthrough = !is_off, .keeps_set_id = is_roots_alone(options.allow_other)}));
+  *passthrough = is_off ? Status(Error(ErrorCode::kUnavailable, "fuse.passthrough is off"))
+                        : check_passthrough(device, directory, options.backing_dir);
+  if (passthrough->ok() || options.passthrough != Passthrough::kOn) return {};
+  return passthrough->error().with_context("fuse.passthrough is on");
+}
+
+Status try_as_user(Device& device, int directory, const MountOptions& options, Status* passthrough) {
+  std::string path = std::filesystem::temp_directory_path() / "litefs-trial-XXXXXX";
+  if (!mkdtemp(path.data())) return errno_error(errno, "making " + path);
+  const Result<Descriptor> mounted =
+      mount_as_user({-1, options.fs_name, options.allow_other}, path, MountPointState::kEmpty, Log(nullptr));
+  Status tried = mounted.ok() ? device.replace(mounted.value()) : mounted.error();
+  if (tried.ok()) tried = negotiate(device, directory, options, passthrough);
+  if (mounted.ok()) static_cast<void>(fuserunmount(path, true).ok());
+  rmdir(path.c_str());
+  return tried;
 }
 
 Result<std::unique_ptr<LocalFiles>> open_local_files(int databases, const std::string& path) {
@@ -60,7 +87,11 @@ struct Mount::Core {
 
   Status start();
   Status serve();
-  Status attach(MountPointState on_it);
+  Status mount_with_privilege(MountPointState on_it);
+  Status mount_through_fusermount(MountPointState on_it);
+  Status note_mounted();
+  Status probe();
+  void unmount();
   bool end();
 
   MountOptions options;
@@ -77,6 +108,9 @@ struct Mount::Core {
   std::shared_ptr<PendingOpens> pending;
   std::unique_ptr<Notifier> notifier;
   std::unique_ptr<IoModePolicy> io_modes;
+  Status passthrough;
+  std::shared_ptr<PageCache> cache;  // null with passthrough
+  bool covers_dead_mount = false;
   std::atomic<dev_t> mounted_as{0};  // known before the mount is on its path
   std::unique_ptr<Operations> operations;
   std::unique_ptr<ServingThreads> serving;
@@ -110,15 +144,18 @@ Status Mount::Core::start() {
   notifier = std::make_unique<Notifier>(*device, nodes, log);
   serving = std::make_unique<ServingThreads>(*device, log, options.ended, options.metrics);
 
-  detached = TRY(make_mount({device->fd(), options.fs_name, options.allow_other}));
-  TRY(serve());
-  return attach(on_it);
+  TRY(needs_fusermount() ? mount_through_fusermount(on_it) : mount_with_privilege(on_it));
+  return probe();
 }
 
 Status Mount::Core::serve() {
-  TRY(device->handshake(deadline_in(kHandshakeMax), is_roots_alone(options.allow_other)));
-  TRY(check_passthrough(*device, directory.get(), options.backing_dir));
-  io_modes = passthrough_policy();
+  TRY(negotiate(*device, directory.get(), options, &passthrough));
+  io_modes = passthrough.ok() ? passthrough_policy() : cached_policy();
+  if (!passthrough.ok()) {
+    cache = std::make_shared<PageCache>(path, nodes, options.client_call_max);
+    TRY(cache->start());
+    hooks->serves_from(cache);
+  }
   MountParts parts{.directory = directory.get(),
                    .local = local.get(),
                    .device = *device,
@@ -128,6 +165,7 @@ Status Mount::Core::serve() {
                    .jobs = *jobs,
                    .hooks = *hooks,
                    .io_modes = *io_modes,
+                   .cache = cache.get(),
                    .mounted_as = mounted_as,
                    .own_client = client->thread_id(),
                    .log = log};
@@ -139,26 +177,56 @@ Status Mount::Core::serve() {
   return serving->start();
 }
 
-// Only when everything works, as a dead mount that is there protects the directory until then. Up to
+// It is attached only when everything works, as a dead mount that is there protects the directory until then. Up to
 // attach_mount nothing of ours may look the path up: it is the dead mount's.
-Status Mount::Core::attach(MountPointState on_it) {
+Status Mount::Core::mount_with_privilege(MountPointState on_it) {
+  detached = TRY(make_mount({device->fd(), options.fs_name, options.allow_other}));
+  TRY(serve());
   struct statx info;
   if (statx(detached.get(), "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_TYPE, &info) != 0) {
     return errno_error(errno, "asking for the device of the mount for " + path);
   }
   mounted_as = makedev(info.stx_dev_major, info.stx_dev_minor);
   if (options.mounting) TRY(options.mounting(makedev(info.stx_dev_major, info.stx_dev_minor)));
-  TRY(attach_mount(detached, path, on_it, log));
+  covers_dead_mount = TRY(attach_mount(detached, path, on_it, log));
   detached.reset();  // else it would keep the mount busy
+  return note_mounted();
+}
+
+// Applications can find this one at once, and wait until it is served.
+Status Mount::Core::mount_through_fusermount(MountPointState on_it) {
+  const Descriptor mounted = TRY(mount_as_user({-1, options.fs_name, options.allow_other}, path, on_it, log));
+  TRY(note_mounted());
+  TRY(device->replace(mounted));
+  mounted_as = mounted_device.load();
+  if (options.mounting) TRY(options.mounting(mounted_as));
+  return serve();
+}
+
+Status Mount::Core::note_mounted() {
   std::optional<MountedHere> mounted = TRY(mounted_on(path));
   if (!mounted) return Error(ErrorCode::kIo, "the mount on " + path + " has vanished");
   mounted_device = mounted->device;
+  return {};
+}
+
+Status Mount::Core::probe() {
   MountClient::Answer answer = TRY(client->probe(path, options.client_call_max));
   if (answer.error != 0) return errno_error(answer.error, "asking the new mount on " + path);
   if (answer.device != mounted_device) {
     return Error(ErrorCode::kExists, "somebody else has mounted on " + path + " at the same time");
   }
   return {};
+}
+
+void Mount::Core::unmount() {
+  if (mounted_device == 0) return;
+  const Result<std::optional<MountedHere>> top = mounted_on(path);
+  const bool is_on_top = top.ok() && top.value() && top.value()->device == mounted_device;
+  Status unmounted = end_mount(path, mounted_device, log);
+  if (unmounted && covers_dead_mount && is_on_top) unmounted = remove_dead_mount(path, log);
+  if (!unmounted) log.error("unmounting failed").error(unmounted.error());
+  mounted_device = 0;
 }
 
 // Idempotent up to where start() came. False: some thread is still running, and refers to this.
@@ -169,20 +237,26 @@ bool Mount::Core::end() {
   bool client_ended = !client || client->stop(deadline);
   if (pending) ended = pending->stop(deadline) && ended;
   if (jobs) ended = jobs->stop(deadline) && ended;
+  if (cache) {
+    cache->settle();
+    // While the requests that it may wait for are served: this connection may end only with the device.
+    ended = notifier->stop(deadline) && ended;
+  }
   if (serving && mounted_device != 0 && !serving->drain(deadline)) {
     log.error("requests are still running at the end of the mount").kv("path", path);
   }
   if (device) device->expect_end();
   detached.reset();  // ends a connection that was never attached
-  if (mounted_device != 0) {
-    Status unmounted = end_mount(path, mounted_device, log);
-    if (!unmounted) log.error("unmounting failed").error(unmounted.error());
-    mounted_device = 0;
+  unmount();
+  if (cache) {
+    serving->interrupt(deadline_in(options.stop_max));
+    device->hang_up();
   }
   // The connection has ended: nobody can be waiting for the kernel any more, only in a hook.
   deadline = deadline_in(options.stop_max);
   if (serving) ended = serving->join_until(deadline) && ended;
   if (notifier) ended = notifier->stop(deadline) && ended;
+  if (cache) ended = cache->stop(deadline) && ended;
   if (!client_ended) ended = client->stop(deadline) && ended;
   return ended;
 }
@@ -194,7 +268,12 @@ Result<std::unique_ptr<Mount>> Mount::start(const MountOptions& options, std::sh
   std::unique_ptr<Mount> mount(new Mount(std::make_unique<Core>(options, std::move(hooks), log)));
   // An error runs the destructor, which undoes what has been done.
   TRY(mount->core_->start());
-  log.info("mounted").kv("path", mount->path()).kv("data", options.backing_dir);
+  const Status& passthrough = mount->passthrough();
+  log.info("mounted")
+      .kv("path", mount->path())
+      .kv("data", options.backing_dir)
+      .kv("passthrough", passthrough.ok() ? "on" : "off");
+  if (!passthrough.ok()) log.info("without passthrough, writes are slower").kv("reason", passthrough.error().message());
   return mount;
 }
 
@@ -217,6 +296,7 @@ Status Mount::stop() {
 }
 
 const std::string& Mount::path() const { return core_->path; }
+const Status& Mount::passthrough() const { return core_->passthrough; }
 MountClient& Mount::client() { return *core_->client; }
 Notifier& Mount::notifier() { return *core_->notifier; }
 pid_t Mount::writer_of(const std::string& name, pid_t likely) {
@@ -234,13 +314,18 @@ Result<std::unique_ptr<MountClient::KeptOut>> Mount::keep_out(const std::string&
 size_t Mount::serving_threads() { return core_->serving->threads(); }
 size_t Mount::known_nodes() { return core_->nodes.size(); }
 
-Status try_mounting(const std::string& backing_dir) {
-  const Descriptor directory(open(backing_dir.c_str(), O_PATH | O_CLOEXEC));
+Result<std::string> try_mounting(const MountOptions& options) {
+  const Descriptor directory(open(options.backing_dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   Descriptor detached;  // ends after the device, so that the kernel waits for no answer
   const std::unique_ptr<Device> device = TRY(Device::open(fuse_lowlevel_ops{}));
-  detached = TRY(make_mount({device->fd(), "litefs"}));
-  TRY(device->handshake(deadline_in(kHandshakeMax)));
-  return check_passthrough(*device, directory.get(), backing_dir);
+  Status passthrough;
+  if (needs_fusermount()) {
+    TRY(try_as_user(*device, directory.get(), options, &passthrough));
+  } else {
+    detached = TRY(make_mount({device->fd(), options.fs_name, options.allow_other}));
+    TRY(negotiate(*device, directory.get(), options, &passthrough));
+  }
+  return passthrough.ok() ? std::string() : passthrough.error().message();
 }
 
 }  // namespace litefs

@@ -1,9 +1,9 @@
 // The mount: DATA/db, shown to applications at a directory of their own (docs/internals/fuse.md).
 //
-// Needs Linux 6.9 with FUSE passthrough and CAP_SYS_ADMIN; start() says in one line what is
-// missing. What requests mean is operations.h; what they mean to databases are the hooks. Nothing
-// here ever waits for ever: a start, a stop, an open and every call of the client and the notifier
-// have deadlines.
+// It uses FUSE passthrough where the kernel and the process's privileges allow that, and serves every read and write
+// otherwise. start() says in one line what is missing for a mount. What requests mean is operations.h; what they mean
+// to databases are the hooks. Nothing here ever waits for ever: a start, a stop, an open and every call of the client
+// and the notifier have deadlines.
 //
 // When the process is killed at any moment, all its threads end at once, applications get errors
 // (ENOTCONN) for everything that needs us, and the dead mount stays until the next start() puts its
@@ -22,6 +22,7 @@
 #include "base/log.h"
 #include "base/metrics.h"
 #include "base/result.h"
+#include "config/options.h"
 #include "fuse/fs/hooks.h"
 #include "fuse/kernel/mount_client.h"
 #include "fuse/kernel/notifier.h"
@@ -36,6 +37,7 @@ struct MountOptions {
   bool allow_other = false;
   // The mount's own permissions; nothing: those of backing_dir.
   std::optional<uint32_t> mode{};
+  Passthrough passthrough = Passthrough::kAuto;
   std::string fs_name = "litefs";
   bool debug = false;  // each request is described on standard error
   // An open that the hooks have not decided by then is EBUSY.
@@ -54,7 +56,7 @@ struct MountOptions {
 class Mount {
  public:
   // Mounted, and answering. A dead mount at mount_dir is replaced last of all. kUnavailable: no device, no
-  // permission, no passthrough; kNotFound, kInvalid, kExists: the mount point will not do.
+  // permission, no passthrough though it is demanded; kNotFound, kInvalid, kExists: the mount point will not do.
   static Result<std::unique_ptr<Mount>> start(const MountOptions& options, std::shared_ptr<MountHooks> hooks,
                                               const Log& log);
   // stop(), if that has not been called.
@@ -71,6 +73,8 @@ class Mount {
 
   // The mount point, resolved.
   const std::string& path() const;
+  // Whether files are passed through. An error says why not.
+  const Status& passthrough() const;
   MountClient& client();
   Notifier& notifier();
   // The process that may be writing this database in a rollback mode; 0: none that this one can see. No request,
@@ -95,7 +99,9 @@ class Mount {
   bool abandoned_ = false;
 };
 
-// Tries all that a mount needs of the kernel, with files of `backing_dir`. The trial mount is put on no path.
-Status try_mounting(const std::string& backing_dir);
+// Tries all that a mount with these options needs of the machine, with files of `backing_dir`. The trial mount is put
+// on no path; that of a user without privileges is on a temporary directory. Answers why it has no passthrough; empty:
+// it has.
+Result<std::string> try_mounting(const MountOptions& options);
 
 }  // namespace litefs

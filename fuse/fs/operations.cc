@@ -93,7 +93,7 @@ void Operations::add_file_handlers(fuse_lowlevel_ops& ops) {
   ops.create = [](fuse_req_t r, fuse_ino_t parent, const char* name, mode_t mode, fuse_file_info* info) {
     self(r).create(r, parent, name, mode, info->flags);
   };
-  ops.flush = [](fuse_req_t r, fuse_ino_t id, fuse_file_info*) { self(r).database_files_.flush(r, id); };
+  ops.flush = [](fuse_req_t r, fuse_ino_t id, fuse_file_info* info) { self(r).database_files_.flush(r, id, info->fh); };
   ops.release = [](fuse_req_t r, fuse_ino_t id, fuse_file_info* info) {
     self(r).release(r, id, info->flags, info->fh);
   };

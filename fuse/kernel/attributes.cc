@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <string>
 
 namespace litefs {
 
@@ -18,6 +19,15 @@ constexpr long kFchmodat2 = SYS_fchmodat2;
 constexpr long kFchmodat2 = 452;
 #endif
 
+// False: errno says why not. Older kernels, and filters that do not know the call, leave the way through /proc.
+bool change_mode(int file, mode_t mode) {
+  if (syscall(kFchmodat2, file, "", mode, AT_EMPTY_PATH) == 0) return true;
+  struct stat info;
+  if ((errno != ENOSYS && errno != EPERM) || fstat(file, &info) != 0) return false;
+  errno = EOPNOTSUPP;
+  return !S_ISLNK(info.st_mode) && chmod(("/proc/self/fd/" + std::to_string(file)).c_str(), mode) == 0;
+}
+
 }  // namespace
 
 int set_attributes(int file, const struct stat& wanted, int which) {
@@ -27,9 +37,7 @@ int set_attributes(int file, const struct stat& wanted, int which) {
     if (fchownat(file, "", uid, gid, AT_EMPTY_PATH) != 0) return errno;
   }
   // After the owner, as changing that clears the set-id bits.
-  if ((which & FUSE_SET_ATTR_MODE) && syscall(kFchmodat2, file, "", wanted.st_mode & 07777, AT_EMPTY_PATH) != 0) {
-    return errno;
-  }
+  if ((which & FUSE_SET_ATTR_MODE) && !change_mode(file, wanted.st_mode & 07777)) return errno;
   if (which & (FUSE_SET_ATTR_ATIME | FUSE_SET_ATTR_MTIME)) {
     timespec times[2] = {wanted.st_atim, wanted.st_mtim};
     if (!(which & FUSE_SET_ATTR_ATIME)) times[0].tv_nsec = UTIME_OMIT;

@@ -36,8 +36,9 @@ Error device_error(int error) {
     case ENXIO: return Error(ErrorCode::kUnavailable, "/dev/fuse is there, but this kernel has no FUSE");
     case EACCES:
     case EPERM:
-      return Error(ErrorCode::kUnavailable,
-                   "no permission to open /dev/fuse: run as root, or allow the container the device");
+      return Error(
+          ErrorCode::kUnavailable,
+          "no permission to open /dev/fuse: give it mode 0666, run as root, or allow the container the device");
     default: return errno_error(error, "opening /dev/fuse");
   }
 }
@@ -68,9 +69,9 @@ Status require_passthrough(ByteView init_request, const std::string& kernel_rele
       load(body, offsetof(fuse_init_in, flags2), &flags2) && (flags2 & kInitPassthrough)) {
     return {};
   }
-  return Error(ErrorCode::kUnavailable, "this kernel (" + kernel_release +
-                                            ") has no FUSE passthrough: Linux 6.9 or newer, built with "
-                                            "CONFIG_FUSE_PASSTHROUGH, is needed");
+  return Error(ErrorCode::kUnavailable,
+               "this kernel (" + kernel_release +
+                   ") has no FUSE passthrough, which needs Linux 6.9 or newer with CONFIG_FUSE_PASSTHROUGH");
 }
 
 bool notes_passed_growth(ByteView init_request) {
@@ -103,8 +104,8 @@ Device::~Device() {
   if (session_) fuse_session_destroy(session_);
 }
 
-Status Device::handshake(Deadline deadline, bool keeps_set_id) {
-  keeps_set_id_ = keeps_set_id;
+Status Device::handshake(Deadline deadline, const Wishes& wishes) {
+  keeps_set_id_ = wishes.keeps_set_id;
   auto left = std::chrono::duration_cast<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now());
   pollfd wait = {fd_, POLLIN, 0};
   int ready = poll(&wait, 1, static_cast<int>(std::max<int64_t>(left.count(), 0)));
@@ -115,10 +116,11 @@ Status Device::handshake(Deadline deadline, bool keeps_set_id) {
   ssize_t size = read(buffer);
   if (size < 0) return errno_error(static_cast<int>(-size), "reading the kernel's INIT");
   MutableByteView request(buffer.data(), static_cast<size_t>(size));
-  TRY(require_passthrough(request, kernel_release()));
+  offers_passthrough_ = require_passthrough(request, kernel_release());
+  takes_passthrough_ = wishes.passthrough && offers_passthrough_.ok();
   notes_passed_growth_ = litefs::notes_passed_growth(request);
   fuse_in_header header;
-  CHECK(load(request, 0, &header));
+  if (!load(request, 0, &header) || header.opcode != FUSE_INIT) return offers_passthrough_;  // which says so
   init_unique_ = header.unique;
   process(request);
   init_unique_ = 0;
@@ -135,10 +137,13 @@ ssize_t Device::write_reply(int fd, iovec* iov, int count, void* userdata) {
     std::memcpy(&header, iov[0].iov_base, sizeof header);
     if (header.unique == self->init_unique_ && header.error == 0 && count == 2 && iov[1].iov_len == sizeof(InitReply)) {
       InitReply* reply = static_cast<InitReply*>(iov[1].iov_base);
-      reply->minor = kInitMinor;
-      reply->flags |= kInitExtended | (self->keeps_set_id_ ? kInitHandlesSetId : 0);
-      reply->flags2 |= kInitPassthrough;
-      reply->max_stack_depth = kMaxStackDepth;
+      if (self->keeps_set_id_) reply->flags |= kInitHandlesSetId;
+      if (self->takes_passthrough_) {
+        reply->minor = kInitMinor;
+        reply->flags |= kInitExtended;
+        reply->flags2 |= kInitPassthrough;
+        reply->max_stack_depth = kMaxStackDepth;
+      }
       self->init_accepted_ = true;
     }
   }
@@ -185,5 +190,12 @@ Result<Descriptor> Device::clone() const {
 }
 
 void Device::expect_end() { fuse_session_exit(session_); }
+
+Status Device::replace(const Descriptor& other) {
+  return dup3(other.get(), fd_, O_CLOEXEC) == fd_ ? Status() : errno_error(errno, "replacing the FUSE device");
+}
+
+// The number stays taken, so that a late reply is written to no other file.
+void Device::hang_up() { static_cast<void>(replace(Descriptor(::open("/dev/null", O_RDWR | O_CLOEXEC))).ok()); }
 
 }  // namespace litefs

@@ -53,9 +53,17 @@ class Device {
   void set_user(void* user) { user_ = user; }
   void* user() const { return user_; }
 
-  // Receives and answers the kernel's INIT, which comes as soon as the device is mounted. `keeps_set_id`: a write need
-  // not clear a file's set-id bits, as nobody but root can make one.
-  Status handshake(Deadline deadline, bool keeps_set_id = false);
+  // Before the handshake: uses a device that another program has mounted.
+  Status replace(const Descriptor& other);
+
+  // Receives and answers the kernel's INIT, which comes as soon as the device is mounted.
+  struct Wishes {
+    bool passthrough = true;    // if the kernel offers it
+    bool keeps_set_id = false;  // a write need not clear a file's set-id bits, as nobody but root can make one
+  };
+  Status handshake(Deadline deadline, const Wishes& wishes);
+  // After the handshake. An error says why not.
+  const Status& offers_passthrough() const { return offers_passthrough_; }
 
   // One request into `buffer`, of at least kRequestBytesMax; waits for one to come. The size, or
   // -errno.
@@ -78,6 +86,8 @@ class Device {
 
   // From here on libfuse says nothing about replies that the kernel no longer takes.
   void expect_end();
+  // Closes the device. That ends the connection once no thread reads the device and its clones are closed.
+  void hang_up();
 
  private:
   explicit Device(int fd) : fd_(fd) {}
@@ -89,6 +99,8 @@ class Device {
   uint64_t init_unique_ = 0;  // the INIT request whose reply is still to be written; 0: none
   bool init_accepted_ = false;
   bool keeps_set_id_ = false;
+  bool takes_passthrough_ = false;
+  Status offers_passthrough_;
   bool notes_passed_growth_ = false;
 };
 

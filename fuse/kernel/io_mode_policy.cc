@@ -47,7 +47,20 @@ class PassthroughPolicy final : public IoModePolicy {
   }
 };
 
+class CachedPolicy final : public IoModePolicy {
+ public:
+  IoMode mode_of_database_file(const FirstOpen& open) const override {
+    return open.kind == FileKind::kDatabase || open.kind == FileKind::kShm ? IoMode::kCached : IoMode::kDirect;
+  }
+  IoMode mode_of_ordinary_file(bool /*undecided*/) const override { return IoMode::kCached; }
+  bool is_direct(const BackingFile& /*file*/, FileKind /*kind*/, int /*flags*/, bool intercepted) const override {
+    return intercepted;
+  }
+};
+
 }  // namespace
+
+std::unique_ptr<IoModePolicy> cached_policy() { return std::make_unique<CachedPolicy>(); }
 
 std::unique_ptr<IoModePolicy> passthrough_policy() { return std::make_unique<PassthroughPolicy>(); }
 

@@ -45,4 +45,10 @@ class IoModePolicy {
 // may change in mid-transaction) must be seen before they take effect.
 std::unique_ptr<IoModePolicy> passthrough_policy();
 
+// The policy for a mount without passthrough.
+//
+// NAME and ordinary files: cached. -shm: cached, as only such a file can be mapped. -wal and journals: direct, so that
+// a frame arrives in one piece, the node can write the real file, and no connection reads it once the node is gone.
+std::unique_ptr<IoModePolicy> cached_policy();
+
 }  // namespace litefs

@@ -1,14 +1,18 @@
 fuse_sources += files(
   'attributes.cc',
+  'cached_file.cc',
   'device.cc',
   'errno_table.cc',
   'file_locks.cc',
+  'fusermount.cc',
+  'index_watchdog.cc',
   'io_mode_policy.cc',
   'mount_client.cc',
   'mount_point.cc',
   'node_table.cc',
   'notifier.cc',
   'open_replies.cc',
+  'page_cache.cc',
   'quiet_thread.cc',
   'serving.cc',
 )

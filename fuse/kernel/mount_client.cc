@@ -14,6 +14,7 @@
 
 #include "base/mutex.h"
 #include "env/descriptor.h"
+#include "fuse/kernel/cached_file.h"
 
 namespace litefs {
 
@@ -155,8 +156,8 @@ struct MountClient::State {
 
 class MountClient::Locks final : public LockClient {
  public:
-  Locks(std::shared_ptr<State> state, uint64_t id, std::string name)
-      : state_(std::move(state)), id_(id), name_(std::move(name)) {}
+  Locks(std::shared_ptr<State> state, uint64_t id, std::string name, std::shared_ptr<PageCache> cache)
+      : state_(std::move(state)), id_(id), name_(std::move(name)), cache_(std::move(cache)) {}
 
   ~Locks() override {
     // Waits, so that who destroys a lock client may rely on its locks being gone; but not for a mount that
@@ -192,6 +193,13 @@ class MountClient::Locks final : public LockClient {
     });
   }
 
+  bool has_own_cache() const override { return cache_ != nullptr; }
+
+  Result<std::unique_ptr<File>> write_through(LockFile file, std::unique_ptr<File> real) override {
+    if (!cache_) return real;
+    return written_through(cache_, file == LockFile::kShm ? name_ + "-shm" : name_, std::move(real));
+  }
+
  private:
   Status call(std::function<Result<bool>(State&)> job) {
     Result<bool> answer = State::call<bool>(state_, state_->call_max, std::move(job));
@@ -203,6 +211,7 @@ class MountClient::Locks final : public LockClient {
   std::shared_ptr<State> state_;
   uint64_t id_;
   std::string name_;
+  std::shared_ptr<PageCache> cache_;
   bool timed_out_ = false;
 };
 
@@ -259,13 +268,14 @@ MountClient::~MountClient() {
   thread_->abandon();
 }
 
-Result<std::unique_ptr<LockClient>> MountClient::lock_client(const std::string& name) {
+Result<std::unique_ptr<LockClient>> MountClient::lock_client(const std::string& name,
+                                                             std::shared_ptr<PageCache> cache) {
   uint64_t id;
   {
     MutexLock lock(state_->mutex);
     id = state_->next_id++;
   }
-  auto locks = std::make_unique<Locks>(state_, id, name);
+  auto locks = std::make_unique<Locks>(state_, id, name, std::move(cache));
   TRY(locks->open());
   return std::unique_ptr<LockClient>(std::move(locks));
 }

@@ -35,6 +35,8 @@ inline constexpr size_t kClientJobsMax = 1024;
 // Serving threads that wait in keep_out() at a time, so that others are left to serve what it asks the mount for.
 inline constexpr size_t kKeepingOutMax = 16;
 
+class PageCache;
+
 class MountClient {
  public:
   // The thread is there when this returns. `mount_dir` need not be mounted yet.
@@ -51,8 +53,8 @@ class MountClient {
   // The locks of database `name`, through the mount. Opens NAME, and for the first lock on it NAME-shm;
   // the latter is made, with the database's owner and mode as SQLite does it, when it is missing.
   // kNotFound: no such database. The lock client's files are closed, and its locks with them, when it is
-  // destroyed.
-  Result<std::unique_ptr<LockClient>> lock_client(const std::string& name);
+  // destroyed. `cache`: of a mount without passthrough, else null.
+  Result<std::unique_ptr<LockClient>> lock_client(const std::string& name, std::shared_ptr<PageCache> cache = nullptr);
 
   // Asks, without waiting for it, whether any process has the wal-index of database `name` open: whether its DMS byte
   // is locked (sqlite/locks.h). `done` is called once, on this client's thread or at once, and does not wait.

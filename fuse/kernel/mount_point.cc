@@ -20,6 +20,7 @@
 
 #include "env/file.h"
 #include "env/process.h"
+#include "fuse/kernel/fusermount.h"
 
 namespace litefs {
 
@@ -165,13 +166,15 @@ bool is_dead(const std::string& path, MountClient& client) {
   return answer && (answer.value().error == ENOTCONN || answer.value().error == ECONNABORTED);
 }
 
-// The topmost mount, which is known to be dead.
-Status remove_dead_mount(const std::string& path, const Log& log) {
-  if (umount2(path.c_str(), MNT_FORCE | MNT_DETACH) != 0) {
-    return errno_error(errno, "unmounting the dead mount on " + path);
-  }
-  log.warning("dead mount removed").kv("path", path);
-  return {};
+// With what privilege there is. MNT_FORCE ends the connection, in every mount namespace that has a copy of the mount,
+// busy or not; root in a user namespace may not use it. kBusy: files are open there.
+Status unmount(const std::string& path, bool detaches) {
+  const int flags = UMOUNT_NOFOLLOW | (detaches ? MNT_DETACH : 0);
+  if (umount2(path.c_str(), flags | MNT_FORCE) == 0 || (errno == EPERM && umount2(path.c_str(), flags) == 0)) return {};
+  if (errno != EPERM || geteuid() == 0) return errno_error(errno, "unmounting " + path);
+  Status unmounted = fuserunmount(path, detaches);
+  if (unmounted.ok() || detaches) return unmounted;
+  return Error(ErrorCode::kBusy, unmounted.error().message());
 }
 
 Error mount_error(int error) {
@@ -184,6 +187,14 @@ Error mount_error(int error) {
 }
 
 }  // namespace
+
+Status remove_dead_mount(const std::string& path, const Log& log) {
+  if (const Status removed = unmount(path, true); !removed.ok()) {
+    return removed.error().with_context("the dead mount on " + path + " cannot be removed");
+  }
+  log.warning("dead mount removed").kv("path", path);
+  return {};
+}
 
 Result<std::optional<MountedHere>> mounted_on(const std::string& path) {
   std::vector<MountLine> stack = TRY(mounts_on(path));
@@ -266,13 +277,33 @@ Result<Descriptor> make_mount(const MountRequest& request) {
   return mount;
 }
 
-Status attach_mount(const Descriptor& mount, const std::string& path, MountPointState on_it, const Log& log) {
-  const bool beneath = on_it == MountPointState::kDeadMount;
-  unsigned flags = MOVE_MOUNT_F_EMPTY_PATH | (beneath ? kMoveMountBeneath : 0);
-  if (move_mount(mount.get(), "", AT_FDCWD, path.c_str(), flags) != 0) {
-    return errno_error(errno, beneath ? "mounting beneath the dead mount on " + path : "mounting on " + path);
+Result<bool> attach_mount(const Descriptor& mount, const std::string& path, MountPointState on_it, const Log& log) {
+  const bool has_dead_mount = on_it == MountPointState::kDeadMount;
+  const auto move = [&](unsigned flags) {
+    return move_mount(mount.get(), "", AT_FDCWD, path.c_str(), MOVE_MOUNT_F_EMPTY_PATH | flags) == 0;
+  };
+  if (has_dead_mount && move(kMoveMountBeneath)) {
+    TRY(remove_dead_mount(path, log));
+    return false;
   }
-  return beneath ? remove_dead_mount(path, log) : Status();
+  if (has_dead_mount && errno != EINVAL) return errno_error(errno, "mounting beneath the dead mount on " + path);
+  if (!move(0)) return errno_error(errno, "mounting on " + path);
+  if (has_dead_mount) log.warning("dead mount covered; it is removed when this node stops").kv("path", path);
+  return has_dead_mount;
+}
+
+bool needs_fusermount() {
+  return geteuid() != 0 && !Descriptor(fsopen("fuse", FSOPEN_CLOEXEC)).valid() && errno != ENODEV;
+}
+
+Result<Descriptor> mount_as_user(const MountRequest& request, const std::string& path, MountPointState on_it,
+                                 const Log& log) {
+  if (on_it == MountPointState::kDeadMount) TRY(remove_dead_mount(path, log));
+  const std::string options = "fsname=" + request.fs_name + ",subtype=" + request.fs_name +
+                              ",nosuid,nodev,noatime,default_permissions" + (request.allow_other ? ",allow_other" : "");
+  Result<Descriptor> device = fusermount(path, options);
+  if (device.ok()) return device;
+  return device.error().with_context("mounting without CAP_SYS_ADMIN");
 }
 
 Status end_mount(const std::string& path, dev_t device, const Log& log) {
@@ -281,13 +312,9 @@ Status end_mount(const std::string& path, dev_t device, const Log& log) {
     log.warning("the mount has been unmounted by somebody else").kv("path", path);
     return {};
   }
-  // MNT_FORCE ends the connection, in every mount namespace that has a copy of this mount, busy or
-  // not.
-  if (umount2(path.c_str(), MNT_FORCE | UMOUNT_NOFOLLOW) == 0) return {};
-  if (errno != EBUSY) return errno_error(errno, "unmounting " + path);
-  if (umount2(path.c_str(), MNT_DETACH | UMOUNT_NOFOLLOW) != 0) {
-    return errno_error(errno, "detaching " + path);
-  }
+  Status unmounted = unmount(path, false);
+  if (unmounted.ok() || unmounted.error().code() != ErrorCode::kBusy) return unmounted;
+  TRY(unmount(path, true));
   log.warning("the mount was busy: detached; applications with open files get errors").kv("path", path);
   return {};
 }

@@ -59,12 +59,22 @@ struct MountRequest {
 Result<Descriptor> make_mount(const MountRequest& request);
 
 // Puts the mount on `path`, where it must be served already. A dead mount there is removed, without
-// a moment in which the directory beneath can be seen: ours is put below it first.
-Status attach_mount(const Descriptor& mount, const std::string& path, MountPointState on_it, const Log& log);
+// a moment in which the directory beneath can be seen: ours is put below it first. Before Linux 6.5 ours covers it,
+// and the result is true: remove_dead_mount() is due after end_mount().
+Result<bool> attach_mount(const Descriptor& mount, const std::string& path, MountPointState on_it, const Log& log);
+// The topmost mount, which is known to be dead.
+Status remove_dead_mount(const std::string& path, const Log& log);
 
-// Ends the connection, so that no request waits any more, and unmounts `path` when it is `device`
-// that is mounted there. A busy one is detached, and the log says so: applications keep their open
-// files, which only give errors.
+// Whether this process is a user's who cannot make a mount, so that mount_as_user() is the way.
+bool needs_fusermount();
+// Mounts on `path` through fusermount3, and answers the device; `request.device_fd` is not used. Requests wait until
+// the device is served. A dead mount is removed first.
+Result<Descriptor> mount_as_user(const MountRequest& request, const std::string& path, MountPointState on_it,
+                                 const Log& log);
+
+// Unmounts `path` when it is `device` that is mounted there. A busy one is detached, and the log says so: applications
+// keep their open files, which only give errors. With CAP_SYS_ADMIN of the machine this ends the connection, so that no
+// request waits any more; otherwise the device must be closed for that.
 Status end_mount(const std::string& path, dev_t device, const Log& log);
 
 }  // namespace litefs

@@ -192,6 +192,19 @@ void NodeTable::doubt_pages(uint64_t id) {
   if (it == nodes_.end()) return;
   it->second.pages_doubtful = true;
   it->second.pages_dropped = false;
+  ++it->second.doubts;
+}
+
+uint64_t NodeTable::doubts(uint64_t id) {
+  MutexLock lock(mutex_);
+  const auto it = nodes_.find(id);
+  return it != nodes_.end() && it->second.pages_doubtful ? it->second.doubts + 1 : 0;
+}
+
+void NodeTable::end_doubts(uint64_t id, uint64_t doubts) {
+  MutexLock lock(mutex_);
+  const auto it = nodes_.find(id);
+  if (it != nodes_.end() && it->second.doubts + 1 == doubts) it->second.pages_doubtful = false;
 }
 
 bool NodeTable::remove_open(uint64_t id) {

@@ -179,6 +179,10 @@ class NodeTable {
   std::optional<bool> add_open(uint64_t id, const std::shared_ptr<const BackingFile>& file);
   // The file was written past the mount; or the kernel may not have got an open's answer that drops its pages.
   void doubt_pages(uint64_t id);
+  // 0: the node's cached pages are the real file's. Else a number that end_doubts() takes once they have been dropped;
+  // it has no effect if doubt_pages() came in between.
+  uint64_t doubts(uint64_t id);
+  void end_doubts(uint64_t id, uint64_t doubts);
   // With the name's mutex held. The real file is closed with the last one. False: there was none.
   bool remove_open(uint64_t id);
 
@@ -193,6 +197,7 @@ class NodeTable {
     bool unlinked = false;
     bool pages_doubtful = false;  // the kernel may have cached ones from before the file was written without it
     bool pages_dropped = false;   // by an open since they became so
+    uint64_t doubts = 0;          // calls of doubt_pages()
     bool stays_open = false;      // give_up_closes()
   };
   struct Name {

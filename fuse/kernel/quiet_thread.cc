@@ -80,6 +80,10 @@ bool QuietThread::join_until(Deadline deadline) {
   return true;
 }
 
+void QuietThread::send_signal(int signal) {
+  if (thread_.joinable()) pthread_kill(thread_.native_handle(), signal);
+}
+
 void QuietThread::abandon() {
   if (thread_.joinable()) thread_.detach();
 }

@@ -40,6 +40,8 @@ class QuietThread {
   const Status& started() const { return started_; }
   // False when the body is still running at the deadline.
   bool join_until(Deadline deadline);
+  // Sends the thread a signal, which it takes only if it has unblocked that.
+  void send_signal(int signal);
   // Lets the body run on by itself. Whatever it refers to must live as long as the process.
   void abandon();
 

@@ -3,6 +3,7 @@
 #include <sys/resource.h>
 
 #include <cerrno>
+#include <csignal>
 #include <cstring>
 #include <utility>
 
@@ -12,6 +13,9 @@
 namespace litefs {
 
 namespace {
+
+// Ignored until ServingThreads::interrupt() gives it a handler.
+constexpr int kInterruptSignal = SIGURG;
 
 // Those that touch neither a hook that may block nor a disk's contents.
 bool may_block(uint32_t opcode) {
@@ -197,6 +201,10 @@ void ServingThreads::serve() {
   auto memory = std::make_unique_for_overwrite<uint8_t[]>(Device::kRequestBytesMax);
   MutableByteView buffer(memory.get(), Device::kRequestBytesMax);
   DevicePolls polls(device_);
+  sigset_t taken;
+  sigemptyset(&taken);
+  sigaddset(&taken, kInterruptSignal);
+  pthread_sigmask(SIG_UNBLOCK, &taken, nullptr);
   Last last = Last::kBegun;
   for (Next next; (next = go_idle(last)) != Next::kLeave;) {
     std::optional<bool> found;
@@ -238,6 +246,19 @@ bool ServingThreads::drain(Deadline deadline) {
     if (!changed_.wait_until(mutex_, deadline) && running_ > idle_) return false;
   }
   return true;
+}
+
+// Again and again, as a signal may come just before a thread begins to read.
+void ServingThreads::interrupt(Deadline deadline) {
+  struct sigaction action = {};
+  action.sa_handler = [](int) {};
+  sigaction(kInterruptSignal, &action, nullptr);
+  MutexLock lock(mutex_);
+  draining_ = true;
+  while (idle_ > 0 && std::chrono::steady_clock::now() < deadline) {
+    for (QuietThread& thread : threads_) thread.send_signal(kInterruptSignal);
+    changed_.wait_until(mutex_, deadline_in(kStandby));
+  }
 }
 
 bool ServingThreads::join_until(Deadline deadline) {

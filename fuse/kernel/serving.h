@@ -43,6 +43,8 @@ class ServingThreads {
   // Serves nothing more than the requests already begun (an idle thread takes one more); false when
   // some still run at the deadline.
   bool drain(Deadline deadline);
+  // After drain(), where the connection cannot be aborted: has the threads leave that wait for a request.
+  void interrupt(Deadline deadline);
   // After the connection has ended. False when a handler still runs at the deadline; its thread is
   // abandoned.
   bool join_until(Deadline deadline);

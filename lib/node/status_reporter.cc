@@ -100,6 +100,7 @@ NodeStatus StatusReporter::status_on_loop() {
   status.cluster_id = parts_.node.cluster();
   status.epoch = node_.is_primary() ? parts_.databases.epoch() : parts_.node.epoch();
   status.mount = parts_.options.fuse_dir;
+  if (FrontEnd* front_end = node_.front_end()) status.passthrough = front_end->passthrough();
   status.addr = node_.address();
   status.lease = lease_status();
   ReplicaRole* const replica = status.role == NodeRole::kReplica ? roles_.replica() : nullptr;

@@ -39,6 +39,11 @@ class LockClient {
   virtual ~LockClient() = default;
   // kBusy when somebody else holds a conflicting lock.
   virtual Status try_lock(LockFile file, uint64_t start, uint64_t length, LockKind kind) = 0;
+
+  // Whether applications read the files through a cache that a write to the real file does not reach.
+  virtual bool has_own_cache() const { return false; }
+  // Takes the real file, and answers one whose writes those applications see. It may not be mappable (kUnsupported).
+  virtual Result<std::unique_ptr<File>> write_through(LockFile /*file*/, std::unique_ptr<File> real) { return real; }
 };
 
 // Whether that process may write a database in a rollback mode: it has RESERVED, or all of SHARED for itself. Looks for

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <cstring>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "sqlite/header.h"
@@ -258,6 +259,20 @@ struct WalIndexWriter::Table {
   }
 };
 
+namespace {
+
+class CopiedBlock final : public Mapping {
+ public:
+  uint8_t* data() override { return bytes_.data(); }
+  size_t size() const override { return bytes_.size(); }
+  Status sync() override { return {}; }
+
+ private:
+  Bytes bytes_ = Bytes(kWalIndexBlockBytes);
+};
+
+}  // namespace
+
 WalIndexWriter::Table WalIndexWriter::table(uint32_t block) const {
   CHECK_LT(block, blocks_.size());
   uint8_t* data = blocks_[block]->data();
@@ -283,9 +298,32 @@ Status WalIndexWriter::map_blocks(size_t count) {
       size = std::max(size, start);
       TRY(shm_.allocate(size, end - size));
     }
-    blocks_.push_back(TRY(shm_.map(start, kWalIndexBlockBytes, true)));
+    Result<std::unique_ptr<Mapping>> block = shm_.map(start, kWalIndexBlockBytes, true);
+    if (!block.ok() && block.error().code() == ErrorCode::kUnsupported) {
+      is_copy_ = true;
+      block = std::unique_ptr<Mapping>(std::make_unique<CopiedBlock>());
+      TRY(shm_.read_exactly(start, MutableByteView(block.value()->data(), kWalIndexBlockBytes)));
+    }
+    blocks_.push_back(TRY(std::move(block)));
   }
   return {};
+}
+
+Status WalIndexWriter::refresh() {
+  if (!is_copy_ || !status_.ok()) return status_;
+  return shm_.read_exactly(0, MutableByteView(blocks_[0]->data(), kEntriesOffset));
+}
+
+void WalIndexWriter::entries_changed(uint32_t block) {
+  if (is_copy_) unwritten_.insert(block);
+}
+
+// Readers may or may not see what a failed write carried. So nothing is written after it, as after a crash.
+void WalIndexWriter::write_copy(uint32_t block, size_t offset_bytes, size_t size_bytes) {
+  if (!is_copy_ || !status_.ok()) return;
+  const Status written = shm_.write_at(uint64_t{block} * kWalIndexBlockBytes + offset_bytes,
+                                       ByteView(blocks_[block]->data() + offset_bytes, size_bytes));
+  if (!written.ok()) status_ = Error(ErrorCode::kCorrupt, "the wal-index is in doubt: " + written.error().message());
 }
 
 Status WalIndexWriter::map_to(uint32_t frame) { return map_blocks(block_of(frame) + 1); }
@@ -323,30 +361,44 @@ void WalIndexWriter::write_header(const WalIndexHeader& header) {
   std::atomic_thread_fence(std::memory_order_seq_cst);
   std::memcpy(data, copy, sizeof copy);
   std::atomic_thread_fence(std::memory_order_seq_cst);
+  for (const uint32_t block : std::exchange(unwritten_, {})) {
+    const size_t from = block == 0 ? kEntriesOffset : 0;
+    write_copy(block, from, kWalIndexBlockBytes - from);
+  }
+  // Both at once: between two writes readers would find them different for long.
+  write_copy(0, 0, kInfoOffset);
 }
 
 void WalIndexWriter::set_backfilled(uint32_t frame) {
   auto* raw = reinterpret_cast<RawCheckpointInfo*>(blocks_[0]->data() + kInfoOffset);
   __atomic_store_n(&raw->backfilled, frame, __ATOMIC_SEQ_CST);
+  write_copy(0, kInfoOffset + offsetof(RawCheckpointInfo, backfilled), sizeof frame);
 }
 
 void WalIndexWriter::set_backfill_attempted(uint32_t frame) {
   auto* raw = reinterpret_cast<RawCheckpointInfo*>(blocks_[0]->data() + kInfoOffset);
   __atomic_store_n(&raw->backfill_attempted, frame, __ATOMIC_SEQ_CST);
+  write_copy(0, kInfoOffset + offsetof(RawCheckpointInfo, backfill_attempted), sizeof frame);
 }
 
 void WalIndexWriter::set_read_mark(int reader, uint32_t frame) {
   CHECK_LT(static_cast<unsigned>(reader), 5u);
   auto* raw = reinterpret_cast<RawCheckpointInfo*>(blocks_[0]->data() + kInfoOffset);
   __atomic_store_n(&raw->read_marks[reader], frame, __ATOMIC_SEQ_CST);
+  const size_t place = static_cast<size_t>(reader) * sizeof frame;
+  write_copy(0, kInfoOffset + offsetof(RawCheckpointInfo, read_marks) + place, sizeof frame);
 }
 
-void WalIndexWriter::reset() { std::memset(blocks_[0]->data(), 0, kWalIndexBlockBytes); }
+void WalIndexWriter::reset() {
+  std::memset(blocks_[0]->data(), 0, kWalIndexBlockBytes);
+  write_copy(0, 0, kWalIndexBlockBytes);
+}
 
 Status WalIndexWriter::append(uint32_t frame, Pgno pgno) {
   uint32_t block = block_of(frame);
   if (block >= blocks_.size()) TRY(map_blocks(block + 1));
   Table t = table(block);
+  entries_changed(block);
   uint32_t place = frame - t.before;
   if (place == 1) {
     t.zero();
@@ -368,6 +420,7 @@ Status WalIndexWriter::append(uint32_t frame, Pgno pgno) {
 void WalIndexWriter::clean_above(uint32_t max_frame) {
   if (max_frame == 0) return;  // the next append zeroes block 0
   Table t = table(block_of(max_frame));
+  entries_changed(block_of(max_frame));
   t.remove_above(max_frame - t.before);
 }
 

@@ -25,6 +25,7 @@
 
 #include <functional>
 #include <memory>
+#include <set>
 #include <vector>
 
 #include "env/runtime.h"
@@ -92,6 +93,10 @@ Result<std::optional<WalAnchor>> find_unpublished_first_commit(File& shm, File& 
 // The wal-index as a writer sees it: blocks mapped from the file, which it grows. The file must not
 // be truncated while this lives: hold DMS. Machines whose memory pages are larger than a block are
 // refused by map().
+//
+// Of a file that cannot be mapped (kUnsupported) it keeps a copy. The header and the checkpoint info are then written
+// to the file as they are set, and the entries before the next header. The owner holds WAL_WRITE for the entries, calls
+// refresh() before it relies on what others may have set, and status() before it relies on what it has set itself.
 class WalIndexWriter {
  public:
   // Maps block 0 of `shm`, growing the file when it is shorter.
@@ -101,6 +106,10 @@ class WalIndexWriter {
   // them.
   std::optional<WalIndexHeader> header() const;
   WalCheckpointInfo checkpoint_info() const;
+  // Reads the header and the checkpoint info into the copy again. Fails as status() does, too.
+  Status refresh();
+  // kCorrupt, from then on, once a change of the copy could not be written.
+  const Status& status() const { return status_; }
   // Publishes: second copy, barrier, first copy.
   void write_header(const WalIndexHeader& header);
   void set_backfilled(uint32_t frame);
@@ -130,9 +139,14 @@ class WalIndexWriter {
   explicit WalIndexWriter(File& shm) : shm_(shm) {}
   Status map_blocks(size_t count);
   Table table(uint32_t block) const;
+  void entries_changed(uint32_t block);
+  void write_copy(uint32_t block, size_t offset_bytes, size_t size_bytes);
 
   File& shm_;
   std::vector<std::unique_ptr<Mapping>> blocks_;
+  bool is_copy_ = false;
+  std::set<uint32_t> unwritten_;  // blocks of the copy whose entries have changed
+  Status status_;
 };
 
 }  // namespace litefs

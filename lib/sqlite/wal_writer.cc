@@ -195,8 +195,10 @@ Status WalWriter::begin() {
     return Error(ErrorCode::kBusy, s.files.wal->path() + " or its -shm was removed or replaced while in use");
   }
   TRY(s.reclaim_write_lock());
+  TRY(s.index->refresh());
   TRY(s.restart_if_possible());
   if (s.generation == State::Generation::kUnknown) s.start_generation();
+  TRY(s.index->status());
   if (s.generation == State::Generation::kBegun) TRY(s.write_wal_header());
   s.run.clear();
   s.run_first = s.published.max_frame + 1;
@@ -353,6 +355,7 @@ Status WalWriter::publish() {
   s.published.size_pages = s.size_after;
   s.published.frame_checksum = s.running;
   s.index->write_header(s.published);
+  TRY(s.index->status());
   s.size_pages = s.size_after;
   if (s.run.capacity() > std::max(kKeptBytes, 2 * s.frame_bytes())) Bytes().swap(s.run);
   s.phase = State::Phase::kIdle;
@@ -385,6 +388,7 @@ Result<std::unique_ptr<WalWriter>> WalWriter::attach(WalWriterFiles files, std::
   state->index = TRY(WalIndexWriter::open(*state->files.shm));
   TRY(state->load_or_recover());
   TRY(state->check_database());
+  TRY(state->index->status());
   return std::unique_ptr<WalWriter>(new WalWriter(std::move(state)));
 }
 
@@ -517,6 +521,7 @@ Result<CheckpointOutcome> WalWriter::checkpoint(bool sync) {
   if (TRY(s.has_lost_files())) TRY(poison_wal_index(*s.files.shm, *s.options.runtime));
   TRY(s.reclaim_write_lock());
   HeldLock checkpoint = TRY(s.lock_shm(kWalCheckpointLock, 1, LockKind::kExclusive));
+  TRY(s.index->refresh());
   uint32_t max_frame = s.published.max_frame;
   uint32_t backfilled = s.index->checkpoint_info().backfilled;
   if (backfilled < max_frame) {
@@ -559,6 +564,7 @@ Status WalWriter::State::backfill(uint32_t from, uint32_t to, bool sync) {
     return database_readers.error().code() == ErrorCode::kBusy ? Status() : database_readers.error();
   }
   index->set_backfill_attempted(to);
+  TRY(index->status());
   // What overwrites the database must be recoverable from the WAL first.
   if (sync) TRY(files.wal->sync());
 
@@ -584,7 +590,7 @@ Status WalWriter::State::backfill(uint32_t from, uint32_t to, bool sync) {
     return {};
   }
   index->set_backfilled(to);
-  return {};
+  return index->status();
 }
 
 // Copies the newest images of the pages whose newest frame lies in (from, to]. A page with a newer

@@ -15,6 +15,7 @@ from application import status_of
 
 LIMIT_S = int(os.environ.get("LITEFS_TEST_LIMIT_S", 1500))
 POLL_S = 0.05
+PASSTHROUGH = {"passthrough": os.environ["LITEFS_TEST_PASSTHROUGH"]} if "LITEFS_TEST_PASSTHROUGH" in os.environ else {}
 
 
 class Failure(Exception):
@@ -41,7 +42,8 @@ class Node:
 
     def configure(self, address, lease, durability):
         self._config.write_text(json.dumps({
-            "fuse": {"dir": str(self.directory / "mount")}, "data": {"dir": str(self.data)}, "http": {"addr": address},
+            "fuse": {"dir": str(self.directory / "mount"), **PASSTHROUGH}, "data": {"dir": str(self.data)},
+            "http": {"addr": address},
             "lease": {"hostname": self.name, **lease}, "durability": {"level": durability}}, indent=2))
 
     def _spawn(self, words):

@@ -6,7 +6,6 @@ and network devices. Addresses and ports inside are nobody else's.
 
 import ctypes
 import os
-import re
 import signal
 import subprocess
 import sys
@@ -35,11 +34,10 @@ def skip(why):
 def run(function):
     """Returns the exit status that function(directory) returns. The directory is removed afterwards."""
     libc = ctypes.CDLL(None)
-    kernel = [int(number) for number in re.findall(r"\d+", os.uname().release)[:2]]
     if libc.unshare(CLONE_NEWPID | CLONE_NEWNET) != 0:
         skip("network namespaces need root with CAP_SYS_ADMIN")
-    if kernel < [6, 9] or not os.access("/dev/fuse", os.W_OK):
-        skip("a mount needs Linux 6.9 and /dev/fuse")
+    if not os.access("/dev/fuse", os.W_OK):
+        skip("a mount needs /dev/fuse")
     with tempfile.TemporaryDirectory(prefix="litefs-") as directory:
         child = os.fork()
         if child == 0:

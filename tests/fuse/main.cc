@@ -1,5 +1,5 @@
-// The tests of the fuse room. Those in the suite "mount" need root and a kernel with FUSE
-// passthrough; where that is missing they are left out, and the program ends with 77, which meson
+// The tests of the fuse room. Those in the suite "mount" need root and a kernel with FUSE;
+// where that is missing they are left out, and the program ends with 77, which meson
 // counts as skipped.
 #include <cstdio>
 

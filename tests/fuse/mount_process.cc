@@ -86,6 +86,7 @@ std::string MountProcess::start() {
   mount_options.open_max = std::chrono::milliseconds(options_.open_max_ms);
   mount_options.client_call_max = std::chrono::milliseconds(options_.client_call_max_ms);
   mount_options.stop_max = std::chrono::milliseconds(options_.stop_max_ms);
+  if (is_passthrough_off()) mount_options.passthrough = Passthrough::kOff;
   pid_ = fork();
   if (pid_ == 0) {
     begin_child();
@@ -179,6 +180,22 @@ int try_open(const std::string& path, int flags, mode_t mode) {
   if (fd < 0) return errno;
   close(fd);
   return 0;
+}
+
+bool is_passthrough_off() {
+  const char* wanted = getenv("LITEFS_TEST_PASSTHROUGH");
+  return wanted && std::string(wanted) == "off";
+}
+
+bool has_passthrough() {
+  static const bool has = [] {
+    TempDir directory;
+    MountOptions options;
+    options.backing_dir = directory.path();
+    const Result<std::string> why_not = try_mounting(options);
+    return !is_passthrough_off() && why_not.ok() && why_not.value().empty();
+  }();
+  return has;
 }
 
 std::string why_no_mount() {

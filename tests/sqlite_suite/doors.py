@@ -91,7 +91,8 @@ class Mount(Native):
             port = probe.getsockname()[1]
         self.config = work / "litefs.yml"
         self.config.write_text(
-            f"fuse:\n  dir: \"{self.mount}\"\ndata:\n  dir: \"{work / 'data'}\"\nhttp:\n  addr: \"127.0.0.1:{port}\"\n"
+            f"fuse:\n  dir: \"{self.mount}\"\n  passthrough: \"{os.environ.get('LITEFS_TEST_PASSTHROUGH', 'auto')}\"\n"
+            f"data:\n  dir: \"{work / 'data'}\"\nhttp:\n  addr: \"127.0.0.1:{port}\"\n"
             f"lease:\n  type: static\n  candidate: true\n  advertise-url: \"http://127.0.0.1:{port}\"\n")
         self.log = work / "log"
         with open(self.log, "wb") as log:

@@ -73,6 +73,8 @@ class Node:
         self.config = {"fuse": {"dir": str(self.mount)}, "data": {"dir": str(self.data)},
                        "http": {"addr": f"127.0.0.1:{self.port}"},
                        "lease": {"type": "static", "hostname": name, "advertise-url": self.url}}
+        if "LITEFS_TEST_PASSTHROUGH" in os.environ:
+            self.config["fuse"]["passthrough"] = os.environ["LITEFS_TEST_PASSTHROUGH"]
         self.environment = {}
         self.process = None
         self.mount.mkdir(parents=True)

@@ -29,13 +29,17 @@ Result<std::unique_ptr<WalWriter>> ReplicaFiles::open_writer(uint32_t page_size,
   files.wal = TRY(env_.files.open(paths_.wal(), OpenMode::kCreate));
   files.shm = TRY(env_.files.open(paths_.shm(), OpenMode::kCreate));
   TRY(files_.permissions.give_to_companions(TRY(files.database->info()).permissions()));
+  files.database = TRY(locks->write_through(LockFile::kDatabase, std::move(files.database)));
+  files.shm = TRY(locks->write_through(LockFile::kShm, std::move(files.shm)));
   env_.observer.file_created(paths_.name() + "-wal");
   env_.observer.file_created(paths_.name() + "-shm");
   WalWriterOptions options;
   options.page_size = page_size;
   options.runtime = env_.runtime;
-  options.on_resize = [this] { return env_.observer.file_resized(paths_.name()); };
-  options.on_write = [this] { return env_.observer.file_written(paths_.name()); };
+  if (!locks->has_own_cache()) {
+    options.on_resize = [this] { return env_.observer.file_resized(paths_.name()); };
+    options.on_write = [this] { return env_.observer.file_written(paths_.name()); };
+  }
   options.lends = [this] { return lends_write_lock(); };
   return WalWriter::attach(std::move(files), std::move(locks), options, env_.random);
 }
@@ -124,7 +128,7 @@ Status ReplicaFiles::try_put_file_in_place(const FileInfo* like) {
 
 Status ReplicaFiles::remove_companions() {
   end_writer();
-  Result<std::unique_ptr<File>> shm = env_.files.open(paths_.shm(), OpenMode::kReadWrite);
+  Result<std::unique_ptr<File>> shm = files_.open_index();
   if (shm.ok()) TRY(poison_wal_index(*shm.value(), *env_.runtime));
   return files_.remove_companions();
 }

@@ -24,11 +24,7 @@ namespace litefs {
 class OpenFiles {
  public:
   explicit OpenFiles(CommittedState& state)
-      : tail(state.env.files, state.env.clock, *state.env.runtime, state.paths),
-        permissions(state),
-        state_(state),
-        env_(state.env),
-        paths_(state.paths) {}
+      : tail(state.env, state.paths), permissions(state), state_(state), env_(state.env), paths_(state.paths) {}
 
   std::shared_ptr<File> file GUARDED_BY(capture_mutex);  // null: not opened yet, or there is none
   WalTail tail GUARDED_BY(capture_mutex);
@@ -83,6 +79,9 @@ class OpenFiles {
   bool at_rest_as_noted() REQUIRES(capture_mutex);
   // Brings the database file to the device. False: it could not be done, or there is none.
   bool sync() REQUIRES(capture_mutex) { return open().ok() && file->sync().ok(); }
+
+  // Opens the wal-index that applications see, for writing.
+  Result<std::unique_ptr<File>> open_index();
 
   Result<bool> journal_is_hot_now();
   // The transaction in flight that has a hot journal, as far as it has been synced. Reads all of the journal.

@@ -101,8 +101,12 @@ Status WalTail::Transaction::read(const Page& page, MutableByteView out) const {
   return wal_->read_exactly(header_->frame_offset(page.frame) + kWalFrameHeaderBytes, out);
 }
 
-WalTail::WalTail(FileSystem& files, Clock& clock, Runtime& runtime, const DatabasePaths& paths)
-    : files_(files), clock_(clock), runtime_(runtime), paths_(paths) {}
+WalTail::WalTail(const DatabaseEnvironment& environment, const DatabasePaths& paths)
+    : files_(environment.files),
+      observer_(environment.observer),
+      clock_(environment.clock),
+      runtime_(*environment.runtime),
+      paths_(paths) {}
 
 Status WalTail::reopen(const std::string& path, std::unique_ptr<File>& held) {
   Result<FileInfo> there = files_.info(path);
@@ -116,6 +120,7 @@ Status WalTail::reopen(const std::string& path, std::unique_ptr<File>& held) {
     if (ours.inode == there.value().inode && ours.device == there.value().device) return {};
   }
   held = TRY(files_.open(path, OpenMode::kReadOnly));
+  if (&held == &shm_) held = observer_.shared_index(std::move(held));
   return {};
 }
 

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "db/files/frames_ahead.h"
+#include "db/state/database_environment.h"
 #include "db/state/paths.h"
 #include "env/clock.h"
 #include "env/file.h"
@@ -73,7 +74,7 @@ class WalTail {
     WalAnchor withheld{};  // a commit at the chain's end that does not count, whatever `chain_end` says
   };
 
-  WalTail(FileSystem& files, Clock& clock, Runtime& runtime, const DatabasePaths& paths);
+  WalTail(const DatabaseEnvironment& environment, const DatabasePaths& paths);
 
   // (Re)opens -wal and -shm when the names lead to other files than those it holds, or to none. What the old
   // ones still had must have been drained.
@@ -173,6 +174,7 @@ class WalTail {
   Status reopen(const std::string& path, std::unique_ptr<File>& held);
 
   FileSystem& files_;
+  DatabaseObserver& observer_;
   Clock& clock_;
   Runtime& runtime_;
   DatabasePaths paths_;

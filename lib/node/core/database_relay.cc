@@ -84,6 +84,11 @@ Status DatabaseRelay::file_written(const std::string& name) {
   return front_end ? front_end->file_written(name) : Status();
 }
 
+std::unique_ptr<File> DatabaseRelay::shared_index(std::unique_ptr<File> real) {
+  FrontEnd* front_end = front_end_;
+  return front_end ? front_end->shared_index(std::move(real)) : std::move(real);
+}
+
 void DatabaseRelay::file_created(const std::string& file_name) {
   if (FrontEnd* front_end = front_end_) front_end->file_created(file_name);
 }

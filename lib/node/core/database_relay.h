@@ -47,6 +47,7 @@ class DatabaseRelay final : public DatabaseObserver, public LockProvider {
   void permissions_changed(const std::string& name) override;
   Status file_resized(const std::string& file_name) override;
   Status file_written(const std::string& name) override;
+  std::unique_ptr<File> shared_index(std::unique_ptr<File> real) override;
   void file_created(const std::string& file_name) override;
   void file_removed(const std::string& file_name) override;
   // LockProvider

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "base/result.h"
@@ -21,6 +22,7 @@ class FrontEnd {
   virtual Status delete_database(const std::string&) { return Error(ErrorCode::kUnsupported, "it has a mount"); }
   virtual Status file_resized(const std::string& file_name) = 0;
   virtual Status file_written(const std::string& /*name*/) { return {}; }
+  virtual std::unique_ptr<File> shared_index(std::unique_ptr<File> real) { return real; }
   virtual void file_created(const std::string& file_name) = 0;
   virtual void file_removed(const std::string& file_name) = 0;
   // A database became ready, or stopped being so.
@@ -35,6 +37,8 @@ class FrontEnd {
   // Whether applications have databases open. Those that they have opened just now count, and those that they have just
   // closed may.
   virtual bool has_users() { return false; }
+  // Whether a mount has FUSE passthrough; an error says why not. Nothing: there is no mount. Does not wait.
+  virtual std::optional<Status> passthrough() { return {}; }
   // Node::is_ready() answers true now.
   virtual void became_ready() {}
 };

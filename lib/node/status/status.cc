@@ -27,6 +27,15 @@ void write_software(JsonWriter& json, const wire::Software& software) {
   json.key("version").value(software.version).key("git_commit").value(software.commit);
 }
 
+void write_passthrough(JsonWriter& json, const std::optional<Status>& passthrough) {
+  if (!passthrough) {
+    json.null();
+    return;
+  }
+  const std::string reason = passthrough->ok() ? "" : passthrough->error().message();
+  json.begin_object().key("on").value(passthrough->ok()).key("reason").value(reason).end_object();
+}
+
 void write_peer(JsonWriter& json, const PeerStatus& peer) {
   json.begin_object();
   json.key("node_id").value(hex16(peer.node_id.value)).key("hostname").value(peer.hostname);
@@ -79,6 +88,10 @@ std::string heading_text(const NodeStatus& status) {
   out += "\n  " + (status.mount.empty() ? "no mount" : "mount " + printable(status.mount)) + "   address " +
          printable(status.addr) + "   epoch " + std::to_string(status.epoch.value) + "   version " +
          software_text({status.version, status.commit});
+  if (status.passthrough) {
+    out += status.passthrough->ok() ? "\n  passthrough on"
+                                    : "\n  passthrough off: " + printable(status.passthrough->error().message());
+  }
   if (status.primary && !status.primary->software.version.empty()) {
     out += "\n  the primary runs version " + printable(software_text(status.primary->software));
   }
@@ -218,7 +231,9 @@ void write_node_keys(JsonWriter& json, const NodeStatus& status) {
   json.key("role").value(node_role_name(status.role));
   json.key("hostname").value(status.hostname).key("node_id").value(hex16(status.node_id.value));
   json.key("cluster_id").value(hex16(status.cluster_id)).key("epoch").value(status.epoch.value);
-  json.key("mount").value(status.mount).key("addr").value(status.addr).key("primary");
+  json.key("mount").value(status.mount).key("passthrough");
+  write_passthrough(json, status.passthrough);
+  json.key("addr").value(status.addr).key("primary");
   if (status.primary) {
     json.begin_object().key("hostname").value(status.primary->hostname);
     json.key("url").value(status.primary->url).key("connected").value(status.primary->connected);

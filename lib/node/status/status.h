@@ -10,7 +10,7 @@
 // The JSON, of which keys are only ever added ("id" and the like are 16 lower-case hex digits):
 //
 //   {"version", "git_commit", "role": "primary" | "replica" | "starting" | "catching-up" | "stepping-down",
-//    "hostname", "node_id", "cluster_id", "epoch", "mount",
+//    "hostname", "node_id", "cluster_id", "epoch", "mount", "passthrough": {"on", "reason"} | null,
 //    "addr", "primary": {"hostname", "url", "connected", "error", "version", "git_commit"} | null, "lag_ms",
 //    "detail", "waits_for", "databases": [{"name", "id", "page_size", "size_bytes", "epoch", "txid", "checksum",
 //                   "position": "TXID/CHECKSUM", "state": "ready" | "loading" | "fenced" | "stopped" | "opening",
@@ -116,6 +116,8 @@ struct NodeStatus {
   uint64_t cluster_id = 0;
   Epoch epoch;
   std::string mount;
+  // Whether the mount has FUSE passthrough; an error says why not. Nothing: there is no mount, or none yet.
+  std::optional<Status> passthrough;
   std::string addr;
   std::optional<PrimaryStatus> primary;
   std::optional<int64_t> lag_ms;

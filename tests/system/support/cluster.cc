@@ -237,6 +237,11 @@ Node& Cluster::add_node() {
 void Cluster::write_config(const Node& node) {
   std::ofstream out(node.directory() + "/litefs.yml");
   out << "fuse:\n  dir: \"" << node.directory() << "/mount\"\n";
+  const auto sets_passthrough = [](const std::string& line) { return line.starts_with("passthrough:"); };
+  const char* passthrough = getenv("LITEFS_TEST_PASSTHROUGH");
+  if (passthrough && std::none_of(options_.fuse_settings.begin(), options_.fuse_settings.end(), sets_passthrough)) {
+    out << "  passthrough: \"" << passthrough << "\"\n";
+  }
   for (const std::string& line : options_.fuse_settings) out << "  " << line << "\n";
   out << "data:\n  dir: \"" << node.data() << "\"\n  retention: \"24h\"\n";
   for (const std::string& line : options_.data_settings) out << "  " << line << "\n";

@@ -1,0 +1,105 @@
+#include "fuse/kernel/fusermount.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <spawn.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <vector>
+
+#include "env/file.h"
+
+namespace litefs {
+namespace {
+
+constexpr int kFusermountMaxMs = 30'000;
+constexpr size_t kFusermountTextMax = 1024;
+constexpr int kFusermountSocket = 3;
+
+Result<pid_t> spawn_fusermount(std::vector<std::string> words, int output, int socket) {
+  std::vector<char*> argv;
+  argv.reserve(words.size() + 1);
+  for (std::string& word : words) argv.push_back(word.data());
+  argv.push_back(nullptr);
+  std::string variable = "_FUSE_COMMFD=" + std::to_string(kFusermountSocket);
+  char* environment[] = {variable.data(), nullptr};
+  posix_spawn_file_actions_t actions;
+  posix_spawn_file_actions_init(&actions);
+  posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO);
+  if (socket >= 0) posix_spawn_file_actions_adddup2(&actions, socket, kFusermountSocket);
+  pid_t process = 0;
+  const int error = posix_spawnp(&process, argv[0], &actions, nullptr, argv.data(), environment);
+  posix_spawn_file_actions_destroy(&actions);
+  if (error == 0) return process;
+  return Error(ErrorCode::kUnavailable, error == ENOENT ? "fusermount3 is not installed (it is in the package fuse3)"
+                                                        : "running fusermount3: " + errno_text(error));
+}
+
+// `socket`: where the program sends the device; -1: nowhere.
+Status run_fusermount(std::vector<std::string> words, int socket) {
+  int ends[2];
+  if (pipe2(ends, O_CLOEXEC) != 0) return errno_error(errno, "making a pipe for fusermount3");
+  const Descriptor said(ends[0]);
+  Descriptor output(ends[1]);
+  const pid_t process = TRY(spawn_fusermount(std::move(words), output.get(), socket));
+  output.reset();
+  std::string text;
+  for (;;) {
+    pollfd wait = {said.get(), POLLIN, 0};
+    if (poll(&wait, 1, kFusermountMaxMs) == 0) return Error(ErrorCode::kUnavailable, "fusermount3 does not end");
+    char piece[256];
+    const ssize_t count = read(said.get(), piece, sizeof piece);
+    if (count < 0 && errno == EINTR) continue;
+    if (count <= 0) break;
+    if (text.size() < kFusermountTextMax) text.append(piece, static_cast<size_t>(count));
+  }
+  // Somebody who waits for any child may have taken the status. The program says why whenever it fails.
+  int status = text.empty() ? 0 : 1;
+  while (waitpid(process, &status, 0) < 0 && errno == EINTR) {
+  }
+  if (status == 0) return {};
+  while (text.ends_with('\n')) text.pop_back();
+  std::replace(text.begin(), text.end(), '\n', ' ');
+  return Error(ErrorCode::kUnavailable, text.empty() ? "fusermount3 has failed" : text);
+}
+
+Result<Descriptor> receive_device(int socket) {
+  char byte = 0;
+  iovec data = {&byte, 1};
+  alignas(cmsghdr) char control[CMSG_SPACE(sizeof(int))];
+  msghdr message = {};
+  message.msg_iov = &data;
+  message.msg_iovlen = 1;
+  message.msg_control = control;
+  message.msg_controllen = sizeof control;
+  const cmsghdr* rights =
+      recvmsg(socket, &message, MSG_CMSG_CLOEXEC | MSG_DONTWAIT) > 0 ? CMSG_FIRSTHDR(&message) : nullptr;
+  if (!rights || rights->cmsg_type != SCM_RIGHTS) return Error(ErrorCode::kUnavailable, "fusermount3 sent no device");
+  int device = -1;
+  std::memcpy(&device, CMSG_DATA(rights), sizeof device);
+  return Descriptor(device);
+}
+
+}  // namespace
+
+Result<Descriptor> fusermount(const std::string& path, const std::string& options) {
+  int ends[2];
+  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
+    return errno_error(errno, "making a socket for fusermount3");
+  }
+  const Descriptor ours(ends[0]);
+  const Descriptor theirs(ends[1]);
+  TRY(run_fusermount({"fusermount3", "-o", options, "--", path}, theirs.get()));
+  return receive_device(ours.get());
+}
+
+Status fuserunmount(const std::string& path, bool detaches) {
+  return run_fusermount({"fusermount3", detaches ? "-uz" : "-u", "--", path}, -1);
+}
+
+}  // namespace litefs
