@@ -15,6 +15,7 @@ subdir('node')
 subdir('proxy')
 subdir('web')
 subdir('services')
+subdir('serve')
 subdir('embed')
 subdir('sql')
 

@@ -95,6 +95,7 @@ class Database {
   IncomingRecords& records() { return records_; }
   Removal& removal() { return removal_; }
   Adoption& adoption() { return adoption_; }
+  Checkpointer& checkpointer() { return checkpointer_; }
   PageRepair page_repair() { return {state_, files_, wal_, foreign_, pages_}; }
   GroupMember group_member() { return {state_, files_, super_, recorder_, journal_}; }
 
@@ -127,8 +128,12 @@ class Database {
   // Of a primary: whole files.
   Removal removal_{state_, files_, recorder_, journal_, applier_};
   Adoption adoption_{state_, files_, recorder_, journal_, removal_};
+  // Of plain files.
+  Checkpointer checkpointer_{state_, files_, wal_, applier_};
+  Parking parking_{state_, files_, wal_index_, checkpointer_, replica_};
 
-  Lifecycle lifecycle_{{state_, files_, super_, recorder_, journal_, wal_, replica_, applier_, divergence_, adoption_},
+  Lifecycle lifecycle_{{state_, files_, super_, recorder_, journal_, wal_, replica_, applier_, divergence_, adoption_,
+                        checkpointer_, parking_},
                        wal_index_,
                        foreign_,
                        snapshot_,

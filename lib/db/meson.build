@@ -10,6 +10,7 @@ subdir('state')
 subdir('files')
 subdir('capture')
 subdir('apply')
+subdir('plain')
 subdir('lifecycle')
 
 db_lib = static_library('litefs-db', db_sources,

@@ -3,6 +3,7 @@ env_sources = files(
   'clock_posix.cc',
   'dead_mounts.cc',
   'deferred_close.cc',
+  'directory_watch.cc',
   'file_posix.cc',
   'fork_guard.cc',
   'held_blocks.cc',

@@ -40,6 +40,28 @@ void DatabaseCatalog::wake_database(const std::shared_ptr<Database>& database,
   });
 }
 
+Status DatabaseCatalog::follow_file(const std::string& name, bool is_patient) {
+  std::shared_ptr<Database> database = parts_.store.find(name);
+  if (!database) {
+    if (!node_.is_primary()) return Error(ErrorCode::kReadOnly, "it was made on a replica");
+    parts_.store.open_databases().make_room();
+    database = TRY(parts_.store.find_or_create(name));
+  }
+  // A replica's databases are started as their records come.
+  if (database->state() == DatabaseState::kOpening && node_.is_primary() && !database->is_replica()) {
+    TRY(starter_.start_fenced(*database));
+  }
+  const Position before = database->position();
+  const Status followed = database->lifecycle().follow_file(is_patient);
+  const Position after = database->position();
+  if (database->is_replica() && after != before && after.epoch.value == 0) {
+    parts_.threads.loop.post([this, name] {
+      compare_with_primary(name, Error(ErrorCode::kDiverged, "another program has changed its file"));
+    });
+  }
+  return followed.ok() ? Status() : followed.error();
+}
+
 Status DatabaseCatalog::delete_database(Database& database) {
   const bool stopped = database.info().state == DatabaseState::kStopped;
   return parts_.reserve.lend([&] { return stopped ? database.removal().drop_stopped() : database.removal().drop(); });

@@ -44,6 +44,7 @@ void DatabaseStarter::start_all(Housekeeper& housekeeper) {
 }
 
 Status DatabaseStarter::start(Database& database) {
+  if (parts_.options.program.serve.is_on) return start_plain(database);
   Status started = try_to_start(database);
   // The role may have changed meanwhile. And a primary's database that is taken over goes on capturing.
   if (started.ok() && database.capture_epoch() != parts_.databases.epoch()) parts_.databases.set_due();
@@ -51,6 +52,16 @@ Status DatabaseStarter::start(Database& database) {
   // Not only processes that have it open pass: there may be too many files open. The housekeeper tries again.
   database.lifecycle().wait_free(started.error());
   return started;
+}
+
+Status DatabaseStarter::start_plain(Database& database) {
+  const Epoch epoch = parts_.databases.epoch();
+  const Status started = database.lifecycle().start_plain(epoch);
+  // At once, as applications can write until then.
+  if (epoch.value == 0 && database.captures()) static_cast<void>(database.lifecycle().become_replica().ok());
+  if (database.capture_epoch() != parts_.databases.epoch()) parts_.databases.set_due();
+  // The front end reports a file that has not become a database.
+  return database.state() == DatabaseState::kReady ? Status() : started;
 }
 
 Status DatabaseStarter::try_to_start(Database& database) {

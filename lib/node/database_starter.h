@@ -26,6 +26,7 @@ class DatabaseStarter {
   void start_released();
 
  private:
+  Status start_plain(Database& database);
   Status try_to_start(Database& database);
   void start_released_now();
 

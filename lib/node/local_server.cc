@@ -17,6 +17,20 @@ Error not_the_primary(Node& node, const std::string& what) {
                                          (hostname.empty() ? "" : hostname + " ") + "(" + node.primary_url() + ")");
 }
 
+std::string import_path_line(const Options& options, const std::string& name) {
+  if (options.program.serve.is_on) return kPlainPath + options.data_dir + "/db/" + name + "\n";
+  return options.fuse_dir.empty() ? "" : options.fuse_dir + "/" + name + "\n";
+}
+
+Result<std::string> captured_position(Node& node, const std::string& name) {
+  TRY(check_database_name(name));
+  if (node.options().program.serve.is_on) TRY(node.catalog().follow_file(name, false));
+  const std::shared_ptr<Database> database = node.store().find(name);
+  if (!database) return Error(ErrorCode::kNotFound, "there is no database '" + name + "'");
+  TRY(database->update_position());
+  return position_text(database->position());
+}
+
 }  // namespace
 
 Status may_import(Node& node, const std::string& name) {
@@ -87,9 +101,12 @@ void LocalServer::answer(Stream* program, const std::string& line, const std::we
     });
   } else if (request.value().kind == LocalRequest::Kind::kImport) {
     const Status allowed = may_import(node_, request.value().argument);
-    const std::string& mount = node_.options().fuse_dir;
-    const std::string path_line = mount.empty() ? "" : mount + "/" + request.value().argument + "\n";
-    reply = allowed.ok() ? kLocalOk + path_line : local_error(allowed.error());
+    reply = allowed.ok() ? kLocalOk + import_path_line(node_.options(), request.value().argument)
+                         : local_error(allowed.error());
+  } else if (request.value().kind == LocalRequest::Kind::kPosition) {
+    return start_task(program, [this, name = request.value().argument](Done done) {
+      threads_.workers.post([this, name, done = std::move(done)] { done(captured_position(node_, name)); });
+    });
   } else if (request.value().kind == LocalRequest::Kind::kDelete) {
     return start_delete(program, request.value().argument);
   } else if (request.value().kind == LocalRequest::Kind::kVerify) {

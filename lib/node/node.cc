@@ -74,6 +74,12 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
   environment.dead_mounts = &dead_mounts;
   environment.run_later = [&jobs](std::function<void()> job) { jobs.post(std::move(job)); };
   environment.locked_elsewhere = !options.fuse_dir.empty();
+  if (const ServeOptions& serve = options.program.serve; serve.is_on) {
+    environment.plain = std::make_shared<PlainFiles>();
+    environment.plain->switches_to_wal = serve.switches_to_wal;
+    environment.plain->wal_bytes_max = serve.wal_bytes_max;
+    environment.plain->parking_places = parked_databases_max(env.files);
+  }
   environment.replica_uid = options.fuse_uid;
   environment.replica_gid = options.fuse_gid;
   environment.has_clients = [&live] { return live.load(); };
@@ -104,8 +110,13 @@ Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, c
       false));
   // A socket there tells the next node of an application that processes have databases open without a mount
   // (embed/node_access.cc).
-  if (!options.fuse_dir.empty()) {
+  if (!options.fuse_dir.empty() || options.program.serve.is_on) {
     TRY(environment.files.remove_if_there(options.data_dir + "/" + kIpcSocketName));
+  }
+  // Only `litefs serve` keeps these up to date.
+  for (const char* name : {"/db/.primary", "/db/.role", "/db/.lag"}) {
+    if (!options.program.serve.is_on)
+      static_cast<void>(environment.files.remove_if_there(options.data_dir + name).ok());
   }
   if (now.candidate && !now.lease.elects()) {
     // The epoch of this run is stored before anything can be written in it.
@@ -147,8 +158,11 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
                       databases_.set_due();
                       roles_->align_soon();
                     }}),
-      databases_(env_, store_, commits_,
-                 [this](const std::shared_ptr<Database>& database) { begins_capture(database); }) {}
+      databases_(
+          env_, store_, commits_, [this](const std::shared_ptr<Database>& database) { begins_capture(database); },
+          [this] {
+            if (FrontEnd* front_end = this->front_end()) front_end->catch_up();
+          }) {}
 
 // These live until now, as a front end may still serve requests after stop(). What such a request captures is posted to
 // the loop, for the server.
@@ -286,6 +300,7 @@ Error Node::read_only() {
 void Node::stop() {
   if (stopping_.exchange(true)) return;
   if (loop_thread_) {
+    databases_.catch_up();
     requests_->stop();
     roles_->stop();
     if (role() == NodeRole::kPrimary) send_rest(env_.runtime, store_, access_, *server_);

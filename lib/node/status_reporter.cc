@@ -35,6 +35,17 @@ DatabaseStatus status_of(const DatabaseInfo& info, int64_t now_ns) {
   return out;
 }
 
+void add_unreplicated(NodeStatus& status, std::map<std::string, std::string> files) {
+  if (files.empty()) return;
+  for (const DatabaseStatus& known : status.databases) files.erase(known.name);
+  for (const auto& [name, why] : files) {
+    DatabaseStatus& out = status.databases.emplace_back();
+    out.name = name;
+    out.state = DatabaseState::kFenced;
+    out.detail = "not replicated: " + why;
+  }
+}
+
 // Of a replica's database.
 void add_lag(const ReplicaRole& replica, DatabaseStatus& out) {
   out.lag_ms = replica.lag_ms(out.name);
@@ -117,6 +128,7 @@ NodeStatus StatusReporter::status_on_loop() {
   }
   if (status.detail.empty()) status.detail = roles_.trouble();
   add_databases(status, parts_.store.all(), replica);
+  if (FrontEnd* front_end = node_.front_end()) add_unreplicated(status, front_end->unreplicated());
   for (const ReplicaStatus& peer : parts_.server.status()) status.peers.push_back(peer_of(peer));
   status.rejected = list_rejected_files(parts_.env.files, parts_.options.data_dir);
   return status;

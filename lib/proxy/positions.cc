@@ -113,6 +113,7 @@ void ProxyPositions::begin_drain() {
 
 // A commit in a WAL is captured a moment after it has returned to the application.
 bool ProxyPositions::drain() {
+  if (FrontEnd* front_end = node_.front_end()) front_end->catch_up();
   bool is_drained = true;
   const auto drain_one = [&](Database& database) {
     if (database.state() == DatabaseState::kReady && !database.update_position().ok()) is_drained = false;

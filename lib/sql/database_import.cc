@@ -65,6 +65,13 @@ class DatabaseImport {
     TRY(connection_->exec("PRAGMA synchronous=FULL"));
     TRY(connection_->exec("PRAGMA cache_size=-65536"));
     if (mode != "wal" || page_size_before_ == source_.page_size()) return {};
+    if (!destination_.can_leave_wal()) {
+      return Error(
+          ErrorCode::kUnsupported,
+          "'" + options_.name + "' has pages of " + std::to_string(page_size_before_) + " bytes and " +
+              source_.shown_name() + " of " + std::to_string(source_.page_size()) +
+              ", and a plain file cannot change its page size: run 'litefs delete' first. Nothing was changed");
+    }
     // A WAL holds pages of one size. Leaving WAL needs the database alone, which is what a new size
     // needs anyway.
     needs_alone_ = true;

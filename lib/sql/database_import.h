@@ -28,7 +28,7 @@ namespace litefs {
 
 inline constexpr std::chrono::milliseconds kImportWaitDefault{30'000};
 
-// The way by which an import reaches its database: the mount or the VFS.
+// The way by which an import reaches its database: the mount, the VFS or the plain file.
 class ImportDestination {
  public:
   virtual ~ImportDestination() = default;
@@ -37,6 +37,8 @@ class ImportDestination {
   virtual std::string path() const = 0;
   // Makes the database if it is missing.
   virtual Result<std::unique_ptr<SqliteConnection>> connect() = 0;
+  // Whether a connection can take the database out of WAL mode, as another page size needs.
+  virtual bool can_leave_wal() const { return true; }
   // TXID/CHECKSUM, when the node has captured what is committed.
   virtual Result<std::string> position() = 0;
 };

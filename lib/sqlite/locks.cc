@@ -30,7 +30,12 @@ class DirectLockClient final : public LockClient {
 Result<bool> is_written_by(File& database, pid_t process) { return has_exclusive_lock(database.fd(), process); }
 
 Result<std::unique_ptr<LockClient>> direct_lock_client(FileSystem& files, const std::string& database_path) {
-  std::unique_ptr<File> database = TRY(files.open(database_path, OpenMode::kReadWrite));
+  return direct_lock_client(files, database_path, database_path);
+}
+
+Result<std::unique_ptr<LockClient>> direct_lock_client(FileSystem& files, const std::string& database_path,
+                                                       const std::string& file_path) {
+  std::unique_ptr<File> database = TRY(files.open(file_path, OpenMode::kReadWrite));
   return std::unique_ptr<LockClient>(new DirectLockClient(files, database_path, std::move(database)));
 }
 

@@ -56,6 +56,10 @@ Result<bool> is_written_by(File& database, pid_t process);
 // creates the latter. `files` outlives the lock client.
 Result<std::unique_ptr<LockClient>> direct_lock_client(FileSystem& files, const std::string& database_path);
 
+// The same for a database that is about to be renamed from `file_path` to `database_path`.
+Result<std::unique_ptr<LockClient>> direct_lock_client(FileSystem& files, const std::string& database_path,
+                                                       const std::string& file_path);
+
 // A lock that is given back when this goes out of scope. The lock client outlives it. Thread rule: the
 // client's.
 class HeldLock {

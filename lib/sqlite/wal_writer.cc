@@ -9,6 +9,7 @@
 #include "env/write_watch.h"
 #include "sqlite/empty_wal_index.h"
 #include "sqlite/header.h"
+#include "sqlite/wal_checkpoint.h"
 
 namespace litefs {
 namespace {
@@ -21,29 +22,6 @@ constexpr int64_t kReclaimPauseUs = 100;
 
 // WAL_CKPT, WAL_RECOVER and the read locks lie side by side.
 constexpr uint64_t kRecoveryLocks = kDmsByte - kWalCheckpointLock;
-
-// Pages that one frame each may add to the database, and what SQLite allows besides: the lock page.
-constexpr uint64_t kGrowthSlackBytes = 65536;
-
-struct PageFrame {
-  Pgno pgno;
-  uint32_t frame;
-};
-
-// The newest frame above `from` of each page, in ascending order of pages.
-std::vector<PageFrame> newest_frames(const WalIndexWriter& index, uint32_t from, uint32_t max_frame) {
-  std::vector<PageFrame> frames;
-  frames.reserve(max_frame - from);
-  for (uint32_t frame = from + 1; frame <= max_frame; ++frame) {
-    frames.push_back({index.page_of(frame), frame});
-  }
-  std::sort(frames.begin(), frames.end(), [](const PageFrame& a, const PageFrame& b) {
-    return a.pgno != b.pgno ? a.pgno < b.pgno : a.frame > b.frame;
-  });
-  auto same_page = [](const PageFrame& a, const PageFrame& b) { return a.pgno == b.pgno; };
-  frames.erase(std::unique(frames.begin(), frames.end(), same_page), frames.end());
-  return frames;
-}
 
 }  // namespace
 
@@ -73,9 +51,7 @@ struct WalWriter::State {
   Status read_page(Pgno pgno, MutableByteView page);
 
   // Checkpoints.
-  Result<uint32_t> safe_frame();
   Status backfill(uint32_t from, uint32_t to, bool sync);
-  Status copy_pages(uint32_t from, uint32_t to);
 
   size_t frame_bytes() const { return kWalFrameHeaderBytes + options.page_size; }
   size_t frames_in_run() const { return run.size() / frame_bytes(); }
@@ -162,6 +138,12 @@ Result<bool> WalWriter::is_alone() {
   if (alone.ok()) return true;
   if (alone.error().code() == ErrorCode::kBusy) return false;
   return alone.error();
+}
+
+Status WalWriter::share_write_lock() {
+  State& s = *state_;
+  CHECK(s.phase == State::Phase::kIdle && s.write);
+  return s.write->convert(LockKind::kShared);
 }
 
 void WalWriter::lend() {
@@ -454,37 +436,10 @@ Status WalWriter::State::adopt(const WalIndexHeader& header) {
 // they began with.
 Status WalWriter::State::recover() {
   HeldLock others = TRY(lock_shm(kWalCheckpointLock, kRecoveryLocks, LockKind::kExclusive));
-  index->reset();
-  published = WalIndexHeader{};
-  if (wal_header) {
-    published.salts = wal_header->salts;
-    published.big_endian_checksum = wal_header->big_endian;
-  }
-  if (wal_header) {
-    Status entered_all;
-    WalAnchor start{wal_header->salts, 0, wal_header->checksum};
-    WalScanResult found =
-        TRY(scan_wal(*files.wal, *wal_header, start, [&](uint32_t frame, const WalFrame& meaning, ByteView) {
-          entered_all = index->append(frame, meaning.pgno);
-          return entered_all.ok();
-        }));
-    TRY(entered_all);
-    if (found.end.frame != 0) {
-      if (wal_header->page_size != options.page_size) return other_page_size(wal_header->page_size);
-      published.page_size = options.page_size;
-      published.max_frame = found.end.frame;
-      published.size_pages = found.size_pages;
-      published.frame_checksum = found.end.checksum;
-      generation = Generation::kReady;
-    }
-    index->clean_above(published.max_frame);
-  }
-  index->write_header(published);
-  index->set_backfilled(0);
-  index->set_backfill_attempted(published.max_frame);
-  index->set_read_mark(0, 0);
-  index->set_read_mark(1, published.max_frame != 0 ? published.max_frame : kReadMarkUnused);
-  for (int i = 2; i < kWalReaders; ++i) index->set_read_mark(i, kReadMarkUnused);
+  published = TRY(rebuild_wal_index(*index, *files.wal, wal_header));
+  if (published.max_frame == 0) return {};
+  if (published.page_size != options.page_size) return other_page_size(published.page_size);
+  generation = Generation::kReady;
   return {};
 }
 
@@ -525,7 +480,7 @@ Result<CheckpointOutcome> WalWriter::checkpoint(bool sync) {
   uint32_t max_frame = s.published.max_frame;
   uint32_t backfilled = s.index->checkpoint_info().backfilled;
   if (backfilled < max_frame) {
-    uint32_t safe = TRY(s.safe_frame());
+    uint32_t safe = TRY(last_safe_frame(*s.index, *s.locks, max_frame));
     if (backfilled < safe) TRY(s.backfill(backfilled, safe, sync));
     backfilled = s.index->checkpoint_info().backfilled;
   }
@@ -535,26 +490,6 @@ Result<CheckpointOutcome> WalWriter::checkpoint(bool sync) {
   }
   lend();
   return CheckpointOutcome{max_frame, backfilled};
-}
-
-// The last frame that no reader's snapshot forbids to move. A mark that nobody holds is moved out
-// of the way.
-Result<uint32_t> WalWriter::State::safe_frame() {
-  uint32_t safe = published.max_frame;
-  WalCheckpointInfo info = index->checkpoint_info();
-  for (int i = 1; i < kWalReaders; ++i) {
-    uint32_t mark = info.read_marks[i];
-    if (safe <= mark) continue;
-    Result<HeldLock> reader = lock_shm(wal_read_lock(i), 1, LockKind::kExclusive);
-    if (reader.ok()) {
-      index->set_read_mark(i, i == 1 ? safe : kReadMarkUnused);
-    } else if (reader.error().code() == ErrorCode::kBusy) {
-      safe = mark;
-    } else {
-      return reader.error();
-    }
-  }
-  return safe;
 }
 
 Status WalWriter::State::backfill(uint32_t from, uint32_t to, bool sync) {
@@ -570,12 +505,13 @@ Status WalWriter::State::backfill(uint32_t from, uint32_t to, bool sync) {
 
   uint64_t old_size = TRY(files.database->info()).size_bytes;
   uint64_t new_size = static_cast<uint64_t>(size_pages) * options.page_size;
-  uint64_t frames_bytes = static_cast<uint64_t>(published.max_frame) * options.page_size;
-  if (old_size + kGrowthSlackBytes + frames_bytes < new_size) {
-    return Error(ErrorCode::kCorrupt, files.wal->path() + " makes the database larger than its frames can");
-  }
   if (!sync) database_unsynced = true;
-  TRY(copy_pages(from, to));
+  TRY(copy_frames(*index, *files.wal, *files.database,
+                  {.page_size = options.page_size,
+                   .max_frame = published.max_frame,
+                   .size_pages = size_pages,
+                   .from = from,
+                   .to = to}));
   bool complete = to == published.max_frame;
   if (complete && TRY(files.database->info()).size_bytes != new_size) {
     TRY(files.database->truncate(new_size));
@@ -591,31 +527,6 @@ Status WalWriter::State::backfill(uint32_t from, uint32_t to, bool sync) {
   }
   index->set_backfilled(to);
   return index->status();
-}
-
-// Copies the newest images of the pages whose newest frame lies in (from, to]. A page with a newer
-// frame above `to` is left: whoever reads it finds that frame, or one that its own snapshot keeps
-// in the WAL.
-Status WalWriter::State::copy_pages(uint32_t from, uint32_t to) {
-  std::vector<PageFrame> frames = newest_frames(*index, from, published.max_frame);
-  size_t page_size = options.page_size;
-  Bytes run;
-  Pgno run_first = 0;
-  auto write_run = [&]() -> Status {
-    if (run.empty()) return {};
-    TRY(files.database->write_at(static_cast<uint64_t>(run_first - 1) * page_size, run));
-    run.clear();
-    return {};
-  };
-  for (const PageFrame& f : frames) {
-    if (f.frame > to || f.pgno > size_pages || f.pgno == 0) continue;
-    bool adjoins = f.pgno == run_first + run.size() / page_size;
-    if (!adjoins || run.size() + page_size > kRunBytes) TRY(write_run());
-    if (run.empty()) run_first = f.pgno;
-    run.resize(run.size() + page_size);
-    TRY(files.wal->read_exactly(frame_offset(f.frame) + kWalFrameHeaderBytes, MutableByteView(run).last(page_size)));
-  }
-  return write_run();
 }
 
 }  // namespace litefs

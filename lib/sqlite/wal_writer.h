@@ -113,6 +113,9 @@ class WalWriter {
   // their end.
   void lend();
 
+  // Lets the node take WAL_WRITE shared a second time, and so hand it on without a gap. Applications stay out.
+  Status share_write_lock();
+
   // Whether nobody else uses the wal-index. Then nobody can begin to: only the writer's end may follow.
   Result<bool> is_alone();
 

@@ -6,7 +6,7 @@ subdir('transfer')
 subdir('daemon')
 subdir('cli')
 
-cli_deps = [json_dep, lz4_dep, services_dep, sqlite_dep, vfs_dep]
+cli_deps = [json_dep, lz4_dep, serve_dep, services_dep, sqlite_dep, vfs_dep]
 cli_lib = static_library('litefs-cli', tools_sources, dependencies: cli_deps, include_directories: [lib_inc, public_inc])
 cli_dep = declare_dependency(link_with: cli_lib, dependencies: cli_deps)
 

@@ -18,12 +18,12 @@ namespace fs = std::filesystem;
 // Bottom up. A room may include itself and what stands before it.
 const std::vector<std::string> kRooms = {"base",   "env",      "config", "json",  "http", "changelog",
                                          "sqlite", "db",       "repl",   "lease", "node", "proxy",
-                                         "web",    "services", "embed",  "sql",   "tools"};
+                                         "web",    "services", "serve",  "embed", "sql",  "tools"};
 
 // The folders within a room, bottom up. A folder may include itself and those before it; "" is the room's own files.
 const std::map<std::string, std::vector<std::string>> kFolders = {
     {"env", {"", "net"}},
-    {"db", {"state", "files", "capture", "apply", "lifecycle", ""}},
+    {"db", {"state", "files", "capture", "apply", "plain", "lifecycle", ""}},
     {"lease", {"", "raft", "coordinator"}},
     {"node", {"core", "status", "cluster", "primary", "replica", "failover", "admin", ""}},
     {"tools", {"client", "ltx", "transfer", "daemon", "cli", ""}},

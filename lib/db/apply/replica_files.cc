@@ -5,16 +5,25 @@
 #include <algorithm>
 #include <utility>
 
+#include "db/state/rejected_files.h"
+
 namespace litefs {
 
 Status ReplicaFiles::attach_writer() {
   if (files_.writer) return {};
-  files_.writer = TRY(open_writer(state_.control().page_size));
+  std::unique_ptr<WalWriter> writer = TRY(open_writer(state_.control().page_size));
+  if (env_.plain && writer->end().frame != 0 && writer->end() != state_.current().anchor) {
+    env_.observer.changed(paths_.name());
+    return Error(ErrorCode::kBusy,
+                 "an application has written '" + paths_.name() + "' while the node had no lock on it");
+  }
+  files_.writer = std::move(writer);
   use_writer();
   return {};
 }
 
 Result<std::unique_ptr<WalWriter>> ReplicaFiles::open_writer(uint32_t page_size) {
+  if (next_locks_) return open_writer(page_size, std::move(next_locks_));
   // Before anybody can open them the real files are locked, not the mount's.
   std::unique_ptr<LockClient> locks =
       offline_ ? TRY(direct_lock_client(env_.files, paths_.database())) : TRY(env_.lock_provider.open(paths_.name()));
@@ -56,6 +65,7 @@ void ReplicaFiles::use_writer() {
 
 Status ReplicaFiles::rename_into_place(SnapshotLoad& copy) {
   TRY(check_beginners());
+  if (env_.plain && state_.current().size_pages == 0) TRY(keep_stray_file());
   Bytes page(copy.page_size());
   TRY(copy.read_page(1, page));
   mask_local_bytes(page);
@@ -121,8 +131,53 @@ Status ReplicaFiles::try_put_file_in_place(const FileInfo* like) {
   // After a crash the primary has not told yet who may read a new one.
   TRY(files_.permissions.give_to(paths_.load(), like ? like->permissions() : Permissions{above.uid, above.gid, 0600}));
   TRY(make_parents(files_.directories(), paths_.name(), TRY(env_.files.info(paths_.load())).uid));
+  if (env_.plain) return put_plain_file_in_place();
   TRY(env_.files.rename(paths_.load(), paths_.database()));
   files_.end_guard();
+  return {};
+}
+
+// An application that came before the database has made an empty file, and may have it open. After a rename it would
+// read that file for ever, and remove the new one's WAL. So that file is filled. The plan renames after a crash.
+Status ReplicaFiles::put_plain_file_in_place() {
+  const Result<FileInfo> there = env_.files.info(paths_.database());
+  bool fills = there.ok() && S_ISREG(there.value().mode) && there.value().size_bytes == 0;
+  if (fills) {
+    next_locks_ = TRY(direct_lock_client(env_.files, paths_.database()));
+    constexpr uint64_t kLockBytes = kSharedFirst + kSharedSize - kPendingByte;
+    fills = next_locks_->try_lock(LockFile::kDatabase, kPendingByte, kLockBytes, LockKind::kExclusive).ok() &&
+            TRY(env_.files.info(paths_.database())).size_bytes == 0;
+  }
+  if (!fills) next_locks_ = TRY(direct_lock_client(env_.files, paths_.database(), paths_.load()));
+  TRY(next_locks_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kExclusive));
+  if (!fills) {
+    TRY(next_locks_->try_lock(LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared));
+    return env_.files.rename(paths_.load(), paths_.database());
+  }
+  const std::unique_ptr<File> file = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
+  TRY(copy_content(*TRY(env_.files.open(paths_.load(), OpenMode::kReadOnly)), *file));
+  TRY(file->sync());
+  static_cast<void>(files_.permissions.give_to(paths_.database(), there.value().permissions()).ok());
+  TRY(env_.files.remove(paths_.load()));
+  TRY(env_.files.sync_directory(paths_.meta()));
+  TRY(next_locks_->try_lock(LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared));
+  return next_locks_->try_lock(LockFile::kDatabase, kPendingByte, 2, LockKind::kNone);
+}
+
+// Nothing keeps an application on a replica from making a file under a name that the primary uses later.
+Status ReplicaFiles::keep_stray_file() {
+  const Result<FileInfo> there = env_.files.info(paths_.database());
+  if (!there.ok() || !S_ISREG(there.value().mode) || there.value().size_bytes == 0) return {};
+  TRY(make_rejected_directory(env_.files, env_.data_dir));
+  const RejectedName name{env_.data_dir, paths_.name(), env_.clock.wall_ms()};
+  const std::string kept = TRY(keep_rejected_file(env_.files, name, paths_.database()));
+  for (const char* suffix : {"-wal", "-journal"}) {
+    const Status moved = env_.files.rename(paths_.database() + suffix, kept + suffix);
+    if (!moved.ok() && moved.error().code() != ErrorCode::kNotFound) return moved.error();
+  }
+  env_.log.error("a file of this replica has the name of the primary's database; it is kept aside")
+      .kv("file", paths_.name())
+      .kv("kept", kept);
   return {};
 }
 
@@ -194,6 +249,7 @@ void ReplicaFiles::forget_shown() {
 void ReplicaFiles::end_writer() {
   attached_ = false;  // first: without the node's locks a connection may begin the wal-index anew
   files_.writer.reset();
+  next_locks_.reset();
   wal_users_ &= ~kLent;
 }
 

@@ -73,6 +73,8 @@ class ReplicaFiles {
 
   bool add_unless(int flag, int other);
   Status try_put_file_in_place(const FileInfo* like) REQUIRES(capture_mutex);
+  Status put_plain_file_in_place() REQUIRES(capture_mutex);
+  Status keep_stray_file() REQUIRES(capture_mutex);
 
   CommittedState& state_;
   const DatabaseEnvironment& env_;
@@ -84,6 +86,8 @@ class ReplicaFiles {
   std::atomic<bool> shown_{false};
   std::atomic<bool> was_shown_{false};
   bool offline_ GUARDED_BY(capture_mutex) = false;
+  // Keeps writers from a plain file that has just got its name, until the next writer has the locks.
+  std::unique_ptr<LockClient> next_locks_ GUARDED_BY(capture_mutex);
 };
 
 }  // namespace litefs

@@ -3,6 +3,28 @@
 namespace litefs {
 namespace {
 constexpr Pgno kHashProgressPages = 4096;
+
+// Applications go on, so the index says what is committed.
+Status enter_published_frames(OnDisk& disk, WalPin& pin) {
+  const std::optional<WalProgress> progress = TRY(pin.index());
+  if (!progress) return Error(ErrorCode::kBusy, "a connection is recovering the wal-index");
+  const WalIndexHeader& index = progress->header;
+  if (index.max_frame == 0) return {};
+  // After the index: the first commit of a generation writes the WAL's header.
+  uint8_t bytes[kWalHeaderBytes];
+  disk.wal_header = TRY(WalHeader::parse(ByteView(bytes, TRY(disk.wal->read_at(0, bytes)))));
+  if (!disk.wal_header || disk.wal_header->salts != index.salts) {
+    return Error(ErrorCode::kBusy, disk.wal->path() + " does not fit the wal-index: close all connections");
+  }
+  for (uint32_t frame = 1; frame <= index.max_frame; ++frame) {
+    uint8_t pgno[4];
+    TRY(disk.wal->read_exactly(disk.wal_header->frame_offset(frame), pgno));
+    disk.frames.set(load_be32(pgno), frame);
+  }
+  disk.end = index.anchor();
+  disk.size_pages = index.size_pages;
+  return {};
+}
 }  // namespace
 
 Result<OnDisk> look_at_files(CommittedState& state, OpenFiles& files) {
@@ -32,6 +54,11 @@ Result<OnDisk> look_at_files(CommittedState& state, OpenFiles& files) {
   uint8_t bytes[kWalHeaderBytes];
   n = TRY(wal.value()->read_at(0, bytes));
   disk.wal_header = TRY(WalHeader::parse(ByteView(bytes, n)));
+  if (files.pin) {
+    disk.wal = std::move(wal).value();
+    TRY(enter_published_frames(disk, *files.pin));
+    return disk;
+  }
   if (!disk.wal_header) return disk;
   disk.wal = std::move(wal).value();
   disk.end = WalAnchor{disk.wal_header->salts, 0, disk.wal_header->checksum};

@@ -1,5 +1,5 @@
-// The database's files as they lie on the disk, while nobody uses them: the WAL's committed frames over the database
-// file. Thread rule: under the capture mutex.
+// The database's files as they lie on the disk, while nobody uses them or the WAL is pinned: the WAL's committed
+// frames over the database file. Thread rule: under the capture mutex.
 #pragma once
 
 #include <memory>

@@ -92,6 +92,7 @@ Status PageRepair::write() {
     // Also after an error: the file's new time is not another program's doing.
     if (was_at_rest) files_.note_at_rest(written.ok() && !state_.control().clean_unsynced);
     foreign_.begin();
+    if (files_.pin) TRY(files_.pin->accept_file());
     TRY(written);
     for (const Pgno pgno : repaired.value().pages) state_.known_damage.remove(pgno);
     if (repaired.value().count != 0) {
@@ -135,6 +136,7 @@ Status PageRepair::check_quiet(const Locks& locks) {
   if (state_.is_replica) return Error(ErrorCode::kReadOnly, "this node is not the primary any more");
   const Error busy(ErrorCode::kBusy, "'" + state_.paths.name() + "' is being written");
   if (locks.mode != reader_.mode()) return busy;
+  if (state_.env.plain && (!files_.pin || TRY(files_.pin->check_file()) != FileChange::kNone)) return busy;
   if (files_.tail.has_wal()) {
     if (!locks.has_index && wal_.is_wal_open()) return busy;
     TRY(wal_.drain_locked(true));

@@ -52,11 +52,11 @@ void WalCapture::sync_log_for_checkpoint() {
 
 Result<bool> WalCapture::poll() {
   CaptureLock lock(state_.mutex);
-  if (state_.is_replica) return false;
+  if (state_.is_replica || (env_.plain && !files_.pin)) return false;
   TRY(state_.usable());
   index_.apply_close();
   const bool any = TRY(drain_locked(false));
-  TRY(backfill_.mend());
+  if (!env_.plain) TRY(backfill_.mend());
   if (any && application_syncs_) write_behind();
   return any || files_.tail.holds_commit();
 }
@@ -88,6 +88,7 @@ Result<bool> WalCapture::drain_locked(bool patient) {
 }
 
 Result<bool> WalCapture::drain_with(WalTail::DrainOptions options) {
+  if (env_.plain && !files_.pin) return false;
   if (is_withholding_) options.withheld = withheld_;
   if (journal_.is_unseen() && state_.started && !state_.is_replica && !files_.in_wal_mode()) TRY(journal_.follow());
   // A WAL beside no database, or an empty one, is left of one that was deleted, or is about to be unlinked. SQLite
@@ -98,10 +99,13 @@ Result<bool> WalCapture::drain_with(WalTail::DrainOptions options) {
     return false;
   }
   recorder_.begin();
-  Result<WalTail::Outcome> outcome =
-      files_.tail.drain([this](const WalTail::Transaction& transaction)
-                            NO_THREAD_SAFETY_ANALYSIS { return capture_transaction(transaction); },
-                        options);
+  bool is_checked = !files_.pin;
+  Result<WalTail::Outcome> outcome = files_.tail.drain(
+      [&](const WalTail::Transaction& transaction) NO_THREAD_SAFETY_ANALYSIS -> Status {
+        if (!std::exchange(is_checked, true)) TRY(check_pinned_file());
+        return capture_transaction(transaction);
+      },
+      options);
   if (!outcome.ok()) {
     // What was captured before the error counts.
     Status flushed = recorder_.forget_failed(recorder_.flush());
@@ -138,6 +142,20 @@ Result<bool> WalCapture::drain_with(WalTail::DrainOptions options) {
     return Error(ErrorCode::kTimedOut, paths_.shm() + " stays without a valid header");
   }
   return outcome.value() == WalTail::Outcome::kDelivered;
+}
+
+// Frames that follow another program's change of the file do not continue the captured state.
+Status WalCapture::check_pinned_file() {
+  if (TRY(files_.pin->check_file()) == FileChange::kNone) return {};
+  env_.observer.changed(paths_.name());
+  return Error(ErrorCode::kBusy, "another program has changed or removed " + paths_.database());
+}
+
+bool WalCapture::has_writer() {
+  CaptureLock lock(state_.mutex);
+  if (!files_.pin) return false;
+  const Result<bool> is_locked = files_.pin->has_writer();
+  return is_locked.ok() && is_locked.value();
 }
 
 // A transaction's frames; where it has none of a page, what is there.

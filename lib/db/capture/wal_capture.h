@@ -57,6 +57,8 @@ class WalCapture {
   // As drain(), for the poller: answers whether anything was new, or will be in a moment; never waits for a torn
   // header.
   Result<bool> poll();
+  // Whether a write transaction is open in a plain file. No file event tells when its commit is published.
+  bool has_writer();
   // Patient: for a caller that is about to let a checkpoint take effect.
   Result<bool> drain_locked(bool patient) REQUIRES(capture_mutex);
   // Compares all pages with the captured state, at this size, while applications go on; what differs is a transaction.
@@ -88,6 +90,7 @@ class WalCapture {
  private:
   class WalPages;
   Result<bool> drain_with(WalTail::DrainOptions options) REQUIRES(capture_mutex);
+  Status check_pinned_file() REQUIRES(capture_mutex);
   bool begins_checkpoint() REQUIRES(capture_mutex);
   void write_behind() REQUIRES(capture_mutex);
   Status drain_for_reader();

@@ -2,7 +2,8 @@
 // journal, and whether anybody has written the database since it was at rest.
 //
 // The database itself is open read-only. On a mount the node also keeps it locked (guard()). `tail` follows the WAL
-// that applications write; `writer` is set where the node itself is the WAL's writer, as on a replica.
+// that applications write; `writer` is set where the node itself is the WAL's writer, as on a replica. `pin` is set for
+// a primary's plain file.
 //
 // Thread rule: under the capture mutex, but for the functions without REQUIRES, which any thread may call.
 #pragma once
@@ -17,6 +18,7 @@
 #include "db/state/directories.h"
 #include "sqlite/header.h"
 #include "sqlite/journal.h"
+#include "sqlite/wal_pin.h"
 #include "sqlite/wal_writer.h"
 
 namespace litefs {
@@ -29,6 +31,7 @@ class OpenFiles {
   std::shared_ptr<File> file GUARDED_BY(capture_mutex);  // null: not opened yet, or there is none
   WalTail tail GUARDED_BY(capture_mutex);
   std::unique_ptr<WalWriter> writer GUARDED_BY(capture_mutex);
+  std::shared_ptr<WalPin> pin GUARDED_BY(capture_mutex);  // a checkpoint that is under way shares it
   FilePermissions permissions;
 
   // Opens `file` where the name leads to another one than before. Answers what is there under the name now.
@@ -53,6 +56,7 @@ class OpenFiles {
   void close() REQUIRES(capture_mutex) {
     file.reset();
     end_guard();
+    pin.reset();
     tail.forget();
   }
 

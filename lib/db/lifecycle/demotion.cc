@@ -149,6 +149,7 @@ void Demotion::become_replica() {
   parts_.applier.forget_cursor();
   files_.tail.forget();
   files_.file.reset();
+  files_.pin.reset();
   if (files_.writer) {
     parts_.replica.use_writer();
   } else {

@@ -25,6 +25,8 @@ Status Promotion::begin_capture(Epoch epoch) {
   TRY(files_.permissions.close_index_to_readers());
   // It opens what the writer has open.
   TRY(files_.tail.refresh());
+  const DatabaseEnvironment& env = state_.env;
+  if (env.plain) files_.pin = TRY(WalPin::take(env.files, *env.runtime, state_.paths.database()));
   become_primary(epoch, !TRY(files_.writer->is_alone()));
   return {};
 }
@@ -35,6 +37,7 @@ void Promotion::become_primary(Epoch epoch, bool wal_is_open) {
   parts_.replica.set_shown(true);
   ControlPoint point = state_.current();
   if (files_.writer) point.anchor = files_.writer->end();
+  if (files_.pin && point.anchor.frame == 0) point.anchor = WalAnchor();
   files_.tail.set_anchor(point.anchor);
   // Somebody may have begun to open it. Who finds that no process has it locked says so.
   if (files_.writer) parts_.wal_index.succeed();

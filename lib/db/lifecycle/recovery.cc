@@ -117,7 +117,7 @@ Status Recovery::start_replica() {
   return {};
 }
 
-Status Recovery::recover_files() {
+Status Recovery::finish_file_changes() {
   state_.check_sums();
   TRY(adoption_.reject_unfinished_copy());
   TRY(finish_planned_file_change());
@@ -125,6 +125,26 @@ Status Recovery::recover_files() {
   if (state_.control().planned_kind != PlannedKind::kRename) TRY(SnapshotLoad::remove_files(env_.files, paths_.load()));
   TRY(adoption_.recover_former());
   if (TRY(env_.files.exists(paths_.moving()))) TRY(env_.files.remove(paths_.moving()));
+  return {};
+}
+
+Result<bool> Recovery::follow_drop() {
+  const std::optional<Position> dropped = TRY(dropped_since(state_.current().position));
+  if (!dropped) return false;
+  state_.sums().shrink(0);
+  state_.advance(ControlPoint{*dropped, 0, WalAnchor()});
+  return true;
+}
+
+Error Recovery::file_is_gone() {
+  const std::string advice = ": put the file back and start the node again, or 'litefs delete " + paths_.name() + "'";
+  return Error(ErrorCode::kNotFound, paths_.database() + " is gone, but its change log ends with a database of " +
+                                         std::to_string(state_.current().size_pages) + " pages" +
+                                         (state_.captures() ? advice : ""));
+}
+
+Status Recovery::recover_files() {
+  TRY(finish_file_changes());
   // Whether position and page sums are what the last run had, and so tell what has become of the files since.
   const ControlState& state = state_.control();
   // The kernel writes a wal-index back as any file: after a power cut it may name frames that the WAL does not have.
@@ -141,20 +161,7 @@ Status Recovery::recover_files() {
   }
   OnDisk disk = TRY(look_at_files(state_, files_));
   const ControlPoint& current = state.current;
-  if (!disk.file_exists) {
-    if (current.size_pages == 0) return {};
-    if (std::optional<Position> dropped = TRY(dropped_since(current.position))) {
-      state_.sums().shrink(0);
-      state_.advance(ControlPoint{*dropped, 0, WalAnchor()});
-      return {};
-    }
-    return Error(ErrorCode::kNotFound, paths_.database() + " is gone, but its change log ends with a database of " +
-                                           std::to_string(current.size_pages) + " pages" +
-                                           (!state_.captures() ? ""
-                                                               : ": put the file back and start the node again, or "
-                                                                 "'litefs delete " +
-                                                                     paths_.name() + "'"));
-  }
+  if (!disk.file_exists) return current.size_pages == 0 || TRY(follow_drop()) ? Status() : file_is_gone();
   // A WAL that this node captured may be one whose removal the power cut has undone: all of it is in the file already.
   // Control stands in that one no more.
   const bool may_be_at_rest = state.applied_last || disk.end.frame == 0 || disk.end.salts == state.current.anchor.salts;
@@ -326,7 +333,7 @@ Status Recovery::capture_difference(const OnDisk& disk) {
 Status Recovery::capture_leftover_frames(const OnDisk& disk, const WalAnchor& from) {
   if (state_.control().file_suspect || checkpointed_unseen(disk)) return capture_difference(disk);
   TRY(files_.tail.refresh());
-  files_.tail.set_index_in_use(false);
+  files_.tail.set_index_in_use(files_.pin != nullptr);
   files_.tail.set_anchor(from);
   TxId before = state_.current().position.txid;
   TRY(wal_.drain_locked(true));  // what the index had published
@@ -553,13 +560,18 @@ Result<bool> Recovery::leave_lost_records(const OnDisk& disk) {
   std::unique_ptr<LogCursor> cursor = TRY(state_.log().read_after(oldest));
   while (TRY(cursor->next())) look(cursor->info().position);
   if (!found) return false;
+  const uint64_t end_bytes = disk.wal_header->frame_offset(found->frame + 1);
+  if (files_.pin && !is_successor) {
+    const std::optional<WalProgress> progress = TRY(files_.pin->index());
+    if (!progress || !TRY(files_.pin->cut_if_alone(progress->header, end_bytes))) return false;
+  }
   const ControlPoint point = TRY(commits.go_back(*found, position));
   if (is_successor) return record_behind_log(disk, point);
   env_.log.warning("a power cut has taken the end of the change log; its records come from the primary again")
       .kv("database", paths_.name())
       .kv("position", position);
   std::unique_ptr<File> wal = TRY(env_.files.open(paths_.wal(), OpenMode::kReadWrite));
-  TRY(wal->truncate(disk.wal_header->frame_offset(found->frame + 1)));
+  TRY(wal->truncate(end_bytes));
   TRY(wal->sync());
   state_.behind_log = true;
   state_.advance(point);

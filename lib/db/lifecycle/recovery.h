@@ -17,15 +17,26 @@ class Recovery {
   // The log's tail beyond the files is applied by Applier::attach().
   Status start_replica() REQUIRES(capture_mutex);
 
+  // Single steps, for a start among applications (plain_start.h).
+  // Finishes or undoes a copy, a replacement or a removal of the whole file that was cut off.
+  Status finish_file_changes() REQUIRES(capture_mutex);
+  // Where the file is missing: moves to the deletion that the log has beyond control. False: it has none.
+  Result<bool> follow_drop() REQUIRES(capture_mutex);
+  Error file_is_gone() REQUIRES(capture_mutex);
+  bool at_rest_with_sums() REQUIRES(capture_mutex);
+  // Hashes all pages, and moves to their state. kDiverged: a replica's log does not know that state.
+  Status find_by_content(const OnDisk& disk) REQUIRES(capture_mutex) {
+    return state_.current().size_pages == 0 ? recover_unknown(disk) : recover_by_content(disk);
+  }
+  Status cut_behind_wal_end(const OnDisk& disk) REQUIRES(capture_mutex);
+
  private:
   Status recover_files() REQUIRES(capture_mutex);
   Result<bool> complete_prepared() REQUIRES(capture_mutex);
-  Status cut_behind_wal_end(const OnDisk& disk) REQUIRES(capture_mutex);
   Result<std::optional<Position>> dropped_since(const Position& position) REQUIRES(capture_mutex);
   Status finish_planned_file_change() REQUIRES(capture_mutex);
   bool checkpointed_unseen(const OnDisk& disk) REQUIRES(capture_mutex);
   bool log_is_short() REQUIRES(capture_mutex);
-  bool at_rest_with_sums() REQUIRES(capture_mutex);
   Status recover_unknown(const OnDisk& disk) REQUIRES(capture_mutex);
   Status recover_captured(const OnDisk& disk, bool trusted) REQUIRES(capture_mutex);
   Status recover_applied(const OnDisk& disk, bool trusted) REQUIRES(capture_mutex);

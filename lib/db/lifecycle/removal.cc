@@ -40,6 +40,7 @@ Status Removal::drop_locked() {
   files_.tail.set_anchor(WalAnchor());
   files_.tail.set_index_in_use(false);
   files_.file.reset();
+  files_.pin.reset();
   journal_.forget();
   return {};
 }
@@ -70,6 +71,7 @@ Status Removal::drop_stopped_locked() {
   files_.tail.set_anchor(WalAnchor());
   files_.tail.set_index_in_use(false);
   files_.file.reset();
+  files_.pin.reset();
   state_.epoch = state_.start_epoch;
   state_.started = true;
   state_.status.reopen();
@@ -128,7 +130,7 @@ Result<bool> Removal::take_removal(std::optional<int64_t> seen_ns) {
   CaptureLock lock(state_.mutex);
   if (!state_.started || state_.is_replica || !state_.status.not_stopped().ok() || state_.current().size_pages == 0)
     return false;
-  if (TRY(env_.files.exists(paths_.database()))) return false;
+  if (files_.pin || TRY(env_.files.exists(paths_.database()))) return false;
   if (seen_ns && TRY(is_unlinked_and_open())) return false;
   env_.log.info("an application has removed the database's file").kv("database", paths_.name());
   TRY(files_.remove_companions(seen_ns));

@@ -7,7 +7,7 @@ namespace litefs {
 bool Rest::begin() {
   if (state_.resting) return true;
   // On a replica the node itself has the file open, to lock it.
-  if (!env_.locked_elsewhere || !state_.started || (file_open_ && !state_.is_replica)) return false;
+  if (!env_.evicts() || !state_.started || (file_open_ && !state_.is_replica)) return false;
   // An opener says first that the file is open, and asks then whether the database is awake: either it is seen here, or
   // it waits for the mutex, and ends the rest.
   state_.awake = false;
@@ -19,9 +19,17 @@ bool Rest::begin() {
 bool Rest::begin_if_idle() {
   if (!state_.is_replica) clear_journal_stamp();
   if (!is_settled()) return false;
-  if (!(state_.is_replica ? replica_is_idle() : primary_is_idle())) return false;
+  if (!(env_.plain ? park() : state_.is_replica ? replica_is_idle() : primary_is_idle())) return false;
   rest();
+  if (env_.plain) env_.observer.changed(paths_.name());  // the front end watches for the next commit
   return true;
+}
+
+bool Rest::park() {
+  if (!state_.status.not_stopped().ok() || !records_.is_idle() || !recorder_.is_idle()) return false;
+  const Result<bool> parked = parking_.begin();
+  if (!parked.ok()) env_.log.debug("no rest yet").kv("database", paths_.name()).error(parked.error());
+  return parked.ok() && parked.value();
 }
 
 void Rest::rest() {
@@ -162,8 +170,8 @@ Status Rest::end() {
   }
   if (opened.ok()) {
     state_.resting = false;
-    if (has_other_role()) return Error(ErrorCode::kDiverged, "the node has another role now");
-    opened = state_.is_replica ? open_as_replica() : open_as_primary();
+    if (!env_.plain && has_other_role()) return Error(ErrorCode::kDiverged, "the node has another role now");
+    opened = env_.plain ? parking_.end() : state_.is_replica ? open_as_replica() : open_as_primary();
   }
   if (opened.ok() || opened.error().code() == ErrorCode::kDiverged) return opened;
   return go_on(opened.error());

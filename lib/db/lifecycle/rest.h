@@ -2,7 +2,9 @@
 // needs its page sums, its log's end or its files next wakes it (CommittedState::usable()). The log can be read, and
 // the status asked for, while it rests.
 //
-// Only the databases of a mount rest, as there the node is asked before anybody opens one. On a primary a database may
+// A plain file keeps its locks while it rests (db/plain/parking.h). The rest of this comment is about a mount.
+//
+// The databases of a mount can rest, as there the node is asked before anybody opens one. On a primary a database may
 // rest when no application has its file open, no hot journal lies beside it, and all of it is captured; a WAL that was
 // left there stays. On a replica the node is the WAL's writer: it may rest when nobody else has the wal-index open, and
 // all of the log is applied.
@@ -18,6 +20,7 @@
 
 #include "db/apply/incoming_records.h"
 #include "db/capture/foreign_writes.h"
+#include "db/plain/parking.h"
 
 namespace litefs {
 
@@ -25,7 +28,7 @@ class Rest {
  public:
   Rest(CommittedState& state, OpenFiles& files, SuperJournal& super, TransactionRecorder& recorder,
        JournalCapture& journal, WalCapture& wal, ForeignWrites& foreign, ReplicaFiles& replica, Applier& applier,
-       IncomingRecords& records)
+       IncomingRecords& records, Parking& parking)
       : state_(state),
         env_(state.env),
         paths_(state.paths),
@@ -37,7 +40,8 @@ class Rest {
         foreign_(foreign),
         replica_(replica),
         applier_(applier),
-        records_(records) {}
+        records_(records),
+        parking_(parking) {}
 
   // Whether it rests now.
   bool begin() REQUIRES(capture_mutex);
@@ -63,6 +67,7 @@ class Rest {
   bool is_settled() REQUIRES(capture_mutex);
   bool is_as_left(bool replica) REQUIRES(capture_mutex);
   void rest() REQUIRES(capture_mutex);
+  bool park() REQUIRES(capture_mutex);
   bool primary_is_idle() REQUIRES(capture_mutex);
   bool wal_is_idle() REQUIRES(capture_mutex);
   bool replica_is_idle() REQUIRES(capture_mutex);
@@ -83,6 +88,7 @@ class Rest {
   ReplicaFiles& replica_;
   Applier& applier_;
   IncomingRecords& records_;
+  Parking& parking_;
   std::atomic<bool> file_open_{false};
   // That a primary's applications have left, with frames.
   std::optional<FileInfo> wal_at_rest_ GUARDED_BY(capture_mutex);

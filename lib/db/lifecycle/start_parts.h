@@ -4,6 +4,7 @@
 #include "db/apply/divergence.h"
 #include "db/capture/wal_capture.h"
 #include "db/lifecycle/adoption.h"
+#include "db/plain/parking.h"
 
 namespace litefs {
 
@@ -18,6 +19,8 @@ struct StartParts {
   Applier& applier;
   Divergence& divergence;
   Adoption& adoption;
+  Checkpointer& checkpointer;
+  Parking& parking;
 };
 
 }  // namespace litefs

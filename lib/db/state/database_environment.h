@@ -2,6 +2,7 @@
 // observer is called from any thread.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -70,6 +71,12 @@ class LockProvider {
   virtual Result<std::unique_ptr<LockClient>> open(const std::string& name) = 0;
 };
 
+struct PlainFiles {
+  bool switches_to_wal = true;
+  uint64_t wal_bytes_max = 0;
+  std::atomic<int64_t> parking_places{0};  // for so many more evicted databases (db/plain/parking.h)
+};
+
 struct DatabaseEnvironment {
   FileSystem& files;
   Clock& clock;
@@ -96,7 +103,10 @@ struct DatabaseEnvironment {
   std::function<void()> make_room{};
   // Applications lock other files than the real ones, as on a mount: the node keeps everybody from these.
   bool locked_elsewhere = false;
-  // Whose a replica's files are there; nothing: as on the primary.
+  // Applications use the real files with their own SQLite, and tell the node nothing (docs/internals/serve.md). Null:
+  // they do not.
+  std::shared_ptr<PlainFiles> plain{};
+  // Whose a replica's files are on a mount; nothing: as on the primary.
   std::optional<uint32_t> replica_uid{};
   std::optional<uint32_t> replica_gid{};
   // Testing only: leaves out the drains that docs/internals/architecture.md section 5 asks for, to show that tests
@@ -105,6 +115,9 @@ struct DatabaseEnvironment {
   uint64_t segment_bytes = 16u << 20;
   NodeMetrics* metrics = nullptr;  // null: nothing is measured
   Runtime* runtime = &system_runtime();
+
+  // Whether idle databases give back their descriptors (db/lifecycle/rest.h).
+  bool evicts() const { return locked_elsewhere || plain; }
 };
 
 }  // namespace litefs

@@ -6,8 +6,8 @@ namespace litefs {
 namespace {
 
 // In the order of LocalRequest::Kind.
-constexpr std::string_view kVerbs[] = {"",         "import ",  "export ",  "delete ",
-                                       "promote ", "handoff ", "cluster ", "verify "};
+constexpr std::string_view kVerbs[] = {"",         "import ",  "export ", "delete ",  "promote ",
+                                       "handoff ", "cluster ", "verify ", "position "};
 constexpr std::string_view kVersion = "1 ";
 
 std::string request_line(LocalRequest::Kind kind, const std::string& argument) {
@@ -38,6 +38,7 @@ Result<LocalRequest> parse_local_request(std::string_view line) {
 }
 
 std::string import_request(const std::string& name) { return request_line(LocalRequest::Kind::kImport, name); }
+std::string position_request(const std::string& name) { return request_line(LocalRequest::Kind::kPosition, name); }
 std::string export_request(const std::string& name) { return request_line(LocalRequest::Kind::kExport, name); }
 std::string verify_request(const std::string& name) { return request_line(LocalRequest::Kind::kVerify, name); }
 std::string delete_request(const std::string& name) { return request_line(LocalRequest::Kind::kDelete, name); }

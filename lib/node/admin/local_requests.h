@@ -5,7 +5,9 @@
 //
 //   text, json       its status, rendered (status.h)
 //   import 1 NAME    whether an application here may replace the database NAME now. "ok" and a line
-//                    end; if the node has a mount, also the path of NAME there and a line end
+//                    end; if the node has a mount, also the path of NAME there and a line end; if it serves plain
+//                    files, kPlainPath, the file's path and a line end
+//   position 1 NAME  "ok", a line end and TXID/CHECKSUM, when all that is committed in NAME has been captured
 //   delete 1 NAME    the deletion of NAME. "ok" and a line end when it is done; where the node has a mount also NAME's
 //                    path there and a line end, for the program to unlink it
 //   promote 1 HOW    this node becomes the primary; HOW is "" or "force". "ok", a line end and a sentence when it is
@@ -30,10 +32,11 @@ namespace litefs {
 inline constexpr size_t kLocalRequestBytesMax = 1024;
 inline constexpr const char* kLocalOk = "ok\n";
 inline constexpr const char* kLocalError = "error: ";
+inline constexpr const char* kPlainPath = "plain ";
 inline constexpr const char* kForce = "force";
 
 struct LocalRequest {
-  enum class Kind { kStatus, kImport, kExport, kDelete, kPromote, kHandoff, kCluster, kVerify };
+  enum class Kind { kStatus, kImport, kExport, kDelete, kPromote, kHandoff, kCluster, kVerify, kPosition };
   Kind kind = Kind::kStatus;
   std::string argument;  // kStatus: the whole line; else what follows the version
 };
@@ -42,6 +45,7 @@ struct LocalRequest {
 Result<LocalRequest> parse_local_request(std::string_view line);
 
 std::string import_request(const std::string& name);
+std::string position_request(const std::string& name);
 std::string export_request(const std::string& name);
 std::string verify_request(const std::string& name);
 std::string delete_request(const std::string& name);

@@ -1,8 +1,9 @@
-// What a front end (the mount, the VFS) does for the node that it serves.
+// What a front end (the mount, the VFS, plain files) does for the node that it serves.
 //
 // Thread rule: every call may come from any thread.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -39,6 +40,11 @@ class FrontEnd {
   virtual bool has_users() { return false; }
   // Whether a mount has FUSE passthrough; an error says why not. Nothing: there is no mount. Does not wait.
   virtual std::optional<Status> passthrough() { return {}; }
+  // Waits, with a deadline, until the node knows of the databases that applications have made or begun to write by now.
+  // For a front end that applications do not ask first.
+  virtual void catch_up() {}
+  // Database files that the node does not replicate, each with the reason.
+  virtual std::map<std::string, std::string> unreplicated() { return {}; }
   // Node::is_ready() answers true now.
   virtual void became_ready() {}
 };

@@ -14,8 +14,17 @@ namespace litefs {
 class DatabaseRoles {
  public:
   using BeginsCapture = std::function<void(const std::shared_ptr<Database>&)>;
-  DatabaseRoles(const NodeEnvironment& environment, Store& store, CommitGate& gate, BeginsCapture begins_capture)
-      : env_(environment), store_(store), gate_(gate), begins_capture_(std::move(begins_capture)), repeats_(env_.log) {}
+  DatabaseRoles(const NodeEnvironment& environment, Store& store, CommitGate& gate, BeginsCapture begins_capture,
+                std::function<void()> catch_up)
+      : env_(environment),
+        store_(store),
+        gate_(gate),
+        begins_capture_(std::move(begins_capture)),
+        catch_up_(std::move(catch_up)),
+        repeats_(env_.log) {}
+
+  // FrontEnd::catch_up(), before the node gives up its role.
+  void catch_up() const { catch_up_(); }
 
   // The epoch in which databases are to capture; 0: they are to be a replica's.
   Epoch epoch() const { return epoch_; }
@@ -39,6 +48,7 @@ class DatabaseRoles {
   Store& store_;
   CommitGate& gate_;
   const BeginsCapture begins_capture_;
+  const std::function<void()> catch_up_;
   std::atomic<Epoch> epoch_{};
   std::atomic<uint64_t> asked_{0};
   std::atomic<uint64_t> aligned_{0};

@@ -12,6 +12,7 @@ namespace litefs {
 
 Status LeaseHandoff::run(const std::string& name, int64_t max_ms) {
   TRY(find_successor(name, max_ms));
+  parts_.databases.catch_up();
   bool stops = false;
   const auto pause = [&] {
     calls_.pause_writes();

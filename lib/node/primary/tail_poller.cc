@@ -14,6 +14,7 @@ constexpr int64_t kIdleAfterNs = 50'000'000;
 constexpr int64_t kAfterFailureNs = 1'000'000'000;
 // An idle node looks at its files this often even if no watch fired, in case a file system raises no events.
 constexpr int kWatchMaxMs = 1000;
+constexpr int64_t kWritesEveryNs = 300'000;
 // How long the next commit that is told of need not wake the thread.
 constexpr int64_t kAwakeNs = 400'000;
 
@@ -40,7 +41,8 @@ Result<bool> poll_wal(Database& database) {
 
 // Where nothing has come for a while. (At each poll the second question would cost a database in WAL some percent.)
 Result<bool> poll_at_rest(Database& database) {
-  if (TRY(poll_wal(database))) return true;
+  // The writer first: one that has left its lock has published its commit.
+  if (database.wal().has_writer() || TRY(poll_wal(database))) return true;
   return poll_unused(database, [&] { return poll_unseen_writes(database); });
 }
 
@@ -269,7 +271,12 @@ void TailPoller::sleep() {
   if (!told) written = sleep_->watch->wait(all_notified ? -1 : kWatchMaxMs);
   sleep_->asleep = false;
   if (told) return;
+  take_writes(written);
+}
+
+void TailPoller::take_writes(const std::vector<int>& written) {
   const int64_t now_ns = clock_.monotonic_ns();
+  next_writes_ns_ = now_ns + kWritesEveryNs;
   // The event comes before the transaction is published, so it is followed by polls for a while.
   for (int watch : written) {
     auto fired = watches_.find(watch);
@@ -302,6 +309,8 @@ void TailPoller::run() {
     if (active) {
       pause_us = any ? kPollUs : std::min(pause_us * 2, kPollMaxUs);
       sleep_us(pause_us);
+      // A database that is always active must not keep the others' commits waiting.
+      if (!watches_.empty() && clock_.monotonic_ns() >= next_writes_ns_) take_writes(sleep_->watch->wait(0));
       continue;
     }
     pause_us = kPollUs;

@@ -76,6 +76,7 @@ class TailPoller {
   bool still_active(Followed& followed);
   bool keep_active();
   void sleep();
+  void take_writes(const std::vector<int>& written);
   bool arm(Followed& followed);
   void disarm(Followed& followed);
 
@@ -88,6 +89,7 @@ class TailPoller {
   std::vector<Followed*> told_;  // with a signal
   std::unordered_map<int, Followed*> watches_;
   int64_t next_look_ns_ = 0;  // at all that is followed
+  int64_t next_writes_ns_ = 0;  // the watches are read again, though the thread does not sleep
 
   Mutex mutex_;
   std::set<std::shared_ptr<Database>> to_follow_ GUARDED_BY(mutex_);

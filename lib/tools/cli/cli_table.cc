@@ -59,6 +59,23 @@ the primary's on both:
           .run = mount_command};
 }
 
+CliCommand serve_entry() {
+  return {.name = "serve",
+          .summary = "run a node on plain files: no mount, no privileges",
+          .forms = {"[-- COMMAND [ARG...]]"},
+          .about = R"(Runs a node in the foreground, as 'litefs mount' does, but without FUSE. Applications open
+DATA/db/NAME with their own SQLite, where DATA is data.dir. They need a busy timeout.)",
+          .terms = {{"COMMAND ...", "as in 'litefs mount'"},
+                    kConfigFlag,
+                    {"-no-expand-env", "as in 'litefs mount'"},
+                    {"-debug", "as in 'litefs mount'"},
+                    {"-tracing", "as in 'litefs mount'"}},
+          .notes = R"(It takes the same litefs.yml as 'litefs mount', and ignores the keys below 'fuse'.
+Databases are switched to WAL mode, and commits cannot wait for replicas.)",
+          .takes = CliCommand::Takes::kProgram,
+          .run = serve_command};
+}
+
 CliCommand config_entry() {
   return {.name = "config",
           .summary = "check a configuration, or convert one of LiteFS",
@@ -415,10 +432,10 @@ std::string CliCommand::suggest_verb(const std::string& word) const {
 }
 
 std::vector<CliCommand> cli_commands() {
-  return {mount_entry(),  status_entry(),     run_entry(),     list_entry(),    position_entry(), wait_entry(),
-          events_entry(), log_entry(),        doctor_entry(),  verify_entry(),  lost_entry(),     import_entry(),
-          export_entry(), delete_entry(),     migrate_entry(), promote_entry(), handoff_entry(),  cluster_entry(),
-          config_entry(), completion_entry(), version_entry(), help_entry()};
+  return {mount_entry(),   serve_entry(),  status_entry(),     run_entry(),     list_entry(),    position_entry(),
+          wait_entry(),    events_entry(), log_entry(),        doctor_entry(),  verify_entry(),  lost_entry(),
+          import_entry(),  export_entry(), delete_entry(),     migrate_entry(), promote_entry(), handoff_entry(),
+          cluster_entry(), config_entry(), completion_entry(), version_entry(), help_entry()};
 }
 
 Result<CliCommand> find_cli_command(const std::string& name) {

@@ -5,6 +5,7 @@ tools_sources += files(
   'exec.cc',
   'process_group.cc',
   'running_config.cc',
+  'serve_front_end.cc',
   'service_manager.cc',
   'trace_file.cc',
 )

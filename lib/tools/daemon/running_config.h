@@ -1,4 +1,4 @@
-// The configuration of a running `litefs mount`, the log that it describes, and its reload at SIGHUP.
+// The configuration of a running `litefs mount` or `serve`, the log that it describes, and its reload at SIGHUP.
 //
 // Thread rule: the main thread; log() and trace() may be used by any, and copies of them may outlive this.
 #pragma once
@@ -13,6 +13,7 @@ namespace litefs {
 // What the command line of `litefs mount` sets. It overrides the file, also after a reload.
 struct MountFlags {
   std::vector<std::string> command{};  // replaces `exec`, unless it is empty
+  bool serves = false;                 // the command is `litefs serve`: the keys below `fuse` have no effect
   bool debug = false;
   bool fuse_debug = false;
   bool tracing = false;  // the trace goes to standard output, besides its file

@@ -44,6 +44,34 @@ class MountDestination final : public ImportDestination {
   const std::string path_;
 };
 
+class PlainDestination final : public ImportDestination {
+ public:
+  PlainDestination(NodeClient& node, std::string name) : node_(node), name_(std::move(name)) {}
+
+  // By this process's path of the data directory, which in another container is not the node's.
+  std::string path() const override { return node_.data_dir() + "/db/" + name_; }
+  bool can_leave_wal() const override { return false; }
+
+  Result<std::unique_ptr<SqliteConnection>> connect() override {
+    return SqliteConnection::open(path(), SqliteConnection::Mode::kCreate);
+  }
+
+  // The node may have to read all of a new database first.
+  Result<std::string> position() override {
+    std::string position;
+    const auto take = [&](ByteView bytes) -> Status {
+      position.append(bytes.begin(), bytes.end());
+      return {};
+    };
+    TRY(node_.receive(position_request(name_), take, [] { return Status(); }));
+    return position;
+  }
+
+ private:
+  NodeClient& node_;
+  const std::string name_;
+};
+
 // `answer`: the node's to the request for an import of `name`.
 Result<std::unique_ptr<ImportDestination>> mount_destination(FileSystem& files, const std::string& name,
                                                              const std::string& answer) {
@@ -109,6 +137,10 @@ Result<std::string> import_database(FileSystem& files, const ImportRequest& requ
   if (answer == kLocalOk) {
     client = TRY(VfsClient::connect(context.node.data_dir()));
     destination = TRY(vfs_destination(client->access(), request.name));
+  } else if (answer.starts_with(std::string(kLocalOk) + kPlainPath)) {
+    const std::string root = context.node.data_dir() + "/db";
+    TRY(check_import_name(files, root, request.name, "in " + root));
+    destination = std::make_unique<PlainDestination>(context.node, request.name);
   } else {
     destination = TRY(mount_destination(files, request.name, answer));
   }

@@ -7,6 +7,7 @@
 
 #include "config/values.h"
 #include "tools/daemon/running_config.h"
+#include "tools/daemon/serve_front_end.h"
 
 namespace litefs {
 namespace {
@@ -35,19 +36,23 @@ Result<std::vector<std::string>> application_words(CliCall& call) {
   return words;
 }
 
-Result<int> run_mount(CliCall& call) {
-  if (!call.mount().exists()) return Error(ErrorCode::kUnsupported, kNoMount);
+Result<int> run_node(CliCall& call, bool serves) {
+  if (!serves && !call.mount().exists()) {
+    return Error(ErrorCode::kUnsupported, std::string(kNoMount) + "; 'litefs serve' needs none");
+  }
   const std::vector<std::string> command = TRY(application_words(call));
   const MountFlags flags{.command = command,
+                         .serves = serves,
                          .debug = call.has("debug"),
                          .fuse_debug = call.has("fuse.debug"),
                          .tracing = call.has("tracing")};
   // Before any thread, as threads inherit the mask.
   std::unique_ptr<Signals> signals = TRY(Signals::create());
   const ConfigSource source{
-      .path = call.value("config"), .expand_variables = !call.has("no-expand-env"), .needs_mount = true};
+      .path = call.value("config"), .expand_variables = !call.has("no-expand-env"), .needs_mount = !serves};
   const std::unique_ptr<RunningConfig> config = TRY(RunningConfig::load(source, flags));
-  const Result<int> code = call.mount().run(*config, *signals);
+  const Result<int> code =
+      serves ? run_daemon(*config, *signals, serve_front_end(config->options())) : call.mount().run(*config, *signals);
   if (code.ok() || config->options().program.exit_on_error) return code;
   // So that an operator can log in to a machine which ends with this process.
   config->log().error("cannot start; waiting for a signal, as exit-on-error is false").error(code.error());
@@ -59,7 +64,13 @@ Result<int> run_mount(CliCall& call) {
 }  // namespace
 
 Result<int> mount_command(CliCall& call) {
-  Result<int> code = run_mount(call);
+  Result<int> code = run_node(call, false);
+  if (!code.ok()) return code.error().with_context("cannot start");
+  return code;
+}
+
+Result<int> serve_command(CliCall& call) {
+  Result<int> code = run_node(call, true);
   if (!code.ok()) return code.error().with_context("cannot start");
   return code;
 }

@@ -1,4 +1,5 @@
-// `litefs mount`: reads the configuration, and hands over to MountSupport::run. Thread rule: the main thread.
+// `litefs mount` and `litefs serve`: they read the configuration, and run a node with their front end.
+// Thread rule: the main thread.
 #pragma once
 
 #include "tools/cli/cli_call.h"
@@ -6,5 +7,6 @@
 namespace litefs {
 
 Result<int> mount_command(CliCall& call);
+Result<int> serve_command(CliCall& call);
 
 }  // namespace litefs

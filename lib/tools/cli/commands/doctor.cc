@@ -36,7 +36,8 @@ Status find_running_node(CliCall& call, Examination& exam) {
     exam.problem("node", report.error().message(), "run 'litefs doctor' on its machine");
   } else if (exam.data_dir.empty() || report.error().code() == ErrorCode::kNotFound) {
     exam.warning("node", "it does not run",
-                 call.mount().exists() ? "start it with 'litefs mount'" : "start its application");
+                 call.mount().exists() ? "start it with 'litefs mount' or 'litefs serve'"
+                                       : "start it with 'litefs serve', or start its application");
   } else {
     exam.is_node_mute = true;
     exam.problem("node", report.error().message(), "run this as the node's user; else see the node's log");

@@ -130,7 +130,8 @@ void examine_ports(Examination& exam) {
 // A node that runs needs no mount of this program.
 void tell_of_no_mount(Examination& exam) {
   if (exam.status) return exam.ok("fuse", kNoMount);
-  exam.warning("fuse", kNoMount, "run the node inside the application, or build with -Dfuse=enabled");
+  exam.warning("fuse", kNoMount,
+               "use 'litefs serve', run the node inside the application, or build with -Dfuse=enabled");
 }
 
 }  // namespace

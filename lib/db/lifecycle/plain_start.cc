@@ -1,0 +1,255 @@
+// While no node ran, applications may have committed, checkpointed and restarted the WAL any number of times. They go
+// on during the start, and must not notice it.
+//
+// 1. The file is brought into WAL mode, and pinned. From here on the file and the WAL's frames stay as they are.
+// 2. If this node captured last, in this boot of the machine, writers go on. If the WAL continues from the anchor, its
+//    commits are captured one by one. Otherwise all pages are compared, and the difference is one transaction.
+// 3. In any other case the node takes WAL_WRITE, and finds the position by the WAL's end or by the content. Then the
+//    database is a replica's, with the rest of its log applied. On a primary a promotion follows.
+//
+// A crash after any step leaves what the next start begins with anyway.
+#include "db/lifecycle/plain_start.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "db/plain/wal_switch.h"
+
+namespace litefs {
+
+Status PlainStart::run() {
+  TRY(prepare());
+  const bool has_content = state_.current().size_pages != 0;
+  // A replica keeps its databases in WAL mode, whatever the configuration says.
+  const bool may_switch = env_.plain->switches_to_wal || (has_content && settings_.epoch.value == 0);
+  WalSwitch wal_mode(state_, parts_.super, {.may_switch = may_switch, .is_patient = settings_.is_patient});
+  Status started = wal_mode.run();
+  if (started.ok()) started = start_with_file();
+  if (started.ok() || state_.started) return started;
+  parts_.replica.end_writer();
+  write_lock_.reset();
+  files_.close();
+  return start_without_file(started.error());
+}
+
+Status PlainStart::prepare() {
+  state_.is_replica = false;
+  state_.start_epoch = settings_.epoch;
+  ControlState control = state_.control();
+  const bool is_of_this_run = settings_.is_running || control.current.size_pages == 0;
+  state_.epoch = is_of_this_run ? std::max(settings_.epoch, state_.last_epoch()) : state_.last_epoch();
+  was_shown_ = control.applied_last == kAppliedAndShown;
+  if (settings_.epoch.value == 0 && !control.applied_last && (state_.control_rebuilt || settings_.is_running)) {
+    control.applied_last = 1;  // what the log does not know is no transaction of a replica's
+  }
+  // A file of this name may be the next database by now.
+  if (!control.applied_last && control.planned_kind == PlannedKind::kRemove) control.planned_kind = PlannedKind::kNone;
+  state_.store(control);
+  state_.behind_log = control.applied_last != 0;
+  TRY(recovery_.finish_file_changes());
+  parts_.replica.end_writer();
+  control = state_.control();
+  const bool is_known = state_.control_existed() || (settings_.is_running && !state_.control_rebuilt);
+  const bool has_prepared = control.log_uncommitted && !control.applied_last;
+  sums_hold_ = is_known && control.boot == state_.boot_hash && !control.sums_in_doubt && !has_prepared &&
+               TRY(repair_.sums_follow_log());
+  return {};
+}
+
+Status PlainStart::start_with_file() {
+  const std::shared_ptr<WalPin> pin = TRY(WalPin::take(env_.files, *env_.runtime, paths_.database()));
+  files_.pin = pin;
+  TRY(drop_stale_wal());
+  TRY(files_.tail.refresh());
+  wal_index_.succeed();
+  {
+    const HeldLock generation = TRY(pin->lock_generation());
+    const OnDisk disk = TRY(look_at_files(state_, files_));
+    if (!disk.file_exists) return Error(ErrorCode::kBusy, "its file has just been removed");
+    if (!sums_hold_) sums_hold_ = is_as_left_before_boot(disk);
+    const bool is_new = state_.current().size_pages == 0 && state_.received() == state_.current().position;
+    if (!state_.control().applied_last && (sums_hold_ || is_new)) {
+      TRY(capture_missed_commits(disk));
+      begin_capturing();
+      return {};
+    }
+    TRY(take_write_lock());
+    const OnDisk locked = TRY(look_at_files(state_, files_));
+    const bool is_other_boot = state_.control().boot != state_.boot_hash;
+    const Status found = find_position(locked);
+    if (!found.ok() && found.error().code() != ErrorCode::kDiverged) return found.error();
+    if (!found.ok()) {
+      was_shown_ = false;
+      TRY(parts_.divergence.mark_diverged(found.error().message()));
+    }
+    if (is_other_boot) TRY(recovery_.cut_behind_wal_end(locked));
+  }
+  files_.writer = TRY(parts_.replica.open_writer(state_.control().page_size, std::move(write_lock_)));
+  return begin_applying();
+}
+
+// The node keeps a WAL that SQLite's last close would have removed. If the file had all its frames and is another one
+// now, they must not be laid over it.
+Status PlainStart::drop_stale_wal() {
+  const std::optional<WalProgress> progress = TRY(files_.pin->index());
+  if (!progress || progress->header.max_frame == 0 || progress->header.anchor() != state_.current().anchor) return {};
+  if (!sums_hold_ || !state_.control().wal_in_file || files_.at_rest_as_noted()) return {};
+  TRY(files_.pin->cut_if_alone(progress->header, 0));
+  return {};
+}
+
+// A power cut may have undone the WAL's truncation, or taken its end.
+bool PlainStart::is_as_left_before_boot(const OnDisk& disk) {
+  const ControlState& control = state_.control();
+  if (control.sums_in_doubt || control.log_uncommitted || control.file_suspect) return false;
+  const WalAnchor& anchor = control.current.anchor;
+  const bool is_own_wal = disk.end.frame == 0 || (disk.end.salts == anchor.salts && disk.end.frame >= anchor.frame);
+  return is_own_wal && recovery_.at_rest_with_sums();
+}
+
+// Whether the WAL still has every frame that was committed after the captured state.
+Result<bool> PlainStart::continues_anchor(const OnDisk& disk) {
+  const ControlState& control = state_.control();
+  const WalAnchor anchor = control.current.anchor;
+  if (control.file_suspect || control.current.size_pages == 0) return false;
+  if (disk.end.frame != 0 && disk.end.salts == anchor.salts && anchor.frame != 0) {
+    if (disk.end.frame == anchor.frame)
+      return disk.end == anchor && (!control.wal_in_file || files_.at_rest_as_noted());
+    return disk.end.frame > anchor.frame && TRY(disk.frame_checksum(anchor.frame)) == anchor.checksum;
+  }
+  // The salts of a later generation do not tell whether the one before had more frames. The file does: a generation
+  // ends only after a checkpoint.
+  return control.wal_in_file && files_.at_rest_as_noted();
+}
+
+Status PlainStart::capture_missed_commits(const OnDisk& disk) {
+  const ControlPoint before = state_.current();
+  if (TRY(continues_anchor(disk))) {
+    files_.tail.set_anchor(before.anchor.frame != 0 ? before.anchor : WalAnchor());
+  } else if (before.size_pages == 0) {
+    TRY(parts_.recorder.forget_failed(parts_.adoption.adopt_content(disk)));
+    files_.tail.set_anchor(disk.end);
+  } else {
+    env_.log.info("the file may have changed while the node did not follow it; comparing all pages")
+        .kv("database", paths_.name());
+    parts_.wal.suspect_file(true);
+    const bool replaces = disk.page_size != state_.control().page_size;
+    TRY(parts_.recorder.forget_failed(parts_.adoption.record_content(disk, replaces)));
+    files_.tail.set_anchor(disk.end);
+  }
+  parts_.wal.suspect_file(false);
+  // What applications have checkpointed, they may overwrite as soon as this start lets go of the generation.
+  TRY(parts_.wal.drain_locked(true));
+  return state_.current().position == before.position || before.size_pages == 0 ? Status() : state_.sync_log();
+}
+
+Status PlainStart::take_write_lock() {
+  write_lock_ = TRY(env_.lock_provider.open(paths_.name()));
+  TRY(write_lock_->try_lock(LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared));
+  {
+    // From the pin, which waits for its turn, to the client without a gap.
+    Result<HeldLock> turn = files_.pin->lock_writers();
+    if (!turn.ok()) return turn.error().with_context("a connection is writing");
+    TRY(turn.value().convert(LockKind::kShared));
+    TRY(write_lock_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kShared));
+  }
+  return write_lock_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kExclusive);
+}
+
+// kDiverged: an application has written to a replica.
+Status PlainStart::find_position(const OnDisk& disk) {
+  ControlState control = state_.control();
+  if (control.applied_last && control.current.size_pages == 0 && settings_.epoch.value == 0) {
+    control.current.size_pages = disk.size_pages;
+    control.sums_in_doubt = true;
+    state_.store(control);
+    state_.give_id();
+    return Error(ErrorCode::kDiverged, "an application has made it on a replica");
+  }
+  if (sums_hold_ && control.applied_last && !control.file_suspect) {
+    const bool is_planned = control.planned_kind == PlannedKind::kWal && disk.end == control.planned.anchor;
+    if (is_planned && TRY(repair_.follow_planned())) return {};
+    // While the WAL has frames, each commit moves its end. Without frames only a checkpoint has left a trace.
+    const bool has_end = disk.end.frame != 0 && disk.end == control.current.anchor;
+    const bool is_untouched = files_.at_rest_as_noted();
+    const bool is_empty = disk.end.frame == 0 && (control.current.anchor.frame == 0 || control.wal_in_file);
+    if ((has_end && (is_untouched || control.clean_mtime_ns == 0)) || (is_empty && is_untouched)) return {};
+  }
+  TRY(recovery_.find_by_content(disk));
+  parts_.wal.suspect_file(false);
+  return {};
+}
+
+Status PlainStart::start_without_file(const Error& why) {
+  const ErrorCode code = why.code();
+  const bool is_gone = code == ErrorCode::kNotFound;
+  const bool is_garbage = code == ErrorCode::kInvalid || code == ErrorCode::kCorrupt;
+  const bool is_primary = settings_.epoch.value != 0;
+  if (state_.current().size_pages != 0 && !(is_gone && TRY(recovery_.follow_drop()))) {
+    if (!is_gone && !is_garbage) return code == ErrorCode::kUnsupported ? Error(ErrorCode::kBusy, why.message()) : why;
+    const Result<FileInfo> there = env_.files.info(paths_.database());
+    if (!is_primary) {
+      was_shown_ = false;
+      TRY(repair_.salvage(why.message()));
+      state_.behind_log = true;
+    } else if (is_garbage) {
+      return Error(ErrorCode::kBusy, why.message());
+    } else if (sums_hold_ && !state_.control().applied_last && there.ok() && S_ISREG(there.value().mode)) {
+      env_.log.info("an application has emptied the database's file").kv("database", paths_.name());
+      parts_.recorder.begin();
+      TRY(parts_.recorder.forget_failed(parts_.recorder.record_drop()));
+      TRY(parts_.recorder.forget_failed(parts_.recorder.flush()));
+    } else if (!settings_.is_running) {
+      return recovery_.file_is_gone();
+    } else if (there.ok() && S_ISREG(there.value().mode)) {
+      return Error(ErrorCode::kBusy, why.message());
+    }
+    // Else the housekeeper records the deletion, if the directory is still the right one. It removes what was followed.
+    if (!there.ok()) TRY(files_.tail.refresh());
+  }
+  // With an elected lease every node starts as a replica, also the one that brings a cluster its first data.
+  if (code == ErrorCode::kBusy && !is_primary && !state_.control().applied_last) return why;
+  if (is_primary && !state_.control().applied_last && state_.received() == state_.current().position) {
+    begin_capturing();
+  } else {
+    TRY(begin_applying());
+  }
+  return is_gone || code == ErrorCode::kInvalid ? Status() : Error(ErrorCode::kBusy, why.message());
+}
+
+void PlainStart::begin_capturing() {
+  state_.behind_log = false;
+  state_.epoch = settings_.epoch.value != 0 ? settings_.epoch : std::max(state_.last_epoch(), Epoch{1});
+  state_.start_epoch = state_.epoch;
+  parts_.replica.set_shown(true);
+  parts_.wal.set_wal_open(true);
+  parts_.wal.note_application_sync();
+  state_.started = true;
+  state_.status.set_state(DatabaseState::kReady, "");
+  state_.publish_status();
+  env_.observer.changed(paths_.name());
+}
+
+Status PlainStart::begin_applying() {
+  TRY(repair_.log_meets_files());
+  files_.close();
+  state_.is_replica = true;
+  state_.behind_log = false;
+  state_.start_epoch = Epoch();
+  parts_.applier.forget_cursor();
+  parts_.replica.take_shown(was_shown_);
+  if (settings_.is_running) parts_.replica.keep_shown();
+  if (files_.writer) {
+    parts_.replica.use_writer();
+  } else {
+    state_.advance(state_.current());
+  }
+  state_.started = true;
+  if (settings_.epoch.value != 0) return promotion_.begin_capture(settings_.epoch);
+  TRY(parts_.applier.attach());
+  state_.status.set_state(DatabaseState::kReady, "");
+  return {};
+}
+
+}  // namespace litefs

@@ -1,0 +1,72 @@
+// Checkpoints a primary's plain file, whose applications cannot: the node has pinned its WAL (sqlite/wal_pin.h).
+//
+// Only frames that the log has, on the device, are copied. That happens beside the writers, and without the capture
+// mutex. Writers wait only if the WAL nears its limit because they never pause (docs/internals/serve.md section 2).
+//
+// Thread rule: step() by any thread that may do disk I/O; the rest under the capture mutex. Lock order: mutex_, the
+// capture mutex. Who has the capture mutex only tries mutex_.
+#pragma once
+
+#include <chrono>
+#include <memory>
+#include <optional>
+
+#include "db/apply/applier.h"
+#include "db/capture/wal_capture.h"
+
+namespace litefs {
+
+class Checkpointer {
+ public:
+  Checkpointer(CommittedState& state, OpenFiles& files, WalCapture& wal, Applier& applier)
+      : state_(state), env_(state.env), files_(files), wal_(wal), applier_(applier) {}
+
+  // When the next step is due. Nothing: after the next commit.
+  using Pause = std::optional<std::chrono::milliseconds>;
+  // Does what is due now.
+  Result<Pause> step();
+
+  // Brings all that is committed into the file, and notes that; on a replica too. False: a reader, a writer or a
+  // step is in the way. `lets_go`: the node's locks end soon.
+  Result<bool> finish(bool lets_go) REQUIRES(capture_mutex);
+  // Ends the pin of a file that another program has changed. A file that was moved away gets its last commits first,
+  // and the next file of its name does not meet them. kBusy: a step is under way.
+  Status let_go() REQUIRES(capture_mutex);
+
+ private:
+  std::shared_ptr<WalPin> find_pin() REQUIRES(mutex_);
+  bool is_current(const WalPin& pin) REQUIRES(capture_mutex);
+  Result<Pause> step_with(WalPin& pin) REQUIRES(mutex_);
+  bool is_hot(const WalIndexHeader& header) REQUIRES(mutex_);
+  Result<bool> copy_captured(WalPin& pin, bool drains) REQUIRES(mutex_);
+  Status make_restart_possible(WalPin& pin) REQUIRES(mutex_);
+  Status begin_yield(WalPin& pin, uint32_t frame) REQUIRES(mutex_);
+  Status end_yield(WalPin& pin, const WalProgress& progress) REQUIRES(mutex_);
+  Result<Pause> settle(WalPin& pin, int64_t quiet_ms) REQUIRES(mutex_);
+  Status shrink_wal(WalPin& pin);
+  Result<bool> finish_primary(WalPin& pin) REQUIRES(capture_mutex);
+  Result<bool> finish_replica() REQUIRES(capture_mutex);
+  Result<bool> has_all_in_file(WalPin& pin) REQUIRES(capture_mutex);
+  Status empty_wal_if_alone(WalPin& pin) REQUIRES(capture_mutex);
+  void note_complete() REQUIRES(capture_mutex);
+  Status retire(WalPin& pin) REQUIRES(capture_mutex);
+
+  CommittedState& state_;
+  const DatabaseEnvironment& env_;
+  OpenFiles& files_;
+  WalCapture& wal_;
+  Applier& applier_;
+
+  Mutex mutex_;
+  std::weak_ptr<WalPin> pin_ GUARDED_BY(mutex_);  // known without the capture mutex, which a capture may hold for long
+  WalIndexHeader seen_ GUARDED_BY(mutex_);        // at the last step
+  int64_t seen_ns_ GUARDED_BY(mutex_) = 0;
+  int64_t changed_ns_ GUARDED_BY(mutex_) = 0;
+  int64_t no_wait_until_ns_ GUARDED_BY(mutex_) = 0;  // writers have waited in vain, for a reader
+  uint32_t yielded_frame_ GUARDED_BY(mutex_) = 0;
+};
+
+// For how long a write to this file could leave its time as it is: the kernel takes that from a coarse clock.
+std::chrono::milliseconds time_until_writes_show(Clock& clock, const FileInfo& file);
+
+}  // namespace litefs

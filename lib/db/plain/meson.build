@@ -1,0 +1,5 @@
+db_sources += files(
+  'checkpointer.cc',
+  'parking.cc',
+  'wal_switch.cc',
+)

@@ -1,0 +1,131 @@
+#include "db/plain/parking.h"
+
+#include <charconv>
+
+namespace litefs {
+namespace {
+
+constexpr int64_t kMappingsByDefault = 65'530;
+// For the databases that are open, threads, libraries and the heap.
+constexpr int64_t kMappingsReserved = 20'000;
+
+}  // namespace
+
+int64_t parked_databases_max(FileSystem& files) {
+  int64_t mappings = kMappingsByDefault;
+  const Result<std::unique_ptr<File>> limit = files.open("/proc/sys/vm/max_map_count", OpenMode::kReadOnly);
+  uint8_t text[32] = {};
+  if (limit.ok() && limit.value()->read_at(0, text).ok()) {
+    const char* begin = reinterpret_cast<const char*>(text);
+    std::from_chars(begin, begin + sizeof text, mappings);
+  }
+  return (mappings - kMappingsReserved) / 2;
+}
+
+// The parked locks, and the files as they were then.
+class Parking::Locks {
+ public:
+  explicit Locks(std::shared_ptr<PlainFiles> plain) : plain_(std::move(plain)) { --plain_->parking_places; }
+  ~Locks() { ++plain_->parking_places; }
+  Locks(const Locks&) = delete;
+  Locks& operator=(const Locks&) = delete;
+
+  // All are shared locks, so that the node can take them again before it lets go of these.
+  Status take(FileSystem& files, const DatabasePaths& paths, uint64_t role_lock) {
+    const std::unique_ptr<File> database_file = TRY(files.open(paths.database(), OpenMode::kReadOnly));
+    const std::unique_ptr<File> shm_file = TRY(files.open(paths.shm(), OpenMode::kReadOnly));
+    TRY(database_file->try_lock(kSharedFirst, kSharedSize, LockKind::kShared));
+    TRY(shm_file->try_lock(kDmsByte, 1, LockKind::kShared));
+    TRY(shm_file->try_lock(role_lock, 1, LockKind::kShared));
+    database_mapping_ = TRY(database_file->map(0, 1, false));
+    shm_mapping_ = TRY(shm_file->map(0, 1, false));
+    database = TRY(database_file->info());
+    shm = TRY(shm_file->info());
+    wal = TRY(files.info(paths.wal()));
+    return {};
+  }
+
+  FileInfo database;
+  FileInfo wal;
+  FileInfo shm;
+
+ private:
+  const std::shared_ptr<PlainFiles> plain_;
+  std::unique_ptr<Mapping> database_mapping_;
+  std::unique_ptr<Mapping> shm_mapping_;
+};
+
+Result<bool> Parking::begin() {
+  if (state_.current().size_pages == 0) return true;
+  if (env_.plain->parking_places <= 0) return false;
+  if (!TRY(checkpointer_.finish(false))) return false;
+  const auto locks = std::make_shared<Locks>(env_.plain);
+  if (state_.is_replica) TRY(files_.writer->share_write_lock());
+  TRY(locks->take(env_.files, paths_, state_.is_replica ? kWalWriteLock : wal_read_lock(0)));
+  const FileInfo held = TRY((state_.is_replica ? files_.writer->database_file() : files_.pin->database()).info());
+  if (!held.is_same_file(locks->database)) return false;
+  locks_ = locks;
+  replica_.end_writer();
+  return true;
+}
+
+Result<bool> Parking::are_files_changed() {
+  if (TRY(find_file_change(env_.files, paths_.database(), locks_->database)) != FileChange::kNone) return true;
+  for (const auto& [path, before] : {std::pair{paths_.wal(), locks_->wal}, std::pair{paths_.shm(), locks_->shm}}) {
+    const FileChange change = TRY(find_file_change(env_.files, path, before));
+    if (change == FileChange::kRemoved || change == FileChange::kReplaced) return true;
+  }
+  return false;
+}
+
+Result<bool> Parking::is_touched() {
+  if (!locks_) {
+    const Result<FileInfo> file = env_.files.info(paths_.database());
+    return file.ok() && file.value().size_bytes != 0;
+  }
+  if (TRY(are_files_changed())) return true;
+  if (state_.is_replica) return false;
+  // The lock first: a writer that has left it has published its commit.
+  const std::unique_ptr<File> shm = TRY(env_.files.open(paths_.shm(), OpenMode::kReadOnly));
+  if (TRY(shm->is_locked(kWalWriteLock, 2))) return true;
+  const std::optional<WalProgress> progress = TRY(read_wal_progress(*shm));
+  return !progress || progress->frames_left() != 0;
+}
+
+Status Parking::end() {
+  if (!locks_) return {};
+  Status ended = Error(ErrorCode::kDiverged, "another program has changed its files");
+  if (!state_.control().sums_in_doubt && !TRY(are_files_changed())) {
+    ended = state_.is_replica ? end_as_replica() : end_as_primary();
+  }
+  if (ended.ok() || ended.error().code() == ErrorCode::kDiverged) locks_.reset();
+  return ended;
+}
+
+Status Parking::end_as_primary() {
+  files_.pin = TRY(WalPin::take(env_.files, *env_.runtime, paths_.database()));
+  if (TRY(are_files_changed())) return Error(ErrorCode::kDiverged, "another program has changed its files");
+  TRY(files_.open());
+  files_.tail.set_anchor(state_.current().anchor);
+  TRY(files_.tail.refresh());
+  wal_index_.succeed();
+  env_.observer.changed(paths_.name());
+  return {};
+}
+
+Status Parking::end_as_replica() {
+  std::unique_ptr<LockClient> client = TRY(env_.lock_provider.open(paths_.name()));
+  TRY(client->try_lock(LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared));
+  TRY(client->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kShared));
+  // Else the writer would take itself for the index's first user, and recover it.
+  const std::unique_ptr<File> user = TRY(env_.files.open(paths_.shm(), OpenMode::kReadOnly));
+  TRY(user->try_lock(kDmsByte, 1, LockKind::kShared));
+  locks_.reset();
+  Result<std::unique_ptr<WalWriter>> writer = replica_.open_writer(state_.control().page_size, std::move(client));
+  if (!writer.ok()) return Error(ErrorCode::kDiverged, writer.error().message());
+  files_.writer = std::move(writer).value();
+  replica_.use_writer();
+  return {};
+}
+
+}  // namespace litefs

@@ -1,0 +1,54 @@
+// Keeps the locks of a plain file while its database is evicted (db/lifecycle/rest.h), without a descriptor.
+//
+// An open-file-description lock lasts as long as anything refers to its description, and a mapping does. So an evicted
+// database keeps two mappings that are never touched. On a primary they hold the locks of the pin (sqlite/wal_pin.h),
+// and applications go on committing. On a replica they hold WAL_WRITE, and applications cannot.
+//
+// Thread rule: under the capture mutex.
+#pragma once
+
+#include <memory>
+
+#include "db/plain/checkpointer.h"
+
+namespace litefs {
+
+class Parking {
+ public:
+  Parking(CommittedState& state, OpenFiles& files, WalIndexUse& wal_index, Checkpointer& checkpointer,
+          ReplicaFiles& replica)
+      : state_(state),
+        env_(state.env),
+        paths_(state.paths),
+        files_(files),
+        wal_index_(wal_index),
+        checkpointer_(checkpointer),
+        replica_(replica) {}
+
+  // Checkpoints, and parks the locks. False: the database is in use, or the process has no mappings to spare.
+  Result<bool> begin() REQUIRES(capture_mutex);
+  // Whether an application has begun a transaction since, or another program has changed the files.
+  Result<bool> is_touched() REQUIRES(capture_mutex);
+  // Takes the locks over again, without a gap. kDiverged: they are gone, and the database has to be started anew.
+  Status end() REQUIRES(capture_mutex);
+
+ private:
+  class Locks;
+  Result<bool> are_files_changed() REQUIRES(capture_mutex);
+  Status end_as_primary() REQUIRES(capture_mutex);
+  Status end_as_replica() REQUIRES(capture_mutex);
+
+  CommittedState& state_;
+  const DatabaseEnvironment& env_;
+  const DatabasePaths& paths_;
+  OpenFiles& files_;
+  WalIndexUse& wal_index_;
+  Checkpointer& checkpointer_;
+  ReplicaFiles& replica_;
+  std::shared_ptr<Locks> locks_ GUARDED_BY(capture_mutex);  // null: the database is open, or has no file
+};
+
+// How many databases a process can park, by the kernel's limit on its mappings.
+int64_t parked_databases_max(FileSystem& files);
+
+}  // namespace litefs

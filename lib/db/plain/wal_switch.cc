@@ -1,0 +1,119 @@
+#include "db/plain/wal_switch.h"
+
+#include <sys/stat.h>
+
+#include <chrono>
+
+#include "sqlite/journal.h"
+#include "sqlite/whole_database.h"
+
+namespace litefs {
+namespace {
+
+constexpr int64_t kSettledAfterMs = 100;
+constexpr int kSwitchTries = 100;
+constexpr std::chrono::microseconds kSwitchPause{100};
+constexpr uint64_t kDatabaseLockBytes = kSharedFirst + kSharedSize - kPendingByte;
+
+Error locked_by_connection() {
+  return {ErrorCode::kBusy, "a connection keeps it locked, in a transaction or by locking_mode=EXCLUSIVE"};
+}
+
+}  // namespace
+
+Status WalSwitch::run() {
+  TRY(check_settled());
+  file_ = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
+  for (int tries = 1; !file_->try_lock(kPendingByte, 1, LockKind::kShared).ok() ||
+                      !file_->try_lock(kSharedFirst, kSharedSize, LockKind::kShared).ok();
+       ++tries) {
+    if (tries == kSwitchTries) return locked_by_connection();
+    TRY(file_->try_lock(kPendingByte, 1, LockKind::kNone));
+    env_.runtime->sleep_for(kSwitchPause);
+  }
+  TRY(file_->try_lock(kPendingByte, 1, LockKind::kNone));
+  if (TRY(journal_is_hot(env_.files, paths_.journal()))) {
+    TRY(lock_out_all());
+    TRY(roll_back_journal());
+  }
+  if (!TRY(read_header()).is_wal()) {
+    if (!settings_.may_switch) {
+      return Error(ErrorCode::kUnsupported,
+                   "it is not in WAL mode: run PRAGMA journal_mode=WAL, or set serve.switch-to-wal");
+    }
+    TRY(lock_out_all());
+    TRY(roll_back_journal());
+    TRY(write_wal_header());
+  }
+  TRY(file_->try_lock(kSharedFirst, kSharedSize, LockKind::kShared));
+  return file_->try_lock(kPendingByte, 2, LockKind::kNone);
+}
+
+Status WalSwitch::check_settled() {
+  const FileInfo file = TRY(env_.files.info(paths_.database()));
+  if (!S_ISREG(file.mode) || file.size_bytes == 0) return Error(ErrorCode::kNotFound, paths_.database() + " is empty");
+  const int64_t age_ms = env_.clock.wall_ms() - file.mtime_ns / 1'000'000;
+  if (!settings_.is_patient || age_ms < 0 || age_ms >= kSettledAfterMs) return {};
+  const std::unique_ptr<File> shm = TRY(env_.files.open_if_there(paths_.shm(), OpenMode::kReadOnly));
+  if (shm && TRY(shm->is_locked(kDmsByte, 1))) return {};
+  return Error(ErrorCode::kBusy, "it is being written");
+}
+
+// Of a file that is whole. Beside a WAL the file alone need not be.
+Result<DatabaseHeader> WalSwitch::read_header() {
+  uint8_t first[kDatabaseHeaderBytes];
+  const size_t n = TRY(file_->read_at(0, first));
+  if (n == 0) return Error(ErrorCode::kNotFound, paths_.database() + " is empty");
+  Result<DatabaseHeader> parsed = DatabaseHeader::parse(ByteView(first, n));
+  if (!parsed.ok()) return parsed.error().with_context(paths_.database());
+  const DatabaseHeader& header = parsed.value();
+  const Result<FileInfo> wal = env_.files.info(paths_.wal());
+  const bool says_size = header.size_pages != 0 && header.change_counter == header.version_valid_for;
+  if (!says_size || (wal.ok() && wal.value().size_bytes > kWalHeaderBytes)) return parsed;
+  const Status whole = check_whole(header, TRY(file_->info()).size_bytes);
+  if (!whole.ok()) return Error(ErrorCode::kBusy, "its file is not whole: " + whole.error().message());
+  return parsed;
+}
+
+// All locks at once, or none: with RESERVED alone, a connection that goes from reading to writing would fail without
+// waiting. Later PENDING keeps new readers out, while those that are there finish.
+Status WalSwitch::lock_out_all() {
+  TRY(file_->try_lock(kPendingByte, kDatabaseLockBytes, LockKind::kNone));  // a writer may be waiting for it
+  for (int tries = 1; tries <= kSwitchTries; ++tries) {
+    if (file_->try_lock(kPendingByte, kDatabaseLockBytes, LockKind::kExclusive).ok()) return {};
+    const bool has_writer = TRY(file_->is_locked(kReservedByte, 1));
+    const LockKind pending = tries > kSwitchTries / 2 && !has_writer ? LockKind::kExclusive : LockKind::kNone;
+    static_cast<void>(file_->try_lock(kPendingByte, 1, pending).ok());
+    env_.runtime->sleep_for(kSwitchPause);
+  }
+  return locked_by_connection();
+}
+
+// As SQLite does: a transaction over several databases is committed if its super-journal is gone.
+Status WalSwitch::roll_back_journal() {
+  if (TRY(journal_is_hot(env_.files, paths_.journal()))) {
+    const std::string super = TRY(super_.name());
+    const bool is_committed = !super.empty() && !TRY(env_.files.exists(super));
+    const std::unique_ptr<File> journal = TRY(env_.files.open(paths_.journal(), OpenMode::kReadOnly));
+    if (!is_committed && TRY(play_back_journal(*journal, *file_))) {
+      env_.log.info("interrupted transaction rolled back").kv("database", paths_.name());
+    }
+  }
+  return env_.files.remove_if_there(paths_.journal());
+}
+
+// Connections find the new mode by the change counter, as after another connection's PRAGMA.
+Status WalSwitch::write_wal_header() {
+  const DatabaseHeader header = TRY(read_header());
+  if (header.is_wal()) return {};
+  Bytes page(header.page_size);
+  TRY(file_->read_exactly(0, page));
+  mask_local_bytes(page);
+  set_local_bytes(page, true, header.change_counter + 1, header.effective_size(TRY(file_->info()).size_bytes));
+  TRY(file_->write_at(0, ByteView(page).first(kDatabaseHeaderBytes)));
+  TRY(file_->sync());
+  env_.log.info("database switched to WAL mode").kv("database", paths_.name());
+  return {};
+}
+
+}  // namespace litefs

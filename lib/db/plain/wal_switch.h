@@ -1,0 +1,44 @@
+// Brings a plain file into WAL mode, by SQLite's own locks, while applications may be using it.
+//
+// Thread rule: under the capture mutex.
+#pragma once
+
+#include <memory>
+#include <optional>
+
+#include "db/capture/super_journal.h"
+
+namespace litefs {
+
+// It lives for one start of a database.
+class WalSwitch {
+ public:
+  struct Settings {
+    bool may_switch = true;
+    // Leaves a file alone that was written a moment ago: it may be a copy on its way, or its writer may have no busy
+    // timeout.
+    bool is_patient = false;
+  };
+  WalSwitch(CommittedState& state, SuperJournal& super, Settings settings)
+      : env_(state.env), paths_(state.paths), super_(super), settings_(settings) {}
+
+  // Afterwards the file is a whole database in WAL mode, and stays so while this object holds its SHARED lock.
+  // kNotFound: there is no file, or an empty one. kInvalid: it is no database. kUnsupported: it is in another
+  // mode, and may not be switched. kBusy: not now; the message says why.
+  Status run() REQUIRES(capture_mutex);
+
+ private:
+  Status check_settled();
+  Result<DatabaseHeader> read_header();
+  Status lock_out_all();
+  Status roll_back_journal() REQUIRES(capture_mutex);
+  Status write_wal_header();
+
+  const DatabaseEnvironment& env_;
+  const DatabasePaths& paths_;
+  SuperJournal& super_;
+  const Settings settings_;
+  std::unique_ptr<File> file_;  // its locks end with it
+};
+
+}  // namespace litefs

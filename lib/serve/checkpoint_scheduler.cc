@@ -1,0 +1,77 @@
+#include "serve/checkpoint_scheduler.h"
+
+#include "env/write_watch.h"
+
+namespace litefs {
+namespace {
+
+constexpr std::chrono::milliseconds kFirstStepAfter{10};
+constexpr std::chrono::milliseconds kStepAfterFailure{1000};
+
+}  // namespace
+
+CheckpointScheduler::CheckpointScheduler(Node& node)
+    : node_(node), runtime_(node.environment().runtime), repeats_(node.environment().log) {
+  thread_ = runtime_.start_thread("checkpoints", [this] { run(); });
+}
+
+void CheckpointScheduler::schedule(const std::string& name) {
+  MutexLock lock(mutex_);
+  set_due(name, runtime_.now() + kFirstStepAfter);
+}
+
+// An earlier time stays.
+void CheckpointScheduler::set_due(const std::string& name, Runtime::TimePoint due) {
+  const auto [known, is_new] = due_.try_emplace(name, due);
+  if (!is_new && known->second <= due) return;
+  queue_.erase({known->second, name});
+  known->second = due;
+  const auto place = queue_.emplace(due, name).first;
+  if (place == queue_.begin()) changed_.notify_one();
+}
+
+void CheckpointScheduler::stop() {
+  {
+    MutexLock lock(mutex_);
+    is_stopping_ = true;
+    changed_.notify_one();
+  }
+  thread_.reset();
+}
+
+std::string CheckpointScheduler::take_due() {
+  MutexLock lock(mutex_);
+  while (!is_stopping_) {
+    if (queue_.empty()) {
+      changed_.wait(mutex_);
+    } else if (const Runtime::TimePoint due = queue_.begin()->first; runtime_.now() < due) {
+      runtime_.wait_until(changed_, mutex_, due);
+    } else {
+      std::string name = queue_.extract(queue_.begin()).value().second;
+      due_.erase(name);
+      return name;
+    }
+  }
+  return "";
+}
+
+void CheckpointScheduler::run() {
+  precise_sleeps();  // it looks for the gap between two transactions
+  for (std::string name = take_due(); !name.empty(); name = take_due()) {
+    const std::shared_ptr<Database> database = node_.store().find(name);
+    if (!database || !database->captures() || node_.is_stopping()) continue;
+    const Result<Checkpointer::Pause> stepped = database->checkpointer().step();
+    if (!stepped.ok()) {
+      repeats_
+          .line(LogLevel::kWarning, "checkpoint failed", name, error_code_name(stepped.error().code()),
+                node_.environment().clock.monotonic_ns() / 1'000'000)
+          .kv("database", name)
+          .error(stepped.error());
+    }
+    const Checkpointer::Pause pause = stepped.ok() ? stepped.value() : kStepAfterFailure;
+    MutexLock lock(mutex_);
+    if (pause) set_due(name, runtime_.now() + *pause);
+  }
+}
+
+}  // namespace litefs

@@ -1,0 +1,44 @@
+// The thread that steps the checkpointers of a primary's plain files (db/plain/checkpointer.h).
+//
+// It visits a database from its first commit until its WAL is empty again, so idle databases cost nothing.
+// Thread rule: any thread.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+
+#include "node/node.h"
+
+namespace litefs {
+
+class CheckpointScheduler {
+ public:
+  explicit CheckpointScheduler(Node& node);
+  ~CheckpointScheduler() { stop(); }
+  CheckpointScheduler(const CheckpointScheduler&) = delete;
+  CheckpointScheduler& operator=(const CheckpointScheduler&) = delete;
+
+  // The database gets a step within a few milliseconds. Only notes and wakes.
+  void schedule(const std::string& name);
+  void stop();
+
+ private:
+  void run();
+  // Waits for the next database that is due. Empty: the scheduler stops.
+  std::string take_due();
+  void set_due(const std::string& name, Runtime::TimePoint due) REQUIRES(mutex_);
+
+  Node& node_;
+  Runtime& runtime_;
+  RepeatLog repeats_;  // the thread's own
+  Mutex mutex_;        // a leaf
+  CondVar changed_;
+  std::map<std::string, Runtime::TimePoint> due_ GUARDED_BY(mutex_);
+  std::set<std::pair<Runtime::TimePoint, std::string>> queue_ GUARDED_BY(mutex_);  // the same, by time
+  bool is_stopping_ GUARDED_BY(mutex_) = false;
+  std::unique_ptr<Thread> thread_;
+};
+
+}  // namespace litefs

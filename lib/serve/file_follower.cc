@@ -1,0 +1,162 @@
+#include "serve/file_follower.h"
+
+#include <sys/stat.h>
+
+#include <utility>
+
+#include "sqlite/header.h"
+
+namespace litefs {
+namespace {
+
+// One may be reading a large file for long.
+constexpr int kFollowerThreads = 3;
+// For so long a file that is being written is left alone, and nothing is reported.
+constexpr std::chrono::milliseconds kPatientFor{1000};
+constexpr std::chrono::milliseconds kLookAgainSoon{25};
+constexpr std::chrono::milliseconds kLookAgainLater{500};
+
+}  // namespace
+
+FileFollower::FileFollower(Node& node, Followed followed)
+    : node_(node), env_(node.environment()), followed_(std::move(followed)) {}
+
+void FileFollower::start() {
+  for (int i = 0; i < kFollowerThreads; ++i) {
+    threads_.push_back(env_.runtime.start_thread("follower-" + std::to_string(i), [this] { run(); }));
+  }
+}
+
+void FileFollower::stop() {
+  {
+    MutexLock lock(mutex_);
+    is_stopping_ = true;
+    changed_.notify_all();
+    looked_.notify_all();
+  }
+  threads_.clear();
+}
+
+void FileFollower::look_at(const std::string& name) {
+  MutexLock lock(mutex_);
+  const Runtime::TimePoint now = env_.runtime.now();
+  const auto [entry, is_new] = pending_.try_emplace(name, Pending{.first = now, .due = now});
+  if (is_new) set_due(name, entry->second, now);
+  // One that has failed has its time. Its own start may have caused this call.
+  if (entry->second.is_running) entry->second.is_asked_again = true;
+}
+
+void FileFollower::set_due(const std::string& name, Pending& pending, Runtime::TimePoint due) {
+  queue_.erase({pending.due, name});
+  pending.due = due;
+  queue_.emplace(due, name);
+  changed_.notify_one();
+}
+
+void FileFollower::flush(Runtime::TimePoint deadline) {
+  MutexLock lock(mutex_);
+  for (auto& [name, pending] : pending_) {
+    if (!pending.reason.empty() || std::exchange(pending.is_awaited, true)) continue;
+    ++awaited_;
+    if (!pending.is_running) set_due(name, pending, env_.runtime.now());
+  }
+  while (awaited_ != 0 && !is_stopping_ && env_.runtime.wait_until(looked_, mutex_, deadline)) {
+  }
+}
+
+std::map<std::string, std::string> FileFollower::unreplicated() {
+  MutexLock lock(mutex_);
+  std::map<std::string, std::string> files;
+  for (const auto& [name, pending] : pending_) {
+    if (!pending.reason.empty()) files[name] = pending.reason;
+  }
+  return files;
+}
+
+void FileFollower::run() {
+  for (;;) {
+    std::string name;
+    bool is_patient = false;
+    bool is_awaited = false;
+    {
+      MutexLock lock(mutex_);
+      while (!is_stopping_ && (queue_.empty() || env_.runtime.now() < queue_.begin()->first)) {
+        if (queue_.empty()) {
+          changed_.wait(mutex_);
+        } else {
+          env_.runtime.wait_until(changed_, mutex_, Runtime::TimePoint(queue_.begin()->first));
+        }
+      }
+      if (is_stopping_) return;
+      name = queue_.extract(queue_.begin()).value().second;
+      Pending& pending = pending_.at(name);
+      pending.is_running = true;
+      is_awaited = pending.is_awaited;
+      is_patient = !is_awaited && env_.runtime.now() < pending.first + kPatientFor;
+    }
+    finish(name, look(name, is_patient), is_awaited);
+  }
+}
+
+void FileFollower::finish(const std::string& name, const Status& looked, bool was_awaited) {
+  const Runtime::TimePoint now = env_.runtime.now();
+  {
+    MutexLock lock(mutex_);
+    Pending& pending = pending_.at(name);
+    pending.is_running = false;
+    const bool is_asked_again = std::exchange(pending.is_asked_again, false);
+    const bool is_done = looked.ok() && !is_asked_again;
+    if (pending.is_awaited && (was_awaited || is_done)) {
+      pending.is_awaited = false;
+      if (--awaited_ == 0) looked_.notify_all();
+    }
+    if (is_done) {
+      pending_.erase(name);
+      return;
+    }
+    if (looked.ok()) {
+      pending.first = now;
+      pending.reason.clear();
+    }
+    const bool is_overdue = now >= pending.first + kPatientFor + kLookAgainSoon;
+    const auto pause = is_overdue ? kLookAgainLater : kLookAgainSoon;
+    set_due(name, pending, looked.ok() || pending.is_awaited ? now : now + pause);
+    if (looked.ok() || !is_overdue || !std::exchange(pending.reason, looked.error().message()).empty()) return;
+  }
+  env_.log.error("a database is not replicated").kv("database", name).error(looked.error());
+}
+
+Status FileFollower::look(const std::string& name, bool is_patient) {
+  std::shared_ptr<Database> database = node_.store().find(name);
+  if (node_.is_stopping() && !database) return {};
+  if (!database || (database->state() == DatabaseState::kReady && !database->exists())) {
+    if (!TRY(has_database_file(name))) return {};
+    TRY(check_database_name(name));
+  }
+  // The status says why, and the log has said it.
+  if (database && database->state() == DatabaseState::kStopped) return {};
+  const Status followed = node_.catalog().follow_file(name, is_patient);
+  database = node_.store().find(name);
+  if (database) followed_(database);
+  TRY(followed);
+  const DatabaseInfo info = database->info();
+  return info.state == DatabaseState::kFenced ? Status(Error(ErrorCode::kBusy, info.detail)) : Status();
+}
+
+// Takes no lock, and opens nothing for writing: most files are the application's own.
+Result<bool> FileFollower::has_database_file(const std::string& name) {
+  const std::string path = node_.options().data_dir + "/db/" + name;
+  const Result<FileInfo> info = env_.files.info(path);
+  if (!info.ok() || !S_ISREG(info.value().mode) || info.value().size_bytes < kDatabaseHeaderBytes) return false;
+  const Result<std::unique_ptr<File>> file = env_.files.open(path, OpenMode::kReadOnly);
+  if (!file.ok()) {
+    const bool is_in_use = env_.files.info(path + "-wal").ok() || env_.files.info(path + "-journal").ok();
+    const bool is_unreadable = file.error().code() == ErrorCode::kReadOnly;
+    if (file.error().code() == ErrorCode::kNotFound || (is_unreadable && !is_in_use)) return false;
+    return file.error();
+  }
+  uint8_t first[kDatabaseHeaderBytes];
+  return DatabaseHeader::parse(ByteView(first, TRY(file.value()->read_at(0, first)))).ok();
+}
+
+}  // namespace litefs

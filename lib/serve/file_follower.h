@@ -1,0 +1,63 @@
+// Has the node look at files below DATA/db that may have changed, and looks again until it follows each database.
+//
+// A database that the node does not follow after a second is logged, and listed with the reason.
+// Thread rule: any thread. `followed` is called on the follower's own threads.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "node/node.h"
+
+namespace litefs {
+
+class FileFollower {
+ public:
+  // Is called after each look at a database that the node knows.
+  using Followed = std::function<void(const std::shared_ptr<Database>&)>;
+  FileFollower(Node& node, Followed followed);
+  ~FileFollower() { stop(); }
+  FileFollower(const FileFollower&) = delete;
+  FileFollower& operator=(const FileFollower&) = delete;
+
+  void start();
+  void stop();
+  // Only notes and wakes.
+  void look_at(const std::string& name);
+  // Looks at once at all that is noted, and waits for that until the deadline.
+  void flush(Runtime::TimePoint deadline);
+  std::map<std::string, std::string> unreplicated();
+
+ private:
+  struct Pending {
+    Runtime::TimePoint first;  // of the looks that have failed
+    Runtime::TimePoint due;
+    bool is_running = false;
+    bool is_asked_again = false;  // while it was running
+    bool is_awaited = false;      // by a flush
+    std::string reason{};         // empty until it is reported
+  };
+  void run();
+  void set_due(const std::string& name, Pending& pending, Runtime::TimePoint due) REQUIRES(mutex_);
+  void finish(const std::string& name, const Status& looked, bool was_awaited);
+  Status look(const std::string& name, bool is_patient);
+  Result<bool> has_database_file(const std::string& name);
+
+  Node& node_;
+  const NodeEnvironment& env_;
+  const Followed followed_;
+  Mutex mutex_;  // a leaf
+  CondVar changed_;
+  CondVar looked_;
+  std::map<std::string, Pending> pending_ GUARDED_BY(mutex_);
+  std::set<std::pair<Runtime::TimePoint, std::string>> queue_ GUARDED_BY(mutex_);  // those that are not running
+  size_t awaited_ GUARDED_BY(mutex_) = 0;
+  bool is_stopping_ GUARDED_BY(mutex_) = false;
+  std::vector<std::unique_ptr<Thread>> threads_;
+};
+
+}  // namespace litefs

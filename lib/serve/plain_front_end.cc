@@ -1,0 +1,102 @@
+#include "serve/plain_front_end.h"
+
+#include "env/process.h"
+
+namespace litefs {
+namespace {
+
+constexpr std::chrono::milliseconds kCatchUpMax{2000};
+
+}  // namespace
+
+Status check_plain_options(const Options& options) {
+  if (options.durability.is_all_async()) return {};
+  return Error(ErrorCode::kInvalid,
+               "durability: 'litefs serve' cannot make a commit wait for replicas; set durability.level to async and "
+               "use 'litefs wait', or run 'litefs mount'");
+}
+
+PlainFrontEnd::PlainFrontEnd(Node& node)
+    : node_(node),
+      root_(node.options().data_dir + "/db/"),
+      status_files_(node),
+      checkpoints_(node),
+      follower_(node, [this](const std::shared_ptr<Database>& database) { follow(database); }) {}
+
+Result<std::unique_ptr<PlainFrontEnd>> PlainFrontEnd::start(Node& node) {
+  TRY(node.environment().files.make_directories(node.options().data_dir + "/db"));
+  std::unique_ptr<PlainFrontEnd> self(new PlainFrontEnd(node));
+  FileFollower& follower = self->follower_;
+  self->watcher_ = TRY(TreeWatcher::create(node, [&follower](const std::string& name) { follower.look_at(name); }));
+  node.set_front_end(self.get());
+  TRY(node.open_databases());
+  follower.start();
+  self->watcher_->start();
+  node.environment().log.info("serving plain files").kv("directory", node.options().data_dir + "/db");
+  return self;
+}
+
+PlainFrontEnd::~PlainFrontEnd() {
+  node_.stop();  // after a start that failed
+  node_.set_front_end(nullptr);
+  stop();
+}
+
+void PlainFrontEnd::stop() {
+  if (watcher_) watcher_->stop();
+  follower_.stop();
+  checkpoints_.stop();
+  status_files_.stop();
+}
+
+void PlainFrontEnd::follow(const std::shared_ptr<Database>& database) {
+  if (!database->captures() || !database->exists()) return;
+  database->files().permissions.refresh();
+  if (database->is_resting()) {
+    watcher_->watch_wal(database->name());
+    // A commit before the watch has raised no event. If this wakes the database, that leads here again.
+    if (!database->update_position().ok()) follower_.look_at(database->name());
+    return;
+  }
+  node_.tail_poller().follow(database);
+  checkpoints_.schedule(database->name());
+}
+
+void PlainFrontEnd::position_moved(const std::string& name) {
+  if (node_.may_capture()) checkpoints_.schedule(name);
+}
+
+Result<std::unique_ptr<LockClient>> PlainFrontEnd::lock_client(const std::string& name) {
+  return direct_lock_client(node_.environment().files, root_ + name);
+}
+
+void PlainFrontEnd::catch_up() {
+  const Runtime::TimePoint deadline = node_.environment().runtime.now() + kCatchUpMax;
+  watcher_->flush(deadline);
+  follower_.flush(deadline);
+}
+
+// Applications may open the files and commit at any time, also after the node has stopped.
+bool PlainFrontEnd::has_users() {
+  std::vector<std::string> files;
+  for (const std::shared_ptr<Database>& database : node_.store().all()) files.push_back(root_ + database->name());
+  return !processes_with_open(files).empty();
+}
+
+Status PlainFrontEnd::delete_database(const std::string& name) {
+  if (!node_.takes_writes()) return node_.read_only();
+  const std::shared_ptr<Database> database = node_.store().find(name);
+  const bool is_stopped = database && database->state() == DatabaseState::kStopped;
+  if (!database || (!is_stopped && !database->exists())) {
+    return Error(ErrorCode::kNotFound, "there is no database '" + name + "'");
+  }
+  const std::string path = root_ + name;
+  const std::vector<ProcessName> users = processes_with_open({path, path + "-wal", path + "-shm", path + "-journal"});
+  if (!users.empty()) {
+    return Error(ErrorCode::kBusy,
+                 "'" + name + "' is open in " + process_list_text(users) + ": close it there, then delete it");
+  }
+  return node_.catalog().delete_closed(*database);
+}
+
+}  // namespace litefs

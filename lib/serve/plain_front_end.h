@@ -1,0 +1,55 @@
+// The front end of a node whose applications open the real files in DATA/db with their own SQLite.
+//
+// Applications neither ask nor tell the node anything. It finds their databases by watching the directory, and shares
+// the files with them by SQLite's own locks (docs/internals/serve.md).
+//
+// Thread rule: start() and stop() by the thread that made the node; the node calls the rest from any thread.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "serve/checkpoint_scheduler.h"
+#include "serve/file_follower.h"
+#include "serve/status_files.h"
+#include "serve/tree_watcher.h"
+
+namespace litefs {
+
+// kInvalid: the options ask for something that plain files cannot give.
+Status check_plain_options(const Options& options);
+
+class PlainFrontEnd final : private FrontEnd {
+ public:
+  // Opens the node's databases, before Node::serve(). The node outlives the front end, and stops before it ends.
+  static Result<std::unique_ptr<PlainFrontEnd>> start(Node& node);
+  ~PlainFrontEnd() override;
+  void stop();
+
+ private:
+  explicit PlainFrontEnd(Node& node);
+  void follow(const std::shared_ptr<Database>& database);
+
+  // FrontEnd
+  Result<std::unique_ptr<LockClient>> lock_client(const std::string& name) override;
+  Status delete_database(const std::string& name) override;
+  Status file_resized(const std::string& /*file_name*/) override { return {}; }
+  void file_created(const std::string& /*file_name*/) override {}
+  void file_removed(const std::string& /*file_name*/) override {}
+  void database_changed(const std::string& name) override { follower_.look_at(name); }
+  void position_moved(const std::string& name) override;
+  void role_changed() override { status_files_.role_changed(); }
+  void became_ready() override { status_files_.role_changed(); }
+  bool has_users() override;
+  void catch_up() override;
+  std::map<std::string, std::string> unreplicated() override { return follower_.unreplicated(); }
+
+  Node& node_;
+  const std::string root_;
+  StatusFiles status_files_;
+  CheckpointScheduler checkpoints_;
+  FileFollower follower_;
+  std::unique_ptr<TreeWatcher> watcher_;
+};
+
+}  // namespace litefs

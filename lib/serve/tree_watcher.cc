@@ -1,0 +1,157 @@
+#include "serve/tree_watcher.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "sqlite/file_name.h"
+
+namespace litefs {
+namespace {
+
+constexpr std::chrono::milliseconds kScanEveryMin{1000};
+// Scans take at most one part in this many of a processor.
+constexpr int kScanPauseFactor = 200;
+// Files' times come from a coarse clock.
+constexpr int64_t kScanOverlapMs = 1000;
+// Symbolic links may form a loop.
+constexpr int kScanDepthMax = 32;
+
+void add_database_of(const std::string& file, std::set<std::string>& names) {
+  const FileName parsed = FileName::parse(file);
+  if (parsed.kind == FileKind::kSuperJournal) return;
+  const std::string& name = parsed.database;
+  if (name != ".role" && name != ".lag" && name != ".primary") names.insert(name);
+}
+
+}  // namespace
+
+Result<std::unique_ptr<TreeWatcher>> TreeWatcher::create(Node& node, Changed changed) {
+  std::unique_ptr<DirectoryWatch> watch = TRY(DirectoryWatch::create());
+  return std::unique_ptr<TreeWatcher>(new TreeWatcher(node, std::move(changed), std::move(watch)));
+}
+
+TreeWatcher::TreeWatcher(Node& node, Changed changed, std::unique_ptr<DirectoryWatch> watch)
+    : node_(node),
+      env_(node.environment()),
+      root_(node.options().data_dir + "/db/"),
+      changed_(std::move(changed)),
+      watch_(std::move(watch)) {}
+
+void TreeWatcher::start() {
+  thread_ = env_.runtime.start_thread("tree watcher", [this] { run(); });
+}
+
+void TreeWatcher::stop() {
+  {
+    MutexLock lock(mutex_);
+    is_stopping_ = true;
+    flushed_.notify_all();
+  }
+  watch_->wake();
+  thread_.reset();
+}
+
+void TreeWatcher::watch_wal(const std::string& database) {
+  MutexLock lock(mutex_);  // so that the watch is known before its event is taken
+  remember(watch_->add_file(root_ + database + "-wal"), {.name = database});
+}
+
+void TreeWatcher::remember(const Result<int>& watch, Watched watched) {
+  if (watch.ok()) {
+    watched_[watch.value()] = std::move(watched);
+  } else if (watch.error().code() == ErrorCode::kNoSpace && !std::exchange(told_of_limit_, true)) {
+    env_.log.warning("cannot watch all files; some commits will be replicated seconds later").error(watch.error());
+  }
+}
+
+void TreeWatcher::flush(Runtime::TimePoint deadline) {
+  MutexLock lock(mutex_);
+  const uint64_t ticket = ++flushes_asked_;
+  watch_->wake();
+  while (flushes_done_ < ticket && !is_stopping_ && env_.runtime.wait_until(flushed_, mutex_, deadline)) {
+  }
+}
+
+void TreeWatcher::run() {
+  for (;;) {
+    if (has_lost_track_ || env_.runtime.now() >= next_scan_) scan_all(std::exchange(has_lost_track_, false));
+    uint64_t ticket = 0;
+    auto pause = std::chrono::ceil<std::chrono::milliseconds>(next_scan_ - env_.runtime.now());
+    {
+      MutexLock lock(mutex_);
+      if (is_stopping_) return;
+      ticket = flushes_asked_;
+      if (ticket != flushes_done_) pause = {};
+    }
+    std::set<std::string> names;
+    for (const DirectoryWatch::Event& event : watch_->wait(static_cast<int>(std::max<int64_t>(0, pause.count())))) {
+      take(event, names);
+    }
+    for (const std::string& name : names) changed_(name);
+    MutexLock lock(mutex_);
+    if (std::exchange(flushes_done_, ticket) != ticket) flushed_.notify_all();
+  }
+}
+
+void TreeWatcher::take(const DirectoryWatch::Event& event, std::set<std::string>& names) {
+  Watched watched;
+  {
+    MutexLock lock(mutex_);
+    has_lost_track_ = has_lost_track_ || event.watch < 0;
+    const auto found = watched_.find(event.watch);
+    if (found == watched_.end()) return;
+    watched = found->second;
+    if (event.is_last) watched_.erase(found);
+  }
+  if (!watched.is_directory) {
+    names.insert(watched.name);
+  } else if (event.name.empty()) {
+    return;
+  } else if (!event.is_directory) {
+    add_database_of(watched.name + event.name, names);
+  } else {
+    // It has come with files, or has taken databases along.
+    const std::string directory = watched.name + event.name + "/";
+    scan(directory, 0, 0, names);
+    if (env_.files.info(root_ + directory).ok()) return;
+    for (const std::shared_ptr<Database>& database : node_.store().all()) {
+      if (database->name().starts_with(directory)) names.insert(database->name());
+    }
+  }
+}
+
+void TreeWatcher::scan_all(bool tells_of_all) {
+  const Runtime::TimePoint began = env_.runtime.now();
+  const int64_t now_ms = env_.clock.wall_ms();
+  const int64_t since_ms = std::min(std::exchange(scanned_wall_ms_, now_ms), now_ms) - kScanOverlapMs;
+  std::set<std::string> names;
+  scan("", tells_of_all ? 0 : since_ms * 1'000'000, 0, names);
+  if (tells_of_all) {
+    for (const std::shared_ptr<Database>& database : node_.store().all()) names.insert(database->name());
+  }
+  const Runtime::TimePoint ended = env_.runtime.now();
+  next_scan_ = ended + std::max<std::chrono::nanoseconds>(kScanEveryMin, (ended - began) * kScanPauseFactor);
+  for (const std::string& name : names) changed_(name);
+}
+
+void TreeWatcher::scan(const std::string& directory, int64_t since_ns, int depth, std::set<std::string>& names) {
+  {
+    // Before the listing: what comes later raises an event.
+    MutexLock lock(mutex_);
+    remember(watch_->add_directory(root_ + directory), {.name = directory, .is_directory = true});
+  }
+  const Result<std::vector<std::string>> entries = env_.files.list(root_ + directory);
+  if (!entries.ok()) return;
+  for (const std::string& entry : entries.value()) {
+    if (entry.ends_with("-shm")) continue;
+    const std::string name = directory + entry;
+    const Result<FileInfo> file = env_.files.info(root_ + name);
+    if (!file.ok()) continue;
+    if (S_ISDIR(file.value().mode) && depth < kScanDepthMax) scan(name + "/", since_ns, depth + 1, names);
+    if (S_ISREG(file.value().mode) && file.value().ctime_ns >= since_ns) add_database_of(name, names);
+  }
+}
+
+}  // namespace litefs

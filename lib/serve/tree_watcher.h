@@ -1,0 +1,69 @@
+// Finds out which names below DATA/db may be new, changed or removed databases.
+//
+// inotify tells of names that come and go, and of the next write to an evicted database's WAL. A slow scan of the
+// files' times finds the rest: files that are written in place, and all that inotify has dropped or has no watches for.
+//
+// Thread rule: any thread. `changed` is called on the watcher's own.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+
+#include "env/directory_watch.h"
+#include "node/node.h"
+
+namespace litefs {
+
+class TreeWatcher {
+ public:
+  using Changed = std::function<void(const std::string& database)>;
+  static Result<std::unique_ptr<TreeWatcher>> create(Node& node, Changed changed);
+  ~TreeWatcher() { stop(); }
+  TreeWatcher(const TreeWatcher&) = delete;
+  TreeWatcher& operator=(const TreeWatcher&) = delete;
+
+  // Begins with a scan that tells of every file.
+  void start();
+  void stop();
+  // Tells of the next write to this database's WAL.
+  void watch_wal(const std::string& database);
+  // Waits until `changed` has been called for all events so far, or the deadline has passed.
+  void flush(Runtime::TimePoint deadline);
+
+ private:
+  struct Watched {
+    std::string name;  // a directory's with a slash at its end, or a database's
+    bool is_directory = false;
+  };
+  TreeWatcher(Node& node, Changed changed, std::unique_ptr<DirectoryWatch> watch);
+  void run();
+  void take(const DirectoryWatch::Event& event, std::set<std::string>& names);
+  void scan_all(bool tells_of_all);
+  // Of files whose time is `since_ns` or later.
+  void scan(const std::string& directory, int64_t since_ns, int depth, std::set<std::string>& names);
+  void remember(const Result<int>& watch, Watched watched) REQUIRES(mutex_);
+
+  Node& node_;
+  const NodeEnvironment& env_;
+  const std::string root_;
+  const Changed changed_;
+  const std::unique_ptr<DirectoryWatch> watch_;
+  // The thread's own.
+  int64_t scanned_wall_ms_ = 0;
+  Runtime::TimePoint next_scan_;
+  bool has_lost_track_ = true;
+
+  Mutex mutex_;  // a leaf
+  CondVar flushed_;
+  std::map<int, Watched> watched_ GUARDED_BY(mutex_);
+  uint64_t flushes_asked_ GUARDED_BY(mutex_) = 0;
+  uint64_t flushes_done_ GUARDED_BY(mutex_) = 0;
+  bool told_of_limit_ GUARDED_BY(mutex_) = false;
+  bool is_stopping_ GUARDED_BY(mutex_) = false;
+  std::unique_ptr<Thread> thread_;
+};
+
+}  // namespace litefs

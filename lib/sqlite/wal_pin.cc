@@ -1,0 +1,228 @@
+#include "sqlite/wal_pin.h"
+
+#include <sys/stat.h>
+
+#include <chrono>
+
+#include "sqlite/empty_wal_index.h"
+#include "sqlite/wal_checkpoint.h"
+
+namespace litefs {
+namespace {
+
+// A busy writer leaves its lock for microseconds, and nothing tells when.
+constexpr std::chrono::microseconds kPinPause{20};
+constexpr std::chrono::milliseconds kPinWaitMax{50};
+
+// As SQLite makes them: with the database's mode, and with its owner if this process may give files away.
+Result<std::unique_ptr<File>> open_companion(FileSystem& files, const std::string& path, const FileInfo& database) {
+  Result<std::unique_ptr<File>> made = files.open(path, OpenMode::kCreateNew);
+  if (!made.ok() && made.error().code() == ErrorCode::kExists) return files.open(path, OpenMode::kReadWrite);
+  if (!made.ok()) return made;
+  const FileInfo own = TRY(made.value()->info());
+  const Permissions wanted = database.permissions();
+  if (own.permissions() == wanted || files.set_owner(path, wanted.uid, wanted.gid, wanted.mode).ok()) return made;
+  if (!files.set_owner(path, own.uid, wanted.gid, wanted.mode).ok()) {
+    TRY(files.set_owner(path, own.uid, own.gid, wanted.mode));
+  }
+  return made;
+}
+
+}  // namespace
+
+// A restart publishes the header before it resets nBackfill, so a header that stays proves the number to be its own.
+Result<std::optional<WalProgress>> read_wal_progress(File& shm) {
+  constexpr int kReadsMax = 100;
+  constexpr size_t kHeadersBytes = 2 * kWalIndexHeaderBytes;
+  uint8_t bytes[kHeadersBytes + kWalCheckpointInfoBytes];
+  std::optional<WalProgress> before;
+  for (int i = 0; i < kReadsMax; ++i) {
+    if (TRY(shm.read_at(0, bytes)) != sizeof bytes) break;
+    const std::optional<WalIndexHeader> header = WalIndexHeader::parse(ByteView(bytes).first(kHeadersBytes));
+    if (!header) continue;
+    if (before && before->header.salts == header->salts) return before;
+    before = WalProgress{*header, WalCheckpointInfo::load(bytes + kHeadersBytes).backfilled};
+  }
+  return std::optional<WalProgress>();
+}
+
+Result<FileChange> find_file_change(FileSystem& files, const std::string& path, const FileInfo& before) {
+  const Result<FileInfo> now = files.info(path);
+  if (!now.ok() && now.error().code() != ErrorCode::kNotFound) return now.error();
+  if (!now.ok() || !S_ISREG(now.value().mode)) return FileChange::kRemoved;
+  if (!now.value().is_same_file(before)) return FileChange::kReplaced;
+  const bool is_same = now.value().mtime_ns == before.mtime_ns && now.value().size_bytes == before.size_bytes;
+  return is_same ? FileChange::kNone : FileChange::kWritten;
+}
+
+Result<std::shared_ptr<WalPin>> WalPin::take(FileSystem& files, Runtime& runtime, const std::string& path) {
+  std::shared_ptr<WalPin> pin(new WalPin(files, runtime, path));
+  pin->database_ = TRY(files.open(path, OpenMode::kReadWrite));
+  // SHARED first: it keeps a closing connection from unlinking the other two files.
+  pin->shared_.emplace(TRY(take_shared(*pin)));
+  const FileInfo database = TRY(pin->database_->info());
+  pin->wal_ = TRY(open_companion(files, path + "-wal", database));
+  pin->shm_ = TRY(open_companion(files, path + "-shm", database));
+  TRY(pin->join_index());
+  TRY(pin->accept_file());
+  return pin;
+}
+
+// The first user of an index recovers it. With DMS held exclusively meanwhile, connections that open wait without an
+// error, even if they have no busy timeout.
+Status WalPin::join_index() {
+  Result<HeldLock> alone = HeldLock::take(*this, LockFile::kShm, kDmsByte, 1, LockKind::kExclusive);
+  if (!alone.ok() && alone.error().code() != ErrorCode::kBusy) return alone.error();
+  if (alone.ok()) {
+    dms_.emplace(std::move(alone).value());
+    TRY(shm_->truncate(kTruncatedShmBytes));
+    index_ = TRY(WalIndexWriter::open(*shm_));
+    TRY(rebuild_index());
+    read0_.emplace(TRY(lock_soon(wal_read_lock(0), LockKind::kShared)));
+    return dms_->convert(LockKind::kShared);
+  }
+  dms_.emplace(TRY(lock_soon(kDmsByte, LockKind::kShared)));
+  const Runtime::TimePoint until = runtime_.now() + kPinWaitMax;
+  while (!TRY(index())) {
+    if (runtime_.now() >= until) return Error(ErrorCode::kBusy, "a connection is recovering " + shm_->path());
+    runtime_.sleep_for(kPinPause);
+  }
+  index_ = TRY(WalIndexWriter::open(*shm_));
+  read0_.emplace(TRY(lock_soon(wal_read_lock(0), LockKind::kShared)));
+  return {};
+}
+
+Status WalPin::rebuild_index() {
+  uint8_t bytes[kWalHeaderBytes];
+  const size_t n = TRY(wal_->read_at(0, bytes));
+  TRY(rebuild_wal_index(*index_, *wal_, TRY(WalHeader::parse(ByteView(bytes, n)))));
+  return {};
+}
+
+Status WalPin::try_lock(LockFile file, uint64_t start, uint64_t length, LockKind kind) {
+  return (file == LockFile::kDatabase ? database_ : shm_)->try_lock(start, length, kind);
+}
+
+Result<HeldLock> WalPin::lock_soon(uint64_t byte, LockKind kind) {
+  const Runtime::TimePoint until = runtime_.now() + kPinWaitMax;
+  for (;;) {
+    Result<HeldLock> lock = HeldLock::take(*this, LockFile::kShm, byte, 1, kind);
+    if (lock.ok() || lock.error().code() != ErrorCode::kBusy || runtime_.now() >= until) return lock;
+    runtime_.sleep_for(kPinPause);
+  }
+}
+
+Result<HeldLock> WalPin::lock_generation() { return lock_soon(wal_read_lock(kWalReaders - 1), LockKind::kShared); }
+
+Result<HeldLock> WalPin::lock_writers() { return lock_soon(kWalWriteLock, LockKind::kExclusive); }
+
+Status WalPin::refuse_checkpoints() {
+  if (!checkpoint_) checkpoint_.emplace(TRY(lock_soon(kWalCheckpointLock, LockKind::kExclusive)));
+  return {};
+}
+
+Result<FileChange> WalPin::check_file() {
+  MutexLock lock(mutex_);
+  const FileChange change = TRY(find_file_change(files_, path_, file_));
+  return is_copying_ && change == FileChange::kWritten ? FileChange::kNone : change;
+}
+
+Status WalPin::accept_file() {
+  MutexLock lock(mutex_);
+  is_copying_ = false;
+  file_ = TRY(database_->info());
+  return {};
+}
+
+// With WAL_CKPT held and nBackfill below mxFrame, no writer can restart the WAL: so the numbers stay those of one
+// generation until nBackfill is stored.
+Result<bool> WalPin::backfill(const WalAnchor& end, Pgno size_pages) {
+  CHECK(checkpoint_.has_value());
+  const std::optional<WalProgress> progress = TRY(index());
+  if (!progress || is_yielding()) return false;
+  // A restart comes only after a complete checkpoint.
+  if (progress->header.salts != end.salts || progress->backfilled >= end.frame) return true;
+  if (progress->header.max_frame < end.frame) return false;
+  const uint32_t safe = TRY(last_safe_frame(*index_, *this, end.frame));
+  if (safe <= progress->backfilled) return false;
+  // READ0 is also held by readers that look at the database alone.
+  if (const Status alone = read0_->convert(LockKind::kExclusive); !alone.ok()) {
+    return alone.error().code() == ErrorCode::kBusy ? Result<bool>(false) : alone.error();
+  }
+  {
+    MutexLock lock(mutex_);
+    is_copying_ = true;
+  }
+  const Status copied = copy_and_sync(end, size_pages, *progress, safe);
+  const Status accepted = accept_file();
+  TRY(read0_->convert(LockKind::kShared));
+  TRY(copied);
+  TRY(accepted);
+  index_->set_backfilled(safe);
+  return safe == end.frame;
+}
+
+Status WalPin::copy_and_sync(const WalAnchor& end, Pgno size_pages, const WalProgress& progress, uint32_t to) {
+  const uint32_t page_size = progress.header.page_size;
+  TRY(index_->map_to(end.frame));
+  index_->set_backfill_attempted(to);
+  TRY(wal_->sync());
+  TRY(copy_frames(*index_, *wal_, *database_,
+                  {.page_size = page_size,
+                   .max_frame = end.frame,
+                   .size_pages = size_pages,
+                   .from = progress.backfilled,
+                   .to = to}));
+  // Every snapshot that is open, and every later one, finds the pages beyond this size in the WAL.
+  const uint64_t size_bytes = uint64_t{size_pages} * page_size;
+  if (to == end.frame && TRY(database_->info()).size_bytes != size_bytes) TRY(database_->truncate(size_bytes));
+  return database_->sync();
+}
+
+Result<bool> WalPin::cut_if_alone(const WalIndexHeader& expected, uint64_t wal_bytes) {
+  if (const Status alone = dms_->convert(LockKind::kExclusive); !alone.ok()) {
+    return alone.error().code() == ErrorCode::kBusy ? Result<bool>(false) : alone.error();
+  }
+  const bool is_expected = index_->header() == expected;
+  Status cut;
+  if (is_expected) {
+    // Without a valid header the next connection recovers the index itself, should this process die here.
+    index_->reset();
+    cut = wal_->truncate(wal_bytes);
+    if (cut.ok() && wal_bytes != 0) cut = wal_->sync();
+    const Status rebuilt = rebuild_index();
+    if (cut.ok()) cut = rebuilt;
+  }
+  TRY(dms_->convert(LockKind::kShared));
+  TRY(cut);
+  return is_expected;
+}
+
+Status WalPin::begin_yield(uint32_t frame, const std::function<Status()>& before) {
+  for (int i = 1; i < kWalReaders && !mark_; ++i) {
+    Result<HeldLock> slot = HeldLock::take(*this, LockFile::kShm, wal_read_lock(i), 1, LockKind::kExclusive);
+    if (!slot.ok()) continue;
+    index_->set_read_mark(i, frame);
+    TRY(slot.value().convert(LockKind::kShared));
+    mark_.emplace(std::move(slot).value());
+  }
+  if (!mark_) return Error(ErrorCode::kBusy, "readers hold all read marks of " + shm_->path());
+  if (Status ready = before(); !ready.ok()) {
+    mark_.reset();
+    return ready;
+  }
+  MutexLock lock(mutex_);
+  is_copying_ = true;
+  read0_.reset();
+  return {};
+}
+
+Status WalPin::end_yield(const std::function<void()>& after) {
+  read0_.emplace(TRY(HeldLock::take(*this, LockFile::kShm, wal_read_lock(0), 1, LockKind::kShared)));
+  Status accepted = accept_file();
+  after();
+  mark_.reset();
+  return accepted;
+}
+
+}  // namespace litefs

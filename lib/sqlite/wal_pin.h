@@ -1,0 +1,114 @@
+// Keeps applications from overwriting a WAL's frames, by SQLite's own locks, while they commit as they like.
+//
+// The pin holds the database's SHARED and the index's DMS, as any connection does. So no application's close is the
+// last one: -wal stays, and nobody leaves WAL mode. It also holds READ0, which a checkpoint needs exclusively. SQLite
+// restarts a WAL only after a complete checkpoint, so nothing is overwritten until the pin's owner calls backfill().
+// docs/internals/serve.md has the whole picture.
+//
+// Thread rule: index(), check_file(), accept_file() and the has_...() functions by any thread; the rest by one thread
+// at a time.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "base/mutex.h"
+#include "env/runtime.h"
+#include "sqlite/locks.h"
+#include "sqlite/wal_index.h"
+
+namespace litefs {
+
+// The wal-index's header, and nBackfill of the same generation.
+struct WalProgress {
+  WalIndexHeader header;
+  uint32_t backfilled = 0;
+
+  uint32_t frames_left() const { return header.max_frame > backfilled ? header.max_frame - backfilled : 0; }
+};
+
+// Nothing: the header is being written or recovered.
+Result<std::optional<WalProgress>> read_wal_progress(File& shm);
+
+// What another program has done to a database's file.
+enum class FileChange { kNone, kWritten, kReplaced, kRemoved };
+
+// Compares the file at `path` with what it was.
+Result<FileChange> find_file_change(FileSystem& files, const std::string& path, const FileInfo& before);
+
+class WalPin final : private LockClient {
+ public:
+  // The database at `path` is in WAL mode. Makes -wal and -shm if they are missing, and recovers the index if nobody
+  // else uses it. kBusy: an application holds a lock that is needed. `files` and `runtime` outlive the pin.
+  static Result<std::shared_ptr<WalPin>> take(FileSystem& files, Runtime& runtime, const std::string& path);
+
+  Result<std::optional<WalProgress>> index() { return read_wal_progress(*shm_); }
+  File& wal() { return *wal_; }
+  File& database() { return *database_; }
+
+  // Whether somebody else has changed the database's file since the pin was taken. No connection does.
+  Result<FileChange> check_file();
+  // The node has written the file past the pin.
+  Status accept_file();
+  // Whether -wal and -shm still have their names.
+  Result<bool> has_files() { return TRY(wal_->has_name()) && TRY(shm_->has_name()); }
+  Result<bool> has_connections() { return shm_->is_locked(kDmsByte, 1); }
+  Result<bool> has_writer() { return shm_->is_locked(kWalWriteLock, 1); }
+  Result<bool> has_checkpointer() { return shm_->is_locked(kWalCheckpointLock, 1); }
+  // Whether a reader uses frames, so that the next writer could not restart the WAL.
+  Result<bool> has_wal_readers() { return shm_->is_locked(wal_read_lock(1), kWalReaders - 1); }
+
+  // The next three try for a moment, and then answer kBusy. The pin outlives their locks.
+  // While this lock is held, a WAL that is completely checkpointed is not restarted either.
+  Result<HeldLock> lock_generation();
+  Result<HeldLock> lock_writers();
+  // Holds WAL_CKPT until allow_checkpoints(). Applications' checkpoints then report busy at once.
+  Status refuse_checkpoints();
+  void allow_checkpoints() { checkpoint_.reset(); }
+
+  // Copies the frames up to the commit `end` into the database, as far as readers allow, and syncs both files.
+  // `size_pages`: the database's size at that commit. Answers whether all of them are there now. Only after
+  // refuse_checkpoints().
+  Result<bool> backfill(const WalAnchor& end, Pgno size_pages);
+  // Cuts the WAL to this size and recovers the index, unless a connection is open or the index's header is not
+  // `expected`. Answers whether it has. Connections that open meanwhile wait.
+  Result<bool> cut_if_alone(const WalIndexHeader& expected, uint64_t wal_bytes);
+
+  // Lets an application's checkpoint copy the frames up to `frame`, but not restart the WAL. `before` is called when no
+  // checkpoint can go further, and before any can begin.
+  Status begin_yield(uint32_t frame, const std::function<Status()>& before);
+  // Pins the WAL again, and then calls `after`. kBusy: the checkpoint is copying.
+  Status end_yield(const std::function<void()>& after);
+  bool is_yielding() const { return mark_.has_value(); }
+
+ private:
+  WalPin(FileSystem& files, Runtime& runtime, std::string path)
+      : files_(files), runtime_(runtime), path_(std::move(path)) {}
+
+  Status try_lock(LockFile file, uint64_t start, uint64_t length, LockKind kind) override;
+  Result<HeldLock> lock_soon(uint64_t byte, LockKind kind);
+  Status join_index();
+  Status rebuild_index();
+  Status copy_and_sync(const WalAnchor& end, Pgno size_pages, const WalProgress& progress, uint32_t to);
+
+  FileSystem& files_;
+  Runtime& runtime_;
+  const std::string path_;
+  std::unique_ptr<File> database_;
+  std::unique_ptr<File> wal_;
+  std::unique_ptr<File> shm_;
+  std::optional<HeldLock> shared_;
+  std::optional<HeldLock> dms_;
+  std::optional<HeldLock> read0_;
+  std::optional<HeldLock> checkpoint_;
+  std::optional<HeldLock> mark_;  // a read lock in place of READ0, during a yield
+  std::unique_ptr<WalIndexWriter> index_;
+
+  Mutex mutex_;                                 // a leaf
+  FileInfo file_ GUARDED_BY(mutex_);            // as the node has left it
+  bool is_copying_ GUARDED_BY(mutex_) = false;  // a checkpoint writes the file
+};
+
+}  // namespace litefs

@@ -1,0 +1,37 @@
+#include "tools/daemon/serve_front_end.h"
+
+#include "serve/plain_front_end.h"
+
+namespace litefs {
+namespace {
+
+// A predecessor that was killed keeps the data directory until its last thread has ended.
+constexpr std::chrono::milliseconds kServePredecessorMax{2'000};
+
+class ServeFrontEnd final : public DaemonFrontEnd {
+ public:
+  explicit ServeFrontEnd(const Options& options) : options_(options) {}
+
+  Result<std::chrono::milliseconds> prepare(FileSystem& /*files*/) override {
+    TRY(check_plain_options(options_));
+    return kServePredecessorMax;
+  }
+  Status start(Node& node, const std::function<void()>& /*failed*/) override {
+    front_end_ = TRY(PlainFrontEnd::start(node));
+    return {};
+  }
+  const char* failure() const override { return nullptr; }
+  void stop() override { front_end_->stop(); }
+
+ private:
+  const Options& options_;
+  std::unique_ptr<PlainFrontEnd> front_end_;
+};
+
+}  // namespace
+
+std::unique_ptr<DaemonFrontEnd> serve_front_end(const Options& options) {
+  return std::make_unique<ServeFrontEnd>(options);
+}
+
+}  // namespace litefs
