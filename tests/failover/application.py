@@ -1,4 +1,4 @@
-"""What a Python program needs to use a node's databases, on its mount or with the node inside the program."""
+"""What a Python program needs to use a node's databases, as files or with the node inside the program."""
 
 import json
 import os

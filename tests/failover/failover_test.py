@@ -1,4 +1,4 @@
-"""Rounds of faults on a cluster of mounts and VFS nodes, with clients on every node; then the checker's verdict.
+"""Rounds of faults on a cluster of all kinds of nodes, with clients on every node; then the checker's verdict.
 
 A round begins some faults, lets them last, ends them, and waits until the cluster writes and every connection follows.
 The seed decides the faults, their durations and their targets as counted from the primary, but not the elections.
@@ -31,6 +31,7 @@ from nodes import Cluster, Failure, Node
 
 KINDS = (*faults.KINDS, *operator_faults.KINDS)
 EXCLUSIVE = (*faults.EXCLUSIVE, *operator_faults.EXCLUSIVE)
+DOORS = {"quorum": ["mount", "vfs"], "async": ["mount", "vfs", "serve"]}
 FULL_ROUNDS = {"raft": 300, "etcd": 30, "consul": 30}
 VIOLATIONS_SHOWN_MAX = 3  # of each kind
 LOG_LINES_MAX = 60
@@ -244,7 +245,7 @@ def main():
     add("--lease", choices=FULL_ROUNDS, default="raft")
     add("--durability", choices=["quorum", "async"], default="quorum")
     add("--nodes", type=int, choices=[3, 5], default=3)
-    add("--doors", nargs="+", choices=["mount", "vfs"], default=["mount", "vfs"])
+    add("--doors", nargs="+", choices=DOORS["async"], help="all; with quorum not serve, whose commits cannot wait")
     add("--rounds", type=int, default=2 * len(KINDS), help="LITEFS_FAILOVER_ROUNDS, a number or 'full', goes first")
     add("--seed", type=int, default=os.environ.get("LITEFS_TEST_SEED", random.randrange(1 << 31)))
     add("--kinds", nargs="+", choices=KINDS, help="all; with async those that lose no disk")
@@ -253,6 +254,7 @@ def main():
     options = parser.parse_args()
     options.kinds = options.kinds or [kind for kind in KINDS
                                       if options.durability == "quorum" or kind not in operator_faults.LOSING]
+    options.doors = options.doors or DOORS[options.durability]
     options.faults = options.faults or (3 if options.durability == "quorum" else 1)
     rounds = os.environ.get("LITEFS_FAILOVER_ROUNDS", options.rounds)
     options.rounds = FULL_ROUNDS[options.lease] if rounds == "full" else int(rounds)

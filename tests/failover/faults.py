@@ -70,10 +70,10 @@ class Faults:
         self._cluster.restart(node)
 
     def restart_under_pool(self, node):
-        """On a mount, connections stay open for good: idle ones, and sometimes one in a transaction."""
-        for database in DATABASES if node.door == "mount" else ():
+        """Connections stay open for good: idle ones, and on a mount, which cuts it off, sometimes a transaction."""
+        for database in DATABASES if node.door != "vfs" else ():
             for statements in ([], ["SELECT * FROM sqlite_schema"], ["BEGIN", "SELECT * FROM sqlite_schema"]):
-                if "BEGIN" not in statements or self._dice.random() < 0.2:
+                if "BEGIN" not in statements or node.door == "mount" and self._dice.random() < 0.2:
                     with contextlib.suppress(sqlite3.Error):
                         node.pool.append(sqlite3.connect(f"file:{node.directory}/mount/{database}?mode=rw", uri=True,
                                                          isolation_level=None, timeout=0))
@@ -86,7 +86,7 @@ class Faults:
 
         A VFS node takes such a database over. In a rollback mode that shows a commit which was waiting for replicas
         (docs/operate/cluster.md), so the file is the one in WAL mode there."""
-        database = self._dice.choice(DATABASES if node.door == "mount" else ["wal.db"])
+        database = self._dice.choice(DATABASES if node.door != "vfs" else ["wal.db"])
         node.end(self._dice.choice([signal.SIGKILL, signal.SIGTERM]))
         self._cluster.wait_for_end(node)
         with open(node.data / "db" / database, "r+b"):

@@ -11,6 +11,7 @@ import subprocess
 import sys
 import time
 
+import sandbox
 from application import status_of
 
 LIMIT_S = int(os.environ.get("LITEFS_TEST_LIMIT_S", 1500))
@@ -23,7 +24,9 @@ class Failure(Exception):
 
 
 class Node:
-    """`door` is "mount" or "vfs". `prefix` comes before the command of the process that runs the node."""
+    """`door` is "mount", "vfs" or "serve". `prefix` comes before the command of the process that runs the node.
+
+    With "serve" the node and its application have no capabilities, and the application outlives the node."""
 
     def __init__(self, top, number, door, program, prefix=()):
         self.number, self.name, self.door = number, f"node{number}", door
@@ -35,7 +38,10 @@ class Node:
         self._program, self._prefix = program, list(prefix)
         self._config = self.directory / "litefs.yml"
         self.data.mkdir(parents=True)
-        (self.directory / "mount").mkdir()
+        if door == "serve":
+            (self.directory / "mount").symlink_to("data/db")
+        else:
+            (self.directory / "mount").mkdir()
         self.log.touch()
         (self.directory / "events").touch()
         self._events_offset = 0
@@ -51,11 +57,24 @@ class Node:
             return subprocess.Popen(words, stdin=subprocess.PIPE, stdout=log, stderr=log, bufsize=0,
                                     env={**os.environ, "LITEFS_CONFIG": str(self._config), "LITEFS_LOG": "stderr"})
 
+    def _give_to_ordinary_user(self):
+        """Returns the words that run a command as that user."""
+        user = sandbox.ordinary_user(os.environ["LITEFS_BIN"])
+        self.directory.parent.chmod(0o755)
+        for path in self.data, self.directory / "events":
+            os.chown(path, user, user)
+        return sandbox.without_capabilities(user)
+
     def start(self):
         application = [sys.executable, "-B", self._program, self.directory]
         self.ending_signal = None
         if self.door == "vfs":
             self.process = self.application = self._spawn(self._prefix + application + [os.environ["LITEFS_EXTENSION"]])
+        elif self.door == "serve":
+            as_user = self._give_to_ordinary_user()
+            self.process = self._spawn(
+                self._prefix + as_user + [os.environ["LITEFS_BIN"], "serve", "-config", self._config])
+            self.application = self.application or self._spawn(as_user + application)
         else:
             self.process = self._spawn(self._prefix + [os.environ["LITEFS_BIN"], "mount", "-config", self._config])
             self.application = self._spawn(application)
@@ -68,8 +87,9 @@ class Node:
 
     def join(self):
         status = self.process.wait()
-        self.application.kill()
-        self.application.wait()
+        if self.door != "serve":
+            self.application.kill()
+            self.application.wait()
         if status != (0 if self.ending_signal == signal.SIGTERM else -self.ending_signal):
             raise Failure(f"{self.name} has ended with {status} after {self.ending_signal.name}")
 

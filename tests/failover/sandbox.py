@@ -16,6 +16,7 @@ CLONE_NEWNS, CLONE_NEWPID, CLONE_NEWNET = 0x20000, 0x20000000, 0x40000000
 MS_REC, MS_PRIVATE, MNT_DETACH = 0x4000, 0x40000, 2
 PR_SET_PDEATHSIG = 1
 SKIPPED = 77
+NOBODY = 65534
 
 
 def command(*words):
@@ -31,12 +32,25 @@ def skip(why):
     sys.exit(SKIPPED)
 
 
-def run(function):
+def without_capabilities(user):
+    """The words that run a command as that user and group. Even root then has no capability."""
+    return ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups", "--bounding-set=-all", "--inh-caps=-all",
+            "--pdeathsig=keep"]
+
+
+def ordinary_user(program):
+    """The user nobody; or the owner of the tests, if nobody cannot reach them or the program."""
+    tests = os.path.abspath(__file__)
+    trial = subprocess.run([*without_capabilities(NOBODY), "test", "-r", tests, "-a", "-x", program])
+    return NOBODY if trial.returncode == 0 else os.stat(tests).st_uid
+
+
+def run(function, needs_fuse=True):
     """Returns the exit status that function(directory) returns. The directory is removed afterwards."""
     libc = ctypes.CDLL(None)
     if libc.unshare(CLONE_NEWPID | CLONE_NEWNET) != 0:
         skip("network namespaces need root with CAP_SYS_ADMIN")
-    if not os.access("/dev/fuse", os.W_OK):
+    if needs_fuse and not os.access("/dev/fuse", os.W_OK):
         skip("a mount needs /dev/fuse")
     with tempfile.TemporaryDirectory(prefix="litefs-") as directory:
         child = os.fork()
