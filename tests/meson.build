@@ -43,6 +43,7 @@ if is_variable('litefs_exe')
   subdir('web')
   subdir('proxy')
   subdir('operations')
+  subdir('serve')
 endif
 subdir('compat')
 subdir('sqlite_suite')

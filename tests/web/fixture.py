@@ -75,6 +75,7 @@ class Node:
                        "lease": {"type": "static", "hostname": name, "advertise-url": self.url}}
         if "LITEFS_TEST_PASSTHROUGH" in os.environ:
             self.config["fuse"]["passthrough"] = os.environ["LITEFS_TEST_PASSTHROUGH"]
+        self.command = [LITEFS, "mount"]
         self.environment = {}
         self.process = None
         self.mount.mkdir(parents=True)
@@ -94,7 +95,7 @@ class Node:
     def start(self, wait=True):
         self.write_config()
         with open(self.log, "ab") as log:
-            self.process = subprocess.Popen([LITEFS, "mount", "-config", self.config_file], stdin=subprocess.DEVNULL,
+            self.process = subprocess.Popen([*self.command, "-config", self.config_file], stdin=subprocess.DEVNULL,
                                             stdout=log, stderr=log, env={**os.environ, **self.environment})
         if wait:
             until(self.is_ready)
@@ -177,6 +178,7 @@ class Case(unittest.TestCase):
     """`top` is a directory of the case's own. Nodes that run at its end must stop in order."""
 
     maxDiff = None
+    node_class = Node
 
     def run(self, result=None):
         self.top = Path(tempfile.mkdtemp())
@@ -188,7 +190,7 @@ class Case(unittest.TestCase):
 
     def node(self, **sections):
         """A static primary that is not started yet."""
-        node = Node(self.top, f"node{len(_nodes)}").configure(**sections)
+        node = self.node_class(self.top, f"node{len(_nodes)}").configure(**sections)
         _nodes.append(node)
         self.addCleanup(lambda: node.process and node.stop())
         return node

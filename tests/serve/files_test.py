@@ -1,0 +1,197 @@
+"""What people and programs do to the files in the directory of the databases."""
+
+import os
+import shutil
+import subprocess
+
+from served import CREATE, FULL, ROWS, WAL, ServeCase, insert, main, start_all, state_of, until
+
+MANY = 3000 if FULL else 200
+DESCRIPTORS_MAX = 256
+
+
+def open_files(node):
+    """The names of the node's open files in the directory of the databases."""
+    listing = subprocess.run(["find", f"/proc/{node.process.pid}/fd", "-lname", f"{node.mount}/*", "-printf", "%l\n"],
+                             capture_output=True, text=True).stdout
+    return {os.path.basename(path) for path in listing.splitlines()}
+
+
+def until_gone(node, name):
+    until(lambda: not (node.mount / name).exists() and name not in node.names())
+
+
+class Names(ServeCase):
+    def test_a_new_database_arrives_without_another_open(self):
+        primary, replica = self.cluster(2)
+        for name in "plain", "with space.sqlite3", "ü?#%.db":
+            primary.sql(name, WAL, CREATE, insert(1))
+            replica.until_rows([1], name)
+
+    def test_a_file_that_was_empty_for_a_while_becomes_a_database(self):
+        primary, replica = self.cluster(2)
+        early = self.connection(primary, "SELECT * FROM sqlite_schema")
+        primary.sql("other.db", CREATE, insert(1))
+        replica.until_rows([1], "other.db")
+        for statement in "PRAGMA page_size=1024", CREATE, insert(2):
+            early.execute(statement)
+        replica.until_rows([2])
+        self.assertEqual(replica.sql("app.db", "PRAGMA page_size"), [(1024,)])
+
+    def test_databases_in_new_and_removed_directories(self):
+        primary, replica = self.cluster(2)
+        for value in 1, 2:
+            (primary.mount / "a/b/c").mkdir(parents=True)
+            for name in "a/app.db", "a/b/c/app.db":
+                primary.sql(name, WAL, CREATE, insert(value))
+                replica.until_rows([value], name)
+            subprocess.run(["rm", "-rf", primary.mount / "a"], check=True)
+            until(lambda: replica.names() == [])
+
+    def test_rm_deletes_on_all_nodes_for_good(self):
+        primary, replica = self.pair()
+        (primary.mount / "app.db").unlink()
+        for node in primary, replica:
+            until_gone(node, "app.db")
+            node.stop()
+        for node in start_all([primary, replica]):
+            self.assertEqual((node.names(), list(node.mount.glob("app.db*"))), ([], []))
+
+    def test_a_name_is_used_again_at_once(self):
+        primary, replica = self.pair()
+        for value in range(2, 10):
+            for ending in ["", "-wal", "-shm"] if value % 2 else [""]:
+                (primary.mount / f"app.db{ending}").unlink(missing_ok=True)
+            primary.sql("app.db", *[WAL] * (value % 4 // 2), CREATE, insert(value))
+            self.assertEqual(primary.sql("app.db", ROWS), [(value,)])
+            replica.until_rows([value])
+        self.assert_same([primary, replica])
+
+    def test_a_database_that_is_removed_on_a_replica_comes_back(self):
+        primary, replica = self.pair()
+        (replica.mount / "app.db").unlink()
+        replica.until_rows([1])
+        primary.sql("app.db", insert(2))
+        replica.until_rows([1, 2])
+
+    def test_a_renamed_database_has_all_its_commits_under_the_new_name(self):
+        primary, replica = self.pair()
+        primary.sql("app.db", insert(2))
+        (primary.mount / "app.db").rename(primary.mount / "new.db")
+        replica.until_rows([1, 2], "new.db")
+        until_gone(replica, "app.db")
+        primary.sql("new.db", insert(3))
+        replica.until_rows([1, 2, 3], "new.db")
+
+    def test_a_database_is_copied_in_and_moved_in(self):
+        primary, replica = self.cluster(2)
+        for mode in "wal", "delete":
+            for bring in shutil.copy, os.rename:
+                name = f"{mode}-{bring.__name__}.db"
+                bring(self.plain_file(f"PRAGMA journal_mode={mode}", CREATE, insert(1)), primary.mount / name)
+                replica.until_rows([1], name)
+                primary.sql(name, insert(2))
+                replica.until_rows([1, 2], name)
+
+    def test_a_copy_that_is_under_way_is_neither_changed_nor_replicated(self):
+        primary, replica = self.cluster(2)
+        content = self.plain_file(CREATE, "CREATE TABLE filler AS SELECT randomblob(100000)", insert(1)).read_bytes()
+        with open(primary.mount / "app.db", "wb", buffering=0) as copy:
+            copy.write(content[:16384])
+            primary.sql("other.db", CREATE, insert(1))
+            replica.until_rows([1], "other.db")
+            self.assertFalse((replica.mount / "app.db").exists())
+            copy.write(content[16384:])
+        replica.until_rows([1])
+        self.assert_same([primary, replica])
+
+    def test_a_file_that_is_moved_over_a_database_replaces_it(self):
+        primary, replica = self.pair()
+        self.plain_file(CREATE, insert(7), "CREATE TABLE more(x)").rename(primary.mount / "app.db")
+        replica.until_rows([7])
+        primary.sql("app.db", insert(8))
+        replica.until_rows([7, 8])
+        self.assert_same([primary, replica])
+
+    def test_copies_that_sqlite_makes_are_replicated(self):
+        primary, replica = self.pair()
+        source = self.connection(primary, f"VACUUM INTO '{primary.mount}/vacuumed.db'")
+        source.backup(self.connection(primary, database="backup.db"))
+        for name in "vacuumed.db", "backup.db":
+            replica.until_rows([1], name)
+
+    def test_ordinary_files_are_left_alone(self):
+        primary, replica = self.pair()
+        files = {"notes.txt": b"text", "empty": b"", "uploads/photo.db": os.urandom(8192), "app.db.lock": b"7",
+                 "short": b"SQLite for", "notes-wal": b"no WAL", ".env": b"A=1"}
+        for node in primary, replica:
+            (node.mount / "uploads").mkdir()
+            for name, content in files.items():
+                (node.mount / name).write_bytes(content)
+            (node.mount / node.name).write_text("mine")
+            (node.mount / "link").symlink_to("absent")
+            os.mkfifo(node.mount / "pipe")
+        for value, node in enumerate([primary, replica], 2):
+            node.stop()
+            node.start()
+            primary.sql("app.db", insert(value))
+        replica.until_rows([1, 2, 3])
+        for node, other in (primary, replica), (replica, primary):
+            self.assertEqual({name: (node.mount / name).read_bytes() for name in files}, files)
+            self.assertEqual((node.names(), node.text(node.name), node.text(other.name)), (["app.db"], "mine", None))
+
+    def test_a_database_that_is_made_on_a_replica_is_not_silent(self):
+        _, replica = self.pair()
+        self.plain_file(WAL, CREATE, insert(5)).rename(replica.mount / "own.db")
+        until(lambda: "own.db" in replica.log.read_text())
+        until(lambda: state_of(replica, "own.db").get("detail") or self.lost_rows(replica) == [[5]])
+
+    def test_an_early_open_on_a_replica_keeps_the_primarys_database_out_no_longer_than_it_lasts(self):
+        primary, replica = self.cluster(2)
+        self.assertEqual(replica.sql("app.db", "SELECT * FROM sqlite_schema"), [])
+        primary.sql("app.db", WAL, CREATE, insert(1))
+        replica.until_rows([1])
+        self.assert_write_fails(self.connection(replica))
+
+
+class Many(ServeCase):
+    def test_idle_databases_are_let_go_and_taken_again(self):
+        primary, replica = self.cluster(2, start=False)
+        for node in primary, replica:
+            node.command[:0] = ["prlimit", f"--nofile={DESCRIPTORS_MAX}"]
+        start_all([primary, replica])
+        names = [f"{number}.db" for number in range(MANY)]
+        for name in names:
+            primary.sql(name, "PRAGMA synchronous=OFF", WAL, CREATE, insert(1))
+        for name in names:
+            replica.until_rows([1], name)
+
+        def evicted(node):
+            return until(lambda: sorted(set(names) - open_files(node))[:20])
+
+        written, removed = evicted(primary)[:10], evicted(primary)[-1]
+        for number, name in enumerate(written):
+            primary.sql(name, insert(2), *["PRAGMA busy_timeout=0", "PRAGMA wal_checkpoint(TRUNCATE)"] * (number % 2))
+        (primary.mount / removed).unlink()
+        names.remove(removed)
+        until_gone(replica, removed)
+        for name in written:
+            replica.until_rows([1, 2], name)
+
+        # Nothing holds such a database on the replica when the write begins. It must fail, or end in lost/.
+        name = next(name for name in evicted(replica) if name not in written)
+        stray = subprocess.run(["sqlite3", replica.mount / name, insert(-1)], capture_output=True)
+        replica.until_rows([1], name)
+        self.assertEqual(self.lost_rows(replica), [[-1, 1]] if stray.returncode == 0 else [])
+
+        for node in primary, replica:
+            node.kill()
+        start_all([primary, replica])
+        primary.sql(names[-1], insert(3))
+        until(lambda: (3,) in replica.read(names[-1], ROWS))
+        until(lambda: len({tuple((db["name"], db["position"], db["state"]) for db in node.status()["databases"])
+                           for node in (primary, replica)}) == 1)
+        self.assertEqual(replica.names(), sorted(names))
+
+
+main()

@@ -1,0 +1,118 @@
+"""Mounts, VFS nodes and `litefs serve` in one cluster, and one after the other on one data directory.
+
+Mounts need root, so all nodes are root's here. Those of `serve` have no capabilities.
+"""
+
+import os
+import subprocess
+import sys
+
+from served import CREATE, LITEFS, ROWS, WAL, Node, ServeCase, insert, make_primary, sandbox, start_all, until
+import fixture
+
+WAYS = ("mount", "vfs", "serve")
+# Its arguments are EXTENSION -config FILE. It runs the node, or joins the process that does.
+LOAD = """
+import os, signal, sqlite3, sys
+os.environ.update(LITEFS_CONFIG=sys.argv[3], LITEFS_LOG="stderr")
+signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
+loader = sqlite3.connect(":memory:")
+loader.enable_load_extension(True)
+loader.load_extension(sys.argv[1])
+"""
+HOLD = LOAD + "signal.sigwait({signal.SIGTERM})"
+RUN = LOAD + """
+db = sqlite3.connect(f"file:{sys.argv[4]}?vfs=litefs", uri=True, isolation_level=None, timeout=1000)
+print([db.execute(statement).fetchall() for statement in sys.argv[5:]][-1])
+db.close()
+"""
+
+
+class AnyNode(Node):
+    def use(self, way):
+        """Takes effect at the next start."""
+        self.way = way
+        self.mount = self.mount_point if way == "mount" else self.data / "db"
+        self.command = {"mount": [LITEFS, "mount"], "vfs": [sys.executable, "-c", HOLD, os.environ["LITEFS_EXTENSION"]],
+                        "serve": [*sandbox.without_capabilities(0), LITEFS, "serve"]}[way]
+        return self
+
+    def through_vfs(self, database, statements):
+        return subprocess.run([sys.executable, "-c", RUN, os.environ["LITEFS_EXTENSION"], "-config", self.config_file,
+                               database, *statements], capture_output=True, text=True)
+
+    def write(self, database, *statements):
+        if self.way != "vfs":
+            self.sql(database, *statements)
+        else:
+            done = self.through_vfs(database, statements)
+            assert done.returncode == 0, done.stderr
+
+    def until_rows(self, values, database="app.db"):
+        if self.way != "vfs":
+            super().until_rows(values, database)
+        else:
+            until(lambda: self.through_vfs(database, [ROWS]).stdout == f"{[(value,) for value in values]}\n")
+
+
+class Mixed(ServeCase):
+    node_class = AnyNode
+
+    def assert_no_divergence(self, nodes):
+        until(lambda: len({tuple(map(node.position, node.names())) for node in nodes}) == 1)
+        for node in nodes:
+            self.succeeds(node, "verify")
+            self.assertEqual(node.lost(), [], node.name)
+
+    def test_each_kind_of_node_follows_each_other_kind(self):
+        nodes = start_all([node.use(way) for node, way in zip(self.cluster(3, start=False), WAYS)])
+        modes = {"app.db": WAL, "journal.db": "PRAGMA journal_mode=DELETE"}
+        for name, mode in modes.items():
+            nodes[0].write(name, mode, CREATE)
+        for value, primary in enumerate([*nodes, nodes[1], nodes[0], nodes[2], nodes[0]], 1):
+            if value > 1:
+                make_primary(primary)
+            for name in modes:
+                primary.write(name, insert(value))
+                for node in nodes:
+                    node.until_rows(range(1, value + 1), name)
+        self.assert_no_divergence(nodes)
+
+    def change_ways(self, changing, ending):
+        """The node goes from each way to each other one, and a row is written each time."""
+        nodes = start_all([node.use("serve") for node in self.cluster(2, start=False)])
+        primary, replica = nodes
+        primary.write("app.db", WAL, CREATE, insert(0))
+        for value, way in enumerate(["mount", "vfs", "serve", "vfs", "mount", "serve"], 1):
+            replica.until_rows(range(value))
+            getattr(nodes[changing], ending)()
+            nodes[changing].use(way).start()
+            primary.write("app.db", insert(value))
+            self.assertEqual(nodes[changing].names(), ["app.db"])
+            if way == "mount":
+                self.assertEqual(os.listdir(nodes[changing].mount).count(".role"), 1)
+        replica.until_rows(range(value + 1))
+        self.assert_no_divergence(nodes)
+
+    def test_a_primarys_directory_changes_after_stops(self):
+        self.change_ways(0, "stop")
+
+    def test_a_primarys_directory_changes_after_kills(self):
+        self.change_ways(0, "kill")
+
+    def test_a_replicas_directory_changes_after_stops(self):
+        self.change_ways(1, "stop")
+
+    def test_a_replicas_directory_changes_after_kills(self):
+        self.change_ways(1, "kill")
+
+    def test_a_mounts_database_in_a_rollback_mode_goes_on_under_serve(self):
+        primary, replica = start_all([node.use("mount") for node in self.cluster(2, start=False)])
+        primary.write("app.db", CREATE, insert(1))
+        primary.stop()
+        primary.use("serve").start().write("app.db", insert(2))
+        replica.until_rows([1, 2])
+        self.assert_no_divergence([primary, replica])
+
+
+fixture.main()

@@ -1,0 +1,128 @@
+"""Replicas refuse writes, and roles change under connections that stay open."""
+
+import signal
+import sqlite3
+
+from served import CREATE, ROWS, WAL, ServeCase, insert, main, make_primary, primary_of, until, write
+
+
+def rows_of(connection):
+    return [value for value, in connection.execute(ROWS)]
+
+
+class Static(ServeCase):
+    def test_a_write_on_a_replica_fails_and_reads_go_on(self):
+        primary, replica = self.pair()
+        connection = self.connection(replica, WAL, CREATE)
+        self.assert_write_fails(connection)
+        primary.sql("app.db", insert(2))
+        until(lambda: rows_of(connection) == [1, 2])
+        self.assert_write_fails(connection)
+        self.assertEqual(replica.lost(), [])
+
+    def test_a_write_fails_on_a_replica_that_has_just_started_with_or_without_its_primary(self):
+        primary, replica = self.pair(lease={"primary-wait": "1ms"})
+        for stopped in [replica], [replica, primary]:
+            for node in stopped:
+                node.stop()
+            self.assert_write_fails(connection := self.connection(replica.start()))
+            connection.close()
+
+    def test_a_reader_on_a_replica_keeps_its_snapshot(self):
+        primary, replica = self.pair()
+        reader = self.connection(replica, "BEGIN", ROWS)
+        primary.sql("app.db", insert(2), "VACUUM")
+        replica.until_rows([1, 2])
+        self.assertEqual(rows_of(reader), [1])
+
+    def test_promotions_move_the_writes_between_open_connections(self):
+        nodes = self.pair()
+        connections = [self.connection(node, ROWS) for node in nodes]
+        for value in range(2, 6):
+            new, old = (value + 1) % 2, value % 2
+            self.succeeds(nodes[new], "promote")
+            self.assertEqual((nodes[new].text(".role"), nodes[new].text(".primary")), ("primary\n", None))
+            connections[new].execute(insert(value))
+            self.assert_write_fails(connections[old])
+            until(lambda: rows_of(connections[old]) == list(range(1, value + 1)))
+            until(lambda: nodes[old].text(".primary") == nodes[new].name + "\n")
+        self.assert_same(nodes)
+        self.assertEqual([node.lost() for node in nodes], [[], []])
+
+    def test_a_handoff_is_cancelled_for_a_transaction_that_stays_open(self):
+        primary, replica = self.pair()
+        writer = self.connection(primary, "BEGIN", insert(2))
+        refused = replica.litefs("promote")
+        self.assertEqual(refused.returncode, 1, refused.stdout)
+        writer.execute("COMMIT")
+        make_primary(replica)
+        self.assertEqual(replica.sql("app.db", ROWS), [(1,), (2,)])
+
+    def test_a_handoff_takes_along_a_database_that_was_made_a_moment_ago(self):
+        primary, replica = self.pair()
+        primary.sql("new.db", CREATE, insert(1))
+        make_primary(replica)
+        self.assertEqual(replica.read("new.db", ROWS), [(1,)])
+        replica.sql("new.db", insert(2))
+        primary.until_rows([1, 2], "new.db")
+
+
+class Raft(ServeCase):
+    def elected(self):
+        nodes = self.cluster(3, "raft")
+        write(nodes, "app.db", WAL, CREATE, insert(1))
+        for node in nodes:
+            node.until_rows([1])
+        return nodes, {node: self.connection(node, ROWS, "PRAGMA busy_timeout=50") for node in nodes}
+
+    def write_on_all(self, nodes, connections, value):
+        """Writes on the open connection of whichever node is the primary, until all nodes have the row."""
+        def attempt():
+            try:
+                connections[primary_of(nodes)].execute(insert(value))
+            except sqlite3.OperationalError as error:
+                self.assertRegex(error.sqlite_errorname, "SQLITE_BUSY|SQLITE_READONLY")
+            return all((value,) in node.read("app.db", ROWS) for node in nodes if node.process)
+        until(attempt)
+
+    def test_connections_outlive_a_failover_a_handoff_and_a_stop(self):
+        nodes, connections = self.elected()
+        dead = primary_of(nodes)
+        dead.kill()
+        self.write_on_all(nodes, connections, 2)
+        dead.start()
+        until(lambda: primary_of(nodes).litefs("handoff", dead.name).returncode == 0)
+        self.write_on_all(nodes, connections, 3)
+        stopped = primary_of(nodes)
+        stopped.stop()
+        self.write_on_all(nodes, connections, 4)
+        stopped.start()
+        self.assert_same(nodes)
+        self.assertEqual([rows_of(one) for one in connections.values()], [[1, 2, 3, 4]] * 3)
+
+    def test_a_write_on_a_frozen_primary_ends_in_lost(self):
+        nodes, connections = self.elected()
+        frozen = primary_of(nodes)
+        frozen.process.send_signal(signal.SIGSTOP)
+        self.write_on_all([node for node in nodes if node is not frozen], connections, 2)
+        try:
+            connections[frozen].execute(insert(-1))
+            lost = [[-1, 1]]
+        except sqlite3.OperationalError:  # the node stands still with the write lock
+            lost = []
+        frozen.process.send_signal(signal.SIGCONT)
+        frozen.until_rows([1, 2])
+        self.assertEqual((rows_of(connections[frozen]), self.lost_rows(frozen)), ([1, 2], lost))
+        self.assert_same(nodes)
+
+    def test_a_primary_without_a_majority_takes_no_writes(self):
+        nodes, connections = self.elected()
+        alone = primary_of(nodes)
+        for node in set(nodes) - {alone}:
+            node.kill()
+        until(lambda: alone.text(".role") == "replica\n")
+        self.assert_write_fails(connections[alone])
+        self.assertEqual(rows_of(connections[alone]), [1])
+
+
+main()
