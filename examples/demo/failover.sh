@@ -1,6 +1,19 @@
-# The last part of both demos: a new cluster that elects its primary, and loses it. Sourced by run; not a program.
-# Expects: launch, await; put_row NODE NUMBER, which succeeds if the commit did; has_rows NODE COUNT, for 1 to COUNT.
+# The demo's last part: a new cluster that elects its primary, and loses it. Sourced by run; not a program.
 acknowledged=0
+
+# put_row NODE NUMBER: succeeds if the commit did.
+put_row() {
+  if [ "${ways[$1]}" = vfs ]; then
+    [[ $(ask "$1" "SET row$2 $2") == OK* ]]
+  else
+    database=kv.db sql "$1" "$pair_table" "REPLACE INTO pair VALUES('row$2', '$2')" 2> /dev/null
+  fi
+}
+
+# has_rows NODE COUNT: the rows 1 to COUNT.
+has_rows() {
+  [ "$(database=kv.db sql "$1" "SELECT count(*) FROM pair WHERE value + 0 BETWEEN 1 AND $2" 2> /dev/null)" = "$2" ]
+}
 
 stop_all() {
   local i
@@ -11,19 +24,12 @@ stop_all() {
   done
 }
 
-# A node inside a process passes over the key for the mount.
 configure_raft() {
   local i ports=()
   for i in $nodes; do ports[$i]=$(free_port "$i"); done
   for i in $nodes; do
     rm -rf "$work/node$i/data"
-    cat > "$work/node$i/litefs.yml" << END
-fuse:
-  dir: "$work/node$i/mount"
-data:
-  dir: "$work/node$i/data"
-http:
-  addr: "127.0.0.1:${ports[$i]}"
+    configure "$i" "${ports[$i]}" << END
 lease:
   type: "raft"
   hostname: "node$i"
@@ -59,6 +65,8 @@ show_failover() {
   local i former began
   step "$1. Failover: three new nodes elect their primary by raft, and each commit waits for two of them"
   stop_all
+  say "litefs serve cannot make a commit wait, so the key-value service takes its place."
+  ways=("${ways[@]/serve/vfs}")
   configure_raft
   shown "tail -8 node0/litefs.yml"
   tail -8 "$work/node0/litefs.yml" | sed 's/^/  /'

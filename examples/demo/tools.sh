@@ -1,4 +1,4 @@
-# What both demos use: telling, checking, waiting, and cleaning up. Sourced by run; not a program.
+# What the demo's parts use: telling, checking, waiting, and cleaning up. Sourced by run; not a program.
 # Expects: top, litefs. Defines: work, nodes, primary, pids.
 primary=0
 nodes="0 1 2"
@@ -69,7 +69,7 @@ free_port() {
   done
 }
 
-# start NODE, by the two functions that each demo has. Nodes that elect need each other, and are launched together.
+# start NODE, by the functions of nodes.sh. Nodes that elect need each other, and are launched together.
 start() {
   launch "$1"
   await "$1"
@@ -105,7 +105,9 @@ cleanup() {
   for i in $nodes; do
     pid=${pids[$i]}
     [ -n "$pid" ] && { patience=60 until_true ended "$pid" || kill -KILL "$pid" 2> /dev/null; }
-    if mounted "$i"; then umount -f -l "$work/node$i/mount" 2> /dev/null; fi
+    if mounted "$i"; then
+      umount -f -l "$work/node$i/mount" 2> /dev/null || fusermount3 -u -z "$work/node$i/mount"
+    fi
   done
   if ! grep -q " $work/" /proc/self/mountinfo; then rm -rf "$work"; fi
 }

@@ -1,8 +1,7 @@
 #!/bin/sh
-# The demo without mounts: because it is asked for, and because the machine cannot mount. LITEFS and LITEFS_KV name the
-# programs.
+# demo_test.sh DEMO: the demo as a user without capabilities. It has a mount if that user may mount, and
+# otherwise says why not. LITEFS and LITEFS_KV name the programs.
 set -eu
-demo=$1
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
@@ -12,20 +11,20 @@ fail() {
   exit 1
 }
 
-# show [COMMAND…]: the command runs the demo, which must pass its checks and leave nothing.
-show() {
-  mkdir "$scratch/tmp"
-  TMPDIR=$scratch/tmp "$@" > "$scratch/said" 2>&1 < /dev/null || fail "it ended with $?"
-  grep -q ' checks passed, 0 failed$' "$scratch/said" || fail "it did not come to its end"
-  grep -q 'MOVED node0' "$scratch/said" || fail "no refused write was shown"
-  grep -q ' ms from the kill to the next successful write' "$scratch/said" || fail "no failover was shown"
-  rmdir "$scratch/tmp" || fail "it left files"
-}
-
-show bash "$demo" --no-fuse
-if [ "$(id -u)" = 0 ] && command -v setpriv > /dev/null; then
-  show setpriv --bounding-set=-sys_admin --inh-caps=-sys_admin bash "$demo"
-  grep -q 'No mounts on this machine: ' "$scratch/said" || fail "it does not say that it falls back, and why"
-else
-  echo "not root: falling back was not tried"
+mkdir -m 777 "$scratch/tmp"
+chmod 755 "$scratch"
+set -- bash "$@"
+if [ "$(id -u)" = 0 ]; then
+  # Root itself, if nobody cannot reach the files.
+  user=65534
+  setpriv --reuid=$user --regid=$user --clear-groups test -r "$2" -a -x "$LITEFS" || user=0
+  set -- setpriv --reuid=$user --regid=$user --clear-groups --bounding-set=-all --inh-caps=-all "$@"
 fi
+(cd "$scratch" && TMPDIR=$scratch/tmp "$@") > "$scratch/said" 2>&1 < /dev/null || fail "it ended with $?"
+
+grep -q ' checks passed, 0 failed$' "$scratch/said" || fail "it did not come to its end"
+grep -q 'node1  serve' "$scratch/said" && grep -q 'node2  vfs' "$scratch/said" || fail "a kind of node is missing"
+grep -q -e 'node0  mount' -e 'No mount here, .* The reason: .' "$scratch/said" || fail "it has no mount, and no reason"
+grep -q 'MOVED node0' "$scratch/said" || fail "no refused write was shown"
+grep -q ' ms from the kill to the next successful write' "$scratch/said" || fail "no failover was shown"
+rmdir "$scratch/tmp" || fail "it left files"

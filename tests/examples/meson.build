@@ -20,9 +20,9 @@ test('failed-build', find_program('failed_build_test.sh'), args: meson.project_s
 demo = meson.project_source_root() / 'examples/demo/run'
 if is_variable('litefs_exe') and is_variable('example_kv')
   demo_env = ['LITEFS=' + litefs_exe.full_path(), 'LITEFS_KV=' + example_kv.full_path()]
-  test('demo-no-fuse', find_program('demo_test.sh'), args: demo, env: demo_env, depends: [litefs_exe, example_kv],
+  test('demo-no-root', find_program('demo_test.sh'), args: demo, env: demo_env, depends: [litefs_exe, example_kv],
     timeout: test_seconds)
-  # With mounts where this machine can have them.
+  # With a mount where this machine can have one.
   test('demo', find_program('bash'), args: demo, suite: 'slow', env: demo_env, depends: [litefs_exe, example_kv],
     priority: 1, timeout: test_seconds)
 endif
