@@ -75,6 +75,7 @@ void DatabaseApi::show(const std::string& name) {
 // On a worker.
 Result<std::string> DatabaseApi::database_json(const std::string& name) {
   if (node_.role() == NodeRole::kStarting) return Error(ErrorCode::kBusy, "the node is starting");
+  if (FrontEnd* front_end = node_.front_end()) front_end->catch_up();
   const std::shared_ptr<Database> database = node_.store().find(name);
   if (!database) return database_not_found();
   if (database->state() == DatabaseState::kReady) TRY(database->update_position());

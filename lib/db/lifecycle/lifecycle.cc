@@ -109,7 +109,9 @@ Status Lifecycle::follow_file(bool is_patient) {
   if (state_.resting && TRY(parts_.parking.is_touched())) TRY(state_.usable());
   // The housekeeper starts those that are not started.
   if (!state_.started || snapshot_.is_loading() || !TRY(is_file_changed())) return {};
-  return restart_plain(state_.start_epoch, is_patient);
+  // Another file under the name is somebody's purpose. Only a change in place may be damage.
+  const bool is_in_place = files_.pin && TRY(files_.pin->check_file()) == FileChange::kWritten;
+  return restart_plain(state_.start_epoch, is_patient, is_in_place);
 }
 
 Result<bool> Lifecycle::is_file_changed() {
@@ -121,7 +123,7 @@ Result<bool> Lifecycle::is_file_changed() {
   return exists() || there.value().size_bytes != 0;
 }
 
-Status Lifecycle::restart_plain(Epoch epoch, bool is_patient) {
+Status Lifecycle::restart_plain(Epoch epoch, bool is_patient, bool may_be_damage) {
   if (files_.pin) TRY(parts_.checkpointer.let_go());
   snapshot_.abort_locked();
   parts_.replica.end_writer();
@@ -131,7 +133,7 @@ Status Lifecycle::restart_plain(Epoch epoch, bool is_patient) {
   const bool had_content = exists();
   if (had_content && TRY(env_.files.exists(paths_.database()))) parts_.wal.suspect_file(true);
   Status started = run_plain_start({.epoch = epoch, .is_running = true, .is_patient = is_patient});
-  if (had_content && !state_.is_replica) foreign_.note_outside_change(before);
+  if (may_be_damage && had_content && !state_.is_replica) foreign_.note_outside_change(before);
   const bool is_failed = !started.ok() && started.error().code() != ErrorCode::kBusy && !state_.started;
   // Such as a full disk. The housekeeper tries again.
   if (is_failed) state_.status.set_state(DatabaseState::kFenced, "not replicated: " + started.error().message());

@@ -91,7 +91,7 @@ class Lifecycle {
   Status wake_locked() REQUIRES(capture_mutex);
   Status end_rest() REQUIRES(capture_mutex);
   Status run_plain_start(const PlainStart::Settings& settings) REQUIRES(capture_mutex);
-  Status restart_plain(Epoch epoch, bool is_patient) REQUIRES(capture_mutex);
+  Status restart_plain(Epoch epoch, bool is_patient, bool may_be_damage = true) REQUIRES(capture_mutex);
   Status stop_plain() REQUIRES(capture_mutex);
   Result<bool> is_file_changed() REQUIRES(capture_mutex);
   bool exists() { return state_.status.info().size_pages != 0; }

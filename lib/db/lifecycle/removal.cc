@@ -10,6 +10,7 @@
 // After an application has unlinked the file there is no step 4: what lay beside it goes first.
 #include "db/lifecycle/removal.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "env/deferred_close.h"
@@ -130,6 +131,13 @@ Result<bool> Removal::take_removal(std::optional<int64_t> seen_ns) {
   CaptureLock lock(state_.mutex);
   if (!state_.started || state_.is_replica || !state_.status.not_stopped().ok() || state_.current().size_pages == 0)
     return false;
+  if (seen_ns && env_.plain) {
+    // The node itself has emptied these after the removal. If no file has the name afterwards, they are nobody's.
+    for (const std::string& companion : {paths_.wal(), paths_.shm()}) {
+      const Result<FileInfo> info = env_.files.info(companion);
+      if (info.ok()) seen_ns = std::max(*seen_ns, info.value().ctime_ns);
+    }
+  }
   if (files_.pin || TRY(env_.files.exists(paths_.database()))) return false;
   if (seen_ns && TRY(is_unlinked_and_open())) return false;
   env_.log.info("an application has removed the database's file").kv("database", paths_.name());

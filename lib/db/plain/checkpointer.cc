@@ -81,6 +81,7 @@ Result<Checkpointer::Pause> Checkpointer::step_with(WalPin& pin) {
   const bool was_same = header == seen_;
   const bool hot = is_hot(header);
   if (hot) TRY(pin.refuse_checkpoints());
+  TRY(shrink_wal(pin));
   const int64_t quiet_ms = (seen_ns_ - changed_ns_) / kNsPerMs;
   const uint64_t limit_bytes = env_.plain->wal_bytes_max;
   Pause pause = kBusyPause;
@@ -185,7 +186,6 @@ Status Checkpointer::end_yield(WalPin& pin, const WalProgress& progress) {
 // All frames are in the file, and none has come since the last step.
 Result<Checkpointer::Pause> Checkpointer::settle(WalPin& pin, int64_t quiet_ms) {
   if (quiet_ms < kClosedQuiet.count()) return Pause(kBusyPause);
-  TRY(shrink_wal(pin));
   CaptureLock lock(state_.mutex);
   if (!is_current(pin)) return Pause();
   if (!TRY(has_all_in_file(pin))) return Pause(kClosedQuiet);

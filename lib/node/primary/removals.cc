@@ -31,7 +31,8 @@ Removals::Directory& Removals::look_at(const std::string& path, int64_t now_ns) 
   const int64_t mtime_ns = info.ok() ? info.value().mtime_ns : 0;
   directory.look = is_new || directory.mtime_ns != mtime_ns || !directory.settled;
   directory.mtime_ns = mtime_ns;
-  directory.settled = now_ns - mtime_ns >= kTimeSettlesNs;
+  // A missing directory may come and go again between two looks.
+  directory.settled = info.ok() && now_ns - mtime_ns >= kTimeSettlesNs;
   if (directory.look) directory.missing = false;
   return directory;
 }
