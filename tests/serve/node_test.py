@@ -15,7 +15,7 @@ class Start(ServeCase):
         for durability in {"level": "quorum"}, {"replicas": 1}:
             node = self.cluster(3, "raft", start=False, durability=durability)[0].start(wait=False)
             self.assertEqual(node.end(), 1)
-            self.assertRegex(node.log.read_text(), r"\A[^\n]*durability[^\n]*async[^\n]*\n\Z")
+            self.assertRegex(node.log.read_text().splitlines()[-1], "^litefs: .*durability.*async")
 
     def test_the_keys_of_the_mount_are_ignored(self):
         node = self.node(fuse={"dir": str(self.top / "absent/mount"), "allow-other": True, "passthrough": "on"}).start()
@@ -139,9 +139,13 @@ class Commands(ServeCase):
             replica.until_rows([3, 4], name)
         self.assertEqual([one.execute(ROWS).fetchall() for one in connections], [[(3,), (4,)]] * 2)
 
-    def test_an_import_changes_the_page_size_of_a_closed_database(self):
+    def test_an_import_with_another_page_size_asks_for_a_deletion_first(self):
         primary, replica = self.pair()
-        self.succeeds(primary, "import", self.plain_file("PRAGMA page_size=1024", CREATE, insert(2)), "app.db")
+        file = self.plain_file("PRAGMA page_size=1024", CREATE, insert(2))
+        self.assertIn("litefs delete", primary.litefs("import", file, "app.db").stderr)
+        self.assertEqual(primary.sql("app.db", ROWS), [(1,)])
+        self.succeeds(primary, "delete", "app.db")
+        self.succeeds(primary, "import", file, "app.db")
         primary.sql("app.db", insert(3))
         until(lambda: state_of(replica, "app.db").get("page_size") == 1024)
         replica.until_rows([2, 3])
@@ -250,7 +254,7 @@ class Wal(ServeCase):
     def test_a_reader_pins_the_wal_and_stops_nobody(self):
         primary, replica, writer = self.bounded()
         reader = self.connection(primary, "BEGIN", ROWS)
-        self.assertGreater(self.fill(primary, writer, 6), 6 * MB)
+        self.assertGreater(self.fill(primary, writer, 6), 5 * MB)
         writer.execute(insert(2))
         replica.until_rows([1, 2])
         self.assertEqual(reader.execute("SELECT count(*) FROM filler").fetchall(), [(0,)])

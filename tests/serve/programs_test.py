@@ -110,14 +110,17 @@ class Proxy(ServeCase, ProxyCase):
         primary, replica = self.proxied(2)
         browser = Browser()
         browser.sql(replica, CREATE)
-        for count in range(10):
-            self.assertEqual(browser.sql(replica, "SELECT count(*) FROM t"), (replica.name, str(count)))
+        self.assertEqual(browser.sql(replica, "SELECT count(*) FROM t")[1], "0")  # perhaps by the primary
+        replica.until_rows([])
+        for count in range(1, 11):
             self.assertEqual(browser.sql(replica, insert(count)), (primary.name, ""))
+            self.assertEqual(browser.sql(replica, "SELECT count(*) FROM t"), (replica.name, str(count)))
 
     def test_django_keeps_a_session_through_a_replica(self):
         _, replica = self.proxied(2, {"always-forward": ["/migrate"]}, app="django_app.py")
         browser, items = Browser(), []
         self.assertEqual(browser.ask(replica, "/migrate").status, 200)
+        until(lambda: replica.read("app.db", "SELECT * FROM django_session") == [])
         for item in "apple", "pear" * 30_000, "plum":
             token = json.loads(browser.ask(replica, "/basket").body)["token"]
             browser.ask(replica, "/basket", "POST", f"item={item}&csrfmiddlewaretoken={token}",
