@@ -86,6 +86,8 @@ class Mixed(ServeCase):
         for value, way in enumerate(["mount", "vfs", "serve", "vfs", "mount", "serve"], 1):
             replica.until_rows(range(value))
             getattr(nodes[changing], ending)()
+            if (nodes[changing].way, ending, way) == ("mount", "kill", "vfs"):  # the dead mount holds the files open
+                sandbox.command("umount", "--no-canonicalize", nodes[changing].mount)
             nodes[changing].use(way).start()
             primary.write("app.db", insert(value))
             self.assertEqual(nodes[changing].names(), ["app.db"])
