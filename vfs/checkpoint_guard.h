@@ -19,14 +19,21 @@ class CheckpointGuard {
   // which a passive checkpoint ends without an error. Other checkpoints hold WAL_WRITE, so that nobody restarts.
   bool locked(uint64_t byte) {
     if (byte == kWalWriteLock) is_writer_ = true;
-    if (byte == kWalCheckpointLock) salt_ = salt();  // the header is read after this
+    if (byte == kWalCheckpointLock) {
+      is_checkpointer_ = true;
+      salt_ = salt();  // the header is read after this
+    }
     return byte != wal_read_lock(0) || is_writer_ || salt() == salt_;
   }
   void unlocked(uint64_t byte) {
+    if (byte == kWalCheckpointLock) is_checkpointer_ = false;
     if (byte != kWalWriteLock) return;
     is_writer_ = false;
     salt_ = salt();  // a checkpoint that has recovered the index reads the header anew
   }
+
+  // Whether the connection holds WAL_WRITE for a transaction, not for a checkpoint or a recovery.
+  bool is_in_transaction() const { return is_writer_ && !is_checkpointer_; }
 
  private:
   static constexpr int kSaltWord = 8;  // each restart raises it
@@ -35,6 +42,7 @@ class CheckpointGuard {
   const volatile uint32_t* words_ = nullptr;
   uint32_t salt_ = 0;
   bool is_writer_ = false;
+  bool is_checkpointer_ = false;
 };
 
 }  // namespace litefs

@@ -146,15 +146,26 @@ int truncate_file(sqlite3_file* f, sqlite3_int64 size) {
       });
 }
 
+// Whether it is a commit that syncs this -wal, and a wal-index will publish it. The node then needs to know only that
+// the application syncs at all. To tell it of each sync would make the writer wait for the capture of its last commit.
+bool syncs_indexed_commit(const State& wal) {
+  return wal.connection && wal.connection->index_told && wal.connection->checkpoints.is_in_transaction();
+}
+
 int sync_file(sqlite3_file* f, int flags) {
-  const FileKind kind = state_of(f).name.kind;
+  State& state = state_of(f);
+  if (state.sync_told && syncs_indexed_commit(state) && !state.binding->forked()) {
+    return methods_of(f).xSync(real_of(f), flags);
+  }
+  const FileKind kind = state.name.kind;
   return ask_then_do(
       f, SQLITE_IOERR_FSYNC, [&](FileGate& gate) { return gate.before_sync(kind); },
       [&] {
         const int code = methods_of(f).xSync(real_of(f), flags);
         Status synced;
         if (code != SQLITE_OK) synced = Error(ErrorCode::kIo, "SQLite's sync answers " + std::to_string(code));
-        state_of(f).gate->synced(kind, synced);
+        state.gate->synced(kind, synced);
+        state.sync_told = true;
         return code;
       });
 }

@@ -40,6 +40,8 @@ struct VfsFile::State {
   uint32_t read_locks = 0;                                            // of the WAL, held shared: one bit each
   CommitFrameWatch commit_frames{};                                   // of -wal
   CheckpointGuard checkpoints{};
+  const State* connection = nullptr;  // of -wal: its database's, which SQLite closes after it; null: not known
+  bool sync_told = false;             // the gate has been told of a sync of this file
   // PRAGMA litefs_durability; nothing: as configured. A connection's database and its -wal share it.
   std::shared_ptr<std::optional<Durability>> durability = std::make_shared<std::optional<Durability>>();
 };

@@ -185,6 +185,7 @@ int open_ours(const std::shared_ptr<Binding>& binding, const char* path, VfsFile
   if (flags & (SQLITE_OPEN_MAIN_JOURNAL | SQLITE_OPEN_WAL)) {
     if (sqlite3_file* database = binding->connection(sqlite3_filename_database(path))) {
       state->durability = VfsFile::of_real(database)->state->durability;
+      if (flags & SQLITE_OPEN_WAL) state->connection = VfsFile::of_real(database)->state;
     }
   }
   if (state->name.kind == FileKind::kWal) {

@@ -334,6 +334,25 @@ TEST_CASE("no checkpoint overwrites what is not captured") {
   f.check_captured("db");
 }
 
+TEST_CASE("the log is synced before a partial checkpoint, also one that holds the writer's lock as a commit does") {
+  for (const int mode : {SQLITE_CHECKPOINT_PASSIVE, SQLITE_CHECKPOINT_FULL}) {
+    CAPTURE(mode);
+    Fixture f;
+    Sql writer = f.open("db"), reader = f.open("db");
+    writer.exec("PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL; CREATE TABLE t(v); PRAGMA wal_checkpoint");
+    writer.exec("PRAGMA busy_timeout=0; INSERT INTO t VALUES(1)");
+    reader.exec("BEGIN; SELECT * FROM t");
+    writer.exec("CREATE TABLE u(v)");
+    const Histogram& syncs = f.node.handle()->access()->own_node()->node().environment().metrics.fsync;
+    const uint64_t before = syncs.read().count();
+    int frames = 0, copied = 0;
+    sqlite3_wal_checkpoint_v2(writer.handle(), "main", mode, &frames, &copied);
+    REQUIRE(copied > 0);
+    REQUIRE(copied < frames);
+    CHECK(syncs.read().count() > before);
+  }
+}
+
 TEST_CASE("a commit wakes the capture, which nobody has to ask for") {
   Fixture f;
   for (const std::string locking : {"NORMAL", "EXCLUSIVE"}) {
