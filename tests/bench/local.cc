@@ -156,7 +156,8 @@ class LocalRun {
     // Opened now, so that the mount passes the files of a database in WAL through.
     if (!bench.empty_wal) {
       cell.idle.emplace_back("update", path);
-      cell.idle.back().command("update 1 0");
+      // The sync of a WAL that still grows writes its inode, too. A slow column would take longer to get past that.
+      cell.idle.back().command(std::string_view(bench.worker).ends_with("_full") ? "update 2000 0" : "update 1 0");
       cell.idle.back().times_answer();
     }
     for (int i = 0; i < bench.processes; i++) {

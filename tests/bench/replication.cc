@@ -16,7 +16,8 @@ namespace {
 
 constexpr test::Millis kConvergence{120000};
 constexpr unsigned kRetentionS = 4;  // until what is too much for the log is gone
-constexpr int64_t kLatencyPauseUs = 1000;
+// Between two commits: each is captured alone, or they are a stream that is captured in batches.
+constexpr int64_t kLatencyPausesUs[] = {1000, 100};
 constexpr int64_t kCatchUpPollUs = 500;
 constexpr int64_t kPacedPauseUs = 2000;
 constexpr useconds_t kWalLookPauseUs = 5000;
@@ -44,11 +45,12 @@ Observed write_and_watch(Worker& writer, Worker& watcher, int64_t last, int64_t 
   return observed;
 }
 
-void latency(const Options& options, test::Cluster& cluster, const std::string& front_end) {
+void latency(const Options& options, test::Cluster& cluster, const std::string& front_end, int64_t pause_us) {
   int64_t count = options.quick ? 200 : 3000;
   Worker writer("insert", cluster.node(0).path("latency"));
   Worker watcher("watch", cluster.node(1).path("latency"));
-  Observed observed = write_and_watch(writer, watcher, kSmallRows + count, count, kLatencyPauseUs, 0);
+  const int64_t rows = test::Sql(cluster.node(0).path("latency")).integer("SELECT max(id) FROM t");
+  Observed observed = write_and_watch(writer, watcher, rows + count, count, pause_us, 0);
   std::vector<double> latencies;
   for (size_t i = 0; i < observed.committed.size(); i++) {
     latencies.push_back(static_cast<double>(observed.visible[i] - observed.committed[i]));
@@ -56,13 +58,14 @@ void latency(const Options& options, test::Cluster& cluster, const std::string& 
   Record("latency")
       .text("target", front_end)
       .text("unit", "ns")
+      .number("pause_us", static_cast<double>(pause_us))
       .number("median", median(latencies))
       .number("p90", percentile(latencies, 0.9))
       .number("p99", percentile(latencies, 0.99))
       .number("max", percentile(latencies, 1))
       .number("samples", static_cast<double>(latencies.size()))
-      .print("latency          " + front_end + ", commit to visible: median " + ms(median(latencies)) + ", p99 " +
-             ms(percentile(latencies, 0.99)));
+      .print("latency          " + front_end + ", commits " + std::to_string(pause_us) +
+             " us apart, until visible: median " + ms(median(latencies)) + ", p99 " + ms(percentile(latencies, 0.99)));
 }
 
 void catch_up(const Options& options, test::Cluster& cluster, const std::string& front_end) {
@@ -139,7 +142,9 @@ void run_front_end(const Options& options, const std::string& front_end) {
     wait_for_replicas(*cluster, front_end);
     return true;
   };
-  if (prepared("latency")) latency(options, *cluster, front_end);
+  if (prepared("latency")) {
+    for (const int64_t pause_us : kLatencyPausesUs) latency(options, *cluster, front_end, pause_us);
+  }
   if (prepared("catch_up")) catch_up(options, *cluster, front_end);
   if (!options.wants("wal_size")) return;
   for (const WalLoad& load : kWalLoads) wal_size(options, *cluster, front_end, load);
