@@ -245,6 +245,9 @@ class PosixFileSystem final : public FileSystem {
     OwnedDescriptor fd =
         OwnedDescriptor::from([&] { return retry_on_signal([&] { return ::open(path.c_str(), flags, 0644); }); });
     if (fd.get() < 0) return errno_error(errno, "open " + path);
+    // Reading a WAL that is being written would change its access time again and again, and the writer's syncs may then
+    // have to write the inode. Only a file's owner may turn that off.
+    if (mode == OpenMode::kReadOnly) static_cast<void>(fcntl(fd.get(), F_SETFL, O_NOATIME));
     if (!may_keep_descriptor(fd.get(), DescriptorUse::kNode)) return errno_error(EMFILE, "open " + path);
     return std::unique_ptr<File>(new PosixFile(std::move(fd), path, syncs_));
   }

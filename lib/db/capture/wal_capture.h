@@ -59,6 +59,10 @@ class WalCapture {
   Result<bool> poll();
   // Whether a write transaction is open in a plain file. No file event tells when its commit is published.
   bool has_writer();
+  // Whether the next poll may wait for a batch of transactions. Not if it may have to mend a stale checkpoint
+  // (db/files/backfill_check.h): a checkpoint is under way, or the application does not sync, so that none is
+  // announced.
+  bool may_batch() const { return application_syncs_ && !backfill_.saw_checkpoint(); }
   // Patient: for a caller that is about to let a checkpoint take effect.
   Result<bool> drain_locked(bool patient) REQUIRES(capture_mutex);
   // Compares all pages with the captured state, at this size, while applications go on; what differs is a transaction.

@@ -16,6 +16,7 @@ constexpr size_t kFrameSaltsOffset = 8;
 Result<std::optional<WalTail::Index>> BackfillCheck::look() {
   if (state_.is_replica || !state_.started || state_.env.skip_drains) return std::optional<WalTail::Index>();
   const std::optional<WalTail::Index> index = TRY(files_.tail.index());
+  saw_checkpoint_ = index && index->checkpointed.is_open();
   if (index && index->header.salts != generation_.salts) {
     generation_ = {.salts = index->header.salts,
                    .is_restart = index->header.salts.salt1 == generation_.salts.salt1 + 1};

@@ -11,6 +11,7 @@
 // Thread rule: under the capture mutex.
 #pragma once
 
+#include <atomic>
 #include <optional>
 
 #include "db/files/open_files.h"
@@ -30,6 +31,8 @@ class BackfillCheck {
   // Resets a wrong nBackfill, and answers whether it was one. To be called after a drain. It reads pages once in a
   // generation, and only where the first checkpoint was a partial one.
   Result<bool> mend() REQUIRES(capture_mutex);
+  // Whether a checkpoint was under way at the last of these calls. From any thread.
+  bool saw_checkpoint() const { return saw_checkpoint_; }
 
  private:
   Result<std::optional<WalTail::Index>> look() REQUIRES(capture_mutex);
@@ -53,6 +56,7 @@ class BackfillCheck {
   CommittedState& state_;
   OpenFiles& files_;
   Generation generation_ GUARDED_BY(capture_mutex);
+  std::atomic<bool> saw_checkpoint_{false};
 };
 
 }  // namespace litefs

@@ -8,8 +8,6 @@
 namespace litefs {
 namespace {
 
-constexpr int64_t kPollUs = 60;
-constexpr int64_t kPollMaxUs = 500;
 constexpr int64_t kIdleAfterNs = 50'000'000;
 constexpr int64_t kAfterFailureNs = 1'000'000'000;
 // An idle node looks at its files this often even if no watch fired, in case a file system raises no events.
@@ -187,6 +185,7 @@ bool TailPoller::poll(Followed& followed) {
   if (polled.ok()) {
     if (followed.failing) log_.info("capture works again").kv("database", followed.database->name());
     followed.failing = false;
+    if (polled.value() && !followed.database->wal().may_batch()) pace_.refill();
     return polled.value();
   }
   followed.not_before_ns = clock_.monotonic_ns() + kAfterFailureNs;
@@ -291,7 +290,6 @@ void TailPoller::take_writes(const std::vector<int>& written) {
 
 void TailPoller::run() {
   precise_sleeps();
-  int64_t pause_us = kPollUs;
   int64_t told_ns = 0;
   for (;;) {
     take_new();
@@ -307,14 +305,13 @@ void TailPoller::run() {
     bool active = told_ns != 0 && clock_.monotonic_ns() - told_ns < kAwakeNs;
     if (keep_active()) active = true;
     if (active) {
-      pause_us = any ? kPollUs : std::min(pause_us * 2, kPollMaxUs);
-      sleep_us(pause_us);
+      sleep_us(any ? pace_.after_capture(clock_.monotonic_ns() / 1000) : pace_.after_nothing());
       // A database that is always active must not keep the others' commits waiting.
       if (!watches_.empty() && clock_.monotonic_ns() >= next_writes_ns_) take_writes(sleep_->watch->wait(0));
       continue;
     }
-    pause_us = kPollUs;
     sleep();
+    pace_.woken();
   }
   for (const auto& [database, followed] : followed_) disarm(*followed);
 }

@@ -2,9 +2,8 @@
 //
 // Where a front end tells of each commit (make_signal()), no file is watched or looked at before it does. To tell costs
 // a system call only when the thread sleeps. After a capture the thread stays awake for a moment, so that a burst of
-// commits wakes it once. A database of which no front end tells is polled each 60 µs while transactions come, and less
-// and less often, down to each 500 µs, while polls find nothing. After 50 ms without a transaction its WAL is watched
-// instead, which takes no CPU time.
+// commits wakes it once. A database of which no front end tells is polled, with the pauses of poll_pace.h. After
+// 50 ms without a transaction its WAL is watched instead, which takes no CPU time.
 //
 // Only what an application may be writing is followed, and only what is active is looked at while others sleep: so a
 // database that nobody uses costs nothing here, however many there are.
@@ -26,6 +25,7 @@
 #include "env/clock.h"
 #include "env/runtime.h"
 #include "env/write_watch.h"
+#include "node/primary/poll_pace.h"
 
 namespace litefs {
 
@@ -88,8 +88,9 @@ class TailPoller {
   std::vector<Followed*> active_;
   std::vector<Followed*> told_;  // with a signal
   std::unordered_map<int, Followed*> watches_;
-  int64_t next_look_ns_ = 0;  // at all that is followed
+  int64_t next_look_ns_ = 0;    // at all that is followed
   int64_t next_writes_ns_ = 0;  // the watches are read again, though the thread does not sleep
+  PollPace pace_;
 
   Mutex mutex_;
   std::set<std::shared_ptr<Database>> to_follow_ GUARDED_BY(mutex_);
