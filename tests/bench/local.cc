@@ -157,7 +157,7 @@ class LocalRun {
     if (!bench.empty_wal) {
       cell.idle.emplace_back("update", path);
       // The sync of a WAL that still grows writes its inode, too. A slow column would take longer to get past that.
-      cell.idle.back().command(std::string_view(bench.worker).ends_with("_full") ? "update 2000 0" : "update 1 0");
+      cell.idle.back().command(std::string_view(bench.worker).ends_with("_full") ? "update 20000 0" : "update 1 0");
       cell.idle.back().times_answer();
     }
     for (int i = 0; i < bench.processes; i++) {
