@@ -87,6 +87,20 @@ class OnThePrimary(ServeCase):
         primary.start()
         self.finish(primary, replica, [2])
 
+    def test_a_database_that_was_removed_meanwhile_is_deleted(self):
+        primary, replica = self.pair()
+        primary.stop()
+        (primary.mount / "app.db").unlink()
+        primary.start()
+        until(lambda: not list(replica.mount.glob("app.db*")))
+
+    def test_an_elected_cluster_begins_with_the_database_of_one_node(self):
+        nodes = self.cluster(3, "raft", start=False)
+        nodes[1].mount.mkdir(parents=True)
+        self.connection(nodes[1], CREATE, insert(1))
+        for node in start_all(nodes):
+            node.until_rows([1])
+
 
 class OnAReplica(ServeCase):
     def test_readers_notice_nothing_and_leave_no_lost_state(self):

@@ -4,7 +4,7 @@ import os
 import shutil
 import subprocess
 
-from served import CREATE, FULL, ROWS, WAL, ServeCase, insert, main, start_all, state_of, until
+from served import CREATE, FULL, ROWS, WAL, ServeCase, insert, main, make_primary, start_all, state_of, until
 
 MANY = 3000 if FULL else 200
 DESCRIPTORS_MAX = 256
@@ -56,6 +56,13 @@ class Names(ServeCase):
             node.stop()
         for node in start_all([primary, replica]):
             self.assertEqual((node.names(), list(node.mount.glob("app.db*"))), ([], []))
+
+    def test_rm_deletes_a_database_that_is_open_on_both_nodes(self):
+        primary, replica = self.pair()
+        for node in primary, replica:
+            self.connection(node, ROWS)
+        (primary.mount / "app.db").unlink()
+        until_gone(replica, "app.db")
 
     def test_a_name_is_used_again_at_once(self):
         primary, replica = self.pair()
@@ -113,6 +120,28 @@ class Names(ServeCase):
         replica.until_rows([7, 8])
         self.assert_same([primary, replica])
 
+    def test_a_file_that_is_copied_over_a_closed_database_replaces_it(self):
+        primary, replica = self.pair()
+        for value, mode in enumerate(["delete", "wal"], 7):
+            primary.sql("app.db", insert(2), "CREATE TABLE filler AS SELECT randomblob(20000)")
+            shutil.copyfile(self.plain_file(f"PRAGMA journal_mode={mode}", CREATE, insert(value)),
+                            primary.mount / "app.db")
+            self.assertEqual(primary.sql("app.db", ROWS), [(value,)])
+            replica.until_rows([value])
+
+    def test_a_transaction_over_two_databases_reaches_both(self):
+        primary, replica = self.pair()
+        primary.sql("app.db", f"ATTACH '{primary.mount}/other.db' AS other", "BEGIN", insert(2),
+                    "CREATE TABLE other.t AS SELECT 3 AS x", "COMMIT")
+        replica.until_rows([1, 2])
+        replica.until_rows([3], "other.db")
+
+    def test_a_databases_mode_is_replicated(self):
+        primary, replica = self.pair()
+        for mode in 0o600, 0o664:
+            (primary.mount / "app.db").chmod(mode)
+            until(lambda: (replica.mount / "app.db").stat().st_mode & 0o777 == mode)
+
     def test_copies_that_sqlite_makes_are_replicated(self):
         primary, replica = self.pair()
         source = self.connection(primary, f"VACUUM INTO '{primary.mount}/vacuumed.db'")
@@ -155,16 +184,31 @@ class Names(ServeCase):
 
 
 class Many(ServeCase):
-    def test_idle_databases_are_let_go_and_taken_again(self):
+    def many(self, count):
         primary, replica = self.cluster(2, start=False)
         for node in primary, replica:
             node.command[:0] = ["prlimit", f"--nofile={DESCRIPTORS_MAX}"]
         start_all([primary, replica])
-        names = [f"{number}.db" for number in range(MANY)]
+        names = [f"{number}.db" for number in range(count)]
         for name in names:
             primary.sql(name, "PRAGMA synchronous=OFF", WAL, CREATE, insert(1))
         for name in names:
             replica.until_rows([1], name)
+        return primary, replica, names
+
+    def test_evicted_databases_follow_a_promotion_under_idle_connections(self):
+        old, new, names = self.many(60)
+        connections = {node: [self.connection(node, ROWS, database=name) for name in names] for node in (old, new)}
+        make_primary(new)
+        for there, here in zip(connections[old], connections[new]):
+            self.assert_write_fails(there)
+            here.execute(insert(2))
+        for connection in connections[old]:
+            until(lambda: connection.execute(ROWS).fetchall() == [(1,), (2,)])
+        self.assertEqual((old.lost(), new.lost()), ([], []))
+
+    def test_idle_databases_are_let_go_and_taken_again(self):
+        primary, replica, names = self.many(MANY)
 
         def evicted(node):
             return until(lambda: sorted(set(names) - open_files(node))[:20])
@@ -178,11 +222,7 @@ class Many(ServeCase):
         for name in written:
             replica.until_rows([1, 2], name)
 
-        # Nothing holds such a database on the replica when the write begins. It must fail, or end in lost/.
-        name = next(name for name in evicted(replica) if name not in written)
-        stray = subprocess.run(["sqlite3", replica.mount / name, insert(-1)], capture_output=True)
-        replica.until_rows([1], name)
-        self.assertEqual(self.lost_rows(replica), [[-1, 1]] if stray.returncode == 0 else [])
+        self.assert_write_fails(self.connection(replica, database=evicted(replica)[0]))
 
         for node in primary, replica:
             node.kill()

@@ -3,11 +3,13 @@
 Mounts need root, so all nodes are root's here. Those of `serve` have no capabilities.
 """
 
+import contextlib
 import os
 import subprocess
 import sys
 
-from served import CREATE, LITEFS, ROWS, WAL, Node, ServeCase, insert, make_primary, sandbox, start_all, until
+from served import (CREATE, LITEFS, ROWS, WAL, Node, ServeCase, insert, make_primary, sandbox, start_all, state_of,
+                    until)
 import fixture
 
 WAYS = ("mount", "vfs", "serve")
@@ -115,6 +117,19 @@ class Mixed(ServeCase):
         primary.use("serve").start().write("app.db", insert(2))
         replica.until_rows([1, 2])
         self.assert_no_divergence([primary, replica])
+
+    def test_a_database_that_the_node_may_not_write_is_reported_until_it_may(self):
+        primary, replica = start_all([node.use("serve") for node in self.cluster(2, start=False)])
+        for mode in 0o644, 0o600:
+            name, file = f"{mode:o}.db", self.plain_file(WAL, CREATE, insert(1))
+            os.chown(file, sandbox.NOBODY, sandbox.NOBODY)
+            file.chmod(mode)
+            file.rename(primary.mount / name)
+            with contextlib.closing(primary.connect(name)) as connection:
+                connection.execute(insert(2))
+                until(lambda: "not replicated" in state_of(primary, name).get("detail", ""))
+            (primary.mount / name).chmod(0o666)
+            replica.until_rows([1, 2], name)
 
 
 fixture.main()

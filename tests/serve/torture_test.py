@@ -10,7 +10,7 @@ import sys
 import time
 
 import workload
-from served import WAL, ServeCase, main, until
+from served import WAL, ServeCase, main, make_primary, until
 
 SECONDS = float(os.environ.get("LITEFS_TORTURE_SECONDS", 20))
 KILLS = int(os.environ.get("LITEFS_KILLS", 20))
@@ -73,11 +73,12 @@ class Torture(ServeCase):
         goal = self.commits() + WRITERS + 1
         self.until(lambda: all(reader.progress() >= goal for reader in self.readers))
 
-    def end(self):
+    def end(self, waiting=()):
+        """`waiting` are writers on the replica."""
         before = [writer.progress() for writer in self.writers]
         self.until(lambda: all(writer.progress() > count for writer, count in zip(self.writers, before)))
         self.assertEqual([program.finish() for program in self.writers + self.readers], [0] * (WRITERS + 2))
-        acknowledged = [(writer.progress(),) for writer in self.writers]
+        acknowledged = [(writer.progress(),) for writer in [*self.writers, *waiting] if writer.progress()]
         until(lambda: self.replica.read("app.db", "SELECT commits FROM writer ORDER BY id") == acknowledged)
         self.assert_same(self.nodes)
         self.assertEqual([node.lost() for node in self.nodes], [[], []])
@@ -93,6 +94,21 @@ class Torture(ServeCase):
             victim.kill()
             victim.start()
         self.end()
+
+    def test_the_primary_changes_while_writers_wait_on_both_nodes(self):
+        self.begin()
+        waiting = [Program(self.replica, self.dice, "write", str(WRITERS + number)) for number in range(WRITERS)]
+        for program in waiting:
+            self.addCleanup(program.kill)
+        for _ in range(KILLS + 1):
+            for _ in self.nodes:
+                make_primary(self.replica)
+                self.primary, self.replica = self.replica, self.primary
+                self.writers, waiting = waiting, self.writers
+                self.until_written(self.dice.randrange(1, 30))
+        for program in waiting:
+            program.check_runs()
+        self.end(waiting)
 
     def restart_under_load(self, index, ending, count):
         self.begin()
