@@ -40,6 +40,7 @@ class PlainFrontEnd final : private FrontEnd {
   void position_moved(const std::string& name) override;
   void role_changed() override { status_files_.role_changed(); }
   void became_ready() override { status_files_.role_changed(); }
+  void before_exec() override { status_files_.update(); }
   bool has_users() override;
   void catch_up() override;
   std::map<std::string, std::string> unreplicated() override { return follower_.unreplicated(); }

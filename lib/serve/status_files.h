@@ -22,12 +22,13 @@ class StatusFiles {
 
   // Only wakes.
   void role_changed();
+  // Writes what has changed, on the caller's thread.
+  void update();
   // From here on .lag says that the lag is not known.
   void stop();
 
  private:
   void run();
-  void update();
   // Nothing: the file is removed.
   void write(const std::string& name, const std::optional<std::string>& text) REQUIRES(files_mutex_);
   Status replace(const std::string& path, const std::string& text);

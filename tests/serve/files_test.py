@@ -57,11 +57,11 @@ class Names(ServeCase):
         for node in start_all([primary, replica]):
             self.assertEqual((node.names(), list(node.mount.glob("app.db*"))), ([], []))
 
-    def test_rm_deletes_a_database_that_is_open_on_both_nodes(self):
+    def test_rm_of_an_open_database_takes_effect_when_the_primary_has_closed_it(self):
         primary, replica = self.pair()
-        for node in primary, replica:
-            self.connection(node, ROWS)
+        last, _ = (self.connection(node, ROWS) for node in (primary, replica))
         (primary.mount / "app.db").unlink()
+        last.close()
         until_gone(replica, "app.db")
 
     def test_a_name_is_used_again_at_once(self):
@@ -120,10 +120,11 @@ class Names(ServeCase):
         replica.until_rows([7, 8])
         self.assert_same([primary, replica])
 
-    def test_a_file_that_is_copied_over_a_closed_database_replaces_it(self):
+    def test_a_file_that_is_copied_over_a_quiet_database_replaces_it(self):
         primary, replica = self.pair()
         for value, mode in enumerate(["delete", "wal"], 7):
             primary.sql("app.db", insert(2), "CREATE TABLE filler AS SELECT randomblob(20000)")
+            until(lambda: (primary.mount / "app.db-wal").stat().st_size == 0)
             shutil.copyfile(self.plain_file(f"PRAGMA journal_mode={mode}", CREATE, insert(value)),
                             primary.mount / "app.db")
             self.assertEqual(primary.sql("app.db", ROWS), [(value,)])

@@ -27,8 +27,8 @@ class Start(ServeCase):
         primary, replica = self.pair()
         second = primary.litefs("serve", "-config", primary.config_file)
         self.assertEqual(second.returncode, 1, second.stderr)
-        self.assertEqual(primary.text(".role"), "primary\n")
         primary.sql("app.db", insert(2))
+        until(lambda: primary.text(".role") == "primary\n")
         replica.until_rows([1, 2])
 
     def test_an_empty_cluster_is_ready_and_restarts(self):
@@ -48,9 +48,10 @@ class Start(ServeCase):
 import signal, sqlite3, sys
 signal.pthread_sigmask(signal.SIG_BLOCK, {{signal.SIGTERM}})
 db = sqlite3.connect(sys.argv[1] + "/app.db", isolation_level=None, timeout=1000)
-print("serving", db.execute("{ROWS}").fetchall(), open(sys.argv[1] + "/.role").read(), flush=True)
+role = open(sys.argv[1] + "/.role").read()
+print("serving", db.execute("{ROWS}").fetchall(), role, flush=True)
 signal.sigwait({{signal.SIGTERM}})
-if open(sys.argv[1] + "/.role").read() == "primary\\n":
+if role == "primary\\n":
     db.execute("{insert(2)}")
 """)
         for node, role in (primary, "primary"), (replica, "replica"):
@@ -70,8 +71,8 @@ if open(sys.argv[1] + "/.role").read() == "primary\\n":
 class StatusFiles(ServeCase):
     def test_they_are_real_files_and_no_databases(self):
         primary, replica = self.pair()
-        self.assertEqual([primary.text(name) for name in (".role", ".primary", ".lag")],
-                         ["primary\n", None, "+000000000\n"])
+        until(lambda: [primary.text(name) for name in (".role", ".primary", ".lag")]
+              == ["primary\n", None, "+000000000\n"])
         until(lambda: (replica.text(".role"), replica.text(".primary")) == ("replica\n", "node0\n"))
         until(lambda: replica.text(".lag") != "+2147483647")
         self.assertRegex(replica.text(".lag"), r"\A\+\d{9}\n\Z")

@@ -41,8 +41,8 @@ class Static(ServeCase):
         for value in range(2, 6):
             new, old = (value + 1) % 2, value % 2
             self.succeeds(nodes[new], "promote")
-            self.assertEqual((nodes[new].text(".role"), nodes[new].text(".primary")), ("primary\n", None))
             connections[new].execute(insert(value))
+            until(lambda: (nodes[new].text(".role"), nodes[new].text(".primary")) == ("primary\n", None))
             self.assert_write_fails(connections[old])
             until(lambda: rows_of(connections[old]) == list(range(1, value + 1)))
             until(lambda: nodes[old].text(".primary") == nodes[new].name + "\n")

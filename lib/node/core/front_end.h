@@ -47,6 +47,8 @@ class FrontEnd {
   virtual std::map<std::string, std::string> unreplicated() { return {}; }
   // Node::is_ready() answers true now.
   virtual void became_ready() {}
+  // The commands of `exec` are about to start, and must find the node's present role. May wait for the disk.
+  virtual void before_exec() {}
 };
 
 }  // namespace litefs

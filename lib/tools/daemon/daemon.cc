@@ -32,6 +32,7 @@ Result<int> run_application(Node& node, RunningConfig& config, Signals& signals,
   if (waits && !options.exec.empty() && !node.catalog().wait_readable(kReadableMax)) {
     config.log().warning("starting the application before every database can be read");
   }
+  if (FrontEnd* front_end = node.front_end()) front_end->before_exec();
   supervision.candidate = node.options().candidate || node.is_primary();
   return supervise(supervision, signals, config.log());
 }
