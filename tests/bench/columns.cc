@@ -26,12 +26,6 @@ std::string made(const std::string& directory) {
   return directory;
 }
 
-std::string positions_of(const test::NodeStatus& status) {
-  std::string all;
-  for (const test::DatabaseStatus& database : status.databases) all += database.position + " ";
-  return all;
-}
-
 // FUSE with passthrough and nothing else: what a mount costs before litefs does anything.
 class BarePassthrough final : public Column {
  public:
@@ -65,10 +59,10 @@ class Nodes final : public Column {
 
   void begin_benchmark(const std::string& database) override {
     cluster_->wait_for_state(0, database, "ready", kSettle);
-    wait_for_replicas(*cluster_, front_end_);
+    cluster_->wait_for_equal(kSettle);
   }
   void end_slice() override {
-    if (cluster_->size() > 1) wait_for_replicas(*cluster_, front_end_);
+    if (cluster_->size() > 1) cluster_->wait_for_equal(kSettle);
   }
 
  private:
@@ -167,18 +161,6 @@ std::unique_ptr<test::Cluster> start_nodes(const Options& options, const std::st
     cluster.reset();
   }
   return cluster;
-}
-
-void wait_for_replicas(test::Cluster& cluster, const std::string& front_end) {
-  if (front_end != "serve") return cluster.wait_for_equal(kSettle);
-  // Plain files have no NAME-pos, which would drain: all is captured when the positions stand still.
-  for (std::string before = positions_of(cluster.status(0));;) {
-    usleep(kPollPauseUs);
-    cluster.wait_for_equal_status(kSettle);
-    std::string now = positions_of(cluster.status(0));
-    if (now == before) return;
-    before = std::move(now);
-  }
 }
 
 std::vector<std::unique_ptr<Column>> start_columns(const Options& options, const std::string& scratch,

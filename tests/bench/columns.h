@@ -47,8 +47,6 @@ std::vector<std::string> chosen_front_ends(const Options& options);
 
 // A primary and `nodes - 1` replicas with one of these front ends. If they do not start, it says why and answers null.
 std::unique_ptr<test::Cluster> start_nodes(const Options& options, const std::string& front_end, size_t nodes);
-// Returns when the replicas have what applications have committed on the primary.
-void wait_for_replicas(test::Cluster& cluster, const std::string& front_end);
 
 // Native files first, then each chosen column that starts. `scratch` is an empty directory that outlives them.
 std::vector<std::unique_ptr<Column>> start_columns(const Options& options, const std::string& scratch,

@@ -78,7 +78,7 @@ void catch_up(const Options& options, test::Cluster& cluster, const std::string&
     Observed observed = write_and_watch(writer, watcher, kSmallRows + count * i, count, 0, kCatchUpPollUs);
     times.push_back(static_cast<double>(observed.visible.back() - observed.committed.back()));
     double seconds = static_cast<double>(observed.committed.back() - observed.committed.front()) / 1e9;
-    wait_for_replicas(cluster, front_end);
+    cluster.wait_for_equal(kConvergence);
     Record("catch_up")
         .text("target", front_end)
         .text("unit", "ns")
@@ -103,7 +103,7 @@ void wal_size(const Options& options, test::Cluster& cluster, const std::string&
   const std::string database = std::string("wal_") + load.worker + "_" + std::to_string(load.writers);
   run_builder(std::string("build_") + load.database, cluster.node(0).path(database), options.big_bytes());
   cluster.wait_for_state(0, database, "ready", kConvergence);
-  wait_for_replicas(cluster, front_end);
+  cluster.wait_for_equal(kConvergence);
   const test::Millis duration(options.quick ? 1000 : 10000);
   std::vector<Worker> writers;
   for (int i = 0; i < load.writers; i++) writers.emplace_back(load.worker, cluster.node(0).path(database));
@@ -139,7 +139,7 @@ void run_front_end(const Options& options, const std::string& front_end) {
     if (!options.wants(bench)) return false;
     run_builder("build_small", cluster->node(0).path(bench));
     cluster->wait_for_state(0, bench, "ready", kConvergence);
-    wait_for_replicas(*cluster, front_end);
+    cluster->wait_for_equal(kConvergence);
     return true;
   };
   if (prepared("latency")) {

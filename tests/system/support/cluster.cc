@@ -383,7 +383,11 @@ void Cluster::wait_for_state(size_t index, const std::string& database, const st
 }
 
 std::string Cluster::position(size_t index, const std::string& database) {
-  return trimmed(run_app({"cat", node(index).path(database) + "-pos"}));
+  if (!options_.serves) return trimmed(run_app({"cat", node(index).path(database) + "-pos"}));
+  // Plain files have no NAME-pos. This request drains, too (node/admin/local_requests.h).
+  const std::string answer = ask_socket(node(index).data() + "/status.sock", "position 1 " + database + "\n");
+  if (!answer.starts_with("ok\n")) throw std::runtime_error("no position of " + database + ": " + answer);
+  return trimmed(answer.substr(3));
 }
 
 bool Cluster::log_contains(size_t index, const std::string& text) const {
