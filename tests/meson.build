@@ -44,6 +44,7 @@ if is_variable('litefs_exe')
   subdir('proxy')
   subdir('operations')
   subdir('serve')
+  subdir('kernels')
 endif
 subdir('compat')
 subdir('sqlite_suite')
