@@ -1,14 +1,14 @@
 # `litefs serve`, seen from outside (served.py).
 foreach name : ['node', 'files', 'roles', 'downtime', 'programs']
-  test('serve-' + name, python, args: files(name + '_test.py'), kwargs: web_settings)
+  test('serve-' + name, python, args: [files(name + '_test.py'), '--medium'], kwargs: web_settings)
 endforeach
-test('serve-torture', python, args: files('torture_test.py'), suite: 'slow', kwargs: web_settings)
+test('serve-torture', python, args: [files('torture_test.py'), '--medium'], suite: 'slow', kwargs: web_settings)
 if has_coordinators
-  test('serve-coordinators', with_consul, args: with_consul_args + [python.full_path(), files('coordinators_test.py')],
-    kwargs: web_settings)
+  test('serve-coordinators', with_consul,
+    args: with_consul_args + [python.full_path(), files('coordinators_test.py'), '--medium'], kwargs: web_settings)
 endif
 # Python cannot load an extension that is built with a sanitizer.
 if get_option('b_sanitize') == 'none'
-  test('serve-mixed', python, args: files('mixed_test.py'),
+  test('serve-mixed', python, args: [files('mixed_test.py'), '--medium'],
     kwargs: web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + extension_env})
 endif

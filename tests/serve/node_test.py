@@ -246,9 +246,11 @@ class Wal(ServeCase):
     def test_the_wal_is_restarted_under_a_writer_that_never_pauses(self):
         # How far a writer gets before the node sees it depends on the machine, so the size is only printed.
         primary, replica, writer = self.bounded()
-        written = largest = 0
-        while written < 32 or largest > written * MB / 4:
-            largest, written = max(largest, self.fill(primary, writer, 4)), written + 4
+        written, largest, salts = 0, 0, set()
+        with open(primary.mount / "app.db-wal", "rb") as wal:  # SQLite has no lock on this file
+            while len(salts) < 3 or written < 16:
+                largest, written = max(largest, self.fill(primary, writer, 1)), written + 1
+                salts.add(os.pread(wal.fileno(), 8, 16))
         print(f"the WAL had at most {largest / MB:.1f} MB of {written} MB, with a bound of 2 MB")
         self.assert_same([primary, replica])
 
