@@ -52,6 +52,9 @@ MountOptions mount_options_of(const Options& options) {
   mount.allow_other = options.fuse_allow_other;
   mount.mode = options.fuse_mode;
   mount.passthrough = options.program.fuse_passthrough;
+  mount.marker = [path = options.data_dir + "/mounts"](uint64_t device) {
+    return DeadMounts::marker_path(path, device);
+  };
   mount.debug = options.program.fuse_debug;
   if (options.fuse_allow_other && !options.fuse_mode) mount.mode = 0777;
   return mount;

@@ -8,6 +8,8 @@ test_args = ['-g1']
 # Suites: 'slow' ones are for g++'s build alone in CI, and 'one-thread' ones have nothing for the thread sanitizer.
 # Each program ends itself before, and says what it has waited for (wait.h).
 test_seconds = 1800
+# The suites NAME-cached run NAME on mounts without passthrough. Those in the suite 'full' are for `tests/run --full`.
+no_passthrough_env = ['LITEFS_TEST_PASSTHROUGH=off']
 
 # doctest and its main() once for all. A program with a main() of its own takes test_doctest_dep alone.
 test_doctest_lib = static_library('test-doctest', files('doctest.cc'), dependencies: [base_dep, doctest_dep],

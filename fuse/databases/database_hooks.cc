@@ -36,7 +36,6 @@ DatabaseHooks::DatabaseHooks(Node& node, const Log& log)
 // From the first request on, no index may be followed in its real file.
 void DatabaseHooks::serves_from(const std::shared_ptr<PageCache>& cache) {
   cache_ = cache;
-  writes_.see_checkpoints();
   node_.set_front_end(this);
 }
 
@@ -148,11 +147,11 @@ Status DatabaseHooks::file_resized(const std::string& file_name) {
   return mount->notifier().tell_attributes(file_name);
 }
 
-// A database that was opened in a rollback mode is read through the kernel's cache.
+// A database that is not passed through is read through the kernel's cache.
 Status DatabaseHooks::file_written(const std::string& name) {
   Mount* mount = mount_;
   const std::shared_ptr<Database> database = node_.store().find(name);
-  if (!mount || !database || database->journal().are_writes_unseen()) return {};
+  if (!mount || !database || (!cache_ && database->journal().are_writes_unseen())) return {};
   if (!database->lifecycle().is_file_open()) return mount->notifier().tell_attributes(name);
   if (cache_) {
     TRY(mount->notifier().tell_attributes(name));
@@ -161,6 +160,12 @@ Status DatabaseHooks::file_written(const std::string& name) {
   TRY(mount->notifier().post(Notifier::Change::kData, name));
   if (mount->notifier().wait_told(deadline_in(kPagesDroppedMax))) return {};
   return Error(ErrorCode::kTimedOut, "the kernel does not drop its pages of '" + name + "'");
+}
+
+// The next file of this name may get the last one's inode number, and with it the kernel's pages of that one.
+void DatabaseHooks::name_changed(const std::string& file_name) {
+  if (cache_) static_cast<void>(file_resized(file_name).ok());  // the pages are in doubt even if this fails
+  names_.tell_kernel(file_name);
 }
 
 std::unique_ptr<File> DatabaseHooks::shared_index(std::unique_ptr<File> real) {

@@ -56,8 +56,8 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   Status file_resized(const std::string& file_name) override;
   Status file_written(const std::string& name) override;
   std::unique_ptr<File> shared_index(std::unique_ptr<File> real) override;
-  void file_created(const std::string& file_name) override { names_.tell_kernel(file_name); }
-  void file_removed(const std::string& file_name) override { names_.tell_kernel(file_name); }
+  void file_created(const std::string& file_name) override { name_changed(file_name); }
+  void file_removed(const std::string& file_name) override { name_changed(file_name); }
   void database_changed(const std::string& name) override { admission_.database_changed(name); }
   void begins_capture(const std::shared_ptr<Database>& database) override;
   std::optional<Status> passthrough() override {
@@ -67,6 +67,8 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   bool has_users() override { return copies_.has_open(); }
 
  private:
+  void name_changed(const std::string& file_name);
+
   Node& node_;
   Log log_;
   std::atomic<Mount*> mount_{nullptr};

@@ -18,7 +18,6 @@ Status DatabaseWrites::may_write(const FileName& file, const Writer& writer) {
   const std::string& name = file.database;
   if (writer.write_only) copies_.note_writer(name, writer.pid);
   std::shared_ptr<Database> database = node_.store().find(name);
-  if (database && writer.write_only && sees_checkpoints_) TRY(access_.check_captured(file, *database));
   if (!database || !node_.captures(*database) || copies_.has(name)) return {};  // before_write() has the answer
   if (writer.write_only) {
     Status why;
@@ -42,10 +41,6 @@ Status DatabaseWrites::before_write(const FileName& file, uint64_t offset_bytes,
   Status why;
   std::shared_ptr<Database> database = access_.started(file, &why);
   if (!database) return refusals_.refused(file, why);
-  // As in before_resize(). The node holds SHARED there, so SQLite writes the file only in a checkpoint.
-  const bool may_be_checkpoint =
-      sees_checkpoints_ && file.kind == FileKind::kDatabase && database->replica().attached();
-  if (may_be_checkpoint && !node_.captures(*database) && !access_.replica_is_read_only()) return {};
   TRY(access_.check_captured(file, *database));
   if (file.kind == FileKind::kDatabase)
     return refusals_.refused(file, before_database_write(*database, offset_bytes, data));

@@ -27,9 +27,6 @@ class DatabaseWrites final : public WriteHooks {
       : node_(node), mount_(mount), refusals_(refusals), access_(access), copies_(copies) {}
 
   Status may_write(const FileName& file, const Writer& writer) override;
-  // The mount has no passthrough, so the checkpoints of a replica's applications are requests. Before any request.
-  void see_checkpoints() { sees_checkpoints_ = true; }
-
   Status before_write(const FileName& file, uint64_t offset_bytes, ByteView data) override;
   void commit_frame_written(const FileName& wal, uint64_t offset_bytes, std::function<void(Status)> done) override;
   Status before_resize(const FileName& file, uint64_t size_bytes) override;
@@ -50,7 +47,6 @@ class DatabaseWrites final : public WriteHooks {
   RefusalLog& refusals_;
   AccessPolicy& access_;
   CopiesIn& copies_;
-  bool sees_checkpoints_ = false;
 };
 
 }  // namespace litefs

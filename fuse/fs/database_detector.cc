@@ -118,6 +118,7 @@ int DatabaseDetector::become_database(const std::shared_ptr<NameState>& name, ui
     parts_.hooks.not_opened(opening);
     return error;
   }
+  if (parts_.placeholders) parts_.placeholders->add(name->text);
   ++name->remakes;
   const uint64_t opens = parts_.nodes.become_database(id, name, !copied);
   name->open_files += opens;

@@ -200,7 +200,7 @@ int DatabaseFileOps::open_locked(NameState& name, NodeView view, int flags, Open
     parts_.hooks.opened(name.file, {.write = writes(flags),
                                     .write_only = only_writes(flags),
                                     .as_sqlite = opens_as_sqlite(flags),
-                                    .passed_through = view.file->mode() == IoMode::kPassthrough,
+                                    .passed_through = view.file->is_unseen(),
                                     .by_node = reply->fh == kOwnHandle});
   } else if (only_writes(flags) && reply->fh != kOwnHandle) {
     parts_.hooks.not_opened({.file = name.file, .write = true, .write_only = true});
@@ -219,8 +219,10 @@ int DatabaseFileOps::open_locked(NameState& name, NodeView view, int flags, Open
     reply->fh |= kCopyFlag;
   }
   const bool is_guarded = name.file.kind == FileKind::kWal && writes(flags) && parts_.hooks.guards_wal(name.file);
-  if (is_guarded) reply->fh |= kInterceptedFlag;
-  if (parts_.io_modes.is_direct(*view.file, name.file.kind, flags, is_guarded)) reply->open_flags |= FOPEN_DIRECT_IO;
+  if (is_guarded || writes_past_sqlite(*view.file, name.file.kind, flags)) {
+    reply->fh |= kInterceptedFlag;
+    if (view.file->mode() == IoMode::kPassthrough) reply->open_flags |= FOPEN_DIRECT_IO;
+  }
   return 0;
 }
 
@@ -245,6 +247,7 @@ int DatabaseFileOps::keep_backing(const NameState& name, Descriptor fd, IoMode m
   const FileKind kind = name.file.kind;
   const bool is_journal = kind == FileKind::kJournal || kind == FileKind::kSuperJournal;
   if (!may_keep_descriptor(fd.get(), is_journal ? DescriptorUse::kNode : DescriptorUse::kApplications)) return EMFILE;
+  if (parts_.placeholders && kind == FileKind::kDatabase) parts_.placeholders->add(name.text);
   int id = 0;
   if (mode == IoMode::kPassthrough) {
     id = parts_.device.register_backing(fd.get());

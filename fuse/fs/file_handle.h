@@ -12,7 +12,7 @@ namespace litefs {
 inline constexpr uint64_t kOwnHandle = 1;
 inline constexpr uint64_t kCacheHandle = 2;
 // An application's handle has these flags, and the thread that opened the file in the other bits.
-inline constexpr uint64_t kInterceptedFlag = 4;  // a -wal whose writes are put to the hooks
+inline constexpr uint64_t kInterceptedFlag = 4;  // its writes are put to the hooks, whatever the mode
 inline constexpr uint64_t kCopyFlag = 8;         // a database whose close is put to the hooks
 inline constexpr int kHandleFlagBits = 4;
 

@@ -14,10 +14,10 @@
 namespace litefs {
 namespace {
 
-// The writes that are requests only on a mount without passthrough: of an index, of a WAL that is not intercepted, and
-// the node's own.
-bool is_unhooked(FileKind kind, uint64_t handle) {
-  return kind == FileKind::kShm || (kind == FileKind::kWal && !(handle & kInterceptedFlag)) || handle == kCacheHandle;
+// The writes that are requests only on a mount without passthrough.
+bool is_unhooked(FileKind kind, IoMode mode, uint64_t handle) {
+  if (kind == FileKind::kShm || handle == kCacheHandle) return true;
+  return (kind == FileKind::kWal || mode == IoMode::kUnhooked) && !(handle & kInterceptedFlag);
 }
 
 }  // namespace
@@ -81,7 +81,8 @@ void FileIoOps::write(fuse_req* request, uint64_t id, ByteView data, off_t offse
   const FileName& file = view->node.name->file;
   // A journal that is unlinked is nobody's any more, and the name's next one tells of the database.
   const bool is_void = view->node.is_local || view->is_deleted_database() ||
-                       (view->unlinked && file.kind == FileKind::kJournal) || is_unhooked(file.kind, info.fh);
+                       (view->unlinked && file.kind == FileKind::kJournal) ||
+                       is_unhooked(file.kind, view->file->mode(), info.fh);
   Status allowed;
   if (!is_void && file.kind == FileKind::kDatabase) {
     const uint32_t pid = static_cast<uint32_t>(fuse_req_ctx(request)->pid);

@@ -161,7 +161,7 @@ class MountHooks {
     bool write = false;  // so that it may be written
     bool write_only = false;
     bool as_sqlite = false;       // with the flags that SQLite has
-    bool passed_through = false;  // and what is written to it will not be seen
+    bool passed_through = false;  // or treated so: what is written to it will not be seen
     bool by_node = false;         // itself; of its closing one_closed() does not tell
   };
   virtual void opened(const FileName& file, const HowOpened& how) = 0;

@@ -9,6 +9,7 @@
 #include "env/dead_mounts.h"
 #include "fuse/kernel/attributes.h"
 #include "fuse/kernel/errno_table.h"
+#include "sqlite/empty_wal_index.h"
 
 namespace litefs {
 
@@ -24,6 +25,13 @@ int resize(NameState& name, uint64_t remakes, int fd, off_t size_bytes) {
   MutexLock lock(name.mutex);
   if (name.remakes != remakes) return EBUSY;
   return ftruncate(fd, size_bytes) == 0 ? 0 : errno;
+}
+
+// Gives a new index the zeros that SQLite would write with eight requests, and would map before they are cached. If
+// that fails, SQLite writes them, or says why not.
+void add_first_block(int index) {
+  const Bytes zeros(kWalIndexBlockBytes);
+  [[maybe_unused]] const ssize_t written = pwrite(index, zeros.data(), zeros.size(), 0);
 }
 
 }  // namespace
@@ -140,8 +148,25 @@ bool InodeOps::look_up_local(fuse_req* request, const std::string& path) {
 
 void InodeOps::getattr(fuse_req* request, uint64_t id) {
   const std::optional<NodeView> view = parts_.nodes.find(id);
+  if (view && load_index_first(request, *view)) return;
   const bool waits = view && !view->unlinked && view->node.name->untold_removals != 0 && !parts_.is_own(request);
   waits ? getattr_when_told(request, view->node) : reply_attributes(request, id);
+}
+
+// SQLite asks for the size of an index before it maps it, and the kernel holds no lock for that request.
+bool InodeOps::load_index_first(fuse_req* request, const NodeView& view) {
+  if (!parts_.cache || !view.file || view.node.name->file.kind != FileKind::kShm || parts_.is_own(request))
+    return false;
+  struct stat info;
+  if (fstat(view.file->fd(), &info) != 0) return false;
+  const auto size_bytes = static_cast<uint64_t>(info.st_size);
+  const uint64_t id = view.node.id;
+  if (size_bytes < kWalIndexBlockBytes || !parts_.cache->is_index_unread(id, size_bytes)) return false;
+  const auto load = [this, request, id, size_bytes] {
+    parts_.cache->load_index(id, size_bytes);
+    reply_attributes(request, id);
+  };
+  return parts_.jobs.post(view.node.name->text, load).ok();
 }
 
 // CompanionGuard::remove_left_over() runs while the kernel has the directory locked, so the kernel is told only after
@@ -301,6 +326,8 @@ int InodeOps::change_attributes(const NodeView& view, const struct stat& wanted,
   if ((which & FUSE_SET_ATTR_SIZE) && view.node.is_directory) return EISDIR;
   if (which & FUSE_SET_ATTR_SIZE) {
     Status allowed;
+    const bool is_cached_index = parts_.cache && view.node.name->file.kind == FileKind::kShm;
+    const bool is_new_index = is_cached_index && lseek(fd, 0, SEEK_END) == 0;
     // An index or a journal that is unlinked is nobody's any more, and the name may be another's.
     const FileKind kind = view.node.name->file.kind;
     const bool is_void = (view.unlinked && (kind == FileKind::kShm || kind == FileKind::kJournal)) ||
@@ -316,9 +343,9 @@ int InodeOps::change_attributes(const NodeView& view, const struct stat& wanted,
     if (!allowed) return errno_of(allowed.error());
     if (int error = resize(*view.node.name, remakes, fd, wanted.st_size)) return error;
     // The hook would build an index in the real file, and the kernel would keep its old pages if the size is the same.
-    const bool is_cached_index = parts_.cache && kind == FileKind::kShm;
     if (!is_void && !is_cached_index)
       parts_.hooks.writes().after_resize(view.node.name->file, static_cast<uint64_t>(wanted.st_size));
+    if (!is_void && is_new_index && wanted.st_size == kTruncatedShmBytes) add_first_block(fd);
   }
   const int error = set_attributes(fd, wanted, which);
   if (which & kSetsPermissions) parts_.hooks.writes().after_chmod(view.node.name->file);

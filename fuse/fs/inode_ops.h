@@ -60,6 +60,8 @@ class InodeOps {
   static void reply_no_entry(fuse_req* request, double timeout_s);
   // Answers a GETATTR of a database once the kernel has forgotten the names of the files that were removed beside it.
   void getattr_when_told(fuse_req* request, const FileNode& node);
+  // Answers a GETATTR of a -shm once its pages are cached (PageCache::load_index). False: that is not needed.
+  bool load_index_first(fuse_req* request, const NodeView& view);
   void reply_attributes(fuse_req* request, uint64_t id);
   // The attributes as applications see them.
   int attributes(const NodeView& view, struct stat* info);

@@ -55,8 +55,7 @@ Status negotiate(Device& device, int directory, const MountOptions& options, Sta
 Status try_as_user(Device& device, int directory, const MountOptions& options, Status* passthrough) {
   std::string path = std::filesystem::temp_directory_path() / "litefs-trial-XXXXXX";
   if (!mkdtemp(path.data())) return errno_error(errno, "making " + path);
-  const Result<Descriptor> mounted =
-      mount_as_user({-1, options.fs_name, options.allow_other}, path, MountPointState::kEmpty, Log(nullptr));
+  const Result<Descriptor> mounted = mount_as_user({-1, options.fs_name, options.allow_other}, path);
   Status tried = mounted.ok() ? device.replace(mounted.value()) : mounted.error();
   if (tried.ok()) tried = negotiate(device, directory, options, passthrough);
   if (mounted.ok()) static_cast<void>(fuserunmount(path, true).ok());
@@ -86,7 +85,8 @@ struct Mount::Core {
       : options(mount_options), hooks(std::move(mount_hooks)), log(l) {}
 
   Status start();
-  Status serve();
+  Status prepare();
+  Status announce();
   Status mount_with_privilege(MountPointState on_it);
   Status mount_through_fusermount(MountPointState on_it);
   Status note_mounted();
@@ -110,6 +110,7 @@ struct Mount::Core {
   std::unique_ptr<IoModePolicy> io_modes;
   Status passthrough;
   std::shared_ptr<PageCache> cache;  // null with passthrough
+  std::unique_ptr<Placeholders> placeholders;  // null: the mount was made with privilege
   bool covers_dead_mount = false;
   std::atomic<dev_t> mounted_as{0};  // known before the mount is on its path
   std::unique_ptr<Operations> operations;
@@ -148,7 +149,8 @@ Status Mount::Core::start() {
   return probe();
 }
 
-Status Mount::Core::serve() {
+// All but the serving threads.
+Status Mount::Core::prepare() {
   TRY(negotiate(*device, directory.get(), options, &passthrough));
   io_modes = passthrough.ok() ? passthrough_policy() : cached_policy();
   if (!passthrough.ok()) {
@@ -166,6 +168,7 @@ Status Mount::Core::serve() {
                    .hooks = *hooks,
                    .io_modes = *io_modes,
                    .cache = cache.get(),
+                   .placeholders = placeholders.get(),
                    .mounted_as = mounted_as,
                    .own_client = client->thread_id(),
                    .log = log};
@@ -173,21 +176,21 @@ Status Mount::Core::serve() {
   device->set_user(operations.get());
   TRY(jobs->start());
   TRY(pending->start());
-  TRY(notifier->start());
-  return serving->start();
+  return notifier->start();
 }
 
 // It is attached only when everything works, as a dead mount that is there protects the directory until then. Up to
 // attach_mount nothing of ours may look the path up: it is the dead mount's.
 Status Mount::Core::mount_with_privilege(MountPointState on_it) {
   detached = TRY(make_mount({device->fd(), options.fs_name, options.allow_other}));
-  TRY(serve());
+  TRY(prepare());
+  TRY(serving->start());
   struct statx info;
   if (statx(detached.get(), "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_TYPE, &info) != 0) {
     return errno_error(errno, "asking for the device of the mount for " + path);
   }
   mounted_as = makedev(info.stx_dev_major, info.stx_dev_minor);
-  if (options.mounting) TRY(options.mounting(makedev(info.stx_dev_major, info.stx_dev_minor)));
+  TRY(announce());
   covers_dead_mount = TRY(attach_mount(detached, path, on_it, log));
   detached.reset();  // else it would keep the mount busy
   return note_mounted();
@@ -195,12 +198,29 @@ Status Mount::Core::mount_with_privilege(MountPointState on_it) {
 
 // Applications can find this one at once, and wait until it is served.
 Status Mount::Core::mount_through_fusermount(MountPointState on_it) {
-  const Descriptor mounted = TRY(mount_as_user({-1, options.fs_name, options.allow_other}, path, on_it, log));
+  if (on_it == MountPointState::kDeadMount) TRY(remove_dead_mount(path, log));
+  placeholders = TRY(Placeholders::open(path));
+  const Descriptor mounted = TRY(mount_as_user({-1, options.fs_name, options.allow_other}, path));
   TRY(note_mounted());
+  if (on_it == MountPointState::kDeadMount) placeholders->report_others(log);
   TRY(device->replace(mounted));
   mounted_as = mounted_device.load();
+  TRY(prepare());
+  TRY(announce());
+  return serving->start();
+}
+
+// Before any application is served.
+Status Mount::Core::announce() {
   if (options.mounting) TRY(options.mounting(mounted_as));
-  return serve();
+  if (!options.marker) return {};
+  // An earlier mount may have had this device.
+  const std::string marker = options.marker(mounted_as);
+  if (unlink(marker.c_str()) != 0 && errno != ENOENT) return errno_error(errno, "removing " + marker);
+  if (!cache) return {};
+  cache->watchdog().set_marker(marker);
+  const Descriptor made(open(marker.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0644));
+  return made.valid() ? Status() : errno_error(errno, "making " + marker);
 }
 
 Status Mount::Core::note_mounted() {
@@ -221,6 +241,7 @@ Status Mount::Core::probe() {
 
 void Mount::Core::unmount() {
   if (mounted_device == 0) return;
+  if (placeholders) placeholders->remove_all();
   const Result<std::optional<MountedHere>> top = mounted_on(path);
   const bool is_on_top = top.ok() && top.value() && top.value()->device == mounted_device;
   Status unmounted = end_mount(path, mounted_device, log);

@@ -47,6 +47,8 @@ struct MountOptions {
   std::chrono::milliseconds stop_max{10'000};
   // Before applications can find the mount: its device, as stat has it. An error ends the start.
   std::function<Status(uint64_t device)> mounting{};
+  // Answers the path of the marker (env/dead_mounts.h) for a mount's device. Null: there is none.
+  std::function<std::string(uint64_t device)> marker{};
   // Called once, on a serving thread, when somebody else has unmounted or aborted the mount. stop()
   // is still due.
   std::function<void()> ended;

@@ -19,6 +19,7 @@
 #include "fuse/kernel/node_table.h"
 #include "fuse/kernel/notifier.h"
 #include "fuse/kernel/page_cache.h"
+#include "fuse/kernel/placeholders.h"
 
 namespace litefs {
 
@@ -34,6 +35,7 @@ struct MountParts {
   MountHooks& hooks;
   const IoModePolicy& io_modes;
   PageCache* cache;  // null: the mount has passthrough
+  Placeholders* placeholders;  // null: the mount needs none
   // The mount's device, as stat has it; set before applications can find the mount.
   const std::atomic<dev_t>& mounted_as;
   // The thread that opens files for the node itself, through the mount: it sees hidden names, and

@@ -9,22 +9,29 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <cerrno>
+#include <climits>
 #include <new>
 #include <thread>
 
+#include "env/dead_mounts.h"
 #include "env/file.h"
 #include "sqlite/locks.h"
 #include "sqlite/wal_index.h"
 
 namespace litefs {
+
+struct WatchdogMemory {
+  std::atomic<int> highest{0};  // of the descriptors
+  char marker[PATH_MAX] = {};
+};
+
 namespace {
 
 // How long a writer may take from its last write of the WAL to publishing the commit.
 constexpr int kWatchdogRoundsMax = 300;
 constexpr int kWatchdogPauseMs = 10;
-// Both headers, and nBackfill: without that a writer cannot restart the WAL, which would write a header.
-constexpr size_t kInvalidatedBytes = 2 * kWalIndexHeaderBytes + sizeof(uint32_t);
 
 // False: a writer holds WAL_WRITE, and may still put a header back.
 bool invalidate_index(int index, int zeros) {
@@ -34,16 +41,10 @@ bool invalidate_index(int index, int zeros) {
   lock.l_start = static_cast<off_t>(kWalWriteLock);
   lock.l_len = 1;
   const bool has_no_writer = fcntl(index, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK;
-  // A write() would fail, upon which the kernel counts the page as unread and applications get SIGBUS. The kernel
-  // stores the zeros, so that a page that is not cached is an error here and no signal.
-  void* header = mmap(nullptr, kInvalidatedBytes, PROT_READ | PROT_WRITE, MAP_SHARED, index, 0);
-  if (header == MAP_FAILED) return false;
-  static_cast<void>(syscall(SYS_read, zeros, header, kInvalidatedBytes));
-  munmap(header, kInvalidatedBytes);
-  return has_no_writer;
+  return zero_cached_bytes(index, zeros, kWalIndexValidityBytes) && has_no_writer;
 }
 
-[[noreturn]] void run_watchdog(int lifeline, int zeros, const std::atomic<int>& highest) {
+[[noreturn]] void run_watchdog(int lifeline, int zeros, const WatchdogMemory& memory) {
   setsid();
   prctl(PR_SET_NAME, "litefs-watchdog");
   pollfd node = {lifeline, POLLIN, 0};
@@ -52,7 +53,7 @@ bool invalidate_index(int index, int zeros) {
   // Twice at least: a writer that has just taken the lock has read the header before.
   for (int round = 0; round < kWatchdogRoundsMax; ++round) {
     bool is_done = true;
-    for (int descriptor = zeros + 1; descriptor <= highest; ++descriptor) {
+    for (int descriptor = zeros + 1; descriptor <= memory.highest; ++descriptor) {
       const int flags = fcntl(descriptor, F_GETFL);
       if (flags < 0 || !(flags & IndexWatchdog::kIndexFlag)) continue;
       if (!invalidate_index(descriptor, zeros) || round == 0) is_done = false;
@@ -60,6 +61,7 @@ bool invalidate_index(int index, int zeros) {
     if (is_done) break;
     poll(nullptr, 0, kWatchdogPauseMs);
   }
+  static_cast<void>(syscall(SYS_truncate, memory.marker, 1));
   for (;;) syscall(SYS_exit_group, 0);
 }
 
@@ -69,22 +71,24 @@ Result<std::unique_ptr<IndexWatchdog>> IndexWatchdog::start(int lifeline) {
   // It lives as long as the table. Those that are opened later have higher numbers.
   const int zeros = open("/dev/zero", O_RDONLY | O_CLOEXEC);
   if (zeros < 0) return errno_error(errno, "opening /dev/zero");
-  void* shared = mmap(nullptr, sizeof(std::atomic<int>), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+  void* shared = mmap(nullptr, sizeof(WatchdogMemory), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (shared == MAP_FAILED) return errno_error(errno, "sharing memory with the mount's watchdog");
-  std::unique_ptr<IndexWatchdog> watchdog(new IndexWatchdog(new (shared) std::atomic<int>(0)));
+  std::unique_ptr<IndexWatchdog> watchdog(new IndexWatchdog(new (shared) WatchdogMemory()));
   // Without a signal at its end, so that nobody who waits for any child takes it for a command of `exec`.
   const long process = syscall(SYS_clone, CLONE_FILES, nullptr, nullptr, nullptr, nullptr);
   if (process < 0) return errno_error(errno, "starting the mount's watchdog process");
-  if (process == 0) run_watchdog(lifeline, zeros, *watchdog->highest_);
+  if (process == 0) run_watchdog(lifeline, zeros, *watchdog->memory_);
   watchdog->process_ = static_cast<pid_t>(process);
   return watchdog;
 }
 
-IndexWatchdog::~IndexWatchdog() { munmap(highest_, sizeof *highest_); }
+IndexWatchdog::~IndexWatchdog() { munmap(memory_, sizeof *memory_); }
 
 void IndexWatchdog::watch(int descriptor) {
-  if (descriptor > *highest_) *highest_ = descriptor;
+  if (descriptor > memory_->highest) memory_->highest = descriptor;
 }
+
+void IndexWatchdog::set_marker(const std::string& path) { path.copy(memory_->marker, sizeof memory_->marker - 1); }
 
 void IndexWatchdog::wait(Deadline deadline) {
   while (process_ != 0 && std::chrono::steady_clock::now() < deadline) {

@@ -7,19 +7,21 @@
 // The process shares the descriptor table of the thread that starts it, and so has the node's descriptors of the
 // indexes. It has its own session and takes no signal, so that only a SIGKILL that is meant for it ends it early.
 //
-// Thread rule: start() and watch() on threads of that table; wait() on any thread.
+// Thread rule: start() and watch() on threads of that table; the rest on any thread.
 #pragma once
 
 #include <fcntl.h>
 #include <sys/types.h>
 
-#include <atomic>
 #include <memory>
+#include <string>
 
 #include "base/result.h"
 #include "fuse/kernel/quiet_thread.h"
 
 namespace litefs {
+
+struct WatchdogMemory;
 
 class IndexWatchdog {
  public:
@@ -34,13 +36,15 @@ class IndexWatchdog {
 
   // Tells the process of a descriptor that was opened with kIndexFlag.
   void watch(int descriptor);
+  // The process gives this empty file a byte when it is done (env/dead_mounts.h).
+  void set_marker(const std::string& path);
   // Waits for the process to end. It may go on after the deadline, and ends by itself.
   void wait(Deadline deadline);
 
  private:
-  explicit IndexWatchdog(std::atomic<int>* highest) : highest_(highest) {}
+  explicit IndexWatchdog(WatchdogMemory* memory) : memory_(memory) {}
 
-  std::atomic<int>* highest_;  // of the descriptors; in memory that both processes share
+  WatchdogMemory* memory_;  // both processes share it
   pid_t process_ = 0;
 };
 

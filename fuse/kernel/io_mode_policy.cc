@@ -27,13 +27,6 @@ IoMode mode_for(FileKind kind, int fd) {
   return header && header.value().is_wal() ? IoMode::kPassthrough : IoMode::kCached;
 }
 
-// In WAL mode one that also reads may be an old SQLite, which would be slow; in rollback modes it was so before.
-bool writes_past_sqlite(const BackingFile& file, FileKind kind, int flags) {
-  if (kind != FileKind::kDatabase || file.mode() != IoMode::kPassthrough) return false;
-  return only_writes(flags) ||
-         (writes(flags) && !opens_as_sqlite(flags) && mode_for(kind, file.fd()) == IoMode::kCached);
-}
-
 class PassthroughPolicy final : public IoModePolicy {
  public:
   IoMode mode_of_database_file(const FirstOpen& open) const override {
@@ -42,23 +35,26 @@ class PassthroughPolicy final : public IoModePolicy {
   IoMode mode_of_ordinary_file(bool undecided) const override {
     return undecided ? IoMode::kCached : IoMode::kPassthrough;
   }
-  bool is_direct(const BackingFile& file, FileKind kind, int flags, bool intercepted) const override {
-    return intercepted || writes_past_sqlite(file, kind, flags);
-  }
 };
 
 class CachedPolicy final : public IoModePolicy {
  public:
   IoMode mode_of_database_file(const FirstOpen& open) const override {
-    return open.kind == FileKind::kDatabase || open.kind == FileKind::kShm ? IoMode::kCached : IoMode::kDirect;
+    if (open.kind != FileKind::kDatabase) return open.kind == FileKind::kShm ? IoMode::kCached : IoMode::kDirect;
+    const bool would_pass = open.begun_by_sqlite || mode_for(open.kind, open.fd) == IoMode::kPassthrough;
+    return would_pass ? IoMode::kUnhooked : IoMode::kCached;
   }
   IoMode mode_of_ordinary_file(bool /*undecided*/) const override { return IoMode::kCached; }
-  bool is_direct(const BackingFile& /*file*/, FileKind /*kind*/, int /*flags*/, bool intercepted) const override {
-    return intercepted;
-  }
 };
 
 }  // namespace
+
+// In WAL mode one that also reads may be an old SQLite, which would be slow; in rollback modes it was so before.
+bool writes_past_sqlite(const BackingFile& file, FileKind kind, int flags) {
+  if (kind != FileKind::kDatabase || !file.is_unseen()) return false;
+  return only_writes(flags) ||
+         (writes(flags) && !opens_as_sqlite(flags) && mode_for(kind, file.fd()) == IoMode::kCached);
+}
 
 std::unique_ptr<IoModePolicy> cached_policy() { return std::make_unique<CachedPolicy>(); }
 

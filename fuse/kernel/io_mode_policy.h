@@ -1,7 +1,7 @@
 // Chooses how the kernel reads and writes a file of the mount: passed through, cached or direct (IoMode).
 //
-// The first open of a file chooses the mode, which holds until the last close. A single open may be direct although
-// the file has another mode. A policy only decides: its caller opens the file, registers it and answers the kernel.
+// The first open of a file chooses the mode, which holds until the last close. A single open may be intercepted
+// whatever the mode. A policy only decides: its caller opens the file, registers it and answers the kernel.
 //
 // Thread rule: any thread. A policy has no state, and takes no lock.
 #pragma once
@@ -28,11 +28,11 @@ class IoModePolicy {
 
   // An ordinary file, which nobody has open. `undecided`: its first write must be seen, as that may make it a database.
   virtual IoMode mode_of_ordinary_file(bool undecided) const = 0;
-
-  // Whether one open of a database's file or of a companion is direct, whatever mode the file has. `flags` are those of
-  // open(2). `intercepted`: the hooks must be able to refuse each write of this open.
-  virtual bool is_direct(const BackingFile& file, FileKind kind, int flags, bool intercepted) const = 0;
 };
+
+// Whether one open of a database whose writes are unseen must be intercepted all the same. `flags` are those of
+// open(2).
+bool writes_past_sqlite(const BackingFile& file, FileKind kind, int flags);
 
 // The policy for a kernel that passes files through.
 //
@@ -47,8 +47,10 @@ std::unique_ptr<IoModePolicy> passthrough_policy();
 
 // The policy for a mount without passthrough.
 //
-// NAME and ordinary files: cached. -shm: cached, as only such a file can be mapped. -wal and journals: direct, so that
-// a frame arrives in one piece, the node can write the real file, and no connection reads it once the node is gone.
+// NAME: cached, and unhooked where the other policy passes it through, so that both mounts accept the same
+// transactions. Ordinary files: cached. -shm: cached, as only such a file can be mapped. -wal and journals: direct, so
+// that a frame arrives in one piece, the node can write the real file, and no connection reads it once the node is
+// gone.
 std::unique_ptr<IoModePolicy> cached_policy();
 
 }  // namespace litefs

@@ -13,6 +13,7 @@ fuse_sources += files(
   'notifier.cc',
   'open_replies.cc',
   'page_cache.cc',
+  'placeholders.cc',
   'quiet_thread.cc',
   'serving.cc',
 )

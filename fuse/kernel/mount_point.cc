@@ -21,6 +21,7 @@
 #include "env/file.h"
 #include "env/process.h"
 #include "fuse/kernel/fusermount.h"
+#include "fuse/kernel/placeholders.h"
 
 namespace litefs {
 
@@ -95,7 +96,7 @@ Status check_empty_directory(const std::string& path, const Log& log) {
   std::vector<std::string> names, empty;
   while (const dirent* entry = readdir(directory.get())) {
     const std::string name = entry->d_name;
-    if (name == "." || name == "..") continue;
+    if (name == "." || name == ".." || Placeholders::is_one(dirfd(directory.get()), name)) continue;
     // mkfs makes it on a new volume.
     if (name == "lost+found" && is_empty_directory(path + "/" + name)) continue;
     (is_empty_and_closed(dirfd(directory.get()), path, entry->d_name) ? empty : names).push_back(name);
@@ -296,9 +297,7 @@ bool needs_fusermount() {
   return geteuid() != 0 && !Descriptor(fsopen("fuse", FSOPEN_CLOEXEC)).valid() && errno != ENODEV;
 }
 
-Result<Descriptor> mount_as_user(const MountRequest& request, const std::string& path, MountPointState on_it,
-                                 const Log& log) {
-  if (on_it == MountPointState::kDeadMount) TRY(remove_dead_mount(path, log));
+Result<Descriptor> mount_as_user(const MountRequest& request, const std::string& path) {
   const std::string options = "fsname=" + request.fs_name + ",subtype=" + request.fs_name +
                               ",nosuid,nodev,noatime,default_permissions" + (request.allow_other ? ",allow_other" : "");
   Result<Descriptor> device = fusermount(path, options);

@@ -48,6 +48,7 @@ enum class IoMode {
   kCached,       // through its page cache of the mount, requests to us for the rest
   kDirect,       // every read and write is a request
   kPassthrough,  // the real file itself; we see no read and no write
+  kUnhooked,  // as kCached, but the hooks hear of no write: for a database that a mount with passthrough passes through
 };
 
 struct FileIdentity {
@@ -72,6 +73,8 @@ class BackingFile {
 
   int fd() const { return fd_.get(); }
   IoMode mode() const { return mode_; }
+  // Whether the hooks hear only of the writes of intercepted opens.
+  bool is_unseen() const { return mode_ == IoMode::kPassthrough || mode_ == IoMode::kUnhooked; }
   int backing_id() const { return backing_id_; }
 
  private:

@@ -7,6 +7,7 @@ void fill_open_reply(const BackingFile& file, bool keep_cache, OpenReply* reply)
   reply->open_flags = FOPEN_NOFLUSH;
   switch (file.mode()) {
     case IoMode::kCached:
+    case IoMode::kUnhooked:
       if (keep_cache) reply->open_flags |= FOPEN_KEEP_CACHE;
       break;
     case IoMode::kDirect: reply->open_flags |= FOPEN_DIRECT_IO; break;

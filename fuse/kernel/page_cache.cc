@@ -181,6 +181,28 @@ Status PageCache::hold_index(const FileNode& node) {
   return {};
 }
 
+bool PageCache::is_index_unread(uint64_t node, uint64_t size_bytes) {
+  MutexLock lock(mutex_);
+  const auto users = users_.find(node);
+  return users != users_.end() && users->second.index && users->second.loaded_bytes < size_bytes;
+}
+
+void PageCache::load_index(uint64_t node, uint64_t size_bytes) {
+  Handle index;
+  uint64_t from_bytes = 0;
+  {
+    MutexLock lock(mutex_);
+    const auto users = users_.find(node);
+    if (users == users_.end() || !users->second.index) return;
+    index = users->second.index;
+    from_bytes = std::exchange(users->second.loaded_bytes, size_bytes);
+  }
+  if (from_bytes >= size_bytes) return;
+  constexpr uint64_t kLoadedBytesMax = 1u << 20;  // the index of 130,000 frames
+  Bytes unused(std::min(size_bytes - from_bytes, kLoadedBytesMax));
+  static_cast<void>(read(index, from_bytes, unused).ok());  // else the application's fault asks again
+}
+
 // ---- descriptors ----
 
 PageCache::Handle PageCache::find(const FileIdentity& identity) {

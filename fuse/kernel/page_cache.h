@@ -51,12 +51,13 @@ class PageCache : public std::enable_shared_from_this<PageCache> {
   PageCache(std::string mount_dir, NodeTable& nodes, std::chrono::milliseconds call_max)
       : mount_dir_(std::move(mount_dir)), nodes_(nodes), call_max_(call_max) {}
   Status start();
+  IndexWatchdog& watchdog() { return *watchdog_; }
   // Waits until the descriptors that nobody refers to are closed.
   void settle();
   // After the connection has ended: has the open indexes made invalid, and ends the threads. False: one still runs.
   bool stop(Deadline deadline);
 
-  // ---- for the mount's handlers; these do not wait, but for hold_index() ----
+  // ---- for the mount's handlers; these do not wait, but for hold_index() and load_index() ----
 
   bool is_own(pid_t thread) const;
   // Whether the OPEN that one of the threads waits for is to drop the file's cached pages.
@@ -68,6 +69,10 @@ class PageCache : public std::enable_shared_from_this<PageCache> {
   // come before the answer to a CREATE, for which the kernel has the directory locked.
   bool lacks_index(uint64_t node);
   Status hold_index(const FileNode& node);
+  // Whether the index has grown to this size since its pages were last read into the cache. load_index() does that, and
+  // waits. A fault of a page that is not cached is SIGBUS for the application if the node is killed at that moment.
+  bool is_index_unread(uint64_t node, uint64_t size_bytes);
+  void load_index(uint64_t node, uint64_t size_bytes);
 
   // ---- for the node ----
 
@@ -94,6 +99,7 @@ class PageCache : public std::enable_shared_from_this<PageCache> {
     size_t count = 0;
     bool is_new = false;  // one of them has made the file
     Handle index;
+    uint64_t loaded_bytes = 0;
   };
   enum LaneKind : size_t { kOpens, kReads, kWrites };
 

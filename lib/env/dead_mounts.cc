@@ -1,11 +1,19 @@
 #include "env/dead_mounts.h"
 
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/sysmacros.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdio>
 #include <map>
 #include <sstream>
+
+#include "env/descriptor.h"
 
 namespace litefs {
 namespace {
@@ -30,7 +38,33 @@ bool had_name(const OpenFile& file, const std::string& name) {
   if (path.ends_with(kDeleted)) path.remove_suffix(kDeleted.size());
   return path.ends_with("/" + name);
 }
+
+// True also if the file has been closed since it was found.
+bool zero_in_holder(const OpenFile& file, size_t size_bytes) {
+  const Descriptor process(static_cast<int>(syscall(SYS_pidfd_open, file.process.pid, 0)));
+  if (!process.valid()) return errno == ESRCH;
+  const long number = std::strtol(file.descriptor.c_str(), nullptr, 10);
+  const Descriptor borrowed(static_cast<int>(syscall(SYS_pidfd_getfd, process.get(), number, 0)));
+  if (!borrowed.valid()) return errno == ESRCH || errno == EBADF;
+  // The number may be another file's by now.
+  struct statx info;
+  if (statx(borrowed.get(), "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &info) != 0) return false;
+  if (makedev(info.stx_dev_major, info.stx_dev_minor) != file.device) return true;
+  const Descriptor zeros(::open("/dev/zero", O_RDONLY | O_CLOEXEC));
+  return zeros.valid() && zero_cached_bytes(borrowed.get(), zeros.get(), size_bytes);
+}
 }  // namespace
+
+// A write() would fail, upon which the kernel counts the page as unread and those who map it get SIGBUS. The kernel
+// stores the zeros, so that a page that is not cached is an error here and no signal. Nobody can read that page,
+// either.
+bool zero_cached_bytes(int descriptor, int zeros, size_t size_bytes) {
+  void* bytes = mmap(nullptr, size_bytes, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0);
+  if (bytes == MAP_FAILED) return false;
+  static_cast<void>(syscall(SYS_read, zeros, bytes, size_bytes));
+  munmap(bytes, size_bytes);
+  return true;
+}
 
 Result<std::unique_ptr<DeadMounts>> DeadMounts::open(FileSystem& files, Clock& clock, const std::string& path) {
   auto mounts = std::unique_ptr<DeadMounts>(new DeadMounts(files, clock, path));
@@ -73,8 +107,43 @@ Status DeadMounts::add(uint64_t device, bool read_only) {
   std::string text = clock_.boot_id() + "\n";
   for (uint64_t one : devices_) text += device_text(one, read_only_.contains(one), expiring_.contains(one));
   TRY(files_.write_atomically(path_, as_bytes(text + device_text(device, read_only, true))));
-  if (replaced_ns_ == 0) replaced_ns_ = clock_.monotonic_ns();
+  if (replaced_ns_ != 0) return {};
+  replaced_ns_ = clock_.monotonic_ns();
+  remove_markers(device);
   return {};
+}
+
+std::string DeadMounts::marker_path(const std::string& path, uint64_t device) {
+  return path + ".cached-" + std::to_string(device);
+}
+
+// Those of mounts that are forgotten. One that stays does no harm.
+void DeadMounts::remove_markers(uint64_t kept) {
+  std::set<std::string> needed = {marker_path(path_, kept)};
+  for (const uint64_t device : devices_) needed.insert(marker_path(path_, device));
+  const std::string directory = directory_of(path_);
+  const Result<std::vector<std::string>> names = files_.list(directory);
+  if (!names.ok()) return;
+  for (const std::string& name : names.value()) {
+    const std::string path = directory + "/" + name;
+    if (path.starts_with(path_ + ".cached-") && !needed.contains(path)) static_cast<void>(files_.remove(path).ok());
+  }
+}
+
+bool DeadMounts::were_cached() {
+  MutexLock lock(mutex_);
+  return !devices_.empty() && std::all_of(devices_.begin(), devices_.end(), [this](uint64_t device) {
+    return files_.info(marker_path(path_, device)).ok();
+  });
+}
+
+std::vector<ProcessName> DeadMounts::invalidate_cached(const std::string& file_name, size_t size_bytes) {
+  MutexLock lock(mutex_);
+  return find([&](const OpenFile& file) {
+    if (!had_name(file, file_name)) return false;
+    const Result<FileInfo> marker = files_.info(marker_path(path_, file.device));
+    return marker.ok() && marker.value().size_bytes == 0 && !zero_in_holder(file, size_bytes);
+  });
 }
 
 bool DeadMounts::have_expired_locked() {

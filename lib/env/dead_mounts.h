@@ -8,7 +8,9 @@
 // mount where no application could write a database has " read-only" behind it. A mount that *expires* has "+" before
 // it: the kernel kept its databases' attributes for kDatabaseAttributesMs at most. Mounts of releases before 0.2.0 do
 // not, and those releases read the "+" as a sign. One of which nobody has a file open is forgotten.
-// Thread rule: any thread.
+//
+// A mount without passthrough also has a *marker*: a file beside that one, named after the device. It is empty until
+// the wal-indexes in the mount's cache have been made invalid (fuse/kernel/index_watchdog.h). Thread rule: any thread.
 #pragma once
 
 #include <cstdint>
@@ -26,6 +28,10 @@ namespace litefs {
 
 // For how long the kernel may answer fstat() of a database by itself. Afterwards fstat() fails on a dead mount.
 inline constexpr int64_t kDatabaseAttributesMs = 400;
+
+// Zeroes the first bytes of an open file in the kernel's cache, also on a dead mount. `zeros` is /dev/zero. Makes
+// system calls only. False: the file cannot be mapped.
+bool zero_cached_bytes(int descriptor, int zeros, size_t size_bytes);
 
 class DeadMounts {
  public:
@@ -50,6 +56,14 @@ class DeadMounts {
   // Those that have one of these bytes locked, in a file with such a name: as of now.
   std::vector<ProcessName> lockers(const std::string& file_name, uint64_t first, uint64_t last);
 
+  // The path of a mount's marker, where `path` is that of open().
+  static std::string marker_path(const std::string& path, uint64_t device);
+  // Whether processes have files open on earlier mounts, and none of those had passthrough: they reach no real file.
+  bool were_cached();
+  // Zeroes the first bytes of the files with this name, in the cache of mounts whose marker is empty. It borrows their
+  // holders' descriptors, which needs the right to trace them. Answers the holders where that failed.
+  std::vector<ProcessName> invalidate_cached(const std::string& file_name, size_t size_bytes);
+
   // Whether there are earlier mounts, a new one has taken their place, and those that expire have done so.
   bool have_expired();
   // Whether all earlier mounts expire.
@@ -61,6 +75,7 @@ class DeadMounts {
  private:
   DeadMounts(FileSystem& files, Clock& clock, const std::string& path) : files_(files), clock_(clock), path_(path) {}
   Status parse(const std::string& text) REQUIRES(mutex_);
+  void remove_markers(uint64_t kept) REQUIRES(mutex_);
   void scan_when_due() REQUIRES(mutex_);
   bool have_expired_locked() REQUIRES(mutex_);
   const OpenFilesView& view() REQUIRES(mutex_);

@@ -197,7 +197,8 @@ std::vector<ProcessName> processes_with_open(const std::vector<std::string>& pat
     });
     if (holds) found.push_back(name_process(pid));
   });
-  std::erase_if(found, [](const ProcessName& process) { return process.pid == getpid(); });
+  // A node's watchdog shares its descriptors (fuse/kernel/index_watchdog.h).
+  std::erase_if(found, [](const ProcessName& one) { return one.pid == getpid() || one.command == "litefs-watchdog"; });
   return found;
 }
 

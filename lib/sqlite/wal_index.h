@@ -36,6 +36,9 @@ namespace litefs {
 constexpr size_t kWalIndexHeaderBytes = 48;
 constexpr size_t kWalCheckpointInfoBytes = 40;
 constexpr size_t kWalIndexBlockBytes = 32768;
+// Zeros there make every connection rebuild the index before its next transaction: both headers, and nBackfill, without
+// which no writer restarts the WAL and so writes a header.
+constexpr size_t kWalIndexValidityBytes = 2 * kWalIndexHeaderBytes + sizeof(uint32_t);
 constexpr uint32_t kReadMarkUnused = 0xffffffff;
 
 struct WalIndexHeader {

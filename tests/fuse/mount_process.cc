@@ -187,17 +187,6 @@ bool is_passthrough_off() {
   return wanted && std::string(wanted) == "off";
 }
 
-bool has_passthrough() {
-  static const bool has = [] {
-    TempDir directory;
-    MountOptions options;
-    options.backing_dir = directory.path();
-    const Result<std::string> why_not = try_mounting(options);
-    return !is_passthrough_off() && why_not.ok() && why_not.value().empty();
-  }();
-  return has;
-}
-
 std::string why_no_mount() {
   if (geteuid() != 0) return "not root";
   if (access("/dev/fuse", R_OK | W_OK) != 0) return "no /dev/fuse";

@@ -113,7 +113,5 @@ int try_open(const std::string& path, int flags, mode_t mode = 0644);
 std::string why_no_mount();
 // Whether LITEFS_TEST_PASSTHROUGH is "off".
 bool is_passthrough_off();
-// Whether the mounts of these tests pass files through: that variable and the kernel allow it.
-bool has_passthrough();
 
 }  // namespace litefs::test

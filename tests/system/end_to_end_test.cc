@@ -228,7 +228,9 @@ TEST_CASE("readers of an empty WAL need not ask for the database's size") {
     const std::string pages = reader.value("PRAGMA page_count");
     const WalIndex index = wal_index(cluster.node(node), "db");
     CHECK(index.frames == 0);
-    CHECK(std::to_string(index.pages) == pages);
+    // Without passthrough the kernel keeps the size, and the real -shm is not the index.
+    if (cluster.has_passthrough(node)) CHECK(std::to_string(index.pages) == pages);
+    CHECK(std::stoi(pages) >= 2);
     reader.close();
   };
   check_readers(0);

@@ -231,17 +231,19 @@ TEST_CASE(
   Pair pair;
   App app = pair.open_exclusive();
   app.sql("PRAGMA synchronous=OFF; PRAGMA wal_autocheckpoint=0; INSERT INTO t(v) VALUES(1)");
+  // Only with passthrough can it go on writing.
+  const bool goes_on = pair.cluster.has_passthrough(0);
   pair.cluster.kill9(0);
-  app.sql("INSERT INTO t(v) VALUES(2)");
+  CHECK((app.try_sql("INSERT INTO t(v) VALUES(2)").error == 0) == goes_on);
   pair.cluster.start_primary();
   pair.cluster.wait_for_state(0, "db", "fenced");
   App::Answer refused = pair.cluster.open(0, "db").try_sql("SELECT * FROM t");
   CHECK(refused.error != 0);
-  app.sql("INSERT INTO t(v) VALUES(3)");
+  CHECK((app.try_sql("INSERT INTO t(v) VALUES(3)").error == 0) == goes_on);
   app.process().signal(SIGKILL);
   app.process().join();
   pair.cluster.wait_for_state(0, "db", "ready");
-  CHECK(pair.on_replica("SELECT count(*) FROM t") == "3");
+  CHECK(pair.on_replica("SELECT count(*) FROM t") == (goes_on ? "3" : "1"));
   pair.cluster.check_same("db");
 }
 

@@ -301,10 +301,11 @@ TEST_CASE("an application's data folder works as it is, through a restart and a 
   appends.argv = {"/bin/sh", "-c", "exec >> '" + primary.path("pb/log") + "'; echo open; read line; echo $line"};
   std::unique_ptr<Process> writer = Process::spawn(appends);
   run(primary, "while test \"$(tail -n 1 pb/log)\" != open; do sleep 0.1; done");
+  const bool goes_on = cluster.has_passthrough(0);
   cluster.kill9(0);
   writer->write_line("killed");
   writer->join();
   cluster.start(0);
-  check("begun\nopen\nkilled\n");
+  check(goes_on ? "begun\nopen\nkilled\n" : "begun\nopen\n");
   CHECK(run(cluster.node(1), "ls pb/*.db; ls") == "pb/auxiliary.db\npb/data.db\npb\n");
 }

@@ -5,7 +5,8 @@ subdir('support')
 system_tests = {}
 foreach name : ['end_to_end', 'remake', 'replaced', 'resync', 'import_export', 'exclusive', 'names', 'start', 'damage',
     'unjournaled', 'full_disk', 'fossil', 'programs', 'elsewhere', 'unseen', 'link', 'first_day', 'users', 'local',
-    'delete', 'migrate', 'replica', 'files_in', 'reset', 'many', 'promote', 'torture', 'kill', 'at_once']
+    'delete', 'migrate', 'replica', 'files_in', 'reset', 'many', 'promote', 'torture', 'kill', 'at_once',
+    'cached']
   system_tests += {name: executable('test_' + name, files(name + '_test.cc'), dependencies: system_test_dep,
     override_options: test_options, cpp_args: test_args)}
 endforeach
@@ -50,6 +51,7 @@ if is_variable('litefs_exe')
     ['users', 'users', 'fast', []],
     ['delete', 'delete', 'fast', ['--medium']],
     ['migrate', 'migrate', 'fast', ['--medium']],
+    ['cached', 'cached', 'fast', []],
     ['replica', 'replica', 'fast', ['--medium']],
     ['import-export', 'import_export', 'slow', ['--long']],
     ['thousand', 'names', 'slow', ['--test-case=a thousand*']],
@@ -59,5 +61,9 @@ if is_variable('litefs_exe')
   ]
     test(t[0], system_tests[t[1]], suite: t[2], timeout: test_seconds, args: t[3], env: system_env,
       depends: system_programs, priority: t[2] == 'slow' ? 1 : 0)
+    if t[0] != 'cached'
+      test(t[0] + '-cached', system_tests[t[1]], suite: t[0] in ['end-to-end', 'kill'] ? t[2] : 'full',
+        timeout: test_seconds, args: t[3], env: system_env + no_passthrough_env, depends: system_programs)
+    endif
   endforeach
 endif

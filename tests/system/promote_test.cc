@@ -268,11 +268,17 @@ TEST_CASE("a primary that was out of reach learns that it was replaced, and keep
   App writer = cluster.open(0, "db");
   writer.sql("PRAGMA synchronous=OFF; INSERT INTO t(v) VALUES('both')");
   cluster.wait_for_equal();
+  // Without passthrough a commit needs the node. So it is made before, while the replica is away.
+  const bool has_passthrough = cluster.has_passthrough(0);
+  if (!has_passthrough) {
+    cluster.stop(1);
+    writer.sql("INSERT INTO t(v) VALUES('alone')");
+  }
   cluster.node(0).process()->signal(SIGSTOP);
+  if (!has_passthrough) cluster.start(1);
   expect_promoted(cluster, 1);
   cluster.open(1, "db").sql("INSERT INTO t(v) VALUES('new')");
-  // Passed through: it needs nobody's answer.
-  writer.sql("INSERT INTO t(v) VALUES('alone')");
+  if (has_passthrough) writer.sql("INSERT INTO t(v) VALUES('alone')");
   cluster.node(0).process()->signal(SIGCONT);
   wait_until_replica(cluster, 0);
   CHECK(cluster.log_contains(0, "has been made the primary"));

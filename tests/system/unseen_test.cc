@@ -146,9 +146,12 @@ TEST_CASE("a node that ends before it could look finds it at its next start") {
   bool killed = false;
   SUBCASE("stopped") {}
   SUBCASE("killed") { killed = true; }
-  if (killed) pair.cluster.kill9(0);
+  // Without passthrough a write needs the node, which is killed right after it.
+  const bool has_passthrough = pair.cluster.has_passthrough(0);
+  if (killed && has_passthrough) pair.cluster.kill9(0);
   writer->write_line("go");
   CHECK(writer->read_line() == "written");
+  if (killed && !has_passthrough) pair.cluster.kill9(0);
   writer->join();
   if (!killed) pair.cluster.stop(0);
   pair.cluster.start_primary();

@@ -54,6 +54,8 @@ Status CutOff::run(File* shm, WalTail& tail) {
   } else if (sees_all) {
     return {};
   }
+  // Without passthrough a dead mount reaches no real file.
+  if (env_.dead_mounts->were_cached()) return {};
   Status moved = shm ? stop_commits(*shm, tail, sees_all) : Status();
   if (moved.ok()) moved = move_files();
   if (!moved.ok()) {

@@ -35,6 +35,12 @@ Status Fence::close(bool as_replica) {
 }
 
 Status Fence::keep_out(File* shm, bool only_reads) {
+  // The poison does not reach the cache of a mount without passthrough.
+  if (env_.dead_mounts) {
+    const std::vector<ProcessName> readers =
+        env_.dead_mounts->invalidate_cached(paths_.name() + "-shm", kWalIndexValidityBytes);
+    if (!readers.empty()) return Error(ErrorCode::kBusy, held_by(readers, "").message() + ", and must be closed there");
+  }
   const Status free = only_reads ? check_readers(shm) : check_users();
   if (free.ok() || free.error().code() != ErrorCode::kBusy || !cut_off_.is_due()) return free;
   files_.close();  // the files may get other inodes

@@ -156,9 +156,7 @@ class Cluster {
   // The line in NAME-pos, read by an application.
   std::string position(size_t index, const std::string& database);
   // Whether the mount of this running node passes files through. LITEFS_TEST_PASSTHROUGH sets fuse.passthrough.
-  bool has_passthrough(size_t index) {
-    return status(index).json.find("\"passthrough\":{\"on\":true") != std::string::npos;
-  }
+  bool has_passthrough(size_t index) { return status(index).json.find("\"on\": true") != std::string::npos; }
   bool log_contains(size_t index, const std::string& text) const;
 
   // Applications. `words` as app.cc's head lists them.
