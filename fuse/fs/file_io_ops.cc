@@ -91,23 +91,38 @@ void FileIoOps::write(fuse_req* request, uint64_t id, ByteView data, off_t offse
   if (!is_void && allowed.ok()) allowed = parts_.hooks.writes().before_write(file, static_cast<uint64_t>(offset), data);
   if (!allowed) {
     outcomes_.failed(fuse_req_ctx(request)->pid, file, allowed.error());
-    fuse_reply_err(request, errno_of(allowed.error()));
-    return;
+    return fail_write(request, *view, info.fh, errno_of(allowed.error()));
   }
   size_t done = 0;
   while (done < data.size()) {
     ssize_t n = pwrite(view->file->fd(), data.data() + done, data.size() - done, offset + static_cast<off_t>(done));
     if (n < 0 && errno == EINTR) continue;
-    if (n < 0 && done == 0) {
-      fuse_reply_err(request, errno);
-      return;
-    }
+    if (n < 0 && done == 0) return fail_write(request, *view, info.fh, errno);
     // A short count tells the application that the rest did not fit.
     if (n <= 0) break;
     done += static_cast<size_t>(n);
   }
   if (file.kind == FileKind::kWal && !is_void) return wal_written(request, *view, data, offset, done);
   fuse_reply_write(request, done);
+}
+
+// The kernel copies a write into its cached pages before it asks, and some kernels keep them so after an error. They
+// are dropped before the writer goes on and gives up its locks. The last page may be locked until the answer, but then
+// nobody has read it; so the wait is short.
+void FileIoOps::fail_write(fuse_req* request, const NodeView& view, uint64_t handle, int error) {
+  static constexpr std::chrono::milliseconds kRefusedPagesMax{250};
+  const std::string& name = view.node.name->text;
+  const bool is_cached = view.file->mode() == IoMode::kCached || view.file->mode() == IoMode::kUnhooked;
+  if (is_cached && view.node.name->file.kind == FileKind::kDatabase && handle != kCacheHandle &&
+      parts_.notifier.post(Notifier::Change::kData, name).ok()) {
+    const auto answer = [this, request, error] {
+      parts_.notifier.wait_told(deadline_in(kRefusedPagesMax));
+      fuse_reply_err(request, error);
+    };
+    // Not on a serving thread, and not in the queue of the database: the notifier may wait for a request of either.
+    if (parts_.jobs.post(name + "/", answer).ok()) return;
+  }
+  fuse_reply_err(request, error);
 }
 
 // A write in part fails: SQLite would send the rest in a piece that is no frame's page.

@@ -15,11 +15,11 @@
 #include "fuse/fs/local_files.h"
 #include "fuse/fs/pending_opens.h"
 #include "fuse/kernel/device.h"
+#include "fuse/kernel/fusermount.h"
 #include "fuse/kernel/io_mode_policy.h"
 #include "fuse/kernel/node_table.h"
 #include "fuse/kernel/notifier.h"
 #include "fuse/kernel/page_cache.h"
-#include "fuse/kernel/placeholders.h"
 
 namespace litefs {
 

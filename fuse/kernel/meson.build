@@ -13,7 +13,6 @@ fuse_sources += files(
   'notifier.cc',
   'open_replies.cc',
   'page_cache.cc',
-  'placeholders.cc',
   'quiet_thread.cc',
   'serving.cc',
 )

@@ -21,7 +21,6 @@
 #include "env/file.h"
 #include "env/process.h"
 #include "fuse/kernel/fusermount.h"
-#include "fuse/kernel/placeholders.h"
 
 namespace litefs {
 

@@ -68,7 +68,7 @@ Status remove_dead_mount(const std::string& path, const Log& log);
 // Whether this process is a user's who cannot make a mount, so that mount_as_user() is the way.
 bool needs_fusermount();
 // Mounts on `path` through fusermount3, and answers the device; `request.device_fd` is not used. Requests wait until
-// the device is served. `path` must have no dead mount (placeholders.h).
+// the device is served. `path` must have no dead mount (fusermount.h).
 Result<Descriptor> mount_as_user(const MountRequest& request, const std::string& path);
 
 // Unmounts `path` when it is `device` that is mounted there. A busy one is detached, and the log says so: applications

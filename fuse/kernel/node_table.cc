@@ -30,7 +30,7 @@ int until_settled(NameState& name, const std::function<int(uint64_t remakes)>& a
 
 // Ids are inode numbers. A connection of an earlier mount then finds another number under its database's path, and
 // SQLite neither begins a journal for it nor removes its WAL (SQLITE_FCNTL_HAS_MOVED). They fit programs of 32 bits.
-uint64_t NodeTable::first_id() { return kRootNode + 1 + std::random_device()() % (1u << 30); }
+uint64_t first_node_id() { return kRootNode + 1 + std::random_device()() % (1u << 30); }
 
 std::shared_ptr<NameState> NodeTable::name(const std::string& text) {
   MutexLock lock(mutex_);
@@ -49,7 +49,9 @@ void NodeTable::sweep_names() {
   std::erase_if(names_, [](const auto& named) { return named.second.state.expired(); });
 }
 
-NodeView NodeTable::view(const Entry& entry) { return {entry.node, entry.file, entry.unlinked}; }
+NodeView NodeTable::view(const Entry& entry) {
+  return {entry.node, entry.file, entry.unlinked, entry.pages_doubtful ? entry.doubts + 1 : 0};
+}
 
 std::optional<NodeView> NodeTable::find(uint64_t id) {
   MutexLock lock(mutex_);
@@ -193,12 +195,6 @@ void NodeTable::doubt_pages(uint64_t id) {
   it->second.pages_doubtful = true;
   it->second.pages_dropped = false;
   ++it->second.doubts;
-}
-
-uint64_t NodeTable::doubts(uint64_t id) {
-  MutexLock lock(mutex_);
-  const auto it = nodes_.find(id);
-  return it != nodes_.end() && it->second.pages_doubtful ? it->second.doubts + 1 : 0;
 }
 
 void NodeTable::end_doubts(uint64_t id, uint64_t doubts) {

@@ -125,6 +125,7 @@ struct NodeView {
   FileNode node;
   std::shared_ptr<const BackingFile> file;  // null: not open
   bool unlinked = false;                    // the name is gone, or another file's
+  uint64_t doubts = 0;                      // 0: its cached pages are the real file's
 
   // A database that was deleted: what is done with it does not concern the one that has its name now.
   bool is_deleted_database() const {
@@ -132,6 +133,9 @@ struct NodeView {
            node.name->file.kind == FileKind::kDatabase;
   }
 };
+
+// A random one, other than the root's.
+uint64_t first_node_id();
 
 class NodeTable {
  public:
@@ -182,9 +186,7 @@ class NodeTable {
   std::optional<bool> add_open(uint64_t id, const std::shared_ptr<const BackingFile>& file);
   // The file was written past the mount; or the kernel may not have got an open's answer that drops its pages.
   void doubt_pages(uint64_t id);
-  // 0: the node's cached pages are the real file's. Else a number that end_doubts() takes once they have been dropped;
-  // it has no effect if doubt_pages() came in between.
-  uint64_t doubts(uint64_t id);
+  // The pages have been dropped since NodeView::doubts was this. No effect if doubt_pages() came in between.
   void end_doubts(uint64_t id, uint64_t doubts);
   // With the name's mutex held. The real file is closed with the last one. False: there was none.
   bool remove_open(uint64_t id);
@@ -211,7 +213,6 @@ class NodeTable {
 
   NodeView view(const Entry& entry) REQUIRES(mutex_);
   bool may_keep_pages(Entry& entry) REQUIRES(mutex_);
-  static uint64_t first_id();
   Entry& add(FileNode node) REQUIRES(mutex_);
   void drop_if_unused(uint64_t id) REQUIRES(mutex_);
   void lose_name(Entry& entry, NameState& name) REQUIRES(mutex_, name.mutex);
@@ -221,7 +222,7 @@ class NodeTable {
 
   Mutex mutex_;
   CondVar closed_;  // a file, of any node
-  uint64_t next_id_ GUARDED_BY(mutex_) = first_id();
+  uint64_t next_id_ GUARDED_BY(mutex_) = first_node_id();
   std::unordered_map<uint64_t, Entry> nodes_ GUARDED_BY(mutex_);
   std::unordered_map<std::string, Name> names_ GUARDED_BY(mutex_);
   // The nodes of ordinary files that have a name.

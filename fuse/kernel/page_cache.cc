@@ -236,7 +236,7 @@ Result<PageCache::Handle> PageCache::open_now(const std::string& name, const Fil
 Result<Descriptor> PageCache::open_path(const std::string& name) {
   const bool is_index = FileName::parse(name).kind == FileKind::kShm;
   const uint64_t node = nodes_.id_of(name);
-  const uint64_t doubts = nodes_.doubts(node);
+  const uint64_t doubts = nodes_.find(node).value_or(NodeView()).doubts;
   {
     MutexLock lock(mutex_);
     const auto users = users_.find(node);

@@ -183,7 +183,7 @@ Status ReplicaFiles::keep_stray_file() {
 
 Status ReplicaFiles::remove_companions() {
   end_writer();
-  Result<std::unique_ptr<File>> shm = files_.open_index();
+  Result<std::unique_ptr<File>> shm = open_shared_index(state_);
   if (shm.ok()) TRY(poison_wal_index(*shm.value(), *env_.runtime));
   return files_.remove_companions();
 }

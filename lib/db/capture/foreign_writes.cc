@@ -29,13 +29,13 @@ constexpr const char* kRemoved =
 // Connections that have the WAL here open go by its index: that names the size of their last commit, and as long as it
 // does not change they keep the pages that they have read. Where the file alone counts, it is made to say what the file
 // says. The caller holds DMS, WAL_WRITE and WAL_CKPT.
-Status tell_readers(OpenFiles& files) REQUIRES(capture_mutex) {
+Status tell_readers(OpenFiles& files, const CommittedState& state) REQUIRES(capture_mutex) {
   const std::optional<WalTail::Index> index = TRY(files.tail.index());
   if (!index || index->checkpointed.backfilled != index->header.max_frame) return {};
   const std::optional<DatabaseHeader> header = TRY(files.read_file_header());
   if (!header) return {};
   const Pgno size_pages = header->effective_size(TRY(files.open()).size_bytes);
-  const std::unique_ptr<File> shm = TRY(files.open_index());
+  const std::unique_ptr<File> shm = TRY(open_shared_index(state));
   return renew_wal_index(*shm, index->header, header->page_size, size_pages);
 }
 }  // namespace
@@ -209,7 +209,7 @@ Result<bool> ForeignWrites::capture_past_wal() {
   TRY(state_.usable());
   if (!files_.tail.has_wal() || state_.control().planned_kind == PlannedKind::kRemove) return false;
   if (TRY(written_past_wal()) == PastWal::kNo) return false;
-  if (index_in_use) TRY(tell_readers(files_));
+  if (index_in_use) TRY(tell_readers(files_, state_));
   return compare_past_wal();
 }
 

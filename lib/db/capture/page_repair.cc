@@ -193,7 +193,7 @@ Status PageRepair::expire_caches(File& file, const Locks& locks) {
   }
   const std::optional<WalTail::Index> index = TRY(files_.tail.index());
   if (!locks.has_index || !index) return {};
-  const std::unique_ptr<File> shm = TRY(files_.open_index());
+  const std::unique_ptr<File> shm = TRY(open_shared_index(state_));
   return renew_wal_index(*shm, index->header, page_size, size_pages);
 }
 

@@ -121,7 +121,7 @@ Result<bool> BackfillCheck::lacks_page(Pgno pgno) {
 
 // It needs no lock: an nBackfill that is too low costs SQLite work, and is never wrong.
 Status BackfillCheck::reset(const WalTail::Index& index) {
-  const std::unique_ptr<File> shm = TRY(files_.open_index());
+  const std::unique_ptr<File> shm = TRY(open_shared_index(state_));
   uint8_t word[sizeof(uint32_t)] = {};
   TRY(shm->write_at(kBackfilledOffset, word));
   if (index.checkpointed.attempted > index.header.max_frame) {

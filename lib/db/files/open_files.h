@@ -23,6 +23,9 @@
 
 namespace litefs {
 
+// Opens the wal-index that applications see, for writing.
+Result<std::unique_ptr<File>> open_shared_index(const CommittedState& state);
+
 class OpenFiles {
  public:
   explicit OpenFiles(CommittedState& state)
@@ -83,9 +86,6 @@ class OpenFiles {
   bool at_rest_as_noted() REQUIRES(capture_mutex);
   // Brings the database file to the device. False: it could not be done, or there is none.
   bool sync() REQUIRES(capture_mutex) { return open().ok() && file->sync().ok(); }
-
-  // Opens the wal-index that applications see, for writing.
-  Result<std::unique_ptr<File>> open_index();
 
   Result<bool> journal_is_hot_now();
   // The transaction in flight that has a hot journal, as far as it has been synced. Reads all of the journal.
