@@ -112,6 +112,7 @@ NodeStatus StatusReporter::status_on_loop() {
   status.epoch = node_.is_primary() ? parts_.databases.epoch() : parts_.node.epoch();
   status.mount = parts_.options.fuse_dir;
   if (FrontEnd* front_end = node_.front_end()) status.passthrough = front_end->passthrough();
+  if (parts_.options.program.serve.is_on) status.plain_dir = parts_.options.data_dir + "/db";
   status.addr = node_.address();
   status.lease = lease_status();
   ReplicaRole* const replica = status.role == NodeRole::kReplica ? roles_.replica() : nullptr;

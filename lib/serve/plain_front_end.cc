@@ -9,13 +9,6 @@ constexpr std::chrono::milliseconds kCatchUpMax{2000};
 
 }  // namespace
 
-Status check_plain_options(const Options& options) {
-  if (options.durability.is_all_async()) return {};
-  return Error(ErrorCode::kInvalid,
-               "durability: 'litefs serve' cannot make a commit wait for replicas; set durability.level to async and "
-               "use 'litefs wait', or run 'litefs mount'");
-}
-
 PlainFrontEnd::PlainFrontEnd(Node& node)
     : node_(node),
       root_(node.options().data_dir + "/db/"),
@@ -51,6 +44,7 @@ void PlainFrontEnd::stop() {
 
 void PlainFrontEnd::follow(const std::shared_ptr<Database>& database) {
   if (!database->captures() || !database->exists()) return;
+  if (database->state() == DatabaseState::kStopped) return checkpoints_.schedule(database->name());  // ends the pin
   database->files().permissions.refresh();
   if (database->is_resting()) {
     watcher_->watch_wal(database->name());

@@ -16,9 +16,6 @@
 
 namespace litefs {
 
-// kInvalid: the options ask for something that plain files cannot give.
-Status check_plain_options(const Options& options);
-
 class PlainFrontEnd final : private FrontEnd {
  public:
   // Opens the node's databases, before Node::serve(). The node outlives the front end, and stops before it ends.

@@ -174,9 +174,10 @@ function showHeader() {
   const title = facts($("host").textContent, failure ? "offline" : overview?.role, "litefs");
   document.title = all.length ? `⚠ ${title}` : title;
   if (!overview) return;
-  const {role, primary, mount, uptime_ms, version, node_id, cluster_id} = overview;
+  const {role, primary, mount, plain_dir, uptime_ms, version, node_id, cluster_id} = overview;
   set($("role"), badge(role));
-  set($("summary"), facts(primary?.connected && `follows ${primary.hostname}`, `up ${duration(uptime_ms)}`, mount));
+  set($("summary"), facts(primary?.connected && `follows ${primary.hostname}`, `up ${duration(uptime_ms)}`,
+                          mount || plain_dir));
   set($("about"), facts(`version ${version}`, `node ${node_id}`, `cluster ${cluster_id}`));
 }
 

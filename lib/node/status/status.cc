@@ -61,6 +61,11 @@ std::string progress_text(const LoadProgress& progress) {
   return out;
 }
 
+std::string front_end_text(const NodeStatus& status) {
+  if (!status.plain_dir.empty()) return "plain files in " + printable(status.plain_dir);
+  return status.mount.empty() ? "no mount" : "mount " + printable(status.mount);
+}
+
 std::string heading_text(const NodeStatus& status) {
   std::string out = printable(status.hostname) + " is ";
   switch (status.role) {
@@ -85,9 +90,8 @@ std::string heading_text(const NodeStatus& status) {
            " transactions or more";
   }
   if (!status.detail.empty()) out += "\n  " + printable(status.detail);
-  out += "\n  " + (status.mount.empty() ? "no mount" : "mount " + printable(status.mount)) + "   address " +
-         printable(status.addr) + "   epoch " + std::to_string(status.epoch.value) + "   version " +
-         software_text({status.version, status.commit});
+  out += "\n  " + front_end_text(status) + "   address " + printable(status.addr) + "   epoch " +
+         std::to_string(status.epoch.value) + "   version " + software_text({status.version, status.commit});
   if (status.passthrough) {
     out += status.passthrough->ok() ? "\n  passthrough on"
                                     : "\n  passthrough off: " + printable(status.passthrough->error().message());
@@ -233,7 +237,7 @@ void write_node_keys(JsonWriter& json, const NodeStatus& status) {
   json.key("cluster_id").value(hex16(status.cluster_id)).key("epoch").value(status.epoch.value);
   json.key("mount").value(status.mount).key("passthrough");
   write_passthrough(json, status.passthrough);
-  json.key("addr").value(status.addr).key("primary");
+  json.key("plain_dir").value(status.plain_dir).key("addr").value(status.addr).key("primary");
   if (status.primary) {
     json.begin_object().key("hostname").value(status.primary->hostname);
     json.key("url").value(status.primary->url).key("connected").value(status.primary->connected);

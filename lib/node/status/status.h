@@ -11,6 +11,7 @@
 //
 //   {"version", "git_commit", "role": "primary" | "replica" | "starting" | "catching-up" | "stepping-down",
 //    "hostname", "node_id", "cluster_id", "epoch", "mount", "passthrough": {"on", "reason"} | null,
+//    "plain_dir": where applications open the databases of `litefs serve`, else "",
 //    "addr", "primary": {"hostname", "url", "connected", "error", "version", "git_commit"} | null, "lag_ms",
 //    "detail", "waits_for", "databases": [{"name", "id", "page_size", "size_bytes", "epoch", "txid", "checksum",
 //                   "position": "TXID/CHECKSUM", "state": "ready" | "loading" | "fenced" | "stopped" | "opening",
@@ -118,6 +119,7 @@ struct NodeStatus {
   std::string mount;
   // Whether the mount has FUSE passthrough; an error says why not. Nothing: there is no mount, or none yet.
   std::optional<Status> passthrough;
+  std::string plain_dir;
   std::string addr;
   std::optional<PrimaryStatus> primary;
   std::optional<int64_t> lag_ms;

@@ -90,6 +90,7 @@ Ends with 1 where no node would start with it. No node needs to run, and the fil
                      "changed or cannot work; variables stay, and need not be set"},
                     kConfigFlag,
                     {"-no-expand-env", "for check: as in 'litefs mount'"},
+                    {"-serve", "for check: read it as 'litefs serve' would"},
                     kJsonFlag},
           .run = config_command};
 }
@@ -218,7 +219,11 @@ the node may run or not. Ends with 1 when it has found a problem; warnings do no
 
 Capabilities and limits are those of the running node. Without one they are those of this command: run it as
 the node will be run. With -url it leaves out this machine.)",
-          .terms = {kConfigFlag, kDataFlag, kUrlFlag, kJsonFlag},
+          .terms = {kConfigFlag,
+                    kDataFlag,
+                    kUrlFlag,
+                    {"-serve", "check for 'litefs serve', which needs no mount"},
+                    kJsonFlag},
           .takes = CliCommand::Takes::kNothing,
           .run = doctor_command};
 }

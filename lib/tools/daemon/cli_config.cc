@@ -26,7 +26,7 @@ std::string home_directory() {
 
 OptionsContext process_context(const ConfigSource& source) {
   OptionsContext context;
-  context.needs_mount = source.needs_mount;
+  context.needs_mount = source.needs_mount && !source.serves;
   context.hostname = machine_hostname();
   context.working_directory = absolute_path(".");
   if (source.expand_variables) {
@@ -69,6 +69,17 @@ std::string resolved(const std::string& path) {
   return error ? path : (parent / fs::path(path).filename()).string();
 }
 
+void adapt_to_plain_files(ConfigReport& report) {
+  Options& options = report.options;
+  options.program.serve.is_on = true;
+  options.fuse_dir.clear();
+  options.fuse_other_files = OtherFiles::kRefuse;
+  if (options.durability.is_all_async()) return;
+  report.findings.push_back({.key = "durability",
+                             .message = "'litefs serve' cannot make a commit wait for replicas; set the level to async "
+                                        "and use 'litefs wait', or run 'litefs mount'"});
+}
+
 }  // namespace
 
 std::vector<std::string> config_search_paths() {
@@ -90,6 +101,7 @@ std::string absolute_path(const std::string& path) {
 Result<ConfigReport> examine_config(const ConfigSource& source) {
   const ConfigText file = TRY(read_config_text(source));
   ConfigReport report = check_options(file.text, file.path, process_context(source));
+  if (source.serves) adapt_to_plain_files(report);
   if (!report.status().ok() || report.options.fuse_dir.empty()) return report;
   std::string data = resolved(report.options.data_dir), mount = resolved(report.options.fuse_dir);
   if (is_inside(data, mount) || is_inside(mount, data)) {

@@ -26,11 +26,6 @@ std::string changed_keys(const KeyValues& before, const KeyValues& now, bool rel
 
 void apply_flags(const MountFlags& flags, Options& options) {
   if (!flags.command.empty()) options.exec = {ExecCommand{flags.command, false}};
-  if (flags.serves) {
-    options.program.serve.is_on = true;
-    options.fuse_dir.clear();
-    options.fuse_other_files = OtherFiles::kRefuse;
-  }
   if (flags.debug) options.log_level = LogLevel::kDebug;
   if (flags.fuse_debug) options.program.fuse_debug = true;
 }

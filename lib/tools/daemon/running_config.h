@@ -13,7 +13,6 @@ namespace litefs {
 // What the command line of `litefs mount` sets. It overrides the file, also after a reload.
 struct MountFlags {
   std::vector<std::string> command{};  // replaces `exec`, unless it is empty
-  bool serves = false;                 // the command is `litefs serve`: the keys below `fuse` have no effect
   bool debug = false;
   bool fuse_debug = false;
   bool tracing = false;  // the trace goes to standard output, besides its file

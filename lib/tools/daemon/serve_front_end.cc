@@ -10,12 +10,7 @@ constexpr std::chrono::milliseconds kServePredecessorMax{2'000};
 
 class ServeFrontEnd final : public DaemonFrontEnd {
  public:
-  explicit ServeFrontEnd(const Options& options) : options_(options) {}
-
-  Result<std::chrono::milliseconds> prepare(FileSystem& /*files*/) override {
-    TRY(check_plain_options(options_));
-    return kServePredecessorMax;
-  }
+  Result<std::chrono::milliseconds> prepare(FileSystem& /*files*/) override { return kServePredecessorMax; }
   Status start(Node& node, const std::function<void()>& /*failed*/) override {
     front_end_ = TRY(PlainFrontEnd::start(node));
     return {};
@@ -24,14 +19,11 @@ class ServeFrontEnd final : public DaemonFrontEnd {
   void stop() override { front_end_->stop(); }
 
  private:
-  const Options& options_;
   std::unique_ptr<PlainFrontEnd> front_end_;
 };
 
 }  // namespace
 
-std::unique_ptr<DaemonFrontEnd> serve_front_end(const Options& options) {
-  return std::make_unique<ServeFrontEnd>(options);
-}
+std::unique_ptr<DaemonFrontEnd> serve_front_end() { return std::make_unique<ServeFrontEnd>(); }
 
 }  // namespace litefs

@@ -7,7 +7,6 @@
 
 namespace litefs {
 
-// `options` outlives the front end.
-std::unique_ptr<DaemonFrontEnd> serve_front_end(const Options& options);
+std::unique_ptr<DaemonFrontEnd> serve_front_end();
 
 }  // namespace litefs

@@ -42,17 +42,18 @@ Result<int> run_node(CliCall& call, bool serves) {
   }
   const std::vector<std::string> command = TRY(application_words(call));
   const MountFlags flags{.command = command,
-                         .serves = serves,
                          .debug = call.has("debug"),
                          .fuse_debug = call.has("fuse.debug"),
                          .tracing = call.has("tracing")};
   // Before any thread, as threads inherit the mask.
   std::unique_ptr<Signals> signals = TRY(Signals::create());
-  const ConfigSource source{
-      .path = call.value("config"), .expand_variables = !call.has("no-expand-env"), .needs_mount = !serves};
+  const ConfigSource source{.path = call.value("config"),
+                            .expand_variables = !call.has("no-expand-env"),
+                            .needs_mount = true,
+                            .serves = serves};
   const std::unique_ptr<RunningConfig> config = TRY(RunningConfig::load(source, flags));
   const Result<int> code =
-      serves ? run_daemon(*config, *signals, serve_front_end(config->options())) : call.mount().run(*config, *signals);
+      serves ? run_daemon(*config, *signals, serve_front_end()) : call.mount().run(*config, *signals);
   if (code.ok() || config->options().program.exit_on_error) return code;
   // So that an operator can log in to a machine which ends with this process.
   config->log().error("cannot start; waiting for a signal, as exit-on-error is false").error(code.error());

@@ -37,7 +37,8 @@ std::string configured_node_text(const Options& options, const MountSupport& mou
   const char* role = !options.candidate ? "a replica" : options.lease.elects() ? "a candidate" : "the primary";
   return "'" + options.hostname + "' is " + role + " with the " +
          kLeaseTypeNames[static_cast<int>(options.lease.type)] + " lease" +
-         (mount.exists() ? ", mounts " + options.fuse_dir : "") + ", and keeps its data in " + options.data_dir;
+         (mount.exists() && !options.fuse_dir.empty() ? ", mounts " + options.fuse_dir : "") +
+         ", and keeps its data in " + options.data_dir;
 }
 
 // What only this user or this moment lacks is a warning: a file is often checked elsewhere than it is used, as while an
@@ -86,7 +87,8 @@ Result<int> config_command(CliCall& call) {
   if (words.size() > (call.has("config") ? 1u : 2u)) return call.wrong("config " + words[0] + " takes one file");
   const ConfigSource source{.path = words.size() == 2 ? words[1] : call.value("config"),
                             .expand_variables = !call.has("no-expand-env"),
-                            .needs_mount = true};
+                            .needs_mount = true,
+                            .serves = call.has("serve")};
   const ConfigReport report =
       TRY(words[0] == "check" ? show_config_check(call, source) : show_config_conversion(call, source));
   if (!call.out().flush()) return Error(ErrorCode::kIo, "cannot write to standard output");

@@ -10,7 +10,8 @@ namespace litefs {
 namespace {
 
 void examine_configuration(CliCall& call, Examination& exam) {
-  const Result<LoadedConfig> config = load_config({.path = call.value("config"), .needs_mount = call.mount().exists()});
+  const Result<LoadedConfig> config =
+      load_config({.path = call.value("config"), .needs_mount = call.mount().exists(), .serves = call.has("serve")});
   if (config.ok()) {
     exam.options = config.value().options;
     return exam.ok("configuration", config.value().path);
@@ -79,6 +80,7 @@ Result<int> doctor_command(CliCall& call) {
   Examination exam;
   if (!call.has("url") && !call.has("data")) examine_configuration(call, exam);
   TRY(find_running_node(call, exam));
+  exam.serves = exam.status ? !(*exam.status)["plain_dir"].text().empty() : call.has("serve");
   // The mount and the ports of a mute node would look like another program's, and in its way.
   if (!call.has("url") && !exam.is_node_mute) examine_machine(exam, call.mount());
   if (exam.status) {

@@ -24,6 +24,7 @@ struct Examination {
   std::string data_dir;               // empty: not known
   std::optional<pid_t> node_process;  // where one listens in data_dir; 0: it cannot be seen from here
   bool is_node_mute = false;          // it may run, but cannot be asked
+  bool serves = false;                // it is `litefs serve`, and needs no mount
   std::vector<Finding> findings;
 
   void ok(const std::string& check, const std::string& what) { findings.push_back({"ok", check, what, ""}); }

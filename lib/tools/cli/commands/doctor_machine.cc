@@ -163,8 +163,13 @@ void examine_limits(Examination& exam, NodeClient* node) {
 }
 
 void examine_machine(Examination& exam, const MountSupport& mount) {
-  if (!mount.exists()) tell_of_no_mount(exam);
-  if (mount.examine_machine) mount.examine_machine(exam);
+  if (exam.serves) {
+    exam.ok("fuse", "'litefs serve' needs no mount");
+  } else if (!mount.exists()) {
+    tell_of_no_mount(exam);
+  } else if (mount.examine_machine) {
+    mount.examine_machine(exam);
+  }
   if (!exam.data_dir.empty()) examine_file_system(exam);
   examine_clock(exam);
   if (exam.options) examine_ports(exam);

@@ -61,6 +61,7 @@ Examination examine_start(const Options& options, const MountSupport& mount) {
   Examination exam;
   exam.options = options;
   exam.data_dir = options.data_dir;
+  exam.serves = options.program.serve.is_on;
   exam.node_process = find_node_process(exam.data_dir);
   examine_data_directory(exam);
   if (!exam.node_process) {
@@ -69,7 +70,7 @@ Examination examine_start(const Options& options, const MountSupport& mount) {
     return exam;
   }
   // The mount and the ports of the running node are free at its next start. A new fuse.dir may still be wrong.
-  if (mount.examine_mount_point) mount.examine_mount_point(exam, options.fuse_dir);
+  if (mount.examine_mount_point && !exam.serves) mount.examine_mount_point(exam, options.fuse_dir);
   std::erase_if(exam.findings,
                 [](const Examination::Finding& one) { return one.level == "problem" && !one.is_refusal; });
   return exam;
