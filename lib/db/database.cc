@@ -29,7 +29,7 @@ void Database::checkpoint_if_quiet() {
 }
 
 Status Database::update_position() {
-  if (env_.plain && captures() && is_resting()) TRY(lifecycle_.follow_file(false));
+  if (env_.plain && captures() && is_resting()) TRY(lifecycle_.plain().follow_file(false));
   if (!captures() || is_resting()) return {};
   const bool was_used = lifecycle_.take_used();
   const Status drained = wal_.drain(false);

@@ -13,6 +13,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <filesystem>
 #include <fstream>
 #include <limits>
 #include <map>
@@ -128,6 +129,22 @@ Status check_descriptors() {
 }
 
 bool were_descriptors_short() { return descriptors_short.exchange(false); }
+
+std::string path_of_descriptor(int descriptor) {
+  std::error_code ignored;
+  return std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(descriptor), ignored);
+}
+
+std::string path_of_mapping(const void* address) {
+  std::ifstream mappings("/proc/self/maps");
+  for (std::string line; std::getline(mappings, line);) {
+    const size_t path = line.find('/');
+    if (path != std::string::npos && std::strtoull(line.c_str(), nullptr, 16) == reinterpret_cast<uintptr_t>(address)) {
+      return line.substr(path);
+    }
+  }
+  return "";
+}
 
 int process_id() { return getpid(); }
 

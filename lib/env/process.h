@@ -31,6 +31,11 @@ Status check_descriptors();
 // Whether any was refused since the last call.
 bool were_descriptors_short();
 
+// The present path of the file that this process has open, or has mapped at this address. If the file is removed, the
+// path leads to another file or to none.
+std::string path_of_descriptor(int descriptor);
+std::string path_of_mapping(const void* address);
+
 // This process's own id.
 int process_id();
 // The machine's name; "localhost" where it has none.

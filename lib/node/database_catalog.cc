@@ -52,7 +52,7 @@ Status DatabaseCatalog::follow_file(const std::string& name, bool is_patient) {
     TRY(starter_.start_fenced(*database));
   }
   const Position before = database->position();
-  const Status followed = database->lifecycle().follow_file(is_patient);
+  const Status followed = database->lifecycle().plain().follow_file(is_patient);
   const Position after = database->position();
   if (database->is_replica() && after != before && after.epoch.value == 0) {
     parts_.threads.loop.post([this, name] {

@@ -56,7 +56,7 @@ Status DatabaseStarter::start(Database& database) {
 
 Status DatabaseStarter::start_plain(Database& database) {
   const Epoch epoch = parts_.databases.epoch();
-  const Status started = database.lifecycle().start_plain(epoch);
+  const Status started = database.lifecycle().plain().start(epoch);
   // At once, as applications can write until then.
   if (epoch.value == 0 && database.captures()) static_cast<void>(database.lifecycle().become_replica().ok());
   if (database.capture_epoch() != parts_.databases.epoch()) parts_.databases.set_due();

@@ -2,6 +2,7 @@
 
 #include <sys/stat.h>
 
+#include <filesystem>
 #include <utility>
 
 #include "sqlite/header.h"
@@ -15,6 +16,12 @@ constexpr int kFollowerThreads = 3;
 constexpr std::chrono::milliseconds kPatientFor{1000};
 constexpr std::chrono::milliseconds kLookAgainSoon{25};
 constexpr std::chrono::milliseconds kLookAgainLater{500};
+
+Result<bool> has_database_header(FileSystem& files, const std::string& path) {
+  const std::unique_ptr<File> file = TRY(files.open_if_there(path, OpenMode::kReadOnly));
+  uint8_t first[kDatabaseHeaderBytes];
+  return file && DatabaseHeader::parse(ByteView(first, TRY(file->read_at(0, first)))).ok();
+}
 
 }  // namespace
 
@@ -133,8 +140,10 @@ Status FileFollower::look(const std::string& name, bool is_patient) {
     if (!TRY(has_database_file(name))) return {};
     TRY(check_database_name(name));
   }
-  // The status says why, and the log has said it.
-  if (database && database->state() == DatabaseState::kStopped) return {};
+  if (database && database->state() == DatabaseState::kStopped) {
+    followed_(database);
+    return {};  // the status says why, and the log has said it
+  }
   const Status followed = node_.catalog().follow_file(name, is_patient);
   database = node_.store().find(name);
   if (database) followed_(database);
@@ -147,16 +156,26 @@ Status FileFollower::look(const std::string& name, bool is_patient) {
 Result<bool> FileFollower::has_database_file(const std::string& name) {
   const std::string path = node_.options().data_dir + "/db/" + name;
   const Result<FileInfo> info = env_.files.info(path);
-  if (!info.ok() || !S_ISREG(info.value().mode) || info.value().size_bytes < kDatabaseHeaderBytes) return false;
-  const Result<std::unique_ptr<File>> file = env_.files.open(path, OpenMode::kReadOnly);
-  if (!file.ok()) {
-    const bool is_in_use = env_.files.info(path + "-wal").ok() || env_.files.info(path + "-journal").ok();
-    const bool is_unreadable = file.error().code() == ErrorCode::kReadOnly;
-    if (file.error().code() == ErrorCode::kNotFound || (is_unreadable && !is_in_use)) return false;
-    return file.error();
-  }
-  uint8_t first[kDatabaseHeaderBytes];
-  return DatabaseHeader::parse(ByteView(first, TRY(file.value()->read_at(0, first)))).ok();
+  if (!info.ok()) return false;
+  if (S_ISLNK(info.value().mode)) return refuse_link(path);
+  if (!S_ISREG(info.value().mode) || info.value().size_bytes < kDatabaseHeaderBytes) return false;
+  const Result<bool> is_database = has_database_header(env_.files, path);
+  if (is_database.ok() ? is_database.value() : is_database.error().code() != ErrorCode::kReadOnly) return is_database;
+  if (!env_.files.info(path + "-wal").ok() && !env_.files.info(path + "-journal").ok()) return false;
+  if (!is_database.ok()) return is_database;
+  return Error(ErrorCode::kInvalid, "it has no header of SQLite's; encrypted databases are not supported");
+}
+
+// SQLite follows the link, so a database that lies in DATA/db is replicated under its own name.
+Result<bool> FileFollower::refuse_link(const std::string& path) {
+  std::error_code error;
+  const std::string root = std::filesystem::canonical(node_.options().data_dir + "/db", error);
+  const std::string target = std::filesystem::canonical(path, error);
+  const Result<FileInfo> info = env_.files.info(target);
+  if (error || is_inside(target, root) || !info.ok() || !S_ISREG(info.value().mode)) return false;
+  const Result<bool> is_database = has_database_header(env_.files, target);
+  if (!is_database.ok() || !is_database.value()) return false;
+  return Error(ErrorCode::kInvalid, "it is a symbolic link to a file outside of the directory");
 }
 
 }  // namespace litefs

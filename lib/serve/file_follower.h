@@ -45,7 +45,9 @@ class FileFollower {
   void set_due(const std::string& name, Pending& pending, Runtime::TimePoint due) REQUIRES(mutex_);
   void finish(const std::string& name, const Status& looked, bool was_awaited);
   Status look(const std::string& name, bool is_patient);
+  // An error: it is a database, or seems to be one, and cannot be replicated.
   Result<bool> has_database_file(const std::string& name);
+  Result<bool> refuse_link(const std::string& path);
 
   Node& node_;
   const NodeEnvironment& env_;

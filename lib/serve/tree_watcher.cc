@@ -150,7 +150,7 @@ void TreeWatcher::scan(const std::string& directory, int64_t since_ns, int depth
     const Result<FileInfo> file = env_.files.info(root_ + name);
     if (!file.ok()) continue;
     if (S_ISDIR(file.value().mode) && depth < kScanDepthMax) scan(name + "/", since_ns, depth + 1, names);
-    if (S_ISREG(file.value().mode) && file.value().ctime_ns >= since_ns) add_database_of(name, names);
+    if (!S_ISDIR(file.value().mode) && file.value().ctime_ns >= since_ns) add_database_of(name, names);
   }
 }
 

@@ -31,6 +31,22 @@ std::vector<PageFrame> newest_frames(const WalIndexWriter& index, uint32_t from,
 
 }  // namespace
 
+// A restart publishes the header before it resets nBackfill, so a header that stays proves the number to be its own.
+Result<std::optional<WalProgress>> read_wal_progress(File& shm) {
+  constexpr int kReadsMax = 100;
+  constexpr size_t kHeadersBytes = 2 * kWalIndexHeaderBytes;
+  uint8_t bytes[kHeadersBytes + kWalCheckpointInfoBytes];
+  std::optional<WalProgress> before;
+  for (int i = 0; i < kReadsMax; ++i) {
+    if (TRY(shm.read_at(0, bytes)) != sizeof bytes) break;
+    const std::optional<WalIndexHeader> header = WalIndexHeader::parse(ByteView(bytes).first(kHeadersBytes));
+    if (!header) continue;
+    if (before && before->header.salts == header->salts) return before;
+    before = WalProgress{*header, WalCheckpointInfo::load(bytes + kHeadersBytes).backfilled};
+  }
+  return std::optional<WalProgress>();
+}
+
 Result<WalIndexHeader> rebuild_wal_index(WalIndexWriter& index, File& wal, const std::optional<WalHeader>& wal_header) {
   index.reset();
   WalIndexHeader header;

@@ -11,6 +11,17 @@
 
 namespace litefs {
 
+// The wal-index's header, and nBackfill of the same generation.
+struct WalProgress {
+  WalIndexHeader header;
+  uint32_t backfilled = 0;
+
+  uint32_t frames_left() const { return header.max_frame > backfilled ? header.max_frame - backfilled : 0; }
+};
+
+// Nothing: the header is being written or recovered.
+Result<std::optional<WalProgress>> read_wal_progress(File& shm);
+
 // Empties the index, and enters the WAL's committed frames. `wal_header`: nothing if the WAL has no valid one. Answers
 // the header that it has published. Nobody else may use the index meanwhile.
 Result<WalIndexHeader> rebuild_wal_index(WalIndexWriter& index, File& wal, const std::optional<WalHeader>& wal_header);

@@ -30,22 +30,6 @@ Result<std::unique_ptr<File>> open_companion(FileSystem& files, const std::strin
 
 }  // namespace
 
-// A restart publishes the header before it resets nBackfill, so a header that stays proves the number to be its own.
-Result<std::optional<WalProgress>> read_wal_progress(File& shm) {
-  constexpr int kReadsMax = 100;
-  constexpr size_t kHeadersBytes = 2 * kWalIndexHeaderBytes;
-  uint8_t bytes[kHeadersBytes + kWalCheckpointInfoBytes];
-  std::optional<WalProgress> before;
-  for (int i = 0; i < kReadsMax; ++i) {
-    if (TRY(shm.read_at(0, bytes)) != sizeof bytes) break;
-    const std::optional<WalIndexHeader> header = WalIndexHeader::parse(ByteView(bytes).first(kHeadersBytes));
-    if (!header) continue;
-    if (before && before->header.salts == header->salts) return before;
-    before = WalProgress{*header, WalCheckpointInfo::load(bytes + kHeadersBytes).backfilled};
-  }
-  return std::optional<WalProgress>();
-}
-
 Result<FileChange> find_file_change(FileSystem& files, const std::string& path, const FileInfo& before) {
   const Result<FileInfo> now = files.info(path);
   if (!now.ok() && now.error().code() != ErrorCode::kNotFound) return now.error();
@@ -64,6 +48,7 @@ Result<std::shared_ptr<WalPin>> WalPin::take(FileSystem& files, Runtime& runtime
   pin->wal_ = TRY(open_companion(files, path + "-wal", database));
   pin->shm_ = TRY(open_companion(files, path + "-shm", database));
   TRY(pin->join_index());
+  pin->pause_.emplace(*pin->shm_, *pin->index_, runtime);
   TRY(pin->accept_file());
   return pin;
 }
@@ -127,6 +112,15 @@ Result<FileChange> WalPin::check_file() {
   return is_copying_ && change == FileChange::kWritten ? FileChange::kNone : change;
 }
 
+FileInfo WalPin::file_as_left() {
+  MutexLock lock(mutex_);
+  return file_;
+}
+
+void WalPin::release() {
+  for (std::optional<HeldLock>* lock : {&mark_, &checkpoint_, &read0_, &dms_, &shared_}) lock->reset();
+}
+
 Status WalPin::accept_file() {
   MutexLock lock(mutex_);
   is_copying_ = false;
@@ -143,7 +137,7 @@ Result<bool> WalPin::backfill(const WalAnchor& end, Pgno size_pages) {
   // A restart comes only after a complete checkpoint.
   if (progress->header.salts != end.salts || progress->backfilled >= end.frame) return true;
   if (progress->header.max_frame < end.frame) return false;
-  const uint32_t safe = TRY(last_safe_frame(*index_, *this, end.frame));
+  const uint32_t safe = pause_->is_complete() ? end.frame : TRY(last_safe_frame(*index_, *this, end.frame));
   if (safe <= progress->backfilled) return false;
   // READ0 is also held by readers that look at the database alone.
   if (const Status alone = read0_->convert(LockKind::kExclusive); !alone.ok()) {
@@ -155,7 +149,7 @@ Result<bool> WalPin::backfill(const WalAnchor& end, Pgno size_pages) {
   }
   const Status copied = copy_and_sync(end, size_pages, *progress, safe);
   const Status accepted = accept_file();
-  TRY(read0_->convert(LockKind::kShared));
+  if (!pause_->is_complete()) TRY(read0_->convert(LockKind::kShared));
   TRY(copied);
   TRY(accepted);
   index_->set_backfilled(safe);

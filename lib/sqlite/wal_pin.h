@@ -17,20 +17,9 @@
 #include "base/mutex.h"
 #include "env/runtime.h"
 #include "sqlite/locks.h"
-#include "sqlite/wal_index.h"
+#include "sqlite/wal_pause.h"
 
 namespace litefs {
-
-// The wal-index's header, and nBackfill of the same generation.
-struct WalProgress {
-  WalIndexHeader header;
-  uint32_t backfilled = 0;
-
-  uint32_t frames_left() const { return header.max_frame > backfilled ? header.max_frame - backfilled : 0; }
-};
-
-// Nothing: the header is being written or recovered.
-Result<std::optional<WalProgress>> read_wal_progress(File& shm);
 
 // What another program has done to a database's file.
 enum class FileChange { kNone, kWritten, kReplaced, kRemoved };
@@ -46,10 +35,14 @@ class WalPin final : private LockClient {
 
   Result<std::optional<WalProgress>> index() { return read_wal_progress(*shm_); }
   File& wal() { return *wal_; }
+  File& shm() { return *shm_; }
   File& database() { return *database_; }
+  // Ends all locks. Only the files may be used afterwards.
+  void release();
 
   // Whether somebody else has changed the database's file since the pin was taken. No connection does.
   Result<FileChange> check_file();
+  FileInfo file_as_left();
   // The node has written the file past the pin.
   Status accept_file();
   // Whether -wal and -shm still have their names.
@@ -57,8 +50,6 @@ class WalPin final : private LockClient {
   Result<bool> has_connections() { return shm_->is_locked(kDmsByte, 1); }
   Result<bool> has_writer() { return shm_->is_locked(kWalWriteLock, 1); }
   Result<bool> has_checkpointer() { return shm_->is_locked(kWalCheckpointLock, 1); }
-  // Whether a reader uses frames, so that the next writer could not restart the WAL.
-  Result<bool> has_wal_readers() { return shm_->is_locked(wal_read_lock(1), kWalReaders - 1); }
 
   // The next three try for a moment, and then answer kBusy. The pin outlives their locks.
   // While this lock is held, a WAL that is completely checkpointed is not restarted either.
@@ -67,6 +58,9 @@ class WalPin final : private LockClient {
   // Holds WAL_CKPT until allow_checkpoints(). Applications' checkpoints then report busy at once.
   Status refuse_checkpoints();
   void allow_checkpoints() { checkpoint_.reset(); }
+
+  // Only after refuse_checkpoints(), and not during a yield.
+  WalPause& pause() { return *pause_; }
 
   // Copies the frames up to the commit `end` into the database, as far as readers allow, and syncs both files.
   // `size_pages`: the database's size at that commit. Answers whether all of them are there now. Only after
@@ -105,6 +99,7 @@ class WalPin final : private LockClient {
   std::optional<HeldLock> checkpoint_;
   std::optional<HeldLock> mark_;  // a read lock in place of READ0, during a yield
   std::unique_ptr<WalIndexWriter> index_;
+  std::optional<WalPause> pause_;
 
   Mutex mutex_;                                 // a leaf
   FileInfo file_ GUARDED_BY(mutex_);            // as the node has left it

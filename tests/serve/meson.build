@@ -1,5 +1,5 @@
 # `litefs serve`, seen from outside (served.py).
-foreach name : ['node', 'files', 'roles', 'downtime', 'programs']
+foreach name : ['node', 'files', 'roles', 'downtime', 'programs', 'orphans']
   test('serve-' + name, python, args: [files(name + '_test.py'), '--medium'], kwargs: web_settings)
 endforeach
 test('serve-torture', python, args: [files('torture_test.py'), '--medium'], suite: 'slow', kwargs: web_settings)

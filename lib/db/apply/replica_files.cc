@@ -182,9 +182,11 @@ Status ReplicaFiles::keep_stray_file() {
 }
 
 Status ReplicaFiles::remove_companions() {
-  end_writer();
+  // In a plain file a writer that waits for the lock would commit between the two.
+  if (!env_.plain) end_writer();
   Result<std::unique_ptr<File>> shm = open_shared_index(state_);
   if (shm.ok()) TRY(poison_wal_index(*shm.value(), *env_.runtime));
+  end_writer();
   return files_.remove_companions();
 }
 

@@ -1,7 +1,5 @@
 #include "db/lifecycle/lifecycle.h"
 
-#include <sys/stat.h>
-
 #include "db/lifecycle/demotion.h"
 #include "db/lifecycle/recovery.h"
 #include "db/lifecycle/takeover.h"
@@ -16,7 +14,8 @@ Lifecycle::Lifecycle(const StartParts& parts, WalIndexUse& wal_index, ForeignWri
       foreign_(foreign),
       snapshot_(snapshot),
       rest_(parts.state, parts.files, parts.super, parts.recorder, parts.journal, parts.wal, foreign, parts.replica,
-            parts.applier, records, parts.parking) {
+            parts.applier, records, parts.parking),
+      plain_(parts, wal_index, foreign, snapshot, fence_) {
   CaptureLock lock(state_.mutex);
   state_.wake = [this]() NO_THREAD_SAFETY_ANALYSIS { return wake_locked(); };
 }
@@ -56,11 +55,7 @@ Status Lifecycle::ensure_replica() {
     CaptureLock lock(state_.mutex);
     if ((state_.started || state_.resting) && !state_.is_replica) return no_replica_error();
     if (state_.started || state_.resting) return {};
-    if (env_.plain) {
-      // A database that is new to this replica is no primary's, whatever an application has put there.
-      TRY(run_plain_start({.is_running = was_started_ || !state_.control_existed()}));
-      return state_.captures() ? no_replica_error() : Status();
-    }
+    if (env_.plain) return plain_.start_replica();
   }
   if (env_.has_clients && env_.has_clients() && TRY(fence_.is_open_elsewhere())) {
     TRY(take_over_as_replica());
@@ -68,76 +63,6 @@ Status Lifecycle::ensure_replica() {
   }
   TRY(fence(true));
   return start_replica();
-}
-
-Status Lifecycle::start_plain(Epoch epoch) {
-  if (env_.make_room) env_.make_room();
-  const std::string& name = paths_.name();
-  // Connections on a dead mount take locks that nobody else sees.
-  const bool has_strangers = env_.dead_mounts && !env_.dead_mounts->holders({name, name + "-wal"}).empty();
-  if (has_strangers) TRY(fence(epoch.value == 0));
-  CaptureLock lock(state_.mutex);
-  TRY(state_.status.not_stopped());
-  if (!state_.started && !state_.resting) {
-    // A new file that is being written is started empty, and follow_file() comes back to it.
-    const bool is_patient = epoch.value != 0 && !exists();
-    return run_plain_start({.epoch = epoch, .is_running = was_started_, .is_patient = is_patient});
-  }
-  if (state_.resting || state_.status.state() != DatabaseState::kFenced) return {};
-  if (state_.is_replica && epoch.value != 0) return promotion().begin_capture(epoch);
-  state_.status.set_state(DatabaseState::kReady, "");
-  return {};
-}
-
-Status Lifecycle::run_plain_start(const PlainStart::Settings& settings) {
-  TRY(state_.status.not_stopped());
-  Status started = state_.open_files();
-  if (started.ok()) started = PlainStart(parts_, wal_index_, promotion(), settings).run();
-  was_started_ = was_started_ || state_.started;
-  if (started.ok() || started.error().code() != ErrorCode::kBusy) return started;
-  if (!state_.started) state_.close_files();
-  if (!state_.started || exists()) {
-    state_.status.set_state(DatabaseState::kFenced, "not replicated: " + started.error().message());
-  }
-  return started;
-}
-
-Status Lifecycle::follow_file(bool is_patient) {
-  if (state_.resting && env_.make_room) env_.make_room();
-  CaptureLock lock(state_.mutex);
-  TRY(state_.status.not_stopped());
-  if (state_.resting && TRY(parts_.parking.is_touched())) TRY(state_.usable());
-  // The housekeeper starts those that are not started.
-  if (!state_.started || snapshot_.is_loading() || !TRY(is_file_changed())) return {};
-  // Another file under the name is somebody's purpose. Only a change in place may be damage.
-  const bool is_in_place = files_.pin && TRY(files_.pin->check_file()) == FileChange::kWritten;
-  return restart_plain(state_.start_epoch, is_patient, is_in_place);
-}
-
-Result<bool> Lifecycle::is_file_changed() {
-  if (files_.pin) return TRY(files_.pin->check_file()) != FileChange::kNone || !TRY(files_.pin->has_files());
-  const Result<FileInfo> there = env_.files.info(paths_.database());
-  // A replica's housekeeper makes a removed file anew, and a primary's records the deletion.
-  if (!there.ok() || !S_ISREG(there.value().mode)) return false;
-  if (files_.writer) return !there.value().is_same_file(TRY(files_.writer->database_file().info()));
-  return exists() || there.value().size_bytes != 0;
-}
-
-Status Lifecycle::restart_plain(Epoch epoch, bool is_patient, bool may_be_damage) {
-  if (files_.pin) TRY(parts_.checkpointer.let_go());
-  snapshot_.abort_locked();
-  parts_.replica.end_writer();
-  files_.close();
-  state_.started = false;
-  const Position before = state_.current().position;
-  const bool had_content = exists();
-  if (had_content && TRY(env_.files.exists(paths_.database()))) parts_.wal.suspect_file(true);
-  Status started = run_plain_start({.epoch = epoch, .is_running = true, .is_patient = is_patient});
-  if (may_be_damage && had_content && !state_.is_replica) foreign_.note_outside_change(before);
-  const bool is_failed = !started.ok() && started.error().code() != ErrorCode::kBusy && !state_.started;
-  // Such as a full disk. The housekeeper tries again.
-  if (is_failed) state_.status.set_state(DatabaseState::kFenced, "not replicated: " + started.error().message());
-  return started;
 }
 
 Status Lifecycle::take_over_as_primary(Epoch epoch) {
@@ -208,10 +133,8 @@ Status Lifecycle::become_replica() {
     CaptureLock lock(state_.mutex);
     if (!state_.captures()) return {};
     if (env_.plain && (state_.started || state_.resting) && state_.status.not_stopped().ok()) {
-      TRY(state_.usable());  // its locks change
-      // Without a pin there is no file to demote, or one that is not the database's.
-      if (state_.started && TRY(is_file_changed()) && files_.pin) TRY(restart_plain(state_.start_epoch, false));
-      if (state_.started && !files_.pin) return restart_plain(Epoch(), false);
+      TRY(plain_.prepare_demotion());
+      if (!state_.captures()) return {};
     }
     if (!state_.started || state_.status.state() == DatabaseState::kStopped) {
       state_.is_replica = state_.resting || state_.started;
@@ -227,7 +150,7 @@ Status Lifecycle::stop() {
   CaptureLock lock(state_.mutex);
   if (!state_.started) return {};
   snapshot_.abort_locked();
-  if (env_.plain) return stop_plain();
+  if (env_.plain) return plain_.stop();
   Status captured;
   if (!state_.is_replica) {
     Result<bool> drained = parts_.wal.drain_locked(true);
@@ -252,20 +175,6 @@ Status Lifecycle::stop() {
   state_.started = false;
   files_.end_guard();
   return captured;
-}
-
-// The file is noted while the node still has its locks: applications go on the moment that it has not.
-Status Lifecycle::stop_plain() {
-  const Result<bool> drained = state_.is_replica ? Result<bool>(false) : parts_.wal.drain_locked(true);
-  const Result<bool> finished = parts_.checkpointer.finish(true);
-  if (!finished.ok()) env_.log.debug("no checkpoint at stop").kv("database", paths_.name()).error(finished.error());
-  TRY(state_.log().sync());
-  ControlState state = state_.control();
-  state.log_end = state_.log().end();
-  state_.store(state);
-  TRY(state_.sync_all());
-  state_.started = false;
-  return drained.ok() ? Status() : drained.error().with_context("the last commits are not captured");
 }
 
 bool Lifecycle::rest() {
@@ -295,7 +204,7 @@ Status Lifecycle::wake_locked() {
 Status Lifecycle::end_rest() {
   Status opened = rest_.end();
   if (opened.ok() || opened.error().code() != ErrorCode::kDiverged) return opened;
-  if (env_.plain) return restart_plain(state_.start_epoch, true);
+  if (env_.plain) return plain_.restart({.epoch = state_.start_epoch, .is_patient = true}, true);
   // As after a change while the node was stopped.
   state_.started = false;
   if (!state_.is_replica) {

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "db/files/fence.h"
-#include "db/lifecycle/plain_start.h"
+#include "db/lifecycle/plain_lifecycle.h"
 #include "db/lifecycle/promotion.h"
 #include "db/lifecycle/rest.h"
 #include "db/lifecycle/start_parts.h"
@@ -38,13 +38,8 @@ class Lifecycle {
   // attach() included. What the log has beyond the files may still have to be applied: attach() says. Where the
   // dead owner was the primary the database goes on capturing, in its last epoch, until become_replica().
   Status take_over_as_replica();
-  // Starts a plain file while applications go on using it (db/lifecycle/plain_start.h). `epoch` 0: as a replica's.
-  // Idempotent. kBusy: the state is kFenced and its detail says why, unless the database has no content yet.
-  Status start_plain(Epoch epoch);
-  // Follows what other programs have done to a plain file: wakes the database for their commits, and starts it anew if
-  // the file was made, replaced, overwritten or removed. kBusy: call again; the message says why. `is_patient`: as in
-  // WalSwitch::Settings.
-  Status follow_file(bool is_patient);
+  // The start of a plain file, in place of the functions above.
+  PlainLifecycle& plain() { return plain_; }
   // Starts a database that has just appeared: by take_over_as_replica() where the node has clients and some process has
   // the database open, else by fence() and start_replica().
   Status ensure_replica();
@@ -90,10 +85,6 @@ class Lifecycle {
   Error no_replica_error() const;
   Status wake_locked() REQUIRES(capture_mutex);
   Status end_rest() REQUIRES(capture_mutex);
-  Status run_plain_start(const PlainStart::Settings& settings) REQUIRES(capture_mutex);
-  Status restart_plain(Epoch epoch, bool is_patient, bool may_be_damage = true) REQUIRES(capture_mutex);
-  Status stop_plain() REQUIRES(capture_mutex);
-  Result<bool> is_file_changed() REQUIRES(capture_mutex);
   bool exists() { return state_.status.info().size_pages != 0; }
 
   const StartParts parts_;
@@ -106,7 +97,7 @@ class Lifecycle {
   SnapshotReceiver& snapshot_;
   Fence fence_{state_, files_};
   Rest rest_;
-  bool was_started_ GUARDED_BY(capture_mutex) = false;  // as a plain file, in this run of the node
+  PlainLifecycle plain_;
 };
 
 }  // namespace litefs

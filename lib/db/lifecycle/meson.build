@@ -4,6 +4,7 @@ db_sources += files(
   'hot_journal.cc',
   'lifecycle.cc',
   'log_repair.cc',
+  'plain_lifecycle.cc',
   'plain_start.cc',
   'promotion.cc',
   'recovery.cc',

@@ -67,6 +67,7 @@ Status PlainStart::start_with_file() {
     const HeldLock generation = TRY(pin->lock_generation());
     const OnDisk disk = TRY(look_at_files(state_, files_));
     if (!disk.file_exists) return Error(ErrorCode::kBusy, "its file has just been removed");
+    if (state_.control().file_suspect || state_.control().wal_in_file) TRY(check_backfilled_pages(disk));
     if (!sums_hold_) sums_hold_ = is_as_left_before_boot(disk);
     const bool is_new = state_.current().size_pages == 0 && state_.received() == state_.current().position;
     if (!state_.control().applied_last && (sums_hold_ || is_new)) {
@@ -97,6 +98,22 @@ Status PlainStart::drop_stale_wal() {
   if (!sums_hold_ || !state_.control().wal_in_file || files_.at_rest_as_noted()) return {};
   TRY(files_.pin->cut_if_alone(progress->header, 0));
   return {};
+}
+
+// Connections read the pages of checkpointed frames from the file, and the next recovery reads them from the WAL. If
+// another program has overwritten the file, the database has two contents.
+Status PlainStart::check_backfilled_pages(const OnDisk& disk) {
+  const std::optional<WalProgress> progress = TRY(files_.pin->index());
+  if (!progress || progress->backfilled == 0 || files_.at_rest_as_noted()) return {};
+  Bytes in_file(disk.page_size);
+  Bytes in_wal(disk.page_size);
+  return disk.frames.for_each([&](Pgno pgno) NO_THREAD_SAFETY_ANALYSIS -> Status {
+    if (disk.frames.get(pgno) > progress->backfilled || pgno > disk.size_pages) return {};
+    TRY(files_.read_file_page(pgno, in_file));
+    TRY(disk.read(pgno, in_wal));
+    if (in_file == in_wal) return {};
+    return Error(ErrorCode::kBusy, "its file was overwritten while connections were open: close all of them");
+  });
 }
 
 // A power cut may have undone the WAL's truncation, or taken its end.

@@ -35,6 +35,7 @@ class PlainStart {
   Status start_with_file() REQUIRES(capture_mutex);
   Status start_without_file(const Error& why) REQUIRES(capture_mutex);
   Status drop_stale_wal() REQUIRES(capture_mutex);
+  Status check_backfilled_pages(const OnDisk& disk) REQUIRES(capture_mutex);
   bool is_as_left_before_boot(const OnDisk& disk) REQUIRES(capture_mutex);
   Result<bool> continues_anchor(const OnDisk& disk) REQUIRES(capture_mutex);
   Status capture_missed_commits(const OnDisk& disk) REQUIRES(capture_mutex);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "db/plain/orphaned_wal.h"
+
 namespace litefs {
 namespace {
 
@@ -10,6 +12,7 @@ using std::chrono::milliseconds;
 
 constexpr int64_t kNsPerMs = 1'000'000;
 constexpr milliseconds kBusyPause{10};
+constexpr milliseconds kReaderPause{100};  // a reader is in the way
 constexpr milliseconds kYieldPause{2};
 // A database without connections is checkpointed after this long without a commit, as its last close would have done.
 constexpr milliseconds kClosedQuiet{100};
@@ -18,13 +21,16 @@ constexpr milliseconds kOpenQuiet{1000};
 // With WAL_CKPT taken it gives up at once.
 constexpr uint32_t kHotFramesMin = 500;
 constexpr int64_t kHotCommitsPerSecond = 500;
-// Before writers have to wait: so many passes beside them, or until so few frames are left.
+// As SQLite's automatic checkpoint: a WAL that is reused is faster to sync than one that grows.
+constexpr uint32_t kFirstPassFrames = 1000;
+// Before transactions have to wait: so many passes beside them, or until so few frames are left.
 constexpr int kPassesMax = 4;
 constexpr uint32_t kFewFrames = 64;
-// How long writers wait for readers to leave the WAL, and how long they are left alone if that was in vain.
-constexpr milliseconds kReadersWaitMax{20};
-constexpr std::chrono::microseconds kReadersPause{100};
-constexpr milliseconds kAfterVainWait{250};
+// SQLite gives up after ten seconds without a read lock.
+constexpr milliseconds kPausedPassMax{2000};
+constexpr uint64_t kPausedBytesMax = uint64_t{128} << 20;
+constexpr milliseconds kWriteWaitMax{1000};
+constexpr milliseconds kAfterVainPause{250};
 
 uint64_t wal_bytes(const WalIndexHeader& header, uint32_t frames) {
   return uint64_t{frames} * (header.page_size + kWalFrameHeaderBytes);
@@ -44,6 +50,12 @@ Result<Checkpointer::Pause> Checkpointer::step() {
   MutexLock lock(mutex_);
   const std::shared_ptr<WalPin> pin = find_pin();
   if (!pin) return Pause();
+  if (state_.status.state() == DatabaseState::kStopped) {
+    // Applications checkpoint for themselves again. The next start finds out what they have done.
+    CaptureLock capture(state_.mutex);
+    files_.pin.reset();
+    return Pause();
+  }
   Result<Pause> pause = step_with(*pin);
   if (pause.ok()) return pause;
   pin->allow_checkpoints();
@@ -81,7 +93,7 @@ Result<Checkpointer::Pause> Checkpointer::step_with(WalPin& pin) {
   const bool was_same = header == seen_;
   const bool hot = is_hot(header);
   if (hot) TRY(pin.refuse_checkpoints());
-  TRY(shrink_wal(pin));
+  TRY(shrink_wal(pin, header));
   const int64_t quiet_ms = (seen_ns_ - changed_ns_) / kNsPerMs;
   const uint64_t limit_bytes = env_.plain->wal_bytes_max;
   Pause pause = kBusyPause;
@@ -90,12 +102,14 @@ Result<Checkpointer::Pause> Checkpointer::step_with(WalPin& pin) {
   } else if (was_same && TRY(pin.has_checkpointer())) {
     TRY(begin_yield(pin, header.max_frame));
     pause = kYieldPause;
-  } else if (wal_bytes(header, header.max_frame) >= limit_bytes / 4 * 3 && seen_ns_ >= no_wait_until_ns_) {
+  } else if (is_nearly_full(header) && seen_ns_ >= no_pause_until_ns_) {
     TRY(make_restart_possible(pin));
+  } else if (!hot && progress->backfilled == 0 && header.max_frame >= kFirstPassFrames) {
+    if (!TRY(catch_up_with_writers(pin))) pause = kReaderPause;
   } else if (wal_bytes(header, progress->frames_left()) >= limit_bytes / 4) {
-    if (!TRY(copy_captured(pin, false))) pause = kClosedQuiet;
+    if (!TRY(copy_captured(pin, false))) pause = kReaderPause;
   } else if (quiet_ms >= kOpenQuiet.count() || (quiet_ms >= kClosedQuiet.count() && !TRY(pin.has_connections()))) {
-    if (!TRY(copy_captured(pin, true))) pause = kClosedQuiet;
+    if (!TRY(copy_captured(pin, true))) pause = kReaderPause;
   }
   if (!hot) pin.allow_checkpoints();
   return pause;
@@ -114,6 +128,8 @@ bool Checkpointer::is_hot(const WalIndexHeader& header) {
 // One pass. Answers whether all that was captured at its beginning is in the file.
 Result<bool> Checkpointer::copy_captured(WalPin& pin, bool drains) {
   TRY(pin.refuse_checkpoints());
+  const std::optional<WalProgress> before = TRY(pin.index());
+  const int64_t began_ns = env_.clock.monotonic_ns();
   ControlPoint captured;
   std::shared_ptr<LogSync> log_sync;
   {
@@ -132,36 +148,68 @@ Result<bool> Checkpointer::copy_captured(WalPin& pin, bool drains) {
   if (TRY(pin.check_file()) != FileChange::kNone || !TRY(pin.backfill(captured.anchor, captured.size_pages))) {
     return false;
   }
+  last_pass_ms_ = (env_.clock.monotonic_ns() - began_ns) / kNsPerMs;
+  const std::optional<WalProgress> after = TRY(pin.index());
+  if (before && after && after->header.salts == before->header.salts) {
+    const uint64_t growth_bytes = wal_bytes(after->header, after->header.max_frame - before->header.max_frame);
+    pass_growth_bytes_ = std::max(growth_bytes, pass_growth_bytes_ / 4 * 3);
+    if (after->frames_left() != 0) return true;
+  }
   // Before applications get WAL_CKPT: one of them may truncate the WAL then.
   CaptureLock lock(state_.mutex);
   if (is_current(pin) && state_.current().anchor == captured.anchor) files_.tail.forget_frames();
   return true;
 }
 
-// SQLite restarts the WAL if a writer begins while all frames are in the file, and no reader uses them.
-Status Checkpointer::make_restart_possible(WalPin& pin) {
-  const auto wait_no_more = [&]() NO_THREAD_SAFETY_ANALYSIS {
-    no_wait_until_ns_ = env_.clock.monotonic_ns() + kAfterVainWait.count() * kNsPerMs;
-    return Status();
-  };
+// Whether the WAL should be restarted now: it would pass its limit during the next passes.
+bool Checkpointer::is_nearly_full(const WalIndexHeader& header) {
+  const uint64_t size_bytes = wal_bytes(header, header.max_frame);
+  const uint64_t limit_bytes = env_.plain->wal_bytes_max;
+  return size_bytes >= limit_bytes / 4 && size_bytes + std::max(limit_bytes / 4, 2 * pass_growth_bytes_) >= limit_bytes;
+}
+
+// Makes passes, each shorter than the one before. False: a reader is in the way.
+Result<bool> Checkpointer::catch_up_with_writers(WalPin& pin) {
   for (int pass = 0; pass < kPassesMax; ++pass) {
     const std::optional<WalProgress> progress = TRY(pin.index());
-    if (!progress || wal_bytes(progress->header, progress->header.max_frame) < env_.plain->wal_bytes_max / 2) return {};
-    if (progress->frames_left() == 0) return {};
-    const bool is_full = wal_bytes(progress->header, progress->header.max_frame) >= env_.plain->wal_bytes_max;
-    if (is_full || (pass > 0 && progress->frames_left() <= kFewFrames)) break;
-    TRY(copy_captured(pin, false));
+    if (!progress || progress->frames_left() == 0 || (pass > 0 && progress->backfilled == 0)) break;
+    const uint64_t size_bytes = wal_bytes(progress->header, progress->header.max_frame);
+    if (size_bytes + pass_growth_bytes_ >= env_.plain->wal_bytes_max) break;
+    if (pass > 1 && progress->frames_left() <= kFewFrames) break;
+    if (!TRY(copy_captured(pin, false))) return false;
+  }
+  return true;
+}
+
+// SQLite restarts the WAL if a writer begins while all frames are in the file, and no reader uses them.
+Status Checkpointer::make_restart_possible(WalPin& pin) {
+  TRY(catch_up_with_writers(pin));
+  const std::optional<WalProgress> progress = TRY(pin.index());
+  if (!progress || progress->header.salts != seen_.salts) return {};
+  if (TRY(needs_long_pass(pin))) {
+    if (!TRY(copy_captured(pin, true)) || !TRY(needs_long_pass(pin))) return {};
+    // Writers outrun the disk. They wait as for another writer, and readers go on.
+    const HeldLock writers = TRY(pin.lock_writers());
+    TRY(copy_captured(pin, true));
+    return {};
   }
   TRY(pin.refuse_checkpoints());
-  const HeldLock writers = TRY(pin.lock_writers());
-  bool is_complete = TRY(copy_captured(pin, true));
-  const Runtime::TimePoint until = env_.runtime->now() + kReadersWaitMax;
-  while (!is_complete || TRY(pin.has_wal_readers())) {
-    if (env_.runtime->now() >= until) return wait_no_more();
-    env_.runtime->sleep_for(kReadersPause);
-    if (!is_complete) is_complete = TRY(copy_captured(pin, false));
+  if (!TRY(pin.pause().begin(kWriteWaitMax))) {
+    no_pause_until_ns_ = env_.clock.monotonic_ns() + kAfterVainPause.count() * kNsPerMs;
+    return {};
   }
-  return {};
+  Result<bool> done = needs_long_pass(pin);  // a large transaction may have ended meanwhile
+  if (done.ok() && !done.value()) done = copy_captured(pin, true);
+  TRY(pin.pause().end());
+  return done.ok() ? Status() : done.error();
+}
+
+// Whether the next pass may take too long for a pause.
+Result<bool> Checkpointer::needs_long_pass(WalPin& pin) {
+  const std::optional<WalProgress> progress = TRY(pin.index());
+  if (!progress || progress->frames_left() == 0) return false;
+  return last_pass_ms_ > kPausedPassMax.count() ||
+         wal_bytes(progress->header, progress->frames_left()) > kPausedBytesMax;
 }
 
 // An application has asked for a checkpoint that waits: FULL, RESTART or TRUNCATE.
@@ -198,16 +246,25 @@ Result<Checkpointer::Pause> Checkpointer::settle(WalPin& pin, int64_t quiet_ms) 
 }
 
 // Gives back the room that a large transaction or a long reader has needed, once the WAL has been restarted.
-Status Checkpointer::shrink_wal(WalPin& pin) {
-  const auto is_oversized = [&]() -> Result<bool> {
-    const std::optional<WalProgress> progress = TRY(pin.index());
-    if (!progress || progress->header.max_frame == 0) return false;
-    return kWalHeaderBytes + wal_bytes(progress->header, progress->header.max_frame) <= env_.plain->wal_bytes_max &&
-           TRY(pin.wal().info()).size_bytes > 2 * env_.plain->wal_bytes_max;
-  };
-  if (!TRY(is_oversized())) return {};
-  const HeldLock writers = TRY(pin.lock_writers());
-  return TRY(is_oversized()) ? pin.wal().truncate(env_.plain->wal_bytes_max) : Status();
+Status Checkpointer::shrink_wal(WalPin& pin, const WalIndexHeader& header) {
+  const uint64_t limit_bytes = env_.plain->wal_bytes_max;
+  // Once in a generation: each look at the file's size makes the writer's next sync slower.
+  if (header.max_frame == 0 || header.salts == sized_generation_ || seen_ns_ < no_pause_until_ns_) return {};
+  if (TRY(pin.wal().info()).size_bytes > 2 * limit_bytes && wal_bytes(header, header.max_frame) < limit_bytes) {
+    TRY(pin.refuse_checkpoints());
+    if (!TRY(pin.pause().begin(milliseconds(0)))) {
+      no_pause_until_ns_ = env_.clock.monotonic_ns() + kAfterVainPause.count() * kNsPerMs;
+      return {};
+    }
+    const Result<std::optional<WalProgress>> now = pin.index();
+    const bool has_end = now.ok() && now.value() && now.value()->header.max_frame != 0;
+    const bool fits = has_end && kWalHeaderBytes + wal_bytes(header, now.value()->header.max_frame) <= limit_bytes;
+    const Status cut = fits ? pin.wal().truncate(limit_bytes) : Status();
+    TRY(pin.pause().end());
+    TRY(cut);
+  }
+  sized_generation_ = header.salts;
+  return {};
 }
 
 // ---- under the capture mutex ----
@@ -279,29 +336,11 @@ Result<bool> Checkpointer::finish_primary(WalPin& pin) {
 
 Status Checkpointer::let_go() NO_THREAD_SAFETY_ANALYSIS {
   if (!mutex_.try_lock()) return Error(ErrorCode::kBusy, "a checkpoint is under way");
-  const Status retired = retire(*files_.pin);
+  WalPin& pin = *files_.pin;
+  OrphanedWal(state_, {.wal = pin.wal(), .shm = pin.shm(), .database = &pin.database(), .as_left = pin.file_as_left()})
+      .dispose([&pin] { pin.release(); });
   files_.pin.reset();
   mutex_.unlock();
-  if (!retired.ok()) env_.log.warning("checkpoint failed").kv("database", state_.paths.name()).error(retired.error());
-  return {};
-}
-
-Status Checkpointer::retire(WalPin& pin) {
-  // Before the look at the name: if no file has it then, all these frames are the old file's.
-  const std::optional<WalProgress> progress = TRY(pin.index());
-  const FileChange change = TRY(pin.check_file());
-  // Nothing tells whether a file that was written in place still needs the frames.
-  if (!progress || change == FileChange::kWritten) return {};
-  const WalIndexHeader& header = progress->header;
-  if (change == FileChange::kReplaced && header.anchor() != state_.current().anchor &&
-      TRY(pin.wal().info()).mtime_ns > TRY(env_.files.info(state_.paths.database())).ctime_ns) {
-    return {};  // a connection has written them to the new file
-  }
-  if (progress->frames_left() != 0 && TRY(pin.database().has_name())) {
-    TRY(pin.refuse_checkpoints());
-    if (!TRY(pin.backfill(header.anchor(), header.size_pages))) return {};
-  }
-  TRY(pin.cut_if_alone(header, 0));
   return {};
 }
 

@@ -1,7 +1,8 @@
 // Checkpoints a primary's plain file, whose applications cannot: the node has pinned its WAL (sqlite/wal_pin.h).
 //
 // Only frames that the log has, on the device, are copied. That happens beside the writers, and without the capture
-// mutex. Writers wait only if the WAL nears its limit because they never pause (docs/internals/serve.md section 2).
+// mutex. Transactions wait only if the WAL nears its limit because writers never pause (docs/internals/serve.md section
+// 2).
 //
 // Thread rule: step() by any thread that may do disk I/O; the rest under the capture mutex. Lock order: mutex_, the
 // capture mutex. Who has the capture mutex only tries mutex_.
@@ -29,8 +30,7 @@ class Checkpointer {
   // Brings all that is committed into the file, and notes that; on a replica too. False: a reader, a writer or a
   // step is in the way. `lets_go`: the node's locks end soon.
   Result<bool> finish(bool lets_go) REQUIRES(capture_mutex);
-  // Ends the pin of a file that another program has changed. A file that was moved away gets its last commits first,
-  // and the next file of its name does not meet them. kBusy: a step is under way.
+  // Ends the pin of a file that another program has changed (orphaned_wal.h). kBusy: a step is under way.
   Status let_go() REQUIRES(capture_mutex);
 
  private:
@@ -39,17 +39,19 @@ class Checkpointer {
   Result<Pause> step_with(WalPin& pin) REQUIRES(mutex_);
   bool is_hot(const WalIndexHeader& header) REQUIRES(mutex_);
   Result<bool> copy_captured(WalPin& pin, bool drains) REQUIRES(mutex_);
+  Result<bool> catch_up_with_writers(WalPin& pin) REQUIRES(mutex_);
   Status make_restart_possible(WalPin& pin) REQUIRES(mutex_);
+  Result<bool> needs_long_pass(WalPin& pin) REQUIRES(mutex_);
+  bool is_nearly_full(const WalIndexHeader& header) REQUIRES(mutex_);
   Status begin_yield(WalPin& pin, uint32_t frame) REQUIRES(mutex_);
   Status end_yield(WalPin& pin, const WalProgress& progress) REQUIRES(mutex_);
   Result<Pause> settle(WalPin& pin, int64_t quiet_ms) REQUIRES(mutex_);
-  Status shrink_wal(WalPin& pin);
+  Status shrink_wal(WalPin& pin, const WalIndexHeader& header) REQUIRES(mutex_);
   Result<bool> finish_primary(WalPin& pin) REQUIRES(capture_mutex);
   Result<bool> finish_replica() REQUIRES(capture_mutex);
   Result<bool> has_all_in_file(WalPin& pin) REQUIRES(capture_mutex);
   Status empty_wal_if_alone(WalPin& pin) REQUIRES(capture_mutex);
   void note_complete() REQUIRES(capture_mutex);
-  Status retire(WalPin& pin) REQUIRES(capture_mutex);
 
   CommittedState& state_;
   const DatabaseEnvironment& env_;
@@ -62,7 +64,10 @@ class Checkpointer {
   WalIndexHeader seen_ GUARDED_BY(mutex_);        // at the last step
   int64_t seen_ns_ GUARDED_BY(mutex_) = 0;
   int64_t changed_ns_ GUARDED_BY(mutex_) = 0;
-  int64_t no_wait_until_ns_ GUARDED_BY(mutex_) = 0;  // writers have waited in vain, for a reader
+  int64_t no_pause_until_ns_ GUARDED_BY(mutex_) = 0;   // the last one was in vain
+  uint64_t pass_growth_bytes_ GUARDED_BY(mutex_) = 0;  // what writers add to the WAL during one pass
+  int64_t last_pass_ms_ GUARDED_BY(mutex_) = 0;
+  WalSalts sized_generation_ GUARDED_BY(mutex_);  // the WAL's file is not too large for it
   uint32_t yielded_frame_ GUARDED_BY(mutex_) = 0;
 };
 

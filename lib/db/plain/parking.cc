@@ -2,6 +2,9 @@
 
 #include <charconv>
 
+#include "db/plain/orphaned_wal.h"
+#include "env/process.h"
+
 namespace litefs {
 namespace {
 
@@ -44,6 +47,8 @@ class Parking::Locks {
     wal = TRY(files.info(paths.wal()));
     return {};
   }
+
+  std::string database_path() { return path_of_mapping(database_mapping_->data()); }
 
   FileInfo database;
   FileInfo wal;
@@ -97,9 +102,26 @@ Status Parking::end() {
   Status ended = Error(ErrorCode::kDiverged, "another program has changed its files");
   if (!state_.control().sums_in_doubt && !TRY(are_files_changed())) {
     ended = state_.is_replica ? end_as_replica() : end_as_primary();
+  } else if (!state_.is_replica) {
+    TRY(dispose_of_wal());
   }
   if (ended.ok() || ended.error().code() == ErrorCode::kDiverged) locks_.reset();
   return ended;
+}
+
+Status Parking::dispose_of_wal() {
+  const std::unique_ptr<File> wal = TRY(env_.files.open_if_there(paths_.wal(), OpenMode::kReadWrite));
+  const std::unique_ptr<File> shm = TRY(env_.files.open_if_there(paths_.shm(), OpenMode::kReadWrite));
+  if (!wal || !shm || !TRY(wal->info()).is_same_file(locks_->wal) || !TRY(shm->info()).is_same_file(locks_->shm)) {
+    return {};
+  }
+  const FileInfo as_left = locks_->database;
+  const Result<std::unique_ptr<File>> moved = env_.files.open(locks_->database_path(), OpenMode::kReadWrite);
+  const bool is_found = moved.ok() && TRY(moved.value()->info()).is_same_file(as_left);
+  OrphanedWal(state_,
+              {.wal = *wal, .shm = *shm, .database = is_found ? moved.value().get() : nullptr, .as_left = as_left})
+      .dispose([this]() NO_THREAD_SAFETY_ANALYSIS { locks_.reset(); });
+  return {};
 }
 
 Status Parking::end_as_primary() {

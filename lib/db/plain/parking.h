@@ -35,6 +35,7 @@ class Parking {
  private:
   class Locks;
   Result<bool> are_files_changed() REQUIRES(capture_mutex);
+  Status dispose_of_wal() REQUIRES(capture_mutex);
   Status end_as_primary() REQUIRES(capture_mutex);
   Status end_as_replica() REQUIRES(capture_mutex);
 

@@ -2,6 +2,7 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <chrono>
 
 #include "sqlite/journal.h"
@@ -52,10 +53,14 @@ Status WalSwitch::run() {
 Status WalSwitch::check_settled() {
   const FileInfo file = TRY(env_.files.info(paths_.database()));
   if (!S_ISREG(file.mode) || file.size_bytes == 0) return Error(ErrorCode::kNotFound, paths_.database() + " is empty");
-  const int64_t age_ms = env_.clock.wall_ms() - file.mtime_ns / 1'000'000;
-  if (!settings_.is_patient || age_ms < 0 || age_ms >= kSettledAfterMs) return {};
-  const std::unique_ptr<File> shm = TRY(env_.files.open_if_there(paths_.shm(), OpenMode::kReadOnly));
-  if (shm && TRY(shm->is_locked(kDmsByte, 1))) return {};
+  if (!settings_.is_patient) return {};
+  // The time of the last change of any kind: a file that was moved here may still get its last commits.
+  int64_t changed_ns = file.ctime_ns;
+  if (const Result<FileInfo> wal = env_.files.info(paths_.wal()); wal.ok()) {
+    changed_ns = std::max(changed_ns, wal.value().mtime_ns);
+  }
+  const int64_t age_ms = env_.clock.wall_ms() - changed_ns / 1'000'000;
+  if (age_ms < 0 || age_ms >= kSettledAfterMs) return {};
   return Error(ErrorCode::kBusy, "it is being written");
 }
 

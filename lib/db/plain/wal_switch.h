@@ -15,8 +15,8 @@ class WalSwitch {
  public:
   struct Settings {
     bool may_switch = true;
-    // Leaves a file alone that was written a moment ago: it may be a copy on its way, or its writer may have no busy
-    // timeout.
+    // Leaves a file alone that was written a moment ago: it may be a copy on its way, or about to be renamed, or its
+    // writer may have no busy timeout.
     bool is_patient = false;
   };
   WalSwitch(CommittedState& state, SuperJournal& super, Settings settings)

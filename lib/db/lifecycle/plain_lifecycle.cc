@@ -1,0 +1,111 @@
+#include "db/lifecycle/plain_lifecycle.h"
+
+#include <sys/stat.h>
+
+namespace litefs {
+
+Status PlainLifecycle::start(Epoch epoch) {
+  if (env_.make_room) env_.make_room();
+  const std::string& name = paths_.name();
+  // Connections on a dead mount take locks that nobody else sees.
+  const bool has_strangers = env_.dead_mounts && !env_.dead_mounts->holders({name, name + "-wal"}).empty();
+  if (has_strangers) TRY(fence_.close(epoch.value == 0));
+  CaptureLock lock(state_.mutex);
+  TRY(state_.status.not_stopped());
+  if (!state_.started && !state_.resting) {
+    // A new file that is being written is started empty, and follow_file() comes back to it.
+    const bool is_patient = epoch.value != 0 && !exists();
+    return run_start({.epoch = epoch, .is_running = was_started_, .is_patient = is_patient});
+  }
+  if (state_.resting || state_.status.state() != DatabaseState::kFenced) return {};
+  if (state_.is_replica && epoch.value != 0) return promotion().begin_capture(epoch);
+  state_.status.set_state(DatabaseState::kReady, "");
+  return {};
+}
+
+Status PlainLifecycle::run_start(const PlainStart::Settings& settings) {
+  TRY(state_.status.not_stopped());
+  Status started = state_.open_files();
+  if (started.ok()) started = PlainStart(parts_, wal_index_, promotion(), settings).run();
+  was_started_ = was_started_ || state_.started;
+  if (started.ok() || started.error().code() != ErrorCode::kBusy) return started;
+  if (!state_.started) state_.close_files();
+  if (!state_.started || exists()) {
+    state_.status.set_state(DatabaseState::kFenced, "not replicated: " + started.error().message());
+  }
+  return started;
+}
+
+Status PlainLifecycle::follow_file(bool is_patient) {
+  if (state_.resting && env_.make_room) env_.make_room();
+  CaptureLock lock(state_.mutex);
+  TRY(state_.status.not_stopped());
+  if (state_.resting && TRY(parts_.parking.is_touched())) TRY(state_.usable());
+  // The housekeeper starts those that are not started.
+  if (!state_.started || snapshot_.is_loading() || !TRY(is_file_changed())) return {};
+  // Another file under the name is somebody's purpose. Only a change in place may be damage.
+  const bool is_in_place = files_.pin && TRY(files_.pin->check_file()) == FileChange::kWritten;
+  return restart({.epoch = state_.start_epoch, .is_patient = is_patient}, is_in_place);
+}
+
+Result<bool> PlainLifecycle::is_file_changed() {
+  if (files_.pin) return TRY(files_.pin->check_file()) != FileChange::kNone || !TRY(files_.pin->has_files());
+  const Result<FileInfo> there = env_.files.info(paths_.database());
+  // A replica's housekeeper makes a removed file anew, and a primary's records the deletion.
+  if (!there.ok() || !S_ISREG(there.value().mode)) return false;
+  if (files_.writer) return !there.value().is_same_file(TRY(files_.writer->database_file().info()));
+  return exists() || there.value().size_bytes != 0;
+}
+
+Status PlainLifecycle::restart(PlainStart::Settings settings, bool may_be_damage) {
+  settings.is_running = true;
+  if (files_.pin) TRY(parts_.checkpointer.let_go());
+  snapshot_.abort_locked();
+  parts_.replica.end_writer();
+  files_.close();
+  state_.started = false;
+  const Position before = state_.current().position;
+  const bool had_content = exists();
+  if (had_content && TRY(env_.files.exists(paths_.database()))) parts_.wal.suspect_file(true);
+  Status started = run_start(settings);
+  if (may_be_damage && had_content && !state_.is_replica) foreign_.note_outside_change(before);
+  const bool is_failed = !started.ok() && started.error().code() != ErrorCode::kBusy && !state_.started;
+  // Such as a full disk. The housekeeper tries again.
+  if (is_failed) state_.status.set_state(DatabaseState::kFenced, "not replicated: " + started.error().message());
+  return started;
+}
+
+Status PlainLifecycle::start_replica() {
+  // A database that is new to this replica is no primary's, whatever an application has put there.
+  TRY(run_start({.epoch = Epoch(), .is_running = was_started_ || !state_.control_existed()}));
+  if (!state_.captures()) return {};
+  return Error(ErrorCode::kBusy,
+               "'" + paths_.name() + "' is a primary's database here, until its transactions have ended");
+}
+
+Status PlainLifecycle::prepare_demotion() {
+  TRY(state_.usable());  // an evicted database has a primary's locks
+  if (state_.started && files_.pin && TRY(is_file_changed())) TRY(restart({.epoch = state_.start_epoch}, true));
+  // Without a pin there is no file to demote, or one that is not the database's.
+  return state_.started && !files_.pin ? restart({.epoch = Epoch()}, false) : Status();
+}
+
+Promotion PlainLifecycle::promotion() {
+  return Promotion({state_, files_, wal_index_, parts_.wal, foreign_, parts_.replica, parts_.applier, snapshot_});
+}
+
+// The file is noted while the node still has its locks: applications go on the moment that it has not.
+Status PlainLifecycle::stop() {
+  const Result<bool> drained = state_.is_replica ? Result<bool>(false) : parts_.wal.drain_locked(true);
+  const Result<bool> finished = parts_.checkpointer.finish(true);
+  if (!finished.ok()) env_.log.debug("no checkpoint at stop").kv("database", paths_.name()).error(finished.error());
+  TRY(state_.log().sync());
+  ControlState state = state_.control();
+  state.log_end = state_.log().end();
+  state_.store(state);
+  TRY(state_.sync_all());
+  state_.started = false;
+  return drained.ok() ? Status() : drained.error().with_context("the last commits are not captured");
+}
+
+}  // namespace litefs

@@ -1,0 +1,143 @@
+"""Files that are moved, replaced or removed while their WAL has commits, and writers that never pause.
+
+A case stops the node with SIGSTOP, so that the node is always too late.
+"""
+
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+
+from served import CREATE, ROWS, WAL, ServeCase, insert, main, state_of, until, until_logged
+
+
+@contextlib.contextmanager
+def standing_still(node):
+    """From a moment at which the node has nothing to do, and so holds no lock that an application needs."""
+    until(lambda: os.stat(node.mount / "app.db-wal").st_size == 0 and state_of(node, "app.db").get("state") == "ready")
+    node.sql("app.db", ROWS)  # waits for the end of the node's checkpoint
+    node.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        node.process.send_signal(signal.SIGCONT)
+
+
+class Open(ServeCase):
+    def prepared(self):
+        return self.pair()
+
+    def test_a_moved_file_gets_its_last_commits(self):
+        primary, _ = self.prepared()
+        with standing_still(primary):
+            primary.sql("app.db", insert(2))
+            os.rename(primary.mount / "app.db", self.top / "moved.db")
+        until_logged(primary, "database deleted")
+        self.assertEqual(self.rows_in(self.top / "moved.db"), [1, 2])
+
+    def test_a_moved_file_that_is_written_first_stays_sound_and_the_log_says_what_it_lacks(self):
+        primary, replica = self.prepared()
+        with standing_still(primary):
+            primary.sql("app.db", "CREATE TABLE more(x)", insert(2))
+            os.rename(primary.mount / "app.db", primary.mount / "moved.db")
+            primary.sql("moved.db", insert(3))
+        until_logged(primary, "so it lacks its last commits")
+        replica.until_rows([1, 3], "moved.db")
+        self.assert_same([primary, replica], "moved.db")
+        self.assertEqual([kept.stat().st_size > 0 for kept in (primary.data / "rejected").iterdir()], [True])
+
+    def test_a_file_that_is_moved_in_does_not_meet_the_old_commits(self):
+        primary, replica = self.prepared()
+        other = self.plain_file(CREATE, insert(7))
+        with standing_still(primary):
+            primary.sql("app.db", "CREATE TABLE old(x)", insert(2))
+            os.rename(other, primary.mount / "app.db")
+        replica.until_rows([7])
+        self.assertEqual(primary.sql("app.db", "SELECT name FROM sqlite_schema WHERE name = 'old'"), [])
+        self.assert_same([primary, replica])
+
+    def test_a_commit_with_a_new_index_survives_the_removal_of_the_old_one(self):
+        primary, replica = self.prepared()
+        with standing_still(primary):
+            primary.sql("app.db", insert(2))
+            os.remove(primary.mount / "app.db-shm")
+            primary.sql("app.db", insert(3))
+        replica.until_rows([1, 2, 3])
+        self.assert_same([primary, replica])
+
+
+class Evicted(Open):
+    def prepared(self):
+        """A start evicts every idle database."""
+        primary, replica = self.pair()
+        primary.stop()
+        primary.start()
+        return primary, replica
+
+
+class InPlace(ServeCase):
+    def test_commits_survive_the_removal_of_their_wal(self):
+        primary, replica = self.pair()
+        with standing_still(primary):
+            primary.sql("app.db", insert(2))
+            os.remove(primary.mount / "app.db-wal")
+        replica.until_rows([1, 2])
+        self.assert_same([primary, replica])
+
+    def test_a_file_that_is_overwritten_under_a_connection_is_reported_until_that_closes(self):
+        primary, replica = self.pair()
+        backup = self.plain_file(WAL, CREATE, insert(7))
+        idle = self.connection(primary, insert(2))
+        until(lambda: idle.execute("PRAGMA wal_checkpoint(FULL)").fetchone()[0] == 0)
+        until(lambda: primary.litefs("verify").returncode == 0)
+        self.succeeds(primary, "status")
+        subprocess.run(["cp", backup, primary.mount / "app.db"], check=True)
+        until(lambda: "close all of them" in state_of(primary, "app.db").get("detail", ""))
+        idle.close()
+        until(lambda: state_of(primary, "app.db").get("state") == "ready")
+        self.assert_same([primary, replica])
+
+    def test_links_and_encrypted_files_are_reported(self):
+        primary, _ = self.pair()
+        os.symlink(self.plain_file(CREATE), primary.mount / "link.db")
+        os.symlink("app.db", primary.mount / "alias.db")
+        (primary.mount / "secret.db").write_bytes(bytes(range(256)) * 16)
+        shutil.copy(primary.mount / "secret.db", primary.mount / "secret.db-wal")
+        until(lambda: "symbolic link" in state_of(primary, "link.db").get("detail", ""))
+        until(lambda: "encrypted" in state_of(primary, "secret.db").get("detail", ""))
+        self.assertEqual(primary.names(), ["app.db", "link.db", "secret.db"])
+
+
+class Pauses(ServeCase):
+    def test_a_lone_writer_without_a_busy_timeout_never_meets_the_nodes_checkpoints(self):
+        primary, replica = self.pair(serve={"max-wal-size": "1MB"})
+        writer = self.connection(primary, "PRAGMA synchronous=OFF", "PRAGMA busy_timeout=0",
+                                 "CREATE TABLE filler(id INTEGER PRIMARY KEY, data)")
+        generations, number = set(), 0
+        with open(primary.mount / "app.db-wal", "rb", buffering=0) as wal:  # SQLite has no lock on that file
+            while len(generations) < 8:
+                number += 1
+                for statement in "BEGIN", ROWS, f"REPLACE INTO filler VALUES({number % 8}, randomblob(9000))", "COMMIT":
+                    writer.execute(statement).fetchall()
+                generations.add(os.pread(wal.fileno(), 8, 16))
+        self.assert_same([primary, replica])
+
+    def test_the_wal_is_restarted_between_long_transactions_and_beside_readers(self):
+        primary, replica = self.pair(serve={"max-wal-size": "1MB"})
+        writer = self.connection(primary, "PRAGMA synchronous=OFF", "PRAGMA busy_timeout=0",
+                                 "CREATE TABLE filler(id INTEGER PRIMARY KEY, data)")
+        reader = self.connection(primary, "PRAGMA busy_timeout=0")
+        generations = set()
+        with open(primary.mount / "app.db-wal", "rb", buffering=0) as wal:
+            while len(generations) < 4:
+                writer.execute("BEGIN IMMEDIATE")
+                for number in range(200):
+                    writer.execute("REPLACE INTO filler VALUES(?, randomblob(2000))", (number,))
+                    self.assertEqual(reader.execute(ROWS).fetchall(), [(1,)])
+                writer.execute("COMMIT")
+                generations.add(os.pread(wal.fileno(), 8, 16))
+        self.assert_same([primary, replica])
+
+
+main()
