@@ -108,8 +108,8 @@ void ReplicaConnector::ended(const litefs::Status& why) {
   const Error error = why.ok() ? Error(ErrorCode::kUnavailable, "it said goodbye") : why.error();
   if (welcomed_ms_ != 0 && !status_.primary.empty()) {
     repeats_
-        .line(why.ok() ? LogLevel::kInfo : LogLevel::kWarning, "connection to the primary lost", kSubject, "lost",
-              now_ms)
+        .line(why.ok() ? LogLevel::kInfo : LogLevel::kWarning, "connection to the primary lost", kSubject,
+              "lost " + kind_of(error), now_ms)
         .kv("primary", status_.primary)
         .kv("why", error.message());
     repeats_.said(kSubject, kind_of(error), now_ms);
