@@ -147,6 +147,11 @@ Status DatabaseHooks::file_resized(const std::string& file_name) {
   return mount->notifier().tell_attributes(file_name);
 }
 
+Status DatabaseHooks::attributes_changed(const std::string& file_name) {
+  Mount* mount = mount_;
+  return mount ? mount->notifier().tell_permissions(file_name) : Status();
+}
+
 // A database that is not passed through is read through the kernel's cache.
 Status DatabaseHooks::file_written(const std::string& name) {
   Mount* mount = mount_;

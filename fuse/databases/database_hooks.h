@@ -54,6 +54,7 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   // FrontEnd
   Result<std::unique_ptr<LockClient>> lock_client(const std::string& name) override;
   Status file_resized(const std::string& file_name) override;
+  Status attributes_changed(const std::string& file_name) override;
   Status file_written(const std::string& name) override;
   std::unique_ptr<File> shared_index(std::unique_ptr<File> real) override;
   void file_created(const std::string& file_name) override { name_changed(file_name); }

@@ -46,6 +46,12 @@ void FileIoOps::read(fuse_req* request, uint64_t id, size_t size, off_t offset) 
     fuse_reply_err(request, EBADF);
     return;
   }
+  // The kernel asks for pages again, so later opens may keep them. They must: an open that drops a page while a
+  // checkpoint's WRITE of it is on its way can have the old one read and cached.
+  if (view->doubts != 0 && view->is_dropping && !view->node.is_local &&
+      view->node.name->file.kind == FileKind::kDatabase) {
+    parts_.nodes.end_doubts(id, view->doubts);
+  }
   auto buffer = std::make_unique_for_overwrite<char[]>(size);
   ssize_t n = pread(view->file->fd(), buffer.get(), size, offset);
   if (n < 0) {

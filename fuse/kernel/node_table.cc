@@ -50,7 +50,7 @@ void NodeTable::sweep_names() {
 }
 
 NodeView NodeTable::view(const Entry& entry) {
-  return {entry.node, entry.file, entry.unlinked, entry.pages_doubtful ? entry.doubts + 1 : 0};
+  return {entry.node, entry.file, entry.unlinked, entry.pages_doubtful ? entry.doubts + 1 : 0, entry.pages_dropped};
 }
 
 std::optional<NodeView> NodeTable::find(uint64_t id) {

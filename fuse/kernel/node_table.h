@@ -126,6 +126,7 @@ struct NodeView {
   std::shared_ptr<const BackingFile> file;  // null: not open
   bool unlinked = false;                    // the name is gone, or another file's
   uint64_t doubts = 0;                      // 0: its cached pages are the real file's
+  bool is_dropping = false;                 // since the last doubt, an open has been told to drop them
 
   // A database that was deleted: what is done with it does not concern the one that has its name now.
   bool is_deleted_database() const {
@@ -182,7 +183,8 @@ class NodeTable {
 
   // One more open file on a node that find() gave, through `file`; with its name's mutex held.
   // False: the node's cached pages may not be the real file's, as the last to have it open passed it
-  // through, or doubt_pages() has said so. That holds until the last close. Nothing: there is no such node any more.
+  // through, or doubt_pages() has said so. That holds until end_doubts() or the last close. Nothing: there is no such
+  // node any more.
   std::optional<bool> add_open(uint64_t id, const std::shared_ptr<const BackingFile>& file);
   // The file was written past the mount; or the kernel may not have got an open's answer that drops its pages.
   void doubt_pages(uint64_t id);

@@ -80,8 +80,12 @@ Status Notifier::post(Change change, const std::string& name, std::shared_ptr<vo
 }
 
 Status Notifier::tell_attributes(const std::string& name) {
+  nodes_.doubt_pages(nodes_.id_of(name));
+  return tell_permissions(name);
+}
+
+Status Notifier::tell_permissions(const std::string& name) {
   const uint64_t id = nodes_.id_of(name);
-  nodes_.doubt_pages(id);
   const int error = id == 0 ? 0 : tell_of_inode(device_.fd(), id, false);
   if (error == 0 || error == ENOENT) return {};
   return errno_error(error, "telling the kernel of a change of " + name);

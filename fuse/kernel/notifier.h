@@ -54,6 +54,8 @@ class Notifier {
   // Size, times, mode or owner of the file of this name have changed; that the kernel knows no such file is success.
   // Whoever opens the file next does not get the pages that the kernel has kept, but those of now.
   Status tell_attributes(const std::string& name);
+  // The same for mode and owner alone: the kernel keeps its pages.
+  Status tell_permissions(const std::string& name);
   // Waits until all that was posted before has been told. Not for a thread that serves the mount, which
   // could wait for itself. False: not by the deadline; it will still be done.
   bool wait_told(Deadline deadline);

@@ -218,7 +218,7 @@ Result<PageCache::Handle> PageCache::open(const std::string& name, const FileIde
 
 Result<PageCache::Handle> PageCache::open_now(const std::string& name, const FileIdentity& identity) {
   if (Handle known = find(identity)) return known;
-  Descriptor fd = TRY(open_path(name));
+  Descriptor fd = TRY(open_path(name, false));
   struct statx info;
   if (statx(fd.get(), "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &info) != 0) {
     return errno_error(errno, "asking the mount for " + name);
@@ -233,14 +233,14 @@ Result<PageCache::Handle> PageCache::open_now(const std::string& name, const Fil
 
 // While there was no descriptor the node may have written the real -shm. But the pages of a new one stay: it has none
 // that are old, and the WRITE that waits for this has one locked.
-Result<Descriptor> PageCache::open_path(const std::string& name) {
+Result<Descriptor> PageCache::open_path(const std::string& name, bool must_drop) {
   const bool is_index = FileName::parse(name).kind == FileKind::kShm;
   const uint64_t node = nodes_.id_of(name);
   const uint64_t doubts = nodes_.find(node).value_or(NodeView()).doubts;
   {
     MutexLock lock(mutex_);
     const auto users = users_.find(node);
-    drops_pages_ = is_index ? users == users_.end() || !users->second.is_new : doubts != 0;
+    drops_pages_ = is_index ? users == users_.end() || !users->second.is_new : must_drop || doubts != 0;
   }
   const std::string path = mount_dir_ + "/" + name;
   Descriptor fd(::open(path.c_str(), O_RDWR | O_NOFOLLOW | O_CLOEXEC | (is_index ? IndexWatchdog::kIndexFlag : 0)));
@@ -252,7 +252,7 @@ Result<Descriptor> PageCache::open_path(const std::string& name) {
 
 Status PageCache::drop_pages(const std::string& name) {
   TRY(call<bool>(kOpens, Wait::kUntilDeadline,
-                 [this, name]() -> Result<bool> { return TRY(open_path(name)).valid(); }));
+                 [this, name]() -> Result<bool> { return TRY(open_path(name, true)).valid(); }));
   return {};
 }
 

@@ -81,8 +81,8 @@ class PageCache : public std::enable_shared_from_this<PageCache> {
   // Opens a database or a -shm, unless it is open. May wait for the directory's lock. kExists: the name is another
   // file's.
   Result<Handle> open(const std::string& name, const FileIdentity& identity);
-  // Has the kernel drop its pages of a database, if NodeTable::doubt_pages() has said that they may be old. A
-  // notification would do the same, but its thread holds the device, and may wait for a READ that a kill leaves behind.
+  // Has the kernel drop its pages of a database, which nobody may write meanwhile. A notification would do the same,
+  // but its thread holds the device, and may wait for a READ that a kill leaves behind.
   Status drop_pages(const std::string& name);
   Result<size_t> read(const Handle& file, uint64_t offset_bytes, MutableByteView out);
   Status write(const Handle& file, uint64_t offset_bytes, ByteView data, Wait wait);
@@ -108,7 +108,7 @@ class PageCache : public std::enable_shared_from_this<PageCache> {
   bool post(LaneKind lane, std::function<void()> job);
   template <class T>
   Result<T> call(LaneKind lane, Wait wait, std::function<Result<T>()> job);
-  Result<Descriptor> open_path(const std::string& name);
+  Result<Descriptor> open_path(const std::string& name, bool must_drop);
   Result<Handle> open_now(const std::string& name, const FileIdentity& identity);
 
   const std::string mount_dir_;

@@ -129,6 +129,19 @@ TEST_CASE("sizes and contents changed behind the mount are seen after a notifica
   CHECK(file.byte(100) == 'c');
 }
 
+TEST_CASE("old pages are dropped by one open, and not by every open that follows") {
+  MountProcess mount;
+  write_file(mount.real("a.db"), database(false, 'a'));
+  OpenFile pooled(mount.at("a.db"));
+  CHECK(pooled.byte(5000) == 'a');
+  write_file(mount.real("a.db"), database(false, 'b'));
+  CHECK(mount.ask("notify attributes a.db 600000") == "ok");
+  CHECK(OpenFile(mount.at("a.db")).byte(5000) == 'b');
+  // Only the cache can still give the 'b'.
+  write_file(mount.real("a.db"), database(false, 'c'));
+  CHECK(OpenFile(mount.at("a.db")).byte(5000) == 'b');
+}
+
 TEST_CASE("directories made and removed behind the mount are seen after a notification") {
   MountProcess mount;
   CHECK(try_open(mount.at("a/b/c.db"), O_RDONLY) == ENOENT);

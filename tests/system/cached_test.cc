@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
+#include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
@@ -42,6 +43,25 @@ pid_t watchdog_of(const Process& node) {
     if (at != std::string::npos && std::stoi(stat.substr(at + name.size() + 2)) == node.pid()) return std::stoi(stat);
   }
   return 0;
+}
+
+mode_t mode_of(const std::string& path) {
+  struct stat info;
+  REQUIRE(stat(path.c_str(), &info) == 0);
+  return info.st_mode & 0777;
+}
+
+// Opens the file, and answers whether the kernel has its first page then.
+bool is_cached_after_open(const std::string& path) {
+  const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  REQUIRE(file >= 0);
+  void* page = mmap(nullptr, 1, PROT_READ, MAP_SHARED, file, 0);
+  REQUIRE(page != MAP_FAILED);
+  unsigned char state = 0;
+  CHECK(mincore(page, 1, &state) == 0);
+  munmap(page, 1);
+  close(file);
+  return state & 1;
 }
 
 // One node that setpriv or unshare starts, in a mount namespace of this process's own where anybody may open /dev/fuse.
@@ -149,6 +169,21 @@ TEST_CASE("a replica's readers see the pages that its checkpoints write, and an 
   }
   CHECK(std::filesystem::file_size(cluster.node(1).data() + "/db/db") > 16u << 20);
   CHECK(reader.value("PRAGMA quick_check") == "ok");
+}
+
+TEST_CASE("an open on a replica keeps the cached pages after a chmod on the primary") {
+  Cluster cluster(cached_options(2));
+  start_pair(cluster);
+  App reader = cluster.open(1, "db");
+  CHECK(reader.value(kCount) == "0");
+  const std::string path = cluster.node(1).path("db");
+  REQUIRE(is_cached_after_open(path));
+  REQUIRE(chmod(cluster.node(0).path("db").c_str(), 0604) == 0);
+  wait_until([&] { return mode_of(path) == 0604; });
+  // The replica takes this only when it is done with the mode.
+  cluster.open(0, "db").sql(kInsert);
+  cluster.wait_for_equal();
+  CHECK(is_cached_after_open(path));
 }
 
 TEST_CASE("a replica's database that is deleted and made again shows no page of the former one") {

@@ -36,7 +36,7 @@ Status FilePermissions::change_files() {
   TRY(give_to(paths_.database(), there.permissions()));
   TRY(give_to_companions(TRY(env_.files.info(paths_.database())).permissions()));
   // The kernel decides by the attributes that it remembers.
-  return env_.observer.file_resized(paths_.name());
+  return env_.observer.attributes_changed(paths_.name());
 }
 
 Status FilePermissions::give_to(const std::string& path, const Permissions& otherwise) {
@@ -54,7 +54,7 @@ Status FilePermissions::close_index_to_readers() {
   const std::optional<Permissions> database = state_.status.info().permissions;
   if (!database || !TRY(env_.files.exists(paths_.shm()))) return {};
   TRY(env_.files.set_owner(paths_.shm(), database->uid, database->gid, database->mode));
-  return env_.observer.file_resized(paths_.name() + "-shm");
+  return env_.observer.attributes_changed(paths_.name() + "-shm");
 }
 
 Status FilePermissions::give_to_companions(const Permissions& database) {

@@ -125,9 +125,11 @@ Status Demotion::become_writer() {
   // By the index of processes that were killed, which is made anew next. An index without a header has nothing to tell.
   const Status drained = parts_.wal.drain(true);
   if (!drained.ok() && drained.error().code() != ErrorCode::kTimedOut) return drained;
+  const bool writes_through_cache = locks_->has_own_cache();
   std::unique_ptr<WalWriter> writer =
       TRY(parts_.replica.open_writer(state_.status.info().page_size, std::move(locks_)));
-  TRY(state_.env.observer.file_written(name));
+  // The last writer may still be in its checkpoint, during which no cached page may be dropped.
+  if (!writes_through_cache) TRY(state_.env.observer.file_written(name));
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
   TRY(files_.tail.refresh());

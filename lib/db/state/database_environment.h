@@ -55,6 +55,8 @@ class DatabaseObserver {
   // The node changed files behind the kernel's back, or found that somebody has. file_resized waits until the kernel
   // knows, with a deadline: whoever opens the file from then on gets its pages of now. The others only post.
   virtual Status file_resized(const std::string& file_name) = 0;
+  // As file_resized, where only owner or mode have changed: cached pages stay.
+  virtual Status attributes_changed(const std::string& file_name) { return file_resized(file_name); }
   // The node has written pages of a database. Waits, with a deadline, until those who have the file open read them.
   virtual Status file_written(const std::string&) { return {}; }
   // Takes a real -shm, and answers the wal-index that applications see: a mount may keep that in a cache of its own.

@@ -79,6 +79,11 @@ Status DatabaseRelay::file_resized(const std::string& file_name) {
   return front_end ? front_end->file_resized(file_name) : Status();
 }
 
+Status DatabaseRelay::attributes_changed(const std::string& file_name) {
+  FrontEnd* front_end = front_end_;
+  return front_end ? front_end->attributes_changed(file_name) : Status();
+}
+
 Status DatabaseRelay::file_written(const std::string& name) {
   FrontEnd* front_end = front_end_;
   return front_end ? front_end->file_written(name) : Status();

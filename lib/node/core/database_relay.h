@@ -46,6 +46,7 @@ class DatabaseRelay final : public DatabaseObserver, public LockProvider {
   void state_kept() override;
   void permissions_changed(const std::string& name) override;
   Status file_resized(const std::string& file_name) override;
+  Status attributes_changed(const std::string& file_name) override;
   Status file_written(const std::string& name) override;
   std::unique_ptr<File> shared_index(std::unique_ptr<File> real) override;
   void file_created(const std::string& file_name) override;

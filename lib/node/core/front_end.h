@@ -22,6 +22,7 @@ class FrontEnd {
   // Deletes a database for a program of this machine. Only called where there is no mount.
   virtual Status delete_database(const std::string&) { return Error(ErrorCode::kUnsupported, "it has a mount"); }
   virtual Status file_resized(const std::string& file_name) = 0;
+  virtual Status attributes_changed(const std::string& file_name) { return file_resized(file_name); }
   virtual Status file_written(const std::string& /*name*/) { return {}; }
   virtual std::unique_ptr<File> shared_index(std::unique_ptr<File> real) { return real; }
   virtual void file_created(const std::string& file_name) = 0;
