@@ -101,7 +101,13 @@ Status PageRepair::write() {
           .kv("pages", repaired.value().page_list());
     }
   }
-  return state_.env.observer.file_written(state_.paths.name());
+  Status dropped = state_.env.observer.file_written(state_.paths.name());
+  if (locks.mode != PageReader::Mode::kWal || !state_.env.locked_elsewhere) return dropped;
+  // Readers are not locked out, and until now could take the damaged page from the kernel's cache again.
+  CaptureLock lock(state_.mutex);
+  TRY(state_.usable());
+  TRY(renew_index(locks));
+  return dropped;
 }
 
 // In WAL the locks of a writer and of a checkpoint. Else EXCLUSIVE, as the change counter is raised.
@@ -181,20 +187,20 @@ bool PageRepair::is_wal(const Locks& locks) {
 
 // A connection that has read the damaged page would keep it, and write it back with its next change of that page.
 Status PageRepair::expire_caches(File& file, const Locks& locks) {
-  const uint32_t page_size = state_.control().page_size;
-  const Pgno size_pages = state_.current().size_pages;
-  if (locks.mode != PageReader::Mode::kWal) {
-    Bytes first(page_size);
-    TRY(files_.read_file_page(1, first));
-    const Result<DatabaseHeader> header = DatabaseHeader::parse(first);
-    const uint32_t counter = header.ok() ? header.value().change_counter : state_.control().change_counter;
-    set_local_bytes(first, is_wal(locks), counter + 1, size_pages);
-    return file.write_at(0, first);
-  }
+  if (locks.mode == PageReader::Mode::kWal) return renew_index(locks);
+  Bytes first(state_.control().page_size);
+  TRY(files_.read_file_page(1, first));
+  const Result<DatabaseHeader> header = DatabaseHeader::parse(first);
+  const uint32_t counter = header.ok() ? header.value().change_counter : state_.control().change_counter;
+  set_local_bytes(first, is_wal(locks), counter + 1, state_.current().size_pages);
+  return file.write_at(0, first);
+}
+
+Status PageRepair::renew_index(const Locks& locks) {
   const std::optional<WalTail::Index> index = TRY(files_.tail.index());
   if (!locks.has_index || !index) return {};
   const std::unique_ptr<File> shm = TRY(open_shared_index(state_));
-  return renew_wal_index(*shm, index->header, page_size, size_pages);
+  return renew_wal_index(*shm, index->header, state_.control().page_size, state_.current().size_pages);
 }
 
 }  // namespace litefs

@@ -53,6 +53,7 @@ class PageRepair {
   Result<Damage> write_pages(File& file, const Locks& locks) REQUIRES(capture_mutex);
   bool is_wal(const Locks& locks) REQUIRES(capture_mutex);
   Status expire_caches(File& file, const Locks& locks) REQUIRES(capture_mutex);
+  Status renew_index(const Locks& locks) REQUIRES(capture_mutex);
 
   CommittedState& state_;
   OpenFiles& files_;
