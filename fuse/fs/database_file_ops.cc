@@ -9,6 +9,7 @@
 #include "env/held_blocks.h"
 #include "env/process.h"
 #include "fuse/fs/file_handle.h"
+#include "fuse/kernel/attributes.h"
 #include "fuse/kernel/errno_table.h"
 #include "fuse/kernel/open_flags.h"
 #include "fuse/kernel/open_replies.h"
@@ -172,7 +173,8 @@ int DatabaseFileOps::make_file(const OpenRequest& open, Descriptor* made, struct
       Descriptor(openat(parts_.directory, open.name.c_str(), O_CREAT | O_EXCL | O_RDWR | O_NOFOLLOW | O_CLOEXEC, 0600));
   if (!made->valid()) return errno == EEXIST && !(open.flags & O_EXCL) ? ESTALE : errno;
   const int fd = made->get();
-  if (fchown(fd, owner.uid, owner.gid) == 0 && fchmod(fd, open.mode & 07777) == 0 && fstat(fd, info) == 0) return 0;
+  const mode_t mode = database_file_mode(open.mode & 07777);
+  if (fchown(fd, owner.uid, owner.gid) == 0 && fchmod(fd, mode) == 0 && fstat(fd, info) == 0) return 0;
   const int error = errno;
   unlinkat(parts_.directory, open.name.c_str(), 0);
   return error;

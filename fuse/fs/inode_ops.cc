@@ -316,7 +316,7 @@ int InodeOps::change_attributes(const NodeView& view, const struct stat& wanted,
   int fd = view.file ? view.file->fd() : -1;
   if (fd < 0) {
     if (view.unlinked) return ESTALE;
-    const int flags = view.node.is_directory ? O_RDONLY | O_DIRECTORY : O_RDWR | O_NONBLOCK;
+    const int flags = (which & FUSE_SET_ATTR_SIZE) && !view.node.is_directory ? O_RDWR | O_NONBLOCK : O_PATH;
     opened = Descriptor(openat(parts_.directory, view.node.name->text.c_str(), flags | O_NOFOLLOW | O_CLOEXEC));
     fd = opened.get();
     struct stat info;
@@ -347,7 +347,9 @@ int InodeOps::change_attributes(const NodeView& view, const struct stat& wanted,
       parts_.hooks.writes().after_resize(view.node.name->file, static_cast<uint64_t>(wanted.st_size));
     if (!is_void && is_new_index && wanted.st_size == kTruncatedShmBytes) add_first_block(fd);
   }
-  const int error = set_attributes(fd, wanted, which);
+  struct stat given = wanted;
+  if (!view.node.is_directory) given.st_mode = database_file_mode(wanted.st_mode);
+  const int error = set_attributes(fd, given, which);
   if (which & kSetsPermissions) parts_.hooks.writes().after_chmod(view.node.name->file);
   return error;
 }

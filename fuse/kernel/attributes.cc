@@ -30,6 +30,8 @@ bool change_mode(int file, mode_t mode) {
 
 }  // namespace
 
+mode_t database_file_mode(mode_t wanted) { return geteuid() == 0 ? wanted : wanted | S_IRUSR | S_IWUSR; }
+
 int set_attributes(int file, const struct stat& wanted, int which) {
   if (which & (FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) {
     uid_t uid = which & FUSE_SET_ATTR_UID ? wanted.st_uid : static_cast<uid_t>(-1);

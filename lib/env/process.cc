@@ -164,6 +164,8 @@ std::vector<OpenFile> open_on_dead_devices(const std::vector<uint64_t>& devices)
   return found;
 }
 
+bool runs_as_root() { return geteuid() == 0; }
+
 OpenFilesView view_open_files() {
   constexpr ino_t kFirstPidNamespace = 0xeffffffc;  // PROC_PID_INIT_INO
   OpenFilesView view;

@@ -78,6 +78,8 @@ Result<bool> has_exclusive_lock(int descriptor, pid_t process);
 
 // This one, as they would be named.
 ProcessName this_process();
+// By its effective user.
+bool runs_as_root();
 
 // "python3 (pid 42), sqlite3 (pid 7)"; the first few.
 std::string process_list_text(const std::vector<ProcessName>& processes);

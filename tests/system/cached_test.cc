@@ -285,6 +285,39 @@ TEST_CASE("an ordinary user mounts through fusermount3, and a restart leaves app
   CHECK(std::filesystem::is_empty(node.path("mount")));
 }
 
+TEST_CASE("an ordinary user's database stays usable after a chmod that takes the owner's bits") {
+  if (!has_fusermount()) return;
+  UnprivilegedNode node;
+  node.start();
+  App maker = node.open();
+  maker.sql(std::string("PRAGMA journal_mode=WAL; CREATE TABLE t(v); ") + kInsert);
+  maker.close();
+  const std::string database = node.path("mount/db");
+  const std::string real = node.path("data/db/db");
+  CHECK(node.run({"/bin/chmod", "440", database}).code == 0);
+  CHECK(mode_of(real) == 0640);
+  CHECK(node.open().value(kCount) == "1");
+
+  // A file that has lost them below the data directory gets them back.
+  CHECK(node.end(SIGTERM).ok());
+  node.start();
+  REQUIRE(chmod(real.c_str(), 0444) == 0);
+  CHECK(node.run({"/bin/chmod", "644", database}).code == 0);
+  App app = node.open();
+  app.sql(kInsert);
+  CHECK(app.value(kCount) == "2");
+  app.close();
+
+  // A copy of a read-only file is made with its mode.
+  CHECK(node.run({node.path("litefs"), "export", "-data", node.path("data"), "-name", "db", node.path("copy")}).code ==
+        0);
+  REQUIRE(chmod(node.path("copy").c_str(), 0444) == 0);
+  const std::string copy = node.path("mount/copy.db");
+  CHECK(node.run({"/bin/cp", node.path("copy"), copy}).code == 0);
+  CHECK(App(node.spawn({node.path("app"), "sql", copy})).value(kCount) == "2");
+  CHECK(node.end(SIGTERM).ok());
+}
+
 TEST_CASE("root in a user namespace mounts") {
   if (!has_fusermount()) return;
   UnprivilegedNode node;

@@ -105,6 +105,8 @@ struct DatabaseEnvironment {
   std::function<void()> make_room{};
   // Applications lock other files than the real ones, as on a mount: the node keeps everybody from these.
   bool locked_elsewhere = false;
+  // The node can open files whatever their mode.
+  bool is_root = true;
   // Applications use the real files with their own SQLite, and tell the node nothing (docs/internals/serve.md). Null:
   // they do not.
   std::shared_ptr<PlainFiles> plain{};
