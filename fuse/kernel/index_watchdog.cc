@@ -51,8 +51,9 @@ bool invalidate_index(int index, int zeros) {
   while (poll(&node, 1, -1) <= 0) {
   }
   // Twice at least: a writer that has just taken the lock has read the header before.
+  bool is_done = false;
   for (int round = 0; round < kWatchdogRoundsMax; ++round) {
-    bool is_done = true;
+    is_done = true;
     for (int descriptor = zeros + 1; descriptor <= memory.highest; ++descriptor) {
       const int flags = fcntl(descriptor, F_GETFL);
       if (flags < 0 || !(flags & IndexWatchdog::kIndexFlag)) continue;
@@ -61,7 +62,8 @@ bool invalidate_index(int index, int zeros) {
     if (is_done) break;
     poll(nullptr, 0, kWatchdogPauseMs);
   }
-  static_cast<void>(syscall(SYS_truncate, memory.marker, 1));
+  // Else the next node has to do it again.
+  if (is_done) static_cast<void>(syscall(SYS_truncate, memory.marker, 1));
   for (;;) syscall(SYS_exit_group, 0);
 }
 

@@ -36,7 +36,7 @@ class IndexWatchdog {
 
   // Tells the process of a descriptor that was opened with kIndexFlag.
   void watch(int descriptor);
-  // The process gives this empty file a byte when it is done (env/dead_mounts.h).
+  // The process gives this empty file a byte if no header can come back (env/dead_mounts.h).
   void set_marker(const std::string& path);
   // Waits for the process to end. It may go on after the deadline, and ends by itself.
   void wait(Deadline deadline);
