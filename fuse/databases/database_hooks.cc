@@ -173,8 +173,10 @@ void DatabaseHooks::name_changed(const std::string& file_name) {
   names_.tell_kernel(file_name);
 }
 
-std::unique_ptr<File> DatabaseHooks::shared_index(std::unique_ptr<File> real) {
-  return cache_ ? cached_index(cache_, std::move(real)) : std::move(real);
+std::unique_ptr<File> DatabaseHooks::shared_index(std::unique_ptr<File> real, bool is_locked) {
+  if (!cache_) return real;
+  return cached_index(cache_, std::move(real),
+                      is_locked ? PageCache::Wait::kUntilAnswered : PageCache::Wait::kUntilDeadline);
 }
 
 void DatabaseHooks::begins_capture(const std::shared_ptr<Database>& database) {

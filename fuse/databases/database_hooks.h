@@ -56,7 +56,7 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   Status file_resized(const std::string& file_name) override;
   Status attributes_changed(const std::string& file_name) override;
   Status file_written(const std::string& name) override;
-  std::unique_ptr<File> shared_index(std::unique_ptr<File> real) override;
+  std::unique_ptr<File> shared_index(std::unique_ptr<File> real, bool is_locked) override;
   void file_created(const std::string& file_name) override { name_changed(file_name); }
   void file_removed(const std::string& file_name) override { name_changed(file_name); }
   void database_changed(const std::string& name) override { admission_.database_changed(name); }

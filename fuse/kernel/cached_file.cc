@@ -8,8 +8,9 @@ namespace {
 class CachedFile final : public File {
  public:
   // `held`: null for an index whose descriptor is looked up at each call.
-  CachedFile(std::shared_ptr<PageCache> cache, std::unique_ptr<File> real, PageCache::Handle held, bool is_index)
-      : cache_(std::move(cache)), real_(std::move(real)), held_(std::move(held)), is_index_(is_index) {}
+  CachedFile(std::shared_ptr<PageCache> cache, std::unique_ptr<File> real, PageCache::Handle held, bool is_index,
+             PageCache::Wait wait)
+      : cache_(std::move(cache)), real_(std::move(real)), held_(std::move(held)), is_index_(is_index), wait_(wait) {}
 
   Result<size_t> read_at(uint64_t offset_bytes, MutableByteView out) override {
     // The kernel writes a database's pages at once.
@@ -21,11 +22,11 @@ class CachedFile final : public File {
   }
   Status write_at(uint64_t offset_bytes, ByteView data) override {
     const PageCache::Handle cached = descriptor(TRY(real_->info()));
-    return cached ? cache_->write(cached, offset_bytes, data, wait()) : real_->write_at(offset_bytes, data);
+    return cached ? cache_->write(cached, offset_bytes, data, wait_) : real_->write_at(offset_bytes, data);
   }
   Status truncate(uint64_t size_bytes) override {
     const PageCache::Handle cached = descriptor(TRY(real_->info()));
-    return cached ? cache_->truncate(cached, size_bytes, wait()) : real_->truncate(size_bytes);
+    return cached ? cache_->truncate(cached, size_bytes, wait_) : real_->truncate(size_bytes);
   }
   // The kernel does not keep the size of an index.
   Status allocate(uint64_t offset_bytes, uint64_t size_bytes) override {
@@ -49,19 +50,19 @@ class CachedFile final : public File {
   PageCache::Handle descriptor(const FileInfo& real) const {
     return held_ ? held_ : cache_->find({real.device, real.inode});
   }
-  PageCache::Wait wait() const { return held_ ? PageCache::Wait::kUntilAnswered : PageCache::Wait::kUntilDeadline; }
   Error unsupported() const { return {ErrorCode::kUnsupported, path() + " is in the cache of the mount"}; }
 
   const std::shared_ptr<PageCache> cache_;
   const std::unique_ptr<File> real_;
   const PageCache::Handle held_;
   const bool is_index_;
+  const PageCache::Wait wait_;
 };
 
 }  // namespace
 
-std::unique_ptr<File> cached_index(std::shared_ptr<PageCache> cache, std::unique_ptr<File> real) {
-  return std::make_unique<CachedFile>(std::move(cache), std::move(real), nullptr, true);
+std::unique_ptr<File> cached_index(std::shared_ptr<PageCache> cache, std::unique_ptr<File> real, PageCache::Wait wait) {
+  return std::make_unique<CachedFile>(std::move(cache), std::move(real), nullptr, true, wait);
 }
 
 Result<std::unique_ptr<File>> written_through(std::shared_ptr<PageCache> cache, const std::string& name,
@@ -69,8 +70,8 @@ Result<std::unique_ptr<File>> written_through(std::shared_ptr<PageCache> cache, 
   const FileInfo info = TRY(real->info());
   PageCache::Handle held = TRY(cache->open(name, {info.device, info.inode}));
   const bool is_index = FileName::parse(name).kind == FileKind::kShm;
-  return std::unique_ptr<File>(
-      std::make_unique<CachedFile>(std::move(cache), std::move(real), std::move(held), is_index));
+  return std::unique_ptr<File>(std::make_unique<CachedFile>(std::move(cache), std::move(real), std::move(held),
+                                                            is_index, PageCache::Wait::kUntilAnswered));
 }
 
 }  // namespace litefs

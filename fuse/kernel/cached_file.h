@@ -11,8 +11,8 @@
 namespace litefs {
 
 // A -shm, for short looks and small changes: the cached one while somebody has it open, else the real one. Opens
-// nothing, and each call has a deadline, so a serving thread may use it.
-std::unique_ptr<File> cached_index(std::shared_ptr<PageCache> cache, std::unique_ptr<File> real);
+// nothing, so a serving thread may use it if its writes `wait` until a deadline.
+std::unique_ptr<File> cached_index(std::shared_ptr<PageCache> cache, std::unique_ptr<File> real, PageCache::Wait wait);
 
 // A database or its -shm, for the node as the WAL's writer. It opens the file `name` through the mount, and its writes
 // wait until they are answered.

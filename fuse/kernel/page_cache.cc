@@ -99,6 +99,10 @@ template <class T>
 Result<T> PageCache::call(LaneKind lane, Wait wait, std::function<Result<T>()> job) {
   const auto answer = std::make_shared<std::optional<Result<T>>>();
   post(lane, [this, answer, job = std::move(job)] {
+    {
+      MutexLock lock(mutex_);
+      if (*answer) return;  // the caller has given up
+    }
     Result<T> value = job();
     {
       MutexLock lock(mutex_);
@@ -113,7 +117,9 @@ Result<T> PageCache::call(LaneKind lane, Wait wait, std::function<Result<T>()> j
     if (wait == Wait::kUntilAnswered) {
       answered_.wait(mutex_);
     } else if (!answered_.wait_until(mutex_, deadline) && !*answer) {
-      return Error(ErrorCode::kTimedOut, "the mount at " + mount_dir_ + " does not answer");
+      const Error late(ErrorCode::kTimedOut, "the mount at " + mount_dir_ + " does not answer");
+      // A write that has not begun must not land later. An open may drop pages, which nobody keeps writers from then.
+      *answer = Result<T>(late);
     }
   }
   return std::move(**answer);

@@ -35,7 +35,7 @@ Status tell_readers(OpenFiles& files, const CommittedState& state) REQUIRES(capt
   const std::optional<DatabaseHeader> header = TRY(files.read_file_header());
   if (!header) return {};
   const Pgno size_pages = header->effective_size(TRY(files.open()).size_bytes);
-  const std::unique_ptr<File> shm = TRY(open_shared_index(state));
+  const std::unique_ptr<File> shm = TRY(open_shared_index(state, true));
   return renew_wal_index(*shm, index->header, header->page_size, size_pages);
 }
 }  // namespace

@@ -199,7 +199,7 @@ Status PageRepair::expire_caches(File& file, const Locks& locks) {
 Status PageRepair::renew_index(const Locks& locks) {
   const std::optional<WalTail::Index> index = TRY(files_.tail.index());
   if (!locks.has_index || !index) return {};
-  const std::unique_ptr<File> shm = TRY(open_shared_index(state_));
+  const std::unique_ptr<File> shm = TRY(open_shared_index(state_, true));
   return renew_wal_index(*shm, index->header, state_.control().page_size, state_.current().size_pages);
 }
 

@@ -185,8 +185,8 @@ bool OpenFiles::at_rest_as_noted() {
   return counter == state.change_counter || (!counter && state.change_counter == 0);
 }
 
-Result<std::unique_ptr<File>> open_shared_index(const CommittedState& state) {
-  return state.env.observer.shared_index(TRY(state.env.files.open(state.paths.shm(), OpenMode::kReadWrite)));
+Result<std::unique_ptr<File>> open_shared_index(const CommittedState& state, bool is_locked) {
+  return state.env.observer.shared_index(TRY(state.env.files.open(state.paths.shm(), OpenMode::kReadWrite)), is_locked);
 }
 
 Result<bool> OpenFiles::journal_is_hot_now() { return journal_is_hot(env_.files, paths_.journal()); }

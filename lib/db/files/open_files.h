@@ -23,8 +23,8 @@
 
 namespace litefs {
 
-// Opens the wal-index that applications see, for writing.
-Result<std::unique_ptr<File>> open_shared_index(const CommittedState& state);
+// Opens the wal-index that applications see, for writing. `is_locked`: as in DatabaseObserver::shared_index().
+Result<std::unique_ptr<File>> open_shared_index(const CommittedState& state, bool is_locked = false);
 
 class OpenFiles {
  public:

@@ -120,7 +120,7 @@ Status WalTail::reopen(const std::string& path, std::unique_ptr<File>& held) {
     if (ours.inode == there.value().inode && ours.device == there.value().device) return {};
   }
   held = TRY(files_.open(path, OpenMode::kReadOnly));
-  if (&held == &shm_) held = observer_.shared_index(std::move(held));
+  if (&held == &shm_) held = observer_.shared_index(std::move(held), false);
   return {};
 }
 

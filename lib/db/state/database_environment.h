@@ -60,8 +60,9 @@ class DatabaseObserver {
   // The node has written pages of a database. Waits, with a deadline, until those who have the file open read them.
   virtual Status file_written(const std::string&) { return {}; }
   // Takes a real -shm, and answers the wal-index that applications see: a mount may keep that in a cache of its own.
-  // Does not wait.
-  virtual std::unique_ptr<File> shared_index(std::unique_ptr<File> real) { return real; }
+  // Does not wait. `is_locked`: the caller holds DMS and WAL_WRITE, and a write that timed out could land after their
+  // release. So the file's writes have no deadline.
+  virtual std::unique_ptr<File> shared_index(std::unique_ptr<File> real, bool /*is_locked*/) { return real; }
   virtual void file_created(const std::string& file_name) = 0;
   virtual void file_removed(const std::string& file_name) = 0;
 };

@@ -89,9 +89,9 @@ Status DatabaseRelay::file_written(const std::string& name) {
   return front_end ? front_end->file_written(name) : Status();
 }
 
-std::unique_ptr<File> DatabaseRelay::shared_index(std::unique_ptr<File> real) {
+std::unique_ptr<File> DatabaseRelay::shared_index(std::unique_ptr<File> real, bool is_locked) {
   FrontEnd* front_end = front_end_;
-  return front_end ? front_end->shared_index(std::move(real)) : std::move(real);
+  return front_end ? front_end->shared_index(std::move(real), is_locked) : std::move(real);
 }
 
 void DatabaseRelay::file_created(const std::string& file_name) {

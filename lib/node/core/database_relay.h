@@ -48,7 +48,7 @@ class DatabaseRelay final : public DatabaseObserver, public LockProvider {
   Status file_resized(const std::string& file_name) override;
   Status attributes_changed(const std::string& file_name) override;
   Status file_written(const std::string& name) override;
-  std::unique_ptr<File> shared_index(std::unique_ptr<File> real) override;
+  std::unique_ptr<File> shared_index(std::unique_ptr<File> real, bool is_locked) override;
   void file_created(const std::string& file_name) override;
   void file_removed(const std::string& file_name) override;
   // LockProvider

@@ -24,7 +24,7 @@ class FrontEnd {
   virtual Status file_resized(const std::string& file_name) = 0;
   virtual Status attributes_changed(const std::string& file_name) { return file_resized(file_name); }
   virtual Status file_written(const std::string& /*name*/) { return {}; }
-  virtual std::unique_ptr<File> shared_index(std::unique_ptr<File> real) { return real; }
+  virtual std::unique_ptr<File> shared_index(std::unique_ptr<File> real, bool /*is_locked*/) { return real; }
   virtual void file_created(const std::string& file_name) = 0;
   virtual void file_removed(const std::string& file_name) = 0;
   // A database became ready, or stopped being so.
