@@ -103,7 +103,8 @@ struct MountClient::State {
   struct Closed {
     size_t users = 0;      // KeptOut objects
     uint64_t uses = 0;     // and how many there have been
-    Descriptor file{};     // the thread's own; with RESERVED, and all of the locks once `locked`
+    Descriptor file{};     // the thread's own; with all of the locks once `locked`
+    bool reserved = false;  // nobody else is writing
     bool pending = false;  // nobody can begin to read or write any more
     bool locked = false;
   };
@@ -323,33 +324,37 @@ Status MountClient::close_when_read(const std::string& name, uint64_t node) {
 Result<bool> MountClient::close_to_all(State& state, const std::string& name, uint64_t node) {
   const std::string path = state.mount_dir + "/" + name;
   Descriptor file;
-  bool pending = false;
+  bool reserved = false, pending = false;
   {
     MutexLock lock(state.mutex);
     auto closed = state.closed.find(node);
     if (closed == state.closed.end() || closed->second.locked) return true;
     file = std::move(closed->second.file);
+    reserved = closed->second.reserved;
     pending = closed->second.pending;
   }
   if (!file.valid()) {
-    pending = false;
+    reserved = pending = false;
     file = Descriptor(open(path.c_str(), O_RDWR | O_NOFOLLOW | O_CLOEXEC));
     if (!file.valid()) return errno_error(errno, "opening " + path + " through the mount");
-    // A writer is not waited for: it needs the file's own lock, which the kernel holds for the request that is being
-    // served.
-    TRY(set_lock(file.get(), kReservedByte, 1, LockKind::kExclusive, name));
   }
   Status locked;
-  if (!pending) locked = set_lock(file.get(), kPendingByte, 1, LockKind::kExclusive, name);
+  if (!reserved) locked = set_lock(file.get(), kReservedByte, 1, LockKind::kExclusive, name);
+  reserved = locked.ok();
+  if (reserved && !pending) locked = set_lock(file.get(), kPendingByte, 1, LockKind::kExclusive, name);
   pending = locked.ok();
   if (pending) locked = set_lock(file.get(), kSharedFirst, kSharedSize, LockKind::kExclusive, name);
-  if (!locked.ok() && locked.error().code() != ErrorCode::kBusy) return locked.error();
   MutexLock lock(state.mutex);
   auto closed = state.closed.find(node);
   if (closed == state.closed.end()) return true;  // who wanted it has given up
+  // Also after a failure: before Linux 5.16 a close waits for the file's own lock, which the kernel holds for the
+  // request that is being served.
   closed->second.file = std::move(file);
+  closed->second.reserved = reserved;
   closed->second.pending = pending;
   closed->second.locked = locked.ok();
+  // A writer is not waited for: it needs that lock, too.
+  if (!locked.ok() && (!reserved || locked.error().code() != ErrorCode::kBusy)) return locked.error();
   return locked.ok();
 }
 
