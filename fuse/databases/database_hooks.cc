@@ -96,8 +96,12 @@ void DatabaseHooks::one_closed(const FileName& file, const HowOpened& how) {
   // else they would read what it has in its cache.
   Mount* mount = mount_;
   if (!mount) return;
-  const Status posted = mount->notifier().post(Notifier::Change::kData, file.database, std::move(kept_out));
-  if (!posted.ok()) log_.warning("the kernel was not told of a file").kv("file", file.text()).error(posted.error());
+  const auto warn = [log = log_, name = file.text()](const Status& told) {
+    if (!told.ok()) log.warning("the kernel was not told of a file").kv("file", name).error(told.error());
+  };
+  if (!cache_) return warn(mount->notifier().post(Notifier::Change::kData, file.database, std::move(kept_out)));
+  warn(mount->notifier().tell_attributes(file.database));
+  cache_->drop_pages_soon(file.database, [warn, kept_out](const Status& dropped) { warn(dropped); });
 }
 
 void DatabaseHooks::closed(const FileName& file) {

@@ -262,6 +262,13 @@ Status PageCache::drop_pages(const std::string& name) {
   return {};
 }
 
+void PageCache::drop_pages_soon(const std::string& name, std::function<void(const Status&)> done) {
+  post(kOpens, [this, name, done = std::move(done)] {
+    const Result<Descriptor> opened = open_path(name, true);
+    done(opened.ok() || opened.error().code() == ErrorCode::kNotFound ? Status() : opened.error());
+  });
+}
+
 // A job owns its bytes, as its caller may give up.
 Result<size_t> PageCache::read(const Handle& file, uint64_t offset_bytes, MutableByteView out) {
   const Bytes bytes = TRY(call<Bytes>(kReads, Wait::kUntilDeadline, [=, size = out.size()]() -> Result<Bytes> {

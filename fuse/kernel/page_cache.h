@@ -84,6 +84,8 @@ class PageCache : public std::enable_shared_from_this<PageCache> {
   // Has the kernel drop its pages of a database, which nobody may write meanwhile. A notification would do the same,
   // but its thread holds the device, and may wait for a READ that a kill leaves behind.
   Status drop_pages(const std::string& name);
+  // The same without waiting. `done` is called on one of the threads, unless the mount stops first.
+  void drop_pages_soon(const std::string& name, std::function<void(const Status&)> done);
   Result<size_t> read(const Handle& file, uint64_t offset_bytes, MutableByteView out);
   Status write(const Handle& file, uint64_t offset_bytes, ByteView data, Wait wait);
   Status truncate(const Handle& file, uint64_t size_bytes, Wait wait);
