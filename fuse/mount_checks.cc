@@ -68,6 +68,16 @@ std::string passthrough_text(const std::string& why_not) {
   return why_not.empty() ? "with passthrough" : "without passthrough, so writes are slower: " + why_not;
 }
 
+// For a mount without passthrough. Process 0 is this one.
+void examine_containers(Examination& exam, const std::string& directory, pid_t process) {
+  const Result<std::string> path = canonical_mount_point(directory);
+  // A node that cannot be seen from here is in another container.
+  const bool is_unseen = exam.status && exam.node_process == 0 && path.ok();
+  if (is_unseen || is_shared_beyond_pid_namespace(path.ok() ? path.value() : directory, process)) {
+    exam.warning("containers", kOldRowsRisk, kOldRowsAdvice);
+  }
+}
+
 void examine_fuse(Examination& exam) {
   if (!Descriptor(open("/dev/fuse", O_RDWR | O_CLOEXEC)).valid()) {
     const std::string why = errno_text(errno);
@@ -90,6 +100,7 @@ void examine_fuse(Examination& exam) {
   }
   const std::string how = passthrough_text(tried.value());
   exam.ok("fuse", tried.value().empty() ? "a trial mount " + how + " works" : "a trial mount works " + how);
+  if (!tried.value().empty() && exam.options) examine_containers(exam, exam.options->fuse_dir, 0);
 }
 
 Status examine_running_mount(Examination& exam, const std::string& directory) {
@@ -137,7 +148,9 @@ void examine_mounting(Examination& exam) {
   } else if (!mount.empty()) {  // a node that runs inside an application needs none of these
     examine_kernel(exam);
     examine_node_capabilities(exam);
-    exam.ok("fuse", "the node has mounted " + passthrough_text((*exam.status)["passthrough"]["reason"].text()));
+    const std::string why_not = (*exam.status)["passthrough"]["reason"].text();
+    exam.ok("fuse", "the node has mounted " + passthrough_text(why_not));
+    if (!why_not.empty() && exam.node_process) examine_containers(exam, mount, *exam.node_process);
   }
   if (!mount.empty()) examine_mount_point(exam, mount);
 }

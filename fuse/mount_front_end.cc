@@ -111,6 +111,9 @@ Status MountFrontEnd::start(Node& node, const std::function<void()>& failed) {
     return Error(ErrorCode::kUnavailable, mounted.error().message() + "; " + kServeAdvice);
   }
   mount_ = TRY(std::move(mounted));
+  if (!mount_->passthrough().ok() && is_shared_beyond_pid_namespace(mount_->path())) {
+    log_.warning(kOldRowsRisk).kv("advice", kOldRowsAdvice);
+  }
   hooks_->set_mount(mount_.get());
   node.set_front_end(hooks_.get());
   node.start_released();

@@ -201,6 +201,28 @@ Result<std::optional<MountedHere>> mounted_on(const std::string& path) {
   return stack.empty() ? std::optional<MountedHere>() : std::move(stack.back().mounted);
 }
 
+bool is_shared_beyond_pid_namespace(const std::string& path, pid_t process) {
+  constexpr ino_t kFirstPidNamespace = 0xeffffffc;  // PROC_PID_INIT_INO
+  const std::string proc = process == 0 ? "/proc/self" : "/proc/" + std::to_string(process);
+  struct stat space;
+  if (stat((proc + "/ns/pid").c_str(), &space) != 0 || space.st_ino == kFirstPidNamespace) return false;
+  // The innermost mount that has the path decides: a mount on a shared one is shared.
+  std::ifstream mountinfo(proc + "/mountinfo");
+  size_t longest = 0;
+  bool is_shared = false;
+  for (std::string line; std::getline(mountinfo, line);) {
+    std::istringstream fields(line);
+    std::string word, at;
+    fields >> word >> word >> word >> word >> at;
+    at = unescape(at);
+    if (at.size() < longest || (at != "/" && !(path + "/").starts_with(at + "/"))) continue;
+    longest = at.size();
+    is_shared = false;
+    while (fields >> word && word != "-") is_shared = is_shared || word.starts_with("shared:");
+  }
+  return is_shared;
+}
+
 Result<std::string> canonical_mount_point(const std::string& path) {
   std::string left = path;
   for (int links = 0; links < kLinksMax; ++links) {

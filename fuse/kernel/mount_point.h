@@ -27,6 +27,10 @@ struct MountedHere {
 // What is mounted on `path`, topmost (not always the newest: attach_mount); `path` as canonical_mount_point gives it.
 Result<std::optional<MountedHere>> mounted_on(const std::string& path);
 
+// Whether `process` (0: this one) is in a PID namespace other than the machine's, and its mounts on `path` propagate:
+// then processes that outlive the namespace may use them. False also where /proc does not tell.
+bool is_shared_beyond_pid_namespace(const std::string& path, pid_t process = 0);
+
 // The path with symbolic links resolved, without a request to whatever is mounted there.
 Result<std::string> canonical_mount_point(const std::string& path);
 

@@ -338,6 +338,27 @@ TEST_CASE("root in a user namespace mounts") {
   CHECK(std::filesystem::file_size(node.path("data/db/db")) > 0);
 }
 
+TEST_CASE("the log and doctor warn of a mount that is shared beyond the node's process namespace") {
+  UnprivilegedNode node;  // for its private mounts and its configuration: root runs it
+  node.configure("passthrough: off");
+  for (const std::string propagation : {"shared", "private"}) {
+    const auto in_container = [&](const std::vector<std::string>& words) {
+      std::vector<std::string> all = {"/usr/bin/unshare", "-pfm",          "--kill-child",
+                                      "--mount-proc",     "--propagation", propagation};
+      all.insert(all.end(), words.begin(), words.end());
+      return try_command(all, node.path("output"));
+    };
+    const std::string litefs = node.path("litefs"), config = node.path("litefs.yml");
+    const bool is_shared = propagation == "shared";
+    CHECK(in_container({litefs, "doctor", "-config", config}).says("reading old rows") == is_shared);
+    const Outcome ran = in_container({litefs, "mount", "-config", config, "--", litefs, "doctor", "-config", config});
+    CAPTURE(ran.text);
+    CHECK(ran.says("the node has mounted without passthrough"));
+    CHECK(ran.says("WARN if the node's container is killed") == is_shared);
+    CHECK((ran.text.find("reading old rows") != ran.text.rfind("reading old rows")) == is_shared);  // and doctor
+  }
+}
+
 TEST_CASE("where a user cannot mount, mount and doctor name the cause and suggest serve") {
   if (!has_fusermount()) return;
   UnprivilegedNode node;
