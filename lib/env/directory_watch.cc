@@ -48,6 +48,7 @@ std::vector<DirectoryWatch::Event> DirectoryWatch::wait(int timeout_ms) {
       events.push_back({.watch = event.wd,
                         .name = event.len != 0 ? buffer + at + sizeof event : "",
                         .is_directory = (event.mask & IN_ISDIR) != 0,
+                        .is_attribute = (event.mask & IN_ATTRIB) != 0,
                         .is_last = (event.mask & IN_IGNORED) != 0});
       at += static_cast<ssize_t>(sizeof event + event.len);
     }

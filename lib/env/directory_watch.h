@@ -18,6 +18,7 @@ class DirectoryWatch {
     int watch = -1;    // -1: the kernel has dropped events
     std::string name;  // in a directory; empty for a file's watch
     bool is_directory = false;
+    bool is_attribute = false;  // only an owner, a mode or a time was set
     bool is_last = false;  // the watch has ended
   };
 

@@ -15,7 +15,10 @@ constexpr std::chrono::milliseconds kScanEveryMin{1000};
 constexpr int kScanPauseFactor = 200;
 // Files' times come from a coarse clock.
 constexpr int64_t kScanOverlapMs = 1000;
-// Symbolic links may form a loop.
+// After so many wake-ups in a row that brought nothing, events are read in batches.
+constexpr int kIdleWakesMax = 16;
+constexpr std::chrono::milliseconds kPauseInNoise{1};
+// A bind mount may form a loop.
 constexpr int kScanDepthMax = 32;
 
 void add_database_of(const std::string& file, std::set<std::string>& names) {
@@ -23,6 +26,11 @@ void add_database_of(const std::string& file, std::set<std::string>& names) {
   if (parsed.kind == FileKind::kSuperJournal) return;
   const std::string& name = parsed.database;
   if (name != ".role" && name != ".lag" && name != ".primary") names.insert(name);
+}
+
+// SQLite as root sets the owner of -wal and -shm at each open.
+bool is_chown_of_companion(const DirectoryWatch::Event& event) {
+  return event.is_attribute && FileName::parse(event.name).kind != FileKind::kDatabase;
 }
 
 }  // namespace
@@ -86,12 +94,18 @@ void TreeWatcher::run() {
       if (ticket != flushes_done_) pause = {};
     }
     std::set<std::string> names;
-    for (const DirectoryWatch::Event& event : watch_->wait(static_cast<int>(std::max<int64_t>(0, pause.count())))) {
-      take(event, names);
-    }
+    const std::vector<DirectoryWatch::Event> events =
+        watch_->wait(static_cast<int>(std::max<int64_t>(0, pause.count())));
+    for (const DirectoryWatch::Event& event : events) take(event, names);
     for (const std::string& name : names) changed_(name);
-    MutexLock lock(mutex_);
-    if (std::exchange(flushes_done_, ticket) != ticket) flushed_.notify_all();
+    {
+      MutexLock lock(mutex_);
+      if (std::exchange(flushes_done_, ticket) != ticket) flushed_.notify_all();
+    }
+    // Each short connection would wake this thread twice.
+    if (!events.empty() && names.empty()) idle_wakes_ = std::min(idle_wakes_ + 1, kIdleWakesMax);
+    if (events.empty() || !names.empty()) idle_wakes_ = 0;
+    if (idle_wakes_ == kIdleWakesMax) env_.runtime.sleep_for(kPauseInNoise);
   }
 }
 
@@ -107,7 +121,7 @@ void TreeWatcher::take(const DirectoryWatch::Event& event, std::set<std::string>
   }
   if (!watched.is_directory) {
     names.insert(watched.name);
-  } else if (event.name.empty()) {
+  } else if (event.name.empty() || is_chown_of_companion(event)) {
     return;
   } else if (!event.is_directory) {
     add_database_of(watched.name + event.name, names);

@@ -55,6 +55,7 @@ class TreeWatcher {
   int64_t scanned_wall_ms_ = 0;
   Runtime::TimePoint next_scan_;
   bool has_lost_track_ = true;
+  int idle_wakes_ = 0;
 
   Mutex mutex_;  // a leaf
   CondVar flushed_;
