@@ -38,6 +38,7 @@ class Checkpointer {
   bool is_current(const WalPin& pin) REQUIRES(capture_mutex);
   Result<Pause> step_with(WalPin& pin) REQUIRES(mutex_);
   bool is_hot(const WalIndexHeader& header) REQUIRES(mutex_);
+  std::chrono::milliseconds back_off() REQUIRES(mutex_);
   Result<bool> copy_captured(WalPin& pin, bool drains) REQUIRES(mutex_);
   Result<bool> catch_up_with_writers(WalPin& pin) REQUIRES(mutex_);
   Status make_restart_possible(WalPin& pin) REQUIRES(mutex_);
@@ -66,6 +67,7 @@ class Checkpointer {
   int64_t changed_ns_ GUARDED_BY(mutex_) = 0;
   int64_t no_pause_until_ns_ GUARDED_BY(mutex_) = 0;   // the last one was in vain
   uint64_t pass_growth_bytes_ GUARDED_BY(mutex_) = 0;  // what writers add to the WAL during one pass
+  std::chrono::milliseconds back_off_ GUARDED_BY(mutex_){0};
   int64_t last_pass_ms_ GUARDED_BY(mutex_) = 0;
   WalSalts sized_generation_ GUARDED_BY(mutex_);  // the WAL's file is not too large for it
   uint32_t yielded_frame_ GUARDED_BY(mutex_) = 0;
