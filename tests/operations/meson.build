@@ -1,5 +1,5 @@
 # What operators do to a running cluster, with whole nodes (web/fixture.py).
-foreach name : ['unknown_databases', 'lease_change', 'commit_outcome']
+foreach name : ['unknown_databases', 'lease_change', 'commit_outcome', 'busy_neighbour']
   test(name.replace('_', '-'), python, args: [files(name + '_test.py'), '--medium'], kwargs: web_settings)
 endforeach
 
