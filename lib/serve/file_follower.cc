@@ -135,7 +135,6 @@ void FileFollower::finish(const std::string& name, const Status& looked, bool wa
 
 Status FileFollower::look(const std::string& name, bool is_patient) {
   std::shared_ptr<Database> database = node_.store().find(name);
-  if (node_.is_stopping() && !database) return {};
   if (!database || (database->state() == DatabaseState::kReady && !database->exists())) {
     if (!TRY(has_database_file(name))) return {};
     TRY(check_database_name(name));

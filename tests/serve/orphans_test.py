@@ -109,6 +109,16 @@ class InPlace(ServeCase):
         self.assertEqual(primary.names(), ["app.db", "link.db", "secret.db"])
 
 
+class Stop(ServeCase):
+    def test_a_database_that_is_made_just_before_a_stop_reaches_the_replica(self):
+        primary, replica = self.pair()
+        with standing_still(primary):
+            primary.sql("last.db", CREATE, insert(1))
+            primary.process.send_signal(signal.SIGTERM)
+        self.assertEqual(primary.end(), 0)
+        replica.until_rows([1], "last.db")
+
+
 class Pauses(ServeCase):
     def test_a_lone_writer_without_a_busy_timeout_never_meets_the_nodes_checkpoints(self):
         primary, replica = self.pair(serve={"max-wal-size": "1MB"})

@@ -145,6 +145,9 @@ Status PlainStart::capture_missed_commits(const OnDisk& disk) {
   if (TRY(continues_anchor(disk))) {
     files_.tail.set_anchor(before.anchor.frame != 0 ? before.anchor : WalAnchor());
   } else if (before.size_pages == 0) {
+    // Else a power cut may leave a log without a file.
+    TRY(files_.pin->database().sync());
+    TRY(env_.files.sync_directory(directory_of(paths_.database())));
     TRY(parts_.recorder.forget_failed(parts_.adoption.adopt_content(disk)));
     files_.tail.set_anchor(disk.end);
   } else {
