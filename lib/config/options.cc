@@ -22,7 +22,6 @@ bool needs_value(const std::string& key) {
          key == "http.control" || key.starts_with("durability.");
 }
 
-// It has over 30 functions, as each key has its own.
 class Reader : public ValueReader {
  public:
   using ValueReader::ValueReader;

@@ -32,7 +32,6 @@ struct ProxyParts {
   ProxyStage stage = ProxyStage::kServing;
 };
 
-// It has over 30 functions: six are the calls of its upstream, and the others are the steps of one request.
 class Passage final : public UpstreamUser, public std::enable_shared_from_this<Passage> {
  public:
   enum class Kind { kPassthrough, kRead, kWrite };

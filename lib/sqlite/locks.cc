@@ -74,4 +74,16 @@ Result<HeldLock> take_shared(LockClient& locks) {
   return HeldLock::take(locks, LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared);
 }
 
+// An index that nobody uses is a killed process's, and old. A shared DMS would make the next connection take it for
+// valid.
+Result<WalWriteLocks> lock_out_wal_writers(LockClient& locks) {
+  static_assert(kWalCheckpointLock == kWalWriteLock + 1);
+  Result<HeldLock> dms = HeldLock::take(locks, LockFile::kShm, kDmsByte, 1, LockKind::kExclusive);
+  const bool is_in_use = !dms.ok() && dms.error().code() == ErrorCode::kBusy;
+  if (is_in_use) dms = HeldLock::take(locks, LockFile::kShm, kDmsByte, 1, LockKind::kShared);
+  HeldLock held = TRY(std::move(dms));
+  HeldLock writers = TRY(HeldLock::take(locks, LockFile::kShm, kWalWriteLock, 2, LockKind::kExclusive));
+  return WalWriteLocks{std::move(held), std::move(writers), is_in_use};
+}
+
 }  // namespace litefs

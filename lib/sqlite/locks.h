@@ -89,4 +89,12 @@ class HeldLock {
 // refused while somebody waits for the readers to leave.
 Result<HeldLock> take_shared(LockClient& locks);
 
+// The locks with which nobody commits, checkpoints or truncates the wal-index.
+struct WalWriteLocks {
+  HeldLock dms;
+  HeldLock write_and_checkpoint;
+  bool is_index_in_use;  // by a connection
+};
+Result<WalWriteLocks> lock_out_wal_writers(LockClient& locks);
+
 }  // namespace litefs

@@ -123,4 +123,13 @@ Result<WalScanResult> scan_wal(File& wal, const WalHeader& header, const WalAnch
   }
 }
 
+Result<std::optional<WalSalts>> read_frame_salts(File& wal, uint32_t page_size, uint32_t frame) {
+  constexpr size_t kSaltsOffset = 8;
+  WalHeader layout;
+  layout.page_size = page_size;
+  uint8_t header[kWalFrameHeaderBytes];
+  if (TRY(wal.read_at(layout.frame_offset(frame), header)) != sizeof header) return std::optional<WalSalts>();
+  return std::optional(load_salts(header + kSaltsOffset));
+}
+
 }  // namespace litefs

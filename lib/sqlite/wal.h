@@ -95,4 +95,7 @@ struct WalScanResult {
 using WalFrameVisitor = std::function<bool(uint32_t frame, const WalFrame& meaning, ByteView page)>;
 Result<WalScanResult> scan_wal(File& wal, const WalHeader& header, const WalAnchor& from, const WalFrameVisitor& visit);
 
+// The salts in the header of this frame, counted from 1. Nothing: the file ends before it.
+Result<std::optional<WalSalts>> read_frame_salts(File& wal, uint32_t page_size, uint32_t frame);
+
 }  // namespace litefs

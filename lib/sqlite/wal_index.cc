@@ -166,10 +166,20 @@ Result<std::optional<WalIndexHeader>> poison_wal_index(File& shm, Runtime& runti
   return Error(ErrorCode::kBusy, shm.path() + " is being written");
 }
 
+Status reset_backfill(File& shm) {
+  const uint8_t none[sizeof(uint32_t)] = {};
+  return shm.write_at(kInfoOffset + offsetof(RawCheckpointInfo, backfilled), none);
+}
+
+Status store_backfill_attempted(File& shm, uint32_t frame) {
+  uint8_t word[sizeof frame];
+  std::memcpy(word, &frame, sizeof word);
+  return shm.write_at(kInfoOffset + offsetof(RawCheckpointInfo, backfill_attempted), word);
+}
+
 Status jam_wal_index(File& shm) {
   // As if nothing were checkpointed: else a writer would begin the WAL anew, with a header that is not poisoned.
-  const uint8_t none[sizeof(uint32_t)] = {};
-  TRY(shm.write_at(kInfoOffset + offsetof(RawCheckpointInfo, backfilled), none));
+  TRY(reset_backfill(shm));
   const uint64_t blocks = TRY(shm.info()).size_bytes / kWalIndexBlockBytes;
   std::vector<uint16_t> slots(kSlots);
   const MutableByteView bytes(reinterpret_cast<uint8_t*>(slots.data()), kSlots * sizeof(uint16_t));

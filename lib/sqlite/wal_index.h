@@ -70,6 +70,10 @@ struct WalCheckpointInfo {
   static WalCheckpointInfo load(const uint8_t* in);
 };
 
+// These store nBackfill = 0, and nBackfillAttempted, in an index that is not mapped.
+Status reset_backfill(File& shm);
+Status store_backfill_attempted(File& shm, uint32_t frame);
+
 // The poison of the fence: gives both header copies in the file a version that no SQLite knows, with a valid checksum,
 // so that every connection that maps this file answers SQLITE_CANTOPEN at its next statement. Answers what the header
 // said before; nothing where it said nothing valid. kBusy: a writer publishes faster than this can be done.

@@ -190,26 +190,13 @@ Result<bool> ForeignWrites::capture_past_wal() {
   // locks.
   std::unique_ptr<LockClient> locks = TRY(env_.lock_provider.open(paths_.name()));
   const HeldLock shared = TRY(take_shared(*locks));
-  std::optional<HeldLock> dms;
-  std::optional<HeldLock> alone;
-  bool index_in_use = false;
-  if (TRY(env_.files.exists(paths_.shm()))) {
-    static_assert(kWalCheckpointLock == kWalWriteLock + 1);
-    // Where nobody uses the index it is a killed process's, and old. A lock that is shared would make the next
-    // connection take it for valid.
-    Result<HeldLock> nobody = HeldLock::take(*locks, LockFile::kShm, kDmsByte, 1, LockKind::kExclusive);
-    if (!nobody.ok() && nobody.error().code() != ErrorCode::kBusy) return nobody.error();
-    index_in_use = !nobody.ok();
-    // With it nobody truncates the index, whose header may be written below.
-    dms = index_in_use ? TRY(HeldLock::take(*locks, LockFile::kShm, kDmsByte, 1, LockKind::kShared))
-                       : std::move(nobody).value();
-    alone = TRY(HeldLock::take(*locks, LockFile::kShm, kWalWriteLock, 2, LockKind::kExclusive));
-  }
+  std::optional<WalWriteLocks> alone;
+  if (TRY(env_.files.exists(paths_.shm()))) alone = TRY(lock_out_wal_writers(*locks));
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
   if (!files_.tail.has_wal() || state_.control().planned_kind == PlannedKind::kRemove) return false;
   if (TRY(written_past_wal()) == PastWal::kNo) return false;
-  if (index_in_use) TRY(tell_readers(files_, state_));
+  if (alone && alone->is_index_in_use) TRY(tell_readers(files_, state_));
   return compare_past_wal();
 }
 

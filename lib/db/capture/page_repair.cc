@@ -128,11 +128,9 @@ Result<PageRepair::Locks> PageRepair::lock() {
   locks.held.push_back(TRY(take_shared(client)));
   locks.has_index = TRY(state_.env.files.exists(state_.paths.shm()));
   if (!locks.has_index) return locks;
-  // With DMS nobody truncates the index. One that nobody uses is old, and a shared lock would make it look valid.
-  Result<HeldLock> dms = HeldLock::take(client, LockFile::kShm, kDmsByte, 1, LockKind::kExclusive);
-  if (!dms.ok()) dms = HeldLock::take(client, LockFile::kShm, kDmsByte, 1, LockKind::kShared);
-  locks.held.push_back(TRY(std::move(dms)));
-  locks.held.push_back(TRY(HeldLock::take(client, LockFile::kShm, kWalWriteLock, 2, LockKind::kExclusive)));
+  WalWriteLocks alone = TRY(lock_out_wal_writers(client));
+  locks.held.push_back(std::move(alone.dms));
+  locks.held.push_back(std::move(alone.write_and_checkpoint));
   return locks;
 }
 

@@ -1,16 +1,8 @@
 #include "db/files/backfill_check.h"
 
-#include <cstring>
 #include <utility>
 
 namespace litefs {
-namespace {
-// In the wal-index (sqlite/wal_index.h).
-constexpr uint64_t kBackfilledOffset = 96;
-constexpr uint64_t kBackfillAttemptedOffset = 128;
-// In the header of a WAL frame.
-constexpr size_t kFrameSaltsOffset = 8;
-}  // namespace
 
 // Nothing: there is nothing to be checked.
 Result<std::optional<WalTail::Index>> BackfillCheck::look() {
@@ -37,10 +29,8 @@ Status BackfillCheck::before_wal_sync() {
 // A writer syncs its commit after it has written the frames, and before it publishes them.
 Result<bool> BackfillCheck::has_unpublished_frame(const WalTail::Index& index) {
   if (!files_.tail.has_wal()) return false;
-  const uint64_t frame_bytes = kWalFrameHeaderBytes + uint64_t{state_.control().page_size};
-  uint8_t header[kWalFrameHeaderBytes];
-  const size_t got = TRY(files_.tail.wal()->read_at(kWalHeaderBytes + index.header.max_frame * frame_bytes, header));
-  return got == sizeof header && load_salts(header + kFrameSaltsOffset) == index.header.salts;
+  return TRY(read_frame_salts(*files_.tail.wal(), state_.control().page_size, index.header.max_frame + 1)) ==
+         index.header.salts;
 }
 
 Status BackfillCheck::before_truncation(uint64_t size_bytes) {
@@ -122,12 +112,9 @@ Result<bool> BackfillCheck::lacks_page(Pgno pgno) {
 // It needs no lock: an nBackfill that is too low costs SQLite work, and is never wrong.
 Status BackfillCheck::reset(const WalTail::Index& index) {
   const std::unique_ptr<File> shm = TRY(open_shared_index(state_));
-  uint8_t word[sizeof(uint32_t)] = {};
-  TRY(shm->write_at(kBackfilledOffset, word));
-  if (index.checkpointed.attempted > index.header.max_frame) {
-    std::memcpy(word, &index.header.max_frame, sizeof word);
-    TRY(shm->write_at(kBackfillAttemptedOffset, word));
-  }
+  TRY(reset_backfill(*shm));
+  if (index.checkpointed.attempted > index.header.max_frame)
+    TRY(store_backfill_attempted(*shm, index.header.max_frame));
   state_.env.log
       .warning(
           "a checkpoint raced with a restart of the WAL, which loses pages in SQLite before 3.51.3; the next "
