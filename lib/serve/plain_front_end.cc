@@ -6,6 +6,7 @@ namespace litefs {
 namespace {
 
 constexpr std::chrono::milliseconds kCatchUpMax{2000};
+constexpr std::chrono::milliseconds kCatchUpAtStopMax{20'000};
 
 }  // namespace
 
@@ -25,6 +26,7 @@ Result<std::unique_ptr<PlainFrontEnd>> PlainFrontEnd::start(Node& node) {
   TRY(node.open_databases());
   follower.start();
   self->watcher_->start();
+  self->is_following_ = true;
   node.environment().log.info("serving plain files").kv("directory", node.options().data_dir + "/db");
   return self;
 }
@@ -65,7 +67,9 @@ Result<std::unique_ptr<LockClient>> PlainFrontEnd::lock_client(const std::string
 }
 
 void PlainFrontEnd::catch_up() {
-  const Runtime::TimePoint deadline = node_.environment().runtime.now() + kCatchUpMax;
+  if (!is_following_) return;
+  const Runtime::TimePoint deadline =
+      node_.environment().runtime.now() + (node_.is_stopping() ? kCatchUpAtStopMax : kCatchUpMax);
   watcher_->flush(deadline);
   follower_.flush(deadline);
 }

@@ -6,6 +6,7 @@
 // Thread rule: start() and stop() by the thread that made the node; the node calls the rest from any thread.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <string>
 
@@ -48,6 +49,7 @@ class PlainFrontEnd final : private FrontEnd {
   CheckpointScheduler checkpoints_;
   FileFollower follower_;
   std::unique_ptr<TreeWatcher> watcher_;
+  std::atomic<bool> is_following_{false};  // the threads of these two run
 };
 
 }  // namespace litefs

@@ -110,12 +110,14 @@ class InPlace(ServeCase):
 
 
 class Stop(ServeCase):
-    def test_a_database_that_is_made_just_before_a_stop_reaches_the_replica(self):
+    def test_a_database_that_is_made_just_before_a_stop_is_captured_before_it(self):
         primary, replica = self.pair()
         with standing_still(primary):
             primary.sql("last.db", CREATE, insert(1))
             primary.process.send_signal(signal.SIGTERM)
         self.assertEqual(primary.end(), 0)
+        self.assertIn("database adopted database=last.db", primary.log.read_text())
+        primary.start()
         replica.until_rows([1], "last.db")
 
 
