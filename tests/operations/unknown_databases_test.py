@@ -1,6 +1,8 @@
 """A database that a node cannot read is unknown, never absent: for who is in sync, who votes and who is the primary."""
 
+import contextlib
 import shutil
+import sqlite3
 
 from operated import QUORUM, Case, main, make_primary, primary_of, start_all, state_of, until, write
 
@@ -17,6 +19,16 @@ class UnknownDatabases(Case):
         holder = open(node.data / "db/app.db", "r+b")
         self.addCleanup(holder.close)
         return holder
+
+    def test_a_file_from_before_the_first_start_does_not_prevent_a_failover(self):
+        nodes = self.cluster(3, "raft", start=False)
+        (nodes[0].data / "db").mkdir(parents=True)
+        with contextlib.closing(sqlite3.connect(nodes[0].data / "db/old.db")) as connection:
+            connection.executescript("CREATE TABLE t(x); INSERT INTO t VALUES(1)")
+        start_all(nodes)
+        until(lambda: all(state_of(node, "old.db").get("epoch") for node in nodes))
+        primary_of(nodes).kill()
+        self.assertEqual(write(nodes, "old.db", "UPDATE t SET x = 2").sql("old.db", "SELECT x FROM t"), [(2,)])
 
     def test_a_node_that_cannot_serve_a_database_leaves_the_lease_to_another(self):
         nodes = self.cluster(3, "raft", durability=QUORUM)

@@ -1,9 +1,11 @@
 """Replicas refuse writes, and roles change under connections that stay open."""
 
+import contextlib
 import signal
 import sqlite3
 
-from served import CREATE, ROWS, WAL, ServeCase, insert, main, make_primary, primary_of, until, write
+from served import (CREATE, ROWS, WAL, ServeCase, insert, main, make_primary, primary_of, start_all, state_of, until,
+                    write)
 
 
 def rows_of(connection):
@@ -123,6 +125,18 @@ class Raft(ServeCase):
         until(lambda: alone.text(".role") == "replica\n")
         self.assert_write_fails(connections[alone])
         self.assertEqual(rows_of(connections[alone]), [1])
+
+
+class FirstData(ServeCase):
+    def test_a_file_from_before_the_first_start_does_not_prevent_a_failover(self):
+        nodes = self.cluster(3, "raft", start=False)
+        (nodes[0].data / "db").mkdir(parents=True)
+        with contextlib.closing(sqlite3.connect(nodes[0].data / "db/old.db")) as connection:
+            connection.executescript("CREATE TABLE t(x); INSERT INTO t VALUES(1)")
+        start_all(nodes)
+        until(lambda: all(state_of(node, "old.db").get("epoch") for node in nodes))
+        primary_of(nodes).kill()
+        self.assertEqual(write(nodes, "old.db", "UPDATE t SET x = 2").sql("old.db", "SELECT x FROM t"), [(2,)])
 
 
 main()

@@ -123,7 +123,7 @@ Status TransactionRecorder::record(const ChangedPages& pages, PageSource& source
     if (!pages.replaces) after ^= pending_sum(pgno);
     changed.emplace_back(pgno, Checksum{});
   }
-  if (!encoder && pages.size_after == batch_.size_pages) {
+  if (!encoder && pages.size_after == batch_.size_pages && !pages.is_forced) {
     batch_.anchor = anchor;  // nothing but local bytes: no transaction
     return {};
   }
@@ -334,6 +334,15 @@ Result<bool> TransactionRecorder::differs(const ChangedPages& pages, PageSource&
     if (!state_.agrees(pgno, page_)) return true;
   }
   return false;
+}
+
+Status TransactionRecorder::record_nothing() {
+  ChangedPages none;
+  none.page_size = batch_.page_size;
+  none.size_after = batch_.size_pages;
+  none.is_forced = true;
+  NoPages source;
+  return record(none, source, batch_.anchor);
 }
 
 Status TransactionRecorder::record_drop() {

@@ -27,6 +27,7 @@ struct ChangedPages {
   Pgno size_after = 0;
   uint32_t page_size = 0;
   bool replaces = false;  // a new database, or one of another page size: every page is in it
+  bool is_forced = false;  // a record is made even if nothing differs
 };
 
 // Where they come from.
@@ -59,6 +60,8 @@ class TransactionRecorder {
   // Whether the captured state and these pages are not the same.
   Result<bool> differs(const ChangedPages& pages, PageSource& source) REQUIRES(capture_mutex);
 
+  // A transaction that changes nothing but the position.
+  Status record_nothing() REQUIRES(capture_mutex);
   // The database's deletion, behind the captured state.
   Status record_drop() REQUIRES(capture_mutex);
   // The deletion of a stopped database, behind any position; durable, and the removal of its files is planned.

@@ -127,6 +127,21 @@ Status Lifecycle::become_primary(Epoch epoch) {
   return state_.status.not_stopped();
 }
 
+Status Lifecycle::leave_epoch_zero() {
+  if (!exists() || state_.status.info().position.epoch.value != 0) return {};
+  CaptureLock lock(state_.mutex);
+  if (!state_.started && !state_.resting) return {};
+  TRY(state_.writable());
+  TRY(parts_.wal.drain_locked(true));
+  if (!exists() || state_.current().position.epoch.value != 0) return {};
+  const bool was_at_rest = files_.at_rest_as_noted();
+  parts_.recorder.begin();
+  TRY(parts_.recorder.forget_failed(parts_.recorder.record_nothing()));
+  TRY(parts_.recorder.forget_failed(parts_.recorder.flush()));
+  if (was_at_rest) files_.note_at_rest(false);
+  return {};
+}
+
 Status Lifecycle::become_replica() {
   if (env_.plain && env_.make_room) env_.make_room();
   {

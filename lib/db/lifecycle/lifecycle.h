@@ -57,6 +57,9 @@ class Lifecycle {
   // Makes a replica's database a primary's, while applications go on using it (db/lifecycle/promotion.h). One that is
   // not started is left alone. Idempotent. kBusy: call again.
   Status become_primary(Epoch epoch);
+  // Where a primary's database is at a position of epoch 0, records an empty transaction. That epoch marks a state that
+  // no primary has had, and a node that holds one does not count in an election (node/cluster/survey.cc).
+  Status leave_epoch_zero();
   // The way back (db/lifecycle/demotion.h). Idempotent. kBusy: call again. Not for a thread that serves the mount.
   Status become_replica();
   // The content turned out to be another than log and page sums say: kept under lost/, and put at a position of its

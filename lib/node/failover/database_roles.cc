@@ -51,12 +51,12 @@ Status DatabaseRoles::align(const std::shared_ptr<Database>& database, Epoch epo
       return Error(ErrorCode::kBusy, "a commit waits for replicas");
     }
   }
-  if (database->capture_epoch() == epoch) return {};
+  if (database->capture_epoch() == epoch) return database->lifecycle().leave_epoch_zero();
   const bool was_replica = database->is_replica();
   TRY(database->lifecycle().become_primary(epoch));
   if (was_replica && !database->is_resting()) begins_capture_(database);
   if (database->commit().is_open()) gate_.watch(database);
-  return {};
+  return database->lifecycle().leave_epoch_zero();
 }
 
 }  // namespace litefs
