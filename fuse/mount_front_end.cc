@@ -31,7 +31,8 @@ Status take_owner(FileSystem& files, const Options& options) {
 Status make_mount_point(FileSystem& files, const std::string& path) {
   TRY(files.make_directories(directory_of(path)));
   if (mkdir(path.c_str(), 0755) == 0 || errno == EEXIST) return {};
-  return errno_error(errno, "make the mount point " + path);
+  const Error error = errno_error(errno, "make the mount point " + path);
+  return Error(error.code(), error.message() + "; choose another fuse.dir. " + kServeAdvice);
 }
 
 // An option that has changed must not look like a loss.

@@ -51,15 +51,12 @@ Status DatabaseCatalog::follow_file(const std::string& name, bool is_patient) {
   if (database->state() == DatabaseState::kOpening && node_.is_primary() && !database->is_replica()) {
     TRY(starter_.start_fenced(*database));
   }
-  const Position before = database->position();
-  const Status followed = database->lifecycle().plain().follow_file(is_patient);
-  const Position after = database->position();
-  if (database->is_replica() && after != before && after.epoch.value == 0) {
-    parts_.threads.loop.post([this, name] {
-      compare_with_primary(name, Error(ErrorCode::kDiverged, "another program has changed its file"));
-    });
+  const bool has_moved = TRY(database->lifecycle().plain().follow_file(is_patient));
+  if (has_moved && database->is_replica()) {
+    parts_.threads.loop.post(
+        [this, name] { compare_with_primary(name, Error(ErrorCode::kBusy, "another program has changed its file")); });
   }
-  return followed.ok() ? Status() : followed.error();
+  return {};
 }
 
 Status DatabaseCatalog::delete_database(Database& database) {

@@ -55,7 +55,10 @@ Result<bool> WalCapture::poll() {
   if (state_.is_replica || (env_.plain && !files_.pin)) return false;
   TRY(state_.usable());
   index_.apply_close();
-  const bool any = TRY(drain_locked(false));
+  Result<bool> drained = drain_locked(false);
+  // The front end has been told of a changed file, and starts it again.
+  if (!drained.ok() && env_.plain && drained.error().code() == ErrorCode::kBusy) return false;
+  const bool any = TRY(std::move(drained));
   if (!env_.plain) TRY(backfill_.mend());
   if (any && application_syncs_) write_behind();
   return any || files_.tail.holds_commit();

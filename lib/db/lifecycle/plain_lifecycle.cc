@@ -36,16 +36,19 @@ Status PlainLifecycle::run_start(const PlainStart::Settings& settings) {
   return started;
 }
 
-Status PlainLifecycle::follow_file(bool is_patient) {
+Result<bool> PlainLifecycle::follow_file(bool is_patient) {
   if (state_.resting && env_.make_room) env_.make_room();
   CaptureLock lock(state_.mutex);
   TRY(state_.status.not_stopped());
+  const Position before = state_.status.info().position;
   if (state_.resting && TRY(parts_.parking.is_touched())) TRY(state_.usable());
   // The housekeeper starts those that are not started.
-  if (!state_.started || snapshot_.is_loading() || !TRY(is_file_changed())) return {};
+  if (!state_.started || snapshot_.is_loading() || !TRY(is_file_changed()))
+    return state_.status.info().position != before;
   // Another file under the name is somebody's purpose. Only a change in place may be damage.
   const bool is_in_place = files_.pin && TRY(files_.pin->check_file()) == FileChange::kWritten;
-  return restart({.epoch = state_.start_epoch, .is_patient = is_patient}, is_in_place);
+  TRY(restart({.epoch = state_.start_epoch, .is_patient = is_patient}, is_in_place));
+  return state_.status.info().position != before;
 }
 
 Result<bool> PlainLifecycle::is_file_changed() {

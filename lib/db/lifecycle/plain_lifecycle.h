@@ -18,9 +18,9 @@ class PlainLifecycle {
   // Idempotent. kBusy: the state is kFenced and its detail says why, unless the database has no content yet.
   Status start(Epoch epoch);
   // Follows what other programs have done to the file: wakes the database for their commits, and starts it anew if
-  // the file was made, replaced, overwritten or removed. kBusy: call again; the message says why. `is_patient`: as in
-  // WalSwitch::Settings.
-  Status follow_file(bool is_patient);
+  // the file was made, replaced, overwritten or removed. Answers whether that has moved the position. kBusy: call
+  // again; the message says why. `is_patient`: as in WalSwitch::Settings.
+  Result<bool> follow_file(bool is_patient);
 
   // Starts a database that a replica's primary has named.
   Status start_replica() REQUIRES(capture_mutex);
