@@ -3,6 +3,8 @@ tools_sources += files(
   'cli_log.cc',
   'daemon.cc',
   'exec.cc',
+  'node_user.cc',
+  'privileges.cc',
   'process_group.cc',
   'running_config.cc',
   'serve_front_end.cc',
