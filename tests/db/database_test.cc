@@ -347,3 +347,28 @@ TEST_CASE("impossible size: a primary takes no room for what a header or a commi
   INFO(refused.error().message());
   CHECK(refused.error().message().find(why) != std::string::npos);
 }
+
+TEST_CASE("a replica refuses a change of a database that has been deleted") {
+  Pair pair;
+  auto shell = pair.create();
+  shell->quit();
+  pair.replicate();
+  REQUIRE(pair.source->removal().drop().ok());
+  pair.replicate();
+  const Position at = pair.copy->position();
+  RecordHeader header;
+  header.database = pair.copy->id();
+  header.page_size = 4096;
+  header.size_after = 1;
+  header.epoch = at.epoch;
+  header.txid_first = header.txid_last = TxId{at.txid.value + 1};
+  PageCodec codec;
+  RecordEncoder encoder(codec, header);
+  const Bytes page(header.page_size);
+  encoder.add_page(1, page, page_hash(1, page), {});
+  encoder.finish(page_hash(1, page));
+  const Status applied = pair.copy->records().apply({encoder.take()});
+  REQUIRE_FALSE(applied.ok());
+  CHECK(applied.error().code() == ErrorCode::kDiverged);
+  CHECK_FALSE(pair.copy->exists());
+}

@@ -202,6 +202,7 @@ Status Applier::apply_record(RecordReader& reader, Change& change, bool streamed
   const uint32_t page_size = state_.control().page_size;
   const RecordHeader& header = reader.header();
   if (header.page_size != page_size) return Error(ErrorCode::kDiverged, "a record of another page size");
+  if (change.after.size_pages == 0) return Error(ErrorCode::kDiverged, "a record changes a database that is not here");
   if (streamed) {
     TRY(files_.writer->begin());
     change.streamed = true;
