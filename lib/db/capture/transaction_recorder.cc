@@ -28,11 +28,6 @@ LocalNote note_of(const WalAnchor& anchor) {
   return note;
 }
 
-class NoPages final : public PageSource {
- public:
-  Status read(Pgno, MutableByteView) REQUIRES(capture_mutex) override { return {}; }
-};
-
 }  // namespace
 
 void TransactionRecorder::Batch::clear() {
@@ -334,15 +329,6 @@ Result<bool> TransactionRecorder::differs(const ChangedPages& pages, PageSource&
     if (!state_.agrees(pgno, page_)) return true;
   }
   return false;
-}
-
-Status TransactionRecorder::record_nothing() {
-  ChangedPages none;
-  none.page_size = batch_.page_size;
-  none.size_after = batch_.size_pages;
-  none.is_forced = true;
-  NoPages source;
-  return record(none, source, batch_.anchor);
 }
 
 Status TransactionRecorder::record_drop() {

@@ -39,6 +39,12 @@ class PageSource {
   virtual Result<ByteView> previous(Pgno, Checksum) REQUIRES(capture_mutex) { return ByteView(); }
 };
 
+// For a transaction without pages.
+class NoPages final : public PageSource {
+ public:
+  Status read(Pgno, MutableByteView) REQUIRES(capture_mutex) override { return {}; }
+};
+
 class TransactionRecorder {
  public:
   TransactionRecorder(CommittedState& state, OpenFiles& files)
@@ -60,8 +66,6 @@ class TransactionRecorder {
   // Whether the captured state and these pages are not the same.
   Result<bool> differs(const ChangedPages& pages, PageSource& source) REQUIRES(capture_mutex);
 
-  // A transaction that changes nothing but the position.
-  Status record_nothing() REQUIRES(capture_mutex);
   // The database's deletion, behind the captured state.
   Status record_drop() REQUIRES(capture_mutex);
   // The deletion of a stopped database, behind any position; durable, and the removal of its files is planned.

@@ -136,7 +136,13 @@ Status Lifecycle::leave_epoch_zero() {
   if (!exists() || state_.current().position.epoch.value != 0) return {};
   const bool was_at_rest = files_.at_rest_as_noted();
   parts_.recorder.begin();
-  TRY(parts_.recorder.forget_failed(parts_.recorder.record_nothing()));
+  ChangedPages none;
+  none.page_size = state_.control().page_size;
+  none.size_after = parts_.recorder.size_pages();
+  none.is_forced = true;
+  NoPages source;
+  const WalAnchor anchor = state_.current().anchor;
+  TRY(parts_.recorder.forget_failed(parts_.recorder.record(none, source, anchor)));
   TRY(parts_.recorder.forget_failed(parts_.recorder.flush()));
   if (was_at_rest) files_.note_at_rest(false);
   return {};
