@@ -23,6 +23,8 @@ fuse_dep = dependency('fuse3', version: '>=3.14', required: get_option('fuse'), 
 yaml_dep = dependency('yaml-0.1', version: '>=0.2', include_type: 'system')
 jansson_dep = dependency('jansson', version: '>=2.10', include_type: 'system')
 lz4_dep = dependency('liblz4', version: '>=1.9', include_type: 'system')
+# Only the machine's: it gets the security updates.
+openssl_dep = dependency('openssl', version: '>=3.0', include_type: 'system')
 doctest_dep = dependency('doctest', version: '>=2.4', required: get_option('tests'), include_type: 'system')
 
 # An application and liblitefs need one SQLite between them. So a static one is in programs, and not in liblitefs.so,
@@ -38,10 +40,12 @@ subdir('lib')
 subdir('vfs')
 
 liblitefs = both_libraries('litefs',
-  link_whole: [base_lib, env_lib, config_lib, changelog_lib, sqlite_room_lib, db_lib, repl_lib, lease_lib, node_lib,
-               build_commit_lib, http_lib, proxy_lib, web_lib, services_lib, embed_lib, sql_lib, vfs_lib]
+  link_whole: [base_lib, env_lib, tls_lib, auth_lib, config_lib, changelog_lib, sqlite_room_lib, db_lib, repl_lib,
+               lease_lib, node_lib, build_commit_lib, http_lib, proxy_lib, web_lib, services_lib, embed_lib, sql_lib,
+               vfs_lib]
               + (has_coordinators ? [json_lib] : []),
-  dependencies: [raft_dep, sqlite_library_dep, threads_dep, uv_dep, xxhash_dep, yaml_dep, zstd_dep], link_language: 'cpp',
+  dependencies: [openssl_dep, raft_dep, sqlite_library_dep, threads_dep, uv_dep, xxhash_dep, yaml_dep, zstd_dep],
+  link_language: 'cpp',
   # nodelete: the thread of a name's look-up may outlive its node.
   link_args: ['-Wl,-z,nodelete', '-Wl,--version-script=' + (meson.current_source_dir() / 'lib/litefs.map')],
   link_depends: 'lib/litefs.map',

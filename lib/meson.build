@@ -3,6 +3,8 @@ room_args = ['-fvisibility=hidden']
 
 subdir('base')
 subdir('env')
+subdir('tls')
+subdir('auth')
 subdir('config')
 subdir('json')
 subdir('http')

@@ -8,8 +8,7 @@ QuietSignals::QuietSignals() {
   sigset_t all;
   sigfillset(&all);
   // What this thread itself does wrong stays: blocked, it would kill without a report.
-  // SIGSYS also tells it to drop its capabilities (tools/daemon/privileges.h).
-  for (int signal : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP, SIGSYS}) sigdelset(&all, signal);
+  for (int signal : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP}) sigdelset(&all, signal);
   pthread_sigmask(SIG_BLOCK, &all, &before_);
 }
 

@@ -1,5 +1,9 @@
 #include "env/net/address.h"
 
+#include <ifaddrs.h>
+#include <netdb.h>
+#include <netinet/in.h>
+
 namespace litefs {
 
 std::string HostPort::text() const {
@@ -29,6 +33,24 @@ Result<HostPort> parse_address(const std::string& text) {
   if (port > 65535) return invalid("the port is not a number up to 65535");
   out.port = static_cast<uint16_t>(port);
   return out;
+}
+
+std::vector<std::string> local_addresses() {
+  constexpr size_t kAddressesMax = 64;
+  std::vector<std::string> addresses;
+  ifaddrs* first = nullptr;
+  if (getifaddrs(&first) != 0) return addresses;
+  for (const ifaddrs* one = first; one && addresses.size() < kAddressesMax; one = one->ifa_next) {
+    const int family = one->ifa_addr ? one->ifa_addr->sa_family : AF_UNSPEC;
+    if (family != AF_INET && family != AF_INET6) continue;
+    const socklen_t size = family == AF_INET ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
+    char host[NI_MAXHOST];
+    if (getnameinfo(one->ifa_addr, size, host, sizeof host, nullptr, 0, NI_NUMERICHOST) != 0) continue;
+    // Link-local addresses name their interface, and are of no use elsewhere.
+    if (std::string_view(host).find('%') == std::string_view::npos) addresses.emplace_back(host);
+  }
+  freeifaddrs(first);
+  return addresses;
 }
 
 }  // namespace litefs

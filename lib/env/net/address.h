@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "base/result.h"
 
@@ -19,5 +20,8 @@ struct HostPort {
 
 // "host:port", ":port", "[IPv6]:port". kInvalid says what is wrong with it.
 Result<HostPort> parse_address(const std::string& text);
+
+// The IP addresses of this machine's interfaces, up to 64.
+std::vector<std::string> local_addresses();
 
 }  // namespace litefs

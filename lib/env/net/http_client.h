@@ -63,13 +63,6 @@ class HttpClient {
   [[nodiscard]] virtual HttpCall send(HttpRequest request, HttpEvents events) = 0;
 };
 
-// PEM files for https. They are read for each new connection, so they can be renewed at any time.
-struct HttpTlsFiles {
-  std::string authorities{};  // in place of the system's
-  std::string certificate{};  // the client's, with its chain
-  std::string key{};
-};
-
-Result<std::unique_ptr<HttpClient>> curl_http_client(EventLoop& loop, const HttpTlsFiles& tls = {});
+Result<std::unique_ptr<HttpClient>> curl_http_client(EventLoop& loop);
 
 }  // namespace litefs

@@ -74,8 +74,15 @@ class EventLoop {
   virtual Result<std::unique_ptr<Listener>> listen(const std::string& address, OnAccept on_accept) = 0;
   // Tries the host's addresses until `deadline_ms` from now have passed; the last known ones while a look-up is late.
   virtual std::unique_ptr<Dial> connect(const std::string& address, int64_t deadline_ms, OnConnected done) = 0;
+  // The same for a node's own port and for another node's, which have TLS on a node's loops (tls/secure_loop.h).
+  virtual Result<std::unique_ptr<Listener>> listen_as_node(const std::string& address, OnAccept on_accept) {
+    return listen(address, std::move(on_accept));
+  }
+  virtual std::unique_ptr<Dial> connect_to_node(const std::string& address, int64_t deadline_ms, OnConnected done) {
+    return connect(address, deadline_ms, std::move(done));
+  }
   // Goes on with a TCP connection of another loop (Stream::detach). Null: it is lost.
-  virtual std::unique_ptr<Stream> adopt(OwnedDescriptor socket) = 0;
+  virtual std::unique_ptr<Stream> adopt(DetachedStream detached) = 0;
 
   // A unix-domain socket that only this user may use (mode 0600). A dead process's leftover is
   // replaced; kBusy: somebody listens there. The path is removed with the listener.

@@ -206,7 +206,9 @@ std::unique_ptr<Dial> UvLoop::connect_unix(const std::string& path, int64_t dead
   return dial_path(*this, path, deadline_ms, std::move(done));
 }
 
-std::unique_ptr<Stream> UvLoop::adopt(OwnedDescriptor socket) {
+std::unique_ptr<Stream> UvLoop::adopt(DetachedStream detached) {
+  CHECK(!detached.session);
+  OwnedDescriptor& socket = detached.socket;
   if (socket.get() < 0) return nullptr;
   UvSocket* adopted = new UvSocket(*this, UvSocket::Kind::kTcp);
   if (uv_tcp_open(adopted->tcp(), socket.get()) != 0) {

@@ -56,7 +56,7 @@ class UvLoop final : public EventLoop {
   std::unique_ptr<Timer> timer(std::function<void()> fn) override;
   Result<std::unique_ptr<Listener>> listen(const std::string& address, OnAccept on_accept) override;
   std::unique_ptr<Dial> connect(const std::string& address, int64_t deadline_ms, OnConnected done) override;
-  std::unique_ptr<Stream> adopt(OwnedDescriptor socket) override;
+  std::unique_ptr<Stream> adopt(DetachedStream detached) override;
   Result<std::unique_ptr<Listener>> listen_unix(const std::string& path, OnAccept on_accept) override;
   std::unique_ptr<Dial> connect_unix(const std::string& path, int64_t deadline_ms, OnConnected done) override;
 

@@ -1,4 +1,4 @@
-// One connection's bytes: a TCP or unix-domain socket (later TLS) with a bounded way to write.
+// One connection's bytes: a TCP or unix-domain socket, or TLS over one (lib/tls), with a bounded way to write.
 //
 // What is written in one turn of the loop leaves together at its end (much of it sooner), in one
 // system call where the socket takes it, so a writer need not collect small frames itself. A stream
@@ -32,6 +32,21 @@ struct StreamEvents {
   // The end of a turn in which at_turn_end() was called, before the queued bytes leave. It may
   // write; it must not call at_turn_end().
   std::function<void()> on_turn_end = nullptr;
+};
+
+// What is known of the other end of a connection.
+struct PeerIdentity {
+  bool is_node = false;  // it may speak the protocols between nodes. Without security anyone may
+  bool is_encrypted = false;
+  std::string local_user{};  // "uid N, pid N" on a unix-domain socket; else empty
+};
+
+// A connection on its way to another loop.
+struct DetachedStream {
+  DetachedStream(OwnedDescriptor its_socket) : socket(std::move(its_socket)) {}  // NOLINT: implicit on purpose
+
+  OwnedDescriptor socket;
+  std::shared_ptr<void> session;  // TLS's state; null if it is plain
 };
 
 class Stream {
@@ -77,11 +92,15 @@ class Stream {
   virtual void finish() = 0;
   // As close(), but the connection lives on in the answer, for EventLoop::adopt(). That has no descriptor where the
   // process has none left.
-  virtual OwnedDescriptor detach() = 0;
+  virtual DetachedStream detach() = 0;
 
   virtual bool is_open() const = 0;
   // "address:port" of the other end, or the path of a unix-domain socket.
   virtual const std::string& peer() const = 0;
+  // As of now: a reload of the node's security can take its trust away, which ends the connection.
+  virtual PeerIdentity identity() = 0;
+  // Keeps the connection then. For a user who asks identity() before each request.
+  virtual void outlive_trust() {}
   virtual uint64_t bytes_read() const = 0;
   // Taken by the operating system.
   virtual uint64_t bytes_written() const = 0;

@@ -80,7 +80,7 @@ class UvStream final : public Stream {
   void finish() override {
     if (UvSocket* s = live()) s->finish();
   }
-  OwnedDescriptor detach() override {
+  DetachedStream detach() override {
     uv_os_fd_t fd = -1;
     if (UvSocket* s = live()) uv_fileno(s->handle(), &fd);
     // libuv gives no descriptor away.
@@ -93,6 +93,15 @@ class UvStream final : public Stream {
   }
   bool is_open() const override { return socket_ && !socket_->finishing_; }
   const std::string& peer() const override { return peer_; }
+  PeerIdentity identity() override {
+    UvSocket* s = live();
+    if (!s || s->kind_ == UvSocket::Kind::kTcp) return {.is_node = s != nullptr};
+    uv_os_fd_t fd = -1;
+    ucred caller{};
+    socklen_t size = sizeof caller;
+    if (uv_fileno(s->handle(), &fd) != 0 || getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &caller, &size) != 0) return {};
+    return {.local_user = "uid " + std::to_string(caller.uid) + ", pid " + std::to_string(caller.pid)};
+  }
   uint64_t bytes_read() const override { return socket_ ? socket_->bytes_read_ : bytes_read_; }
   uint64_t bytes_written() const override { return socket_ ? socket_->bytes_written_ : bytes_written_; }
 

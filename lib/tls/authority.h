@@ -1,0 +1,48 @@
+// The certificate authority that a secret stands for.
+//
+// Its key is a P-256 key that is derived from the secret, so each node is the authority, and certifies a key of its own
+// that never leaves its memory. Its name is "litefs cluster" and a hash of the public key. Two certificates of one
+// authority differ in their serial numbers and signatures, and either serves to verify the nodes.
+// Thread rule: any thread.
+#pragma once
+
+#include "base/bytes.h"
+#include "tls/openssl.h"
+
+namespace litefs {
+
+class Authority {
+ public:
+  // Browsers refuse longer ones.
+  static constexpr int64_t kNodeCertificateMs = 365LL * 24 * 3600 * 1000;
+
+  static Result<Authority> of_secret(const std::string& secret);
+  // One that can only be trusted. `public_key` is what public_key() has returned.
+  static Result<Authority> of_public_key(ByteView public_key);
+  static bool has_issued(const X509* certificate);
+
+  // The compressed point.
+  const Bytes& public_key() const { return public_key_; }
+  // For a store of trusted certificates.
+  Result<CertificatePtr> root() const;
+  // Lets those who trust only this authority verify the certificates of `other`.
+  Result<CertificatePtr> cross_sign(const Authority& other) const;
+  // For a server and a client. Names that no certificate can hold are left out.
+  Result<CertificatePtr> issue(EVP_PKEY* key, const std::vector<std::string>& names, int64_t now_ms) const;
+
+ private:
+  Authority(KeyPtr key, Bytes public_key, bool can_sign)
+      : key_(std::move(key)), public_key_(std::move(public_key)), can_sign_(can_sign) {}
+  static Result<Authority> make(const BIGNUM* private_key, ByteView public_key);
+  std::string name() const;
+  Result<CertificatePtr> begin(EVP_PKEY* key, const std::string& subject, int64_t from_ms, int64_t until_ms) const;
+  Result<CertificatePtr> sign(CertificatePtr certificate) const;
+
+  KeyPtr key_;
+  Bytes public_key_;
+  bool can_sign_;
+};
+
+Result<KeyPtr> new_key();
+
+}  // namespace litefs

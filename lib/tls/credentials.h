@@ -1,0 +1,89 @@
+// What one side of a TLS connection proves, and whom it trusts: from a secret, or from the user's certificates.
+//
+// Credentials never change. A reload makes new ones, and connections keep those that they began with.
+// Thread rule: any thread.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "env/file.h"
+#include "tls/security_options.h"
+
+struct ssl_ctx_st;
+struct ssl_st;
+struct x509_st;
+
+namespace litefs {
+
+// The content of the files that the options name.
+struct SecurityFiles {
+  std::vector<std::string> secrets{};
+  Bytes authorities{};
+  Bytes chain{};
+  Bytes key{};
+
+  static Result<SecurityFiles> read(FileSystem& files, const SecurityOptions& options);
+  bool operator==(const SecurityFiles&) const = default;
+};
+
+// Whom a command trusts. The first that is set counts; with none, the machine's authorities do.
+struct ClientTrust {
+  Bytes authorities{};  // PEM
+  std::vector<std::string> secrets{};
+  Bytes authority_key{};  // from a token
+};
+
+class Credentials {
+ public:
+  using Ptr = std::shared_ptr<const Credentials>;
+  // A certificate that is made from a secret has this name on every node.
+  static constexpr const char* kCommonHost = "litefs.internal";
+
+  // `hosts`: what clients may call this node. The options must be on.
+  static Result<Ptr> for_node(const SecurityOptions& options, const SecurityFiles& files,
+                              std::vector<std::string> hosts, int64_t now_ms);
+  static Result<Ptr> for_client(const ClientTrust& trust);
+  ~Credentials();
+  Credentials(const Credentials&) = delete;
+  Credentials& operator=(const Credentials&) = delete;
+
+  // If so, the secret alone tells a node from a stranger, and neither names nor clocks matter.
+  bool is_of_secret() const { return is_of_secret_; }
+  bool accepts_plain() const { return accepts_plain_; }
+  // For tokens. May be empty with certificates.
+  const std::vector<std::string>& secrets() const { return secrets_; }
+  // Of a node's own certificate.
+  int64_t valid_from_ms() const;
+  int64_t valid_until_ms() const;
+  // Why other nodes will refuse this node's certificate if they reach it as `host`, which may be empty. Empty: they
+  // will not.
+  std::string trouble(const std::string& host, int64_t now_ms) const;
+
+  // For sessions.
+  ssl_ctx_st* context() const { return context_; }
+  bool allows_names_of(const x509_st* certificate) const;
+  // Whether the peer of an established connection would be let in again. Its certificate may have expired since.
+  bool trusts_peer_of(const ssl_st* connection) const;
+
+ private:
+  Credentials() = default;
+  Status make_context();
+  Status trust_secrets(const std::vector<std::string>& secrets);
+  Status trust_authorities(ByteView pem, const std::string& what);
+  Status certify_by_secret(const std::vector<std::string>& hosts, int64_t now_ms);
+  Status use_certificate(const SecurityOptions& options, const SecurityFiles& files);
+
+  ssl_ctx_st* context_ = nullptr;
+  bool is_of_secret_ = false;
+  bool accepts_plain_ = false;
+  std::vector<std::string> secrets_;
+  std::vector<std::string> peer_names_;
+};
+
+// The certificate of the secret's authority as PEM, and its public key.
+Result<std::string> authority_pem(const std::string& secret);
+Result<Bytes> authority_key(const std::string& secret);
+
+}  // namespace litefs
