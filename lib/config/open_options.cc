@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "config/hostname.h"
+#include "config/security_keys.h"
 #include "config/values.h"
 #include "config/yaml_tree.h"
 #include "env/file.h"
@@ -41,6 +42,7 @@ Result<Options> from_file(const litefs_options& given) {
   context.hostname = machine_hostname();
   context.working_directory = std::filesystem::current_path().string();
   context.needs_mount = false;
+  context.secret = secret_in_environment();
   const Bytes text = TRY(posix_file_system()->read_all(given.config_path, kYamlBytesMax));
   Options options = TRY(parse_options(std::string(text.begin(), text.end()), given.config_path, context));
   options.fuse_dir.clear();
@@ -79,6 +81,7 @@ Result<Options> from_members(const litefs_options& given) {
   if (given.retention_ms != 0) options.retention_ms = static_cast<int64_t>(given.retention_ms);
   if (given.retention_bytes != 0) options.retention_bytes = given.retention_bytes;
   options.retention_bytes_given = given.retention_bytes != 0;
+  TRY(take_secret_variable(secret_in_environment(), options.security));
   return options;
 }
 

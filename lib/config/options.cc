@@ -8,6 +8,7 @@
 #include "config/hostname.h"
 #include "config/program_keys.h"
 #include "config/proxy_keys.h"
+#include "config/security_keys.h"
 #include "config/variables.h"
 
 namespace litefs {
@@ -19,7 +20,7 @@ constexpr const char* kDefaultDataDir = "/var/lib/litefs";
 // Keys whose default does harm where a variable is empty by mistake: a second primary, no data, a promise not kept.
 bool needs_value(const std::string& key) {
   return key == "lease.candidate" || key == "lease.type" || key == "data.dir" || key == "fuse.dir" ||
-         key == "http.control" || key == "user" || key.starts_with("durability.");
+         key == "http.control" || key.starts_with("durability.");
 }
 
 class Reader : public ValueReader {
@@ -64,6 +65,7 @@ class Reader : public ValueReader {
     program_.finish();
     report(proxy_.finish());
     cluster_.finish();
+    security_.finish(values_);
     return result();
   }
 
@@ -109,6 +111,7 @@ class Reader : public ValueReader {
     set_in(program_, ProgramKeys::keys());
     set_in(cluster_, ClusterKeys::keys());
     set_in(proxy_, ProxyKeys::keys());
+    set_in(security_, SecurityKeys::keys());
     return {};
   }
 
@@ -274,6 +277,7 @@ class Reader : public ValueReader {
   ProgramKeys program_{*this, options_};
   ClusterKeys cluster_{*this, options_};
   ProxyKeys proxy_{*this, options_};
+  SecurityKeys security_{*this, options_};
 };
 
 const std::array<Reader::Key, 18> Reader::kKeys = {{
@@ -313,6 +317,7 @@ std::vector<std::string> configuration_keys() {
   add(ProgramKeys::keys());
   add(ClusterKeys::keys());
   add(ProxyKeys::keys());
+  add(SecurityKeys::keys());
   return names;
 }
 

@@ -20,6 +20,7 @@
 #include "config/lease_options.h"
 #include "config/proxy_options.h"
 #include "config/values.h"
+#include "tls/security_options.h"
 
 namespace litefs {
 
@@ -69,12 +70,6 @@ struct ServeOptions {
   uint64_t wal_bytes_max = uint64_t{64} << 20;  // from here on writers wait for a checkpoint
 };
 
-// Whom the program becomes (tools/daemon/privileges.h). Each part is a name or a number.
-struct UserOptions {
-  std::string name{};   // empty: it stays who it is
-  std::string group{};  // empty: the user's groups
-};
-
 // What only the program `litefs` heeds, and a node in an application does not.
 struct ProgramOptions {
   bool exit_on_error = true;  // else a process that could not start stays until a signal comes
@@ -82,7 +77,6 @@ struct ProgramOptions {
   bool fuse_debug = false;    // each request of the kernel is logged
   Passthrough fuse_passthrough = Passthrough::kAuto;
   ServeOptions serve{};
-  UserOptions user{};
   bool log_json = false;
   std::string trace_path{};  // of a file that gets the log at level debug; empty: none
   uint64_t trace_bytes_max = uint64_t{64} << 20;
@@ -109,6 +103,7 @@ struct Options {
 
   HostPort listen = {"", 20202};  // port 0: any free one
   HttpControl http_control = HttpControl::kAll;
+  SecurityOptions security;
 
   LeaseOptions lease;
   // Whether this node may be the primary. With the static lease the one candidate is it.
@@ -137,6 +132,7 @@ struct OptionsContext {
   std::string hostname;           // this machine's; also ${HOSTNAME} where that is not set
   std::string working_directory;  // what relative paths are relative to; absolute
   bool needs_mount = true;        // else fuse.dir has no default
+  std::optional<std::string> secret{};  // LITEFS_SECRET, which counts even if variables are not replaced
 };
 
 // The error's message has a line for each mistake: "FILE:LINE: KEY: what is wrong, what is allowed", without LINE where
@@ -146,6 +142,12 @@ Result<Options> parse_options(const std::string& text, const std::string& file_n
 // With the static lease any replica can be promoted that gets everything from the primary.
 inline bool may_be_primary(const Options& options) {
   return options.lease.elects() ? options.candidate : options.filter.takes_all() && options.source_url.empty();
+}
+
+// A static replica's lease.advertise-url is its primary's.
+inline NodePlace place_of(const Options& options) {
+  const bool is_advertised = options.lease.elects() || options.candidate;
+  return {options.listen, is_advertised ? options.primary.host : "", options.hostname};
 }
 
 // Whether `path` is `directory` or lies in it; both absolute and without "." and "..".

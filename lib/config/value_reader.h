@@ -43,6 +43,9 @@ class ValueReader {
   // Without "." and "..", and without a slash at its end.
   std::string absolute(const std::string& path) const;
 
+  const OptionsContext& context() const { return context_; }
+  bool knows_variables() const { return knows_variables_; }
+
   // 0: the key has not been given.
   int line_of(const std::string& key) const {
     auto found = lines_.find(key);

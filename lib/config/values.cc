@@ -233,14 +233,11 @@ Result<HostPort> parse_listen_address(const std::string& text) {
 
 Result<HostPort> parse_http_url(const std::string& text) {
   static const std::string kScheme = "http://", kShape = "http://host:20202";
-  if (text.rfind("https://", 0) == 0) {
-    return invalid_value(quoted(text) + ": liblitefs does not have TLS yet; use " + kShape);
-  }
-  if (text.rfind(kScheme, 0) != 0) {
+  if (!text.starts_with(kScheme) && !text.starts_with("https://")) {
     const std::string meant = parse_http_url(kScheme + text).ok() ? kScheme + text : "";
     return invalid_value(quoted(text) + " is not a URL like " + kShape + did_you_mean(meant));
   }
-  std::string rest = text.substr(kScheme.size());
+  std::string rest = text.substr(text.find("//") + 2);
   if (!rest.empty() && rest.back() == '/') rest.pop_back();
   if (rest.find('/') != std::string::npos) {
     return invalid_value(quoted(text) + " has a path; it is written " + kShape);

@@ -38,7 +38,7 @@ Result<uint32_t> parse_file_mode(const std::string& text);
 
 // "host:port", ":port" or "[ipv6]:port".
 Result<HostPort> parse_listen_address(const std::string& text);
-// "http://host:port", with nothing but a slash after it.
+// "http://host:port", with nothing but a slash after it. "https://" names the same node: `security` decides about TLS.
 Result<HostPort> parse_http_url(const std::string& text);
 
 // The value of an environment variable; nothing when it is not set.

@@ -8,6 +8,7 @@ HttpExchange::HttpExchange(HttpConnection& connection, RequestHead request, bool
     : connection_(&connection),
       request_(std::move(request)),
       peer_(connection.stream().peer()),
+      identity_(connection.stream().identity()),
       keeps_alive_(keeps_alive),
       expects_continue_(equal_but_for_case(request_.headers.get("Expect"), "100-continue")),
       is_body_read_(request_.body_bytes == 0u) {}
@@ -101,6 +102,10 @@ void HttpExchange::end() {
 
 void HttpExchange::abort() {
   if (!is_over()) connection_->close();
+}
+
+void HttpExchange::cut_off() {
+  if (!is_over()) connection_->shared_from_this()->give_up();
 }
 
 }  // namespace litefs

@@ -11,6 +11,7 @@
 #include <memory>
 
 #include "base/bytes.h"
+#include "env/net/stream.h"
 #include "http/message.h"
 
 namespace litefs {
@@ -24,6 +25,8 @@ class HttpExchange {
   RequestHead& request() { return request_; }
   // "address:port" of the client.
   const std::string& peer() const { return peer_; }
+  // As it was when the request came.
+  const PeerIdentity& identity() const { return identity_; }
   bool is_over() const { return connection_ == nullptr; }
   bool has_begun() const { return has_begun_; }
   // For the case that the client goes, ends its side of the connection or exceeds a limit before the response has
@@ -31,6 +34,7 @@ class HttpExchange {
   void on_gone(std::function<void()> callback);
   // A client that ends its side of the connection still gets the response. Not for a request whose body is read.
   void allow_half_close() { allows_half_close_ = true; }
+  void close_after_response() { keeps_alive_ = false; }
   // The response has no end of its own, as a stream of events: a server that drains does not wait for it.
   void set_endless() { is_endless_ = true; }
 
@@ -64,6 +68,8 @@ class HttpExchange {
   void end();
   // Ends the connection at once, so that the client does not take the response for whole.
   void abort();
+  // The same, as if the client had gone: it calls on_gone. Not from within a callback of this exchange.
+  void cut_off();
 
  private:
   friend class HttpConnection;
@@ -77,6 +83,7 @@ class HttpExchange {
   HttpConnection* connection_;
   RequestHead request_;
   const std::string peer_;
+  const PeerIdentity identity_;
   HttpHeaders added_;
   Callbacks callbacks_;
   BodyLength bytes_to_write_;

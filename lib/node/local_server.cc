@@ -31,6 +31,13 @@ Result<std::string> captured_position(Node& node, const std::string& name) {
   return position_text(database->position());
 }
 
+// Those that change something, or hand out a database's content.
+bool is_audited(const LocalRequest& request) {
+  using Kind = LocalRequest::Kind;
+  if (request.kind == Kind::kCluster) return !request.argument.starts_with("list");
+  return request.kind != Kind::kStatus && request.kind != Kind::kPosition && request.kind != Kind::kVerify;
+}
+
 }  // namespace
 
 Status may_import(Node& node, const std::string& name) {
@@ -72,7 +79,6 @@ void LocalServer::accept(std::unique_ptr<Stream> stream) {
   StreamEvents events;
   auto line = std::make_shared<std::string>();
   events.on_data = [this, raw, line](ByteView data) {
-    if (line->size() >= kLocalRequestBytesMax || line->find('\n') != std::string::npos) return;  // it has asked
     line->append(reinterpret_cast<const char*>(data.data()), data.size());
     size_t end = line->find('\n');
     if (end == std::string::npos && line->size() < kLocalRequestBytesMax) return;
@@ -89,6 +95,9 @@ void LocalServer::accept(std::unique_ptr<Stream> stream) {
 // `program` is one of programs_ and may be gone afterwards.
 void LocalServer::answer(Stream* program, const std::string& line, const std::weak_ptr<std::string>& alive) {
   Result<LocalRequest> request = parse_local_request(line);
+  if (request.ok() && is_audited(request.value())) {
+    env_.log.info("admin request").kv("request", line).kv("by", program->identity().local_user);
+  }
   std::string reply;
   if (!request.ok()) {
     reply = local_error(request.error());

@@ -114,6 +114,7 @@ NodeStatus StatusReporter::status_on_loop() {
   if (FrontEnd* front_end = node_.front_end()) status.passthrough = front_end->passthrough();
   if (parts_.options.program.serve.is_on) status.plain_dir = parts_.options.data_dir + "/db";
   status.addr = node_.address();
+  if (parts_.env.security) status.security = parts_.env.security->status();
   status.lease = lease_status();
   ReplicaRole* const replica = status.role == NodeRole::kReplica ? roles_.replica() : nullptr;
   if (replica) {

@@ -78,6 +78,7 @@ void LoopProxy::serve() {
       .kv("max_connections", connections_max_);
   const auto accept_node = [this](std::unique_ptr<Stream> stream, ByteView received) {
     if (parts_->stage == ProxyStage::kClosed) return;
+    stream->outlive_trust();
     stream->write(ByteView(kProxyGreeting));
     for_nodes_->accept(std::move(stream), received);
   };
@@ -128,6 +129,11 @@ void LoopProxy::watch_drain() {
 }
 
 void LoopProxy::handle(const HttpExchangePtr& exchange, Passage::From from) {
+  // The connection is from before a change of `security`. Its node asks again, on a new one if it is still a node.
+  if (from == Passage::From::kNode && !exchange->identity().is_node) {
+    exchange->close_after_response();
+    return exchange->respond(not_primary_response(), "");
+  }
   const RequestHead& request = exchange->request();
   const std::string path = request.path();
   const bool reads = request.method == "GET" || request.method == "HEAD";

@@ -3,9 +3,11 @@
 namespace litefs {
 
 Upstream::Upstream(EventLoop& loop, Destination destination) : destination_(std::move(destination)) {
-  dial_ = loop.connect(destination_.address, kConnectMs, [this](Result<std::unique_ptr<Stream>> stream) {
+  const auto done = [this](Result<std::unique_ptr<Stream>> stream) {
     shared_from_this()->connected(std::move(stream));
-  });
+  };
+  dial_ = destination_.is_node ? loop.connect_to_node(destination_.address, kConnectMs, done)
+                               : loop.connect(destination_.address, kConnectMs, done);
   if (!destination_.is_node) return;
   greeting_limit_ = loop.timer([this] { shared_from_this()->fail(Error(ErrorCode::kTimedOut, "no answer in time")); });
   greeting_limit_->start(kConnectMs);
@@ -14,6 +16,7 @@ Upstream::Upstream(EventLoop& loop, Destination destination) : destination_(std:
 void Upstream::connected(Result<std::unique_ptr<Stream>> stream) {
   if (!stream.ok()) return fail(stream.error());
   stream_ = std::move(stream).value();
+  stream_->outlive_trust();  // a request under way is finished
   stream_->set_low_water(0);
   stream_->start({.on_data = [this](ByteView data) { shared_from_this()->received(data); },
                   .on_closed = [this](const Status& why) { shared_from_this()->closed(why); },
@@ -66,7 +69,7 @@ void Upstream::received(ByteView data) {
 }
 
 void Upstream::closed(const Status& why) {
-  if (phase_ == Phase::kConnecting) {
+  if (phase_ == Phase::kConnecting && (why.ok() || why.error().code() != ErrorCode::kInvalid)) {
     return fail(Error(ErrorCode::kUnavailable, "that node starts, stops, or has no proxy in its configuration"));
   }
   if (!why.ok()) return fail(why.error());

@@ -98,7 +98,9 @@ class UpstreamPool {
     std::shared_ptr<Upstream> upstream;
     int64_t until_ms;
   };
-  bool is_usable(const Idle& idle) const { return idle.upstream->is_ready() && loop_.now_ms() < idle.until_ms; }
+  bool is_usable(const Idle& idle) const {
+    return idle.upstream->is_ready() && loop_.now_ms() < idle.until_ms && idle.upstream->stream().identity().is_node;
+  }
   void drop_old();
 
   EventLoop& loop_;

@@ -14,18 +14,20 @@ Introduction::Introduction(EventLoop& loop, const std::string& url, const wire::
   timer_->start(kHelloDeadlineMs);
   const Result<std::string> address = address_of_url(url);
   // An address that cannot be one is answered like one where nobody is.
-  dial_ = loop.connect(address.ok() ? address.value() : url, kHelloDeadlineMs,
-                       [this](Result<std::unique_ptr<Stream>> stream) {
-                         if (!stream.ok()) return answer(stream.error());
-                         connected(std::move(stream).value());
-                       });
+  dial_ = loop.connect_to_node(address.ok() ? address.value() : url, kHelloDeadlineMs,
+                               [this](Result<std::unique_ptr<Stream>> stream) {
+                                 if (!stream.ok()) return answer(stream.error());
+                                 connected(std::move(stream).value());
+                               });
 }
 
 void Introduction::connected(std::unique_ptr<Stream> stream) {
   stream_ = std::move(stream);
   StreamEvents events;
   events.on_data = [this](ByteView data) { received(data); };
-  events.on_closed = [this](const Status&) { answer(Error(ErrorCode::kUnavailable, "the connection was closed")); };
+  events.on_closed = [this](const Status& why) {
+    answer(Error(ErrorCode::kUnavailable, why.ok() ? "the connection was closed" : why.error().message()));
+  };
   stream_->start(std::move(events));
   stream_->write(ByteView(wire::kPreface));
   Bytes hello;

@@ -62,11 +62,11 @@ PageRequest::PageRequest(EventLoop& loop, const std::string& url, const PagesWan
     : done_(std::move(done)), wanted_(wanted), deadline_(loop.timer([this] { answer(); })) {
   deadline_->start(kPageExchangeMaxMs);
   const Result<std::string> address = address_of_url(url);
-  dial_ = loop.connect(address.ok() ? address.value() : url, kHelloDeadlineMs,
-                       [this](Result<std::unique_ptr<Stream>> stream) {
-                         if (!stream.ok()) return answer();
-                         connected(std::move(stream).value());
-                       });
+  dial_ = loop.connect_to_node(address.ok() ? address.value() : url, kHelloDeadlineMs,
+                               [this](Result<std::unique_ptr<Stream>> stream) {
+                                 if (!stream.ok()) return answer();
+                                 connected(std::move(stream).value());
+                               });
 }
 
 void PageRequest::connected(std::unique_ptr<Stream> stream) {

@@ -8,6 +8,9 @@ namespace {
 
 constexpr std::string_view kHttpAnswer =
     "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+constexpr std::string_view kNoTlsAnswer =
+    "HTTP/1.1 400 Bad Request\r\nContent-Length: 21\r\nConnection: close\r\n\r\nthis node has no TLS\n";
+constexpr uint8_t kTlsHandshakeByte = 0x16;
 
 // Whether `data` begins like a request line: a method of capital letters, then a space (which may
 // be still to come).
@@ -24,7 +27,7 @@ AcceptConnection accept_on(EventLoop& loop, AcceptConnection accept) {
   auto shared = std::make_shared<AcceptConnection>(std::move(accept));
   return [&loop, shared](std::unique_ptr<Stream> stream, ByteView received) {
     if (static_cast<size_t>(shared.use_count()) > kUnknownPeersMax) return;
-    const auto socket = std::make_shared<OwnedDescriptor>(stream->detach());
+    const auto socket = std::make_shared<DetachedStream>(stream->detach());
     loop.post([&loop, shared, socket, first = Bytes(received.begin(), received.end())] {
       if (std::unique_ptr<Stream> moved = loop.adopt(std::move(*socket))) (*shared)(std::move(moved), first);
     });
@@ -47,7 +50,8 @@ Result<std::unique_ptr<PeerServer>> PeerServer::listen(EventLoop& loop, PrimaryS
                                                        const std::string& address) {
   std::unique_ptr<PeerServer> server(new PeerServer(loop, source, clock, log, options));
   PeerServer* s = server.get();
-  s->listener_ = TRY(loop.listen(address, [s](std::unique_ptr<Stream> stream) { s->accepted(std::move(stream)); }));
+  s->listener_ =
+      TRY(loop.listen_as_node(address, [s](std::unique_ptr<Stream> stream) { s->accepted(std::move(stream)); }));
   s->ticker_->start(options.times.tick_ms, options.times.tick_ms);
   return server;
 }
@@ -75,6 +79,10 @@ void PeerServer::first_bytes(UnknownPeers::iterator peer, ByteView data) {
   peer->first.insert(peer->first.end(), data.begin(), data.end());
   constexpr size_t kBytes = sizeof wire::kPreface;
   size_t n = std::min(peer->first.size(), kBytes);
+  if (!looks_like_http(peer->first) && !peer->stream->identity().is_node) {
+    if (n == kBytes) refuse_stranger(peer);
+    return;
+  }
   if (std::equal(wire::kPreface, wire::kPreface + n, peer->first.begin())) {
     if (n == kBytes) begin_session(peer);
     return;
@@ -90,8 +98,32 @@ void PeerServer::first_bytes(UnknownPeers::iterator peer, ByteView data) {
     if (shares_.contains("")) return hand_over(peer, "");
     peer->stream->write(as_bytes(kHttpAnswer));
     peer->stream->finish();
+  } else if (first[0] == kTlsHandshakeByte) {
+    say_closed("connection closed: the peer speaks TLS, but this node has neither a secret nor certificates",
+               *peer->stream);
+    peer->stream->write(as_bytes(kNoTlsAnswer));
+    peer->stream->finish();
   } else {
     say_closed("connection closed: not our protocol", *peer->stream);
+  }
+  unknown_.erase(peer);
+}
+
+// A replica of any release logs the REFUSE.
+void PeerServer::refuse_stranger(UnknownPeers::iterator peer) {
+  Stream& stream = *peer->stream;
+  say_closed(peer->first[0] != wire::kPreface[0] ? "connection closed: not our protocol"
+             : stream.identity().is_encrypted
+                 ? "connection closed: the peer has not proved to be a node"
+                 : "connection closed: the peer does not speak TLS, which this node requires",
+             stream);
+  if (std::equal(std::begin(wire::kPreface), std::end(wire::kPreface), peer->first.begin())) {
+    Bytes answer(std::begin(wire::kPreface), std::end(wire::kPreface));
+    wire::Refuse{.text = "that node requires TLS: give this one the cluster's secret or a certificate",
+                 .primary_url = ""}
+        .append_to(answer);
+    stream.write(std::move(answer));
+    stream.finish();
   }
   unknown_.erase(peer);
 }

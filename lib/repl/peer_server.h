@@ -1,6 +1,7 @@
 // Listens for peers, finds out what a connection speaks by its first bytes, and runs a
 // PrimarySession for each replica. Other protocols go to those who share the port; anything else is closed
-// with a log line. Thread rule: the loop's thread, but for has_peers(). May be destroyed at any time but inside a
+// with a log line. A peer that is not trusted as a node (Stream::identity) may speak nothing but HTTP.
+// Thread rule: the loop's thread, but for has_peers(). May be destroyed at any time but inside a
 // callback of a session or source.
 #pragma once
 
@@ -86,6 +87,7 @@ class PeerServer final : private PrimarySession::Owner {
   void reap();
   void accepted(std::unique_ptr<Stream> stream);
   void first_bytes(UnknownPeers::iterator peer, ByteView data);
+  void refuse_stranger(UnknownPeers::iterator peer);
   void hand_over(UnknownPeers::iterator peer, const std::string& preface);
   void begin_session(UnknownPeers::iterator peer);
   void tick();

@@ -83,7 +83,7 @@ void ReplicaConnector::dial() {
     session_ = std::make_unique<ReplicaSession>(sink_, owner, clock_, log_, options_.times, std::move(stream).value());
     session_->start(loop_.now_ms());
   };
-  dial_ = loop_.connect(address.value(), options_.times.hello_deadline_ms, connected);
+  dial_ = loop_.connect_to_node(address.value(), options_.times.hello_deadline_ms, connected);
 }
 
 void ReplicaConnector::welcomed() {

@@ -1,26 +1,39 @@
 #include "services/node_services.h"
 
 #include "proxy/proxy.h"
+#include "tls/secure_loop.h"
 #include "web/web_service.h"
 
 namespace litefs {
 
 Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment& environment, const Options& options,
                                                            const Settings& settings) {
-  std::unique_ptr<Node> node = TRY(Node::create(environment, options, settings.predecessor_max));
-  std::unique_ptr<NodeServices> services(new NodeServices(std::move(node)));
-  services->web_ = std::make_unique<WebService>(services->node(), settings.importer);
+  std::unique_ptr<NodeServices> services(new NodeServices());
+  services->security_ =
+      TRY(Security::create(environment.files, environment.clock, environment.log, options.security, place_of(options)));
+  services->runtime_ = secure_runtime(environment.runtime, *services->security_);
+  const NodeEnvironment secured{environment.files, environment.clock,   environment.random,       *services->runtime_,
+                                environment.log,   environment.metrics, services->security_.get()};
+  services->node_ = TRY(Node::create(secured, options, settings.predecessor_max));
+  services->security_->announce();
+  services->web_ = TRY(WebService::create(services->node(), settings.importer));
   if (settings.runs_proxy) services->proxy_ = TRY(Proxy::create(services->node()));
   return services;
 }
 
-NodeServices::NodeServices(std::unique_ptr<Node> node) : node_(std::move(node)) {}
+NodeServices::NodeServices() = default;
 
 NodeServices::~NodeServices() = default;
 
 Status NodeServices::serve() {
   if (proxy_) proxy_->serve();
   return node_->serve();
+}
+
+Status NodeServices::reload_security(const SecurityOptions& options) {
+  TRY(security_->reload(options));
+  security_->announce();
+  return {};
 }
 
 void NodeServices::wind_down() {

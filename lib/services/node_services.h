@@ -1,5 +1,5 @@
-// A node with the services around it: the HTTP API and the proxy. Every front end gets its node from here, so a service
-// is wired in one place, and starts and stops in one order.
+// A node with the services around it: TLS, the HTTP API and the proxy. Every front end gets its node from here, so a
+// service is wired in one place, and starts and stops in one order.
 //
 // The steps of a run:
 //   1. create() takes the data directory and the ports.
@@ -42,6 +42,8 @@ class NodeServices {
   Node& node() { return *node_; }
 
   Status serve();
+  // Reads the files again. Connections stay, unless their peers are no longer trusted. An error changes nothing.
+  Status reload_security(const SecurityOptions& options);
   // May be called again.
   void wind_down();
   // Whether the proxy is ready for the next step of a stop. The proxy limits how long that takes.
@@ -53,9 +55,11 @@ class NodeServices {
   void end_proxy();
 
  private:
-  explicit NodeServices(std::unique_ptr<Node> node);
+  NodeServices();
 
-  const std::unique_ptr<Node> node_;
+  std::unique_ptr<Security> security_;
+  std::unique_ptr<Runtime> runtime_;
+  std::unique_ptr<Node> node_;
   std::unique_ptr<WebService> web_;  // null after stop()
   std::unique_ptr<Proxy> proxy_;     // null if there is none
 };

@@ -24,6 +24,18 @@ bool is_loopback(const std::string& peer) {
   return peer.starts_with("127.") || peer.starts_with("[::1]") || peer.starts_with("[::ffff:127.");
 }
 
+// Only the parameters that say what is acted on: a client may put a token into any other by mistake.
+std::string audit_text(const RequestHead& request) {
+  constexpr size_t kValueBytesMax = 256;
+  std::string text = request.method + " " + std::string(request.raw_path());
+  for (const char* name : {"name", "nodeID", "role", "expires", "id"}) {
+    const std::optional<std::string> value = request.query(name);
+    if (value && !Token::parse(*value).ok())
+      text.append(" ").append(name).append("=").append(value->substr(0, kValueBytesMax));
+  }
+  return text;
+}
+
 Status respond_with(HttpExchange& exchange, const char* type, std::string_view body) {
   exchange.respond(200, type, body);
   return {};
@@ -40,30 +52,41 @@ Status refuse_remote_write(Api&, const HttpExchangePtr&) {
 
 // A new one goes into openapi.json and docs/reference/http-api.md, too.
 const Api::Route Api::kRoutes[] = {
-    {"/healthz", kReads, [](Api&, auto& exchange) { return respond_ok(*exchange); }},
-    {"/readyz", kReads, [](Api& api, auto& exchange) { return api.readiness(*exchange); }},
-    {"/info", kReads, [](Api& api, auto& exchange) { return api.info(*exchange); }},
-    {"/status", kReads, [](Api& api, auto& exchange) { return api.status(exchange); }},
-    {"/databases", kReads, [](Api& api, auto& exchange) { return api.databases_.list(exchange); }},
-    {DatabaseApi::kPrefix, kReads, [](Api& api, auto& exchange) { return api.databases_.serve_one(exchange); }},
-    {"/events", kReads, [](Api& api, auto& exchange) { return api.events_.follow(exchange); }},
-    {"/promote", "POST", [](Api& api, auto& exchange) { return api.promote(exchange); }, true},
-    {"/handoff", "POST", [](Api& api, auto& exchange) { return api.hand_off(exchange); }, true},
-    {"/import", "POST", [](Api& api, auto& exchange) { return api.transfers_.begin_import(exchange); }, true},
-    {"/export", kReads, [](Api& api, auto& exchange) { return api.transfers_.begin_export(exchange); }, true},
-    {"/halt", "POST, DELETE", refuse_remote_write},
-    {"/tx", "POST", refuse_remote_write},
-    {"/metrics", kReads, [](Api& api, auto& exchange) { return api.monitor_.metrics(exchange); }},
-    {"/overview", kReads, [](Api& api, auto& exchange) { return api.monitor_.overview(exchange); }},
-    {"/", kReads, [](Api&, auto& exchange) { return Monitor::page(*exchange); }},
-    {"/page.css", kReads, [](Api&, auto& exchange) { return Monitor::style(*exchange); }},
-    {"/page.js", kReads, [](Api&, auto& exchange) { return Monitor::script(*exchange); }},
-    {"/openapi.json", kReads, [](Api&, auto& exchange) { return respond_with(*exchange, kJsonType, kOpenApi); }},
+    {"/healthz", kReads, AccessRole::kAnyone, [](Api&, auto& exchange) { return respond_ok(*exchange); }},
+    {"/readyz", kReads, AccessRole::kAnyone, [](Api& api, auto& exchange) { return api.readiness(*exchange); }},
+    {"/info", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.info(*exchange); }},
+    {"/status", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.status(exchange); }},
+    {"/databases", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.databases_.list(exchange); }},
+    {DatabaseApi::kPrefix, kReads, AccessRole::kRead,
+     [](Api& api, auto& exchange) { return api.databases_.serve_one(exchange); }},
+    {"/events", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.events_.follow(exchange); }},
+    {"/promote", "POST", AccessRole::kAdmin, [](Api& api, auto& exchange) { return api.promote(exchange); }, true},
+    {"/handoff", "POST", AccessRole::kAdmin, [](Api& api, auto& exchange) { return api.hand_off(exchange); }, true},
+    {"/import", "POST", AccessRole::kAdmin,
+     [](Api& api, auto& exchange) { return api.transfers_.begin_import(exchange); }, true},
+    {"/export", kReads, AccessRole::kRead,
+     [](Api& api, auto& exchange) { return api.transfers_.begin_export(exchange); }, true},
+    {"/tokens", "POST, DELETE", AccessRole::kAdmin,
+     [](Api& api, auto& exchange) {
+       return exchange->request().method == "POST" ? api.access_.issue_token(exchange)
+                                                   : api.access_.revoke_token(exchange);
+     },
+     true},
+    {"/halt", "POST, DELETE", AccessRole::kAdmin, refuse_remote_write},
+    {"/tx", "POST", AccessRole::kAdmin, refuse_remote_write},
+    {"/metrics", kReads, AccessRole::kMetrics, [](Api& api, auto& exchange) { return api.monitor_.metrics(exchange); }},
+    {"/overview", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.monitor_.overview(exchange); }},
+    {"/", kReads, AccessRole::kRead, [](Api&, auto& exchange) { return Monitor::page(*exchange); }},
+    {"/page.css", kReads, AccessRole::kRead, [](Api&, auto& exchange) { return Monitor::style(*exchange); }},
+    {"/page.js", kReads, AccessRole::kRead, [](Api&, auto& exchange) { return Monitor::script(*exchange); }},
+    {"/openapi.json", kReads, AccessRole::kRead,
+     [](Api&, auto& exchange) { return respond_with(*exchange, kJsonType, kOpenApi); }},
 };
 
-Api::Api(Node& node, WebThreads& threads, Importer importer)
+Api::Api(Node& node, WebThreads& threads, Importer importer, TokenLedger tokens)
     : node_(node),
       threads_(threads),
+      access_(node, threads, std::move(tokens)),
       reporter_(node, threads),
       monitor_(node, reporter_),
       databases_(node, threads, reporter_),
@@ -71,9 +94,6 @@ Api::Api(Node& node, WebThreads& threads, Importer importer)
       transfers_(node, threads, std::move(importer)) {}
 
 void Api::serve(const HttpExchangePtr& exchange) {
-  exchange->add_header("Litefs-Id", capital_hex16(node_.node_file().node().value));
-  if (const uint64_t id = node_.node_file().cluster())
-    exchange->add_header("Litefs-Cluster-Id", "LFSC" + capital_hex16(id));
   exchange->add_header("Date", http_date(node_.environment().clock.wall_ms()));
   std::string_view path = exchange->request().raw_path();
   // A client that has closed its connection looks the same, and these must end with their clients.
@@ -81,23 +101,46 @@ void Api::serve(const HttpExchangePtr& exchange) {
   if (path.starts_with(DatabaseApi::kPrefix)) path = DatabaseApi::kPrefix;
   const Route* const route =
       std::find_if(std::begin(kRoutes), std::end(kRoutes), [path](const Route& each) { return each.path == path; });
-  if (route == std::end(kRoutes)) return exchange->respond_line(404, "404 page not found");
-  const std::vector<std::string_view> methods = split_list(route->methods, ',');
-  if (std::find(methods.begin(), methods.end(), exchange->request().method) == methods.end()) {
-    exchange->add_header("Allow", std::string(route->methods));
-    return exchange->respond_line(405, "method not allowed");
+  const bool is_route = route != std::end(kRoutes);
+  const auto admitted = access_.admit(exchange, is_route ? route->role : AccessRole::kMetrics);
+  if (const auto* refusal = std::get_if<AccessRefusal>(&admitted))
+    return exchange->respond_line(refusal->status, refusal->line);
+  const auto& caller = std::get<Caller>(admitted);
+  if (caller.role != AccessRole::kAnyone) {
+    exchange->add_header("Litefs-Id", capital_hex16(node_.node_file().node().value));
+    if (const uint64_t id = node_.node_file().cluster())
+      exchange->add_header("Litefs-Cluster-Id", "LFSC" + capital_hex16(id));
   }
-  const Status allowed = route->is_control ? check_may_control(*exchange) : Status();
-  if (!allowed.ok()) return exchange->respond_line(403, allowed.error().message());
-  const Status begun = route->serve(*this, exchange);
-  if (!begun.ok()) respond_error(*exchange, begun.error());
+  is_route ? dispatch(exchange, *route, caller) : exchange->respond_line(404, "404 page not found");
 }
 
-Status Api::check_may_control(HttpExchange& exchange) const {
+void Api::dispatch(const HttpExchangePtr& exchange, const Route& route, const Caller& caller) {
+  const RequestHead& request = exchange->request();
+  const std::vector<std::string_view> methods = split_list(route.methods, ',');
+  if (std::find(methods.begin(), methods.end(), request.method) == methods.end()) {
+    exchange->add_header("Allow", std::string(route.methods));
+    return exchange->respond_line(405, "method not allowed");
+  }
+  if (route.is_control) {
+    const Status allowed = check_may_control(*exchange, route);
+    if (!allowed.ok()) return exchange->respond_line(403, allowed.error().message());
+    node_.environment().log.info("admin request").kv("request", audit_text(request)).kv("by", caller.who);
+  }
+  const Status begun = route.serve(*this, exchange);
+  if (begun.ok()) return;
+  // Why a node is not ready may name its databases and peers.
+  const bool is_withheld = caller.role < AccessRole::kRead && begun.error().code() == ErrorCode::kBusy;
+  respond_error(*exchange, is_withheld ? Error(ErrorCode::kBusy, "not ready") : begun.error());
+}
+
+Status Api::check_may_control(HttpExchange& exchange, const Route& route) const {
   // Any site can have its visitors' browsers send requests to their localhost.
   TRY(check_not_from_page(exchange.request().headers, node_.options()));
   const HttpControl control = node_.options().http_control;
-  if (control == HttpControl::kAll || (control == HttpControl::kLocal && is_loopback(exchange.peer()))) return {};
+  const bool is_own_user = !exchange.identity().local_user.empty();
+  if (control == HttpControl::kAll || (control == HttpControl::kLocal && (is_own_user || is_loopback(exchange.peer()))))
+    return {};
+  if (is_own_user && route.path == "/tokens") return {};  // the command has no other way
   return Error(ErrorCode::kInvalid, "http.control forbids this; run 'litefs' on the node's machine, without -url");
 }
 
@@ -174,8 +217,6 @@ Result<std::function<void(Result<std::string>)>> Api::begin_role_request(const H
                                                                          const char* failure) {
   if (role_requests_ == kRoleRequestsMax) return too_many("changes of the primary");
   ++role_requests_;
-  const Log& log = node_.environment().log;
-  log.info("change of the primary asked for").kv("request", exchange->request().target).kv("client", exchange->peer());
   return threads_.reply_to<Result<std::string>>([this, exchange, failure](const Result<std::string>& done) {
     --role_requests_;
     done.ok() ? exchange->respond(ResponseHead(), "") : exchange->respond_line(500, failure + done.error().message());

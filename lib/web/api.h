@@ -2,6 +2,7 @@
 // Thread rule: the web loop's thread.
 #pragma once
 
+#include "web/access_control.h"
 #include "web/database_api.h"
 #include "web/event_feed.h"
 #include "web/monitor.h"
@@ -11,9 +12,10 @@ namespace litefs {
 
 class Api {
  public:
-  Api(Node& node, WebThreads& threads, Importer importer);
+  Api(Node& node, WebThreads& threads, Importer importer, TokenLedger tokens);
 
   void serve(const HttpExchangePtr& exchange);
+  TokenKeeper& tokens() { return access_.tokens(); }
   void end_streams() { events_.end_all(); }
   // By any thread.
   void wind_down() { is_winding_down_ = true; }
@@ -22,14 +24,16 @@ class Api {
   struct Route {
     std::string_view path;
     std::string_view methods;  // as the header Allow has them
+    AccessRole role;
     // An error is the answer.
     Status (*serve)(Api& api, const HttpExchangePtr& exchange);
-    bool is_control = false;  // see HttpControl
+    bool is_control = false;  // see HttpControl. Each such request is logged
   };
   static const Route kRoutes[];
   static constexpr size_t kRoleRequestsMax = 8;
 
-  Status check_may_control(HttpExchange& exchange) const;
+  void dispatch(const HttpExchangePtr& exchange, const Route& route, const Caller& caller);
+  Status check_may_control(HttpExchange& exchange, const Route& route) const;
   Status info(HttpExchange& exchange);
   Status readiness(HttpExchange& exchange);
   Status status(const HttpExchangePtr& exchange);
@@ -40,6 +44,7 @@ class Api {
 
   Node& node_;
   WebThreads& threads_;
+  AccessControl access_;
   Reporter reporter_;
   Monitor monitor_;
   DatabaseApi databases_;

@@ -7,23 +7,38 @@
 namespace litefs {
 
 struct WebService::Parts {
-  Parts(Node& node, Importer importer)
+  Parts(Node& node, Importer importer, TokenLedger tokens)
       : loop(node.environment().runtime.make_loop(node.environment().log)),
         threads(node.environment().runtime, *loop),
-        api(node, threads, std::move(importer)),
+        api(node, threads, std::move(importer), std::move(tokens)),
         server(std::in_place, *loop, node.environment().log, HttpLimits(),
-               [this](const HttpExchangePtr& exchange) { api.serve(exchange); }),
-        thread(node.environment().runtime.start_thread("http", [this] { loop->run(); })) {}
+               [this](const HttpExchangePtr& exchange) { api.serve(exchange); }) {}
 
   const std::unique_ptr<EventLoop> loop;
   WebThreads threads;
   Api api;
   std::optional<HttpServer> server;
+  std::unique_ptr<Listener> local;
   std::unique_ptr<Thread> thread;
 };
 
-WebService::WebService(Node& node, Importer importer)
-    : node_(node), parts_(std::make_unique<Parts>(node, std::move(importer))) {
+Result<std::unique_ptr<WebService>> WebService::create(Node& node, Importer importer) {
+  const std::string& data_dir = node.options().data_dir;
+  auto parts =
+      std::make_unique<Parts>(node, std::move(importer), TRY(TokenKeeper::load(node.environment().files, data_dir)));
+  // The data directory is this node's, so a socket there is of a predecessor, which may still be ending.
+  const std::string path = data_dir + "/" + kApiSocketName;
+  TRY(node.environment().files.remove_if_there(path));
+  parts->local = TRY(parts->loop->listen_unix(
+      path, [&server = parts->server](std::unique_ptr<Stream> stream) { server->accept(std::move(stream)); }));
+  return std::unique_ptr<WebService>(new WebService(node, std::move(parts)));
+}
+
+WebService::WebService(Node& node, std::unique_ptr<Parts> parts) : node_(node), parts_(std::move(parts)) {
+  parts_->thread = node.environment().runtime.start_thread("http", [this] { parts_->loop->run(); });
+  node_.share_port(kTokensPreface, accept_on(*parts_->loop, [this](std::unique_ptr<Stream> stream, ByteView received) {
+                     parts_->api.tokens().accept(std::move(stream), received);
+                   }));
   node_.share_port({}, accept_on(*parts_->loop, [this](std::unique_ptr<Stream> stream, ByteView received) {
                      parts_->server->accept(std::move(stream), received);
                    }));
@@ -33,7 +48,9 @@ void WebService::wind_down() { parts_->api.wind_down(); }
 
 WebService::~WebService() {
   node_.share_port({}, nullptr);
+  node_.share_port(kTokensPreface, nullptr);
   parts_->loop->post([&parts = *parts_] {
+    parts.local.reset();
     parts.api.end_streams();
     // A turn later, when that has been sent. With a server the loop would go on for as long as clients come and go.
     parts.loop->post([&parts] {

@@ -1,4 +1,4 @@
-// Serves the HTTP API (docs/reference/http-api.md) on a node's port, for as long as it lives.
+// Serves the HTTP API (docs/reference/http-api.md) on a node's port and on DATA/api.sock, for as long as it lives.
 //
 // Thread rule: the thread that made the node makes it, at any time, and destroys it before Node::stop().
 #pragma once
@@ -13,7 +13,7 @@ class Node;
 
 class WebService {
  public:
-  WebService(Node& node, Importer importer);
+  static Result<std::unique_ptr<WebService>> create(Node& node, Importer importer);
   // Ends all connections, and waits for an import to be rolled back.
   ~WebService();
 
@@ -22,6 +22,7 @@ class WebService {
 
  private:
   struct Parts;
+  WebService(Node& node, std::unique_ptr<Parts> parts);
 
   Node& node_;
   const std::unique_ptr<Parts> parts_;

@@ -77,7 +77,7 @@ TEST_CASE("the primary's URL is http with host and port and nothing else") {
     CAPTURE(bad);
     CHECK_FALSE(parse_http_url(bad).ok());
   }
-  CHECK(parse_http_url("https://db-1:1").error().message().find("TLS") != std::string::npos);
+  CHECK(parse_http_url("https://db-1:1").value() == HostPort{"db-1", 1});
 }
 
 TEST_CASE("variables are replaced in every form") {

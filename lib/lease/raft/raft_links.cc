@@ -38,17 +38,18 @@ void RaftLinks::dial(const std::string& url, Outgoing& link) {
   if (link.dial || std::exchange(link.has_dialled, true)) return;
   const Result<std::string> address = raft_address_of(url);
   if (!address.ok()) return link.waiting.clear();
-  link.dial = loop_.connect(address.value(), kSilentBeatsMax * beat_ms_, [&link](Result<std::unique_ptr<Stream>> made) {
-    const std::unique_ptr<Dial> over = std::move(link.dial);
-    Bytes waiting = std::exchange(link.waiting, {});
-    if (!made.ok()) return;
-    link.stream = std::move(made).value();
-    link.silent_beats = 0;
-    link.stream->start({.on_data = [&link](ByteView) { link.silent_beats = 0; },
-                        .on_closed = [&link](const Status&) { link.stream.reset(); }});
-    link.stream->write(ByteView(kLeasePreface));
-    link.stream->write(std::move(waiting));
-  });
+  link.dial =
+      loop_.connect_to_node(address.value(), kSilentBeatsMax * beat_ms_, [&link](Result<std::unique_ptr<Stream>> made) {
+        const std::unique_ptr<Dial> over = std::move(link.dial);
+        Bytes waiting = std::exchange(link.waiting, {});
+        if (!made.ok()) return;
+        link.stream = std::move(made).value();
+        link.silent_beats = 0;
+        link.stream->start({.on_data = [&link](ByteView) { link.silent_beats = 0; },
+                            .on_closed = [&link](const Status&) { link.stream.reset(); }});
+        link.stream->write(ByteView(kLeasePreface));
+        link.stream->write(std::move(waiting));
+      });
 }
 
 void RaftLinks::accept(std::unique_ptr<Stream> stream, ByteView received) {

@@ -11,6 +11,8 @@
 
 namespace litefs {
 
+class Security;
+
 struct NodeEnvironment {
   FileSystem& files;
   Clock& clock;
@@ -18,6 +20,7 @@ struct NodeEnvironment {
   Runtime& runtime;
   Log log;
   NodeMetrics& metrics;
+  Security* security = nullptr;  // set by NodeServices, along with a runtime whose loops use it
 };
 
 // Where the node's jobs run, and where their answers go.

@@ -8,6 +8,7 @@
 
 #include "base/json_writer.h"
 #include "base/text_table.h"
+#include "base/time_text.h"
 #include "node/status/status_view.h"
 
 namespace litefs {
@@ -66,6 +67,23 @@ std::string front_end_text(const NodeStatus& status) {
   return status.mount.empty() ? "no mount" : "mount " + printable(status.mount);
 }
 
+std::string security_text(const SecurityStatus& security) {
+  std::string out;
+  if (security.tls != "off") out += security.tls == "secret" ? "\n  TLS with a secret" : "\n  TLS with certificates";
+  if (security.tls != "off" && security.accepts_plain) out += ", and plain connections";
+  if (security.certificate_until_ms) out += "; this node's expires at " + rfc3339_text(*security.certificate_until_ms);
+  if (!security.error.empty()) out += "\n  " + printable(security.error);
+  if (!security.risk.empty()) out += "\n  not protected: " + printable(security.risk);
+  return out;
+}
+
+void write_security(JsonWriter& json, const SecurityStatus& security) {
+  json.begin_object().key("tls").value(security.tls).key("accepts_plain").value(security.accepts_plain);
+  json.key("risk").value(security.risk).key("error").value(security.error);
+  write_optional(json.key("certificate_expires_ms"), security.certificate_until_ms);
+  json.end_object();
+}
+
 std::string heading_text(const NodeStatus& status) {
   std::string out = printable(status.hostname) + " is ";
   switch (status.role) {
@@ -96,6 +114,7 @@ std::string heading_text(const NodeStatus& status) {
     out += status.passthrough->ok() ? "\n  passthrough on"
                                     : "\n  passthrough off: " + printable(status.passthrough->error().message());
   }
+  out += security_text(status.security);
   if (status.primary && !status.primary->software.version.empty()) {
     out += "\n  the primary runs version " + printable(software_text(status.primary->software));
   }
@@ -237,6 +256,7 @@ void write_node_keys(JsonWriter& json, const NodeStatus& status) {
   json.key("cluster_id").value(hex16(status.cluster_id)).key("epoch").value(status.epoch.value);
   json.key("mount").value(status.mount).key("passthrough");
   write_passthrough(json, status.passthrough);
+  write_security(json.key("security"), status.security);
   json.key("plain_dir").value(status.plain_dir).key("addr").value(status.addr).key("primary");
   if (status.primary) {
     json.begin_object().key("hostname").value(status.primary->hostname);

@@ -12,6 +12,8 @@
 //   {"version", "git_commit", "role": "primary" | "replica" | "starting" | "catching-up" | "stepping-down",
 //    "hostname", "node_id", "cluster_id", "epoch", "mount", "passthrough": {"on", "reason"} | null,
 //    "plain_dir": where applications open the databases of `litefs serve`, else "",
+//    "security": {"tls": "off" | "secret" | "certificates", "accepts_plain", "risk", "error",
+//                 "certificate_expires_ms": since 1970 | null},
 //    "addr", "primary": {"hostname", "url", "connected", "error", "version", "git_commit"} | null, "lag_ms",
 //    "detail", "waits_for", "databases": [{"name", "id", "page_size", "size_bytes", "epoch", "txid", "checksum",
 //                   "position": "TXID/CHECKSUM", "state": "ready" | "loading" | "fenced" | "stopped" | "opening",
@@ -49,10 +51,13 @@
 #include "node/core/version.h"
 #include "node/status/lease_status.h"
 #include "node/status/local_files_status.h"
+#include "tls/security.h"
 
 namespace litefs {
 
 inline constexpr const char* kStatusSocketName = "status.sock";
+// The HTTP API for the node's own user, who needs no token there.
+inline constexpr const char* kApiSocketName = "api.sock";
 inline constexpr const char* kStatusStarting = "starting\n";
 
 enum class NodeRole { kStarting, kPrimary, kReplica, kCatchingUp, kSteppingDown };
@@ -121,6 +126,7 @@ struct NodeStatus {
   std::optional<Status> passthrough;
   std::string plain_dir;
   std::string addr;
+  SecurityStatus security;
   std::optional<PrimaryStatus> primary;
   std::optional<int64_t> lag_ms;
   std::string detail;  // what is wrong with the cluster, as far as this node sees; empty: nothing

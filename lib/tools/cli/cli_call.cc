@@ -101,14 +101,26 @@ bool CliCall::lacks_configuration(const Error& error) const {
   return error.code() == ErrorCode::kNotFound && !has("config");
 }
 
+LoginSources CliCall::login() const {
+  const Result<LoadedConfig> config = load_config({.path = value("config"), .ignores_security_errors = true});
+  return {value("token"), value("ca"), value("url").starts_with("https://"),
+          config.ok() ? config.value().options.security : SecurityOptions()};
+}
+
 Result<NodeClient> CliCall::node() {
   if (has("data")) return NodeClient(absolute_path(value("data")));
+  NodeClient client = TRY(find_node());
+  client.set_login(login());
+  return client;
+}
+
+Result<NodeClient> CliCall::find_node() {
   if (has("url")) {
     const Result<HostPort> address = parse_http_url(value("url"));
     if (!address.ok()) return wrong("-url: " + address.error().message());
     return NodeClient("", address.value());
   }
-  const Result<LoadedConfig> config = load_config({.path = value("config")});
+  const Result<LoadedConfig> config = load_config({.path = value("config"), .ignores_security_errors = true});
   if (config.ok()) return NodeClient(absolute_path(config.value().options.data_dir), config.value().options.listen);
   if (takes_url_ && lacks_configuration(config.error())) return NodeClient::guessed(config.error().message());
   return config.error();

@@ -51,6 +51,8 @@ class CliCall {
   Result<std::string> data_dir();
   // The node that -url or -data names, or else the configuration. Without any, a command that takes -url guesses.
   Result<NodeClient> node();
+  // -token and -ca, and the secret or the authority of the configuration, if there is one.
+  LoginSources login() const;
   // Whether this error of load_config() says that no file was named, and none was found.
   bool lacks_configuration(const Error& error) const;
 
@@ -66,6 +68,7 @@ class CliCall {
  private:
   // Reads the flag args[*at], and steps over its value.
   Status parse_flag(const CliCommand& command, const std::vector<std::string>& args, size_t* at);
+  Result<NodeClient> find_node();
 
   const CliStreams& streams_;
   const MountSupport& mount_;

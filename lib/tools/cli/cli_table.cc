@@ -11,6 +11,7 @@
 #include "tools/cli/commands/cli_mount.h"
 #include "tools/cli/commands/cli_roles.h"
 #include "tools/cli/commands/cli_run.h"
+#include "tools/cli/commands/cli_security.h"
 #include "tools/cli/commands/cli_status.h"
 #include "tools/cli/commands/cli_transfer.h"
 #include "tools/cli/commands/cli_verify.h"
@@ -24,6 +25,8 @@ constexpr CliTerm kConfigFlag{"-config FILE", "the node's configuration (searche
 constexpr CliTerm kDataFlag{"-data DIR", "the node's data directory, in place of a configuration"};
 constexpr CliTerm kUrlFlag{"-url URL",
                            "ask the node at this URL instead; http://localhost:20202 where there is no configuration"};
+constexpr CliTerm kTokenFlag{"-token TOKEN", "for a node with TLS; else LITEFS_TOKEN, or one made from the secret"};
+constexpr CliTerm kAuthorityFlag{"-ca FILE", "the authority of the node's own certificate; else LITEFS_CA"};
 constexpr CliTerm kJsonFlag{"--json", "JSON, for programs"};
 constexpr CliTerm kWaitFlag{"-wait DURATION", "how long to wait for applications that are in the way (30s)"};
 constexpr CliTerm kPatternWord{"NAME", "only this database, or those that a pattern names: 'tenant*'"};
@@ -377,6 +380,42 @@ are list and remove alone.)",
       .run = cluster_command};
 }
 
+CliCommand secret_entry() {
+  return {
+      .name = "secret",
+      .summary = "make a cluster's secret, or print its certificate authority",
+      .forms = {"new [FILE]", "ca"},
+      .about = R"(Nodes that share a secret speak TLS, and let nobody in without a token. Give it to each node in
+LITEFS_SECRET, security.secret or security.secret-file. No node needs to run.)",
+      .terms = {{"new [FILE]", "print a new secret, or write it to FILE, which must not exist, for this user alone"},
+                {"ca", "print the certificate by which browsers, curl and Prometheus verify the nodes"},
+                kConfigFlag},
+      .notes = R"(For example:
+
+  litefs secret ca > ca.pem
+  curl --cacert ca.pem https://localhost:20202/healthz)",
+      .run = secret_command};
+}
+
+CliCommand token_entry() {
+  return {
+      .name = "token",
+      .summary = "make or revoke a token for the HTTP API",
+      .forms = {"new -role ROLE", "revoke TOKEN"},
+      .about = R"(Makes or revokes a token for 'Authorization: Bearer', for -token, and for the status page. It holds on
+every node. A user who can read the secret needs no running node for a new one.)",
+      .terms = {{"new", "print a new token; its id goes to standard error"},
+                {"revoke TOKEN", "end a token on all nodes; its id will do"},
+                {"-role ROLE", "metrics; read, which includes exports; or admin"},
+                {"-name NAME", "who holds it, for the log"},
+                {"-expires DURATION", "how long it holds, as 12h or 90d (for ever)"},
+                kConfigFlag,
+                kDataFlag,
+                kUrlFlag,
+                kJsonFlag},
+      .run = token_command};
+}
+
 CliCommand completion_entry() {
   return {.name = "completion",
           .summary = "print a shell's script that completes these commands",
@@ -437,10 +476,18 @@ std::string CliCommand::suggest_verb(const std::string& word) const {
 }
 
 std::vector<CliCommand> cli_commands() {
-  return {mount_entry(),   serve_entry(),  status_entry(),     run_entry(),     list_entry(),    position_entry(),
-          wait_entry(),    events_entry(), log_entry(),        doctor_entry(),  verify_entry(),  lost_entry(),
-          import_entry(),  export_entry(), delete_entry(),     migrate_entry(), promote_entry(), handoff_entry(),
-          cluster_entry(), config_entry(), completion_entry(), version_entry(), help_entry()};
+  std::vector<CliCommand> commands = {
+      mount_entry(),    serve_entry(),   status_entry(),     run_entry(),     list_entry(),
+      position_entry(), wait_entry(),    events_entry(),     log_entry(),     doctor_entry(),
+      verify_entry(),   lost_entry(),    import_entry(),     export_entry(),  delete_entry(),
+      migrate_entry(),  promote_entry(), handoff_entry(),    cluster_entry(), secret_entry(),
+      token_entry(),    config_entry(),  completion_entry(), version_entry(), help_entry()};
+  for (CliCommand& command : commands) {
+    const CliTerm* url = command.flag("url");
+    if (url)
+      command.terms.insert(command.terms.begin() + (url - command.terms.data()) + 1, {kTokenFlag, kAuthorityFlag});
+  }
+  return commands;
 }
 
 Result<CliCommand> find_cli_command(const std::string& name) {

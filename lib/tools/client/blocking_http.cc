@@ -4,11 +4,13 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 
 #include <algorithm>
 #include <cerrno>
 
 #include "base/text_table.h"
+#include "env/clock.h"
 #include "env/file.h"
 
 namespace litefs {
@@ -32,6 +34,7 @@ void keep_socket_alive(int socket) {
 
 Status BlockingHttp::connect(const HostPort& address) {
   address_ = address;
+  shown_ = http_url(address);
   const std::string failed = "cannot connect to " + printable(address.text()) + ": ";
   addrinfo hints{}, *first = nullptr;
   hints.ai_socktype = SOCK_STREAM;
@@ -56,6 +59,48 @@ Status BlockingHttp::connect(const HostPort& address) {
   return Error(ErrorCode::kUnavailable, failed + errno_text(error));
 }
 
+Status BlockingHttp::connect(const HostPort& address, const NodeLogin& login) {
+  TRY(connect(address));
+  if (!login.tls) return {};
+  const Status begun = begin_tls(login.tls);
+  if (begun.ok()) {
+    token_ = login.token;
+    return {};
+  }
+  tls_.reset();
+  const ErrorCode code = begun.error().code();
+  if (login.may_be_plain && (code == ErrorCode::kUnsupported || code == ErrorCode::kUnavailable))
+    return connect(address);
+  if (code != ErrorCode::kUnsupported) return begun.error().with_context("no TLS with " + printable(address.text()));
+  return Error(code,
+               printable(address.text()) + " has no TLS, so it needs neither a token nor a secret, and is sent none");
+}
+
+Status BlockingHttp::begin_tls(const Credentials::Ptr& credentials) {
+  shown_ = "https://" + address_.text();
+  tls_ = TRY(TlsSession::create(credentials, TlsSession::Side::kCommand, address_.host, system_clock()->wall_ms()));
+  tls_->set_output([this](ByteView bytes) { ByteWriter(ciphertext_).bytes(bytes); });
+  Result<bool> is_open = TRY(tls_->receive({}, plaintext_)).empty();
+  while (is_open.ok() && is_open.value() && !tls_->is_established()) {
+    TRY(send_raw(std::exchange(ciphertext_, {})));
+    is_open = receive();
+  }
+  TRY(send_raw(std::exchange(ciphertext_, {})));  // the last message, or the alert
+  if (TRY(is_open)) return {};
+  return Error(ErrorCode::kUnavailable, "it has closed the connection: it stops, or is of a release without TLS");
+}
+
+Status BlockingHttp::connect_local(const std::string& path) {
+  address_ = {"localhost", 80};
+  shown_ = "the node";
+  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = ""};
+  path.copy(address.sun_path, sizeof address.sun_path - 1);
+  socket_ = Descriptor(socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+  if (socket_.valid() && ::connect(socket_.get(), reinterpret_cast<sockaddr*>(&address), sizeof address) == 0)
+    return {};
+  return Error(ErrorCode::kUnavailable, "cannot connect to " + path + ": " + errno_text(errno));
+}
+
 Result<int> BlockingHttp::wait_for(short events, std::chrono::milliseconds time_max) {
   const auto until = std::chrono::steady_clock::now() + time_max;
   do {
@@ -63,12 +108,13 @@ Result<int> BlockingHttp::wait_for(short events, std::chrono::milliseconds time_
     pollfd ready{socket_.get(), events, 0};
     if (poll(&ready, 1, kHttpCheckEachMs) > 0) return ready.revents;
   } while (std::chrono::steady_clock::now() < until);
-  return Error(ErrorCode::kTimedOut, http_url(address_) + " does not answer");
+  return Error(ErrorCode::kTimedOut, shown_ + " does not answer");
 }
 
 Status BlockingHttp::begin(const std::string& method, const std::string& target, uint64_t body_bytes) {
   RequestHead head{.method = method, .target = target};
   head.headers.add("Host", address_.text());
+  if (!token_.empty()) head.headers.add("Authorization", "Bearer " + token_);
   if (method != "GET") head.headers.add("Content-Length", std::to_string(body_bytes));
   const std::string text = head.text();
   TRY(send(Bytes(text.begin(), text.end())));
@@ -76,6 +122,12 @@ Status BlockingHttp::begin(const std::string& method, const std::string& target,
 }
 
 Result<bool> BlockingHttp::send(ByteView bytes) {
+  if (!tls_) return send_raw(bytes);
+  TRY(tls_->send(bytes));
+  return send_raw(std::exchange(ciphertext_, {}));
+}
+
+Result<bool> BlockingHttp::send_raw(ByteView bytes) {
   while (!bytes.empty()) {
     if (TRY(wait_for(POLLIN | POLLOUT, patience_.silence_max)) != POLLOUT) return false;
     const ssize_t sent = ::send(socket_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
@@ -85,18 +137,26 @@ Result<bool> BlockingHttp::send(ByteView bytes) {
   return true;
 }
 
-Result<HttpStep> BlockingHttp::next_step() {
+Result<bool> BlockingHttp::receive() {
+  if (tls_ && tls_->has_peer_ended()) return false;
   buffer_.resize(kHttpReadBytes);
+  TRY(wait_for(POLLIN, patience_.silence_max));
+  const ssize_t got = recv(socket_.get(), buffer_.data(), buffer_.size(), 0);
+  if (got < 0 && (errno == EAGAIN || errno == EINTR)) return true;
+  if (got < 0) return Error(ErrorCode::kUnavailable, "the connection to " + shown_ + " broke off");
+  unparsed_ = ByteView(buffer_).first(static_cast<size_t>(got));
+  if (tls_) unparsed_ = TRY(tls_->receive(unparsed_, plaintext_));
+  return got > 0;
+}
+
+Result<HttpStep> BlockingHttp::next_step() {
   for (;;) {
     const Result<HttpStep> step = parser_.next(unparsed_);
-    if (!step.ok()) return step.error().with_context(http_url(address_) + " does not speak HTTP");
+    if (!step.ok()) return step.error().with_context(shown_ + " does not speak HTTP");
     if (step.value() != HttpStep::kMore) return step;
-    TRY(wait_for(POLLIN, patience_.silence_max));
-    const ssize_t got = recv(socket_.get(), buffer_.data(), buffer_.size(), 0);
-    if (got < 0 && (errno == EAGAIN || errno == EINTR)) continue;
-    if (got == 0 && parser_.ends_with_connection()) return HttpStep::kEnd;
-    if (got <= 0) return Error(ErrorCode::kUnavailable, "the connection to " + http_url(address_) + " broke off");
-    unparsed_ = ByteView(buffer_).first(static_cast<size_t>(got));
+    if (TRY(receive())) continue;
+    if (parser_.ends_with_connection()) return HttpStep::kEnd;
+    return Error(ErrorCode::kUnavailable, "the connection to " + shown_ + " broke off");
   }
 }
 
@@ -105,12 +165,16 @@ Status BlockingHttp::answer() {
   const int status = parser_.response().status;
   if (status == 200) return {};
   const std::string body = TRY(read_all());
+  if (status == 401 && token_.empty()) {
+    return Error(ErrorCode::kInvalid,
+                 shown_ + " needs a token: give -token or set " + kTokenVariable + "; 'litefs token new' makes one");
+  }
   const ErrorCode code = status == 404   ? ErrorCode::kNotFound
                          : status == 503 ? ErrorCode::kBusy
                          : status == 504 ? ErrorCode::kTimedOut
                                          : ErrorCode::kInvalid;
   return Error(code, printable(body.substr(0, std::min(body.find('\n'), kHttpSentenceBytesMax))) + " (" +
-                         std::to_string(status) + " from " + http_url(address_) + ")");
+                         std::to_string(status) + " from " + shown_ + ")");
 }
 
 Result<ByteView> BlockingHttp::read() { return TRY(next_step()) == HttpStep::kBody ? parser_.body() : ByteView(); }
@@ -122,7 +186,7 @@ Result<std::string> BlockingHttp::read_all() {
     if (part.empty()) return body;
     body.append(reinterpret_cast<const char*>(part.data()), part.size());
   }
-  return Error(ErrorCode::kNoSpace, "the answer of " + http_url(address_) + " is too long");
+  return Error(ErrorCode::kNoSpace, "the answer of " + shown_ + " is too long");
 }
 
 }  // namespace litefs

@@ -12,6 +12,8 @@
 #include "env/descriptor.h"
 #include "env/net/address.h"
 #include "http/parser.h"
+#include "tls/session.h"
+#include "tools/client/node_login.h"
 
 namespace litefs {
 
@@ -31,6 +33,10 @@ class BlockingHttp {
   explicit BlockingHttp(HttpPatience patience = {}) : patience_(std::move(patience)) {}
 
   Status connect(const HostPort& address);
+  // To a node's port, with TLS and a token if the login has them.
+  Status connect(const HostPort& address, const NodeLogin& login);
+  // To a node's unix-domain socket.
+  Status connect_local(const std::string& path);
   // Sends the request's head.
   Status begin(const std::string& method, const std::string& target, uint64_t body_bytes = 0);
   // Sends a part of the body. False: the other side has answered or left already, and answer() says why.
@@ -48,14 +54,23 @@ class BlockingHttp {
  private:
   // Answers poll()'s events.
   Result<int> wait_for(short events, std::chrono::milliseconds time_max);
+  Status begin_tls(const Credentials::Ptr& credentials);
+  Result<bool> send_raw(ByteView bytes);
+  // Fills unparsed_, perhaps with nothing. False: the other side has ended.
+  Result<bool> receive();
   Result<HttpStep> next_step();
 
   const HttpPatience patience_;
   HostPort address_;
+  std::string shown_;  // for messages
   Descriptor socket_;
+  std::unique_ptr<TlsSession> tls_;
+  std::string token_;
+  Bytes ciphertext_;  // that is still to be sent
+  Bytes plaintext_;
   HttpParser parser_{HttpParser::Kind::kResponses};
   Bytes buffer_;
-  ByteView unparsed_;  // of buffer_
+  ByteView unparsed_;  // of buffer_ or plaintext_
 };
 
 }  // namespace litefs

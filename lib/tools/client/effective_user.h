@@ -14,7 +14,7 @@ namespace litefs {
 
 class EffectiveUser {
  public:
-  static Result<std::unique_ptr<EffectiveUser>> become(uid_t uid, gid_t gid, const std::vector<gid_t>& groups = {});
+  static Result<std::unique_ptr<EffectiveUser>> become(uid_t uid, gid_t gid);
   ~EffectiveUser();
   EffectiveUser(const EffectiveUser&) = delete;
   EffectiveUser& operator=(const EffectiveUser&) = delete;

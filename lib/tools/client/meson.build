@@ -3,6 +3,7 @@ tools_sources += files(
   'command.cc',
   'effective_user.cc',
   'node_client.cc',
+  'node_login.cc',
   'progress.cc',
   'signals.cc',
   'terminal.cc',

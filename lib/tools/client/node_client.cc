@@ -99,20 +99,27 @@ Result<NodeClient::Report> NodeClient::status(const StatusView& view, const Http
 }
 
 // The node itself knows best: its configuration may name port 0, or a port that another node has taken.
-Result<HostPort> NodeClient::find_address() {
-  if (is_remote()) return address_;
+Result<std::optional<HostPort>> NodeClient::find_address() {
+  if (is_remote()) return std::optional(address_);
   const Result<Report> report = status(no_databases());
   if (!report.ok() && report.error().code() == ErrorCode::kReadOnly) {
-    return address_.port != 0 ? Result<HostPort>(reachable_here(address_)) : report.error();
+    if (address_.port == 0) return report.error();
+    return std::optional(reachable_here(address_));
   }
   if (!report.ok()) return Error(ErrorCode::kUnavailable, report.error().message());
-  const Result<HostPort> listen = parse_address(TRY(parse_answer(report.value().text))["addr"].text());
+  const Json node = TRY(parse_answer(report.value().text));
+  if (const std::string tls = node["security"]["tls"].text(); !tls.empty() && tls != "off")
+    return std::optional<HostPort>();
+  const Result<HostPort> listen = parse_address(node["addr"].text());
+  login_sources_.reset();
   if (!listen.ok()) return Error(ErrorCode::kUnavailable, "the node does not listen on a port yet");
-  return reachable_here(listen.value());
+  return std::optional(reachable_here(listen.value()));
 }
 
 Status NodeClient::connect(BlockingHttp& http) {
-  const Status connected = http.connect(TRY(find_address()));
+  const std::optional<HostPort> address = TRY(find_address());
+  if (!address) return http.connect_local(data_dir_ + "/" + kApiSocketName);
+  const Status connected = http.connect(*address, login_sources_ ? TRY(NodeLogin::find(*login_sources_)) : NodeLogin());
   if (connected.ok() || why_guessed_.empty()) return connected;
   return Error(connected.error().code(),
                why_guessed_ + ", and " + connected.error().message() + " (-url URL names another node)");

@@ -6,9 +6,11 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "config/security_keys.h"
 #include "config/yaml_tree.h"
 #include "env/file.h"
 #include "env/process.h"
+#include "tls/secret.h"
 
 namespace litefs {
 namespace {
@@ -29,8 +31,11 @@ OptionsContext process_context(const ConfigSource& source) {
   context.needs_mount = source.needs_mount && !source.serves;
   context.hostname = machine_hostname();
   context.working_directory = absolute_path(".");
+  const std::map<std::string, std::string>& withdrawn = source.withdrawn_variables;
+  context.secret = withdrawn.contains(kSecretVariable) ? withdrawn.at(kSecretVariable) : secret_in_environment();
   if (source.expand_variables) {
-    context.variable = [](const std::string& name) -> std::optional<std::string> {
+    context.variable = [withdrawn](const std::string& name) -> std::optional<std::string> {
+      if (withdrawn.contains(name)) return withdrawn.at(name);
       const char* value = std::getenv(name.c_str());
       if (!value) return std::nullopt;
       return value;
@@ -101,6 +106,9 @@ std::string absolute_path(const std::string& path) {
 Result<ConfigReport> examine_config(const ConfigSource& source) {
   const ConfigText file = TRY(read_config_text(source));
   ConfigReport report = check_options(file.text, file.path, process_context(source));
+  if (source.ignores_security_errors) {
+    std::erase_if(report.findings, [](const ConfigFinding& finding) { return finding.key.starts_with("security."); });
+  }
   if (source.serves) adapt_to_plain_files(report);
   if (!report.status().ok() || report.options.fuse_dir.empty()) return report;
   std::string data = resolved(report.options.data_dir), mount = resolved(report.options.fuse_dir);

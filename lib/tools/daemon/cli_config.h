@@ -2,6 +2,7 @@
 // directory. Thread rule: the main thread.
 #pragma once
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -15,6 +16,9 @@ struct ConfigSource {
   bool expand_variables = true;
   bool needs_mount = false;  // else fuse.dir has no default: the node may run in an application
   bool serves = false;       // as `litefs serve` reads it: the keys below `fuse` have no effect
+  // For a command that only talks to the node. It needs no secret, and under `exec` it has none.
+  bool ignores_security_errors = false;
+  std::map<std::string, std::string> withdrawn_variables{};  // that count as if they were still in the environment
 };
 
 struct LoadedConfig {

@@ -3,7 +3,6 @@
 #include "env/process.h"
 #include "services/node_services.h"
 #include "tools/daemon/exec.h"
-#include "tools/daemon/privileges.h"
 #include "tools/daemon/trace_file.h"
 #include "tools/transfer/import_process.h"
 
@@ -20,7 +19,6 @@ constexpr std::chrono::milliseconds kProxyLookEvery{5};
 Result<int> run_application(Node& node, RunningConfig& config, Signals& signals, Supervision supervision) {
   const Options& options = config.options();
   supervision.before_last = [&] { node.requests().keep_lease(false); };
-  supervision.reload = [&] { config.reload([&](const Options& now) { node.set_retention(now); }); };
   supervision.exit_on_error = options.program.exit_on_error;
   // With lease.promote the commands are to run on the primary.
   const bool waits = !options.program.skip_sync || (options.lease.promote && options.candidate);
@@ -59,11 +57,10 @@ void stop_daemon(NodeServices& services, DaemonFrontEnd& front_end, const Runnin
 
 // `descriptors`: the application's limit of open files.
 Result<int> run_services(NodeServices& services, DaemonFrontEnd& front_end, RunningConfig& config, Signals& signals,
-                         const rlimit& descriptors, const Privileges& privileges) {
+                         const rlimit& descriptors) {
   const Options& options = config.options();
   Node& node = services.node();
   TRY(front_end.start(node, [&signals] { signals.wake(); }));
-  TRY(privileges.finish_start(config.log()));
   node.set_ready_callback([&signals] { signals.wake(); });
   // The commands before the last are migrations, mostly.
   node.requests().keep_lease(options.lease.promote && options.exec.size() > 1);
@@ -72,6 +69,13 @@ Result<int> run_services(NodeServices& services, DaemonFrontEnd& front_end, Runn
   Supervision supervision{.commands = options.exec,
                           .node_failed = [&] { return front_end.failure() != nullptr; },
                           .descriptors = descriptors};
+  supervision.reload = [&] {
+    config.reload([&](const Options& now) -> Status {
+      TRY(services.reload_security(now.security));
+      node.set_retention(now);
+      return {};
+    });
+  };
   supervision.gave_up = [&] { services.end_proxy(); };  // no health check may pass without an application
   supervision.wind_down = [&] { services.wind_down(); };
   supervision.is_drained = [&] { return services.is_drained(); };
@@ -94,11 +98,10 @@ Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<
   settings.predecessor_max = TRY(front_end->prepare(*files));
   // The usual 1,024 would do for some hundred databases.
   share_open_files(TRY(raise_open_files_max()));
-  const Privileges privileges = TRY(Privileges::become_user(options, config.log()));
-  const std::unique_ptr<NodeServices> services = TRY(NodeServices::create(environment, privileges.options(), settings));
+  const std::unique_ptr<NodeServices> services = TRY(NodeServices::create(environment, options, settings));
   std::optional<TransactionTrace> trace;
   if (config.has_trace()) trace.emplace(services->node().watchers(), config.trace());
-  Result<int> exit_code = run_services(*services, *front_end, config, signals, descriptors, privileges);
+  Result<int> exit_code = run_services(*services, *front_end, config, signals, descriptors);
   front_end.reset();  // it uses the node
   return exit_code;
 }

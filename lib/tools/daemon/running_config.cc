@@ -4,7 +4,9 @@
 
 #include "base/mutex.h"
 #include "litefs/litefs.h"
+#include "tls/secret.h"
 #include "tools/daemon/cli_log.h"
+#include "tools/daemon/hidden_secrets.h"
 #include "tools/daemon/trace_file.h"
 
 namespace litefs {
@@ -12,7 +14,9 @@ namespace {
 
 using KeyValues = std::map<std::string, std::string>;
 
-bool is_reloaded(const std::string& key) { return key.starts_with("log.") || key.starts_with("data.retention"); }
+bool is_reloaded(const std::string& key) {
+  return key.starts_with("log.") || key.starts_with("data.retention") || key.starts_with("security.");
+}
 
 // The keys that differ, with commas: those that a reload takes, or the others.
 std::string changed_keys(const KeyValues& before, const KeyValues& now, bool reloaded) {
@@ -78,6 +82,10 @@ Result<std::unique_ptr<RunningConfig>> RunningConfig::load(ConfigSource source, 
   TRY(report.status());
   apply_flags(flags, report.options);
   source.path = report.file_name;  // a reload does not search again
+  if (report.options.security.is_on()) forbid_core_dumps();
+  // The start says what is wrong with a file that cannot be read.
+  const Result<std::vector<std::string>> secrets = read_secrets(*posix_file_system(), report.options.security);
+  source.withdrawn_variables = withdraw_secret_variables(secrets.ok() ? secrets.value() : std::vector<std::string>());
   return std::unique_ptr<RunningConfig>(new RunningConfig(std::move(source), flags, std::move(report)));
 }
 
@@ -104,15 +112,11 @@ void RunningConfig::log_findings(const ConfigReport& report) const {
   }
 }
 
-void RunningConfig::reload(const std::function<void(const Options&)>& apply) {
+void RunningConfig::reload(const std::function<Status(const Options&)>& apply) {
   constexpr const char* kKept = "configuration not reloaded, the old one stays";
   const Result<ConfigReport> read = examine_config(source_);
   if (!read.ok()) {
-    const std::string& user = options().program.user.name;
-    const bool is_denied = read.error().code() == ErrorCode::kReadOnly && !user.empty();
-    log_.error(kKept).error(
-        is_denied ? read.error().with_context("the node runs as " + user + ", who must be able to read the file")
-                  : read.error());
+    log_.error(kKept).error(read.error());
     return;
   }
   ConfigReport report = read.value();
@@ -122,8 +126,12 @@ void RunningConfig::reload(const std::function<void(const Options&)>& apply) {
     log_.error(kKept).kv("file", source_.path);
     return;
   }
+  if (report.options.security.is_on()) forbid_core_dumps();
+  if (const Status applied = apply(report.options); !applied.ok()) {
+    log_.error(kKept).error(applied.error());
+    return;
+  }
   sink_->configure(report.options);
-  apply(report.options);
   const std::string waiting = changed_keys(started_.values, report.values, false);
   if (!waiting.empty()) log_.warning("changed keys need a restart").kv("keys", waiting);
   log_.info("configuration reloaded")

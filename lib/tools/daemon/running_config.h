@@ -20,7 +20,8 @@ struct MountFlags {
 
 class RunningConfig {
  public:
-  // Reads the file, and logs its warnings and notes.
+  // Reads the file, and logs its warnings and notes. Hides its secrets (hidden_secrets.h), so no other thread may run
+  // yet.
   static Result<std::unique_ptr<RunningConfig>> load(ConfigSource source, const MountFlags& flags);
 
   // As they were at the start: other threads read them.
@@ -30,9 +31,10 @@ class RunningConfig {
   const Log& trace() const { return trace_; }
   bool has_trace() const { return flags_.tracing || !options().program.trace_path.empty(); }
 
-  // Reads the file again. Changes the log, and calls `apply`, which takes the retention from the new options. Logs
-  // which keys have changed, and which need a restart for that. A file with an error changes nothing.
-  void reload(const std::function<void(const Options&)>& apply);
+  // Reads the file again. Changes the log, and calls `apply`, which takes the retention and the security from the new
+  // options. Logs which keys have changed, and which need a restart for that. An error of the file or of `apply`
+  // changes nothing.
+  void reload(const std::function<Status(const Options&)>& apply);
 
  private:
   class Sink;

@@ -6,6 +6,7 @@ tools_sources += files(
   'cli_mount.cc',
   'cli_roles.cc',
   'cli_run.cc',
+  'cli_security.cc',
   'cli_status.cc',
   'cli_transfer.cc',
   'cli_verify.cc',

@@ -1,1 +1,0 @@
-fuse_sources += files('mount_helper.cc')

@@ -1,0 +1,19 @@
+// Keeps a node's secrets from other processes: from its children, from /proc and from core dumps.
+// Thread rule: the main thread; withdraw_secret_variables() before any other is started.
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+namespace litefs {
+
+// Removes LITEFS_SECRET and each variable that contains one of `secrets` from this process's environment, and wipes its
+// text. Returns them by name.
+std::map<std::string, std::string> withdraw_secret_variables(const std::vector<std::string>& secrets);
+
+// From here on the process writes no core dump, and only root can read its memory. A program that it executes is not
+// affected.
+void forbid_core_dumps();
+
+}  // namespace litefs

@@ -1,0 +1,155 @@
+"""Tokens: making, expiry and revocation on all nodes, the commands, the limit on failed logins, and the audit log."""
+
+import contextlib
+import http.client
+import json
+import os
+import subprocess
+
+from secured import LITEFS, Authority, SecureCase, main, start_all, until
+
+
+def id_of(token):
+    return token.split(".")[3]
+
+
+class Tokens(SecureCase):
+    def remote(self, *words, **environment):
+        """Runs a command as on another machine: without a configuration or a secret."""
+        return subprocess.run([LITEFS, *words], capture_output=True, text=True, cwd=self.top,
+                              env={**os.environ, **environment})
+
+    def test_a_revocation_holds_on_every_node_and_after_a_restart(self):
+        nodes = self.secure_cluster(3)
+        token, other = nodes[0].token("read"), nodes[1].token("read")
+        self.assertEqual([node.https("/info", token).status for node in nodes], [200] * 3)
+        nodes[2].stop()
+        done = nodes[0].litefs("token", "revoke", id_of(token))
+        self.assertIn("revoked on 2 nodes", done.stdout)
+        self.assertIn(nodes[2].url, done.stderr)
+        self.assertIn("revoked", nodes[1].https("/info", token).text)
+        nodes[2].start()
+        until(lambda: (nodes[2].data / "tokens").exists())
+        for node in nodes:
+            node.stop()
+        for node in nodes:
+            node.start(wait=False)
+            until(node.status)
+            self.assertEqual([node.https("/info", each).status for each in (token, other)], [401, 200])
+            node.stop()
+
+    def test_a_revocation_on_a_replica_reaches_the_others(self):
+        nodes = self.secure_cluster(3)
+        token = nodes[0].token("admin")
+        self.assertEqual(self.remote("token", "revoke", token, "-url", nodes[1].url, "-token", token).returncode, 0)
+        until(lambda: all((node.data / "tokens").exists() for node in nodes))
+        self.assertEqual([node.https("/info", token).status for node in nodes], [401] * 3)
+
+    def test_a_stream_ends_with_its_token(self):
+        node, = self.secure_cluster(1)
+        token = node.token("read")
+        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", node.port, context=node.trust())) as connection:
+            connection.request("GET", "/events", headers={"Authorization": f"Bearer {token}"})
+            response = connection.getresponse()
+            self.assertIn(b"init", response.readline())
+            node.output("token", "revoke", token)
+            with self.assertRaises((http.client.IncompleteRead, OSError)):
+                response.read()
+
+    def test_a_token_expires(self):
+        node, = self.secure_cluster(1)
+        self.assertEqual(node.https("/info", node.token("read", "-expires", "90d")).status, 200)
+        token, trust = node.token("read", "-expires", "1ms"), node.trust()
+        until(lambda: "has expired" in node.https("/info", token, trust=trust).text)
+
+    def test_no_part_of_a_token_can_be_changed(self):
+        node, = self.secure_cluster(1)
+        parts = node.token("metrics", "-name", "x", "-expires", "1h").split(".")
+        for index, value in ((1, "admin"), (2, "y"), (3, "0" * 16), (4, "0"), (5, ""), (6, "0" * 64)):
+            forged = ".".join([*parts[:index], value, *parts[index + 1:]])
+            self.assertEqual(node.https("/metrics", forged).status, 401, index)
+
+    def test_a_cluster_with_certificates_alone_issues_tokens_for_all_nodes(self):
+        authority = Authority(self.top / "authority")
+        nodes = self.cluster(2, start=False)
+        for node in nodes:
+            node.configure(security=authority.issue(node.name))
+        start_all(nodes)
+        token = nodes[1].token("read")
+        self.assertEqual([node.https("/info", token).status for node in nodes], [200, 200])
+        self.assertEqual(nodes[0].https("/info", token.replace(".read.", ".admin.")).status, 401)
+        self.assertNotIn(token.split(".")[-1], (nodes[0].data / "tokens").read_text())
+        self.assertIn("-ca FILE", self.remote("status", "-url", nodes[0].url, "-token", token).stderr)
+        self.assertEqual(self.remote("status", "-url", nodes[0].url, "-token", token, "-ca", authority.file).returncode, 0)
+        nodes[0].output("token", "revoke", token)
+        self.assertEqual([node.https("/info", token).status for node in nodes], [401, 401])
+
+    def test_commands_need_only_a_token_and_send_it_to_no_other_node(self):
+        node, = self.secure_cluster(1)
+        node.sql("app.db", "CREATE TABLE t(x)", "INSERT INTO t VALUES(randomblob(2000000))")
+        read, admin, url = node.token("read"), node.token("admin"), ("-url", node.url)
+        self.assertIn("needs a token", self.remote("list", *url).stderr)
+        self.assertIn("app.db", self.remote("list", *url, LITEFS_TOKEN=read).stdout)
+        self.assertIn("app.db", self.remote("list", *url, LITEFS_SECRET=self.secret).stdout)
+        self.assertEqual(self.remote("export", *url, "-token", read, "app.db", "copy.db").returncode, 0)
+        self.assertIn("needs the role admin", self.remote("import", *url, "-token", read, "copy.db", "b.db").stderr)
+        self.assertEqual(self.remote("import", *url, "-token", admin, "copy.db", "b.db").returncode, 0)
+        self.assertEqual(node.sql("b.db", "SELECT x FROM t"), node.sql("app.db", "SELECT x FROM t"))
+        self.assertIn("no token", self.remote("list", *url, "-token", read[:-5]).stderr)
+        plain, stranger = self.node().start(), self.node(security={"secret": self.remote("secret", "new").stdout}).start()
+        self.assertIn("has no TLS", self.remote("list", "-url", plain.url, "-token", read).stderr)
+        self.assertIn("has another secret", self.remote("list", "-url", stranger.url, "-token", read).stderr)
+        self.assertFalse(stranger.logged("login failed"))
+
+    def test_the_nodes_own_user_needs_no_token(self):
+        node, = self.secure_cluster(1)
+        node.sql("app.db", "CREATE TABLE t(x)")
+        for words in (["list"], ["position", "app.db"], ["wait"], ["token", "new", "-role", "read"]):
+            self.assertEqual(self.remote(*words, "-data", node.data).returncode, 0, words)
+        self.assertEqual([(node.data / name).stat().st_mode & 0o777 for name in ("api.sock", "status.sock")], [0o600] * 2)
+
+    def test_failed_logins_are_limited_and_lock_out_no_known_token(self):
+        node, = self.secure_cluster(1)
+        token, trust = node.token("read"), node.trust()
+        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", node.port, context=trust)) as connection:
+            def status(bearer, path="/info"):
+                connection.request("GET", path, headers={"Authorization": f"Bearer {bearer}"})
+                with connection.getresponse() as response:
+                    response.read()
+                    return response.status
+            self.assertEqual((status(token), status("guess")), (200, 401))
+            until(lambda: 429 in [status("guess") for _ in range(30)])
+            self.assertEqual((status(token), status("guess", "/healthz")), (200, 200))
+        self.assertLess(node.logged("login failed"), 5)
+
+    def test_admin_actions_are_logged_with_who_asked(self):
+        node, = self.secure_cluster(1)
+        node.sql("app.db", "CREATE TABLE t(x)")
+        made = json.loads(node.token("admin", "-name", "deploy", "--json"))
+        self.assertEqual(node.https("/import?name=b.db", made["token"], "POST",
+                                    node.https("/export?name=app.db", made["token"]).body).status, 200)
+        node.output("delete", "b.db")
+        log = node.log.read_text()
+        self.assertRegex(log, f'admin request request="POST /import name=b.db" by="token {made["id"]} .deploy. at 127')
+        self.assertRegex(log, f'admin request request="delete 1 b.db" by="uid {os.getuid()}, pid')
+        self.assertNotIn(made["token"].split(".")[-1], log)
+
+    def test_a_damaged_list_stops_the_start(self):
+        node, = self.secure_cluster(1)
+        node.output("token", "revoke", node.token("read"))
+        node.stop()
+        text = (node.data / "tokens").read_text()
+        for damaged, why in ((text[:-4], "cut short"), (text.replace("revoked", "rev0ked"), "line 2"),
+                             (text.replace("tokens 1", "tokens 2"), "later release")):
+            (node.data / "tokens").write_text(damaged)
+            self.assertEqual(node.start(wait=False).end(), 1)
+            self.assertTrue(node.logged(why), why)
+
+    def test_tokens_are_not_managed_over_a_plain_connection(self):
+        node, = self.secure_cluster(1, security={"secret": self.secret, "accept-plain": True})
+        self.assertEqual(node.request("/info").status, 200)
+        self.assertEqual(node.request("/tokens?role=admin", "POST").status, 400)
+        self.assertEqual(node.https("/info").status, 401)
+
+
+main()
