@@ -54,7 +54,7 @@ void examine_node_capabilities(Examination& exam) {
   if (process == 0) {
     exam.ok("capabilities", "the node may mount; its capabilities cannot be seen from this process namespace");
   } else if (!has_capability(CAP_SYS_ADMIN, process)) {
-    exam.ok("capabilities", "the node has mounted through fusermount3");
+    exam.ok("capabilities", "the node has mounted, and runs without CAP_SYS_ADMIN");
   } else if (!has_capability(CAP_SYS_PTRACE, process)) {
     exam.warning("capabilities", "without CAP_SYS_PTRACE the node cannot see what other users have open",
                  "give its container --cap-add SYS_PTRACE");

@@ -7,6 +7,7 @@
 #include <cstdio>
 #include <cstdlib>
 
+#include "env/capabilities.h"
 #include "fuse/databases/database_hooks.h"
 #include "fuse/fs/mount.h"
 #include "fuse/kernel/mount_point.h"
@@ -45,6 +46,11 @@ void tell_of_hidden_files(FileSystem& files, const Options& options, const Log& 
       .kv("directory", directory);
 }
 
+// Whether the node has become its user, and may mount only during its start (tools/daemon/privileges.h).
+bool gives_up_mounting(const Options& options) {
+  return !options.program.user.name.empty() && (thread_capabilities().effective & capability_bit(CAP_SYS_ADMIN)) != 0;
+}
+
 MountOptions mount_options_of(const Options& options) {
   MountOptions mount;
   mount.mount_dir = options.fuse_dir;
@@ -58,6 +64,12 @@ MountOptions mount_options_of(const Options& options) {
   };
   mount.debug = options.program.fuse_debug;
   if (options.fuse_allow_other && !options.fuse_mode) mount.mode = 0777;
+  if (!options.fuse_allow_other && gives_up_mounting(options)) {
+    // Root keeps its access. The kernel has no option for that, so the mode keeps the other users out.
+    mount.allow_other = true;
+    mount.mode_max = S_IRWXU;
+    mount.mode = options.fuse_mode.value_or(S_IRWXU) & S_IRWXU;
+  }
   return mount;
 }
 
@@ -68,13 +80,14 @@ class MountFrontEnd final : public DaemonFrontEnd {
 
   Result<std::chrono::milliseconds> prepare(FileSystem& files) override;
   Status start(Node& node, const std::function<void()>& failed) override;
-  const char* failure() const override { return has_ended_ ? "the mount was taken away; stopping" : nullptr; }
+  const char* failure() const override { return failure_; }
   void stop() override;
 
  private:
   const Options& options_;
   const Log log_;
-  std::atomic<bool> has_ended_{false};
+  std::atomic<const char*> failure_{nullptr};
+  dev_t found_dead_ = 0;
   Node* node_ = nullptr;  // set while the hooks are its front end
   std::shared_ptr<DatabaseHooks> hooks_;
   std::unique_ptr<Mount> mount_;
@@ -89,8 +102,10 @@ Result<std::chrono::milliseconds> MountFrontEnd::prepare(FileSystem& files) {
   TRY(make_mount_point(files, options_.fuse_dir));
   // Only looked at: a dead mount stays until the new one stands (mount_point.h says why).
   const std::unique_ptr<MountClient> client = TRY(MountClient::start(options_.fuse_dir));
-  const MountPointState state = TRY(check_mount_point(TRY(canonical_mount_point(options_.fuse_dir)), *client, log_));
-  return state == MountPointState::kDeadMount ? kPredecessorMax : std::chrono::milliseconds(0);
+  const std::string path = TRY(canonical_mount_point(options_.fuse_dir));
+  if (TRY(check_mount_point(path, *client, log_)) != MountPointState::kDeadMount) return std::chrono::milliseconds(0);
+  if (!options_.program.user.name.empty()) found_dead_ = TRY(mounted_on(path)).value_or(MountedHere()).device;
+  return kPredecessorMax;
 }
 
 Status MountFrontEnd::start(Node& node, const std::function<void()>& failed) {
@@ -103,9 +118,16 @@ Status MountFrontEnd::start(Node& node, const std::function<void()>& failed) {
   mount_options.metrics = &node.environment().metrics;
   mount_options.mounting = [&node](uint64_t device) { return node.mounting(device); };
   mount_options.ended = [this, failed] {
-    has_ended_ = true;
+    failure_ = "the mount was taken away; stopping";
     failed();
   };
+  if (gives_up_mounting(options_)) {
+    mount_options.found_dead = found_dead_;
+    mount_options.helper_lost = [this, failed] {
+      failure_ = "the process litefs-helper was killed; stopping";
+      failed();
+    };
+  }
   node_ = &node;
   Result<std::unique_ptr<Mount>> mounted = Mount::start(mount_options, hooks_, log_);
   if (!mounted.ok() && mounted.error().code() == ErrorCode::kUnavailable) {

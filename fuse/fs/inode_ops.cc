@@ -306,7 +306,7 @@ int InodeOps::change_root(const struct stat& wanted, int which) {
   const uid_t uid = which & FUSE_SET_ATTR_UID ? wanted.st_uid : static_cast<uid_t>(-1);
   const gid_t gid = which & FUSE_SET_ATTR_GID ? wanted.st_gid : static_cast<gid_t>(-1);
   if (fchown(parts_.directory, uid, gid) != 0) return errno;
-  if (which & FUSE_SET_ATTR_MODE) root_mode_ = static_cast<int>(wanted.st_mode & 07777);
+  if (which & FUSE_SET_ATTR_MODE) root_mode_ = static_cast<int>(wanted.st_mode & parts_.root_mode_max);
   return 0;
 }
 

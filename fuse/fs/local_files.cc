@@ -161,6 +161,8 @@ int LocalFiles::give_to_creator(const Descriptor& parent, const std::string& pat
     if (!S_ISLNK(info->st_mode)) which |= FUSE_SET_ATTR_MODE;
     wanted.st_mode = (creation.mode & 07777) | (S_ISDIR(info->st_mode) ? info->st_mode & S_ISGID : 0);
     error = set_attributes(file.get(), wanted, which);
+    // A node that cannot give files away keeps root's: root can use them all the same.
+    if (error == EPERM && creation.uid == 0) error = set_attributes(file.get(), wanted, which & FUSE_SET_ATTR_MODE);
   }
   if (!error && fstat(file.get(), info) != 0) error = errno;
   if (error) unlinkat(parent.get(), name, S_ISDIR(creation.mode) ? AT_REMOVEDIR : 0);

@@ -12,6 +12,7 @@
 #include <filesystem>
 
 #include "fuse/fs/operations.h"
+#include "fuse/helper/mount_helper.h"
 #include "fuse/kernel/file_locks.h"
 #include "fuse/kernel/fusermount.h"
 #include "fuse/kernel/mount_point.h"
@@ -101,6 +102,7 @@ struct Mount::Core {
   Descriptor directory;
   std::unique_ptr<LocalFiles> local;
   Descriptor detached;  // our mount, until it is on its path
+  std::unique_ptr<MountHelper> helper;  // null: this process does all by itself
   std::unique_ptr<Device> device;
   NodeTable nodes;
   std::unique_ptr<MountClient> client;
@@ -122,7 +124,7 @@ Status Mount::Core::start() {
   path = TRY(canonical_mount_point(options.mount_dir));
   // Before any descriptor of ours is open, so that the client's table holds none of them.
   client = TRY(MountClient::start(path, options.client_call_max));
-  MountPointState on_it = TRY(check_mount_point(path, *client, log));
+  MountPointState on_it = TRY(check_mount_point(path, *client, log, options.found_dead));
   directory = Descriptor(open(options.backing_dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!directory.valid()) {
     return errno_error(errno, "opening the data directory " + options.backing_dir);
@@ -171,7 +173,8 @@ Status Mount::Core::prepare() {
                    .placeholders = placeholders.get(),
                    .mounted_as = mounted_as,
                    .own_client = client->thread_id(),
-                   .log = log};
+                   .log = log,
+                   .root_mode_max = options.mode_max};
   operations = std::make_unique<Operations>(std::move(parts), options.mode);
   device->set_user(operations.get());
   TRY(jobs->start());
@@ -191,9 +194,16 @@ Status Mount::Core::mount_with_privilege(MountPointState on_it) {
   }
   mounted_as = makedev(info.stx_dev_major, info.stx_dev_minor);
   TRY(announce());
+  const dev_t before = TRY(mounted_on(path)).value_or(MountedHere()).device;
   covers_dead_mount = TRY(attach_mount(detached, path, on_it, log));
   detached.reset();  // else it would keep the mount busy
-  return note_mounted();
+  TRY(note_mounted());
+  if (!options.helper_lost) return {};
+  helper = TRY(MountHelper::start(path, {mounted_as, covers_dead_mount ? before : 0}, options.helper_lost));
+  device->use_helper(helper.get());
+  log.info("the process litefs-helper keeps CAP_SYS_ADMIN")
+      .kv("reason", passthrough.ok() ? "to pass files through, and to unmount" : "to unmount");
+  return {};
 }
 
 // Applications can find this one at once, and wait until it is served.
@@ -244,8 +254,8 @@ void Mount::Core::unmount() {
   if (placeholders) placeholders->remove_all();
   const Result<std::optional<MountedHere>> top = mounted_on(path);
   const bool is_on_top = top.ok() && top.value() && top.value()->device == mounted_device;
-  Status unmounted = end_mount(path, mounted_device, log);
-  if (unmounted && covers_dead_mount && is_on_top) unmounted = remove_dead_mount(path, log);
+  Status unmounted = end_mount(path, mounted_device, log, helper.get());
+  if (unmounted && covers_dead_mount && is_on_top) unmounted = remove_dead_mount(path, log, helper.get());
   if (!unmounted) log.error("unmounting failed").error(unmounted.error());
   mounted_device = 0;
 }
@@ -269,7 +279,8 @@ bool Mount::Core::end() {
   if (device) device->expect_end();
   detached.reset();  // ends a connection that was never attached
   unmount();
-  if (cache) {
+  // A helper that is gone has not unmounted, and then only this ends the connection.
+  if (cache || helper) {
     serving->interrupt(deadline_in(options.stop_max));
     device->hang_up();
   }

@@ -37,7 +37,12 @@ struct MountOptions {
   bool allow_other = false;
   // The mount's own permissions; nothing: those of backing_dir.
   std::optional<uint32_t> mode{};
+  uint32_t mode_max = 07777;  // no chmod gives the mount more
   Passthrough passthrough = Passthrough::kAuto;
+  // The process gives up CAP_SYS_ADMIN after the start (fuse/helper/mount_helper.h). This is called once, on any
+  // thread, if the helper is found gone; stop() is due then. Null: there is no helper.
+  std::function<void()> helper_lost{};
+  uint64_t found_dead = 0;  // for check_mount_point()
   std::string fs_name = "litefs";
   bool debug = false;  // each request is described on standard error
   // An open that the hooks have not decided by then is EBUSY.

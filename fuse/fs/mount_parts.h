@@ -42,6 +42,7 @@ struct MountParts {
   // its opens are not put to before_open, which would wait for itself.
   pid_t own_client;
   Log log;
+  mode_t root_mode_max = 07777;  // what a chmod may give the top directory
 
   bool is_own(fuse_req* request) const { return fuse_req_ctx(request)->pid == own_client || is_of_cache(request); }
   bool is_of_cache(fuse_req* request) const { return cache && cache->is_own(fuse_req_ctx(request)->pid); }

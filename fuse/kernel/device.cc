@@ -12,6 +12,7 @@
 #include <cstring>
 
 #include "base/check.h"
+#include "env/capabilities.h"
 #include "env/file.h"
 #include "fuse/kernel/protocol.h"
 
@@ -24,6 +25,12 @@ constexpr const char* kDevicePath = "/dev/fuse";
 std::string kernel_release() {
   utsname name;
   return uname(&name) == 0 ? name.release : "of unknown release";
+}
+
+// The device may be root's alone, and a node that has become its user is still starting.
+int open_fuse_device() {
+  const RaisedCapability any_file(CAP_DAC_OVERRIDE);
+  return ::open(kDevicePath, O_RDWR | O_CLOEXEC);
 }
 
 Error device_error(int error) {
@@ -81,7 +88,7 @@ bool notes_passed_growth(ByteView init_request) {
 }
 
 Result<std::unique_ptr<Device>> Device::open(const fuse_lowlevel_ops& operations, bool debug) {
-  Descriptor fd(::open(kDevicePath, O_RDWR | O_CLOEXEC));
+  Descriptor fd(open_fuse_device());
   if (!fd.valid()) return device_error(errno);
 
   std::unique_ptr<Device> device(new Device(fd.get()));
@@ -168,6 +175,7 @@ void Device::process(MutableByteView request) {
 }
 
 int Device::register_backing(int fd) {
+  if (PrivilegedCalls* helper = helper_) return helper->register_backing(fd_, fd);
   BackingMap map = {fd, 0, 0};
   int id = ioctl(fd_, kBackingOpen, &map);
   return id < 0 ? -errno : id;
@@ -176,11 +184,12 @@ int Device::register_backing(int fd) {
 void Device::unregister_backing(int id) {
   uint32_t argument = static_cast<uint32_t>(id);
   // Nothing to be done about a failure: the connection has ended, and its ids with it.
-  (void)ioctl(fd_, kBackingClose, &argument);
+  PrivilegedCalls* helper = helper_;
+  (void)(helper ? helper->unregister_backing(fd_, id) : ioctl(fd_, kBackingClose, &argument));
 }
 
 Result<Descriptor> Device::clone() const {
-  Descriptor fd(::open(kDevicePath, O_RDWR | O_CLOEXEC));
+  Descriptor fd(open_fuse_device());
   if (!fd.valid()) return device_error(errno);
   uint32_t connection = static_cast<uint32_t>(fd_);
   if (ioctl(fd.get(), kDeviceClone, &connection) != 0) {

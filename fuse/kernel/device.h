@@ -14,6 +14,7 @@
 
 #include <sys/types.h>
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -36,6 +37,16 @@ Status require_passthrough(ByteView init_request, const std::string& kernel_rele
 // Whether the kernel that sends this INIT request takes note of a file's growth by writes that it passes through. Those
 // before 6.12 may not: what they know of the file's size may be old.
 bool notes_passed_growth(ByteView init_request);
+
+// The calls of a standing mount that need CAP_SYS_ADMIN, made for a process that lacks it. Each answers what the system
+// call does, or -errno. `device` is the descriptor of /dev/fuse.
+class PrivilegedCalls {
+ public:
+  virtual ~PrivilegedCalls() = default;
+  virtual int register_backing(int device, int file) = 0;
+  virtual int unregister_backing(int device, int id) = 0;
+  virtual int unmount(bool detaches) = 0;
+};
 
 class Device {
  public:
@@ -79,6 +90,8 @@ class Device {
   // back.
   int register_backing(int fd);
   void unregister_backing(int id);
+  // From here on those two are done by `helper`, which outlives their last call.
+  void use_helper(PrivilegedCalls* helper) { helper_ = helper; }
 
   // Another descriptor of the same connection. When one of them is closed the kernel answers what
   // was read through it; the connection ends with the last one.
@@ -95,6 +108,7 @@ class Device {
 
   int fd_;  // the session's, which closes it
   void* user_ = nullptr;
+  std::atomic<PrivilegedCalls*> helper_{nullptr};
   fuse_session* session_ = nullptr;
   uint64_t init_unique_ = 0;  // the INIT request whose reply is still to be written; 0: none
   bool init_accepted_ = false;

@@ -15,6 +15,7 @@
 #include <new>
 #include <thread>
 
+#include "env/capabilities.h"
 #include "env/dead_mounts.h"
 #include "env/file.h"
 #include "sqlite/locks.h"
@@ -47,6 +48,7 @@ bool invalidate_index(int index, int zeros) {
 [[noreturn]] void run_watchdog(int lifeline, int zeros, const WatchdogMemory& memory) {
   setsid();
   prctl(PR_SET_NAME, "litefs-watchdog");
+  if (geteuid() != 0) keep_thread_capabilities(0);  // a node that has become its user has some for its start
   pollfd node = {lifeline, POLLIN, 0};
   while (poll(&node, 1, -1) <= 0) {
   }

@@ -20,6 +20,7 @@
 
 #include "env/file.h"
 #include "env/process.h"
+#include "fuse/kernel/device.h"
 #include "fuse/kernel/fusermount.h"
 
 namespace litefs {
@@ -168,7 +169,11 @@ bool is_dead(const std::string& path, MountClient& client) {
 
 // With what privilege there is. MNT_FORCE ends the connection, in every mount namespace that has a copy of the mount,
 // busy or not; root in a user namespace may not use it. kBusy: files are open there.
-Status unmount(const std::string& path, bool detaches) {
+Status unmount(const std::string& path, bool detaches, PrivilegedCalls* helper) {
+  if (helper) {
+    const int result = helper->unmount(detaches);
+    return result == 0 ? Status() : errno_error(-result, "unmounting " + path + " through the helper process");
+  }
   const int flags = UMOUNT_NOFOLLOW | (detaches ? MNT_DETACH : 0);
   if (umount2(path.c_str(), flags | MNT_FORCE) == 0 || (errno == EPERM && umount2(path.c_str(), flags) == 0)) return {};
   if (errno != EPERM || geteuid() == 0) return errno_error(errno, "unmounting " + path);
@@ -188,8 +193,8 @@ Error mount_error(int error) {
 
 }  // namespace
 
-Status remove_dead_mount(const std::string& path, const Log& log) {
-  if (const Status removed = unmount(path, true); !removed.ok()) {
+Status remove_dead_mount(const std::string& path, const Log& log, PrivilegedCalls* helper) {
+  if (const Status removed = unmount(path, true, helper); !removed.ok()) {
     return removed.error().with_context("the dead mount on " + path + " cannot be removed");
   }
   log.warning("dead mount removed").kv("path", path);
@@ -257,7 +262,11 @@ Result<MountPointState> inspect_mount_point(const std::string& path, MountClient
                                        " already: another litefs, or a FUSE file system of another program");
 }
 
-Result<MountPointState> check_mount_point(const std::string& path, MountClient& client, const Log& log) {
+Result<MountPointState> check_mount_point(const std::string& path, MountClient& client, const Log& log,
+                                          dev_t found_dead) {
+  if (found_dead != 0 && TRY(mounted_on(path)).value_or(MountedHere()).device == found_dead) {
+    return MountPointState::kDeadMount;
+  }
   for (int i = 0; i < kDeadMountsMax; ++i) {
     const MountPointState state = TRY(inspect_mount_point(path, client, log));
     const std::vector<MountLine> stack = TRY(mounts_on(path));
@@ -326,15 +335,15 @@ Result<Descriptor> mount_as_user(const MountRequest& request, const std::string&
   return device.error().with_context("mounting without CAP_SYS_ADMIN");
 }
 
-Status end_mount(const std::string& path, dev_t device, const Log& log) {
+Status end_mount(const std::string& path, dev_t device, const Log& log, PrivilegedCalls* helper) {
   std::optional<MountedHere> mounted = TRY(mounted_on(path));
   if (!mounted || mounted->device != device) {
     log.warning("the mount has been unmounted by somebody else").kv("path", path);
     return {};
   }
-  Status unmounted = unmount(path, false);
+  Status unmounted = unmount(path, false, helper);
   if (unmounted.ok() || unmounted.error().code() != ErrorCode::kBusy) return unmounted;
-  TRY(unmount(path, true));
+  TRY(unmount(path, true, helper));
   log.warning("the mount was busy: detached; applications with open files get errors").kv("path", path);
   return {};
 }

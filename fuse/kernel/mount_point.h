@@ -17,6 +17,8 @@
 
 namespace litefs {
 
+class PrivilegedCalls;
+
 struct MountedHere {
   dev_t device = 0;
   std::string type;  // "fuse.litefs"
@@ -46,7 +48,9 @@ enum class MountPointState {
   kDeadMount,  // a FUSE mount whose daemon has died
 };
 // kNotFound, kInvalid (not a directory, not empty), or kExists (a live FUSE mount is there).
-Result<MountPointState> check_mount_point(const std::string& path, MountClient& client, const Log& log);
+// `found_dead`: the device of a mount that root has found dead, as the kernel does not let another user ask root's.
+Result<MountPointState> check_mount_point(const std::string& path, MountClient& client, const Log& log,
+                                          dev_t found_dead = 0);
 // Makes those checks for the topmost mount alone, and changes nothing.
 Result<MountPointState> inspect_mount_point(const std::string& path, MountClient& client, const Log& log);
 
@@ -66,8 +70,8 @@ Result<Descriptor> make_mount(const MountRequest& request);
 // a moment in which the directory beneath can be seen: ours is put below it first. Before Linux 6.5 ours covers it,
 // and the result is true: remove_dead_mount() is due after end_mount().
 Result<bool> attach_mount(const Descriptor& mount, const std::string& path, MountPointState on_it, const Log& log);
-// The topmost mount, which is known to be dead.
-Status remove_dead_mount(const std::string& path, const Log& log);
+// The topmost mount, which is known to be dead. Here and below, `helper` unmounts if it is given.
+Status remove_dead_mount(const std::string& path, const Log& log, PrivilegedCalls* helper = nullptr);
 
 // Whether this process is a user's who cannot make a mount, so that mount_as_user() is the way.
 bool needs_fusermount();
@@ -78,6 +82,6 @@ Result<Descriptor> mount_as_user(const MountRequest& request, const std::string&
 // Unmounts `path` when it is `device` that is mounted there. A busy one is detached, and the log says so: applications
 // keep their open files, which only give errors. With CAP_SYS_ADMIN of the machine this ends the connection, so that no
 // request waits any more; otherwise the device must be closed for that.
-Status end_mount(const std::string& path, dev_t device, const Log& log);
+Status end_mount(const std::string& path, dev_t device, const Log& log, PrivilegedCalls* helper = nullptr);
 
 }  // namespace litefs

@@ -28,10 +28,16 @@ const std::vector<ClusterKeys::Key>& ClusterKeys::keys() {
       {"lease.etcd.url", &ClusterKeys::keep_coordinator_key},
       {"lease.etcd.key", &ClusterKeys::keep_coordinator_key},
       {"lease.etcd.ttl", &ClusterKeys::keep_coordinator_key},
+      {"lease.etcd.ca-file", &ClusterKeys::keep_coordinator_key},
+      {"lease.etcd.cert-file", &ClusterKeys::keep_coordinator_key},
+      {"lease.etcd.key-file", &ClusterKeys::keep_coordinator_key},
       {"lease.consul.url", &ClusterKeys::keep_coordinator_key},
       {"lease.consul.key", &ClusterKeys::keep_coordinator_key},
       {"lease.consul.ttl", &ClusterKeys::keep_coordinator_key},
       {"lease.consul.lock-delay", &ClusterKeys::keep_coordinator_key},
+      {"lease.consul.ca-file", &ClusterKeys::keep_coordinator_key},
+      {"lease.consul.cert-file", &ClusterKeys::keep_coordinator_key},
+      {"lease.consul.key-file", &ClusterKeys::keep_coordinator_key},
       {"replication.source", &ClusterKeys::set_source},
       {"durability.level", &ClusterKeys::set_durability},
       {"durability.replicas", &ClusterKeys::set_durability},
@@ -124,6 +130,14 @@ Status ClusterKeys::set_coordinator_key(const std::string& key, const YamlNode& 
   CoordinatorOptions& coordinator = options_.lease.coordinator;
   if (key.ends_with(".key")) {
     coordinator.key = TRY(reader_.text(key, value));
+  } else if (key.ends_with("-file")) {
+    std::string& file = key.ends_with(".ca-file")     ? coordinator.ca_file
+                        : key.ends_with(".cert-file") ? coordinator.cert_file
+                                                      : coordinator.key_file;
+    file = TRY(reader_.text(key, value));
+    // A key must not reach the log as the name of a file.
+    if (file.find("-----BEGIN") != std::string::npos) return wrong(key, "is the path of a file, not its content");
+    if (!file.empty()) file = reader_.absolute(file);
   } else if (key.ends_with(".lock-delay")) {
     coordinator.lock_delay_ms = TRY(reader_.parsed(key, value, parse_duration_ms));
   } else if (key.ends_with(".ttl")) {
@@ -151,6 +165,15 @@ void ClusterKeys::read_coordinator(const std::string& section) {
   }
   if (options_.lease.coordinator.key.empty()) {
     reader_.report(wrong(section + ".key", "is missing; each cluster needs one of its own, as litefs/my-app"));
+  }
+  const CoordinatorOptions& given = options_.lease.coordinator;
+  if (given.cert_file.empty() != given.key_file.empty()) {
+    reader_.report(wrong(section + (given.cert_file.empty() ? ".cert-file" : ".key-file"),
+                         "is missing; a client certificate needs cert-file and key-file, which may name one file"));
+  }
+  const auto is_plain = [](const std::string& url) { return url.starts_with("http://"); };
+  if (!(given.ca_file + given.cert_file).empty() && std::any_of(given.urls.begin(), given.urls.end(), is_plain)) {
+    reader_.report(wrong(section + ".url", "must be an https:// URL, or ca-file and cert-file would protect nothing"));
   }
 }
 

@@ -25,6 +25,10 @@ struct CoordinatorOptions {
   std::string key{};
   int64_t ttl_ms = 10'000;
   int64_t lock_delay_ms = 1000;  // Consul's
+  // PEM files for https:// URLs. Empty: the system's authorities; no client certificate.
+  std::string ca_file{};
+  std::string cert_file{};
+  std::string key_file{};
 };
 
 struct LeaseOptions {

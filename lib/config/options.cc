@@ -20,7 +20,7 @@ constexpr const char* kDefaultDataDir = "/var/lib/litefs";
 // Keys whose default does harm where a variable is empty by mistake: a second primary, no data, a promise not kept.
 bool needs_value(const std::string& key) {
   return key == "lease.candidate" || key == "lease.type" || key == "data.dir" || key == "fuse.dir" ||
-         key == "http.control" || key.starts_with("durability.");
+         key == "http.control" || key == "user" || key.starts_with("durability.");
 }
 
 class Reader : public ValueReader {

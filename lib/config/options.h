@@ -70,6 +70,12 @@ struct ServeOptions {
   uint64_t wal_bytes_max = uint64_t{64} << 20;  // from here on writers wait for a checkpoint
 };
 
+// Whom the program becomes (tools/daemon/privileges.h). Each part is a name or a number.
+struct UserOptions {
+  std::string name{};   // empty: it stays who it is
+  std::string group{};  // empty: the user's groups
+};
+
 // What only the program `litefs` heeds, and a node in an application does not.
 struct ProgramOptions {
   bool exit_on_error = true;  // else a process that could not start stays until a signal comes
@@ -77,6 +83,7 @@ struct ProgramOptions {
   bool fuse_debug = false;    // each request of the kernel is logged
   Passthrough fuse_passthrough = Passthrough::kAuto;
   ServeOptions serve{};
+  UserOptions user{};
   bool log_json = false;
   std::string trace_path{};  // of a file that gets the log at level debug; empty: none
   uint64_t trace_bytes_max = uint64_t{64} << 20;

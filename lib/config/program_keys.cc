@@ -1,5 +1,6 @@
 #include "config/program_keys.h"
 
+#include <algorithm>
 #include <charconv>
 
 #include "config/former_keys.h"
@@ -16,6 +17,7 @@ constexpr uint64_t kWalLimitMin = uint64_t{1} << 20;
 const std::vector<ProgramKeys::Key>& ProgramKeys::keys() {
   static const std::vector<Key> kKeys = {
       {"exec", &ProgramKeys::set_exec},
+      {"user", &ProgramKeys::set_user},
       {"exit-on-error", &ProgramKeys::set_switch},
       {"skip-sync", &ProgramKeys::set_switch},
       {"strict-verify", &ProgramKeys::set_switch},
@@ -57,6 +59,27 @@ Status ProgramKeys::set_switch(const std::string& key, const YamlNode& value) {
   if (key == "strict-verify" && on) note(key, "has no effect: pages are always verified by their checksums");
   if (key == "data.compress" && !on) note(key, "has no effect: change records are always compressed");
   if (key == "tracing.compress" && on) note(key, "has no effect: full trace files stay plain text");
+  return {};
+}
+
+// Whether the machine has the user is found out at the start.
+Status ProgramKeys::set_user(const std::string& key, const YamlNode& value) {
+  const std::string text = TRY(reader_.text(key, value));
+  const size_t colon = text.find(':');
+  const UserOptions user{.name = text.substr(0, colon), .group = colon == text.npos ? "" : text.substr(colon + 1)};
+  const auto is_word = [](const std::string& word) {
+    return !word.empty() && word[0] != '-' &&
+           std::none_of(word.begin(), word.end(), [](unsigned char c) { return c <= ' ' || c == ':' || c == '/'; });
+  };
+  if (!is_word(user.name) || (colon != text.npos && !is_word(user.group))) {
+    return reader_.at(value.line, key, "'" + text + "' is not USER or USER:GROUP, each a name or a number");
+  }
+  const auto is_root = [](const std::string& word) { return word.empty() || word == "root" || word == "0"; };
+  if (is_root(user.name) && is_root(user.group)) {
+    note(key, "has no effect: root keeps its privileges");
+  } else {
+    options_.program.user = user;
+  }
   return {};
 }
 

@@ -23,6 +23,7 @@ class ProgramKeys {
 
  private:
   Status set_exec(const std::string& key, const YamlNode& value);
+  Status set_user(const std::string& key, const YamlNode& value);
   Status set_switch(const std::string& key, const YamlNode& value);
   Status set_passthrough(const std::string& key, const YamlNode& value);
   Status set_wal_limit(const std::string& key, const YamlNode& value);

@@ -8,7 +8,8 @@ QuietSignals::QuietSignals() {
   sigset_t all;
   sigfillset(&all);
   // What this thread itself does wrong stays: blocked, it would kill without a report.
-  for (int signal : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP}) sigdelset(&all, signal);
+  // SIGSYS also tells it to drop its capabilities (tools/daemon/privileges.h).
+  for (int signal : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP, SIGSYS}) sigdelset(&all, signal);
   pthread_sigmask(SIG_BLOCK, &all, &before_);
 }
 

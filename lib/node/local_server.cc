@@ -79,6 +79,7 @@ void LocalServer::accept(std::unique_ptr<Stream> stream) {
   StreamEvents events;
   auto line = std::make_shared<std::string>();
   events.on_data = [this, raw, line](ByteView data) {
+    if (line->size() >= kLocalRequestBytesMax || line->find('\n') != std::string::npos) return;  // it has asked
     line->append(reinterpret_cast<const char*>(data.data()), data.size());
     size_t end = line->find('\n');
     if (end == std::string::npos && line->size() < kLocalRequestBytesMax) return;

@@ -16,7 +16,9 @@ std::string complete_url(const std::string& url, const std::string& peer) {
   // An IPv4 address, as a socket for both has it.
   constexpr std::string_view kMapped = "[::ffff:";
   if (host.starts_with(kMapped)) host = host.substr(kMapped.size(), host.size() - kMapped.size() - 1);
-  return "http://" + host + url.substr(kHere.size() - 1);
+  const std::string whole = "http://" + host + url.substr(kHere.size() - 1);
+  // Heartbeats pass it on, and the other replicas would refuse each of them.
+  return whole.size() <= wire::kTextBytesMax ? whole : "";
 }
 
 }  // namespace

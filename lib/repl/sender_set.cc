@@ -126,6 +126,11 @@ Status SenderSet::on_database_refused(const wire::DatabaseRefused& said) {
 }
 
 Status SenderSet::on_database_wanted(const wire::DatabaseWanted& wanted) {
+  // Each is answered at once, however long the queue is. A replica asks again only after it has read the answer.
+  wanted_without_room_ = link_.has_room(0) ? 0 : wanted_without_room_ + 1;
+  if (wanted_without_room_ > wire::kDatabasesMax) {
+    return Error(ErrorCode::kCorrupt, "DATABASE_WANTED: the replica goes on asking, and reads no answers");
+  }
   const std::string& name = wanted.held.name;
   auto found = senders_.find(name);
   if (found != senders_.end()) {

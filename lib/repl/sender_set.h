@@ -76,6 +76,7 @@ class SenderSet final : private SenderOwner {
   std::unordered_map<uint32_t, DatabaseSender*> by_stream_id_;
   uint32_t next_stream_id_ = 1;
   std::deque<DatabaseSender*> waiting_for_turn_;
+  size_t wanted_without_room_ = 0;  // DATABASE_WANTED in a row that met a full queue
   size_t turns_ = 0;
   bool running_turns_ = false;
 };

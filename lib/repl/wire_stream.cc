@@ -135,6 +135,7 @@ Result<SnapshotData> SnapshotData::parse(ByteView payload) {
   s.stream_id = TRY(get_stream_id(r, "SNAPSHOT_DATA"));
   s.bytes = TRY(r.bytes(r.remaining()));
   if (s.bytes.empty()) return bad("SNAPSHOT_DATA", "holds nothing");
+  if (s.bytes.size() > kSnapshotPieceMax) return bad("SNAPSHOT_DATA", "the piece is too long");
   return s;
 }
 

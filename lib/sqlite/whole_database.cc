@@ -14,4 +14,10 @@ Status check_whole(const DatabaseHeader& header, uint64_t file_bytes) {
                "only " + std::to_string(file_bytes) + " of its " + std::to_string(whole_bytes) + " bytes are there");
 }
 
+Status check_size_is_possible(const std::string& path, Pgno size_pages, uint64_t present_pages) {
+  if (size_pages <= present_pages + kAbsentPagesMax) return {};
+  return Error(ErrorCode::kCorrupt, path + " is damaged: it names a size of " + std::to_string(size_pages) +
+                                        " pages, and at most " + std::to_string(present_pages) + " are there");
+}
+
 }  // namespace litefs

@@ -266,3 +266,109 @@ TEST_CASE("frames that SQLite published without checksums survive a crash of app
   CHECK(again.run("SELECT count(*) FROM t;") == "21");
   pair.check_equal();
 }
+
+TEST_CASE("impossible size: a replica takes no room for a record that has none of the pages") {
+  Pair pair;
+  auto shell = pair.create();
+  pair.replicate();
+  const Position at = pair.copy->position();
+  RecordHeader header;
+  header.database = pair.source->id();
+  header.page_size = 4096;
+  header.size_after = 1u << 25;
+  header.epoch = at.epoch;
+  header.txid_first = header.txid_last = TxId{at.txid.value + 1};
+  header.before = at.checksum;
+  PageCodec codec;
+  RecordEncoder encoder(codec, header);
+  encoder.finish(at.checksum);
+  const Status applied = pair.copy->records().apply({encoder.take()});
+  REQUIRE_FALSE(applied.ok());
+  CHECK(applied.error().message().find("larger than its pages can") != std::string::npos);
+  CHECK(pair.copy->position() == at);
+}
+
+TEST_CASE("impossible size: a primary takes no room for what a header or a commit frame claims") {
+  constexpr Pgno kClaimed = 1u << 25;
+  Pair pair;
+  const std::unique_ptr<FileSystem> files = posix_file_system();
+  const std::string path = pair.primary.file("app.db");
+  const auto damage_header = [&] {
+    Shell(path).run("CREATE TABLE more(a);");
+    uint8_t size[4];
+    store_be32(size, kClaimed);
+    REQUIRE(files->open(path, OpenMode::kReadWrite).value()->write_at(28, size).ok());
+  };
+  const auto start_again = [&] {
+    pair.source.reset();
+    pair.primary.restart();
+    pair.source = pair.primary.database("app.db");
+    REQUIRE(pair.source->lifecycle().fence().ok());
+    return pair.source->lifecycle().start_primary(Epoch{2});
+  };
+  const std::string why = "names a size of " + std::to_string(kClaimed);
+  Status refused;
+  SUBCASE("after a commit with a journal") {
+    Shell(path).run("CREATE TABLE t(a);");
+    REQUIRE(pair.source->gate().finalize_transaction().ok());
+    const Position before = pair.source->position();
+    damage_header();
+    // The journal is gone already, so nothing can be refused any more.
+    REQUIRE(pair.source->gate().finalize_transaction().ok());
+    CHECK(pair.primary.has_logged(why));
+    CHECK(pair.source->position() == before);
+    return;
+  }
+  SUBCASE("at a start") {
+    Shell(path).run("CREATE TABLE t(a);");
+    REQUIRE(pair.source->gate().finalize_transaction().ok());
+    REQUIRE(pair.source->lifecycle().stop().ok());
+    damage_header();
+    refused = start_again();
+  }
+  SUBCASE("in the WAL") {
+    auto shell = pair.create();
+    pair.replicate();
+    shell->run("INSERT INTO t(a) VALUES(1);");
+    shell->kill9();
+    Bytes wal = files->read_all(path + "-wal", 1u << 20).value();
+    const WalHeader header = *WalHeader::parse(wal).value();
+    uint8_t* frame = wal.data() + wal.size() - header.frame_bytes();
+    const uint8_t* before = frame - header.frame_bytes();
+    store_be32(frame + 4, kClaimed);
+    WalChecksum sum = wal_checksum(header.big_endian, {frame, 8}, {load_be32(before + 16), load_be32(before + 20)});
+    sum = wal_checksum(header.big_endian, {frame + kWalFrameHeaderBytes, header.page_size}, sum);
+    store_be32(frame + 16, sum.a);
+    store_be32(frame + 20, sum.b);
+    REQUIRE(files->open(path + "-wal", OpenMode::kReadWrite).value()->write_at(0, wal).ok());
+    refused = start_again();
+  }
+  REQUIRE_FALSE(refused.ok());
+  INFO(refused.error().message());
+  CHECK(refused.error().message().find(why) != std::string::npos);
+}
+
+TEST_CASE("a replica refuses a change of a database that has been deleted") {
+  Pair pair;
+  auto shell = pair.create();
+  shell->quit();
+  pair.replicate();
+  REQUIRE(pair.source->removal().drop().ok());
+  pair.replicate();
+  const Position at = pair.copy->position();
+  RecordHeader header;
+  header.database = pair.copy->id();
+  header.page_size = 4096;
+  header.size_after = 1;
+  header.epoch = at.epoch;
+  header.txid_first = header.txid_last = TxId{at.txid.value + 1};
+  PageCodec codec;
+  RecordEncoder encoder(codec, header);
+  const Bytes page(header.page_size);
+  encoder.add_page(1, page, page_hash(1, page), {});
+  encoder.finish(page_hash(1, page));
+  const Status applied = pair.copy->records().apply({encoder.take()});
+  REQUIRE_FALSE(applied.ok());
+  CHECK(applied.error().code() == ErrorCode::kDiverged);
+  CHECK_FALSE(pair.copy->exists());
+}

@@ -42,6 +42,9 @@ class RawPeer {
   void say(ByteView bytes) {
     thread_.call([&] { stream_->write(bytes); });
   }
+  void stop_reading() {
+    thread_.call([this] { stream_->pause_reading(); });
+  }
   void say_hello(const wire::Hello& hello) {
     Bytes bytes(wire::kPreface, wire::kPreface + sizeof wire::kPreface);
     hello.append_to(bytes);
@@ -393,4 +396,21 @@ TEST_CASE("urls and addresses of a primary") {
   CHECK_FALSE(address_of_url("http://host").ok());
   CHECK_FALSE(address_of_url(":5").ok());
   CHECK_FALSE(address_of_url("").ok());
+}
+
+TEST_CASE("a replica that goes on asking and reads no answers is dropped") {
+  TempDir dir;
+  const auto lines = std::make_shared<LineSink>();
+  TestPrimary primary(dir.path(), {.session = {.times = {.dead_peer_ms = test_wait_ms()}}}, lines);
+  RawPeer peer(primary.address());
+  peer.stop_reading();
+  peer.say_hello(stranger());
+  // The long names are far more than the sockets and the queue hold.
+  Bytes questions;
+  const wire::DatabaseWanted of_long_name{{std::string(wire::kNameBytesMax, 'a'), DatabaseId{1}, {}}};
+  while (questions.size() < (48u << 20)) of_long_name.append_to(questions);
+  const wire::DatabaseWanted of_short_name{{"a", DatabaseId{1}, {}}};
+  for (size_t i = 0; i < wire::kDatabasesMax; ++i) of_short_name.append_to(questions);
+  peer.say(questions);
+  CHECK(lines->comes("reads no answers"));
 }

@@ -27,7 +27,7 @@ const std::map<std::string, std::vector<std::string>> kFolders = {
     {"lease", {"", "raft", "coordinator"}},
     {"node", {"core", "status", "cluster", "primary", "replica", "failover", "admin", ""}},
     {"tools", {"client", "ltx", "transfer", "daemon", "cli", ""}},
-    {"fuse", {"kernel", "fs", "databases", ""}}};
+    {"fuse", {"kernel", "helper", "fs", "databases", ""}}};
 
 // Headers through which a file reaches the operating system or SQLite itself.
 const std::set<std::string> kSystemHeaders = {"dirent.h", "fcntl.h", "netdb.h",  "poll.h", "pthread.h", "signal.h",

@@ -6,7 +6,9 @@ LITEFS_CONSUL names Consul (tests/lease/with_consul). The servers have their usu
 import base64
 import contextlib
 import json
+import ssl
 import subprocess
+import urllib.request
 
 from fixture import Case, main, primary_of, request, until
 from leases import server_program
@@ -148,6 +150,112 @@ class Etcd(Coordinated):
         del dns.names["etcd.test"]
         dns.release("etcd.test")
         self.until_renewed()
+
+
+class Certificates(Coordinated):
+    """Servers that take only clients with a certificate of their authority."""
+
+    def setUp(self):
+        for authority in "ca", "other-ca":
+            self.certify(authority)
+        for name, authority in ("server", "ca"), ("client", "ca"), ("stranger", "other-ca"):
+            self.certify(name, "-CA", f"{authority}.pem", "-CAkey", f"{authority}.key", "-addext",
+                         "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE")
+
+    def certify(self, name, *more):
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                        "-subj", f"/O={name}", "-keyout", f"{name}.key", "-out", f"{name}.pem", *more],
+                       cwd=self.top, check=True, capture_output=True)
+
+    def until_secured(self, server, url):
+        context = ssl.create_default_context(cafile=self.top / "ca.pem")
+        context.verify_flags = 0
+        context.load_cert_chain(self.top / "client.pem", self.top / "client.key")
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}),
+                                             urllib.request.HTTPSHandler(context=context))
+
+        def is_served():
+            self.assertIsNone(server.poll())
+            with contextlib.suppress(OSError), opener.open(url) as response:
+                return response.status == 200
+        until(is_served)
+
+    def with_files(self, lease, key, /, environment=None, **files):
+        url = f"https://127.0.0.1:{ETCD_PORT if lease == 'etcd' else CONSUL_PORT}"
+        paths = {f"{what}-file": str(self.top / name) for what, name in files.items()}
+        node = self.node(lease={"type": lease, "reconnect-delay": "50ms", lease: {"url": url, "key": key, **paths}})
+        node.environment = {name: str(self.top / file) for name, file in (environment or {}).items()}
+        return node.start(wait=False)
+
+    def check_refusals_and_renewal(self, lease):
+        without = self.with_files(lease, "a", ca="ca.pem")
+        until(lambda: "the server wants a client certificate" in json.dumps(without.status()))
+        without.stop()
+        for name, source in ("now-ca.pem", "other-ca.pem"), ("now.pem", "stranger.pem"), ("now.key", "stranger.key"):
+            (self.top / name).write_bytes((self.top / source).read_bytes())
+        node = self.with_files(lease, "b", ca="now-ca.pem", cert="now.pem", key="now.key")
+        for source, name, words in (("ca.pem", "now-ca.pem", "ca-file must name the authority"),
+                                    ("client.pem", "now.pem", "the server refuses the client certificate"),
+                                    ("client.key", "now.key", "now.key")):
+            until(lambda: words in json.dumps(node.status()))
+            (self.top / name).write_bytes((self.top / source).read_bytes())
+        primary_of([node])
+
+    def test_etcd(self):
+        url, top = f"https://127.0.0.1:{ETCD_PORT}", self.top
+        server = self.serve("etcd", f"--data-dir={top}/etcd", "--heartbeat-interval=20", "--election-timeout=100",
+                            "--unsafe-no-fsync", f"--listen-client-urls={url}", f"--advertise-client-urls={url}",
+                            f"--cert-file={top}/server.pem", f"--key-file={top}/server.key", "--client-cert-auth",
+                            f"--trusted-ca-file={top}/ca.pem")
+        self.until_secured(server, url + "/health")
+        self.check_refusals_and_renewal("etcd")
+
+    def test_consul(self):
+        top = self.top
+        server = self.serve("consul", "agent", "-dev", "-hcl=disable_update_check = true\n"
+                            f"connect {{ enabled = false }}\nports {{ http = -1, grpc = -1, https = {CONSUL_PORT} }}\n"
+                            f'ca_file = "{top}/ca.pem"\ncert_file = "{top}/server.pem"\n'
+                            f'key_file = "{top}/server.key"\nverify_incoming_https = true')
+        self.until_secured(server, f"https://127.0.0.1:{CONSUL_PORT}/v1/catalog/nodes")
+        self.check_refusals_and_renewal("consul")
+        right = {"CONSUL_CACERT": "ca.pem", "CONSUL_CLIENT_CERT": "client.pem", "CONSUL_CLIENT_KEY": "client.key"}
+        primary_of([self.with_files("consul", "c", right)])
+        primary_of([self.with_files("consul", "d", dict.fromkeys(right, "absent"), ca="ca.pem", cert="client.pem",
+                                    key="client.key")])
+
+    def test_files_that_cannot_work_end_the_start(self):
+        subprocess.run(["openssl", "pkey", "-in", "client.key", "-aes128", "-passout", "pass:word", "-out", "shut.key"],
+                       cwd=self.top, check=True)
+        for words, files in (("No such file", {"ca": "absent"}),
+                             ("has no CERTIFICATE", {"ca": "ca.key"}),
+                             ("has no PRIVATE KEY", {"cert": "client.pem", "key": "client.pem"}),
+                             ("is encrypted", {"cert": "client.pem", "key": "shut.key"}),
+                             ("lease.consul.key-file: is missing", {"cert": "client.pem"}),
+                             ("both CONSUL_CLIENT_CERT and", {"environment": {"CONSUL_CLIENT_KEY": "client.key"}})):
+            node = self.with_files("consul", "a", **files)
+            self.assertEqual(node.end(), 1)
+            self.assertIn(words, node.log.read_text())
+        node = self.node(lease={"type": "etcd", "etcd": {"url": "http://127.0.0.1", "key": "a", "ca-file": "ca.pem"}})
+        node.write_config()
+        self.assertIn("must be an https:// URL", node.litefs("config", "check").stdout)
+
+
+class Passwords(Coordinated):
+    def test_no_output_has_the_password_of_a_url(self):
+        for lease, form in (("consul", "http://:{}@127.0.0.1:1"), ("etcd", "https://me:{}@127.0.0.1:1"),
+                            ("consul", "http://:{0}/{0}@127.0.0.1:1"), ("etcd", "http://me:{0}@{0}@127.0.0.1:1"),
+                            ("consul", "http://127.0.0.1:1/?token={0}@{0}"), ("consul", "http://127.0.0.1:1#{}"),
+                            ("etcd", "me:{}@127.0.0.1:1"), ("etcd", "http://me:{0},{0}@127.0.0.1:1"),
+                            ("etcd", "http://me:{0}${{{0}@127.0.0.1:1")):
+            with self.subTest(form):
+                node = self.node(lease={"type": lease, lease: {"url": form.format(ROOT), "key": "a"}},
+                                 log={"level": "debug"}).start(wait=False)
+                process, node.process = node.process, None
+                until(lambda: process.poll() is not None or "127.0.0.1:1" in node.log.read_text())
+                runs = [node.litefs(*words.split()) for words in ("status", "status -json", "config check", "doctor")]
+                process.terminate()
+                process.wait()
+                self.assertNotIn(ROOT, node.log.read_text() + "".join(run.stdout + run.stderr for run in runs))
 
 
 main()

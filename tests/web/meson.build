@@ -23,6 +23,8 @@ endif
 test('name-lookups', python, args: [files('names_test.py'), '--medium'], kwargs: web_settings)
 # The thread sanitizer starts a symbolizer as the node's child, which the supervisor would wait for.
 test('exec-groups', python, args: files('exec_test.py'), suite: 'one-thread', kwargs: web_settings)
+# It also has a thread that takes no signal, and so cannot drop its capabilities.
+test('privileges', python, args: files('privileges_test.py'), suite: 'one-thread', kwargs: web_settings)
 test('web-metrics', python, args: files('metrics_test.py'), kwargs: web_settings)
 test('verify', python, args: [files('verify_test.py'), '--medium'], kwargs: web_settings)
 test('web-page', python, args: files('page_test.py'), suite: 'slow', kwargs: web_settings)

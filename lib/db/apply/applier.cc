@@ -202,6 +202,7 @@ Status Applier::apply_record(RecordReader& reader, Change& change, bool streamed
   const uint32_t page_size = state_.control().page_size;
   const RecordHeader& header = reader.header();
   if (header.page_size != page_size) return Error(ErrorCode::kDiverged, "a record of another page size");
+  if (change.after.size_pages == 0) return Error(ErrorCode::kDiverged, "a record changes a database that is not here");
   if (streamed) {
     TRY(files_.writer->begin());
     change.streamed = true;
@@ -212,9 +213,11 @@ Status Applier::apply_record(RecordReader& reader, Change& change, bool streamed
     return it != change.hashes.end() ? it->second : state_.sums().get(pgno);
   };
   Bytes image(page_size);
+  uint64_t size_max = uint64_t{change.after.size_pages} + 1;  // the lock page is in no record
   for (;;) {
     std::optional<EncodedPage> page = TRY(reader.next());
     if (!page) break;
+    ++size_max;
     auto held = change.pages.find(page->pgno);
     ByteView previous;
     if (held != change.pages.end()) {
@@ -243,6 +246,11 @@ Status Applier::apply_record(RecordReader& reader, Change& change, bool streamed
       change.bytes += page_size;
       change.pages.emplace(page->pgno, image);
     }
+  }
+  // Room is taken for each page of that size, and a primary sends all by which a database grows.
+  if (header.size_after > size_max) {
+    return Error(ErrorCode::kDiverged, "record " + hex16(header.txid_first.value) + " of '" + paths_.name() +
+                                           "' makes the database larger than its pages can");
   }
   for (Pgno pgno = header.size_after + 1; pgno <= change.after.size_pages; ++pgno) {
     sum ^= hash_before(pgno);

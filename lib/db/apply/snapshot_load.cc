@@ -32,6 +32,7 @@ Status SnapshotLoad::build_on(Base base) {
   const Pgno common = std::min(base.size_pages, base.sums->highest());
   TRY(hashes_->reserve(common));
   for (Pgno pgno = 1; pgno <= common; ++pgno) hashes_->set(pgno, base.sums->get(pgno));
+  reach_ += common;
   base_ = std::move(base);
   return {};
 }
@@ -53,7 +54,7 @@ Status SnapshotLoad::add_pages(ByteView piece) {
     ByteView page = TRY(in.bytes(page_size));
     // A whole copy leaves out nothing but the lock page; the difference to a base ends with the sender's size.
     const Pgno last = base_ ? base_->size_pages : last_loaded_ + 2;
-    if (pgno <= last_loaded_ || pgno > last || pgno == lock_page(page_size)) {
+    if (pgno <= last_loaded_ || pgno > last || pgno > ++reach_ || pgno == lock_page(page_size)) {
       return Error(ErrorCode::kCorrupt,
                    "snapshot piece: page " + std::to_string(pgno) + " after page " + std::to_string(last_loaded_));
     }
@@ -104,6 +105,11 @@ Status SnapshotLoad::apply_page(const EncodedPage& page, PageCodec& codec) {
   const Checksum have = hash(page.pgno);
   if (have == page.hash) {
     newer_.erase(page.pgno);
+    return {};
+  }
+  // Not all pages before it can have come, so the database has become smaller since.
+  if (page.pgno > ++reach_) {
+    newer_.insert(page.pgno);
     return {};
   }
   current_.resize(page_size_);

@@ -74,6 +74,9 @@ class SnapshotLoad {
   static Status remove_files(FileSystem& files, const std::string& path);
 
  private:
+  // Page numbers that may be left out: of a database that shrinks and grows again during the copy.
+  static constexpr uint64_t kGapPagesMax = uint64_t{1} << 20;
+
   SnapshotLoad() = default;
   Status apply_page(const EncodedPage& page, PageCodec& codec);
   void resize(Pgno size_pages);
@@ -87,6 +90,7 @@ class SnapshotLoad {
   uint32_t page_size_ = 0;
   Pgno size_pages_ = 0;
   Pgno last_loaded_ = 0;
+  uint64_t reach_ = kGapPagesMax;   // no page above it takes room; it rises by one with each page that comes
   std::unordered_set<Pgno> newer_;  // pages that a later record must meet
   Bytes current_;
   Bytes next_;

@@ -13,6 +13,7 @@
 
 #include "db/capture/whole_comparison.h"
 #include "sqlite/header.h"
+#include "sqlite/whole_database.h"
 
 namespace litefs {
 namespace {
@@ -141,6 +142,7 @@ Result<std::unique_ptr<FileChanges>> JournalCapture::changes() {
   if (header) {
     pages.page_size = header->page_size;
     pages.size_after = header->effective_size(opened.value().size_bytes);
+    TRY(check_size_is_possible(paths_.database(), pages.size_after, opened.value().size_bytes / pages.page_size));
     pages.replaces = recorder_.size_pages() == 0 || pages.page_size != state_.control().page_size;
     if (were_writes_unseen_ && !pages.replaces && missed_transaction(*header)) {
       env_.log.warning("a transaction passed unseen; comparing all pages").kv("database", paths_.name());

@@ -1,5 +1,7 @@
 #include "db/capture/on_disk.h"
 
+#include "sqlite/whole_database.h"
+
 namespace litefs {
 namespace {
 constexpr Pgno kHashProgressPages = 4096;
@@ -92,6 +94,10 @@ Result<WalChecksum> OnDisk::frame_checksum(uint32_t frame) const {
 }
 
 Result<Checksum> rehash(CommittedState& state, const OnDisk& disk) {
+  if (disk.size_pages > kAbsentPagesMax) {
+    const uint64_t in_file = TRY(disk.files->file->info()).size_bytes / disk.page_size;
+    TRY(check_size_is_possible(state.paths.database(), disk.size_pages, in_file + disk.end.frame));
+  }
   state.env.log.info("hashing the whole database").kv("database", state.paths.name()).kv("pages", disk.size_pages);
   state.doubt_sums();
   state.sums().shrink(0);

@@ -5,6 +5,7 @@
 
 #include "db/capture/whole_comparison.h"
 #include "env/write_watch.h"
+#include "sqlite/whole_database.h"
 
 namespace litefs {
 namespace {
@@ -203,6 +204,10 @@ Status WalCapture::capture_transaction(const WalTail::Transaction& transaction) 
   ChangedPages changed;
   changed.size_after = transaction.size_after();
   changed.page_size = transaction.page_size();
+  if (changed.size_after > recorder_.size_pages() + kAbsentPagesMax) {
+    const uint64_t in_file = TRY(files_.file->info()).size_bytes / changed.page_size;
+    TRY(check_size_is_possible(paths_.wal(), changed.size_after, in_file + transaction.end().frame));
+  }
   // Pages by which the database grew and of which no frame was written belong to the state too.
   Pgno grown = recorder_.size_pages() + 1;
   for (const WalTail::Transaction::Page& page : transaction.pages()) {

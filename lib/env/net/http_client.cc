@@ -145,7 +145,7 @@ class CurlTransfer {
   bool is_given_up() const { return call_.expired(); }
 
   // Answers libcurl's handle; null for want of memory.
-  CURL* begin(CURLM* multi, const std::string& authorities_path) {
+  CURL* begin(CURLM* multi, const std::string& authorities_path, const HttpTlsFiles& tls) {
     multi_ = multi;
     easy_ = curl().easy_init();
     if (!easy_) return nullptr;
@@ -166,6 +166,8 @@ class CurlTransfer {
     curl().easy_setopt(easy_, CURLOPT_QUICK_EXIT, 1L);
     curl().easy_setopt(easy_, CURLOPT_PROXY, "");
     if (!authorities_path.empty()) curl().easy_setopt(easy_, CURLOPT_CAINFO, authorities_path.c_str());
+    use_tls_files(tls);
+    curl().easy_setopt(easy_, CURLOPT_ERRORBUFFER, details_);
     curl().easy_setopt(easy_, CURLOPT_OPENSOCKETFUNCTION, open_curl_socket);
     curl().easy_setopt(easy_, CURLOPT_CLOSESOCKETFUNCTION, close_curl_socket);
     curl().easy_setopt(easy_, CURLOPT_WRITEFUNCTION, receive);
@@ -180,6 +182,29 @@ class CurlTransfer {
   }
 
  private:
+  void use_tls_files(const HttpTlsFiles& tls) {
+    if (!tls.authorities.empty()) {
+      curl().easy_setopt(easy_, CURLOPT_CAINFO, tls.authorities.c_str());
+      curl().easy_setopt(easy_, CURLOPT_CAPATH, static_cast<const char*>(nullptr));
+      curl().easy_setopt(easy_, CURLOPT_CA_CACHE_TIMEOUT, 0L);
+    }
+    if (!tls.certificate.empty()) {
+      curl().easy_setopt(easy_, CURLOPT_SSLCERT, tls.certificate.c_str());
+      curl().easy_setopt(easy_, CURLOPT_SSLKEY, tls.key.c_str());
+      // Else OpenSSL would ask on the terminal for the password of an encrypted key.
+      curl().easy_setopt(easy_, CURLOPT_KEYPASSWD, "");
+    }
+    // A resumed session would go on with the files of before.
+    if (!(tls.authorities + tls.certificate).empty()) curl().easy_setopt(easy_, CURLOPT_SSL_SESSIONID_CACHE, 0L);
+  }
+
+  // With TLS only the details tell an unknown authority from an expired certificate, or name a file.
+  Error failure_for(CURLcode code) const {
+    const bool has_details = request_.url.starts_with("https:") && details_[0] != '\0';
+    return Error(ErrorCode::kUnavailable,
+                 curl().easy_strerror(code) + (has_details ? " (" + std::string(details_) + ")" : ""));
+  }
+
   static size_t receive(char* data, size_t, size_t bytes, void* context) {
     CurlTransfer& transfer = *static_cast<CurlTransfer*>(context);
     transfer.received_bytes_ += bytes;
@@ -199,7 +224,7 @@ class CurlTransfer {
       return Error(ErrorCode::kTimedOut, "no answer within " + std::to_string(request_.limit_ms) + " ms");
     }
     if (code == CURLE_WRITE_ERROR) return Error(ErrorCode::kUnavailable, "the answer is too long");
-    if (code != CURLE_OK) return Error(ErrorCode::kUnavailable, curl().easy_strerror(code));
+    if (code != CURLE_OK) return failure_for(code);
     HttpAnswer answer{.body = std::move(body_)};
     curl().easy_getinfo(easy_, CURLINFO_RESPONSE_CODE, &answer.status);
     curl_header* header = nullptr;
@@ -219,11 +244,13 @@ class CurlTransfer {
   curl_slist* addresses_ = nullptr;
   std::string body_;
   size_t received_bytes_ = 0;
+  char details_[CURL_ERROR_SIZE] = {};
 };
 
 class CurlClient final : public HttpClient {
  public:
-  CurlClient(EventLoop& loop, CURLM* multi) : loop_(loop), multi_(multi), names_(loop, Log(null_log_sink())) {
+  CurlClient(EventLoop& loop, CURLM* multi, HttpTlsFiles tls)
+      : loop_(loop), multi_(multi), tls_(std::move(tls)), names_(loop, Log(null_log_sink())) {
     if (const char* path = secure_getenv("SSL_CERT_FILE")) authorities_path_ = path;
     QuietSignals quiet;
     thread_ = std::thread([this] { run(); });
@@ -311,7 +338,7 @@ class CurlClient final : public HttpClient {
       queued.swap(queued_);
     }
     for (std::unique_ptr<CurlTransfer>& transfer : queued) {
-      if (CURL* easy = transfer->begin(multi_, authorities_path_)) {
+      if (CURL* easy = transfer->begin(multi_, authorities_path_, tls_)) {
         running_[easy] = std::move(transfer);
       } else {
         transfer->end(CURLE_OUT_OF_MEMORY);
@@ -322,6 +349,7 @@ class CurlClient final : public HttpClient {
 
   EventLoop& loop_;
   CURLM* const multi_;
+  const HttpTlsFiles tls_;
   NameResolver names_;
   std::string authorities_path_;
   std::map<CURL*, std::unique_ptr<CurlTransfer>> running_;  // the client's thread alone
@@ -357,11 +385,11 @@ std::string escape_url_path(const std::string& path) {
   return escaped;
 }
 
-Result<std::unique_ptr<HttpClient>> curl_http_client(EventLoop& loop) {
+Result<std::unique_ptr<HttpClient>> curl_http_client(EventLoop& loop, const HttpTlsFiles& tls) {
   TRY(curl().loaded());
   CURLM* multi = curl().multi_init();
   if (!multi) return Error(ErrorCode::kUnavailable, "libcurl cannot be started");
-  return std::unique_ptr<HttpClient>(std::make_unique<CurlClient>(loop, multi));
+  return std::unique_ptr<HttpClient>(std::make_unique<CurlClient>(loop, multi, tls));
 }
 
 }  // namespace litefs

@@ -63,6 +63,13 @@ class HttpClient {
   [[nodiscard]] virtual HttpCall send(HttpRequest request, HttpEvents events) = 0;
 };
 
-Result<std::unique_ptr<HttpClient>> curl_http_client(EventLoop& loop);
+// PEM files for https. They are read for each new connection, so they can be renewed at any time.
+struct HttpTlsFiles {
+  std::string authorities{};  // in place of the system's
+  std::string certificate{};  // the client's, with its chain
+  std::string key{};
+};
+
+Result<std::unique_ptr<HttpClient>> curl_http_client(EventLoop& loop, const HttpTlsFiles& tls = {});
 
 }  // namespace litefs

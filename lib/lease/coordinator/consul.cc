@@ -30,6 +30,24 @@ Result<std::string> consul_token_of_environment(FileSystem& files) {
   return Error(ErrorCode::kInvalid, "the token has several lines, or a control character").with_context(source);
 }
 
+// Takes the files that the configuration does not name from where Consul's own clients take them.
+Result<CoordinatorOptions> with_consul_variables(CoordinatorOptions options) {
+  const auto is_tls = [](const std::string& url) { return url.starts_with("https://"); };
+  if (std::none_of(options.urls.begin(), options.urls.end(), is_tls)) return options;
+  const auto variable = [](const char* name) -> Result<std::string> {
+    const char* value = secure_getenv(name);
+    const std::string path = value ? value : "";
+    if (path.find("-----BEGIN") == std::string::npos) return path;
+    return Error(ErrorCode::kInvalid, std::string(name) + " is the path of a file, not its content");
+  };
+  if (options.ca_file.empty()) options.ca_file = TRY(variable("CONSUL_CACERT"));
+  if (!options.cert_file.empty()) return options;
+  options.cert_file = TRY(variable("CONSUL_CLIENT_CERT"));
+  options.key_file = TRY(variable("CONSUL_CLIENT_KEY"));
+  if (options.cert_file.empty() == options.key_file.empty()) return options;
+  return Error(ErrorCode::kInvalid, "the Consul lease needs both CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY, or neither");
+}
+
 class Consul final : public Coordinator {
  public:
   Consul(CoordinatorLink link, const CoordinatorOptions& options, std::string default_token)
@@ -198,7 +216,8 @@ class Consul final : public Coordinator {
 }  // namespace
 
 Result<std::unique_ptr<Lease>> consul_lease(const LeaseEnvironment& environment, const LeaseOptions& options) {
-  CoordinatorLink link = TRY(CoordinatorLink::open(environment.loop, "Consul", options.coordinator));
+  const CoordinatorOptions completed = TRY(with_consul_variables(options.coordinator));
+  CoordinatorLink link = TRY(CoordinatorLink::open(environment, "Consul", completed));
   TRY(link.resolve_dot_segments());
   const std::vector<std::string>& urls = options.coordinator.urls;
   const bool lacks_token = std::any_of(

@@ -18,9 +18,28 @@ std::string tidy_key(const std::string& path) {
   return key;
 }
 
+// Finds at the start what would fail each request. Whether the key is the certificate's shows at the first one.
+Status check_tls_files(FileSystem& files, const HttpTlsFiles& tls) {
+  constexpr size_t kPemBytesMax = 4u << 20;
+  const auto check = [&](const std::string& path, const std::string& what, const std::string& label) -> Status {
+    if (path.empty()) return {};
+    const Result<Bytes> bytes = files.read_all(path, kPemBytesMax);
+    if (!bytes) return bytes.error().with_context(what);
+    const std::string text(bytes.value().begin(), bytes.value().end());
+    const auto has = [&](const std::string& words) { return text.find(words) != std::string::npos; };
+    if (!has(label + "-----"))
+      return Error(ErrorCode::kInvalid, what + " " + path + " has no " + label + " in PEM format");
+    if (path != tls.key || !(has("ENCRYPTED PRIVATE KEY") || has("4,ENCRYPTED"))) return {};
+    return Error(ErrorCode::kInvalid, "the key in " + path + " is encrypted; store it without a password");
+  };
+  TRY(check(tls.authorities, "the authority's file", "CERTIFICATE"));
+  TRY(check(tls.certificate, "the client certificate's file", "CERTIFICATE"));
+  return check(tls.key, "the client key's file", "PRIVATE KEY");
+}
+
 }  // namespace
 
-Result<CoordinatorLink> CoordinatorLink::open(EventLoop& loop, const std::string& name,
+Result<CoordinatorLink> CoordinatorLink::open(const LeaseEnvironment& environment, const std::string& name,
                                               const CoordinatorOptions& options) {
   const auto needs = [&](const char* what) {
     return Error(ErrorCode::kInvalid, "the " + name + " lease needs " + what);
@@ -42,7 +61,12 @@ Result<CoordinatorLink> CoordinatorLink::open(EventLoop& loop, const std::string
   link.key_ = tidy_key(link.prefix_ + "/" + options.key);
   // A renewal has two thirds of the TTL: enough for two servers that hang, and a third that answers.
   link.call_limit_ms_ = std::min(options.ttl_ms / 4, kCallMaxMs);
-  link.client_ = TRY(curl_http_client(loop));
+  const HttpTlsFiles tls{.authorities = options.ca_file, .certificate = options.cert_file, .key = options.key_file};
+  if (const Status usable = check_tls_files(environment.files, tls); !usable.ok()) {
+    return usable.error().with_context("the " + name + " lease");
+  }
+  link.certificate_ = tls.certificate;
+  link.client_ = TRY(curl_http_client(environment.loop, tls));
   return link;
 }
 
@@ -64,7 +88,7 @@ void CoordinatorLink::set_token(const std::string& header, const std::string& to
 
 void CoordinatorLink::call(HttpRequest request, long other_status, OnAnswer done) {
   const auto on_end = [this, other_status, done](Result<HttpAnswer> answer) {
-    if (!answer) return done(leave_server(answer.error()));
+    if (!answer) return done(leave_server(explained(answer.error())));
     const long status = answer.value().status;
     if (status != 200 && status != other_status && other_status != kAnyStatus) return done(reject(answer.value()));
     done(std::move(answer));
@@ -100,6 +124,19 @@ std::string CoordinatorLink::quote(std::string text) const {
   text.resize(std::min(text.size(), kQuoteBytesMax));
   std::erase_if(text, [](char c) { return c < ' ' || c > '~'; });
   return text;
+}
+
+// The words are OpenSSL's and libcurl's. An alert comes from the server.
+Error CoordinatorLink::explained(const Error& error) const {
+  const auto has = [&](const char* words) { return error.message().find(words) != std::string::npos; };
+  std::string advice;
+  if (has("alert") && (has("certificate") || has("unknown ca"))) {
+    advice = certificate_.empty() ? "the server wants a client certificate: set cert-file and key-file"
+                                  : "the server refuses the client certificate " + certificate_;
+  } else if (has("local issuer") || has("self-signed")) {
+    advice = "ca-file must name the authority of the server's certificate";
+  }
+  return advice.empty() ? error : Error(error.code(), error.message() + "; " + advice);
 }
 
 Error CoordinatorLink::leave_server(const Error& why) {

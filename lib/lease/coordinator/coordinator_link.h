@@ -6,6 +6,7 @@
 
 #include "config/lease_options.h"
 #include "env/net/http_client.h"
+#include "lease/lease.h"
 
 namespace litefs {
 
@@ -16,7 +17,8 @@ class CoordinatorLink {
   static constexpr long kAnyStatus = -1;
 
   // `name` is the coordinator's, for messages. kInvalid: the options cannot work.
-  static Result<CoordinatorLink> open(EventLoop& loop, const std::string& name, const CoordinatorOptions& options);
+  static Result<CoordinatorLink> open(const LeaseEnvironment& environment, const std::string& name,
+                                      const CoordinatorOptions& options);
 
   // Resolves "." and ".." in the keys, as a server does that has keys in its URLs. kInvalid: no key is left.
   Status resolve_dot_segments();
@@ -50,6 +52,7 @@ class CoordinatorLink {
 
   CoordinatorLink() = default;
   HttpCall send(HttpRequest request, HttpEvents events);
+  Error explained(const Error& error) const;
   Error leave_server(const Error& why);
 
   std::string name_;
@@ -58,6 +61,7 @@ class CoordinatorLink {
   std::string prefix_;
   std::string key_;
   int64_t call_limit_ms_ = 0;
+  std::string certificate_;  // the client's file
   std::string advised_words_;
   std::string advice_;
   std::string token_header_;

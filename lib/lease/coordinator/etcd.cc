@@ -128,7 +128,7 @@ class Etcd final : public Coordinator {
 }  // namespace
 
 Result<std::unique_ptr<Lease>> etcd_lease(const LeaseEnvironment& environment, const LeaseOptions& options) {
-  CoordinatorLink link = TRY(CoordinatorLink::open(environment.loop, "etcd", options.coordinator));
+  CoordinatorLink link = TRY(CoordinatorLink::open(environment, "etcd", options.coordinator));
   LeaseOptions undelayed = options;
   undelayed.coordinator.lock_delay_ms = 0;
   return coordinator_lease(environment, undelayed, std::make_unique<Etcd>(std::move(link), options.coordinator.ttl_ms));

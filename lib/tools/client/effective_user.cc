@@ -16,10 +16,10 @@ EffectiveUser::EffectiveUser()
   groups_before_.resize(std::max(getgroups(static_cast<int>(groups_before_.size()), groups_before_.data()), 0));
 }
 
-Result<std::unique_ptr<EffectiveUser>> EffectiveUser::become(uid_t uid, gid_t gid) {
+Result<std::unique_ptr<EffectiveUser>> EffectiveUser::become(uid_t uid, gid_t gid, const std::vector<gid_t>& groups) {
   std::unique_ptr<EffectiveUser> user(new EffectiveUser());
   // The user comes last: afterwards the process may not change its groups.
-  if (setgroups(0, nullptr) != 0 || setegid(gid) != 0 || seteuid(uid) != 0) {
+  if (setgroups(groups.size(), groups.data()) != 0 || setegid(gid) != 0 || seteuid(uid) != 0) {
     return errno_error(errno, "act as user " + std::to_string(uid));
   }
   return user;

@@ -14,7 +14,7 @@ namespace litefs {
 
 class EffectiveUser {
  public:
-  static Result<std::unique_ptr<EffectiveUser>> become(uid_t uid, gid_t gid);
+  static Result<std::unique_ptr<EffectiveUser>> become(uid_t uid, gid_t gid, const std::vector<gid_t>& groups = {});
   ~EffectiveUser();
   EffectiveUser(const EffectiveUser&) = delete;
   EffectiveUser& operator=(const EffectiveUser&) = delete;

@@ -3,6 +3,7 @@
 #include "env/process.h"
 #include "services/node_services.h"
 #include "tools/daemon/exec.h"
+#include "tools/daemon/privileges.h"
 #include "tools/daemon/trace_file.h"
 #include "tools/transfer/import_process.h"
 
@@ -57,10 +58,11 @@ void stop_daemon(NodeServices& services, DaemonFrontEnd& front_end, const Runnin
 
 // `descriptors`: the application's limit of open files.
 Result<int> run_services(NodeServices& services, DaemonFrontEnd& front_end, RunningConfig& config, Signals& signals,
-                         const rlimit& descriptors) {
+                         const rlimit& descriptors, const Privileges& privileges) {
   const Options& options = config.options();
   Node& node = services.node();
   TRY(front_end.start(node, [&signals] { signals.wake(); }));
+  TRY(privileges.finish_start(config.log()));
   node.set_ready_callback([&signals] { signals.wake(); });
   // The commands before the last are migrations, mostly.
   node.requests().keep_lease(options.lease.promote && options.exec.size() > 1);
@@ -98,10 +100,11 @@ Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<
   settings.predecessor_max = TRY(front_end->prepare(*files));
   // The usual 1,024 would do for some hundred databases.
   share_open_files(TRY(raise_open_files_max()));
-  const std::unique_ptr<NodeServices> services = TRY(NodeServices::create(environment, options, settings));
+  const Privileges privileges = TRY(Privileges::become_user(options, config.log()));
+  const std::unique_ptr<NodeServices> services = TRY(NodeServices::create(environment, privileges.options(), settings));
   std::optional<TransactionTrace> trace;
   if (config.has_trace()) trace.emplace(services->node().watchers(), config.trace());
-  Result<int> exit_code = run_services(*services, *front_end, config, signals, descriptors);
+  Result<int> exit_code = run_services(*services, *front_end, config, signals, descriptors, privileges);
   front_end.reset();  // it uses the node
   return exit_code;
 }

@@ -4,6 +4,8 @@ tools_sources += files(
   'daemon.cc',
   'exec.cc',
   'hidden_secrets.cc',
+  'node_user.cc',
+  'privileges.cc',
   'process_group.cc',
   'running_config.cc',
   'serve_front_end.cc',

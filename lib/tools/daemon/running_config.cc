@@ -116,7 +116,11 @@ void RunningConfig::reload(const std::function<Status(const Options&)>& apply) {
   constexpr const char* kKept = "configuration not reloaded, the old one stays";
   const Result<ConfigReport> read = examine_config(source_);
   if (!read.ok()) {
-    log_.error(kKept).error(read.error());
+    const std::string& user = options().program.user.name;
+    const bool is_denied = read.error().code() == ErrorCode::kReadOnly && !user.empty();
+    log_.error(kKept).error(
+        is_denied ? read.error().with_context("the node runs as " + user + ", who must be able to read the file")
+                  : read.error());
     return;
   }
   ConfigReport report = read.value();

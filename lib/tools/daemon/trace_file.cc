@@ -22,6 +22,7 @@ class TraceFileSink final : public LogSink {
   TraceFileSink(Clock& clock, const ProgramOptions& options) : clock_(clock), options_(options) {}
 
   Status start() {
+    if (waits_for_user()) return {};
     TRY(posix_file_system()->make_directories(directory_of(options_.trace_path)));
     MutexLock lock(mutex_);
     return open_file();
@@ -29,7 +30,7 @@ class TraceFileSink final : public LogSink {
 
   void write(LogLevel level, std::string_view line) override {
     MutexLock lock(mutex_);
-    if (!file_.valid() && !open_file().ok()) return;
+    if (!file_.valid() && (waits_for_user() || !open_file().ok())) return;
     lines_->write(level, line);
     if (!is_full()) return;
     for (uint32_t age = options_.trace_files_max; age > 0; --age)
@@ -38,6 +39,9 @@ class TraceFileSink final : public LogSink {
   }
 
  private:
+  // The file is to be the user's, and root must follow no link that the user has put there.
+  bool waits_for_user() const { return !options_.user.name.empty() && getuid() == 0; }
+
   std::string path_of(uint32_t age) const { return options_.trace_path + (age == 0 ? "" : "." + std::to_string(age)); }
 
   // Never a link such as /dev/stdout, which must keep its name.

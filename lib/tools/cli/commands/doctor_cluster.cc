@@ -130,8 +130,14 @@ std::set<std::string> urls_to_examine(const Examination& exam) {
 // Shows only the URL's host and port: the rest may hold a password.
 void examine_coordinator(Examination& exam, const std::string& url) {
   std::string host = url.substr(url.find("//") + 2);
+  const size_t end = host.find_first_of("/?#");
+  // A password with one of these characters would look like the host.
+  if (host.find('@', end) != std::string::npos) {
+    return exam.warning("lease", "a URL has '@' behind '/', '?' or '#', and was not tried",
+                        "in a password write these as %2F, %3F and %23");
+  }
+  host = host.substr(0, end);
   host.erase(0, host.rfind('@') + 1);
-  host = host.substr(0, host.find_first_of("/?"));
   if (!parse_address(host).ok()) host += url.starts_with("https") ? ":443" : ":80";
   const Result<HostPort> address = parse_address(host);
   const Status reached = address.ok() ? BlockingHttp().connect(address.value()) : address.error();

@@ -1,6 +1,7 @@
 // What `litefs doctor` (doctor.h) and `litefs config check` find out by the checks that a start makes.
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <unistd.h>
 
 #include <cerrno>
 
@@ -8,6 +9,7 @@
 #include "node/cluster/start_checks.h"
 #include "node/status/status.h"
 #include "tools/cli/commands/doctor.h"
+#include "tools/daemon/node_user.h"
 
 namespace litefs {
 namespace {
@@ -18,6 +20,18 @@ void note_start_error(Examination& exam, const std::string& check, const Error& 
   } else {
     exam.refusal(check, error.message(), advice);
   }
+}
+
+// No refusal: an image may get its user and its volume only after its configuration is checked.
+void examine_user(Examination& exam) {
+  const Result<NodeUser> user = NodeUser::find(exam.options->program.user);
+  if (!user.ok()) return exam.problem("user", user.error().message(), "correct the key 'user'");
+  if (geteuid() == 0 || geteuid() == user.value().uid) {
+    if (const Status usable = user.value().check_directories(*exam.options); !usable.ok()) {
+      return exam.problem("user", usable.error().message(), "no node starts with the key 'user' until then");
+    }
+  }
+  exam.ok("user", "the node is to run as " + user.value().name);
 }
 
 }  // namespace
@@ -40,6 +54,7 @@ std::optional<pid_t> find_node_process(const std::string& data_dir) {
 }
 
 void examine_data_directory(Examination& exam) {
+  if (exam.options && !exam.options->program.user.name.empty()) examine_user(exam);
   const std::unique_ptr<FileSystem> files = posix_file_system();
   const std::unique_ptr<Clock> clock = system_clock();
   if (const Status usable = check_data_directory(*files, *clock, exam.data_dir); !usable.ok()) {

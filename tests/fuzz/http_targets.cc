@@ -1,4 +1,4 @@
-// All that reads a client's or an application's bytes (changelog/fuzz.h says how it is run). Whatever the input:
+// All that reads a client's or an application's bytes. Whatever the input:
 // - it means the same however it is cut into pieces;
 // - the head that the proxy makes of a request is one request, with the same framing;
 // - a cookie that was read can be written, and read again;
@@ -6,17 +6,17 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "changelog/fuzz.h"
+#include "fuzz/fuzz.h"
 #include "http/server.h"
 #include "http/transcript.h"
 #include "proxy/cookie.h"
 #include "proxy/rewrite.h"
 
-namespace litefs::test {
+namespace litefs::fuzz {
 namespace {
 
-void check_cookie(const RequestHead& request) {
-  const WriteCookie cookie = WriteCookie::of_request(request.headers);
+void check_cookie(const HttpHeaders& request) {
+  const WriteCookie cookie = WriteCookie::of_request(request);
   HttpHeaders headers;
   cookie.set_in_response(headers);
   for (HttpHeader& header : headers.all) header.name = "Cookie";
@@ -37,7 +37,7 @@ void check_next_hop(RequestHead request) {
 
 void answer(const HttpExchangePtr& exchange) {
   const RequestHead& request = exchange->request();
-  check_cookie(request);
+  check_cookie(request.headers);
   check_next_hop(request);
   if (request.method == "HEAD") return exchange->respond({.status = 204}, "");
   if (matches_path({"/e*l*y"}, request.path())) return exchange->respond_line(200, request.query("q").value_or(""));
@@ -66,14 +66,20 @@ void check_server(ByteView input) {
   server.accept(loop->adopt(OwnedDescriptor::from([&] { return ends[1]; })), input.first(input.size() - half));
   loop->run();
   CHECK(server.connection_count() == 0);
-  const std::string text = transcript(HttpParser::Kind::kResponses, answers);
+  const std::string text = test::transcript(HttpParser::Kind::kResponses, answers);
   CHECK(text.empty() || text.ends_with("<end>") || text.ends_with("<open>"));
 }
 
-}  // namespace
+// Input: the bytes of a connection.
+void fuzz_http(ByteView input) {
+  for (const auto kind : {HttpParser::Kind::kRequests, HttpParser::Kind::kResponses}) {
+    CHECK_EQ(test::transcript(kind, input), test::transcript(kind, input, 1 + input.size() % 5));
+  }
+  check_server(input);
+}
 
-std::vector<Bytes> fuzz_seeds() {
-  std::vector<Bytes> seeds;
+Inputs http_seeds() {
+  Inputs seeds;
   for (std::string_view text :
        {"GET /early?q=%41+b HTTP/1.1\r\nHost: a\r\n\r\nHEAD http://b/c HTTP/1.0\r\nConnection: keep-alive\r\n\r\n",
         "GET / HTTP/1.1\r\nCookie: a=b; __txid=00000000000000ff; __litefs=5-ab.1.2.3-cd.4.5.6\r\n\r\n",
@@ -87,14 +93,32 @@ std::vector<Bytes> fuzz_seeds() {
   return seeds;
 }
 
-}  // namespace litefs::test
-
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  using namespace litefs;
-  const ByteView input(data, size);
-  for (const auto kind : {HttpParser::Kind::kRequests, HttpParser::Kind::kResponses}) {
-    CHECK_EQ(test::transcript(kind, input), test::transcript(kind, input, 1 + size % 5));
-  }
-  test::check_server(input);
-  return 0;
+// Input: the value of a Cookie header.
+void fuzz_cookie(ByteView input) {
+  HttpHeaders headers;
+  headers.add("Cookie", text_of(input));
+  check_cookie(headers);
+  WriteCookie next;
+  next.add({.key = 1, .epoch = Epoch{1}, .txid = TxId{1}, .at_s = 5});
+  next.add_earlier(WriteCookie::of_request(headers), 5);
+  CHECK_LE(next.marks.size(), WriteCookie::kMarksMax);
 }
+
+Inputs cookie_seeds() {
+  Inputs seeds;
+  WriteCookie cookie{.all_s = 5, .first_txid = TxId{255}, .cluster_key = 9};
+  for (uint64_t key = 2; key < 2 + WriteCookie::kMarksMax; ++key) {
+    cookie.add({.key = key, .epoch = Epoch{1}, .txid = TxId{key}, .at_s = 6});
+    HttpHeaders headers;
+    cookie.set_in_response(headers);
+    Bytes& seed = seeds.emplace_back();
+    for (const HttpHeader& header : headers.all) append(seed, as_bytes(header.value + "; "));
+  }
+  return {seeds.front(), seeds.back()};
+}
+
+}  // namespace
+
+Targets http_targets() { return {{"http", http_seeds, fuzz_http}, {"cookie", cookie_seeds, fuzz_cookie}}; }
+
+}  // namespace litefs::fuzz

@@ -1,0 +1,21 @@
+fuzz_sources = files('changelog_targets.cc', 'http_targets.cc', 'local_targets.cc', 'main.cc', 'raft_targets.cc',
+  'repl_targets.cc', 'sqlite_targets.cc')
+
+if '-fsanitize=fuzzer-no-link' not in get_option('cpp_args')
+  test('fuzz', executable('test_fuzz', fuzz_sources, dependencies: cli_dep, include_directories: tests_inc,
+    override_options: test_options, cpp_args: test_args),
+    args: meson.current_source_dir(), suite: 'one-thread', timeout: test_seconds)
+  subdir_done()
+endif
+
+# The build of `run`. Of the large libraries it compiles only the parsers, and the linker drops what no target calls.
+fuzzed_sources = []
+foreach file : ['config/hostname', 'db/apply/snapshot_codec', 'db/apply/snapshot_load', 'db/state/page_sums',
+    'embed/ipc_protocol', 'node/admin/export_stream', 'node/admin/local_requests', 'node/cluster/roster',
+    'proxy/cookie', 'proxy/rewrite', 'tools/ltx/ltx', 'tools/ltx/lz4_frame']
+  fuzzed_sources += files('../../lib' / file + '.cc')
+endforeach
+executable('fuzz', fuzz_sources, fuzzed_sources,
+  dependencies: [http_dep, lease_dep, lz4_dep, repl_dep, sqlite_room_dep], include_directories: [tests_inc, public_inc],
+  override_options: ['unity=off'], cpp_args: '-DLITEFS_LIBFUZZER',
+  link_args: ['-fsanitize=fuzzer', '-Wl,--gc-sections,-z,start-stop-gc'])
