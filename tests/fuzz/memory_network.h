@@ -59,7 +59,8 @@ class MemoryStream final : public Stream {
   void at_turn_end() override { connection_.wants_turn_end = true; }
   void close() override { connection_.is_open = false; }
   void finish() override { close(); }
-  OwnedDescriptor detach() override { return {}; }
+  DetachedStream detach() override { return OwnedDescriptor(); }
+  PeerIdentity identity() override { return {.is_node = true}; }
   bool is_open() const override { return connection_.is_open; }
   const std::string& peer() const override { return peer_; }
   uint64_t bytes_read() const override { return connection_.read_bytes; }
@@ -91,7 +92,7 @@ class MemoryLoop final : public EventLoop {
     return std::make_unique<Dial>();
   }
   std::unique_ptr<Dial> connect_unix(const std::string&, int64_t, OnConnected) override { return nullptr; }
-  std::unique_ptr<Stream> adopt(OwnedDescriptor) override { return nullptr; }
+  std::unique_ptr<Stream> adopt(DetachedStream) override { return nullptr; }
   Result<std::unique_ptr<Listener>> listen(const std::string&, OnAccept) override { return no_sockets(); }
   Result<std::unique_ptr<Listener>> listen_unix(const std::string&, OnAccept) override { return no_sockets(); }
 

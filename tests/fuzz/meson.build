@@ -1,5 +1,5 @@
-fuzz_sources = files('changelog_targets.cc', 'http_targets.cc', 'local_targets.cc', 'main.cc', 'raft_targets.cc',
-  'repl_targets.cc', 'sqlite_targets.cc')
+fuzz_sources = files('auth_targets.cc', 'changelog_targets.cc', 'http_targets.cc', 'local_targets.cc', 'main.cc',
+  'raft_targets.cc', 'repl_targets.cc', 'sqlite_targets.cc')
 
 if '-fsanitize=fuzzer-no-link' not in get_option('cpp_args')
   test('fuzz', executable('test_fuzz', fuzz_sources, dependencies: cli_dep, include_directories: tests_inc,
@@ -16,6 +16,7 @@ foreach file : ['config/hostname', 'db/apply/snapshot_codec', 'db/apply/snapshot
   fuzzed_sources += files('../../lib' / file + '.cc')
 endforeach
 executable('fuzz', fuzz_sources, fuzzed_sources,
-  dependencies: [http_dep, lease_dep, lz4_dep, repl_dep, sqlite_room_dep], include_directories: [tests_inc, public_inc],
+  dependencies: [auth_dep, http_dep, lease_dep, lz4_dep, repl_dep, sqlite_room_dep],
+  include_directories: [tests_inc, public_inc],
   override_options: ['unity=off'], cpp_args: '-DLITEFS_LIBFUZZER',
   link_args: ['-fsanitize=fuzzer', '-Wl,--gc-sections,-z,start-stop-gc'])
