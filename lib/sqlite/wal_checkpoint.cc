@@ -29,6 +29,14 @@ std::vector<PageFrame> newest_frames(const WalIndexWriter& index, uint32_t from,
   return frames;
 }
 
+// False: a reader holds the mark.
+Result<bool> try_set_read_mark(WalIndexWriter& index, LockClient& locks, int reader, uint32_t frame) {
+  const Result<HeldLock> lock = HeldLock::take(locks, LockFile::kShm, wal_read_lock(reader), 1, LockKind::kExclusive);
+  if (!lock.ok()) return lock.error().code() == ErrorCode::kBusy ? Result<bool>(false) : lock.error();
+  index.set_read_mark(reader, frame);
+  return true;
+}
+
 }  // namespace
 
 // A restart publishes the header before it resets nBackfill, so a header that stays proves the number to be its own.
@@ -78,6 +86,20 @@ Result<WalIndexHeader> rebuild_wal_index(WalIndexWriter& index, File& wal, const
   return header;
 }
 
+Status keep_spare_mark(WalIndexWriter& index, LockClient& locks) {
+  if (index.checkpoint_info().read_marks[kSpareReader] != kReadMarkUnused) return {};
+  TRY(try_set_read_mark(index, locks, kSpareReader, 0));
+  return {};
+}
+
+Status offer_read_mark(WalIndexWriter& index, LockClient& locks, uint32_t max_frame) {
+  const WalCheckpointInfo info = index.checkpoint_info();
+  for (int i = 1; i < kSpareReader; ++i) {
+    if (info.read_marks[i] == max_frame || TRY(try_set_read_mark(index, locks, i, max_frame))) break;
+  }
+  return {};
+}
+
 Result<uint32_t> last_safe_frame(WalIndexWriter& index, LockClient& locks, uint32_t max_frame) {
   uint32_t safe = max_frame;
   const WalCheckpointInfo info = index.checkpoint_info();
@@ -86,7 +108,7 @@ Result<uint32_t> last_safe_frame(WalIndexWriter& index, LockClient& locks, uint3
     if (safe <= mark) continue;
     const Result<HeldLock> reader = HeldLock::take(locks, LockFile::kShm, wal_read_lock(i), 1, LockKind::kExclusive);
     if (reader.ok()) {
-      index.set_read_mark(i, i == 1 ? safe : kReadMarkUnused);
+      index.set_read_mark(i, i == 1 ? safe : i == kSpareReader ? 0 : kReadMarkUnused);
     } else if (reader.error().code() == ErrorCode::kBusy) {
       safe = mark;
     } else {

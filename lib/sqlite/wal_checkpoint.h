@@ -26,6 +26,18 @@ Result<std::optional<WalProgress>> read_wal_progress(File& shm);
 // the header that it has published. Nobody else may use the index meanwhile.
 Result<WalIndexHeader> rebuild_wal_index(WalIndexWriter& index, File& wal, const std::optional<WalHeader>& wal_header);
 
+// A reader that cannot write -shm cannot set a read mark. It takes the highest mark that is not beyond the header that
+// it has read, and fails if there is none (walTryBeginRead). So the node keeps this mark at 0. A mark below the
+// reader's snapshot is safe: it only holds checkpoints back.
+inline constexpr int kSpareReader = 3;
+
+// Sets the spare mark if it is unused, and nobody holds it.
+Status keep_spare_mark(WalIndexWriter& index, LockClient& locks);
+
+// Sets a mark that nobody holds to `max_frame`. Otherwise such readers would follow each other on an old mark, and no
+// checkpoint could pass it.
+Status offer_read_mark(WalIndexWriter& index, LockClient& locks, uint32_t max_frame);
+
 // The last frame up to `max_frame` that no reader's snapshot forbids to copy. Moves marks that nobody holds out of the
 // way. The caller holds WAL_CKPT.
 Result<uint32_t> last_safe_frame(WalIndexWriter& index, LockClient& locks, uint32_t max_frame);

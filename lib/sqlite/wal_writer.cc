@@ -179,6 +179,7 @@ Status WalWriter::begin() {
   TRY(s.reclaim_write_lock());
   TRY(s.index->refresh());
   TRY(s.restart_if_possible());
+  TRY(keep_spare_mark(*s.index, *s.locks));
   if (s.generation == State::Generation::kUnknown) s.start_generation();
   TRY(s.index->status());
   if (s.generation == State::Generation::kBegun) TRY(s.write_wal_header());
@@ -206,7 +207,7 @@ Status WalWriter::State::restart_if_possible() {
   }
   start_generation();
   index->set_read_mark(1, 0);
-  for (int i = 2; i < kWalReaders; ++i) index->set_read_mark(i, kReadMarkUnused);
+  for (int i = 2; i < kWalReaders; ++i) index->set_read_mark(i, i == kSpareReader ? 0 : kReadMarkUnused);
   return {};
 }
 
@@ -481,6 +482,7 @@ Result<CheckpointOutcome> WalWriter::checkpoint(bool sync) {
   uint32_t backfilled = s.index->checkpoint_info().backfilled;
   if (backfilled < max_frame) {
     uint32_t safe = TRY(last_safe_frame(*s.index, *s.locks, max_frame));
+    if (safe < max_frame) TRY(offer_read_mark(*s.index, *s.locks, max_frame));
     if (backfilled < safe) TRY(s.backfill(backfilled, safe, sync));
     backfilled = s.index->checkpoint_info().backfilled;
   }

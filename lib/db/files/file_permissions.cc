@@ -59,10 +59,9 @@ Status FilePermissions::close_index_to_readers() {
 }
 
 Status FilePermissions::give_to_companions(const Permissions& database) {
-  // Readers lock in -shm: a process that may read the database must be able to write there.
-  const uint32_t shm_mode = database.mode | (database.mode & 0444) >> 1;
-  for (const auto& [path, mode] : {std::pair{paths_.wal(), database.mode}, std::pair{paths_.shm(), shm_mode}}) {
-    const Status set = env_.files.set_owner(path, database.uid, database.gid, mode);
+  // Who can write -shm can make a checkpoint copy the wrong frames. Readers do without (sqlite/wal_checkpoint.h).
+  for (const std::string& path : {paths_.wal(), paths_.shm()}) {
+    const Status set = env_.files.set_owner(path, database.uid, database.gid, database.mode);
     if (!set.ok() && set.error().code() != ErrorCode::kNotFound) return set;
   }
   return {};
