@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "db/files/companion_owners.h"
 #include "env/quiet_signals.h"
 #include "env/worker_pool.h"
 #include "node/core/node_file.h"
@@ -43,6 +44,7 @@ Result<std::unique_ptr<NodeAccess>> NodeAccess::open(const Options& options, con
   auto access = std::unique_ptr<NodeAccess>(new NodeAccess(options, log, listener, mode));
   access->directory_ = TRY(DirectoryUse::begin(access->files_, options.data_dir));
   access->options_.data_dir = access->directory_->data_dir();
+  access->databases_ = {access->options_.data_dir + "/db", admit_companion};
   TRY(access->join());
   if (!access->own_node()) access->thread_ = std::thread([self = access.get()] { self->run(); });
   return access;

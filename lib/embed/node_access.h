@@ -29,6 +29,7 @@
 #include "embed/importer_slot.h"
 #include "embed/ipc_server.h"
 #include "embed/node_listener.h"
+#include "env/beneath.h"
 #include "env/deferred_close.h"
 
 namespace litefs {
@@ -96,7 +97,8 @@ class NodeAccess final : private NodeListener {
   const Mode mode_;
   ImporterSlot importer_;
   NodeMetrics metrics_;
-  const std::unique_ptr<FileSystem> real_files_ = posix_file_system(&metrics_.fsync);
+  SharedDirectory databases_;
+  const std::unique_ptr<FileSystem> real_files_ = posix_file_system(&metrics_.fsync, databases_);
   DeferredCloseFileSystem files_{*real_files_};
   std::unique_ptr<DirectoryUse> directory_;
   CurrentOwner owner_;

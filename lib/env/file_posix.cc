@@ -12,6 +12,7 @@
 #include <cstring>
 
 #include "base/metrics.h"
+#include "env/beneath.h"
 #include "env/file.h"
 #include "env/owned_descriptor.h"
 #include "env/process.h"
@@ -234,17 +235,40 @@ class PosixFile final : public File {
   Histogram* const syncs_;
 };
 
+// For a call below a shared directory that has failed.
+Error shared_error(int error, const std::string& what) {
+  if (error != ELOOP) return errno_error(error, what);
+  return {ErrorCode::kBusy, what + ": it is a symbolic link, or lies behind one, which the node does not follow"};
+}
+
+// By a descriptor of O_PATH: closing any other kind would drop the process's POSIX locks on the file.
+Status set_shared_owner(const Beneath& place, const std::string& path, const Permissions& given) {
+  const std::string what = "change the owner of " + path;
+  const Descriptor file(place.ok() ? openat(place.directory(), place.name(), O_PATH | O_NOFOLLOW | O_CLOEXEC) : -1);
+  struct stat info;
+  if (!file.valid() || fstat(file.get(), &info) != 0) return shared_error(errno, what);
+  if (S_ISLNK(info.st_mode)) return shared_error(ELOOP, what);
+  const bool is_directory = S_ISDIR(info.st_mode);
+  if (!is_directory && (!S_ISREG(info.st_mode) || (info.st_nlink > 1 && runs_as_root()))) {
+    return Error(ErrorCode::kBusy, what + ": it has several names, or is no regular file");
+  }
+  if (fchownat(file.get(), "", given.uid, given.gid, AT_EMPTY_PATH) != 0) return errno_error(errno, what);
+  const mode_t mode = given.mode & (is_directory ? S_ISVTX | 0777 : 0777);
+  if (chmod(("/proc/thread-self/fd/" + std::to_string(file.get())).c_str(), mode) == 0) return {};
+  // Without /proc only the name is left.
+  if (errno == ENOENT && fchmodat(place.directory(), place.name(), mode, 0) == 0) return {};
+  return errno_error(errno, "change the mode of " + path);
+}
+
 class PosixFileSystem final : public FileSystem {
  public:
-  explicit PosixFileSystem(Histogram* syncs) : syncs_(syncs) {}
+  PosixFileSystem(Histogram* syncs, const SharedDirectory* shared) : syncs_(syncs), shared_(shared) {}
 
   Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override {
     int flags = O_CLOEXEC | (mode == OpenMode::kReadOnly ? O_RDONLY : O_RDWR);
     if (mode == OpenMode::kCreate) flags |= O_CREAT;
     if (mode == OpenMode::kCreateNew) flags |= O_CREAT | O_EXCL;
-    OwnedDescriptor fd =
-        OwnedDescriptor::from([&] { return retry_on_signal([&] { return ::open(path.c_str(), flags, 0644); }); });
-    if (fd.get() < 0) return errno_error(errno, "open " + path);
+    OwnedDescriptor fd = TRY(is_shared(path) ? open_shared(path, flags) : open_own(path, flags));
     // Reading a WAL that is being written would change its access time again and again, and the writer's syncs may then
     // have to write the inode. Only a file's owner may turn that off.
     if (mode == OpenMode::kReadOnly) static_cast<void>(fcntl(fd.get(), F_SETFL, O_NOATIME));
@@ -259,16 +283,23 @@ class PosixFileSystem final : public FileSystem {
   }
 
   Status remove(const std::string& path) override {
-    if (::remove(path.c_str()) != 0) return errno_error(errno, "remove " + path);
-    return {};
+    const Beneath place = place_of(path);
+    const bool is_removed =
+        place.ok() && (unlinkat(place.directory(), place.name(), 0) == 0 ||
+                       (errno == EISDIR && unlinkat(place.directory(), place.name(), AT_REMOVEDIR) == 0));
+    return is_removed ? Status() : shared_error(errno, "remove " + path);
   }
 
   Status rename(const std::string& from, const std::string& to) override {
-    if (::rename(from.c_str(), to.c_str()) != 0) return errno_error(errno, "rename " + from + " to " + to);
-    return {};
+    const Beneath source = place_of(from);
+    if (!source.ok()) return shared_error(errno, "rename " + from);
+    const Beneath target = place_of(to);
+    if (target.ok() && renameat(source.directory(), source.name(), target.directory(), target.name()) == 0) return {};
+    return shared_error(errno, "rename " + from + " to " + to);
   }
 
   Status set_owner(const std::string& path, uint32_t uid, uint32_t gid, uint32_t mode) override {
+    if (is_shared(path)) return set_shared_owner(place_of(path), path, {uid, gid, mode});
     if (chown(path.c_str(), uid, gid) != 0) return errno_error(errno, "change the owner of " + path);
     if (chmod(path.c_str(), mode & 0777) != 0) return errno_error(errno, "change the mode of " + path);
     return {};
@@ -280,8 +311,9 @@ class PosixFileSystem final : public FileSystem {
     for (size_t end = 1; end <= path.size(); ++end) {
       if (end != path.size() && path[end] != '/') continue;
       std::string part = path.substr(0, end);
-      if (mkdir(part.c_str(), 0755) != 0 && errno != EEXIST) {
-        return errno_error(errno, "create directory " + part);
+      const Beneath place = place_of(part);
+      if (!place.ok() || (mkdirat(place.directory(), place.name(), 0755) != 0 && errno != EEXIST)) {
+        return shared_error(errno, "create directory " + part);
       }
     }
     struct stat st;
@@ -313,12 +345,53 @@ class PosixFileSystem final : public FileSystem {
   }
 
  private:
+  bool is_shared(const std::string& path) const {
+    if (!shared_ || shared_->path.empty()) return false;
+    return path.size() > shared_->path.size() && path.starts_with(shared_->path) && path[shared_->path.size()] == '/';
+  }
+
+  Beneath place_of(const std::string& path) const {
+    return {AT_FDCWD, path, is_shared(path) ? shared_->path.size() + 1 : path.size()};
+  }
+
+  static Result<OwnedDescriptor> open_own(const std::string& path, int flags) {
+    OwnedDescriptor fd =
+        OwnedDescriptor::from([&] { return retry_on_signal([&] { return ::open(path.c_str(), flags, 0644); }); });
+    if (fd.get() < 0) return errno_error(errno, "open " + path);
+    return fd;
+  }
+
+  Result<OwnedDescriptor> open_shared(const std::string& path, int flags) {
+    const Beneath place = place_of(path);
+    if (!place.ok()) return shared_error(errno, "open " + path);
+    const auto open_with = [&](int more) {
+      return retry_on_signal([&] { return openat(place.directory(), place.name(), flags | O_NOFOLLOW | more, 0644); });
+    };
+    // An open of a named pipe would wait for its writer. EWOULDBLOCK: a regular file has a lease, which soon ends.
+    OwnedDescriptor fd = OwnedDescriptor::from([&] {
+      const int opened = open_with(O_NONBLOCK | O_NOCTTY);
+      return opened < 0 && errno == EWOULDBLOCK ? open_with(O_NOCTTY) : opened;
+    });
+    struct stat st;
+    if (fd.get() < 0 || fstat(fd.get(), &st) != 0) return shared_error(errno, "open " + path);
+    if (!S_ISREG(st.st_mode) && !S_ISDIR(st.st_mode)) return Error(ErrorCode::kBusy, path + " is no regular file");
+    if (shared_->admit) TRY(shared_->admit(*this, path, to_info(st)));
+    return fd;
+  }
+
   Histogram* const syncs_;
+  const SharedDirectory* const shared_;  // null: there is none
 };
 
 }  // namespace
 
-std::unique_ptr<FileSystem> posix_file_system(Histogram* syncs) { return std::make_unique<PosixFileSystem>(syncs); }
+std::unique_ptr<FileSystem> posix_file_system(Histogram* syncs) {
+  return std::make_unique<PosixFileSystem>(syncs, nullptr);
+}
+
+std::unique_ptr<FileSystem> posix_file_system(Histogram* syncs, const SharedDirectory& shared) {
+  return std::make_unique<PosixFileSystem>(syncs, &shared);
+}
 
 Status copy_content(File& from, File& to) {
   constexpr size_t kPieceBytes = 1u << 20;

@@ -1,4 +1,5 @@
 env_sources = files(
+  'beneath.cc',
   'birth_time.cc',
   'clock_posix.cc',
   'dead_mounts.cc',

@@ -1,5 +1,8 @@
 #include "serve/plain_front_end.h"
 
+#include <sys/stat.h>
+
+#include "db/files/companion_owners.h"
 #include "env/process.h"
 
 namespace litefs {
@@ -19,6 +22,12 @@ PlainFrontEnd::PlainFrontEnd(Node& node)
 
 Result<std::unique_ptr<PlainFrontEnd>> PlainFrontEnd::start(Node& node) {
   TRY(node.environment().files.make_directories(node.options().data_dir + "/db"));
+  const FileInfo directory = TRY(node.environment().files.info(node.options().data_dir + "/db/."));
+  if ((directory.mode & S_IWOTH) && !(directory.mode & S_ISVTX)) {
+    node.environment()
+        .log.warning("every user can remove or replace every database: give the directory to a group, or run chmod +t")
+        .kv("directory", node.options().data_dir + "/db");
+  }
   std::unique_ptr<PlainFrontEnd> self(new PlainFrontEnd(node));
   FileFollower& follower = self->follower_;
   self->watcher_ = TRY(TreeWatcher::create(node, [&follower](const std::string& name) { follower.look_at(name); }));
@@ -45,6 +54,9 @@ void PlainFrontEnd::stop() {
 }
 
 void PlainFrontEnd::follow(const std::shared_ptr<Database>& database) {
+  if (database->state() == DatabaseState::kReady && database->exists()) {
+    tend_companions(node_.environment().files, node_.environment().log, database->paths(), database->captures());
+  }
   if (!database->captures() || !database->exists()) return;
   if (database->state() == DatabaseState::kStopped) return checkpoints_.schedule(database->name());  // ends the pin
   database->files().permissions.refresh();

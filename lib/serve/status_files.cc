@@ -1,5 +1,7 @@
 #include "serve/status_files.h"
 
+#include <sys/stat.h>
+
 #include <utility>
 
 namespace litefs {
@@ -60,7 +62,9 @@ void StatusFiles::update() {
 void StatusFiles::write(const std::string& name, const std::optional<std::string>& text) {
   const std::string path = root_ + name;
   const auto known = written_.find(name);
-  if (known != written_.end() && known->second == text && env_.files.info(path).ok() == text.has_value()) return;
+  const Result<FileInfo> there = env_.files.info(path);
+  const bool is_as_left = text ? there.ok() && S_ISREG(there.value().mode) : !there.ok();
+  if (known != written_.end() && known->second == text && is_as_left) return;
   const Status done = text ? replace(path, *text) : env_.files.remove_if_there(path);
   if (done.ok()) {
     written_[name] = text;
@@ -77,9 +81,10 @@ void StatusFiles::write(const std::string& name, const std::optional<std::string
 // Without a sync: the next start writes them anew.
 Status StatusFiles::replace(const std::string& path, const std::string& text) {
   const std::string next = root_ + ".status-next";
-  const std::unique_ptr<File> file = TRY(env_.files.open(next, OpenMode::kCreate));
+  // What has the name may be another user's file, or a link to one.
+  TRY(env_.files.remove_if_there(next));
+  const std::unique_ptr<File> file = TRY(env_.files.open(next, OpenMode::kCreateNew));
   TRY(file->write_at(0, as_bytes(text)));
-  TRY(file->truncate(text.size()));
   return env_.files.rename(next, path);
 }
 

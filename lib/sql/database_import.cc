@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "env/beneath.h"
 #include "env/process.h"
 #include "sql/sqlite_api.h"
 
@@ -184,6 +185,9 @@ Status check_import_name(FileSystem& files, const std::string& top, const std::s
   }
   const Result<FileInfo> there = files.info(top + "/" + name);
   if (there.ok() && S_ISDIR(there.value().mode)) return Error(ErrorCode::kInvalid, "'" + name + "' is a directory");
+  if (there.ok() && S_ISLNK(there.value().mode) && !is_trusted_user(there.value().uid)) {
+    return Error(ErrorCode::kInvalid, "'" + name + "' is another user's symbolic link");
+  }
   return {};
 }
 

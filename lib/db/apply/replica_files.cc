@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "db/files/companion_owners.h"
 #include "db/state/rejected_files.h"
 
 namespace litefs {
@@ -24,6 +25,7 @@ Status ReplicaFiles::attach_writer() {
 
 Result<std::unique_ptr<WalWriter>> ReplicaFiles::open_writer(uint32_t page_size) {
   if (next_locks_) return open_writer(page_size, std::move(next_locks_));
+  TRY(clear_companions(env_, paths_));
   // Before anybody can open them the real files are locked, not the mount's.
   std::unique_ptr<LockClient> locks =
       offline_ ? TRY(direct_lock_client(env_.files, paths_.database())) : TRY(env_.lock_provider.open(paths_.name()));

@@ -19,6 +19,8 @@
 
 #include <algorithm>
 
+#include "db/files/companion_owners.h"
+
 namespace litefs {
 namespace {
 constexpr size_t kPreparedBytesMax = 4096;
@@ -29,8 +31,11 @@ constexpr char kAnswered = '!';
 }  // namespace
 
 Result<std::string> SuperJournal::name() {
-  std::unique_ptr<File> journal = TRY(env_.files.open_if_there(paths_.journal(), OpenMode::kReadOnly));
-  return journal ? journal_super_name(*journal) : std::string();
+  const Result<std::unique_ptr<File>> journal = env_.files.open_if_there(paths_.journal(), OpenMode::kReadOnly);
+  if (journal.ok()) return journal.value() ? journal_super_name(*journal.value()) : std::string();
+  // The database's own start deals with it. It must not stop the transactions of other databases.
+  if (is_false_companion(env_.files, paths_.journal())) return std::string();
+  return journal.error();
 }
 
 // A super-journal's path in DATA/db; empty: it is not there, or is an empty file, which counts as none. It is looked

@@ -2,12 +2,20 @@
 
 #include <sys/stat.h>
 
+#include "db/files/companion_owners.h"
+
 namespace litefs {
 
 Status Fence::close(bool as_replica) {
   CaptureLock lock(state_.mutex);
   TRY(state_.status.not_stopped());
   if (closed_ || state_.started) return {};
+  if (Status cleared = clear_companions(env_, paths_); !cleared.ok()) {
+    if (cleared.error().code() == ErrorCode::kBusy) {
+      state_.status.set_state(DatabaseState::kFenced, cleared.error().message());
+    }
+    return cleared;
+  }
   Result<std::unique_ptr<File>> shm = env_.files.open(paths_.shm(), OpenMode::kReadWrite);
   if (shm.ok()) {
     // A process that still maps this index cannot start another statement. A writer in the middle of one may publish

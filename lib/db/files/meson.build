@@ -1,5 +1,6 @@
 db_sources += files(
   'backfill_check.cc',
+  'companion_owners.cc',
   'cut_off.cc',
   'fence.cc',
   'file_permissions.cc',

@@ -14,6 +14,7 @@
 
 #include <algorithm>
 
+#include "db/files/companion_owners.h"
 #include "db/plain/wal_switch.h"
 
 namespace litefs {
@@ -24,7 +25,8 @@ Status PlainStart::run() {
   // A replica keeps its databases in WAL mode, whatever the configuration says.
   const bool may_switch = env_.plain->switches_to_wal || (has_content && settings_.epoch.value == 0);
   WalSwitch wal_mode(state_, parts_.super, {.may_switch = may_switch, .is_patient = settings_.is_patient});
-  Status started = wal_mode.run();
+  Status started = clear_companions(env_, paths_);
+  if (started.ok()) started = wal_mode.run();
   if (started.ok()) started = start_with_file();
   if (started.ok() || state_.started) return started;
   parts_.replica.end_writer();

@@ -1,5 +1,7 @@
 #include "tools/daemon/daemon.h"
 
+#include "db/files/companion_owners.h"
+#include "env/beneath.h"
 #include "env/process.h"
 #include "services/node_services.h"
 #include "tools/daemon/exec.h"
@@ -91,7 +93,9 @@ Result<int> run_services(NodeServices& services, DaemonFrontEnd& front_end, Runn
 Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<DaemonFrontEnd> front_end) {
   const Options& options = config.options();
   NodeMetrics metrics;
-  const std::unique_ptr<FileSystem> files = posix_file_system(&metrics.fsync);
+  SharedDirectory databases{options.data_dir + "/db"};
+  if (front_end->shows_real_files()) databases.admit = admit_companion;
+  const std::unique_ptr<FileSystem> files = posix_file_system(&metrics.fsync, databases);
   const std::unique_ptr<Clock> clock = system_clock();
   const std::unique_ptr<Random> random = system_random();
   const NodeEnvironment environment{*files, *clock, *random, system_runtime(), config.log(), metrics};

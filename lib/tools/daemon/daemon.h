@@ -19,6 +19,8 @@ class DaemonFrontEnd {
  public:
   virtual ~DaemonFrontEnd() = default;
 
+  // Whether applications open the files in DATA/db themselves.
+  virtual bool shows_real_files() const { return false; }
   // Checks what it needs, before the node takes anything. Answers how long the node is to wait for a predecessor.
   virtual Result<std::chrono::milliseconds> prepare(FileSystem& files) = 0;
   // Opens the node's databases, and offers them to applications. Any thread calls `failed` once failure() has a reason.

@@ -10,6 +10,7 @@ constexpr std::chrono::milliseconds kServePredecessorMax{2'000};
 
 class ServeFrontEnd final : public DaemonFrontEnd {
  public:
+  bool shows_real_files() const override { return true; }
   Result<std::chrono::milliseconds> prepare(FileSystem& /*files*/) override { return kServePredecessorMax; }
   Status start(Node& node, const std::function<void()>& /*failed*/) override {
     front_end_ = TRY(PlainFrontEnd::start(node));

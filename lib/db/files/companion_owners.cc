@@ -1,0 +1,91 @@
+#include "db/files/companion_owners.h"
+
+#include <sys/stat.h>
+
+#include <memory>
+
+#include "env/beneath.h"
+#include "env/process.h"
+#include "sqlite/file_name.h"
+
+namespace litefs {
+namespace {
+
+bool is_of_stranger(FileSystem& files, const std::string& path, const FileInfo& file) {
+  if (is_trusted_user(file.uid)) return false;
+  const Result<FileInfo> directory = files.info(directory_of(path) + "/.");
+  if (!directory.ok() || !(directory.value().mode & S_ISVTX) || directory.value().uid == file.uid) return false;
+  const Result<FileInfo> database = files.info(FileName::parse(path).database);
+  // Without a database it is to be the companion of one that the node is putting in place.
+  return !database.ok() || (database.value().uid != file.uid && !(database.value().mode & (S_IWGRP | S_IWOTH)));
+}
+
+Error of_stranger(const std::string& path, const FileInfo& file) {
+  return {ErrorCode::kBusy, path + " belongs to user " + std::to_string(file.uid) +
+                                ", who may not write the database: remove it, or give it to the database's owner"};
+}
+
+// Every connection in WAL mode holds the database's SHARED lock.
+Status remove_if_unused(const DatabaseEnvironment& env, const DatabasePaths& paths, const std::string& path) {
+  const std::unique_ptr<File> database = TRY(env.files.open(paths.database(), OpenMode::kReadWrite));
+  TRY(database->try_lock(kSharedFirst, kSharedSize, LockKind::kExclusive));
+  return env.files.remove_if_there(path);
+}
+
+}  // namespace
+
+Status admit_companion(FileSystem& files, const std::string& path, const FileInfo& file) {
+  const FileKind kind = FileName::parse(path).kind;
+  if (kind == FileKind::kDatabase || kind == FileKind::kSuperJournal || !S_ISREG(file.mode)) return {};
+  if (file.links > 1 && runs_as_root()) return Error(ErrorCode::kBusy, path + " has several names (hard links)");
+  return is_of_stranger(files, path, file) ? Status(of_stranger(path, file)) : Status();
+}
+
+bool is_false_companion(FileSystem& files, const std::string& path) {
+  const Result<FileInfo> there = files.info(path);
+  return there.ok() && (!S_ISREG(there.value().mode) || !admit_companion(files, path, there.value()).ok());
+}
+
+Status clear_companions(const DatabaseEnvironment& env, const DatabasePaths& paths) {
+  if (env.locked_elsewhere) return {};
+  for (const std::string& path : {paths.journal(), paths.wal(), paths.shm()}) {
+    const Result<FileInfo> there = env.files.info(path);
+    if (!there.ok() && there.error().code() == ErrorCode::kNotFound) continue;
+    if (!there.ok()) return there.error();
+    const FileInfo& file = there.value();
+    if (S_ISLNK(file.mode)) {
+      TRY(env.files.remove_if_there(path));
+      env.log.warning("a symbolic link beside a database was removed").kv("file", path);
+    } else if (is_of_stranger(env.files, path, file) && TRY(env.files.exists(paths.database()))) {
+      const bool has_content = file.size_bytes != 0 && path != paths.shm();
+      if (has_content || !remove_if_unused(env, paths, path).ok()) return of_stranger(path, file);
+    }
+  }
+  return {};
+}
+
+void tend_companions(FileSystem& files, const Log& log, const DatabasePaths& paths, bool gives_owner) {
+  const Result<FileInfo> database = files.info(paths.database());
+  if (!database.ok() || !S_ISREG(database.value().mode)) return;
+  const Permissions wanted = database.value().permissions();
+  for (const std::string& path : {paths.wal(), paths.shm()}) {
+    const Result<FileInfo> there = files.info(path);
+    if (!there.ok() || there.value().permissions() == wanted) continue;
+    if (gives_owner && files.set_owner(path, wanted.uid, wanted.gid, wanted.mode).ok()) continue;
+    const Permissions own = there.value().permissions();
+    // As their owner, a node that is not root must be able to open them again.
+    const uint32_t mode = wanted.mode | S_IRUSR | S_IWUSR;
+    if (own.mode != mode) static_cast<void>(files.set_owner(path, own.uid, own.gid, mode).ok());
+  }
+  // The first connection after the node's end would play it back, and until then none could open the database.
+  const Result<FileInfo> journal = files.info(paths.journal());
+  if (!journal.ok() || !is_of_stranger(files, paths.journal(), journal.value())) return;
+  const Status removed = files.remove_if_there(paths.journal());
+  if (removed.ok()) {
+    log.warning("the journal of a user who may not write the database was removed")
+        .kv("file", paths.journal())
+        .kv("uid", journal.value().uid);
+  }
+}
+
+}  // namespace litefs
