@@ -1,10 +1,13 @@
 #include "fuse/fs/companion_guard.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 
+#include "env/beneath.h"
+#include "fuse/kernel/attributes.h"
 #include "fuse/kernel/file_locks.h"
 
 namespace litefs {
@@ -40,6 +43,57 @@ bool has_locked(const std::optional<std::vector<FileLock>>& locks, pid_t process
 }
 
 }  // namespace
+
+bool CompanionGuard::may_change(fuse_req* request, const std::string& path) const {
+  // The node's user can do all that to the real files.
+  if (is_trusted_user(fuse_req_ctx(request)->uid)) return true;
+  struct stat info;
+  const bool is_local = tree_.is_local(path);
+  const bool exists = (is_local ? parts_.local->stat(path, &info) : tree_.stat_name(path, &info)) == 0;
+  if (exists && S_ISDIR(info.st_mode)) return may_change_directory(request, path, info);
+  if (is_local) return true;
+  const FileName file = FileName::parse(path);
+  if (file.kind == FileKind::kDatabase) return !exists || is_writer(request, path, info);
+  // It lies beside the connection's main database, which the transaction need not write.
+  if (file.kind == FileKind::kSuperJournal && (!exists || is_writer(request, path, info))) return true;
+  // What a deleted database has left may go. What is made now would become a part of the next database.
+  if (tree_.stat_file(file.database, &info) != 0) return exists;
+  return is_writer(request, file.database, info);
+}
+
+bool CompanionGuard::is_writer(fuse_req* request, const std::string& path, const struct stat& file) const {
+  const fuse_ctx& caller = *fuse_req_ctx(request);
+  if (owns_or_may_write(caller, file)) return true;
+  // A server may open its database as root, and then give root up.
+  const uint64_t node = parts_.nodes.id_of(path);
+  return node != 0 && has_open(open_descriptors(process_of(caller.pid), parts_.mounted_as), node, true);
+}
+
+// Whoever could put a directory of their own in its place would get the databases that root makes there.
+bool CompanionGuard::may_change_directory(fuse_req* request, const std::string& path,
+                                          const struct stat& directory) const {
+  const fuse_ctx& caller = *fuse_req_ctx(request);
+  if (owns_or_may_write(caller, directory)) return true;
+  const std::string parent = directory_of(path);
+  struct stat above;
+  const int error =
+      parts_.local && parent != "." ? parts_.local->stat(parent, &above) : tree_.stat_name(parent, &above);
+  return error == 0 && above.st_uid == caller.uid;
+}
+
+int CompanionGuard::make_for_reader(const std::string& path) const {
+  const std::shared_ptr<NameState> name = parts_.nodes.name(path);
+  MutexLock lock(name->mutex);
+  struct stat database;
+  if (const int error = tree_.stat_file(name->file.database, &database)) return error;
+  const Descriptor made(open_beneath(parts_.directory, path, O_CREAT | O_EXCL | O_RDWR, 0600));
+  if (!made.valid()) return errno == EEXIST ? 0 : errno;
+  const mode_t mode = database_file_mode(database.st_mode & 0777);
+  if (fchown(made.get(), database.st_uid, database.st_gid) == 0 && fchmod(made.get(), mode) == 0) return 0;
+  const int error = errno;
+  unlink_beneath(parts_.directory, path);
+  return error;
+}
 
 bool CompanionGuard::is_former_user(fuse_req* request, const FileName& companion, bool unlinks) {
   if (companion.kind == FileKind::kDatabase || companion.kind == FileKind::kSuperJournal || parts_.is_own(request))
@@ -116,7 +170,7 @@ void CompanionGuard::remove_left_over(const std::string& database) {
     std::shared_ptr<NameState> companion = parts_.nodes.name(FileName{database, kind}.text());
     {
       MutexLock lock(companion->mutex);
-      if (unlinkat(parts_.directory, companion->text.c_str(), 0) != 0) continue;
+      if (unlink_beneath(parts_.directory, companion->text) != 0) continue;
       parts_.nodes.unlink(*companion);
     }
     parts_.hooks.names().after_unlink(companion->file);

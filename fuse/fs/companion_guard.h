@@ -11,6 +11,10 @@
 // whenever it opens a file beside it, and for itself when it begins a journal, plays one back, or unlinks such a file.
 // By then it has closed the journal.
 //
+// The kernel lets whoever may write a directory make, remove and rename the names in it. But a database's name and its
+// companions are its content, on every node. So to change them a caller must also be a *writer* of the database: its
+// owner, a user who may write its file, or a process that has the file open for writing.
+//
 // Thread rule: serving threads and those of PendingOpens and DatabaseJobs; it has no state.
 #pragma once
 
@@ -25,6 +29,13 @@ class CompanionGuard {
  public:
   CompanionGuard(const MountParts& parts, const MountTree& tree) : parts_(parts), tree_(tree) {}
 
+  // Whether the caller may make, write, remove or rename this file of the data directory. Anybody may make a database
+  // or a super-journal. A directory is for its owner, its writers, and the owner of the directory above.
+  bool may_change(fuse_req* request, const std::string& path) const;
+  // Makes an empty -wal or -shm for a reader, who needs it but must not own it. It is the database's owner's. 0 or an
+  // errno.
+  int make_for_reader(const std::string& path) const;
+
   // Whether a -wal, -shm or -journal is not for the process that asks, as it has a database open
   // that was deleted or replaced, and not the one that has the name now; or has both, and asks for the former.
   bool is_former_user(fuse_req* request, const FileName& companion, bool unlinks = false);
@@ -35,6 +46,9 @@ class CompanionGuard {
   void remove_left_over(const std::string& database);
 
  private:
+  bool is_writer(fuse_req* request, const std::string& path, const struct stat& file) const;
+  bool may_change_directory(fuse_req* request, const std::string& path, const struct stat& directory) const;
+
   const MountParts& parts_;
   const MountTree& tree_;
 };

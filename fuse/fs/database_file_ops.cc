@@ -5,6 +5,7 @@
 
 #include <cerrno>
 
+#include "env/beneath.h"
 #include "env/file.h"
 #include "env/held_blocks.h"
 #include "env/process.h"
@@ -37,6 +38,11 @@ void DatabaseFileOps::open(fuse_req* request, const NodeView& view, int flags) {
   // A -journal may be looked at: it is asked whether it is hot.
   if ((writes(flags) || file.kind != FileKind::kJournal) && companions_.is_former_user(request, file)) {
     fuse_reply_err(request, ENOENT);
+    return;
+  }
+  // A companion's own mode may be from before a chmod of the database.
+  if (writes(flags) && file.kind != FileKind::kDatabase && !companions_.may_change(request, view.node.name->text)) {
+    fuse_reply_err(request, EACCES);
     return;
   }
   OpenRequest open;
@@ -100,11 +106,18 @@ bool DatabaseFileOps::answer_open(const OpenRequest& open) {
 }
 
 void DatabaseFileOps::answer_create(const OpenRequest& open) {
+  const FileKind kind = FileName::parse(open.name).kind;
+  if (kind != FileKind::kDatabase && !companions_.may_change(open.request, open.name)) {
+    const bool is_needed = (kind == FileKind::kWal || kind == FileKind::kShm) && !(open.flags & O_EXCL);
+    const int error = is_needed ? companions_.make_for_reader(open.name) : EACCES;
+    // After ESTALE the kernel finds the file, and refuses to open it for writing. SQLite then opens it for reading.
+    return refuse_admitted(open, error ? error : ESTALE);
+  }
   CreateReply reply = {};
   reply.open.fh = handle_of(fuse_req_ctx(open.request)->pid);
   uint64_t id = 0;
   if (const int error = create_node(open, &reply, &id)) return refuse_admitted(open, error);
-  if (counts_as_user(FileName::parse(open.name).kind)) parts_.cache->add_user(id, true);
+  if (counts_as_user(kind)) parts_.cache->add_user(id, true);
   if (!send_reply(open.request, reply)) {
     close(parts_.nodes.find(id), open.flags, reply.open.fh);
     parts_.nodes.forget(id, 1);
@@ -153,7 +166,7 @@ int DatabaseFileOps::create_node(const OpenRequest& open, CreateReply* reply, ui
   if (!error) error = open_locked(*name, view, open.flags, &reply->open);
   if (error) {
     // Else a refused journal would be left beside its database. ESTALE: the name is another file's by now.
-    if (error != ESTALE) unlinkat(parts_.directory, open.name.c_str(), 0);
+    if (error != ESTALE) unlink_beneath(parts_.directory, open.name);
     parts_.nodes.forget(*id, 1);
     return error;
   }
@@ -169,14 +182,13 @@ int DatabaseFileOps::create_node(const OpenRequest& open, CreateReply* reply, ui
 int DatabaseFileOps::make_file(const OpenRequest& open, Descriptor* made, struct stat* info) {
   MountTree::Owner owner{open.uid, open.gid};
   if (const int error = tree_.give_owner(open.name, &owner)) return error;
-  *made =
-      Descriptor(openat(parts_.directory, open.name.c_str(), O_CREAT | O_EXCL | O_RDWR | O_NOFOLLOW | O_CLOEXEC, 0600));
+  *made = Descriptor(open_beneath(parts_.directory, open.name, O_CREAT | O_EXCL | O_RDWR, 0600));
   if (!made->valid()) return errno == EEXIST && !(open.flags & O_EXCL) ? ESTALE : errno;
   const int fd = made->get();
   const mode_t mode = database_file_mode(open.mode & 07777);
   if (fchown(fd, owner.uid, owner.gid) == 0 && fchmod(fd, mode) == 0 && fstat(fd, info) == 0) return 0;
   const int error = errno;
-  unlinkat(parts_.directory, open.name.c_str(), 0);
+  unlink_beneath(parts_.directory, open.name);
   return error;
 }
 
@@ -232,7 +244,7 @@ int DatabaseFileOps::open_backing(const NodeView& view, bool by_sqlite, std::sha
   const NameState& name = *view.node.name;
   // Read-write whatever the application wants: others will open it through the same descriptor and
   // id.
-  Descriptor fd(openat(parts_.directory, name.text.c_str(), O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  Descriptor fd(open_beneath(parts_.directory, name.text, O_RDWR | O_NONBLOCK));
   struct stat info;
   if (!fd.valid() || fstat(fd.get(), &info) != 0) return errno == ENOENT ? ESTALE : errno;
   if (FileIdentity::of(info) != view.node.identity) return ESTALE;
@@ -305,6 +317,7 @@ int DatabaseFileOps::unlink(fuse_req* request, NameState& name, uint64_t remakes
                             std::optional<OwnedDescriptor>* blocks) {
   struct stat info;
   if (int error = tree_.stat_file(name.text, &info)) return error;
+  if (!companions_.may_change(request, name.text)) return EACCES;
   // Where no database has the name, what is left of the last one may go.
   if (companions_.is_former_user(request, name.file, true) && tree_.stat_file(name.file.database, &info) == 0)
     return ENOENT;
@@ -321,7 +334,7 @@ int DatabaseFileOps::unlink(fuse_req* request, NameState& name, uint64_t remakes
     MutexLock lock(name.mutex);
     // Else a copy that has become a database since before_unlink() would stay one on the replicas.
     if (name.remakes != remakes) return EBUSY;
-    if (unlinkat(parts_.directory, name.text.c_str(), 0) != 0) return errno;
+    if (unlink_beneath(parts_.directory, name.text) != 0) return errno;
     parts_.nodes.unlink(name);
   }
   parts_.hooks.names().after_unlink(name.file);

@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <set>
 
+#include "env/beneath.h"
 #include "fuse/kernel/errno_table.h"
 
 namespace litefs {
@@ -21,8 +22,7 @@ constexpr ino_t kUnknownInode = 0xffffffff;
 int DirectoryOps::list(const std::string& directory, Listing* listing) {
   listing->directory = directory.empty() ? "" : directory + "/";
   listing->names = {{".", S_IFDIR}, {"..", S_IFDIR}};
-  Descriptor fd(openat(parts_.directory, directory.empty() ? "." : directory.c_str(),
-                       O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+  Descriptor fd(open_beneath(parts_.directory, directory.empty() ? "." : directory, O_RDONLY | O_DIRECTORY));
   // It may be among the ordinary files alone, or not there.
   if (!fd.valid() && (errno != ENOENT || !parts_.local)) return errno == ENOENT ? ESTALE : errno;
   const bool has_databases = fd.valid();
@@ -145,8 +145,7 @@ void DirectoryOps::fsyncdir(fuse_req* request, uint64_t id) {
   if (!error && parts_.local) {
     error = parts_.local->sync_directory(path);
   } else if (!error) {
-    Descriptor fd(
-        openat(parts_.directory, path.empty() ? "." : path.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+    Descriptor fd(open_beneath(parts_.directory, path.empty() ? "." : path, O_RDONLY | O_DIRECTORY));
     if (!fd.valid() || ::fsync(fd.get()) != 0) error = errno;
   }
   fuse_reply_err(request, error);
@@ -162,11 +161,11 @@ int DirectoryOps::make_directory(fuse_req* request, const std::string& path, mod
   if (tree_.stat_name(path, info) == 0) return EEXIST;
   Status allowed = parts_.hooks.names().before_mkdir(path);
   if (!allowed) return errno_of(allowed.error());
-  if (mkdirat(parts_.directory, path.c_str(), 0700) != 0) return errno;
+  if (mkdir_beneath(parts_.directory, path, 0700) != 0) return errno;
   const fuse_ctx* caller = fuse_req_ctx(request);
   MountTree::Owner owner{caller->uid, caller->gid};
   int error = tree_.give_owner(path, &owner);
-  Descriptor fd(openat(parts_.directory, path.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+  Descriptor fd(open_beneath(parts_.directory, path, O_RDONLY | O_DIRECTORY));
   bool ok = !error && fd.valid() && fstat(fd.get(), info) == 0;
   // In a set-group-id directory the new one has that bit already.
   const mode_t inherited = ok ? info->st_mode & S_ISGID : 0;
@@ -174,7 +173,7 @@ int DirectoryOps::make_directory(fuse_req* request, const std::string& path, mod
        fstat(fd.get(), info) == 0;
   if (ok) return 0;
   if (!error) error = errno;
-  unlinkat(parts_.directory, path.c_str(), AT_REMOVEDIR);
+  unlink_beneath(parts_.directory, path, AT_REMOVEDIR);
   return error;
 }
 
@@ -208,7 +207,7 @@ void DirectoryOps::rmdir(fuse_req* request, uint64_t parent, const std::string& 
     MutexLock lock(state->mutex);
     if (parts_.local) {
       error = parts_.local->remove_directory(path);
-    } else if (unlinkat(parts_.directory, path.c_str(), AT_REMOVEDIR) != 0) {
+    } else if (unlink_beneath(parts_.directory, path, AT_REMOVEDIR) != 0) {
       error = errno;
     }
     if (!error) parts_.nodes.unlink(*state);

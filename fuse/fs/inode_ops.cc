@@ -6,6 +6,7 @@
 
 #include <cerrno>
 
+#include "env/beneath.h"
 #include "env/dead_mounts.h"
 #include "fuse/kernel/attributes.h"
 #include "fuse/kernel/errno_table.h"
@@ -317,7 +318,7 @@ int InodeOps::change_attributes(const NodeView& view, const struct stat& wanted,
   if (fd < 0) {
     if (view.unlinked) return ESTALE;
     const int flags = (which & FUSE_SET_ATTR_SIZE) && !view.node.is_directory ? O_RDWR | O_NONBLOCK : O_PATH;
-    opened = Descriptor(openat(parts_.directory, view.node.name->text.c_str(), flags | O_NOFOLLOW | O_CLOEXEC));
+    opened = Descriptor(open_beneath(parts_.directory, view.node.name->text, flags));
     fd = opened.get();
     struct stat info;
     if (fd < 0 || fstat(fd, &info) != 0) return errno == ENOENT ? ESTALE : errno;

@@ -5,6 +5,7 @@
 
 #include <cerrno>
 
+#include "env/beneath.h"
 #include "sqlite/journal.h"
 
 namespace litefs {
@@ -58,7 +59,7 @@ int MountTree::stat_file(const std::string& path, struct stat* info) const {
 
 // Whether a transaction may have changed the database that is not at its end; also where nothing tells.
 bool MountTree::in_transaction(const std::string& database) const {
-  Descriptor journal(openat(parts_.directory, (database + "-journal").c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
+  Descriptor journal(open_beneath(parts_.directory, database + "-journal", O_RDONLY));
   if (!journal.valid()) return errno != ENOENT;
   uint8_t first = 0;
   const ssize_t n = pread(journal.get(), &first, sizeof first, 0);

@@ -67,7 +67,9 @@ void Operations::add_name_handlers(fuse_lowlevel_ops& ops) {
     fuse_reply_none(r);
   };
   ops.getattr = [](fuse_req_t r, fuse_ino_t id, fuse_file_info*) { self(r).inodes_.getattr(r, id); };
-  ops.setattr = [](fuse_req_t r, fuse_ino_t id, struct stat* wanted, int which, fuse_file_info*) {
+  ops.setattr = [](fuse_req_t r, fuse_ino_t id, struct stat* wanted, int which, fuse_file_info* opened) {
+    // An ftruncate() has the right of its descriptor.
+    if (!opened && !self(r).may_set_attributes(r, id)) return static_cast<void>(fuse_reply_err(r, EACCES));
     self(r).inodes_.setattr(r, id, *wanted, which);
   };
   ops.unlink = [](fuse_req_t r, fuse_ino_t parent, const char* name) { self(r).unlink(r, parent, name); };
@@ -85,7 +87,7 @@ void Operations::add_name_handlers(fuse_lowlevel_ops& ops) {
   ops.mkdir = [](fuse_req_t r, fuse_ino_t parent, const char* name, mode_t mode) {
     self(r).mkdir(r, parent, name, mode);
   };
-  ops.rmdir = [](fuse_req_t r, fuse_ino_t parent, const char* name) { self(r).directories_.rmdir(r, parent, name); };
+  ops.rmdir = [](fuse_req_t r, fuse_ino_t parent, const char* name) { self(r).rmdir(r, parent, name); };
 }
 
 void Operations::add_file_handlers(fuse_lowlevel_ops& ops) {
@@ -128,6 +130,21 @@ void Operations::add_local_handlers(fuse_lowlevel_ops& ops) {
 void Operations::mkdir(fuse_req* request, uint64_t parent, const std::string& entry, mode_t mode) {
   if (parts_.local) return local_files_.mkdir(request, parent, entry, mode);
   directories_.mkdir(request, parent, entry, mode);
+}
+
+void Operations::rmdir(fuse_req* request, uint64_t parent, const std::string& entry) {
+  if (std::string path; tree_.path_of(parent, entry, &path) == 0 && !companions_.may_change(request, path)) {
+    fuse_reply_err(request, EACCES);
+    return;
+  }
+  directories_.rmdir(request, parent, entry);
+}
+
+// The kernel has checked the file's own owner and mode. That is not enough for a companion.
+bool Operations::may_set_attributes(fuse_req* request, uint64_t id) {
+  const std::optional<NodeView> view = parts_.nodes.find(id);
+  if (!view || view->unlinked || view->node.is_local || view->node.is_virtual || view->node.is_directory) return true;
+  return view->node.name->file.kind == FileKind::kDatabase || companions_.may_change(request, view->node.name->text);
 }
 
 void Operations::open(fuse_req* request, uint64_t id, int flags) {

@@ -50,6 +50,8 @@ class Operations {
 
   // The requests whose class depends on the file.
   void mkdir(fuse_req* request, uint64_t parent, const std::string& entry, mode_t mode);
+  void rmdir(fuse_req* request, uint64_t parent, const std::string& entry);
+  bool may_set_attributes(fuse_req* request, uint64_t id);
   void open(fuse_req* request, uint64_t id, int flags);
   void open_virtual(fuse_req* request, const std::string& name, int flags);
   void create(fuse_req* request, uint64_t parent, const std::string& entry, mode_t mode, int flags);

@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <cstdio>
 
+#include "env/beneath.h"
 #include "env/file.h"
 #include "fuse/kernel/errno_table.h"
 
@@ -26,15 +27,20 @@ bool wait_closed(NameState& name) REQUIRES(name.mutex) {
 
 }  // namespace
 
-void RenameOps::rename(fuse_req* request, const RenameRequest& rename) { fuse_reply_err(request, rename_file(rename)); }
+void RenameOps::rename(fuse_req* request, const RenameRequest& rename) {
+  fuse_reply_err(request, rename_file(request, rename));
+}
 
-int RenameOps::rename_file(const RenameRequest& rename) {
+int RenameOps::rename_file(fuse_req* request, const RenameRequest& rename) {
   if (rename.flags & ~static_cast<unsigned>(RENAME_NOREPLACE)) return EINVAL;
   std::string old_path, new_path;
   if (int error = tree_.path_of(rename.parent, rename.name, &old_path)) return error;
   if (int error = tree_.path_of(rename.new_parent, rename.new_name, &new_path)) return error;
   const std::shared_ptr<NameState> from = parts_.nodes.name(old_path);
-  return until_settled(*from, [&](uint64_t remakes) { return rename_path(old_path, new_path, rename.flags, remakes); });
+  return until_settled(*from, [&](uint64_t remakes) {
+    if (!companions_.may_change(request, old_path) || !companions_.may_change(request, new_path)) return EACCES;
+    return rename_path(old_path, new_path, rename.flags, remakes);
+  });
 }
 
 int RenameOps::rename_path(const std::string& old_path, const std::string& new_path, unsigned flags, uint64_t remakes) {
@@ -87,7 +93,7 @@ int RenameOps::rename_closed(const NameHooks::Renaming& renaming, NameState& fro
   if (!renaming.exists) companions_.remove_left_over(to->text);
   allowed = parts_.hooks.names().before_rename(renaming);
   if (!allowed) return errno_of(allowed.error());
-  if (renameat(parts_.directory, from.text.c_str(), parts_.directory, to->text.c_str()) != 0) return errno;
+  if (rename_beneath(parts_.directory, from.text, to->text) != 0) return errno;
   parts_.nodes.rename(from, to);
   return 0;
 }

@@ -34,7 +34,7 @@ class RenameOps {
   void rename(fuse_req* request, const RenameRequest& rename);
 
  private:
-  int rename_file(const RenameRequest& rename);
+  int rename_file(fuse_req* request, const RenameRequest& rename);
   int rename_path(const std::string& old_path, const std::string& new_path, unsigned flags, uint64_t remakes);
   int rename_closed(const NameHooks::Renaming& renaming, NameState& from, const std::shared_ptr<NameState>& to,
                     uint64_t remakes);

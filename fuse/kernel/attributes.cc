@@ -2,11 +2,18 @@
 
 #include <fcntl.h>
 #include <fuse_lowlevel.h>
+#include <linux/capability.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
+#include <fstream>
+#include <iterator>
+#include <optional>
+#include <sstream>
 #include <string>
+#include <vector>
 
 namespace litefs {
 
@@ -28,7 +35,48 @@ bool change_mode(int file, mode_t mode) {
   return !S_ISLNK(info.st_mode) && chmod(("/proc/self/fd/" + std::to_string(file)).c_str(), mode) == 0;
 }
 
+struct CallerRights {
+  std::vector<gid_t> groups;
+  bool overrides_modes = false;
+};
+
+std::string user_map_of(const std::string& process) {
+  std::ifstream file(process + "/uid_map");
+  std::ostringstream text;
+  text << file.rdbuf();
+  return text.str();
+}
+
+std::optional<CallerRights> rights_of(pid_t thread) {
+  const std::string process = "/proc/" + std::to_string(thread);
+  std::ifstream status(process + "/status");
+  if (!status) return std::nullopt;
+  CallerRights rights;
+  for (std::string line, key; std::getline(status, line);) {
+    std::istringstream words(line);
+    words >> key;
+    if (key == "Groups:") rights.groups.assign(std::istream_iterator<gid_t>(words), {});
+    uint64_t capabilities = 0;
+    if (key != "CapEff:" || !(words >> std::hex >> capabilities) || !(capabilities >> CAP_DAC_OVERRIDE & 1)) continue;
+    // Any user has all capabilities in a user namespace of their own.
+    rights.overrides_modes = user_map_of(process) == user_map_of("/proc/self");
+  }
+  return rights;
+}
+
 }  // namespace
+
+bool owns_or_may_write(const fuse_ctx& caller, const struct stat& file) {
+  if (caller.uid == file.st_uid) return true;
+  const bool by_group = file.st_mode & S_IWGRP;
+  const bool by_others = file.st_mode & S_IWOTH;
+  if (by_group && (by_others || caller.gid == file.st_gid)) return true;
+  const std::optional<CallerRights> rights = rights_of(caller.pid);
+  if (!rights) return by_group || (by_others && caller.gid != file.st_gid);
+  const bool is_member =
+      caller.gid == file.st_gid || std::count(rights->groups.begin(), rights->groups.end(), file.st_gid) != 0;
+  return rights->overrides_modes || (is_member ? by_group : by_others);
+}
 
 mode_t database_file_mode(mode_t wanted) { return geteuid() == 0 ? wanted : wanted | S_IRUSR | S_IWUSR; }
 

@@ -9,6 +9,7 @@ if has_coordinators
 endif
 # Python cannot load an extension that is built with a sanitizer.
 if get_option('b_sanitize') == 'none'
-  test('serve-mixed', python, args: [files('mixed_test.py'), '--medium'],
-    kwargs: web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + extension_env})
+  with_extension = web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + extension_env}
+  test('serve-mixed', python, args: [files('mixed_test.py'), '--medium'], kwargs: with_extension)
+  test('other-users', python, args: files('other_users_test.py'), kwargs: with_extension)
 endif

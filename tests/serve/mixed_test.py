@@ -132,4 +132,5 @@ class Mixed(ServeCase):
             replica.until_rows([1, 2], name)
 
 
-fixture.main()
+if __name__ == "__main__":
+    fixture.main()
