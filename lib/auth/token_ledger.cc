@@ -74,7 +74,7 @@ Result<bool> TokenLedger::merge(const TokenLedger& other) {
 }
 
 Status TokenLedger::check(const Token& token, const std::vector<std::string>& secrets, int64_t now_ms) const {
-  if (!token.is_signed_by(secrets) && !issued_.contains(token.hash())) {
+  if (secrets.empty() ? !issued_.contains(token.hash()) : !token.is_signed_by(secrets)) {
     return Error(ErrorCode::kInvalid, "the token is not of this cluster, or its secret has been replaced");
   }
   if (revoked_.contains(token.id)) return Error(ErrorCode::kInvalid, "the token has been revoked");

@@ -34,6 +34,7 @@ class TokenLedger {
   // Whether anything was new. kNoSpace changes nothing.
   Result<bool> merge(const TokenLedger& other);
 
+  // With secrets only a signed token holds, so that a new secret ends all that an intruder has left in the ledger.
   // kInvalid says why the token does not hold. It says no more than "not of this cluster" about a forged one.
   Status check(const Token& token, const std::vector<std::string>& secrets, int64_t now_ms) const;
 

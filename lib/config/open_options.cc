@@ -82,6 +82,9 @@ Result<Options> from_members(const litefs_options& given) {
   if (given.retention_bytes != 0) options.retention_bytes = given.retention_bytes;
   options.retention_bytes_given = given.retention_bytes != 0;
   TRY(take_secret_variable(secret_in_environment(), options.security));
+  if (given.primary_url && std::string_view(given.primary_url).starts_with("https://") && !options.security.is_on()) {
+    return invalid_options("primary_url has https://, and TLS needs LITEFS_SECRET");
+  }
   return options;
 }
 

@@ -129,7 +129,7 @@ void HttpConnection::finish() {
   is_finishing_ = true;
   stream_->resume_reading();  // a client may read nothing until it has sent all
   if (stream_->queued_bytes() == 0) {
-    server_.linger(std::move(stream_));
+    server_.lingering_.finish(std::move(stream_));
     close();
   }
   if (on_gone) on_gone();

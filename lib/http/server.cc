@@ -21,7 +21,7 @@ HttpServer::HttpServer(EventLoop& loop, Log log, HttpLimits limits, Handler hand
 HttpServer::~HttpServer() {
   // One by one, as what a dropped callback holds may end other exchanges.
   while (!connections_.empty()) (*connections_.begin())->close();
-  for (const std::unique_ptr<Stream>& stream : lingering_) stream->close();
+  lingering_.close_all();
 }
 
 std::string HttpServer::refusal_text(int status, const std::string& why) {
@@ -35,7 +35,7 @@ std::string HttpServer::refusal_text(int status, const std::string& why) {
 void HttpServer::accept(std::unique_ptr<Stream> stream, ByteView received) {
   if (connections_.size() >= limits_.connections_max && !make_room()) {
     stream->write(as_bytes(refusal_text(503, "too many connections; try again later")));
-    return linger(std::move(stream));
+    return lingering_.finish(std::move(stream));
   }
   if (connections_.empty()) timer_->start(kCheckEveryMs, kCheckEveryMs);
   const auto connection = std::make_shared<HttpConnection>(*this, std::move(stream));
@@ -67,15 +67,6 @@ bool HttpServer::make_room() {
   }
   if (slowest) slowest->give_up();
   return slowest != nullptr;
-}
-
-// A finishing stream keeps its descriptor until the client closes too, which a flood of clients would never do.
-void HttpServer::linger(std::unique_ptr<Stream> stream) {
-  stream->finish();
-  lingering_.push_back(std::move(stream));
-  if (lingering_.size() <= kLingeringMax) return;
-  lingering_.front()->close();
-  lingering_.pop_front();
 }
 
 void HttpServer::check_times() {

@@ -6,9 +6,9 @@
 // Thread rule: the loop's thread. May be destroyed at any time but inside a callback; that calls no callback.
 #pragma once
 
-#include <deque>
 #include <unordered_set>
 
+#include "env/net/lingering.h"
 #include "env/net/loop.h"
 #include "http/exchange.h"
 
@@ -46,13 +46,11 @@ class HttpServer {
 
  private:
   friend class HttpConnection;
-  static constexpr size_t kLingeringMax = 32;
   static constexpr int64_t kCheckEveryMs = 500;
   static constexpr int64_t kWarnEveryMs = 60'000;
 
   static std::string refusal_text(int status, const std::string& why);
   bool make_room();
-  void linger(std::unique_ptr<Stream> stream);
   void check_times();
 
   EventLoop& loop_;
@@ -62,7 +60,7 @@ class HttpServer {
   const std::unique_ptr<Timer> timer_;
   int64_t warn_after_ms_ = 0;
   bool is_draining_ = false;
-  std::deque<std::unique_ptr<Stream>> lingering_;
+  Lingering lingering_;
   std::unordered_set<std::shared_ptr<HttpConnection>> connections_;
 };
 

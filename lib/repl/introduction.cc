@@ -26,7 +26,8 @@ void Introduction::connected(std::unique_ptr<Stream> stream) {
   StreamEvents events;
   events.on_data = [this](ByteView data) { received(data); };
   events.on_closed = [this](const Status& why) {
-    answer(Error(ErrorCode::kUnavailable, why.ok() ? "the connection was closed" : why.error().message()));
+    const bool is_refused = !why.ok() && why.error().code() == ErrorCode::kInvalid;  // by TLS
+    answer(is_refused ? why.error() : Error(ErrorCode::kUnavailable, "the connection was closed"));
   };
   stream_->start(std::move(events));
   stream_->write(ByteView(wire::kPreface));

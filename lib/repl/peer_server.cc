@@ -97,12 +97,12 @@ void PeerServer::first_bytes(UnknownPeers::iterator peer, ByteView data) {
     if (first.size() < kBytes) return;
     if (shares_.contains("")) return hand_over(peer, "");
     peer->stream->write(as_bytes(kHttpAnswer));
-    peer->stream->finish();
+    lingering_.finish(std::move(peer->stream));
   } else if (first[0] == kTlsHandshakeByte) {
     say_closed("connection closed: the peer speaks TLS, but this node has neither a secret nor certificates",
                *peer->stream);
     peer->stream->write(as_bytes(kNoTlsAnswer));
-    peer->stream->finish();
+    lingering_.finish(std::move(peer->stream));
   } else {
     say_closed("connection closed: not our protocol", *peer->stream);
   }
@@ -123,7 +123,7 @@ void PeerServer::refuse_stranger(UnknownPeers::iterator peer) {
                  .primary_url = ""}
         .append_to(answer);
     stream.write(std::move(answer));
-    stream.finish();
+    lingering_.finish(std::move(peer->stream));
   }
   unknown_.erase(peer);
 }

@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "env/net/lingering.h"
 #include "env/net/loop.h"
 #include "repl/primary_session.h"
 
@@ -100,6 +101,7 @@ class PeerServer final : private PrimarySession::Owner {
   PrimarySessionOptions options_;
   std::map<std::string, Accept> shares_;  // by preface
   UnknownPeers unknown_;
+  Lingering lingering_;
   std::list<std::unique_ptr<PrimarySession>> sessions_;  // ended ones too, until reaped
   std::atomic<bool> has_peers_{false};                   // true before a session is made, false when the last is reaped
   std::unique_ptr<Timer> ticker_;

@@ -119,15 +119,15 @@ Result<Authority> Authority::make(const BIGNUM* private_key, ByteView public_key
                    private_key != nullptr);
 }
 
-bool Authority::has_issued(const X509* certificate) {
+std::string Authority::issuer_id(const X509* certificate) {
   char name[64] = "";
   X509_NAME_get_text_by_NID(X509_get_issuer_name(certificate), NID_commonName, name, sizeof name);
-  return std::string_view(name).starts_with(kAuthorityName);
+  return std::string_view(name).starts_with(kAuthorityName) ? name + kAuthorityName.size() : "";
 }
 
-std::string Authority::name() const {
-  return std::string(kAuthorityName) + hex_text(key_id_of(public_key_)).substr(0, 16);
-}
+std::string Authority::id() const { return hex_text(key_id_of(public_key_)).substr(0, 16); }
+
+std::string Authority::name() const { return std::string(kAuthorityName) + id(); }
 
 Result<CertificatePtr> Authority::begin(EVP_PKEY* key, const std::string& subject, int64_t from_ms,
                                         int64_t until_ms) const {
@@ -154,13 +154,11 @@ Result<CertificatePtr> Authority::sign(CertificatePtr certificate) const {
   return certificate;
 }
 
-Result<CertificatePtr> Authority::root() const { return cross_sign(*this); }
-
-Result<CertificatePtr> Authority::cross_sign(const Authority& other) const {
-  CertificatePtr certificate = TRY(begin(other.key_.get(), other.name(), kAuthorityFromMs, kAuthorityUntilMs));
-  if (!add_extension(certificate.get(), NID_basic_constraints, "critical,CA:TRUE") ||
+Result<CertificatePtr> Authority::root() const {
+  CertificatePtr certificate = TRY(begin(key_.get(), name(), kAuthorityFromMs, kAuthorityUntilMs));
+  if (!add_extension(certificate.get(), NID_basic_constraints, "critical,CA:TRUE,pathlen:0") ||
       !add_extension(certificate.get(), NID_key_usage, "critical,keyCertSign") ||
-      !add_extension(certificate.get(), NID_subject_key_identifier, hex_text(key_id_of(other.public_key_)))) {
+      !add_extension(certificate.get(), NID_subject_key_identifier, hex_text(key_id_of(public_key_)))) {
     return openssl_error("make the cluster's certificate");
   }
   return sign(std::move(certificate));

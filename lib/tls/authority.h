@@ -2,7 +2,8 @@
 //
 // Its key is a P-256 key that is derived from the secret, so each node is the authority, and certifies a key of its own
 // that never leaves its memory. Its name is "litefs cluster" and a hash of the public key. Two certificates of one
-// authority differ in their serial numbers and signatures, and either serves to verify the nodes.
+// authority differ in their serial numbers and signatures, and either serves to verify the nodes. An authority
+// never certifies another: whoever had the other's secret could use that certificate for ever.
 // Thread rule: any thread.
 #pragma once
 
@@ -19,14 +20,15 @@ class Authority {
   static Result<Authority> of_secret(const std::string& secret);
   // One that can only be trusted. `public_key` is what public_key() has returned.
   static Result<Authority> of_public_key(ByteView public_key);
-  static bool has_issued(const X509* certificate);
+  // The id() of the authority that the certificate names as its issuer; empty if that is none of a secret.
+  static std::string issuer_id(const X509* certificate);
 
   // The compressed point.
   const Bytes& public_key() const { return public_key_; }
+  // 16 hex digits of the public key's hash.
+  std::string id() const;
   // For a store of trusted certificates.
   Result<CertificatePtr> root() const;
-  // Lets those who trust only this authority verify the certificates of `other`.
-  Result<CertificatePtr> cross_sign(const Authority& other) const;
   // For a server and a client. Names that no certificate can hold are left out.
   Result<CertificatePtr> issue(EVP_PKEY* key, const std::vector<std::string>& names, int64_t now_ms) const;
 

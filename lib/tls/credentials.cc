@@ -97,11 +97,7 @@ Result<Credentials::Ptr> Credentials::for_client(const ClientTrust& trust) {
   } else if (!trust.secrets.empty()) {
     TRY(made->trust_secrets(trust.secrets));
   } else if (!trust.authority_key.empty()) {
-    made->is_of_secret_ = true;
-    const Authority authority = TRY(Authority::of_public_key(trust.authority_key));
-    const CertificatePtr root = TRY(authority.root());
-    if (X509_STORE_add_cert(SSL_CTX_get_cert_store(made->context_), root.get()) != 1)
-      return openssl_error("trust the token");
+    TRY(made->trust(TRY(Authority::of_public_key(trust.authority_key))));
   } else if (SSL_CTX_set_default_verify_paths(made->context_) != 1) {
     return openssl_error("read this machine's authorities");
   }
@@ -128,14 +124,16 @@ Status Credentials::make_context() {
   return {};
 }
 
-Status Credentials::trust_secrets(const std::vector<std::string>& secrets) {
+Status Credentials::trust(const Authority& authority) {
   is_of_secret_ = true;
-  for (const std::string& secret : secrets) {
-    const Authority authority = TRY(Authority::of_secret(secret));
-    const CertificatePtr root = TRY(authority.root());
-    if (X509_STORE_add_cert(SSL_CTX_get_cert_store(context_), root.get()) != 1)
-      return openssl_error("trust the secret");
-  }
+  authority_ids_.push_back(authority.id());
+  const CertificatePtr root = TRY(authority.root());
+  return X509_STORE_add_cert(SSL_CTX_get_cert_store(context_), root.get()) == 1 ? Status()
+                                                                                : openssl_error("trust the secret");
+}
+
+Status Credentials::trust_secrets(const std::vector<std::string>& secrets) {
+  for (const std::string& secret : secrets) TRY(trust(TRY(Authority::of_secret(secret))));
   return {};
 }
 
@@ -147,18 +145,42 @@ Status Credentials::trust_authorities(ByteView pem, const std::string& what) {
   return {};
 }
 
-// With two secrets the chain leads to the authorities of both, so a peer or a client needs to know only one of them.
 Status Credentials::certify_by_secret(const std::vector<std::string>& hosts, int64_t now_ms) {
-  const Authority authority = TRY(Authority::of_secret(secrets_.front()));
   const KeyPtr key = TRY(new_key());
-  const CertificatePtr certificate = TRY(authority.issue(key.get(), hosts, now_ms));
-  if (SSL_CTX_use_cert_and_key(context_, certificate.get(), key.get(), nullptr, 1) != 1) {
+  for (const std::string& secret : secrets_) {
+    const Authority authority = TRY(Authority::of_secret(secret));
+    certificates_.emplace_back(TRY(authority.issue(key.get(), hosts, now_ms)));
+  }
+  if (SSL_CTX_use_cert_and_key(context_, certificates_.back().get(), key.get(), nullptr, 1) != 1) {
     return openssl_error("use this node's certificate");
   }
-  if (secrets_.size() == 1) return {};
-  const Authority other = TRY(Authority::of_secret(secrets_.back()));
-  const CertificatePtr bridge = TRY(other.cross_sign(authority));
-  return SSL_CTX_add1_chain_cert(context_, bridge.get()) == 1 ? Status() : openssl_error("use the second secret");
+  if (certificates_.size() > 1) SSL_CTX_set_cert_cb(context_, choose_certificate, this);
+  return {};
+}
+
+int Credentials::choose_certificate(SSL* connection, void* credentials) {
+  const Credentials& self = *static_cast<const Credentials*>(credentials);
+  size_t index = 0;
+  if (SSL_is_server(connection) == 1) {
+    const char* name = SSL_get_servername(connection, TLSEXT_NAMETYPE_host_name);
+    const std::string_view listed = name ? name : "";
+    while (index + 1 < self.certificates_.size() && listed.find(self.authority_ids_[index]) == listed.npos) ++index;
+  } else {
+    index = self.secret_index_of(SSL_get0_peer_certificate(connection));
+  }
+  return SSL_use_certificate(connection, self.certificates_[index].get());
+}
+
+std::string Credentials::server_name() const {
+  std::string name;
+  for (const std::string& id : authority_ids_) name += id + ".";
+  return name + kCommonHost;
+}
+
+size_t Credentials::secret_index_of(const X509* certificate) const {
+  const auto found =
+      std::find(authority_ids_.begin(), authority_ids_.end(), certificate ? Authority::issuer_id(certificate) : "");
+  return found == authority_ids_.end() ? 0 : static_cast<size_t>(found - authority_ids_.begin());
 }
 
 Status Credentials::use_certificate(const SecurityOptions& options, const SecurityFiles& files) {

@@ -1,5 +1,9 @@
 // What one side of a TLS connection proves, and whom it trusts: from a secret, or from the user's certificates.
 //
+// With two secrets a node has a certificate from each. A client that knows secrets lists their authorities' ids as its
+// server name (SNI), and gets the certificate of the node's first secret among them. It answers with its own of that
+// secret. Any other client gets the certificate of the node's last secret, which is the older one.
+//
 // Credentials never change. A reload makes new ones, and connections keep those that they began with.
 // Thread rule: any thread.
 #pragma once
@@ -16,6 +20,8 @@ struct ssl_st;
 struct x509_st;
 
 namespace litefs {
+
+class Authority;
 
 // The content of the files that the options name.
 struct SecurityFiles {
@@ -63,6 +69,10 @@ class Credentials {
 
   // For sessions.
   ssl_ctx_st* context() const { return context_; }
+  // For a client with secrets.
+  std::string server_name() const;
+  // Of the secret that the certificate is from; 0 if it is from none of them.
+  size_t secret_index_of(const x509_st* certificate) const;
   bool allows_names_of(const x509_st* certificate) const;
   // Whether the peer of an established connection would be let in again. Its certificate may have expired since.
   bool trusts_peer_of(const ssl_st* connection) const;
@@ -70,6 +80,8 @@ class Credentials {
  private:
   Credentials() = default;
   Status make_context();
+  static int choose_certificate(ssl_st* connection, void* credentials);
+  Status trust(const Authority& authority);
   Status trust_secrets(const std::vector<std::string>& secrets);
   Status trust_authorities(ByteView pem, const std::string& what);
   Status certify_by_secret(const std::vector<std::string>& hosts, int64_t now_ms);
@@ -80,6 +92,8 @@ class Credentials {
   bool accepts_plain_ = false;
   std::vector<std::string> secrets_;
   std::vector<std::string> peer_names_;
+  std::vector<std::string> authority_ids_;              // of each secret
+  std::vector<std::shared_ptr<x509_st>> certificates_;  // of each secret, for one key
 };
 
 // The certificate of the secret's authority as PEM, and its public key.

@@ -20,7 +20,7 @@ void Handshake::advance(ByteView received) {
   has_received_ = has_received_ || !received.empty();
   const Result<ByteView> plaintext = session_->receive(received, parts_.plaintext);
   if (!plaintext.ok()) {
-    socket_->finish();  // with the alert
+    parts_.refused.finish(std::move(socket_));  // with the alert
     return std::exchange(done_, nullptr)(plaintext.error());
   }
   if (!session_->is_established()) return;

@@ -15,7 +15,7 @@
 namespace litefs {
 
 inline constexpr const char* kSecretVariable = "LITEFS_SECRET";
-// The current one, and the previous or the next.
+// While a cluster changes its secret: the new one, then the old one.
 inline constexpr size_t kSecretsMax = 2;
 
 // 256 random bits, in hex.

@@ -63,6 +63,9 @@ class SecureDial final : public Dial {
   }
 
   void answer(Result<std::unique_ptr<Stream>> stream) {
+    if (stream.ok() && !stream.value()->identity().is_node) {
+      stream = Error(ErrorCode::kUnavailable, "'security' has changed during the handshake");
+    }
     deadline_.reset();
     handshake_.reset();
     std::exchange(done_, nullptr)(std::move(stream));  // this may be gone afterwards
@@ -81,6 +84,8 @@ class SecureDial final : public Dial {
 class SecureLoop final : public EventLoop {
  public:
   SecureLoop(std::unique_ptr<EventLoop> loop, Security& security) : parts_{*loop, security}, loop_(std::move(loop)) {}
+
+  ~SecureLoop() override { parts_.refused = {}; }
 
   void run() override { loop_->run(); }
   void stop() override { loop_->stop(); }

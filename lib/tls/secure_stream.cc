@@ -104,6 +104,8 @@ void SecureStream::write(std::shared_ptr<const void> owner, ByteView part) {
 void SecureStream::write(ByteView data) {
   if (!session_) return socket_->write(data);
   if (data.empty() || !is_open()) return;
+  // Now, as the socket may take it all at once: a writer may wait for on_drained without a look at the queue.
+  if (queued_bytes() + data.size() > low_water_) is_above_low_water_ = true;
   constexpr size_t kRecord = TlsSession::kRecordBytesMax;
   if (!unsent_.empty()) {
     const size_t fitting = std::min(data.size(), kRecord - unsent_.size());

@@ -5,6 +5,7 @@
 // Thread rule: as Stream.
 #pragma once
 
+#include "env/net/lingering.h"
 #include "env/net/loop.h"
 #include "tls/security.h"
 #include "tls/session.h"
@@ -16,6 +17,7 @@ struct SecureParts {
   EventLoop& loop;
   Security& security;
   Bytes plaintext{};  // of one read at a time
+  Lingering refused{};
 };
 
 class SecureStream final : public Stream {

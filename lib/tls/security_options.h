@@ -10,7 +10,7 @@ namespace litefs {
 
 struct SecurityOptions {
   // At most one of these two is set. With certificates, a secret only signs tokens.
-  std::vector<std::string> secrets{};  // the current one first
+  std::vector<std::string> secrets{};  // the newer one first
   std::string secret_file{};
 
   // All three are set, or none.

@@ -62,7 +62,10 @@ Status TlsSession::begin() {
   is_between_nodes_ = side_ == Side::kNode;
   const ByteView protocol = as_bytes(is_between_nodes_ ? kNodeProtocol : kHttpProtocol);
   bool is_set = SSL_set_alpn_protos(connection_, protocol.data(), static_cast<unsigned>(protocol.size())) == 0;
-  if (!credentials_->is_of_secret()) {
+  if (credentials_->is_of_secret()) {
+    const std::string name = credentials_->server_name();
+    is_set = is_set && SSL_set_tlsext_host_name(connection_, name.c_str()) == 1;
+  } else {
     // OpenSSL takes an empty name for "check none".
     is_set = is_set && !host_.empty() &&
              (is_ip_address(host_) ? X509_VERIFY_PARAM_set1_ip_asc(checks, host_.c_str()) == 1
@@ -137,7 +140,7 @@ int TlsSession::refuse(int code, const X509* certificate) {
     case X509_V_ERR_INVALID_PURPOSE: refusal_ = its + "must allow both serverAuth and clientAuth"; return code;
     default: break;
   }
-  const bool has_secret = Authority::has_issued(certificate);
+  const bool has_secret = !Authority::issuer_id(certificate).empty();
   if (credentials_->is_of_secret() && side_ == Side::kCommand) {
     refusal_ = has_secret ? "the node has another secret than the one that this token or command has"
                           : "the node has a certificate of another authority; name that with -ca FILE";
@@ -233,6 +236,10 @@ Status TlsSession::send(ByteView plaintext) {
 void TlsSession::send_end() {
   SSL_shutdown(connection_);
   ERR_clear_error();
+}
+
+size_t TlsSession::secret_index() const {
+  return credentials_->secret_index_of(SSL_get0_peer_certificate(connection_));
 }
 
 bool TlsSession::is_trusted_by(const Credentials& credentials) const {

@@ -49,6 +49,8 @@ class TlsSession {
   bool has_peer_ended() const { return has_peer_ended_; }
   // Whether both sides claim to be nodes. Once the session is established, the peer has proved it.
   bool is_between_nodes() const { return is_between_nodes_; }
+  // Which of this side's secrets the peer has proved.
+  size_t secret_index() const;
   bool is_trusted_by(const Credentials& credentials) const;
 
  private:

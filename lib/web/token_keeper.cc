@@ -35,6 +35,7 @@ void TokenKeeper::add(const TokenLedger& entries, std::function<void(const Resul
 void TokenKeeper::merge(const TokenLedger& entries, const std::function<void(Result<bool>)>& done) {
   const Result<bool> is_new = ledger_.merge(entries);
   if (!is_new.ok() || (!is_new.value() && is_stored_)) return done(is_new);
+  if (is_new.value()) node_.environment().log.info("the list of issued and revoked tokens has grown");
   is_stored_ = false;
   store([done, is_new](const Status& stored) { stored.ok() ? done(is_new) : done(stored.error()); });
 }
@@ -114,7 +115,10 @@ void TokenKeeper::tick() {
   if (std::exchange(followed_url_, followed) == followed && now_ms < next_exchange_ms_) return;
   next_exchange_ms_ = now_ms + kExchangeEveryMs;
   if (!is_stored_) store([](const Status&) {});
-  if (!followed.empty()) return exchange_with(followed, [](const Status&) {});
+  const auto retry_soon = [this](const Status& done) {
+    if (!done.ok() && done.error().code() != ErrorCode::kUnsupported) next_exchange_ms_ = 0;
+  };
+  if (!followed.empty()) return exchange_with(followed, retry_soon);
   if (!node_.is_primary()) spread([](const Spread&) {});
 }
 

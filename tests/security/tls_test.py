@@ -210,7 +210,7 @@ class Certificates(TlsCase):
         self.assertTrue(primary.reload({**primary.config["security"], "peer-names": ["*.db"]}))
         primary.until_logged("is for web.shop, which security.peer-names leaves out")
         replica.until_logged("refuses the names in this node's certificate")
-        self.assertEqual(primary.status()["peers"], [])
+        until(lambda: not primary.status()["peers"])
 
 
 class Writer(threading.Thread):
@@ -272,12 +272,34 @@ class Changes(TlsCase):
             self.assertTrue(primary.reload(change))
             until(lambda: not primary.status()["peers"] and "secret" in replica.status()["primary"]["error"])
 
+    def test_any_common_secret_will_do_and_no_authority_certifies_another(self):
+        old, new = self.secret, new_secret()
+        for of_primary, of_replica in (([new, old], [old]), ([old], [new, old]), ([new], [new, old]),
+                                       ([old, new], [new]), ([old, new], [new, old])):
+            primary, replica = start_all(self.pair({"secret": of_primary}, {"secret": of_replica}))
+            self.assertEqual(replica.litefs("list", "-url", primary.url).returncode, 0)
+            shown = subprocess.run(["openssl", "s_client", "-showcerts", "-connect", f"127.0.0.1:{primary.port}"],
+                                   stdin=subprocess.DEVNULL, capture_output=True, text=True).stdout
+            self.assertEqual(shown.count("BEGIN CERTIFICATE"), 1)
+
+    def test_a_former_primary_that_is_refused_still_asks_its_replicas_at_the_next_start(self):
+        (first, second), secret = self.secure_cluster(2), new_secret()
+        until(lambda: second.url in (first.data / "node").read_text())
+        first.stop()
+        second.output("promote", "--force")
+        self.assertTrue(second.reload({"secret": secret}))
+        first.start().until_logged("it is not known whether it has been promoted")
+        first.stop()
+        self.assertEqual(first.configure(security={"secret": secret}).start().status()["role"], "replica")
+
     def test_a_client_verifies_a_node_by_either_secret_during_a_change(self):
         node = self.node(security={"secret": self.secret}).start()
         old_trust, old_token, second = node.trust(), node.token("read"), new_secret()
         self.assertTrue(node.reload({"secret": [second, self.secret]}))
         self.assertEqual(node.https("/info", old_token, trust=old_trust).status, 200)
         new_token = node.token("read")
+        for token in (old_token, new_token):
+            self.assertEqual(node.litefs("list", "-url", node.url, "-token", token).returncode, 0)
         self.assertTrue(node.reload({"secret": second}))
         self.assertEqual([node.https("/info", token).status for token in (old_token, new_token)], [401, 200])
         with self.assertRaises(ssl.SSLCertVerificationError):

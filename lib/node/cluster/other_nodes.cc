@@ -13,6 +13,7 @@ Inquiry::Inquiry(EventLoop& loop, const std::vector<std::string>& urls, const wi
       nodes_[i].is_waited_for = false;
       if (there.ok()) nodes_[i].answer = there.value();
       if (there.ok()) nodes_[i].databases = questions_[i]->take_databases();
+      if (!there.ok() && there.error().code() == ErrorCode::kInvalid) nodes_[i].refusal = there.error().message();
       --left_;
       heard();
     };

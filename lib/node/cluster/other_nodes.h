@@ -19,6 +19,7 @@ struct OtherNode {
   bool is_waited_for = true;
   std::optional<wire::Welcome> answer{};        // nothing: it does not answer
   std::vector<wire::DatabaseHeld> databases{};  // of a survey
+  std::string refusal{};                        // why it gives no answer although it runs
 };
 
 // Thread rule: the loop's thread.

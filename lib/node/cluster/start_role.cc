@@ -31,6 +31,12 @@ Result<Options> with_start_role(const NodeEnvironment& environment, const Option
     Epoch epoch = node.epoch();
     std::string successor;
     for (const OtherNode& other : ask_nodes(environment, node, replicas, kAnswerMaxMs)) {
+      if (!other.refusal.empty()) {
+        environment.log.warning("a known node refuses this one, so it is not known whether it has been promoted")
+            .kv("url", other.url)
+            .kv("why", other.refusal);
+        there.push_back(other.url);
+      }
       if (!other.answer) continue;
       there.push_back(other.url);
       // Not one that was only started with the wrong configuration for a while.

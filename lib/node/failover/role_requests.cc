@@ -1,6 +1,7 @@
 #include "node/failover/role_requests.h"
 
 #include "node/cluster/other_nodes.h"
+#include "tls/security.h"
 
 namespace litefs {
 namespace {
@@ -262,6 +263,10 @@ Result<std::string> RoleRequests::change_members(const std::vector<std::string>&
   const size_t count = words.size() - !is_voter;
   if (!(verb == "add" && count == 2) && !(verb == "join" && count == 3))
     return Error(ErrorCode::kInvalid, "no such request");
+  if (Security* security = parts_.env.security;
+      words[1].starts_with("https://") && !(security && security->credentials())) {
+    return Error(ErrorCode::kInvalid, "the URL has https://, but this node has neither a secret nor certificates");
+  }
   const std::string url = "http://" + TRY(parse_http_url(words[1])).text();
   const std::string as = is_voter ? " is a voter" : " is a member without a vote";
   if (verb == "add") {

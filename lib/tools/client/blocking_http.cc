@@ -64,7 +64,7 @@ Status BlockingHttp::connect(const HostPort& address, const NodeLogin& login) {
   if (!login.tls) return {};
   const Status begun = begin_tls(login.tls);
   if (begun.ok()) {
-    token_ = login.token;
+    if (!login.tokens.empty()) token_ = login.tokens.at(tls_->secret_index());
     return {};
   }
   tls_.reset();
@@ -129,7 +129,13 @@ Result<bool> BlockingHttp::send(ByteView bytes) {
 
 Result<bool> BlockingHttp::send_raw(ByteView bytes) {
   while (!bytes.empty()) {
-    if (TRY(wait_for(POLLIN | POLLOUT, patience_.silence_max)) != POLLOUT) return false;
+    if (TRY(wait_for(POLLIN | POLLOUT, patience_.silence_max)) != POLLOUT) {
+      if (!tls_ || !tls_->is_established() || !unparsed_.empty()) return false;
+      // TLS has messages of its own, which are no answer.
+      const Result<bool> is_open = receive();
+      if (!is_open.ok() || !is_open.value() || !unparsed_.empty()) return false;
+      continue;
+    }
     const ssize_t sent = ::send(socket_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
     if (sent < 0 && errno != EAGAIN && errno != EINTR) return false;
     if (sent > 0) bytes = bytes.subspan(static_cast<size_t>(sent));

@@ -26,10 +26,11 @@ std::string or_variable(const std::string& given, const char* name) {
 Result<NodeLogin> NodeLogin::find(const LoginSources& sources) {
   const std::unique_ptr<FileSystem> files = posix_file_system();
   SecurityOptions security = sources.security;
-  NodeLogin login{.token = std::string(without_blanks_around(or_variable(sources.token, kTokenVariable)))};
+  NodeLogin login;
   ClientTrust trust;
-  if (!login.token.empty()) {
-    trust.authority_key = TRY(Token::parse(login.token)).authority_key;
+  if (const std::string token(without_blanks_around(or_variable(sources.token, kTokenVariable))); !token.empty()) {
+    trust.authority_key = TRY(Token::parse(token)).authority_key;
+    login.tokens = {token};
   } else {
     TRY(take_secret_variable(secret_in_environment(), security));
     // A user who may not read the secret learns from the node that a token is needed.
@@ -37,13 +38,13 @@ Result<NodeLogin> NodeLogin::find(const LoginSources& sources) {
       trust.secrets = secrets.value();
     login.may_be_plain = security.accepts_plain && !sources.wants_tls;
   }
-  if (!trust.secrets.empty()) {
+  for (const std::string& secret : trust.secrets) {
     const TokenRequest request{AccessRole::kAdmin, "command-of-uid-" + std::to_string(geteuid()),
                                system_clock()->wall_ms() + kOwnTokenMs};
-    login.token = TRY(Token::make(request, trust.secrets.front(), false, *system_random())).text;
+    login.tokens.push_back(TRY(Token::make(request, secret, false, *system_random())).text);
   }
   std::string ca_file = or_variable(sources.ca_file, kAuthorityVariable);
-  if (login.token.empty() && ca_file.empty() && !sources.wants_tls) return login;
+  if (login.tokens.empty() && ca_file.empty() && !sources.wants_tls) return login;
   if (ca_file.empty() && trust.authority_key.empty()) ca_file = security.ca_file;
   if (!ca_file.empty()) {
     trust.authorities = TRY(files->read_all(ca_file, kAuthorityFileBytesMax));

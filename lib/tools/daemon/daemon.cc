@@ -5,6 +5,7 @@
 #include "env/process.h"
 #include "services/node_services.h"
 #include "tools/daemon/exec.h"
+#include "tools/daemon/hidden_secrets.h"
 #include "tools/daemon/privileges.h"
 #include "tools/daemon/trace_file.h"
 #include "tools/transfer/import_process.h"
@@ -65,6 +66,7 @@ Result<int> run_services(NodeServices& services, DaemonFrontEnd& front_end, Runn
   Node& node = services.node();
   TRY(front_end.start(node, [&signals] { signals.wake(); }));
   TRY(privileges.finish_start(config.log()));
+  if (options.security.is_on()) forbid_core_dumps();
   node.set_ready_callback([&signals] { signals.wake(); });
   // The commands before the last are migrations, mostly.
   node.requests().keep_lease(options.lease.promote && options.exec.size() > 1);
@@ -105,6 +107,7 @@ Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<
   // The usual 1,024 would do for some hundred databases.
   share_open_files(TRY(raise_open_files_max()));
   const Privileges privileges = TRY(Privileges::become_user(options, config.log()));
+  if (options.security.is_on()) forbid_core_dumps();  // each change of the process's user resets that
   const std::unique_ptr<NodeServices> services = TRY(NodeServices::create(environment, privileges.options(), settings));
   std::optional<TransactionTrace> trace;
   if (config.has_trace()) trace.emplace(services->node().watchers(), config.trace());
