@@ -44,7 +44,7 @@ bool is_unused_directory(const std::string& path) {
   return std::all_of(names.value().begin(), names.value().end(), [](const auto& name) { return name == "lost+found"; });
 }
 
-Status check_way_to(const NodeUser& user, const std::string& key, const std::string& path) {
+Status check_way_to(const ProcessUser& user, const std::string& key, const std::string& path) {
   std::string above = directory_of(path);
   while (above.size() > 1 && access(above.c_str(), F_OK) != 0 && errno == ENOENT) above = directory_of(above);
   if (user.may(above, X_OK)) return {};
@@ -53,7 +53,7 @@ Status check_way_to(const NodeUser& user, const std::string& key, const std::str
 }
 
 // The files that each run writes tell of a run as another user. A walk through all databases would delay each start.
-std::string first_foreign_path(const NodeUser& user, const Options& options) {
+std::string first_foreign_path(const ProcessUser& user, const Options& options) {
   for (const std::string name : {"", "/lock", "/node", "/formats", "/raft", "/roster", "/meta", "/db", "/local"}) {
     const std::string path = options.data_dir + name;
     const bool is_shown = name == "/db" || name == "/local";
@@ -68,7 +68,7 @@ std::string first_foreign_path(const NodeUser& user, const Options& options) {
 
 }  // namespace
 
-Result<NodeUser> NodeUser::find(const UserOptions& options) {
+Result<ProcessUser> ProcessUser::find(const UserOptions& options) {
   std::vector<char> buffer(kUserEntryBytesMax);
   passwd entry{};
   passwd* found = nullptr;
@@ -82,28 +82,28 @@ Result<NodeUser> NodeUser::find(const UserOptions& options) {
     return Error(ErrorCode::kInvalid,
                  "user: this machine has no user '" + options.name + "'; add the user, or write numbers as UID:GID");
   }
-  NodeUser user{.uid = found ? entry.pw_uid : number.value(),
-                .gid = options.group.empty() ? entry.pw_gid : TRY(find_group(options.group)),
-                .name = found ? entry.pw_name : options.name,
-                .home = found ? entry.pw_dir : "/"};
+  ProcessUser user{.uid = found ? entry.pw_uid : number.value(),
+                   .gid = options.group.empty() ? entry.pw_gid : TRY(find_group(options.group)),
+                   .name = found ? entry.pw_name : options.name,
+                   .home = found ? entry.pw_dir : "/"};
   user.groups = options.group.empty() ? groups_of(entry) : std::vector<gid_t>{user.gid};
   if (user.uid == 0) return Error(ErrorCode::kInvalid, "user: '" + options.name + "' is root; leave the key out");
   return user;
 }
 
-bool NodeUser::serves_others(const Options& options) const {
+bool ProcessUser::serves_others(const Options& options) const {
   if (options.fuse_dir.empty()) return false;
   return options.fuse_allow_other || options.fuse_uid.value_or(uid) != uid || options.fuse_gid.value_or(gid) != gid;
 }
 
 // If root cannot act as the user, the change of the user fails too, and says why.
-bool NodeUser::may(const std::string& path, int access_mode) const {
+bool ProcessUser::may(const std::string& path, int access_mode) const {
   if (geteuid() != 0) return access(path.c_str(), access_mode) == 0 || errno != EACCES;
   const Result<std::unique_ptr<EffectiveUser>> acting = EffectiveUser::become(uid, gid, groups);
   return !acting.ok() || faccessat(AT_FDCWD, path.c_str(), access_mode, AT_EACCESS) == 0 || errno != EACCES;
 }
 
-Status NodeUser::check_directories(const Options& options) const {
+Status ProcessUser::check_directories(const Options& options) const {
   TRY(check_way_to(*this, "data.dir", options.data_dir));
   if (!options.fuse_dir.empty()) TRY(check_way_to(*this, "fuse.dir", options.fuse_dir));
   if (is_unused_directory(options.data_dir)) return {};
@@ -116,7 +116,7 @@ Status NodeUser::check_directories(const Options& options) const {
                                         std::to_string(gid) + " " + options.data_dir + "'");
 }
 
-Status NodeUser::take_directory(const std::string& path) const {
+Status ProcessUser::take_directory(const std::string& path) const {
   TRY(posix_file_system()->make_directories(path));
   // The user may be able to put a link there, which must give it no other directory.
   const Descriptor directory(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));

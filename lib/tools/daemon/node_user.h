@@ -13,7 +13,7 @@
 
 namespace litefs {
 
-struct NodeUser {
+struct ProcessUser {
   uid_t uid = 0;
   gid_t gid = 0;
   std::vector<gid_t> groups{};
@@ -21,7 +21,7 @@ struct NodeUser {
   std::string home{};
 
   // kInvalid: the machine has no such user or group.
-  static Result<NodeUser> find(const UserOptions& options);
+  static Result<ProcessUser> find(const UserOptions& options);
 
   // Whether the mount has files of other users, for which the node needs capabilities.
   bool serves_others(const Options& options) const;

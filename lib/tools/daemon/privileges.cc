@@ -90,7 +90,7 @@ Status keep_in_all_threads(uint64_t kept) {
 }
 
 // Leaves the permitted capabilities as they are.
-Status change_ids(const NodeUser& user) {
+Status change_ids(const ProcessUser& user) {
   // A container may lack CAP_SETPCAP for this. Without new privileges the set gives nothing.
   for (int capability = 0; prctl(PR_CAPBSET_READ, capability, 0, 0, 0) >= 0; ++capability) {
     prctl(PR_CAPBSET_DROP, capability, 0, 0, 0);
@@ -104,7 +104,7 @@ Status change_ids(const NodeUser& user) {
   return {};
 }
 
-Status leave_root(const NodeUser& user, const Options& options, const Log& log) {
+Status leave_root(const ProcessUser& user, const Options& options, const Log& log) {
   // Each change of the ids clears this.
   int at_parents_end = 0;
   prctl(PR_GET_PDEATHSIG, &at_parents_end, 0, 0, 0);
@@ -132,7 +132,7 @@ Status leave_root(const NodeUser& user, const Options& options, const Log& log) 
 Result<Privileges> Privileges::become_user(const Options& options, const Log& log) {
   Privileges privileges(options);
   if (options.program.user.name.empty()) return privileges;
-  const NodeUser user = TRY(NodeUser::find(options.program.user));
+  const ProcessUser user = TRY(ProcessUser::find(options.program.user));
   if (geteuid() == 0) {
     TRY(leave_root(user, options, log));
   } else if (geteuid() != user.uid || (!options.program.user.group.empty() && getegid() != user.gid)) {

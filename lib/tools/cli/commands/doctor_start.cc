@@ -24,7 +24,7 @@ void note_start_error(Examination& exam, const std::string& check, const Error& 
 
 // No refusal: an image may get its user and its volume only after its configuration is checked.
 void examine_user(Examination& exam) {
-  const Result<NodeUser> user = NodeUser::find(exam.options->program.user);
+  const Result<ProcessUser> user = ProcessUser::find(exam.options->program.user);
   if (!user.ok()) return exam.problem("user", user.error().message(), "correct the key 'user'");
   if (geteuid() == 0 || geteuid() == user.value().uid) {
     if (const Status usable = user.value().check_directories(*exam.options); !usable.ok()) {
