@@ -2,6 +2,8 @@
 
 #include <sys/stat.h>
 
+#include <sys/stat.h>
+
 #include <algorithm>
 
 #include "env/process.h"
@@ -10,6 +12,16 @@
 
 namespace litefs {
 namespace {
+
+// The change logs have the content of all databases, whatever their modes. A umask that lets others write is meant for
+// users who share the node.
+Status make_private_directory(FileSystem& files, const std::string& path) {
+  TRY(files.make_directories(path));
+  const FileInfo made = TRY(files.info(path));
+  // Not every file system has permissions.
+  if ((made.mode & S_IWOTH) == 0) static_cast<void>(files.set_owner(path, made.uid, made.gid, made.mode & 0770).ok());
+  return {};
+}
 
 Status capture_together(const std::vector<std::shared_ptr<Database>>& databases, uint64_t group,
                         bool prepares = false) {
@@ -35,7 +47,7 @@ Status Store::open() {
   const std::string db_dir = env_.data_dir + "/db";
   const std::string meta_dir = env_.data_dir + "/meta";
   TRY(env_.files.make_directories(db_dir));
-  TRY(env_.files.make_directories(meta_dir));
+  if (!TRY(env_.files.exists(meta_dir))) TRY(make_private_directory(env_.files, meta_dir));
   std::set<std::string> names;
   for (const std::string& escaped : TRY(env_.files.list(meta_dir))) {
     std::optional<std::string> name = unescape_database_name(escaped);

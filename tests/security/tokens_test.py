@@ -108,6 +108,9 @@ class Tokens(SecureCase):
             self.assertEqual(self.remote(*words, "-data", node.data).returncode, 0, words)
         self.assertEqual([(node.data / name).stat().st_mode & 0o777 for name in ("api.sock", "status.sock")], [0o600] * 2)
 
+    def test_other_users_cannot_read_the_change_logs(self):
+        self.assertEqual((self.node().start().data / "meta").stat().st_mode & 0o007, 0)
+
     def test_failed_logins_are_limited_and_lock_out_no_known_token(self):
         node, = self.secure_cluster(1)
         token, trust = node.token("read"), node.trust()
