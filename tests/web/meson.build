@@ -6,7 +6,7 @@ web_settings = {
 }
 test('web-api', python, args: files('api_test.py'), kwargs: web_settings)
 
-foreach name : ['client_files', 'commands', 'help', 'manual', 'program']
+foreach name : ['client_files', 'commands', 'help', 'init', 'manual', 'program']
   test(name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: web_settings)
 endforeach
 foreach name : ['command_line', 'odd_names', 'recreate', 'start_checks']

@@ -7,6 +7,7 @@
 #include "tools/cli/commands/cli_change_log.h"
 #include "tools/cli/commands/cli_databases.h"
 #include "tools/cli/commands/cli_events.h"
+#include "tools/cli/commands/cli_init.h"
 #include "tools/cli/commands/cli_lost.h"
 #include "tools/cli/commands/cli_mount.h"
 #include "tools/cli/commands/cli_roles.h"
@@ -30,6 +31,23 @@ constexpr CliTerm kAuthorityFlag{"-ca FILE", "the authority of the node's own ce
 constexpr CliTerm kJsonFlag{"--json", "JSON, for programs"};
 constexpr CliTerm kWaitFlag{"-wait DURATION", "how long to wait for applications that are in the way (30s)"};
 constexpr CliTerm kPatternWord{"NAME", "only this database, or those that a pattern names: 'tenant*'"};
+
+CliCommand init_entry() {
+  return {.name = "init",
+          .summary = "write a secure configuration for one node or a cluster",
+          .forms = {"[HOST HOST HOST...]"},
+          .about = R"(Writes litefs.yml and a new secret, litefs.secret, and says how to start. Without hosts
+they are for one node. With three or more, each host gets a directory with the files of its node, and the nodes elect
+their primary. No file is ever replaced.)",
+          .terms = {{"HOST", "a machine's name or address, with :PORT if that is not 20202"},
+                    {"-dir DIR", "write there, in place of the working directory"},
+                    {"-serve", "for 'litefs serve': no mount, and commits do not wait for replicas"},
+                    kJsonFlag},
+          .notes = R"(For a trial of a cluster on this machine:
+
+  litefs init localhost localhost localhost)",
+          .run = init_command};
+}
 
 CliCommand mount_entry() {
   return {.name = "mount",
@@ -477,11 +495,11 @@ std::string CliCommand::suggest_verb(const std::string& word) const {
 
 std::vector<CliCommand> cli_commands() {
   std::vector<CliCommand> commands = {
-      mount_entry(),    serve_entry(),   status_entry(),     run_entry(),     list_entry(),
-      position_entry(), wait_entry(),    events_entry(),     log_entry(),     doctor_entry(),
-      verify_entry(),   lost_entry(),    import_entry(),     export_entry(),  delete_entry(),
-      migrate_entry(),  promote_entry(), handoff_entry(),    cluster_entry(), secret_entry(),
-      token_entry(),    config_entry(),  completion_entry(), version_entry(), help_entry()};
+      init_entry(),     mount_entry(),   serve_entry(),  status_entry(), run_entry(),     list_entry(),
+      position_entry(), wait_entry(),    events_entry(), log_entry(),    doctor_entry(),  verify_entry(),
+      lost_entry(),     import_entry(),  export_entry(), delete_entry(), migrate_entry(), promote_entry(),
+      handoff_entry(),  cluster_entry(), secret_entry(), token_entry(),  config_entry(),  completion_entry(),
+      version_entry(),  help_entry()};
   for (CliCommand& command : commands) {
     const CliTerm* url = command.flag("url");
     if (url)

@@ -2,6 +2,7 @@ tools_sources += files(
   'cli_change_log.cc',
   'cli_databases.cc',
   'cli_events.cc',
+  'cli_init.cc',
   'cli_lost.cc',
   'cli_mount.cc',
   'cli_roles.cc',

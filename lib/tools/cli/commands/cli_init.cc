@@ -1,0 +1,285 @@
+#include "tools/cli/commands/cli_init.h"
+
+#include <arpa/inet.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cctype>
+#include <cerrno>
+#include <cstdio>
+#include <sstream>
+
+#include "base/json_writer.h"
+#include "base/text_table.h"
+#include "config/options.h"
+#include "env/clock.h"
+#include "env/descriptor.h"
+#include "env/process.h"
+#include "tls/secret.h"
+#include "tools/daemon/cli_config.h"
+
+namespace litefs {
+namespace {
+
+constexpr uint16_t kInitPort = 20202;
+constexpr size_t kInitHostsMin = 3;
+constexpr size_t kInitHostsMax = 9;  // as lease.raft.peers
+constexpr const char* kInitConfigName = "litefs.yml";
+constexpr const char* kInitSecretName = "litefs.secret";
+
+enum class InitLayout { kOneNode, kOneMachine, kMachines };
+
+struct InitNode {
+  std::string name{};       // empty: the machine's
+  std::string directory{};  // that gets its files; absolute
+  HostPort address{};
+};
+
+struct InitPlan {
+  InitLayout layout = InitLayout::kOneNode;
+  bool serves = false;
+  std::vector<InitNode> nodes{};
+
+  bool is_local() const { return layout != InitLayout::kMachines; }
+  std::string data_dir(const InitNode& node) const {
+    return is_local() ? node.directory + "/litefs-data" : "/var/lib/litefs";
+  }
+  std::string mount_dir(const InitNode& node) const {
+    return is_local() ? node.directory + "/litefs-mount" : "/litefs";
+  }
+};
+
+// RFC 1123, with the underscores that container names have.
+bool is_dns_name(const std::string& host) {
+  constexpr size_t kNameBytesMax = 253, kLabelBytesMax = 63;
+  const auto is_plain = [](unsigned char c) { return std::isalnum(c) != 0 || c == '-' || c == '_'; };
+  std::istringstream labels(host);
+  bool is_number = true;  // of the last label
+  for (std::string label; std::getline(labels, label, '.');) {
+    if (label.empty() || label.size() > kLabelBytesMax || label.front() == '-' || label.back() == '-') return false;
+    if (!std::all_of(label.begin(), label.end(), is_plain)) return false;
+    is_number = label.find_first_not_of("0123456789") == std::string::npos;
+  }
+  return !is_number && host.size() <= kNameBytesMax;
+}
+
+// An address in its usual spelling; empty for anything else.
+std::string as_ip_address(const std::string& host) {
+  const int family = host.find(':') == std::string::npos ? AF_INET : AF_INET6;
+  in6_addr bytes{};
+  char text[INET6_ADDRSTRLEN];
+  return inet_pton(family, host.c_str(), &bytes) == 1 && inet_ntop(family, &bytes, text, sizeof text) ? text : "";
+}
+
+bool is_loopback_host(const std::string& host) {
+  return host == "::1" || (host.starts_with("127.") && !as_ip_address(host).empty());
+}
+
+// Port 0: the word has none.
+Result<HostPort> parse_init_host(CliCall& call, const std::string& word) {
+  const bool has_port = word.find(':') != std::string::npos && !word.ends_with(']');
+  Result<HostPort> parsed = parse_http_url("http://" + word + (has_port ? "" : ":1"));
+  const std::string what = "'" + printable(word) + "' is not ";
+  if (!parsed.ok() || word.ends_with('/'))
+    return call.wrong(what + "HOST or HOST:PORT, as db1, 10.0.0.1:20202 or [fd00::1]");
+  HostPort address{parsed.value().host, has_port ? parsed.value().port : uint16_t{0}};
+  for (char& c : address.host) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+  // The name may stand for two addresses, and a node listens on one.
+  if (address.host == "localhost") address.host = "127.0.0.1";
+  const std::string number = as_ip_address(address.host);
+  if (number.empty() && !is_dns_name(address.host)) return call.wrong(what + "a host's name or address");
+  if (number == "0.0.0.0" || number == "::") return call.wrong(what + "an address at which a node can be reached");
+  if (!number.empty()) address.host = number;
+  return address;
+}
+
+Result<InitPlan> plan_init(CliCall& call) {
+  if (call.has("dir") && call.value("dir").empty()) return call.wrong("-dir names a directory");
+  const std::string top = absolute_path(call.has("dir") ? call.value("dir") : ".");
+  const std::vector<std::string>& words = call.words();
+  InitPlan plan{.serves = call.has("serve") || !call.mount().exists()};
+  if (words.empty()) {
+    plan.nodes.push_back({.directory = top, .address = {"", kInitPort}});
+    return plan;
+  }
+  if (words.size() < kInitHostsMin || words.size() > kInitHostsMax) {
+    return call.wrong("init takes no host for one node, or 3 to 9 for a cluster: fewer than 3 survive no failure");
+  }
+  for (const std::string& word : words) plan.nodes.push_back({.address = TRY(parse_init_host(call, word))});
+  const bool is_trial = is_loopback_host(plan.nodes[0].address.host);
+  plan.layout = is_trial ? InitLayout::kOneMachine : InitLayout::kMachines;
+  for (size_t i = 0; i < plan.nodes.size(); ++i) {
+    InitNode& node = plan.nodes[i];
+    if (is_loopback_host(node.address.host) != is_trial) {
+      return call.wrong("other machines cannot reach a node at localhost: name all nodes localhost, or none");
+    }
+    if (node.address.port == 0) node.address.port = static_cast<uint16_t>(kInitPort + (is_trial ? i : 0));
+    node.name = is_trial ? "node" + std::to_string(i + 1) : node.address.host;
+    std::string folder = node.name;
+    std::replace(folder.begin(), folder.end(), ':', '_');  // scp would take it for a host
+    node.directory = absolute_path(top + "/" + folder);
+    for (size_t j = 0; j < i; ++j) {
+      if (plan.nodes[j].name != node.name && plan.nodes[j].address.text() != node.address.text()) continue;
+      return call.wrong(is_trial ? node.address.text() + " is named twice; give each node its own port"
+                                 : node.name + " is named twice; a trial on one machine names localhost");
+    }
+  }
+  return plan;
+}
+
+// In double quotes, and safe from the replacing of variables.
+std::string init_yaml_string(const std::string& text) {
+  std::string quoted = "\"";
+  for (const char c : text) {
+    if (c == '"' || c == '\\') quoted += '\\';
+    quoted.append(c == '$' ? 2 : 1, c);
+  }
+  return quoted + "\"";
+}
+
+std::string init_shell_word(const std::string& text) {
+  const auto is_plain = [](unsigned char c) {
+    return std::isalnum(c) != 0 || std::string_view("/._-").find(static_cast<char>(c)) != std::string_view::npos;
+  };
+  if (std::all_of(text.begin(), text.end(), is_plain)) return text;
+  std::string quoted = "'";
+  for (const char c : text) quoted += c == '\'' ? "'\\''" : std::string(1, c);
+  return quoted + "'";
+}
+
+std::string init_config_text(const InitPlan& plan, const InitNode& node) {
+  const auto url_of = [](const InitNode& one) { return init_yaml_string("http://" + one.address.text()); };
+  const HostPort listen{plan.layout == InitLayout::kOneMachine ? node.address.host : "", node.address.port};
+  std::ostringstream text;
+  if (!plan.serves) {
+    text << "# Applications open their databases here.\n"
+         << "fuse:\n  dir: " << init_yaml_string(plan.mount_dir(node)) << "\n\n";
+  }
+  text << (plan.serves ? "# Applications open their databases in the subdirectory db.\n" : "")
+       << "data:\n  dir: " << init_yaml_string(plan.data_dir(node)) << "\n\n"
+       << "http:\n  addr: " << init_yaml_string(listen.text()) << "\n\n"
+       << "# The port speaks only TLS. Whoever has this secret can read and replace every database.\n"
+       << "security:\n  secret-file: "
+       << init_yaml_string((plan.is_local() ? node.directory : "/etc") + "/" + kInitSecretName) << "\n\n";
+  if (plan.layout == InitLayout::kOneNode) return text.str() + "lease:\n  type: static\n  candidate: true\n";
+  text << "lease:\n  type: raft\n  hostname: " << init_yaml_string(node.name) << "\n  advertise-url: " << url_of(node)
+       << "\n  raft:\n    peers:\n";
+  for (const InitNode& peer : plan.nodes) text << "      - " << url_of(peer) << "\n";
+  if (!plan.serves)
+    text << "\n# A commit waits for a majority, so a failover loses nothing.\ndurability:\n  level: quorum\n";
+  return text.str();
+}
+
+// A directory's name may have bytes that YAML refuses, or reads as something else.
+Status check_init_config(const InitPlan& plan, const InitNode& node, const std::string& text) {
+  const OptionsContext context{.variable = [](const std::string&) { return std::optional<std::string>(); },
+                               .hostname = machine_hostname(),
+                               .working_directory = node.directory};
+  const Result<Options> read = parse_options(text, kInitConfigName, context);
+  if (read.ok() && read.value().data_dir == plan.data_dir(node)) return {};
+  return Error(ErrorCode::kInvalid,
+               "a configuration cannot name " + printable(node.directory) + "; choose another with -dir");
+}
+
+// Makes files that do not exist, and removes them again unless keep() is called.
+class NewFiles {
+ public:
+  NewFiles() = default;
+  ~NewFiles() {
+    for (; !made_.empty(); made_.pop_back()) static_cast<void>(std::remove(made_.back().c_str()));
+  }
+  NewFiles(const NewFiles&) = delete;
+  NewFiles& operator=(const NewFiles&) = delete;
+
+  Status make_directories(const std::string& path) {
+    for (size_t end = 0; end != std::string::npos;) {
+      end = path.find('/', end + 1);
+      const std::string part = path.substr(0, end);
+      if (mkdir(part.c_str(), 0755) == 0) {
+        made_.push_back(part);
+      } else if (errno != EEXIST) {
+        return errno_error(errno, "create the directory " + part);
+      }
+    }
+    return {};
+  }
+
+  Status write(const std::string& path, const std::string& text, mode_t mode) {
+    const Descriptor file(open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode));
+    if (!file.valid() && errno == EEXIST) {
+      return Error(ErrorCode::kExists, path + " exists already; nothing was written (-dir names another directory)");
+    }
+    if (!file.valid()) return errno_error(errno, "create " + path);
+    made_.push_back(path);
+    errno = ENOSPC;  // the cause of a short write
+    if (::write(file.get(), text.data(), text.size()) == std::ssize(text) && fsync(file.get()) == 0) return {};
+    return errno_error(errno, "write " + path);
+  }
+
+  void keep() { made_.clear(); }
+
+ private:
+  std::vector<std::string> made_;
+};
+
+std::string init_next_steps(const InitPlan& plan) {
+  const std::string start = plan.serves ? "litefs serve" : "litefs mount";
+  const auto config_of = [](const InitNode& node) {
+    return " -config " + init_shell_word(node.directory + "/" + kInitConfigName);
+  };
+  const InitNode& first = plan.nodes[0];
+  std::ostringstream text;
+  text << "Wrote " << kInitConfigName << " and " << kInitSecretName << " in:\n";
+  for (const InitNode& node : plan.nodes) text << "  " << node.directory << "\n";
+  if (plan.is_local()) {
+    text << (plan.layout == InitLayout::kOneNode ? "\nStart the node:\n" : "\nStart each node in its own terminal:\n");
+    for (const InitNode& node : plan.nodes) text << "  " << start << config_of(node) << "\n";
+  } else {
+    text << "\nCopy each node's files to /etc on its machine:\n";
+    for (const InitNode& node : plan.nodes) {
+      const bool is_ipv6 = node.name.find(':') != std::string::npos;
+      text << "  scp -p " << init_shell_word(node.directory) << "/litefs.* root@"
+           << (is_ipv6 ? "'[" + node.name + "]'" : node.name) << ":/etc/\n";
+    }
+    text << "\nThen start the node on each machine:\n  " << start << "\n";
+  }
+  text << "\nSee how it runs:\n  litefs status" << (plan.is_local() ? config_of(first) : "") << "\n\n"
+       << "Applications open their databases in "
+       << (plan.serves ? plan.data_dir(first) + "/db" : plan.mount_dir(first))
+       << (plan.layout == InitLayout::kOneMachine ? ", and likewise on the other nodes" : "") << ".\n"
+       << "Keep " << kInitSecretName << " private, and out of version control.\n";
+  return text.str();
+}
+
+std::string init_json(const InitPlan& plan) {
+  JsonWriter json;
+  json.begin_object().key("done").value("wrote the configuration and a new secret").key("nodes").begin_array();
+  for (const InitNode& node : plan.nodes) {
+    json.begin_object().key("config").value(node.directory + "/" + kInitConfigName);
+    json.key("secret_file").value(node.directory + "/" + kInitSecretName).end_object();
+  }
+  return json.end_array().end_object().take();
+}
+
+}  // namespace
+
+Result<int> init_command(CliCall& call) {
+  const InitPlan plan = TRY(plan_init(call));
+  const std::string secret = new_secret(*system_random()) + "\n";
+  NewFiles files;
+  for (const InitNode& node : plan.nodes) {
+    const std::string config = init_config_text(plan, node);
+    TRY(files.make_directories(node.directory));
+    TRY(files.write(node.directory + "/" + kInitConfigName, config, 0644));
+    TRY(files.write(node.directory + "/" + kInitSecretName, secret, 0600));
+    TRY(check_init_config(plan, node, config));
+    TRY(posix_file_system()->sync_directory(node.directory));
+  }
+  files.keep();
+  call.out() << (call.has("json") ? init_json(plan) : init_next_steps(plan)) << std::flush;
+  return 0;
+}
+
+}  // namespace litefs
