@@ -155,6 +155,18 @@ class Privileges(Case):
             node.process.send_signal(signal.SIGHUP)
             until(lambda: words in node.log.read_text())
 
+    def test_a_secret_that_only_root_can_read_serves_from_the_start(self):
+        secret = self.top / "secret"
+        secret.touch(0o600)
+        secret.write_bytes(subprocess.check_output([LITEFS, "secret", "new"]))
+        primary, replica = self.cluster(2, user="nobody", security={"secret-file": str(secret)})
+        primary.process.send_signal(signal.SIGHUP)
+        until(lambda: "who must be able to read" in primary.log.read_text())
+        primary.sql("app.db", "CREATE TABLE t(x)")
+        replica.reach(primary, "app.db")
+        self.assertIn("app.db", primary.litefs("list").stdout)
+        self.check_node(primary)
+
     def test_a_node_that_has_lost_its_helper_stops(self):
         node = self.node(user="nobody").start()
         os.kill(int(children_of(node)["litefs-helper"].name), signal.SIGKILL)

@@ -1,8 +1,10 @@
 #include "tools/daemon/running_config.h"
 
 #include <atomic>
+#include <cerrno>
 
 #include "base/mutex.h"
+#include "env/file.h"
 #include "litefs/litefs.h"
 #include "tls/secret.h"
 #include "tools/daemon/cli_log.h"
@@ -114,13 +116,13 @@ void RunningConfig::log_findings(const ConfigReport& report) const {
 
 void RunningConfig::reload(const std::function<Status(const Options&)>& apply) {
   constexpr const char* kKept = "configuration not reloaded, the old one stays";
+  const auto explained = [&user = options().program.user.name](const Error& error) {
+    const bool is_denied = !user.empty() && error.message().find(errno_text(EACCES)) != std::string::npos;
+    return is_denied ? error.with_context("the node runs as " + user + ", who must be able to read the file") : error;
+  };
   const Result<ConfigReport> read = examine_config(source_);
   if (!read.ok()) {
-    const std::string& user = options().program.user.name;
-    const bool is_denied = read.error().code() == ErrorCode::kReadOnly && !user.empty();
-    log_.error(kKept).error(
-        is_denied ? read.error().with_context("the node runs as " + user + ", who must be able to read the file")
-                  : read.error());
+    log_.error(kKept).error(explained(read.error()));
     return;
   }
   ConfigReport report = read.value();
@@ -132,7 +134,7 @@ void RunningConfig::reload(const std::function<Status(const Options&)>& apply) {
   }
   if (report.options.security.is_on()) forbid_core_dumps();
   if (const Status applied = apply(report.options); !applied.ok()) {
-    log_.error(kKept).error(applied.error());
+    log_.error(kKept).error(explained(applied.error()));
     return;
   }
   sink_->configure(report.options);
