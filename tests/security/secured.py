@@ -13,7 +13,8 @@ sys.path += [str(HERE.parent / folder) for folder in ("operations", "web")]
 import fixture  # noqa: E402
 from fixture import LITEFS, main, primary_of, start_all, until  # noqa: E402
 
-__all__ = ["LITEFS", "Authority", "Node", "SecureCase", "main", "new_secret", "primary_of", "start_all", "until"]
+__all__ = ["HERE", "LITEFS", "Authority", "Node", "SecureCase", "main", "new_secret", "primary_of", "start_all",
+           "until"]
 
 
 def new_secret():
