@@ -46,6 +46,7 @@ class Trial:
         self.dice = random.Random(options.seed)
         self.network = network.Network(top)
         self.server = None if options.lease == "raft" else leases.start_server(options.lease, top)
+        self.secret = options.tls and sandbox.command(os.environ["LITEFS_BIN"], "secret", "new").strip()
         self.machines = [self.make_node(number) for number in range(options.nodes + 1)]
         *self.nodes, spare = self.machines
         self.cluster = Cluster(self.nodes)
@@ -63,7 +64,7 @@ class Trial:
         door = options.doors[(number + options.seed) % len(options.doors)]
         node = Node(self.top, number, door, client.__file__, self.network.add_node(number) + clock)
         node.configure(f"{network.own_host(number)}:{network.PORT}",
-                       leases.configuration(options.lease, number, options.nodes), options.durability)
+                       leases.configuration(options.lease, number, options.nodes), options.durability, self.secret)
         faults.give_disk(node)
         faults.shift_clock(node, 0)
         return node
@@ -244,6 +245,7 @@ def main():
     add = parser.add_argument
     add("--lease", choices=FULL_ROUNDS, default="raft")
     add("--durability", choices=["quorum", "async"], default="quorum")
+    add("--tls", action="store_true", help="the nodes share a secret")
     add("--nodes", type=int, choices=[3, 5], default=3)
     add("--doors", nargs="+", choices=DOORS["async"], help="all; with quorum not serve, whose commits cannot wait")
     add("--rounds", type=int, default=2 * len(KINDS), help="LITEFS_FAILOVER_ROUNDS, a number or 'full', goes first")

@@ -1,9 +1,12 @@
+# tests/security preloads it too, also into a node that has a sanitizer.
+stepped_clock = shared_module('stepped_clock', files('stepped_clock.cc'), name_prefix: '',
+  dependencies: meson.get_compiler('cpp').find_library('dl', required: false),
+  cpp_args: '-fno-sanitize=all', link_args: '-fno-sanitize=all')
+
 # Clusters under faults. Python runs the VFS nodes, and cannot load an extension that is built with a sanitizer.
 if is_variable('litefs_exe') and get_option('b_sanitize') == 'none'
   test('failover-checker', python, args: files('checker_test.py'), env: python_env, timeout: test_seconds)
 
-  stepped_clock = shared_module('stepped_clock', files('stepped_clock.cc'), name_prefix: '',
-    dependencies: meson.get_compiler('cpp').find_library('dl', required: false))
   failover = files('failover_test.py')
   failover_settings = {
     'suite': 'slow',
@@ -12,7 +15,7 @@ if is_variable('litefs_exe') and get_option('b_sanitize') == 'none'
     'env': python_env + ['LITEFS_BIN=' + litefs_exe.full_path(), 'LITEFS_EXTENSION=' + litefs_extension.full_path(),
       'LITEFS_STEPPED_CLOCK=' + stepped_clock.full_path()],
   }
-  test('failover-raft', python, args: failover, kwargs: failover_settings)
+  test('failover-raft', python, args: [failover, '--tls'], kwargs: failover_settings)
   test('failover-async', python, args: [failover, '--durability=async', '--rounds=18'], kwargs: failover_settings)
   test('failover-five', python, args: [failover, '--nodes=5', '--rounds=8'], kwargs: failover_settings)
   test('failover-cached', python, args: [failover, '--rounds=18'],

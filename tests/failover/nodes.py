@@ -46,10 +46,10 @@ class Node:
         (self.directory / "events").touch()
         self._events_offset = 0
 
-    def configure(self, address, lease, durability):
+    def configure(self, address, lease, durability, secret=None):
         self._config.write_text(json.dumps({
             "fuse": {"dir": str(self.directory / "mount"), **PASSTHROUGH}, "data": {"dir": str(self.data)},
-            "http": {"addr": address},
+            "http": {"addr": address}, **({"security": {"secret": secret}} if secret else {}),
             "lease": {"hostname": self.name, **lease}, "durability": {"level": durability}}, indent=2))
 
     def _spawn(self, words):

@@ -5,3 +5,11 @@ security_settings = web_settings + {
 }
 test('security-tls', python, args: [files('tls_test.py'), '--medium'], kwargs: security_settings)
 test('security-tokens', python, args: [files('tokens_test.py'), '--medium'], kwargs: web_settings)
+test('security-outside', python, args: files('outside_test.py'), kwargs: web_settings)
+# Python cannot load an extension that is built with a sanitizer.
+if is_variable('example_guestbook') and get_option('b_sanitize') == 'none'
+  test('security-front-ends', python, args: files('front_ends_test.py'), timeout: test_seconds,
+    depends: [litefs_exe, litefs_extension, example_guestbook],
+    env: web_settings['env'] + ['LITEFS_EXTENSION=' + litefs_extension.full_path(),
+      'LITEFS_GUESTBOOK=' + example_guestbook.full_path()])
+endif
