@@ -11,8 +11,9 @@
  * node has come to POSITION, then prints: a guest who has signed sees that entry on any node
  *
  * and prints changes of its role, and the transactions that it captures or receives, as they come. To try it, in two
- * terminals:
+ * terminals, after `litefs secret new book.secret`:
  *
+ *   export LITEFS_SECRET=$(cat book.secret)           in both; without it anyone who reaches a port can read the book
  *   ./guestbook /tmp/book1 127.0.0.1:20201
  *   ./guestbook /tmp/book2 127.0.0.1:20202 http://127.0.0.1:20201
  *

@@ -8,8 +8,8 @@
 //                            that a client of the primary reads its own write on any replica ("LATE": not in time)
 //   INFO                     "role=replica primary=db1 position=1/7/8d1d7d2f0e0e6a5c lag_ms=0 keys=5"
 //
-// What cannot be done is answered by "ERROR why". The service ends on SIGTERM and SIGINT. To try it, with the two
-// litefs.yml of docs/operate/cluster.md, "Promoting by hand":
+// What cannot be done is answered by "ERROR why". The service ends on SIGTERM and SIGINT. To try it, with the secret
+// and the two litefs.yml of docs/operate/cluster.md, "Promoting by hand":
 //
 //   db1$ ./kv litefs.yml 7000 &         db2$ ./kv litefs.yml 7000 &
 //   db1$ nc 127.0.0.1 7000              db2$ nc 127.0.0.1 7000

@@ -60,6 +60,8 @@ import_tree() {
 }
 
 step "1. Three nodes start on loopback, as user $(id -un): node0 is the primary, node1 and node2 are replicas"
+shown "litefs secret new secret    # nodes that share it speak TLS, and let nobody else in"
+"$litefs" secret new "$work/secret" > /dev/null || die "no secret can be made"
 for i in $nodes; do ports[$i]=$(free_port "$i"); done
 for i in $nodes; do configure_static "$i"; done
 launch 0
@@ -200,8 +202,15 @@ if [ "${ways[0]}" = mount ]; then
 else
   check "litefs serve has switched the database to WAL mode" [ "$(sql 0 'PRAGMA journal_mode')" = wal ]
 fi
-shown "litefs export -data node2/data ledger.db copy.db"
-say "$(on 2 export ledger.db "$work/copy.db" 2>&1)"
+url=http://127.0.0.1:${ports[2]}
+export_by_url() { timeout "$patience" "$litefs" export -url "$url" ledger.db "$work/copy.db" 2>&1; }
+shown "litefs export -url $url ledger.db copy.db    # as a stranger"
+refusal=$(export_by_url)
+say "$refusal"
+check "a stranger gets no export" grep -q 'needs a token' <<< "$refusal"
+shown "LITEFS_TOKEN=\$(litefs token new -config node0/litefs.yml -role read) litefs export -url $url ledger.db copy.db"
+token=$("$litefs" token new -config "$work/node0/litefs.yml" -role read 2> /dev/null)
+say "$(LITEFS_TOKEN=$token export_by_url)"
 check "a replica's export is the primary's content" \
   [ "$(sqlite3 "$work/copy.db" .sha3sum)" = "$(content $primary)" ]
 

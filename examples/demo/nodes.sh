@@ -18,6 +18,8 @@ data:
   dir: "$work/node$1/data"
 http:
   addr: "127.0.0.1:$2"
+security:
+  secret-file: "$work/secret"
 $(cat)
 END
 }

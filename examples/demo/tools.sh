@@ -90,6 +90,7 @@ begin() {
   work=$(mktemp -d "${TMPDIR:-/tmp}/litefs-demo-XXXXXX") || die "no directory can be made for the demo"
   # fossil and sqlite3 read settings from the home directory; the demo has its own.
   export HOME=$work USER=demo
+  unset LITEFS_SECRET LITEFS_TOKEN
   trap cleanup EXIT
   trap 'exit 130' INT TERM
 }

@@ -10,6 +10,7 @@
 'use strict';
 
 const { fork } = require('node:child_process');
+const crypto = require('node:crypto');
 const fs = require('node:fs');
 const net = require('node:net');
 const os = require('node:os');
@@ -92,6 +93,8 @@ function ended(child) {
 }
 
 async function main() {
+  // Nodes that share a secret speak TLS, and let nobody else in. Both processes inherit it.
+  process.env.LITEFS_SECRET = crypto.randomBytes(32).toString('hex');
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'litefs-notes-'));
   try {
     const address = await freeAddress();

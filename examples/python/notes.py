@@ -10,6 +10,7 @@ are processes of this machine, in a directory that is removed at the end. It exi
 
 import multiprocessing
 import os
+import secrets
 import socket
 import sqlite3
 import sys
@@ -79,6 +80,8 @@ def free_address():
 
 
 def main():
+    # Nodes that share a secret speak TLS, and let nobody else in. Both processes inherit it.
+    os.environ["LITEFS_SECRET"] = secrets.token_hex(32)
     # Not "fork": a node stays in the process that has started it.
     processes = multiprocessing.get_context("spawn")
     with tempfile.TemporaryDirectory(prefix="litefs-notes-") as directory:

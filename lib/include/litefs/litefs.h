@@ -12,6 +12,11 @@
  * - The interface is young: until version 1.0 a new minor version may change it. The shared library's name
  *   carries the minor version until then, so that a program never runs with a library it was not built for.
  * - What is not declared here is not exported by the shared library, and is nobody's to use.
+ * - Without a secret or certificates, anyone who reaches the node's port can read and replace the databases. The node
+ *   takes the cluster's secret from the environment variable LITEFS_SECRET, or from the keys below `security` in its
+ *   configuration file, and then requires TLS (docs/operate/security.md). It handles no SIGHUP, but takes changed
+ *   secret and certificate files within seconds. It cannot keep the secret out of the process's environment or core
+ *   dumps.
  * - The files below DATA/db are the node's while it is open. This process must not open or close them but through the
  *   VFS: closing any descriptor of a file drops all locks that SQLite has on it in the process (fcntl(2)). Another
  *   process may open them with a plain SQLite, read-only.
@@ -142,7 +147,8 @@ typedef struct litefs_options {
   const char *listen;
   /** What other nodes call this one. Default: the machine's name. */
   const char *hostname;
-  /** "http://HOST:PORT", where the primary listens. Required on a replica. */
+  /** "http://HOST:PORT", where the primary listens. Required on a replica. With a secret the node uses TLS all the
+   * same. */
   const char *primary_url;
   /** Not 0: this node is the primary. Exactly one node of a cluster may be. Elections need config_path. */
   int candidate;
@@ -164,16 +170,17 @@ typedef struct litefs_options {
 /** @brief Opens a node, recovers its databases, and begins to replicate.
  *
  * It starts threads, which have all signals blocked. It returns as soon as the node runs: a replica may not have
- * reached its primary yet, and the first opens of its databases wait for that.
+ * reached its primary yet, and the first opens of its databases wait for that. It reads LITEFS_SECRET, so no other
+ * thread may change the environment meanwhile.
  *
  * @param[in] options  copied.
  * @param[out] node  the node. After an error, too (but LITEFS_NO_MEMORY, where it is NULL), for litefs_message and
  * litefs_close, which must be called, and for nothing else.
- * Errors: LITEFS_INVALID (options), LITEFS_NOT_FOUND (no such configuration file), LITEFS_BUSY (the data
- * directory's node is a mount's, and the message names its process; or the process that runs it does not answer; or this
- * process has one open on it already; or the port is in use), LITEFS_NO_SPACE, LITEFS_READONLY,
- * LITEFS_CORRUPT, LITEFS_UNAVAILABLE, LITEFS_IO. A database that cannot be opened is no error: litefs_list_databases
- * shows it.
+ * Errors: LITEFS_INVALID (options, a weak or empty secret, a certificate file that cannot be used), LITEFS_NOT_FOUND
+ * (no such configuration, secret or certificate file), LITEFS_BUSY (the data directory's node is a mount's, and the
+ * message names its process; or the process that runs it does not answer; or this process has one open on it already;
+ * or the port is in use), LITEFS_NO_SPACE, LITEFS_READONLY, LITEFS_CORRUPT, LITEFS_UNAVAILABLE, LITEFS_IO. A database
+ * that cannot be opened is no error: litefs_list_databases shows it.
  * Threads: any.
  */
 LITEFS_API int litefs_open(const litefs_options *options, litefs_node **node);

@@ -72,6 +72,8 @@ the primary's on both:
     dir: /litefs                 # where applications open their databases
   data:
     dir: /var/lib/litefs         # where litefs keeps them
+  security:
+    secret-file: /etc/litefs.secret   # from 'litefs secret new FILE'; the same on all nodes
   lease:
     type: static
     candidate: true
