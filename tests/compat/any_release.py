@@ -6,14 +6,15 @@ import sys
 
 from releases import TOP
 
-sys.path.append(str(TOP / "tests/web"))
+sys.path += [str(TOP / "tests" / folder) for folder in ("security", "web")]
 import fixture  # noqa: E402
+import secured  # noqa: E402
 from fixture import LITEFS, main, primary_of, sandbox, start_all, until  # noqa: E402
 
 __all__ = ["LITEFS", "Case", "Node", "main", "primary_of", "run_script", "sandbox", "start_all", "until"]
 
 
-class Node(fixture.Node):
+class Node(secured.Node):
     """`program` may be changed between two starts."""
 
     def __init__(self, top, name, program):

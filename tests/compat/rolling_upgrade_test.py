@@ -1,4 +1,5 @@
 """Nodes of the last release and of today in one raft cluster, under a writer whose commits wait for a quorum.
+After the upgrade the cluster goes to TLS.
 
 LITEFS_RELEASES names the directory in which `build_release` builds that release, unless it has before. Each step prints
 the longest pause between two commits. That is a timing, and so no assertion.
@@ -15,6 +16,7 @@ from pathlib import Path
 from any_release import LITEFS, Case, main, primary_of, start_all, until
 from quorum_writer import QuorumWriter
 from releases import HERE, TOP
+from secured import new_secret
 
 COMMITS_A_STEP = 10
 TABLE = "CREATE TABLE IF NOT EXISTS t(n INTEGER PRIMARY KEY)"
@@ -99,12 +101,32 @@ class RollingUpgrade(Case):
                        for node in self.nodes)
         print(f"longest pause {self.writer.longest_pause_s(count):6.3f} s: {what}; then {mix}")
 
-    def upgrade(self, node):
-        with self.step(f"upgrade of {'the primary' if node is primary_of(self.nodes) else 'a replica'}"):
+    def name_of(self, node):
+        return "the primary" if node is primary_of(self.nodes) else "a replica"
+
+    def upgrade(self, node, **sections):
+        with self.step(f"upgrade of {self.name_of(node)}"):
             node.stop()
             node.program = NEW
-            node.start()
+            node.configure(**sections).start()
             self.all_may_fail()
+
+    def change_security(self, security, by):
+        for node in self.nodes:
+            with self.step(f"{by} of {self.name_of(node)} with {' and '.join(security)}"):
+                if by == "reload":
+                    self.assertTrue(node.reload(security))
+                else:
+                    node.stop()
+                    node.config["security"] = security
+                    node.start()
+                self.all_may_fail()
+
+    def finish_with_tls(self):
+        self.assertEqual([node.request("/info").status for node in self.nodes], [401] * 3)
+        self.hand_off(self.nodes[1])
+        self.hand_off(self.nodes[2])
+        self.finish()
 
     def hand_off(self, successor):
         with self.step("handoff"):
@@ -121,22 +143,28 @@ class RollingUpgrade(Case):
         for node in self.nodes:
             self.assertEqual(acknowledged - set(node.sql("app.db", "SELECT n FROM t")), set(), f"lost on {node.name}")
 
-    def test_replicas_first(self):
+    def test_replicas_first_and_then_to_tls(self):
         primary, *replicas = self.begin(OLD, OLD, OLD)
         for replica in replicas:
             self.upgrade(replica)
             self.writes_on(primary)
         self.upgrade(primary)
-        self.finish()
+        secret = new_secret()
+        self.change_security({"secret": secret, "accept-plain": True}, by="reload")
+        self.change_security({"secret": secret}, by="reload")
+        self.finish_with_tls()
 
-    def test_primary_first(self):
+    def test_primary_first_with_a_secret_beside_old_nodes(self):
         primary, *replicas = self.begin(OLD, OLD, OLD)
-        self.upgrade(primary)
+        security = {"secret": new_secret(), "accept-plain": True}
+        self.upgrade(primary, security=security)
+        self.hand_off(replicas[0])
         self.hand_off(primary)
         for replica in replicas:
-            self.upgrade(replica)
+            self.upgrade(replica, security=security)
             self.writes_on(primary)
-        self.finish()
+        self.change_security({"secret": security["secret"]}, by="restart")
+        self.finish_with_tls()
 
     def live_together(self, primary, replica, _):
         """Each quorum, and each election after the primary's death, needs nodes of both versions."""
@@ -166,6 +194,25 @@ class RollingUpgrade(Case):
 
     def test_a_new_primary_with_old_replicas(self):
         self.live_together(*self.begin(NEW, OLD, OLD))
+
+
+class LeftBehind(Case):
+    def test_an_old_replica_of_a_primary_with_tls_logs_why_it_is_refused(self):
+        primary, replica = self.cluster(2, start=False)
+        primary.configure(security={"secret": new_secret()}).start().sql("app.db", TABLE)
+        replica.program = OLD
+        replica.start(wait=False).until_logged("that node requires TLS")
+        primary.until_logged("does not speak TLS, which this node requires")
+        self.assertEqual((primary.status()["peers"], replica.status()["databases"]), ([], []))
+
+    def test_a_replica_with_tls_of_an_old_primary_logs_why_it_cannot_follow(self):
+        primary, replica = self.cluster(2, start=False)
+        primary.program = OLD
+        primary.start().sql("app.db", TABLE)
+        replica.configure(security={"secret": new_secret()}).start(wait=False).until_logged("a release without TLS")
+        self.assertTrue(replica.reload({**replica.config["security"], "accept-plain": True}))
+        until(replica.is_ready)
+        replica.reach(primary, "app.db")
 
 
 main()
