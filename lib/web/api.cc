@@ -103,8 +103,12 @@ void Api::serve(const HttpExchangePtr& exchange) {
       std::find_if(std::begin(kRoutes), std::end(kRoutes), [path](const Route& each) { return each.path == path; });
   const bool is_route = route != std::end(kRoutes);
   const auto admitted = access_.admit(exchange, is_route ? route->role : AccessRole::kMetrics);
-  if (const auto* refusal = std::get_if<AccessRefusal>(&admitted))
-    return exchange->respond_line(refusal->status, refusal->line);
+  if (const auto* refusal = std::get_if<AccessRefusal>(&admitted)) {
+    const RequestHead& request = exchange->request();
+    const bool opens_page = path == "/" && (request.method == "GET" || request.method == "HEAD") &&
+                            request.headers.find("Authorization") == nullptr;
+    return opens_page ? Monitor::ask_for_token(*exchange) : exchange->respond_line(refusal->status, refusal->line);
+  }
   const auto& caller = std::get<Caller>(admitted);
   if (caller.role != AccessRole::kAnyone) {
     exchange->add_header("Litefs-Id", capital_hex16(node_.node_file().node().value));
@@ -129,7 +133,8 @@ void Api::dispatch(const HttpExchangePtr& exchange, const Route& route, const Ca
   const Status begun = route.serve(*this, exchange);
   if (begun.ok()) return;
   // Why a node is not ready may name its databases and peers.
-  const bool is_withheld = caller.role < AccessRole::kRead && begun.error().code() == ErrorCode::kBusy;
+  const bool is_withheld = route.role == AccessRole::kAnyone && caller.role < AccessRole::kRead &&
+                           begun.error().code() != ErrorCode::kInvalid;
   respond_error(*exchange, is_withheld ? Error(ErrorCode::kBusy, "not ready") : begun.error());
 }
 

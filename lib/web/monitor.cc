@@ -1,5 +1,7 @@
 #include "web/monitor.h"
 
+#include "json/json.h"
+#include "tls/crypto.h"
 #include "web/answers.h"
 #include "web/metrics_text.h"
 #include "web/overview.h"
@@ -18,16 +20,37 @@ constexpr char kPageScript[] =
     ;
 
 // The page reaches nothing but its node, and the browser refuses to take any text for HTML.
-constexpr const char* kPagePolicy =
-    "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; base-uri 'none'; "
-    "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
-
-Status respond_page_file(HttpExchange& exchange, const std::string& type, std::string_view text) {
-  exchange.add_header("Content-Security-Policy", kPagePolicy);
+void add_page_headers(HttpExchange& exchange, const std::string& script_source, const std::string& style_source) {
+  exchange.add_header("Content-Security-Policy",
+                      "default-src 'none'; script-src " + script_source + "; style-src " + style_source +
+                          "; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; "
+                          "frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'");
   exchange.add_header("X-Content-Type-Options", "nosniff");
   exchange.add_header("Cache-Control", "no-cache");
+}
+
+Status respond_page_file(HttpExchange& exchange, const std::string& type, std::string_view text) {
+  add_page_headers(exchange, "'self'", "'self'");
   exchange.respond(200, type + "; charset=utf-8", text);
   return {};
+}
+
+// How a policy names an inline script or style.
+std::string hash_source(std::string_view text) {
+  const Digest digest = sha256(as_bytes(text));
+  return "'sha256-" + Json::base64(std::string(digest.begin(), digest.end())).text() + "'";
+}
+
+std::string page_in_one_piece() {
+  std::string html = kPageHtml;
+  const auto replace = [&html](std::string_view element, const std::string& inlined) {
+    const size_t at = html.find(element);
+    CHECK(at != std::string::npos);
+    html.replace(at, element.size(), inlined);
+  };
+  replace(R"(<script type="module" src="page.js">)", std::string(R"(<script type="module">)") + kPageScript);
+  replace(R"(<link rel="stylesheet" href="page.css">)", std::string("<style>") + kPageStyle + "</style>");
+  return html;
 }
 
 }  // namespace
@@ -46,6 +69,11 @@ Status Monitor::overview(const HttpExchangePtr& exchange) {
     wals_.refresh(node_);
     return overview_json(node_, report, wals_, query);
   });
+}
+
+void Monitor::ask_for_token(HttpExchange& exchange) {
+  add_page_headers(exchange, hash_source(kPageScript), hash_source(kPageStyle));
+  exchange.respond(401, "text/html; charset=utf-8", page_in_one_piece());
 }
 
 Status Monitor::page(HttpExchange& exchange) { return respond_page_file(exchange, "text/html", kPageHtml); }

@@ -13,6 +13,8 @@ class Monitor {
   Status metrics(const HttpExchangePtr& exchange);
   Status overview(const HttpExchangePtr& exchange);
   static Status page(HttpExchange& exchange);
+  // Answers 401 with the page in one piece, which asks for a token. It says nothing about the node.
+  static void ask_for_token(HttpExchange& exchange);
   static Status style(HttpExchange& exchange);
   static Status script(HttpExchange& exchange);
 

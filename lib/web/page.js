@@ -1,7 +1,7 @@
 // Fills page.html from /overview, which is asked once a second, and from /events (docs/operate/monitoring.md).
 //
 // What a node says reaches the document as text only. Elements are kept from one answer to the next, so that focus and
-// selection stay. A page that is hidden or paused asks nothing.
+// selection stay. A page that is hidden or paused asks nothing, nor does one that waits for a token.
 
 const POLL_MS = 1000;
 const ANSWER_MAX_MS = 5000;
@@ -13,12 +13,16 @@ const EVENTS_MAX = 100;
 const NODES_MAX = 60;
 const WRITTEN_MAX = 6;
 const STREAM_BYTES_PER_POLL_MAX = 64 * 1024;
+const CERTIFICATE_WARNING_MS = 14 * 86400e3;
+const TLS_WORDS = {off: "no TLS", secret: "TLS with a secret", certificates: "TLS with certificates"};
 
 const view = {filter: "", sort: "state", offset: 0};
 let overview = null;    // the last answer
 let answeredAt = 0;
 let failure = "";       // why the last request has got no answer
 let isPaused = false;
+let isLocked = false;   // the node has refused the page, which waits for a token
+let token = "";
 let nodes = new Map();  // by id; also those that have gone since the page was opened
 let samples = [];       // for the graphs, the oldest first
 let counted = null;     // the answer that the next sample is counted from; null: the graphs have a gap
@@ -127,10 +131,12 @@ function nodesOf(answer) {
 }
 
 function showCluster() {
-  const {lease, epoch} = overview;
+  const {lease, epoch, security} = overview;
+  // Nodes name each other with http://, whether they have TLS or not.
+  const link = url => security.tls === "off" ? url : url.replace("http://", "https://");
   set($("lease"), facts(`${lease.type} lease`, `epoch ${epoch}`, `durability ${lease.durability}`));
   setList($("nodes"), "node", [...nodes.values()].sort((a, b) => a.name.localeCompare(b.name)).map(node => ({
-    name: {text: node.name, href: !node.isSelf && /^https?:\/\//.test(node.url) ? node.url : null},
+    name: {text: node.name, href: !node.isSelf && /^https?:\/\//.test(node.url) ? link(node.url) : null},
     role: badge(node.role),
     state: node.isSelf && failure ? toned("bad", "Not reached") : node.state,
     note: facts(node.isSelf && "this node", node.voter && "votes", node.url !== node.name && node.url?.replace("http://", "")),
@@ -146,7 +152,13 @@ function* notices() {
     return yield ["bad", "This node cannot be reached.", `${failure} ${shown}The page keeps trying.`];
   }
   if (!overview) return;
-  const {role, primary, lag_ms, detail, waits_for, totals, lease} = overview;
+  const {role, primary, lag_ms, detail, waits_for, totals, lease, security} = overview;
+  if (security.risk) yield ["warn", "This node is not protected:", security.risk];
+  if (security.error) yield ["bad", "TLS fails:", security.error];
+  const certificateMs = security.certificate_expires_ms - Date.now();
+  if (certificateMs > 0 && certificateMs < CERTIFICATE_WARNING_MS) {
+    yield ["warn", `This node's certificate expires in ${duration(certificateMs)}.`, "Renew it."];
+  }
   if (role === "replica" && !primary?.connected) {
     yield ["bad", "No primary is reached.", facts("What is read here may be old", primary?.error)];
   } else if (lag_ms >= LAG_WARNING_MS) {
@@ -166,18 +178,22 @@ function* notices() {
 function showHeader() {
   const all = [...notices()];
   setList($("notices"), "notice", all.map(([tone, what, why]) => ({self: toned(tone), what, why})));
-  set($("link"), isPaused ? toned("", "Paused") : failure ? toned("bad", "Offline")
+  set($("link"), isLocked ? toned("", "Signed out") : isPaused ? toned("", "Paused") : failure ? toned("bad", "Offline")
                : overview ? toned("good", "Live") : toned("", "Connecting"));
   set($("pause"), isPaused ? "Resume" : "Pause");
+  $("pause").hidden = document.querySelector("footer").hidden = isLocked;
+  $("sign-out").hidden = !token;
+  $("sign-in").hidden = !isLocked || !IS_HTTPS;
+  $("use-https").hidden = !isLocked || IS_HTTPS;
   set($("host"), overview?.hostname ?? location.host);
   document.body.classList.toggle("unreachable", failure !== "");
   const title = facts($("host").textContent, failure ? "offline" : overview?.role, "litefs");
   document.title = all.length ? `⚠ ${title}` : title;
   if (!overview) return;
-  const {role, primary, mount, plain_dir, uptime_ms, version, node_id, cluster_id} = overview;
+  const {role, primary, mount, plain_dir, uptime_ms, version, node_id, cluster_id, security} = overview;
   set($("role"), badge(role));
   set($("summary"), facts(primary?.connected && `follows ${primary.hostname}`, `up ${duration(uptime_ms)}`,
-                          mount || plain_dir));
+                          mount || plain_dir, TLS_WORDS[security.tls]));
   set($("about"), facts(`version ${version}`, `node ${node_id}`, `cluster ${cluster_id}`));
 }
 
@@ -323,7 +339,7 @@ document.querySelector("thead").addEventListener("click", ({target: {dataset: {s
   if (sort) changeView({sort: sort === view.sort ? `-${sort}`.replace("--", "") : sort});
 });
 document.addEventListener("keydown", event => {
-  if (event.key !== "/" || event.target === $("filter") || event.ctrlKey || event.metaKey) return;
+  if (event.key !== "/" || event.target.matches("input") || event.ctrlKey || event.metaKey) return;
   event.preventDefault();
   $("filter").focus();
 });
@@ -363,6 +379,68 @@ function showEvents() {
   set($("no-commits"), written.length ? "" : "Commits appear here as they come.");
 }
 
+// ---- the token ----
+
+const IS_HTTPS = location.protocol === "https:";
+// A reverse proxy may serve several clusters below one origin.
+const TOKEN_KEY = `litefs token ${location.pathname}`;
+
+function inStorage(use) {
+  try {
+    return use(sessionStorage);
+  } catch {
+    return null;  // The browser forbids storage, so a reload asks again.
+  }
+}
+
+const get = (path, signal) =>
+  fetch(path, {signal, cache: "no-store", headers: token && IS_HTTPS ? {Authorization: `Bearer ${token}`} : {}});
+
+// Forgets the token and all that the node has said, and asks for another token.
+function lock(why) {
+  [isLocked, token] = [true, ""];
+  inStorage(storage => storage.removeItem(TOKEN_KEY));
+  cancelPoll();
+  stream?.abort();
+  [overview, failure, nodes, samples, counted, events, written] = [null, "", new Map(), [], null, [], []];
+  $("answer").close();
+  document.querySelector("main").hidden = true;
+  for (const id of ["role", "summary", "about", "charts", "lease", "nodes", "lost-states", "totals", "rows", "events",
+                    "commits", "answer-title", "answer-text"]) {
+    $(id).replaceChildren();
+  }
+  set($("refusal"), why);
+  const address = `https://${location.host}${location.pathname}`;
+  set($("secure-address"), {text: address, href: address});
+  show();
+  $("token").focus();
+}
+
+$("sign-in").addEventListener("submit", event => {
+  event.preventDefault();
+  const typed = $("token").value.trim();
+  $("token").value = "";
+  // Other text may not fit into a header.
+  if (!/^[!-~]{1,1000}$/.test(typed)) return lock("That is no token.");
+  [token, isLocked, isPaused] = [typed, false, false];
+  pauseOrResume();
+});
+$("sign-out").addEventListener("click", () => lock(""));
+
+// A browser would follow a link without the token, so the page shows that answer itself.
+document.addEventListener("click", async event => {
+  const link = event.target.closest("nav a, #rows a");
+  if (!link || !token) return;
+  event.preventDefault();
+  const {href, textContent} = link;
+  const text = await get(href).then(response => response.text()).catch(() => "The connection fails.");
+  if (isLocked) return;
+  set($("answer-title"), textContent);
+  set($("answer-text"), text);
+  $("answer").showModal();
+});
+$("close").addEventListener("click", () => $("answer").close());
+
 // ---- asking the node ----
 
 let request = null;  // these two are AbortControllers
@@ -374,7 +452,7 @@ let timer = 0;
 async function follow() {
   stream = new AbortController();
   try {
-    const response = await fetch("events", {signal: stream.signal, cache: "no-store"});
+    const response = await get("events", stream.signal);
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     for (let rest = ""; response.ok && streamBytes < STREAM_BYTES_PER_POLL_MAX;) {
       const {value, done} = await reader.read();
@@ -391,12 +469,15 @@ async function follow() {
   stream = null;
 }
 
-// Answers {answer} or {why}. A node that has been late gets more time, so that a slow one is shown at all.
+// Answers {answer}, {refusal} or {why}. A node that has been late gets more time, so that a slow one is shown at all.
 async function ask(controller) {
   const limit = setTimeout(() => controller.abort(), ANSWER_MAX_MS * (failure ? 6 : 1));
   try {
     const query = new URLSearchParams({...view, limit: ROWS});
-    const response = await fetch(`overview?${query}`, {signal: controller.signal, cache: "no-store"});
+    const response = await get(`overview?${query}`, controller.signal);
+    if (response.status === 401 || (token && [403, 429].includes(response.status))) {
+      return {refusal: token ? `The node refuses: ${(await response.text()).trim()}` : ""};
+    }
     return response.ok ? {answer: await response.json()} : {why: `The answer has the status ${response.status}.`};
   } catch {
     return {why: controller.signal.aborted ? "It does not answer in time." : "The connection fails."};
@@ -410,6 +491,7 @@ function take(answer) {
   if (failure) addEvent("good", `${answer.hostname} answers again`);
   noteChanges(overview, answer, nodesNow);
   [overview, nodes, answeredAt, failure] = [answer, nodesNow, Date.now(), ""];
+  if (token) inStorage(storage => storage.setItem(TOKEN_KEY, token));
   view.offset = answer.offset;
   addSample(answer);
   streamBytes = 0;
@@ -429,7 +511,7 @@ function show() {
   for (const part of [showGraphs, showCluster, showLost, showDatabases, showEvents]) part();
 }
 
-const isLive = () => !isPaused && !document.hidden;
+const isLive = () => !isPaused && !isLocked && !document.hidden;
 
 function cancelPoll() {
   clearTimeout(timer);
@@ -440,8 +522,9 @@ function cancelPoll() {
 async function poll() {
   cancelPoll();
   const own = request = new AbortController();
-  const {answer, why} = await ask(own);
+  const {answer, refusal, why} = await ask(own);
   if (own !== request) return;
+  if (refusal !== undefined) return lock(refusal);
   if (isLive()) timer = setTimeout(poll, POLL_MS);
   if (answer) take(answer);
   else fail(why);
@@ -476,5 +559,6 @@ $("theme").addEventListener("click", () => location.replace(isDark() ? "#light" 
 systemIsDark.addEventListener("change", showTheme);
 addEventListener("hashchange", showTheme);
 
+token = IS_HTTPS && inStorage(storage => storage.getItem(TOKEN_KEY)) || "";
 showTheme();
 poll();

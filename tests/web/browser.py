@@ -25,12 +25,12 @@ SHOTS = os.environ.get("LITEFS_SHOTS")
 class Browser:
     """`faults` has the page's exceptions and what its security policy has refused; `urls` has what it has asked for."""
 
-    def __init__(self):
+    def __init__(self, *flags):
         home = tempfile.mkdtemp()
         self.log = Path(home, "log")
         # Chromium reads descriptor 3, and writes to 4. It makes a socket in TMPDIR, whose path must be short.
         self.process = subprocess.Popen(
-            ["sh", "-c", 'exec chromium "$@" 3<&0 4>&1 </dev/null >"$HOME/log" 2>&1', "sh", *FLAGS,
+            ["sh", "-c", 'exec chromium "$@" 3<&0 4>&1 </dev/null >"$HOME/log" 2>&1', "sh", *FLAGS, *flags,
              f"--user-data-dir={home}/profile", "about:blank"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
             env={"PATH": os.environ["PATH"], "HOME": home, "TMPDIR": "/proc/self/cwd"}, cwd=home,
             start_new_session=True)

@@ -1,16 +1,25 @@
 """The page at /, in Chromium, against real nodes. LITEFS_DATABASES says how many make a long list."""
 
+import base64
 import contextlib
+import hashlib
 import os
 import random
 import shlex
 import signal
 import sqlite3
+import subprocess
+import sys
+import tempfile
 import time
+from pathlib import Path
 
 import openapi
 from browser import SHOTS, Browser
-from fixture import Case, main, primary_of, until
+from fixture import TOP, Case, main, primary_of, until
+
+sys.path.append(str(TOP / "tests/security"))
+from secured import Authority, SecureCase, new_secret  # noqa: E402
 
 DATABASES = int(os.environ.get("LITEFS_DATABASES", 100))
 TABLE, ROW = "CREATE TABLE IF NOT EXISTS t(x)", "INSERT INTO t VALUES(randomblob(500))"
@@ -179,6 +188,108 @@ class Page(Case):
         openapi.check("GET", "/overview", old.request("/overview"))
         self.assertIn("\nlitefs_lost_states 1\n", old.request("/metrics").text)
         self.assertIn("default-src 'none'", old.request("/").getheader("Content-Security-Policy"))
+
+    def test_an_open_port_is_a_warning(self):
+        node = self.node()
+        page = self.open(node.configure(http={"addr": f":{node.port}"}).start())
+        page.shows("#notices li", "This node is not protected: anyone who reaches")
+        page.shows("#summary", "no TLS")
+        self.assertEqual(page.texts("#sign-out, #sign-in"), [])
+        page.shot("unprotected")
+
+
+class SignIn(SecureCase):
+    """The nodes share one certificate, whose key the browser is told to trust."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.certificate = Authority(Path(tempfile.mkdtemp(), "authority")).issue("node", days=10)
+        key = subprocess.check_output(["openssl", "pkey", "-pubout", "-outform", "DER", "-in",
+                                       cls.certificate["key-file"]])
+        key_hash = base64.b64encode(hashlib.sha256(key).digest()).decode()
+        cls.page = Browser(f"--ignore-certificate-errors-spki-list={key_hash}")
+        cls.addClassCleanup(cls.page.close)
+
+    def secure_nodes(self, count):
+        nodes = self.cluster(count, security={**self.certificate, "secret": self.secret})
+        nodes[0].sql("orders.db", TABLE)
+        self.page.emulate()
+        self.addCleanup(self.page.open, "about:blank")
+        return nodes
+
+    def open(self, node):
+        self.page.open(f"https://127.0.0.1:{node.port}/")
+
+    def sign_in(self, token):
+        until(lambda: self.page.value("document.activeElement.id") == "token")
+        self.page.call("Input.insertText", text=token)
+        self.page.press("Enter")
+
+    def stored(self):
+        return self.page.value("[Object.values(sessionStorage), localStorage.length, document.cookie]")
+
+    def test_a_token_opens_the_page_until_it_is_signed_out(self):
+        primary, replica = self.secure_nodes(2)
+        page, token = self.page, primary.token("read")
+        self.open(primary)
+        page.shows("#sign-in", "This node needs a token")
+        page.shot("sign-in")
+        self.sign_in(f" {token} ")
+        page.shows("#summary", "TLS with certificates")
+        page.shows("#notices li", "certificate expires in 10 d")
+        until(lambda: primary.sql("orders.db", ROW) or page.texts("#commits li"))
+        self.assertEqual(page.value("[...document.querySelectorAll('#nodes [href]')].map(link => link.href)"),
+                         [f"https://127.0.0.1:{replica.port}/"])
+        self.assertEqual(self.stored(), [[token], 0, ""])
+        replica.stop()
+        replica.config["security"] = {"secret": new_secret()}
+        replica.start(wait=False)
+        self.open(primary)
+        page.shows("#notices li", "TLS fails: no TLS with 127.0.0.1")
+        page.shot("signed-in")
+        page.tab_to(NAMES)
+        page.press("Enter")
+        page.shows("#answer", primary.position("orders.db"))
+        page.shot("answer")
+        page.press("Enter")
+        page.tab_to("#sign-out")
+        page.press("Enter")
+        page.shows("#link", "Signed out")
+        self.assertEqual(self.stored(), [[], 0, ""])
+        self.assertNotRegex(page.value("document.title + document.body.textContent"), "orders|node0")
+        self.assertEqual([url for url in page.urls if token in url], [])
+
+    def test_a_refused_token_is_explained_and_tried_only_once(self):
+        node, = self.secure_nodes(1)
+        page, token, metrics = self.page, node.token("read"), node.token("metrics")
+        self.open(node)
+        for refused, why in (("guess", "no token"), (metrics, "needs the role read"), ("\u2603", "That is no token"),
+                             (node.token("read", "-expires", "1ms"), "has expired")):
+            self.sign_in(refused)
+            page.shows("#refusal", why)
+        self.sign_in(token)
+        page.shows(NAMES, "orders.db")
+        node.output("token", "revoke", token)
+        page.shows("#refusal", "has been revoked")
+        page.shot("revoked")
+        self.assertEqual((self.stored(), page.texts(NAMES)), ([[], 0, ""], []))
+        asked = len(page.urls)
+        # Timers fire in order, so a poll that was still planned would come first.
+        page.value("document.dispatchEvent(new Event('visibilitychange'))")
+        page.value("setTimeout(() => window.isLater = true, 1500)")
+        until(lambda: page.value("window.isLater"))
+        self.assertEqual(page.urls[asked:], [])
+
+    def test_without_https_no_token_is_asked_for_or_sent(self):
+        node, = self.secure_nodes(1)
+        page, token = self.page, node.token("read")
+        for _ in range(2):
+            page.open(node.url)
+            page.shows("#use-https", f"https://127.0.0.1:{node.port}/")
+            self.assertEqual(page.texts("#sign-in"), [])
+            page.value(f"sessionStorage.setItem('litefs token /', '{token}')")
+        page.shot("use-https")
+        self.assertIn("\nlitefs_login_failures_total 0\n", node.https("/metrics", token).text)
 
 
 main()
