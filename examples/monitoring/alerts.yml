@@ -123,3 +123,34 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} nears its limit of open files"
           description: "Raise the hard limit (LimitNOFILE, ulimit -Hn)."
+
+      - alert: LitefsPortUnprotected
+        expr: litefs_port_unprotected == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Anyone who reaches {{ $labels.instance }} can read and replace its databases"
+          description: "Give the cluster a secret and remove security.accept-plain, or set security.insecure."
+
+      - alert: LitefsCertificateExpires
+        expr: litefs_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires within 14 days, or has expired"
+          description: "Replace the files of security.cert-file and security.key-file. The node needs no restart."
+
+      - alert: LitefsHandshakesFail
+        expr: increase(litefs_tls_handshake_failures_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "TLS handshakes keep failing on {{ $labels.instance }}"
+          description: "The node's log names the address and the cause, such as another secret or an expired certificate."
+
+      - alert: LitefsLoginsFail
+        expr: increase(litefs_login_failures_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Logins keep failing on {{ $labels.instance }}"
+          description: "The node's log names the address. A client has an old token, or somebody is guessing."

@@ -144,6 +144,17 @@ void expose_totals(Exposition& out, const NodeStatus& status, const Totals& tota
   out.gauge("litefs_lost_bytes", "Size of the lost states.").add(totals.lost_bytes);
 }
 
+void expose_security(Exposition& out, const SecurityStatus& security) {
+  out.gauge("litefs_tls_enabled", "Whether the node has a secret or certificates.").add(security.tls != "off");
+  out.gauge("litefs_port_unprotected", "Whether strangers can use the port, and security.insecure is not set.")
+      .add(!security.risk.empty());
+  out.gauge("litefs_tls_certificate_expiry_timestamp_seconds", "When the certificate of security.cert-file expires.");
+  if (security.certificate_until_ms) out.add(*security.certificate_until_ms / 1000);
+  out.counter("litefs_tls_handshake_failures_total", "TLS handshakes that have failed.")
+      .add(security.failed_handshakes);
+  out.counter("litefs_login_failures_total", "Requests whose token did not hold.").add(security.failed_logins);
+}
+
 void expose_process(Exposition& out, const ProcessUsage& usage) {
   out.gauge("litefs_disk_free_bytes", "Room on the file system of data.dir.").add(usage.disk_free_bytes);
   out.gauge("process_resident_memory_bytes", "Resident memory.").add(usage.resident_bytes);
@@ -194,6 +205,7 @@ std::string metrics_text(Node& node, const NodeReport& report, const WalSizes& w
   expose_role(out, node, report.status);
   expose_replication(out, report.status, totals);
   expose_totals(out, report.status, totals);
+  expose_security(out, report.status.security);
   expose_process(out, process_usage(node.environment().files, node.options().data_dir));
   expose_times(out, node.environment().metrics);
   expose_databases(out, report.status, wals, pattern);

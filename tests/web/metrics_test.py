@@ -96,13 +96,13 @@ class Metrics(Case):
         primary, _ = self.cluster(2)
         primary.sql("app.db", TABLE)
         series = until(lambda: (now := scrape(primary))["litefs_subscriber_count"] and now)
-        self.assertEqual(set(re.findall(r"# TYPE (\w+)", primary.request("/metrics").text)),
-                         set(METRIC.findall((TOP / "docs/reference/metrics.md").read_text())))
+        declared = set(re.findall(r"# TYPE (\w+)", primary.request("/metrics").text))
+        self.assertEqual(declared, set(METRIC.findall((TOP / "docs/reference/metrics.md").read_text())))
         examples = TOP / "examples/monitoring"
         for text in (str(json.loads((examples / "dashboard.json").read_text())), (examples / "alerts.yml").read_text()):
             named = set(METRIC.findall(text))
             self.assertGreater(len(named), 10)
-            self.assertEqual(named - {name.partition("{")[0] for name in series}, set())
+            self.assertEqual(named - declared - {name.partition("{")[0] for name in series}, set())
 
     def test_the_overview_filters_sorts_and_pages(self):
         node = self.node().start()
