@@ -206,11 +206,28 @@ Result<std::optional<MountedHere>> mounted_on(const std::string& path) {
   return stack.empty() ? std::optional<MountedHere>() : std::move(stack.back().mounted);
 }
 
-bool is_shared_beyond_pid_namespace(const std::string& path, pid_t process) {
+namespace {
+
+bool is_in_inner_pid_namespace(const std::string& proc) {
   constexpr ino_t kFirstPidNamespace = 0xeffffffc;  // PROC_PID_INIT_INO
+  struct stat space {};
+  if (stat((proc + "/ns/pid").c_str(), &space) == 0) return space.st_ino != kFirstPidNamespace;
+  // The kernel hides that link of a process that cannot be dumped, as a node with a secret. It still lists the
+  // process's number in each namespace from ours inwards.
+  std::ifstream status(proc + "/status");
+  for (std::string line; std::getline(status, line);) {
+    if (!line.starts_with("NSpid:")) continue;
+    return line.find('\t') != line.rfind('\t') ||
+           (stat("/proc/self/ns/pid", &space) == 0 && space.st_ino != kFirstPidNamespace);
+  }
+  return false;
+}
+
+}  // namespace
+
+bool is_shared_beyond_pid_namespace(const std::string& path, pid_t process) {
   const std::string proc = process == 0 ? "/proc/self" : "/proc/" + std::to_string(process);
-  struct stat space;
-  if (stat((proc + "/ns/pid").c_str(), &space) != 0 || space.st_ino == kFirstPidNamespace) return false;
+  if (!is_in_inner_pid_namespace(proc)) return false;
   // The innermost mount that has the path decides: a mount on a shared one is shared.
   std::ifstream mountinfo(proc + "/mountinfo");
   size_t longest = 0;

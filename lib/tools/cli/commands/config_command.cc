@@ -47,7 +47,8 @@ void add_start_findings(ConfigReport& report, const MountSupport& mount) {
   using Severity = ConfigFinding::Severity;
   for (const Examination::Finding& found : examine_start(report.options, mount).findings) {
     const bool is_unchecked = found.level == "warning" && (found.check == "data directory" || found.check == "lease");
-    if (found.level != "problem" && !is_unchecked) continue;
+    const bool is_risk = found.level == "warning" && found.check == "security";
+    if (found.level != "problem" && !is_unchecked && !is_risk) continue;
     report.findings.push_back({.severity = found.is_refusal ? Severity::kError : Severity::kWarning,
                                .key = "",
                                .message = found.check + ": " + found.what});

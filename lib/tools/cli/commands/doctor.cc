@@ -92,6 +92,9 @@ Result<int> doctor_command(CliCall& call) {
     examine_limits(exam, nullptr);
   }
   if (!exam.data_dir.empty()) examine_data_directory(exam);
+  examine_security(exam);
+  exam.login = call.login();
+  if (call.has("data")) exam.login.security = {};  // a file that is found may be another node's
   TRY(examine_cluster(exam));
   call.show(call.has("json") ? findings_json(exam) : findings_text(exam));
   return count_findings(exam, "problem") == 0 ? 0 : kExitFailure;

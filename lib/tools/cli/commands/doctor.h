@@ -25,6 +25,7 @@ struct Examination {
   std::optional<pid_t> node_process;  // where one listens in data_dir; 0: it cannot be seen from here
   bool is_node_mute = false;          // it may run, but cannot be asked
   bool serves = false;                // it is `litefs serve`, and needs no mount
+  LoginSources login;                 // for the peers
   std::vector<Finding> findings;
 
   void ok(const std::string& check, const std::string& what) { findings.push_back({"ok", check, what, ""}); }
@@ -42,6 +43,10 @@ struct Examination {
 
 // For Examination::node_process (doctor_start.cc).
 std::optional<pid_t> find_node_process(const std::string& data_dir);
+// A refusal, or a warning if only this user lacks the right to look (doctor_start.cc).
+void note_start_error(Examination& exam, const std::string& check, const Error& error, const std::string& advice);
+// The secret and the certificates as a start reads them, and the security of the node if it runs (doctor_security.cc).
+void examine_security(Examination& exam);
 // The data directory and the lease, as a start checks them (doctor_start.cc).
 void examine_data_directory(Examination& exam);
 // The limit of open files: of the running node, or with a null `node` of this process (doctor_machine.cc).

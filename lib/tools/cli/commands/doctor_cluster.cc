@@ -76,18 +76,88 @@ void examine_voters(Examination& exam) {
                "add a third with 'litefs cluster add URL', or before the first start to lease.raft.peers");
 }
 
-Result<Json> status_of_peer(const std::string& url) {
+Result<Json> status_of_peer(const std::string& url, const std::optional<LoginSources>& login) {
   NodeClient peer("", TRY(parse_http_url(url)));
+  if (login) peer.set_login(*login);
   return parse_answer(TRY(peer.status(NodeClient::no_databases(), {.silence_max = kDoctorPeerMax})).text);
 }
 
-void examine_peer(Examination& exam, const std::string& url) {
-  const Result<Json> answer = status_of_peer(url);
-  if (!answer.ok()) {
-    return exam.warning("peers", answer.error().message(),
-                        "start that node; if it runs, check its http.addr, its name and the firewall; if it has left "
-                        "the cluster, take it out of the configuration");
+void note_silent_peer(Examination& exam, const Error& error) {
+  exam.warning("peers", error.message(),
+               "start that node; if it runs, check its http.addr, its name and the firewall; if it has left "
+               "the cluster, take it out of the configuration");
+}
+
+// Nothing: this node has no TLS. A running node knows best, as this command may lack its LITEFS_SECRET.
+std::optional<LoginSources> login_for_peers(const Examination& exam) {
+  LoginSources sources = exam.login;
+  if (exam.status) {
+    const Json security = (*exam.status)["security"];
+    if (security["tls"].text().empty() || security["tls"].text() == "off") return std::nullopt;
+    sources.security.accepts_plain = security["accepts_plain"].is_true();
+  } else if (!exam.options || !exam.options->security.is_on()) {
+    return std::nullopt;
   }
+  sources.wants_tls = false;
+  if (sources.ca_file.empty()) sources.ca_file = sources.security.ca_file;
+  return sources;
+}
+
+enum class PeerAccess { kNone, kPlain, kLogin };
+
+// Asks for /healthz, which needs no token, and returns how the peer can be asked for more. With kNone there is a
+// finding.
+PeerAccess greet_secure_peer(Examination& exam, const std::string& url, const LoginSources& sources) {
+  Result<NodeLogin> found = NodeLogin::find(sources);
+  const Result<HostPort> address = parse_http_url(url);
+  if (!found.ok() || !address.ok()) {
+    const Error why = found.ok() ? address.error() : found.error();
+    exam.warning("peers", url + " cannot be checked: " + why.message(), "mend that, or run this as the node's user");
+    return PeerAccess::kNone;
+  }
+  NodeLogin login = std::move(found).value();
+  login.may_be_plain = false;
+  BlockingHttp http({.silence_max = kDoctorPeerMax});
+  Status asked = http.connect(address.value(), login);
+  if (!asked.ok()) {
+    const bool is_plain = asked.error().code() == ErrorCode::kUnsupported;
+    // A release without TLS closes the connection.
+    if (sources.security.accepts_plain && (is_plain || asked.error().code() == ErrorCode::kUnavailable))
+      return PeerAccess::kPlain;
+    if (!NodeClient::may_pass(asked.error())) {
+      exam.problem("peers", is_plain ? url + " has no TLS, which this node requires" : asked.error().message(),
+                   "give all nodes the same secret, or valid certificates of one authority");
+      return PeerAccess::kNone;
+    }
+  }
+  if (asked.ok()) asked = http.begin("GET", "/healthz");
+  if (asked.ok()) asked = http.answer();
+  if (!asked.ok()) {
+    note_silent_peer(exam, asked.error());
+    return PeerAccess::kNone;
+  }
+  if (!login.tokens.empty()) return PeerAccess::kLogin;
+  exam.ok("peers", url + (login.tls ? " answers with a valid certificate" : " answers") +
+                       "; give -token to check its cluster and version");
+  return PeerAccess::kNone;
+}
+
+void examine_peer(Examination& exam, const std::string& url) {
+  std::optional<LoginSources> login = login_for_peers(exam);
+  const PeerAccess access = login ? greet_secure_peer(exam, url, *login) : PeerAccess::kPlain;
+  if (access == PeerAccess::kNone) return;
+  if (access == PeerAccess::kPlain) login.reset();
+  const Result<Json> answer = status_of_peer(url, login);
+  if (!answer.ok() && login && answer.error().code() == ErrorCode::kInvalid) {
+    return exam.warning("peers", answer.error().message(),
+                        "give all nodes the same secret; a -token needs the role read");
+  }
+  if (!answer.ok() && answer.error().message().find(kTokenVariable) != std::string::npos) {
+    const char* advice = "give this node the cluster's secret, as in LITEFS_SECRET, or a certificate";
+    if (exam.status) return exam.problem("peers", url + " requires TLS, which this node does not have", advice);
+    return exam.warning("peers", url + " requires TLS, and this command has no secret", advice);
+  }
+  if (!answer.ok()) return note_silent_peer(exam, answer.error());
   const Json &peer = answer.value(), own = exam.status.value_or(Json());
   const std::string who = url + " is " + peer["hostname"].text();
   const auto has_cluster = [](const Json& node) {

@@ -10,9 +10,9 @@
 #include "node/status/status.h"
 #include "tools/cli/commands/doctor.h"
 #include "tools/daemon/node_user.h"
+#include "web/token_keeper.h"
 
 namespace litefs {
-namespace {
 
 void note_start_error(Examination& exam, const std::string& check, const Error& error, const std::string& advice) {
   if (error.code() == ErrorCode::kReadOnly) {
@@ -33,8 +33,6 @@ void examine_user(Examination& exam) {
   }
   exam.ok("user", "the node is to run as " + user.value().name);
 }
-
-}  // namespace
 
 // The kernel names the process that listens, by its number in this process's namespace. The node need not answer.
 std::optional<pid_t> find_node_process(const std::string& data_dir) {
@@ -61,6 +59,9 @@ void examine_data_directory(Examination& exam) {
     return note_start_error(exam, "data directory", usable.error(),
                             "no node starts on it: mend it, or change data.dir");
   }
+  if (const Result<TokenLedger> tokens = TokenKeeper::load(*files, exam.data_dir); !tokens.ok()) {
+    return note_start_error(exam, "data directory", tokens.error(), "no node starts without its list of tokens");
+  }
   exam.ok("data directory", "a node can start on " + exam.data_dir);
   if (!exam.options) return;
   const std::unique_ptr<Random> random = system_random();
@@ -82,12 +83,13 @@ Examination examine_start(const Options& options, const MountSupport& mount) {
   if (!exam.node_process) {
     examine_machine(exam, mount);
     examine_limits(exam, nullptr);
-    return exam;
+  } else {
+    // The mount and the ports of the running node are free at its next start. A new fuse.dir may still be wrong.
+    if (mount.examine_mount_point && !exam.serves) mount.examine_mount_point(exam, options.fuse_dir);
+    std::erase_if(exam.findings,
+                  [](const Examination::Finding& one) { return one.level == "problem" && !one.is_refusal; });
   }
-  // The mount and the ports of the running node are free at its next start. A new fuse.dir may still be wrong.
-  if (mount.examine_mount_point && !exam.serves) mount.examine_mount_point(exam, options.fuse_dir);
-  std::erase_if(exam.findings,
-                [](const Examination::Finding& one) { return one.level == "problem" && !one.is_refusal; });
+  examine_security(exam);
   return exam;
 }
 

@@ -15,5 +15,6 @@ tools_sources += files(
   'doctor.cc',
   'doctor_cluster.cc',
   'doctor_machine.cc',
+  'doctor_security.cc',
   'doctor_start.cc',
 )
