@@ -13,3 +13,5 @@ if is_variable('example_guestbook') and get_option('b_sanitize') == 'none'
     env: web_settings['env'] + ['LITEFS_EXTENSION=' + litefs_extension.full_path(),
       'LITEFS_GUESTBOOK=' + example_guestbook.full_path()])
 endif
+test('security-matrix', python, args: files('matrix_test.py'), kwargs: web_settings)
+test('security-checks', python, args: [files('checks_test.py'), '--medium'], kwargs: web_settings)
