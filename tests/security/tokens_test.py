@@ -154,5 +154,11 @@ class Tokens(SecureCase):
         self.assertEqual(node.request("/tokens?role=admin", "POST").status, 400)
         self.assertEqual(node.https("/info").status, 401)
 
+    def test_a_command_reaches_a_plain_node_only_while_its_own_accepts_those(self):
+        plain, node = self.node().start(), self.node()
+        for accepts_plain, status in ((True, 0), (False, 1)):
+            node.configure(security={"secret": self.secret, "accept-plain": accepts_plain}).write_config()
+            self.assertEqual(node.litefs("list", "-url", plain.url).returncode, status)
+
 
 main()

@@ -68,6 +68,7 @@ Status BlockingHttp::connect(const HostPort& address, const NodeLogin& login) {
     return {};
   }
   tls_.reset();
+  unparsed_ = {};
   const ErrorCode code = begun.error().code();
   if (login.may_be_plain && (code == ErrorCode::kUnsupported || code == ErrorCode::kUnavailable))
     return connect(address);
