@@ -1,6 +1,7 @@
 """Tokens: making, expiry and revocation on all nodes, the commands, the limit on failed logins, and the audit log."""
 
 import contextlib
+import hmac
 import http.client
 import json
 import os
@@ -55,6 +56,18 @@ class Tokens(SecureCase):
             node.output("token", "revoke", token)
             with self.assertRaises((http.client.IncompleteRead, OSError)):
                 response.read()
+
+    def test_a_recorded_secret_token_and_list_keep_their_meaning(self):
+        secret = "3f9a1c7e5b2d8046e1a7c3950d6b4f28a9e05c71d3b68f24170e9ac5b3d7628f"
+        claims = "lfs1.read.a.ca1ecb8aea1b31bd.0.02e73df98f1fc1a2be300c06805b8eb7c3362b4f1da6ffbe2072405f4f1fad8d05"
+        key = hmac.digest(hmac.digest(b"litefs secret 1", secret.encode(), "sha256"), b"tokens\x01", "sha256")
+        token = claims + "." + hmac.digest(key, claims.encode(), "sha256").hex()
+        node = self.node(security={"secret": secret}).start()
+        # The command verifies the node by the key in the token.
+        self.assertEqual(self.remote("list", "-url", node.url, "-token", token).returncode, 0)
+        node.stop()
+        (node.data / "tokens").write_text("litefs-tokens 1\nrevoked ca1ecb8aea1b31bd\nend\n")
+        self.assertIn("revoked", node.start().https("/info", token).text)
 
     def test_a_token_expires(self):
         node, = self.secure_cluster(1)
