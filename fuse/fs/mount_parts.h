@@ -34,7 +34,7 @@ struct MountParts {
   DatabaseJobs& jobs;
   MountHooks& hooks;
   const IoModePolicy& io_modes;
-  PageCache* cache;  // null: the mount has passthrough
+  PageCache* cache;            // null: the mount has passthrough
   Placeholders* placeholders;  // null: the mount needs none
   // The mount's device, as stat has it; set before applications can find the mount.
   const std::atomic<dev_t>& mounted_as;

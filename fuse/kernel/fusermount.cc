@@ -129,6 +129,7 @@ std::vector<std::string> Placeholders::names() const {
   if (!listing) return names;
   copy.release();
   rewinddir(listing.get());
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread has this listing
   while (const dirent* entry = readdir(listing.get())) names.emplace_back(entry->d_name);
   return names;
 }

@@ -19,7 +19,7 @@ class DirectoryWatch {
     std::string name;  // in a directory; empty for a file's watch
     bool is_directory = false;
     bool is_attribute = false;  // only an owner, a mode or a time was set
-    bool is_last = false;  // the watch has ended
+    bool is_last = false;       // the watch has ended
   };
 
   static Result<std::unique_ptr<DirectoryWatch>> create();

@@ -211,12 +211,11 @@ Status PlainStart::start_without_file(const Error& why) {
   if (state_.current().size_pages != 0 && !(is_gone && TRY(recovery_.follow_drop()))) {
     if (!is_gone && !is_garbage) return code == ErrorCode::kUnsupported ? Error(ErrorCode::kBusy, why.message()) : why;
     const Result<FileInfo> there = env_.files.info(paths_.database());
+    if (is_primary && is_garbage) return Error(ErrorCode::kBusy, why.message());
     if (!is_primary) {
       was_shown_ = false;
       TRY(repair_.salvage(why.message()));
       state_.behind_log = true;
-    } else if (is_garbage) {
-      return Error(ErrorCode::kBusy, why.message());
     } else if (sums_hold_ && !state_.control().applied_last && there.ok() && S_ISREG(there.value().mode)) {
       env_.log.info("an application has emptied the database's file").kv("database", paths_.name());
       parts_.recorder.begin();

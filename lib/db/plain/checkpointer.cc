@@ -211,7 +211,7 @@ Status Checkpointer::make_restart_possible(WalPin& pin) {
 }
 
 // Whether the next pass may take too long for a pause.
-Result<bool> Checkpointer::needs_long_pass(WalPin& pin) {
+Result<bool> Checkpointer::needs_long_pass(WalPin& pin) const {
   const std::optional<WalProgress> progress = TRY(pin.index());
   if (!progress || progress->frames_left() == 0) return false;
   return last_pass_ms_ > kPausedPassMax.count() ||

@@ -42,7 +42,7 @@ class Checkpointer {
   Result<bool> copy_captured(WalPin& pin, bool drains) REQUIRES(mutex_);
   Result<bool> catch_up_with_writers(WalPin& pin) REQUIRES(mutex_);
   Status make_restart_possible(WalPin& pin) REQUIRES(mutex_);
-  Result<bool> needs_long_pass(WalPin& pin) REQUIRES(mutex_);
+  Result<bool> needs_long_pass(WalPin& pin) const REQUIRES(mutex_);
   bool is_nearly_full(const WalIndexHeader& header) REQUIRES(mutex_);
   Status begin_yield(WalPin& pin, uint32_t frame) REQUIRES(mutex_);
   Status end_yield(WalPin& pin, const WalProgress& progress) REQUIRES(mutex_);

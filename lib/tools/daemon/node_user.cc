@@ -55,7 +55,7 @@ Status check_way_to(const ProcessUser& user, const std::string& key, const std::
 // The files that each run writes tell of a run as another user. A walk through all databases would delay each start.
 std::string first_foreign_path(const ProcessUser& user, const Options& options) {
   for (const std::string name : {"", "/lock", "/node", "/formats", "/raft", "/roster", "/meta", "/db", "/local"}) {
-    const std::string path = options.data_dir + name;
+    std::string path = options.data_dir + name;
     const bool is_shown = name == "/db" || name == "/local";
     struct stat info {};
     if (stat(path.c_str(), &info) != 0 || (is_shown && user.serves_others(options))) continue;

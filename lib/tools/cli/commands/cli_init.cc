@@ -119,7 +119,7 @@ Result<InitPlan> plan_init(CliCall& call) {
     node.name = is_trial ? "node" + std::to_string(i + 1) : node.address.host;
     std::string folder = node.name;
     std::replace(folder.begin(), folder.end(), ':', '_');  // scp would take it for a host
-    node.directory = absolute_path(top + "/" + folder);
+    node.directory = absolute_path(std::string(top).append("/").append(folder));
     for (size_t j = 0; j < i; ++j) {
       if (plan.nodes[j].name != node.name && plan.nodes[j].address.text() != node.address.text()) continue;
       return call.wrong(is_trial ? node.address.text() + " is named twice; give each node its own port"
