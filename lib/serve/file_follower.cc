@@ -158,7 +158,7 @@ Result<bool> FileFollower::has_database_file(const std::string& name) {
   if (!info.ok()) return false;
   if (S_ISLNK(info.value().mode)) return refuse_link(path);
   if (!S_ISREG(info.value().mode) || info.value().size_bytes < kDatabaseHeaderBytes) return false;
-  const Result<bool> is_database = has_database_header(env_.files, path);
+  Result<bool> is_database = has_database_header(env_.files, path);
   if (is_database.ok() ? is_database.value() : is_database.error().code() != ErrorCode::kReadOnly) return is_database;
   if (!env_.files.info(path + "-wal").ok() && !env_.files.info(path + "-journal").ok()) return false;
   if (!is_database.ok()) return is_database;

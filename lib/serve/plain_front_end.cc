@@ -40,8 +40,8 @@ Result<std::unique_ptr<PlainFrontEnd>> PlainFrontEnd::start(Node& node) {
   return self;
 }
 
-PlainFrontEnd::~PlainFrontEnd() {
-  node_.stop();  // after a start that failed
+PlainFrontEnd::~PlainFrontEnd() {  // NOLINT(bugprone-exception-escape): only for lack of memory
+  node_.stop();                    // after a start that failed
   node_.set_front_end(nullptr);
   stop();
 }

@@ -21,7 +21,7 @@ class PlainFrontEnd final : private FrontEnd {
  public:
   // Opens the node's databases, before Node::serve(). The node outlives the front end, and stops before it ends.
   static Result<std::unique_ptr<PlainFrontEnd>> start(Node& node);
-  ~PlainFrontEnd() override;
+  ~PlainFrontEnd() override;  // NOLINT(bugprone-exception-escape): only for lack of memory
   void stop();
 
  private:

@@ -16,7 +16,7 @@ namespace litefs {
 class StatusFiles {
  public:
   explicit StatusFiles(Node& node);
-  ~StatusFiles() { stop(); }
+  ~StatusFiles() { stop(); }  // NOLINT(bugprone-exception-escape): only for lack of memory
   StatusFiles(const StatusFiles&) = delete;
   StatusFiles& operator=(const StatusFiles&) = delete;
 

@@ -40,7 +40,8 @@ class Authority:
         self.request(name, "-CA", self.file, "-CAkey", self.directory / "ca.key", "-out", certificate,
                      "-days", str(days), "-addext", f"subjectAltName={hosts}", "-addext", f"extendedKeyUsage={usage}",
                      "-addext", "basicConstraints=CA:FALSE")
-        return {"ca-file": str(self.file), "cert-file": str(certificate), "key-file": str(certificate.with_suffix(".key"))}
+        return {"ca-file": str(self.file), "cert-file": str(certificate),
+                "key-file": str(certificate.with_suffix(".key"))}
 
 
 class Node(fixture.Node):
@@ -79,9 +80,10 @@ class Node(fixture.Node):
         if security is not None:
             self.config["security"] = security
         self.write_config()
-        taken, refused = self.logged("configuration reloaded"), self.logged("configuration not reloaded")
+        answers = ("configuration reloaded", "configuration not reloaded")
+        taken, refused = map(self.logged, answers)
         self.process.send_signal(signal.SIGHUP)
-        until(lambda: self.logged("configuration reloaded") + self.logged("configuration not reloaded") > taken + refused)
+        until(lambda: sum(map(self.logged, answers)) > taken + refused)
         return self.logged("configuration reloaded") > taken
 
 

@@ -118,7 +118,8 @@ class Secrets(TlsCase):
         self.assertIn("KEPT=1", seen.read_text())
         process = Path(f"/proc/{node.process.pid}")
         for text in (seen.read_text(), node.log.read_text(), (process / "environ").read_text(), node.output("status"),
-                     node.output("status", "--json"), node.litefs("doctor").stdout, node.litefs("config", "check").stdout):
+                     node.output("status", "--json"), node.litefs("doctor").stdout,
+                     node.litefs("config", "check").stdout):
             self.assertNotIn(self.secret, text)
             self.assertNotIn(other, text)
 
@@ -148,7 +149,8 @@ class Certificates(TlsCase):
     def test_a_reload_takes_a_new_certificate_and_drops_no_connection(self):
         primary, replica = start_all(self.issued_pair())
         self.replicates(primary, replica)
-        connection, expiry = primary.status()["peers"][0]["address"], primary.status()["security"]["certificate_expires_ms"]
+        connection = primary.status()["peers"][0]["address"]
+        expiry = primary.status()["security"]["certificate_expires_ms"]
         for name, node in (("a", primary), ("b", replica)):
             self.assertTrue(node.reload(self.authority.issue(name, days=60)))
         self.replicates(primary, replica, "second.db")

@@ -7,7 +7,7 @@ import json
 import os
 import subprocess
 
-from secured import LITEFS, Authority, SecureCase, main, start_all, until
+from secured import LITEFS, Authority, SecureCase, main, new_secret, start_all, until
 
 
 def id_of(token):
@@ -49,7 +49,8 @@ class Tokens(SecureCase):
     def test_a_stream_ends_with_its_token(self):
         node, = self.secure_cluster(1)
         token = node.token("read")
-        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", node.port, context=node.trust())) as connection:
+        connection = http.client.HTTPSConnection("127.0.0.1", node.port, context=node.trust())
+        with contextlib.closing(connection):
             connection.request("GET", "/events", headers={"Authorization": f"Bearer {token}"})
             response = connection.getresponse()
             self.assertIn(b"init", response.readline())
@@ -93,7 +94,8 @@ class Tokens(SecureCase):
         self.assertEqual(nodes[0].https("/info", token.replace(".read.", ".admin.")).status, 401)
         self.assertNotIn(token.split(".")[-1], (nodes[0].data / "tokens").read_text())
         self.assertIn("-ca FILE", self.remote("status", "-url", nodes[0].url, "-token", token).stderr)
-        self.assertEqual(self.remote("status", "-url", nodes[0].url, "-token", token, "-ca", authority.file).returncode, 0)
+        verified = self.remote("status", "-url", nodes[0].url, "-token", token, "-ca", authority.file)
+        self.assertEqual(verified.returncode, 0)
         nodes[0].output("token", "revoke", token)
         self.assertEqual([node.https("/info", token).status for node in nodes], [401, 401])
 
@@ -109,7 +111,7 @@ class Tokens(SecureCase):
         self.assertEqual(self.remote("import", *url, "-token", admin, "copy.db", "b.db").returncode, 0)
         self.assertEqual(node.sql("b.db", "SELECT x FROM t"), node.sql("app.db", "SELECT x FROM t"))
         self.assertIn("no token", self.remote("list", *url, "-token", read[:-5]).stderr)
-        plain, stranger = self.node().start(), self.node(security={"secret": self.remote("secret", "new").stdout}).start()
+        plain, stranger = self.node().start(), self.node(security={"secret": new_secret()}).start()
         self.assertIn("has no TLS", self.remote("list", "-url", plain.url, "-token", read).stderr)
         self.assertIn("has another secret", self.remote("list", "-url", stranger.url, "-token", read).stderr)
         self.assertFalse(stranger.logged("login failed"))
@@ -119,7 +121,8 @@ class Tokens(SecureCase):
         node.sql("app.db", "CREATE TABLE t(x)")
         for words in (["list"], ["position", "app.db"], ["wait"], ["token", "new", "-role", "read"]):
             self.assertEqual(self.remote(*words, "-data", node.data).returncode, 0, words)
-        self.assertEqual([(node.data / name).stat().st_mode & 0o777 for name in ("api.sock", "status.sock")], [0o600] * 2)
+        for name in ("api.sock", "status.sock"):
+            self.assertEqual((node.data / name).stat().st_mode & 0o777, 0o600)
 
     def test_other_users_cannot_read_the_change_logs(self):
         self.assertEqual((self.node().start().data / "meta").stat().st_mode & 0o007, 0)

@@ -20,6 +20,9 @@ using namespace litefs::test;
 
 namespace {
 
+// NOLINTNEXTLINE(concurrency-mt-unsafe): no test changes its environment
+const char* program_named_by(const char* variable) { return getenv(variable); }
+
 constexpr const char* kCount = "SELECT count(*) FROM t";
 constexpr const char* kInsert = "INSERT INTO t(v) VALUES(1)";
 
@@ -77,8 +80,8 @@ class UnprivilegedNode {
     set_device_mode(0666);
     REQUIRE(mount(top_.file("device").c_str(), "/dev/fuse", nullptr, MS_BIND, nullptr) == 0);
     // The build may lie where that user cannot look.
-    std::filesystem::copy_file(getenv("LITEFS_BIN"), top_.file("litefs"));
-    std::filesystem::copy_file(getenv("LITEFS_APP"), top_.file("app"));
+    std::filesystem::copy_file(program_named_by("LITEFS_BIN"), top_.file("litefs"));
+    std::filesystem::copy_file(program_named_by("LITEFS_APP"), top_.file("app"));
     configure("");
   }
   ~UnprivilegedNode() {
@@ -90,8 +93,8 @@ class UnprivilegedNode {
   UnprivilegedNode& operator=(const UnprivilegedNode&) = delete;
 
   std::string path(const std::string& name) const { return top_.file(name); }
-  void set_device_mode(mode_t mode) { REQUIRE(chmod(path("device").c_str(), mode) == 0); }
-  void configure(const std::string& fuse_line) {
+  void set_device_mode(mode_t mode) const { REQUIRE(chmod(path("device").c_str(), mode) == 0); }
+  void configure(const std::string& fuse_line) const {
     std::ofstream(path("litefs.yml")) << "fuse:\n  dir: " << path("mount") << "\n  " << fuse_line
                                       << "\ndata: {dir: " << path("data") << "}\nhttp: {addr: '127.0.0.1:0'}\n";
   }
@@ -102,8 +105,10 @@ class UnprivilegedNode {
     all.insert(all.end(), words.begin(), words.end());
     return all;
   }
-  Outcome run(const std::vector<std::string>& words) { return try_command(as_nobody(words), path("output")); }
-  Outcome litefs(const std::string& command) { return run({path("litefs"), command, "-config", path("litefs.yml")}); }
+  Outcome run(const std::vector<std::string>& words) const { return try_command(as_nobody(words), path("output")); }
+  Outcome litefs(const std::string& command) const {
+    return run({path("litefs"), command, "-config", path("litefs.yml")});
+  }
   std::unique_ptr<Process> spawn(const std::vector<std::string>& words, const std::string& output = "") {
     SpawnOptions options;
     options.argv = as_nobody(words);
@@ -141,7 +146,8 @@ TEST_CASE("the log, status and doctor say that the mount has no passthrough, and
   Cluster cluster(cached_options(1));
   cluster.start_primary();
   const auto ask = [&](const std::string& command) {
-    return try_command({getenv("LITEFS_BIN"), command, "-data", cluster.node(0).data()}, cluster.scratch(command));
+    return try_command({program_named_by("LITEFS_BIN"), command, "-data", cluster.node(0).data()},
+                       cluster.scratch(command));
   };
   CHECK(cluster.log_contains(0, "passthrough=off"));
   CHECK(cluster.status(0).json.find(R"("reason": "fuse.passthrough is off")") != std::string::npos);
