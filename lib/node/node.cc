@@ -160,7 +160,8 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
                       roles_->align_soon();
                     }}),
       databases_(
-          env_, store_, commits_, [this](const std::shared_ptr<Database>& database) { begins_capture(database); },
+          env_, options_.lease.elects(), store_, commits_,
+          [this](const std::shared_ptr<Database>& database) { begins_capture(database); },
           [this] {
             if (FrontEnd* front_end = this->front_end()) front_end->catch_up();
           }) {}

@@ -30,6 +30,17 @@ class UnknownDatabases(Case):
         primary_of(nodes).kill()
         self.assertEqual(write(nodes, "old.db", "UPDATE t SET x = 2").sql("old.db", "SELECT x FROM t"), [(2,)])
 
+    def test_a_file_from_before_the_first_start_does_not_prevent_a_promotion(self):
+        first, second = nodes = self.cluster(2, start=False)
+        (first.data / "db").mkdir(parents=True)
+        with contextlib.closing(sqlite3.connect(first.data / "db/old.db")) as connection:
+            connection.executescript("CREATE TABLE t(x); INSERT INTO t VALUES(1)")
+        start_all(nodes)
+        make_primary(second)
+        second.sql("old.db", "UPDATE t SET x = 2")
+        first.reach(second, "old.db")
+        self.assertEqual(first.sql("old.db", "SELECT x FROM t"), [(2,)])
+
     def test_a_node_that_cannot_serve_a_database_leaves_the_lease_to_another(self):
         nodes = self.cluster(3, "raft", durability=QUORUM)
         primary = write(nodes, "app.db", *CREATE, "INSERT OR IGNORE INTO t VALUES(1)")

@@ -51,12 +51,12 @@ Status DatabaseRoles::align(const std::shared_ptr<Database>& database, Epoch epo
       return Error(ErrorCode::kBusy, "a commit waits for replicas");
     }
   }
-  if (database->capture_epoch() == epoch) return database->lifecycle().leave_epoch_zero();
+  if (database->capture_epoch() == epoch) return is_elected_ ? database->lifecycle().leave_epoch_zero() : Status();
   const bool was_replica = database->is_replica();
   TRY(database->lifecycle().become_primary(epoch));
   if (was_replica && !database->is_resting()) begins_capture_(database);
   if (database->commit().is_open()) gate_.watch(database);
-  return database->lifecycle().leave_epoch_zero();
+  return is_elected_ ? database->lifecycle().leave_epoch_zero() : Status();
 }
 
 }  // namespace litefs

@@ -14,9 +14,10 @@ namespace litefs {
 class DatabaseRoles {
  public:
   using BeginsCapture = std::function<void(const std::shared_ptr<Database>&)>;
-  DatabaseRoles(const NodeEnvironment& environment, Store& store, CommitGate& gate, BeginsCapture begins_capture,
-                std::function<void()> catch_up)
+  DatabaseRoles(const NodeEnvironment& environment, bool is_elected, Store& store, CommitGate& gate,
+                BeginsCapture begins_capture, std::function<void()> catch_up)
       : env_(environment),
+        is_elected_(is_elected),
         store_(store),
         gate_(gate),
         begins_capture_(std::move(begins_capture)),
@@ -45,6 +46,7 @@ class DatabaseRoles {
   Status align(const std::shared_ptr<Database>& database, Epoch epoch);
 
   const NodeEnvironment env_;
+  const bool is_elected_;
   Store& store_;
   CommitGate& gate_;
   const BeginsCapture begins_capture_;
