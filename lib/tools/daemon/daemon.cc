@@ -22,7 +22,12 @@ constexpr std::chrono::milliseconds kProxyLookEvery{5};
 // Answers the exit code.
 Result<int> run_application(Node& node, RunningConfig& config, Signals& signals, Supervision supervision) {
   const Options& options = config.options();
-  supervision.before_last = [&] { node.requests().keep_lease(false); };
+  supervision.before_last = [&] {
+    // A replica that starts from now on must find the databases that the migrations have made.
+    if (FrontEnd* front_end = node.front_end(); front_end && options.exec.size() > 1 && node.is_primary())
+      front_end->catch_up();
+    node.requests().keep_lease(false);
+  };
   supervision.exit_on_error = options.program.exit_on_error;
   // With lease.promote the commands are to run on the primary.
   const bool waits = !options.program.skip_sync || (options.lease.promote && options.candidate);
