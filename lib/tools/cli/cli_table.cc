@@ -72,8 +72,8 @@ the primary's on both:
     dir: /litefs                 # where applications open their databases
   data:
     dir: /var/lib/litefs         # where litefs keeps them
-  security:
-    secret-file: /etc/litefs.secret   # from 'litefs secret new FILE'; the same on all nodes
+  security:                      # the same secret on all nodes
+    secret-file: /etc/litefs.secret   # from 'litefs secret new FILE'
   lease:
     type: static
     candidate: true
