@@ -228,7 +228,7 @@ TEST_CASE("a replica does not follow a primary whose epoch is over, or of anothe
   CHECK(replica.sessions == 0);
 }
 
-TEST_CASE("HTTP on the port is answered, anything else is closed with a log line") {
+TEST_CASE("HTTP and TLS on the port are answered, anything else is closed with a log line") {
   TempDir dir;
   auto sink = std::make_shared<LineSink>();
   TestPrimary primary(dir.path(), {}, sink);
@@ -242,6 +242,13 @@ TEST_CASE("HTTP on the port is answered, anything else is closed with a log line
   {
     RawPeer peer(primary.address());
     peer.say(as_bytes("\x16\x03\x01 TLS"));
+    REQUIRE(peer.wait_closed());
+    CHECK(peer.text().ends_with("this node has no TLS\n"));
+    CHECK(sink->comes("the peer speaks TLS"));
+  }
+  {
+    RawPeer peer(primary.address());
+    peer.say(as_bytes("\x01 other bytes"));
     REQUIRE(peer.wait_closed());
     CHECK(peer.text().empty());
     CHECK(sink->comes("not our protocol"));
