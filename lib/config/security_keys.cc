@@ -30,6 +30,11 @@ Status SecurityKeys::set_file(const std::string& key, const YamlNode& value) {
   const std::string path = TRY(reader_.text(key, value));
   if (path.empty()) return reader_.at(value.line, key, "is empty; it names a file");
   if (path.starts_with("-----")) return reader_.at(value.line, key, "must name a file, not hold its content");
+  // Each message about the file would repeat its name.
+  if (path.find_first_of("./") == std::string::npos && parse_secrets(path).ok()) {
+    return reader_.at(value.line, key,
+                      "must name a file, but this looks like a secret; that belongs in security.secret");
+  }
   security_.*field = reader_.absolute(path);
   return {};
 }

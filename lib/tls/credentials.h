@@ -60,6 +60,8 @@ class Credentials {
   bool accepts_plain() const { return accepts_plain_; }
   // For tokens. May be empty with certificates.
   const std::vector<std::string>& secrets() const { return secrets_; }
+  // Of the secrets' authorities, which are no secret. Empty with certificates.
+  const std::vector<std::string>& secret_ids() const { return authority_ids_; }
   // Of a node's own certificate.
   int64_t valid_from_ms() const;
   int64_t valid_until_ms() const;

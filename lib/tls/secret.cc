@@ -36,6 +36,11 @@ Status check_secret(const std::string& secret) {
   if (std::any_of(secret.begin(), secret.end(), [](char c) { return c <= ' ' || c > '~'; })) {
     return refused("the secret has characters that are not printable ASCII");
   }
+  // Mistakes of pasting, for which a new secret is no cure.
+  if (secret.find_first_of("\"'") != std::string::npos || secret.starts_with(kSecretVariable)) {
+    return Error(ErrorCode::kInvalid, "the secret has quotes or a variable's name around it; give the secret alone");
+  }
+  if (secret.starts_with("lfs1.")) return Error(ErrorCode::kInvalid, "this is a token, not the cluster's secret");
   if (secret.size() < kSecretCharsMin) return refused("the secret is too weak: it needs 32 random characters");
   if (secret.size() > kSecretCharsMax) return refused("the secret has more than 256 characters");
   if (count_surprises(secret) < kSurprisesMin || has_common_word(secret)) {
@@ -55,6 +60,11 @@ std::string new_secret(Random& random) {
 Result<std::vector<std::string>> parse_secrets(const std::string& text) {
   constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
   std::string spaced = text.substr(text.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0);
+  for (size_t at = 0; at < spaced.size();) {
+    const size_t end = std::min(spaced.find('\n', at), spaced.size());
+    if (spaced.compare(at, 2, "# ") == 0) spaced.replace(at, end - at, end - at, ' ');
+    at = end + 1;
+  }
   std::replace(spaced.begin(), spaced.end(), ',', ' ');
   std::istringstream words(spaced);
   std::vector<std::string> secrets;

@@ -39,6 +39,11 @@ std::string Security::trouble_of(const Credentials::Ptr& credentials) const {
 
 Status Security::reload(const SecurityOptions& options) {
   MutexLock lock(loading_);
+  if (credentials() && !options.is_on() && !options.is_insecure) {
+    return Error(ErrorCode::kInvalid,
+                 "it has neither a secret nor certificates, and would open the node to anyone; if that is meant, set "
+                 "security.insecure: true");
+  }
   return take(options, TRY(SecurityFiles::read(files_, options)));
 }
 
@@ -113,6 +118,7 @@ SecurityStatus Security::status() const {
                         .failed_logins = failed_logins_};
   if (!now.credentials) return status;
   status.tls = now.credentials->is_of_secret() ? "secret" : "certificates";
+  status.secret_ids = now.credentials->secret_ids();
   status.accepts_plain = now.credentials->accepts_plain();
   if (!now.credentials->is_of_secret()) status.certificate_until_ms = now.credentials->valid_until_ms();
   MutexLock lock(mutex_);

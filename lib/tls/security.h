@@ -19,6 +19,7 @@ std::string security_risk(const SecurityOptions& options, const HostPort& listen
 struct SecurityStatus {
   std::string tls = "off";  // or "secret", "certificates"
   bool accepts_plain = true;
+  std::vector<std::string> secret_ids{};          // Credentials::secret_ids()
   std::string risk{};                             // security_risk()
   std::string error{};                            // about its own certificate, or a node that was refused lately
   std::optional<int64_t> certificate_until_ms{};  // only of the user's certificate
@@ -39,7 +40,8 @@ class Security {
   uint64_t generation() const { return generation_; }
   Clock& clock() const { return clock_; }
 
-  // After an error the credentials are as before. Those that work are not replaced by those that peers would refuse.
+  // After an error the credentials are as before. Those that work are not replaced by those that peers would refuse,
+  // and security goes off only if the options say that this is meant.
   Status reload(const SecurityOptions& options);
   // To be called every few seconds. Takes files that have changed and then stayed the same for one more call, and
   // renews a certificate that is made from the secret.

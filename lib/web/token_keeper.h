@@ -7,6 +7,7 @@
 
 #include <list>
 
+#include "env/file.h"
 #include "web/token_exchange.h"
 #include "web/web_threads.h"
 

@@ -100,8 +100,21 @@ class Secrets(TlsCase):
                 self.assertFalse(secret and node.logged(secret[:20]))
                 self.assertFalse(node.data.exists())
 
-    def test_a_file_may_have_windows_line_ends(self):
-        (self.top / "secret").write_bytes(b"\xef\xbb\xbf" + self.secret.encode() + b"\r\n")
+    def test_mistakes_of_pasting_are_named_without_the_secret(self):
+        for security, why in (({"secret-file": self.secret}, "looks like a secret"),
+                              ({"secret": f"'{self.secret}'"}, "has quotes"),
+                              ({"secret": f"LITEFS_SECRET={self.secret}"}, "variable's name")):
+            node = self.node(security=security)
+            self.assertEqual(node.start(wait=False).end(), 1)
+            self.assertEqual((node.logged(why), node.logged(self.secret)), (1, 0))
+
+    def test_a_reload_opens_a_node_only_if_that_is_meant(self):
+        node = self.node(security={"secret": self.secret}).start()
+        self.assertEqual((node.reload({}), node.request("/info").status), (False, 401))
+        self.assertEqual((node.reload({"insecure": True}), node.request("/info").status), (True, 200))
+
+    def test_a_file_may_have_a_comment_and_windows_line_ends(self):
+        (self.top / "secret").write_bytes(b"\xef\xbb\xbf# ours\r\n" + self.secret.encode() + b"\r\n")
         self.replicates(*start_all(self.pair({"secret": self.secret}, {"secret-file": str(self.top / "secret")})))
 
     def test_a_secret_reaches_neither_log_nor_status_nor_exec_nor_core(self):
@@ -300,6 +313,7 @@ class Changes(TlsCase):
         self.assertTrue(node.reload({"secret": [second, self.secret]}))
         self.assertEqual(node.https("/info", old_token, trust=old_trust).status, 200)
         new_token = node.token("read")
+        self.assertEqual(len(set(node.status()["security"]["secret_ids"])), 2)
         for token in (old_token, new_token):
             self.assertEqual(node.litefs("list", "-url", node.url, "-token", token).returncode, 0)
         self.assertTrue(node.reload({"secret": second}))

@@ -104,7 +104,7 @@ class Tokens(SecureCase):
         node.sql("app.db", "CREATE TABLE t(x)", "INSERT INTO t VALUES(randomblob(2000000))")
         read, admin, url = node.token("read"), node.token("admin"), ("-url", node.url)
         self.assertIn("needs a token", self.remote("list", *url).stderr)
-        self.assertIn("app.db", self.remote("list", *url, LITEFS_TOKEN=read).stdout)
+        self.assertIn("app.db", self.remote("list", *url, LITEFS_TOKEN=f'"Bearer {read}"\r\n').stdout)
         self.assertIn("app.db", self.remote("list", *url, LITEFS_SECRET=self.secret).stdout)
         self.assertEqual(self.remote("export", *url, "-token", read, "app.db", "copy.db").returncode, 0)
         self.assertIn("needs the role admin", self.remote("import", *url, "-token", read, "copy.db", "b.db").stderr)
@@ -114,6 +114,7 @@ class Tokens(SecureCase):
         plain, stranger = self.node().start(), self.node(security={"secret": new_secret()}).start()
         self.assertIn("has no TLS", self.remote("list", "-url", plain.url, "-token", read).stderr)
         self.assertIn("has another secret", self.remote("list", "-url", stranger.url, "-token", read).stderr)
+        self.assertIn("nothing is revoked", stranger.litefs("token", "revoke", read).stderr)
         self.assertFalse(stranger.logged("login failed"))
 
     def test_the_nodes_own_user_needs_no_token(self):

@@ -70,6 +70,8 @@ std::string front_end_text(const NodeStatus& status) {
 std::string security_text(const SecurityStatus& security) {
   std::string out;
   if (security.tls != "off") out += security.tls == "secret" ? "\n  TLS with a secret" : "\n  TLS with certificates";
+  if (!security.secret_ids.empty()) out += " (id " + security.secret_ids.front() + ")";
+  if (security.secret_ids.size() > 1) out += " and an older one (id " + security.secret_ids.back() + ")";
   if (security.tls != "off" && security.accepts_plain) out += ", and plain connections";
   if (security.certificate_until_ms) out += "; this node's expires at " + rfc3339_text(*security.certificate_until_ms);
   if (!security.error.empty()) out += "\n  " + printable(security.error);
@@ -79,6 +81,9 @@ std::string security_text(const SecurityStatus& security) {
 
 void write_security(JsonWriter& json, const SecurityStatus& security) {
   json.begin_object().key("tls").value(security.tls).key("accepts_plain").value(security.accepts_plain);
+  json.key("secret_ids").begin_array();
+  for (const std::string& id : security.secret_ids) json.value(id);
+  json.end_array();
   json.key("risk").value(security.risk).key("error").value(security.error);
   write_optional(json.key("certificate_expires_ms"), security.certificate_until_ms);
   json.end_object();

@@ -12,7 +12,7 @@
 //   {"version", "git_commit", "role": "primary" | "replica" | "starting" | "catching-up" | "stepping-down",
 //    "hostname", "node_id", "cluster_id", "epoch", "mount", "passthrough": {"on", "reason"} | null,
 //    "plain_dir": where applications open the databases of `litefs serve`, else "",
-//    "security": {"tls": "off" | "secret" | "certificates", "accepts_plain", "risk", "error",
+//    "security": {"tls": "off" | "secret" | "certificates", "accepts_plain", "secret_ids": [...], "risk", "error",
 //                 "certificate_expires_ms": since 1970 | null},
 //    "addr", "primary": {"hostname", "url", "connected", "error", "version", "git_commit"} | null, "lag_ms",
 //    "detail", "waits_for", "databases": [{"name", "id", "page_size", "size_bytes", "epoch", "txid", "checksum",

@@ -6,7 +6,6 @@
 
 #include "auth/token.h"
 #include "config/security_keys.h"
-#include "http/message.h"
 #include "tls/secret.h"
 
 namespace litefs {
@@ -21,6 +20,13 @@ std::string or_variable(const std::string& given, const char* name) {
   return given.empty() && value ? value : given;
 }
 
+// What comes along when a token is pasted.
+std::string without_wrapping(std::string token) {
+  std::erase_if(token, [](char c) { return std::string_view(" \t\r\n\"'").find(c) != std::string_view::npos; });
+  constexpr std::string_view kScheme = "Bearer";
+  return token.starts_with(kScheme) ? token.substr(kScheme.size()) : token;
+}
+
 }  // namespace
 
 Result<NodeLogin> NodeLogin::find(const LoginSources& sources) {
@@ -28,7 +34,7 @@ Result<NodeLogin> NodeLogin::find(const LoginSources& sources) {
   SecurityOptions security = sources.security;
   NodeLogin login;
   ClientTrust trust;
-  if (const std::string token(without_blanks_around(or_variable(sources.token, kTokenVariable))); !token.empty()) {
+  if (const std::string token(without_wrapping(or_variable(sources.token, kTokenVariable))); !token.empty()) {
     trust.authority_key = TRY(Token::parse(token)).authority_key;
     login.tokens = {token};
   } else {

@@ -33,7 +33,7 @@ Result<std::string> authorities_text(CliCall& call) {
   const std::vector<std::string> secrets = TRY(read_secrets(*posix_file_system(), security));
   if (secrets.empty()) {
     return Error(ErrorCode::kNotFound,
-                 "there is no secret in LITEFS_SECRET or in the configuration; 'litefs secret new' makes one");
+                 "there is no secret in LITEFS_SECRET or in the configuration; -config FILE names another");
   }
   std::string text;
   for (const std::string& secret : secrets) text += TRY(authority_pem(secret));
@@ -104,9 +104,22 @@ Status print_new_token(CliCall& call) {
   return {};
 }
 
+// Empty if this user cannot read them, or if the command is for another node than the configuration's.
+std::vector<std::string> own_secrets(CliCall& call) {
+  const Result<SecurityOptions> security = configured_security(call);
+  if (call.has("url") || call.has("data") || !security.ok()) return {};
+  const Result<std::vector<std::string>> secrets = read_secrets(*posix_file_system(), security.value());
+  return secrets.ok() ? secrets.value() : std::vector<std::string>();
+}
+
 Status revoke_token(CliCall& call, const std::string& word) {
   const Result<Token> token = Token::parse(word);
   if (!token.ok() && !Token::is_id(word)) return call.wrong("token revoke takes a token, or its id of 16 hex digits");
+  if (const std::vector<std::string> secrets = own_secrets(call);
+      token.ok() && !secrets.empty() && !token.value().is_signed_by(secrets)) {
+    return Error(ErrorCode::kInvalid,
+                 "this token is not of this cluster, so it does not hold here; nothing is revoked");
+  }
   const std::string id = token.ok() ? token.value().id : word;
   const std::string reply = TRY(TRY(call.node()).fetch("DELETE", "/tokens?id=" + id));
   const Json answer = TRY(parse_answer(reply));
@@ -115,6 +128,7 @@ Status revoke_token(CliCall& call, const std::string& word) {
     return {};
   }
   warn_of_untold(call, answer);
+  if (!token.ok()) call.err() << "litefs: an id cannot be checked for a typo; try the token if you have it\n";
   const size_t nodes = answer["told"].items().size() + 1;
   call.out() << "token " << id << " is revoked on " << nodes << (nodes == 1 ? " node\n" : " nodes\n");
   return {};
