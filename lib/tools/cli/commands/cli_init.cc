@@ -249,6 +249,7 @@ std::string init_next_steps(const InitPlan& plan) {
        << "Applications open their databases in "
        << (plan.serves ? plan.data_dir(first) + "/db" : plan.mount_dir(first))
        << (plan.layout == InitLayout::kOneMachine ? ", and likewise on the other nodes" : "") << ".\n"
+       << "Only the primary takes writes; 'litefs status' names it.\n"
        << "Keep " << kInitSecretName << " private, and out of version control.\n";
   return text.str();
 }
