@@ -10,7 +10,6 @@ import fcntl
 import multiprocessing
 import os
 import sqlite3
-import struct
 from pathlib import Path
 
 from served import CREATE, LIMIT_S, LITEFS, ROWS, WAL, ServeCase, insert, state_of, until, until_logged
@@ -92,11 +91,6 @@ class User:
 def permissions(path):
     info = os.lstat(path)
     return info.st_uid, info.st_gid, info.st_mode & 0o7777
-
-
-def frames(index):
-    """mxFrame and nBackfill."""
-    return struct.unpack_from("=16xI76xI", index.read_bytes())
 
 
 class UsersCase(ServeCase):
@@ -265,14 +259,17 @@ class WalIndex(UsersCase):
         replica.reach(primary, "app.db")
         reader, path = self.user(READER), replica.mount / "app.db"
         reader(query, path, "BEGIN", ROWS, name=0)
-        for row in range(1, 5):
-            primary.sql("app.db", insert(row), f"UPDATE large SET x = printf('%.*c', 5000000, '{row}')")
+        for row in range(1, 60):
+            primary.sql("app.db", insert(row), f"UPDATE large SET x = printf('%.*c', 5000000, '{row % 10}')")
             replica.reach(primary, "app.db")
             self.assertEqual(len(reader(query, path, "BEGIN", ROWS, name=row)), row)
             self.assertEqual(reader(query, path, "SELECT count(*), (SELECT substr(x, -1) FROM large) FROM t",
-                                    name=row - 1), [(row - 1, str(row - 1))])
+                                    name=row - 1), [(row - 1, str((row - 1) % 10))])
             reader(query, path, "COMMIT", name=row - 1)
-        until(lambda: frames(replica.data / "db/app.db-shm")[1] > 0)
+            # Only a checkpoint makes the file that large. A reader may begin before the node has offered it a mark.
+            if row >= 4 and (replica.data / "db/app.db").stat().st_size > 5000000:
+                return
+        self.fail("no checkpoint has passed the readers")
 
     def test_the_files_that_serve_keeps_follow_the_database(self):
         node, = self.nodes("serve")
