@@ -16,6 +16,7 @@
 #include "base/glob.h"
 #include "base/log.h"
 #include "base/result.h"
+#include "config/backup_options.h"
 #include "config/durability.h"
 #include "config/lease_options.h"
 #include "config/proxy_options.h"
@@ -123,6 +124,7 @@ struct Options {
   DatabaseFilter filter;
   std::string source_url;  // of the node that this one follows in place of the primary; empty: none
   DurabilityOptions durability;
+  BackupOptions backup;
 
   LogLevel log_level = LogLevel::kInfo;
   bool log_timestamps = true;

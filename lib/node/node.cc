@@ -80,6 +80,7 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
     environment.plain->wal_bytes_max = serve.wal_bytes_max;
     environment.plain->parking_places = parked_databases_max(env.files);
   }
+  environment.has_backup = env.backup != nullptr;
   environment.is_root = runs_as_root();
   environment.replica_uid = options.fuse_uid;
   environment.replica_gid = options.fuse_gid;

@@ -16,9 +16,9 @@ namespace {
 namespace fs = std::filesystem;
 
 // Bottom up. A room may include itself and what stands before it.
-const std::vector<std::string> kRooms = {"base",      "env",      "tls",   "auth",  "config", "json", "http",
-                                         "changelog", "sqlite",   "db",    "repl",  "lease",  "node", "proxy",
-                                         "web",       "services", "serve", "embed", "sql",    "tools"};
+const std::vector<std::string> kRooms = {"base",      "env",    "tls",      "auth",  "config", "json", "http",
+                                         "changelog", "sqlite", "db",       "repl",  "lease",  "node", "backup",
+                                         "proxy",     "web",    "services", "serve", "embed",  "sql",  "tools"};
 
 // The folders within a room, bottom up. A folder may include itself and those before it; "" is the room's own files.
 const std::map<std::string, std::vector<std::string>> kFolders = {
@@ -26,6 +26,7 @@ const std::map<std::string, std::vector<std::string>> kFolders = {
     {"db", {"state", "files", "capture", "apply", "plain", "lifecycle", ""}},
     {"lease", {"", "raft", "coordinator"}},
     {"node", {"core", "status", "cluster", "primary", "replica", "failover", "admin", ""}},
+    {"backup", {"store", "format", "read", "write", "service", "bootstrap"}},
     {"tools", {"client", "ltx", "transfer", "daemon", "cli", ""}},
     {"fuse", {"kernel", "helper", "fs", "databases", ""}}};
 

@@ -114,6 +114,8 @@ struct DatabaseEnvironment {
   // Whose a replica's files are on a mount; nothing: as on the primary.
   std::optional<uint32_t> replica_uid{};
   std::optional<uint32_t> replica_gid{};
+  // A primary keeps each log, up to its bound, until the backup has said what it needs of it (History::kBackupHold).
+  bool has_backup = false;
   // Testing only: leaves out the drains that docs/internals/architecture.md section 5 asks for, to show that tests
   // notice.
   bool skip_drains = false;

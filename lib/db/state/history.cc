@@ -70,6 +70,7 @@ Status History::trim(int64_t older_than_wall_ms, const LogBytes& bytes) {
   {
     MutexLock holds(holds_mutex_);
     for (const auto& [key, after] : holds_) keep = std::min(keep, after);
+    if (env_.has_backup && state_.captures() && !holds_.contains(kBackupHold)) keep = {};
   }
   retention.keep_after = keep;
   retention.retiring = [this](const std::vector<Position>& positions)

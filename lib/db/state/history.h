@@ -33,6 +33,7 @@ class History {
   // The log's entry that holds a TXID, where it can be read.
   std::optional<LogEntryInfo> find(TxId txid);
 
+  static constexpr uint64_t kBackupHold = ~uint64_t{0};
   // Keeps the log's entries after this TXID through retention, until released by the same key.
   void hold(uint64_t key, TxId after);
   void release(uint64_t key);

@@ -11,6 +11,7 @@
 
 namespace litefs {
 
+class BackupControl;
 class Security;
 
 struct NodeEnvironment {
@@ -21,6 +22,7 @@ struct NodeEnvironment {
   Log log;
   NodeMetrics& metrics;
   Security* security = nullptr;  // set by NodeServices, along with a runtime whose loops use it
+  BackupControl* backup = nullptr;  // set by NodeServices if backup.url is
 };
 
 // Where the node's jobs run, and where their answers go.

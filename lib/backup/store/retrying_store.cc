@@ -1,0 +1,105 @@
+#include "backup/store/retrying_store.h"
+
+#include <algorithm>
+
+namespace litefs {
+namespace {
+
+constexpr std::chrono::milliseconds kRetryPauseFirst{20};
+constexpr std::chrono::milliseconds kRetryPauseMax{2000};
+
+class RetryingStore final : public ObjectStore {
+ public:
+  RetryingStore(Runtime& runtime, std::unique_ptr<ObjectStore> store, const StoreRetries& retries)
+      : runtime_(runtime),
+        store_(std::move(store)),
+        time_max_(retries.time_max),
+        counters_(retries.counters ? *retries.counters : own_counters_) {}
+
+  Status put(const std::string& key, ByteView bytes, Put how) override {
+    TRY(repeat(counters_.puts, [&] { return store_->put(key, bytes, how); }));
+    counters_.uploaded_bytes += bytes.size();
+    return {};
+  }
+  Result<Bytes> get(const std::string& key) override {
+    return repeat(counters_.gets, [&] { return store_->get(key); });
+  }
+  Result<Bytes> get_range(const std::string& key, Range range) override {
+    return repeat(counters_.gets, [&] { return store_->get_range(key, range); });
+  }
+  Result<ListPage> list(const ListRequest& request) override {
+    return repeat(counters_.lists, [&] { return store_->list(request); });
+  }
+  Status remove(const std::string& key) override {
+    return repeat(counters_.deletes, [&] { return store_->remove(key); });
+  }
+
+  void cancel() override {
+    store_->cancel();
+    MutexLock lock(mutex_);
+    is_cancelled_ = true;
+    cancelled_.notify_all();
+  }
+  const std::string& url() const override { return store_->url(); }
+
+ private:
+  template <class Call>
+  auto repeat(std::atomic<uint64_t>& count, const Call& call) -> decltype(call()) {
+    const Runtime::TimePoint until = runtime_.now() + time_max_;
+    for (std::chrono::milliseconds pause = kRetryPauseFirst;; pause = std::min(2 * pause, kRetryPauseMax)) {
+      ++count;
+      auto answer = call();
+      if (answer.ok()) return answer;
+      const ErrorCode code = answer.error().code();
+      if (code != ErrorCode::kNotFound && code != ErrorCode::kExists) ++counters_.failures;
+      const Runtime::TimePoint next = runtime_.now() + pause;
+      if (!is_transient(answer.error()) || next > until) return answer;
+      MutexLock lock(mutex_);
+      while (!is_cancelled_ && runtime_.wait_until(cancelled_, mutex_, next)) {
+      }
+    }
+  }
+
+  Runtime& runtime_;
+  const std::unique_ptr<ObjectStore> store_;
+  const std::chrono::milliseconds time_max_;
+  StoreCounters own_counters_;
+  StoreCounters& counters_;
+  Mutex mutex_;
+  CondVar cancelled_;
+  bool is_cancelled_ GUARDED_BY(mutex_) = false;
+};
+
+}  // namespace
+
+std::unique_ptr<ObjectStore> retrying_store(Runtime& runtime, std::unique_ptr<ObjectStore> store,
+                                            const StoreRetries& retries) {
+  return std::make_unique<RetryingStore>(runtime, std::move(store), retries);
+}
+
+Status put_new_object(ObjectStore& store, const std::string& key, ByteView bytes) {
+  Status stored = store.put(key, bytes, ObjectStore::Put::kIfAbsent);
+  if (stored.ok()) return stored;
+  const bool has_no_condition = stored.error().code() == ErrorCode::kUnsupported;
+  if (!has_no_condition && stored.error().code() != ErrorCode::kExists) return stored;
+  const Result<Bytes> there = store.get(key);
+  if (there.ok()) {
+    if (std::equal(bytes.begin(), bytes.end(), there.value().begin(), there.value().end())) return {};
+    return Error(ErrorCode::kExists, "another node has written " + store.url() + "/" + key);
+  }
+  if (there.error().code() != ErrorCode::kNotFound) return there.error();
+  if (has_no_condition) return store.put(key, bytes, ObjectStore::Put::kReplace);
+  return Error(ErrorCode::kUnavailable, store.url() + "/" + key + " is said to exist, and cannot be read");
+}
+
+Status list_objects(ObjectStore& store, ObjectStore::ListRequest request,
+                    const std::function<void(const ObjectStore::Listed&)>& take) {
+  for (;;) {
+    const ObjectStore::ListPage page = TRY(store.list(request));
+    for (const ObjectStore::Listed& object : page.objects) take(object);
+    if (!page.has_more || page.objects.empty()) return {};
+    request.after = page.objects.back().key;
+  }
+}
+
+}  // namespace litefs

@@ -1,0 +1,19 @@
+// Takes a backup over for a node that is not running yet. Thread rule: any thread that may block.
+#pragma once
+
+#include "backup/store/open_store.h"
+
+namespace litefs {
+
+// Who uploads.
+struct BackupOwner {
+  uint64_t cluster = 0;
+  Epoch epoch;
+  NodeId node;
+};
+
+// Seals the last uploader's run, so that the store takes nothing more from it. The same owner may upload afterwards.
+// kDiverged: the backup is another cluster's, or has a higher epoch, or the same one of another node.
+Status claim_backup(const BackupEnvironment& environment, const BackupOptions& options, const BackupOwner& owner);
+
+}  // namespace litefs

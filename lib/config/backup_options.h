@@ -1,0 +1,38 @@
+// The keys of litefs.yml below `backup` (docs/operate/backup.md). Thread rule: plain values, any thread.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace litefs {
+
+// What is empty here is taken from the environment and from AWS's files, as AWS's tools do it.
+struct S3Options {
+  std::string endpoint{};
+  std::string region{};
+  std::string access_key_id{};
+  std::string secret_access_key{};
+  std::string profile{};
+  std::optional<bool> path_style{};  // nothing: wherever an endpoint is given
+  bool uses_instance_role = false;
+};
+
+struct BackupOptions {
+  std::string url{};  // "s3://BUCKET/PREFIX" or "file:///PATH"; empty: there is no backup
+  S3Options s3{};
+
+  // At most one of these two is set. With neither, objects are not encrypted.
+  std::vector<std::string> keys{};  // the newer one first
+  std::string key_file{};
+
+  int64_t interval_ms = 1000;  // between two uploads of new transactions
+  int64_t retention_ms = 30LL * 24 * 3600 * 1000;
+  int64_t stop_timeout_ms = 20'000;  // for the last upload of a node that stops
+  bool restores_if_empty = false;
+
+  bool is_on() const { return !url.empty(); }
+};
+
+}  // namespace litefs

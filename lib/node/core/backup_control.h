@@ -1,0 +1,73 @@
+// What the rest of a node may ask of its backup, which lib/backup/service implements.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "base/types.h"
+
+namespace litefs {
+
+// Times are milliseconds since 1970, and 0 for "never". Counts are since the node's start.
+struct BackupStatus {
+  enum class State {
+    kStandby,   // this node is not the primary, and uploads nothing
+    kStarting,  // it reads what the store has
+    kRunning,
+    kFailing,  // the last attempt has failed, and is repeated
+    kRefused,  // the store belongs to another cluster or a later primary, or the key does not fit
+  };
+  State state = State::kStandby;
+  std::string url;
+  bool is_encrypted = false;
+  std::string error;    // why the backup, or that of one database, does not go on; empty: it does
+  std::string damage;   // a missing or damaged object that was found; empty: the last verification found none
+  std::string warning;  // the store cannot do something: conditional writes, or deleting
+
+  int64_t lag_ms = 0;             // the age of the oldest commit that the store lacks; 0: it has all
+  uint64_t databases_behind = 0;  // with such a commit
+  int64_t uploaded_at_ms = 0;     // when the store last took transactions
+  int64_t verified_at_ms = 0;     // of the last verification, by any primary
+  int64_t gap_at_ms = 0;          // when the backup last had to skip transactions that the log had no more
+
+  uint64_t stored_bytes = 0;
+  uint64_t uploaded_bytes = 0;
+  uint64_t puts = 0;
+  uint64_t gets = 0;
+  uint64_t lists = 0;
+  uint64_t deletes = 0;
+  uint64_t failed_requests = 0;
+};
+
+inline const char* backup_state_name(BackupStatus::State state) {
+  constexpr const char* kNames[] = {"standby", "starting", "running", "failing", "refused"};
+  return kNames[static_cast<int>(state)];
+}
+
+// Thread rule: any thread, where a function does not say otherwise.
+class BackupControl {
+ public:
+  virtual ~BackupControl() = default;
+
+  // Waits for no store and no disk, so the loop's thread may call it.
+  virtual BackupStatus status() = 0;
+  // The newest position of a database that can be restored. Nothing: there is none, or this node does not know it.
+  virtual std::optional<Position> stored_position(const std::string& name) = 0;
+
+  struct Wait {
+    std::string name{};          // empty: all databases
+    std::optional<TxId> txid{};  // of that database; nothing: all that is committed when sync() is called
+    int64_t timeout_ms = 0;
+    std::function<bool()> is_cancelled{};  // asked several times a second
+  };
+  // Uploads without waiting for the interval, and blocks until the store has what is asked for. Not for the loop's
+  // thread. kReadOnly: this node is not the primary. kNotFound: no such database. kTimedOut, with the last error.
+  // kUnavailable: the backup is refused.
+  virtual Status sync(const Wait& wait) = 0;
+
+  // Called once, by Node::stop(), when the role is handed over or given up and the databases can still be read.
+  virtual void finish() = 0;
+};
+
+}  // namespace litefs
