@@ -58,7 +58,10 @@ class Conversion {
     // The present default would make a primary of each replica.
     if (was_static) keep_default("lease.candidate", "false", static_line);
     if (consul_line != 0) keep_default("lease.consul.key", "litefs/primary", consul_line);
-    leave_out("backup", std::string("no backups are made until you ") + kInPlaceOfBackup);
+    const YamlNode* backup_type = root_.find("backup.type");
+    if (backup_type && backup_type->text == "litefs-cloud") {
+      leave_out("backup", std::string("no backups are made until you ") + kInPlaceOfCloud);
+    }
     return std::move(changes_);
   }
 

@@ -1,4 +1,4 @@
-// Keys that LiteFS had before its version 0.3, and the one section of today that has nothing like it here.
+// Keys that LiteFS had before its version 0.3, and what takes the place of its cloud.
 //
 // Thread rule: constants.
 #pragma once
@@ -33,7 +33,6 @@ inline constexpr FormerKey kFormerKeys[] = {
     {"lease.static.primary", "lease.candidate", "static"},
 };
 
-inline constexpr const char* kInPlaceOfBackup =
-    "run 'litefs export NAME FILE' at intervals, which copies a database in use";
+inline constexpr const char* kInPlaceOfCloud = "name a bucket of your own in backup.url, as s3://BUCKET/PREFIX";
 
 }  // namespace litefs

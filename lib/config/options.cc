@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "config/backup_keys.h"
 #include "config/cluster_keys.h"
 #include "config/former_keys.h"
 #include "config/hostname.h"
@@ -66,6 +67,7 @@ class Reader : public ValueReader {
     report(proxy_.finish());
     cluster_.finish();
     security_.finish(values_);
+    backup_.finish(values_);
     return result();
   }
 
@@ -91,7 +93,7 @@ class Reader : public ValueReader {
       if (value.kind == YamlNode::Kind::kScalar) TRY(text(key, value));  // a variable may be what is wrong
       if (!is_absent && value.kind != YamlNode::Kind::kMap)
         return at(entry.line, key, "must hold keys of its own, indented below it");
-      section(key + ".", value);
+      if (key != "backup" || !backup_.is_switched_off(value)) section(key + ".", value);
       return {};
     }
     if (std::find(names_.begin(), names_.end(), key) == names_.end()) return unknown(prefix, key, entry.line);
@@ -112,6 +114,7 @@ class Reader : public ValueReader {
     set_in(cluster_, ClusterKeys::keys());
     set_in(proxy_, ProxyKeys::keys());
     set_in(security_, SecurityKeys::keys());
+    set_in(backup_, BackupKeys::keys());
     return {};
   }
 
@@ -138,7 +141,7 @@ class Reader : public ValueReader {
       if (name == word || name.ends_with("." + word)) elsewhere.push_back(name);
       if (!name.starts_with(prefix)) continue;
       const std::string part = name.substr(prefix.size(), name.find('.', prefix.size()) - prefix.size());
-      if (part == "backup" || std::find(allowed.begin(), allowed.end(), part) != allowed.end()) continue;
+      if (std::find(allowed.begin(), allowed.end(), part) != allowed.end()) continue;
       allowed.push_back(part);
       list += (list.empty() ? "" : ", ") + part;
     }
@@ -278,6 +281,7 @@ class Reader : public ValueReader {
   ClusterKeys cluster_{*this, options_};
   ProxyKeys proxy_{*this, options_};
   SecurityKeys security_{*this, options_};
+  BackupKeys backup_{*this, options_};
 };
 
 const std::array<Reader::Key, 18> Reader::kKeys = {{
@@ -318,6 +322,7 @@ std::vector<std::string> configuration_keys() {
   add(ClusterKeys::keys());
   add(ProxyKeys::keys());
   add(SecurityKeys::keys());
+  add(BackupKeys::keys());
   return names;
 }
 

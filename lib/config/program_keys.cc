@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <charconv>
 
-#include "config/former_keys.h"
-
 namespace litefs {
 namespace {
 
@@ -36,7 +34,6 @@ const std::vector<ProgramKeys::Key>& ProgramKeys::keys() {
       {"tracing.max-size", &ProgramKeys::set_trace_limit},
       {"tracing.max-count", &ProgramKeys::set_trace_limit},
       {"tracing.compress", &ProgramKeys::set_switch},
-      {"backup", &ProgramKeys::refuse_backup},
   };
   return kKeys;
 }
@@ -100,15 +97,6 @@ Status ProgramKeys::take_snapshot_timeout(const std::string& key, const YamlNode
   TRY(reader_.parsed(key, value, parse_duration_ms));
   note(key, "has no effect: a copy for a replica may take as long as it needs");
   return {};
-}
-
-// To start without the backups that a file asks for would be found out too late.
-Status ProgramKeys::refuse_backup(const std::string& key, const YamlNode& value) {
-  const YamlNode* type = value.find("type");
-  if (type && type->text.empty()) return {};  // LiteFS's way to say "none"
-  const std::string why = type && type->text == "litefs-cloud" ? "the service LiteFS Cloud has ended"
-                                                               : "liblitefs makes no backups by itself";
-  return reader_.at(reader_.line_of(key), key, why + "; remove this section, and " + kInPlaceOfBackup);
 }
 
 Status ProgramKeys::set_log_level(const std::string& key, const YamlNode& value) {

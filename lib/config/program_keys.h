@@ -32,7 +32,6 @@ class ProgramKeys {
   Status set_trace_path(const std::string& key, const YamlNode& value);
   Status set_trace_limit(const std::string& key, const YamlNode& value);
   Status take_snapshot_timeout(const std::string& key, const YamlNode& value);
-  Status refuse_backup(const std::string& key, const YamlNode& value);
 
   Status add_command(const YamlNode& item, bool is_last);
   Status set_in_command(ExecCommand& command, const YamlNode::Entry& entry);

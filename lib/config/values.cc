@@ -53,6 +53,7 @@ std::optional<double> duration_unit_ms(const std::string& unit) {
   if (unit == "s") return 1e3;
   if (unit == "m") return 60e3;
   if (unit == "h") return 3600e3;
+  if (unit == "d") return 24 * 3600e3;
   return std::nullopt;
 }
 

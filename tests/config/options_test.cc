@@ -194,7 +194,7 @@ TEST_CASE("a file of before LiteFS 0.3 is converted, with its variables and the 
 exec: [{cmd: "a \"b\"\t\\c", if-candidate: ${A == "b"}}, {cmd: 'it ''is so'' '}]
 static: {advertise-url: http://a:1}
 lease: {databases: [$A, b]}
-backup: {type: file}
+backup: {type: litefs-cloud}
 )",
                                                    "old.yml", context())
                                         .value();
@@ -324,7 +324,7 @@ TEST_CASE("errors name file, line and key, and what is allowed") {
       {"lease: {hostname: $NOPE}", "litefs.yml:3: lease.hostname: the environment variable NOPE is not set"},
       {"lease: {advertise-url: 'primary:1'}", "litefs.yml:3: lease.advertise-url: 'primary:1' is not a URL"},
       {"lease:\n  consul:\n    url: x", "litefs.yml: lease.type: is missing"},
-      {"backup: {type: x}", "litefs.yml:3: backup: liblitefs makes no backups by itself; remove"},
+      {"backup: {type: x}", "litefs.yml:3: backup.type: 'x' is not file; remove"},
       {"tracing: {path: /litefs/x}", "litefs.yml:3: tracing.path: /litefs/x lies among the databases"},
       {"tracing: {max-size: 1MB}", "litefs.yml:3: tracing.max-size: '1MB' is not a number of megabytes"},
       {"exec: [{cmd: a, restart: always}, {cmd: b}]", "litefs.yml:3: exec.restart: with 'always' the next"},

@@ -98,15 +98,23 @@ class Configurations(Case):
             node.stop()
         self.assertRegex(node.log.read_text(), "WARN .* FLY_REGION and PRIMARY_REGION are not set")
 
-    def test_backups_are_refused_by_one_sentence_and_left_out_by_convert(self):
-        for number, why in (6, "LiteFS Cloud has ended"), (7, "no backups"):
-            node = self.node_of(number)
-            [sentence] = self.refusal(node)
-            self.assertRegex(sentence, f"backup: .*{why}.*litefs export")
-            converted = node.litefs("config", "convert", node.config_file, check=True)
-            self.assertRegex(converted.stderr, "warning: .* backup: left out")
-            node.config = converted.stdout
-            self.write_and_stop(node.start())
+    def test_litefs_cloud_is_refused_by_one_sentence_and_left_out_by_convert(self):
+        node = self.node_of(6)
+        [sentence] = self.refusal(node)
+        self.assertRegex(sentence, "backup.type: .*LiteFS Cloud has ended.*backup.url")
+        converted = node.litefs("config", "convert", node.config_file, check=True)
+        self.assertRegex(converted.stderr, "warning: .* backup: left out")
+        node.config = converted.stdout
+        self.write_and_stop(node.start())
+
+    def test_a_backup_to_files_is_taken_as_it_is(self):
+        node = self.node_of(7)
+        node.config = node.config.replace('"/backups"', f'"{self.top}/backups"')
+        node.write_config()
+        converted = node.litefs("config", "convert", node.config_file, check=True)
+        self.assertIn(f"backup.path: is taken as backup.url: file://{self.top}/backups;", converted.stderr)
+        self.assertEqual(converted.stdout, node.config)
+        self.write_and_stop(node.start())
 
     def test_all_mistakes_are_named_at_once(self):
         node = self.node()

@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "config/backup_keys.h"
 #include "config/security_keys.h"
 #include "config/yaml_tree.h"
 #include "env/file.h"
@@ -74,6 +75,19 @@ std::string resolved(const std::string& path) {
   return error ? path : (parent / fs::path(path).filename()).string();
 }
 
+// As the keys' own check, but with symbolic links followed.
+void check_backup_is_apart(ConfigReport& report) {
+  const std::string directory = backup_directory_of(report.options.backup.url);
+  if (directory.empty()) return;
+  std::error_code error;
+  const std::string backup = fs::weakly_canonical(directory, error).string();
+  const std::string data = fs::weakly_canonical(report.options.data_dir, error).string();
+  for (const std::string& other : {data, report.options.fuse_dir.empty() ? "" : resolved(report.options.fuse_dir)}) {
+    if (other.empty() || !is_inside(backup, other)) continue;
+    report.findings.push_back({.key = "backup.url", .message = "leads into " + other + "; name a directory apart"});
+  }
+}
+
 void adapt_to_plain_files(ConfigReport& report) {
   Options& options = report.options;
   options.program.serve.is_on = true;
@@ -107,9 +121,12 @@ Result<ConfigReport> examine_config(const ConfigSource& source) {
   const ConfigText file = TRY(read_config_text(source));
   ConfigReport report = check_options(file.text, file.path, process_context(source));
   if (source.ignores_security_errors) {
-    std::erase_if(report.findings, [](const ConfigFinding& finding) { return finding.key.starts_with("security."); });
+    std::erase_if(report.findings, [](const ConfigFinding& finding) {
+      return finding.key.starts_with("security.") || finding.key.starts_with("backup.");
+    });
   }
   if (source.serves) adapt_to_plain_files(report);
+  if (report.status().ok() && !source.ignores_security_errors) check_backup_is_apart(report);
   if (!report.status().ok() || report.options.fuse_dir.empty()) return report;
   std::string data = resolved(report.options.data_dir), mount = resolved(report.options.fuse_dir);
   if (is_inside(data, mount) || is_inside(mount, data)) {

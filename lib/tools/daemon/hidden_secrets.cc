@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "config/backup_keys.h"
 #include "tls/secret.h"
 
 namespace litefs {
@@ -17,7 +18,8 @@ std::map<std::string, std::string> withdraw_secret_variables(const std::vector<s
     const std::string text = *entry;
     const std::string name = text.substr(0, text.find('='));
     const auto is_in_it = [&](const std::string& secret) { return text.find(secret) != std::string::npos; };
-    if (name != kSecretVariable && std::none_of(secrets.begin(), secrets.end(), is_in_it)) {
+    if (name != kSecretVariable && name != kBackupKeyVariable &&
+        std::none_of(secrets.begin(), secrets.end(), is_in_it)) {
       *kept++ = *entry;
       continue;
     }

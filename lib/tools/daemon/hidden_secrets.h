@@ -8,8 +8,8 @@
 
 namespace litefs {
 
-// Removes LITEFS_SECRET and each variable that contains one of `secrets` from this process's environment, and wipes its
-// text. Returns them by name.
+// Removes LITEFS_SECRET, LITEFS_BACKUP_KEY and each variable that contains one of `secrets` from this process's
+// environment, and wipes its text. Returns them by name.
 std::map<std::string, std::string> withdraw_secret_variables(const std::vector<std::string>& secrets);
 
 // From here on the process writes no core dump, and only root can read its memory. A program that it executes is not

@@ -4,6 +4,7 @@
 #include <cerrno>
 
 #include "base/mutex.h"
+#include "config/backup_keys.h"
 #include "env/file.h"
 #include "litefs/litefs.h"
 #include "tls/secret.h"
@@ -34,6 +35,16 @@ void apply_flags(const MountFlags& flags, Options& options) {
   if (!flags.command.empty()) options.exec = {ExecCommand{flags.command, false}};
   if (flags.debug) options.log_level = LogLevel::kDebug;
   if (flags.fuse_debug) options.program.fuse_debug = true;
+}
+
+// The start says what is wrong with a file that cannot be read.
+std::vector<std::string> secrets_and_keys(const Options& options) {
+  const std::unique_ptr<FileSystem> files = posix_file_system();
+  std::vector<std::string> all;
+  for (const auto& some : {read_secrets(*files, options.security), read_backup_keys(*files, options.backup)}) {
+    if (some.ok()) all.insert(all.end(), some.value().begin(), some.value().end());
+  }
+  return all;
 }
 
 }  // namespace
@@ -84,10 +95,9 @@ Result<std::unique_ptr<RunningConfig>> RunningConfig::load(ConfigSource source, 
   TRY(report.status());
   apply_flags(flags, report.options);
   source.path = report.file_name;  // a reload does not search again
-  if (report.options.security.is_on()) forbid_core_dumps();
-  // The start says what is wrong with a file that cannot be read.
-  const Result<std::vector<std::string>> secrets = read_secrets(*posix_file_system(), report.options.security);
-  source.withdrawn_variables = withdraw_secret_variables(secrets.ok() ? secrets.value() : std::vector<std::string>());
+  const std::vector<std::string> secrets = secrets_and_keys(report.options);
+  if (report.options.security.is_on() || !secrets.empty()) forbid_core_dumps();
+  source.withdrawn_variables = withdraw_secret_variables(secrets);
   return std::unique_ptr<RunningConfig>(new RunningConfig(std::move(source), flags, std::move(report)));
 }
 
