@@ -48,6 +48,7 @@ if is_variable('litefs_exe')
   subdir('operations')
   subdir('serve')
   subdir('security')
+  subdir('backup')
   subdir('kernels')
 endif
 subdir('compat')

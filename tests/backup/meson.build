@@ -1,0 +1,1 @@
+# The backup. Suites that need MinIO (minio.py) are skipped without it.
