@@ -8,6 +8,7 @@ import os
 import shutil
 import signal
 import subprocess
+import time
 
 from served import CREATE, ROWS, WAL, ServeCase, insert, main, state_of, until, until_logged
 
@@ -22,6 +23,13 @@ def standing_still(node):
         yield
     finally:
         node.process.send_signal(signal.SIGCONT)
+
+
+def is_checkpointed(node):
+    """Whether the file has all frames of a WAL that is not empty. Another process reads the index, to keep our locks."""
+    index = subprocess.check_output(["head", "-c100", node.mount / "app.db-shm"])
+    max_frame, backfilled = index[16:20], index[96:100]
+    return any(max_frame) and backfilled == max_frame
 
 
 class Open(ServeCase):
@@ -66,6 +74,24 @@ class Open(ServeCase):
         replica.until_rows([1, 2, 3])
         self.assert_same([primary, replica])
 
+    def test_verify_tells_once_of_a_file_that_is_copied_over(self):
+        primary, replica = self.prepared()
+        larger = self.plain_file(WAL, CREATE, insert(7), "CREATE TABLE more(x)")
+        before = primary.position("app.db")
+        with standing_still(primary):
+            shutil.copyfile(larger, primary.mount / "app.db")
+        replica.until_rows([7])
+        self.assert_overwritten(primary, before)
+        self.assert_same([primary, replica])
+
+    def test_an_emptied_file_is_deleted_only_if_no_copy_fills_it_for_two_seconds(self):
+        primary, replica = self.prepared()
+        with standing_still(primary):
+            os.truncate(primary.mount / "app.db", 0)
+            emptied = time.monotonic()
+        until(lambda: replica.names() == [])
+        self.assertGreaterEqual(time.monotonic() - emptied, 2)
+
 
 class Evicted(Open):
     def prepared(self):
@@ -87,15 +113,16 @@ class InPlace(ServeCase):
 
     def test_a_file_that_is_overwritten_under_a_connection_is_reported_until_that_closes(self):
         primary, replica = self.pair()
-        backup = self.plain_file(WAL, CREATE, insert(7))
+        # Another size shows even within one tick of the clock for files.
+        larger = self.plain_file(WAL, CREATE, insert(7), "CREATE TABLE more(x)")
         idle = self.connection(primary, insert(2))
-        until(lambda: idle.execute("PRAGMA wal_checkpoint(FULL)").fetchone()[0] == 0)
-        until(lambda: primary.litefs("verify").returncode == 0)
-        self.succeeds(primary, "status")
-        subprocess.run(["cp", backup, primary.mount / "app.db"], check=True)
+        until(lambda: is_checkpointed(primary))
+        before = primary.position("app.db")
+        subprocess.run(["cp", larger, primary.mount / "app.db"], check=True)
         until(lambda: "close all of them" in state_of(primary, "app.db").get("detail", ""))
         idle.close()
         until(lambda: state_of(primary, "app.db").get("state") == "ready")
+        self.assert_overwritten(primary, before)
         self.assert_same([primary, replica])
 
     def test_links_and_encrypted_files_are_reported(self):

@@ -121,6 +121,12 @@ class ServeCase(fixture.Case):
         self.assertRegex(refusal.exception.sqlite_errorname, "SQLITE_BUSY|SQLITE_READONLY")
         connection.execute(f"PRAGMA busy_timeout={LIMIT_S * 1000}")
 
+    def assert_overwritten(self, node, position):
+        """The first verification after a write to the file itself fails, so this comes before assert_same()."""
+        done = node.litefs("verify")
+        self.assertIn(f"its file was changed past the node after {position}", done.stdout)
+        self.assertEqual(done.returncode, 1)
+
     def assert_same(self, nodes, database="app.db"):
         """Waits until the nodes have the same content at the same position, and checks each node's pages."""
         def contents():

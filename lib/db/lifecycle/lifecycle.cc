@@ -225,7 +225,7 @@ Status Lifecycle::wake_locked() {
 Status Lifecycle::end_rest() {
   Status opened = rest_.end();
   if (opened.ok() || opened.error().code() != ErrorCode::kDiverged) return opened;
-  if (env_.plain) return plain_.restart({.epoch = state_.start_epoch, .is_patient = true}, true);
+  if (env_.plain) return plain_.restart({.epoch = state_.start_epoch, .is_patient = true}, parts_.parking.change());
   // As after a change while the node was stopped.
   state_.started = false;
   if (!state_.is_replica) {

@@ -3,6 +3,11 @@
 #include <sys/stat.h>
 
 namespace litefs {
+namespace {
+
+constexpr int64_t kEmptiedPatienceNs = 2'000'000'000;
+
+}  // namespace
 
 Status PlainLifecycle::start(Epoch epoch) {
   if (env_.make_room) env_.make_room();
@@ -25,15 +30,29 @@ Status PlainLifecycle::start(Epoch epoch) {
 
 Status PlainLifecycle::run_start(const PlainStart::Settings& settings) {
   TRY(state_.status.not_stopped());
-  Status started = state_.open_files();
+  Status started = settings.epoch.value != 0 ? check_not_just_emptied() : Status();
+  if (started.ok()) started = state_.open_files();
   if (started.ok()) started = PlainStart(parts_, wal_index_, promotion(), settings).run();
   was_started_ = was_started_ || state_.started;
+  if (state_.started && overwrite_) {
+    if (!state_.is_replica) foreign_.note_outside_change(overwrite_->after);
+    overwrite_.reset();
+  }
   if (started.ok() || started.error().code() != ErrorCode::kBusy) return started;
   if (!state_.started) state_.close_files();
   if (!state_.started || exists()) {
     state_.status.set_state(DatabaseState::kFenced, "not replicated: " + started.error().message());
   }
   return started;
+}
+
+// `cp` empties a file before it writes it, and that must not delete the database on all nodes. The file's own time does
+// not tell for how long it has been empty: the kernel sets it when the truncation ends.
+Status PlainLifecycle::check_not_just_emptied() {
+  if (!overwrite_ || env_.clock.monotonic_ns() - overwrite_->seen_ns >= kEmptiedPatienceNs) return {};
+  const Result<FileInfo> there = env_.files.info(paths_.database());
+  if (!there.ok() || there.value().size_bytes != 0) return {};
+  return Error(ErrorCode::kBusy, "its file has just been emptied");
 }
 
 Result<bool> PlainLifecycle::follow_file(bool is_patient) {
@@ -45,9 +64,8 @@ Result<bool> PlainLifecycle::follow_file(bool is_patient) {
   // The housekeeper starts those that are not started.
   if (!state_.started || snapshot_.is_loading() || !TRY(is_file_changed()))
     return state_.status.info().position != before;
-  // Another file under the name is somebody's purpose. Only a change in place may be damage.
-  const bool is_in_place = files_.pin && TRY(files_.pin->check_file()) == FileChange::kWritten;
-  TRY(restart({.epoch = state_.start_epoch, .is_patient = is_patient}, is_in_place));
+  const FileChange change = files_.pin ? TRY(files_.pin->check_file()) : FileChange::kReplaced;
+  TRY(restart({.epoch = state_.start_epoch, .is_patient = is_patient}, change));
   return state_.status.info().position != before;
 }
 
@@ -60,18 +78,18 @@ Result<bool> PlainLifecycle::is_file_changed() {
   return exists() || there.value().size_bytes != 0;
 }
 
-Status PlainLifecycle::restart(PlainStart::Settings settings, bool may_be_damage) {
+Status PlainLifecycle::restart(PlainStart::Settings settings, FileChange change) {
   settings.is_running = true;
   if (files_.pin) TRY(parts_.checkpointer.let_go());
   snapshot_.abort_locked();
   parts_.replica.end_writer();
   files_.close();
   state_.started = false;
-  const Position before = state_.current().position;
-  const bool had_content = exists();
-  if (had_content && TRY(env_.files.exists(paths_.database()))) parts_.wal.suspect_file(true);
+  if (exists() && change == FileChange::kWritten && !state_.is_replica) {
+    overwrite_ = Overwrite{.after = state_.current().position, .seen_ns = env_.clock.monotonic_ns()};
+  }
+  if (exists() && TRY(env_.files.exists(paths_.database()))) parts_.wal.suspect_file(true);
   Status started = run_start(settings);
-  if (may_be_damage && had_content && !state_.is_replica) foreign_.note_outside_change(before);
   const bool is_failed = !started.ok() && started.error().code() != ErrorCode::kBusy && !state_.started;
   // Such as a full disk. The housekeeper tries again.
   if (is_failed) state_.status.set_state(DatabaseState::kFenced, "not replicated: " + started.error().message());
@@ -88,9 +106,12 @@ Status PlainLifecycle::start_replica() {
 
 Status PlainLifecycle::prepare_demotion() {
   TRY(state_.usable());  // an evicted database has a primary's locks
-  if (state_.started && files_.pin && TRY(is_file_changed())) TRY(restart({.epoch = state_.start_epoch}, true));
+  if (state_.started && files_.pin && TRY(is_file_changed())) {
+    const FileChange change = TRY(files_.pin->check_file());
+    TRY(restart({.epoch = state_.start_epoch}, change));
+  }
   // Without a pin there is no file to demote, or one that is not the database's.
-  return state_.started && !files_.pin ? restart({.epoch = Epoch()}, false) : Status();
+  return state_.started && !files_.pin ? restart({.epoch = Epoch()}, FileChange::kNone) : Status();
 }
 
 Promotion PlainLifecycle::promotion() {

@@ -3,6 +3,8 @@
 // Thread rule: any thread that may do disk I/O; the capture mutex is taken where REQUIRES does not ask for it.
 #pragma once
 
+#include <optional>
+
 #include "db/files/fence.h"
 #include "db/lifecycle/plain_start.h"
 
@@ -24,15 +26,23 @@ class PlainLifecycle {
 
   // Starts a database that a replica's primary has named.
   Status start_replica() REQUIRES(capture_mutex);
-  // Lets go of the file, and starts it again. `may_be_damage`: a verification is to tell of the difference.
-  Status restart(PlainStart::Settings settings, bool may_be_damage) REQUIRES(capture_mutex);
+  // Lets go of the file, and starts it again. If the file was written in place, a verification tells of the difference.
+  // Another file under the name is somebody's purpose, and no damage.
+  Status restart(PlainStart::Settings settings, FileChange change) REQUIRES(capture_mutex);
   // Afterwards the database is pinned, or not started, or a replica's already.
   Status prepare_demotion() REQUIRES(capture_mutex);
   Status stop() REQUIRES(capture_mutex);
 
  private:
+  // A write to a primary's file that no start has dealt with yet.
+  struct Overwrite {
+    Position after;
+    int64_t seen_ns = 0;
+  };
+
   Promotion promotion();
   Status run_start(const PlainStart::Settings& settings) REQUIRES(capture_mutex);
+  Status check_not_just_emptied() REQUIRES(capture_mutex);
   Result<bool> is_file_changed() REQUIRES(capture_mutex);
   bool exists() { return state_.status.info().size_pages != 0; }
 
@@ -46,6 +56,7 @@ class PlainLifecycle {
   SnapshotReceiver& snapshot_;
   Fence& fence_;
   bool was_started_ GUARDED_BY(capture_mutex) = false;  // in this run of the node
+  std::optional<Overwrite> overwrite_ GUARDED_BY(capture_mutex);
 };
 
 }  // namespace litefs

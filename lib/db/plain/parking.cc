@@ -75,7 +75,8 @@ Result<bool> Parking::begin() {
 }
 
 Result<bool> Parking::are_files_changed() {
-  if (TRY(find_file_change(env_.files, paths_.database(), locks_->database)) != FileChange::kNone) return true;
+  change_ = TRY(find_file_change(env_.files, paths_.database(), locks_->database));
+  if (change_ != FileChange::kNone) return true;
   for (const auto& [path, before] : {std::pair{paths_.wal(), locks_->wal}, std::pair{paths_.shm(), locks_->shm}}) {
     const FileChange change = TRY(find_file_change(env_.files, path, before));
     if (change == FileChange::kRemoved || change == FileChange::kReplaced) return true;
@@ -98,9 +99,10 @@ Result<bool> Parking::is_touched() {
 }
 
 Status Parking::end() {
+  change_ = FileChange::kNone;
   if (!locks_) return {};
   Status ended = Error(ErrorCode::kDiverged, "another program has changed its files");
-  if (!state_.control().sums_in_doubt && !TRY(are_files_changed())) {
+  if (!TRY(are_files_changed()) && !state_.control().sums_in_doubt) {
     ended = state_.is_replica ? end_as_replica() : end_as_primary();
   } else if (!state_.is_replica) {
     TRY(dispose_of_wal());

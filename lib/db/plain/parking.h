@@ -31,6 +31,8 @@ class Parking {
   Result<bool> is_touched() REQUIRES(capture_mutex);
   // Takes the locks over again, without a gap. kDiverged: they are gone, and the database has to be started anew.
   Status end() REQUIRES(capture_mutex);
+  // After end(): what has happened to the database's own file.
+  FileChange change() const REQUIRES(capture_mutex) { return change_; }
 
  private:
   class Locks;
@@ -47,6 +49,7 @@ class Parking {
   Checkpointer& checkpointer_;
   ReplicaFiles& replica_;
   std::shared_ptr<Locks> locks_ GUARDED_BY(capture_mutex);  // null: the database is open, or has no file
+  FileChange change_ GUARDED_BY(capture_mutex) = FileChange::kNone;
 };
 
 // How many databases a process can park, by the kernel's limit on its mappings.
