@@ -14,6 +14,11 @@ def id_of(token):
     return token.split(".")[3]
 
 
+def until_known(primary, *replicas):
+    """A primary notes a replica a moment after it has connected, and sends revocations only to those."""
+    until(lambda: all(replica.url in (primary.data / "node").read_text() for replica in replicas))
+
+
 class Tokens(SecureCase):
     def remote(self, *words, **environment):
         """Runs a command as on another machine: without a configuration or a secret."""
@@ -22,6 +27,7 @@ class Tokens(SecureCase):
 
     def test_a_revocation_holds_on_every_node_and_after_a_restart(self):
         nodes = self.secure_cluster(3)
+        until_known(*nodes)
         token, other = nodes[0].token("read"), nodes[1].token("read")
         self.assertEqual([node.https("/info", token).status for node in nodes], [200] * 3)
         nodes[2].stop()
@@ -88,7 +94,7 @@ class Tokens(SecureCase):
         nodes = self.cluster(2, start=False)
         for node in nodes:
             node.configure(security=authority.issue(node.name))
-        start_all(nodes)
+        until_known(*start_all(nodes))
         token = nodes[1].token("read")
         self.assertEqual([node.https("/info", token).status for node in nodes], [200, 200])
         self.assertEqual(nodes[0].https("/info", token.replace(".read.", ".admin.")).status, 401)

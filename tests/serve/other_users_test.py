@@ -360,7 +360,8 @@ class SharedDirectory(UsersCase):
             node, = self.nodes(way)
             self.share(node)
             node.write("app.db", WAL, CREATE, insert(1))
-            position = until(lambda: node.position("app.db"))
+            until(lambda: node.position("app.db"))
+            position = self.succeeds(node, "position", "app.db").strip()  # unlike the status, with the last commit
             node.stop()
             node.sql("app.db", ROWS)
             reader, path = self.user(READER), node.mount / "app.db"

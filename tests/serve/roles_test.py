@@ -93,7 +93,7 @@ class Raft(ServeCase):
         dead.kill()
         self.write_on_all(nodes, connections, 2)
         dead.start()
-        until(lambda: primary_of(nodes).litefs("handoff", dead.name).returncode == 0)
+        until(lambda: (primary := primary_of(nodes)) is dead or primary.litefs("handoff", dead.name).returncode == 0)
         self.write_on_all(nodes, connections, 3)
         stopped = primary_of(nodes)
         stopped.stop()

@@ -69,8 +69,8 @@ class Privileges(Case):
         primary.configure(exec="sleep 10000", tracing={"path": str(self.top / "traces/trace")})
         start_all([primary, replica])
         application = until(lambda: children_of(primary).get("sleep"))
-        self.assertLessEqual({b"USER=nobody", b"HOME=" + NOBODY.pw_dir.encode()},
-                             set((application / "environ").read_bytes().split(b"\0")))
+        environment = until((application / "environ").read_bytes)  # exec sets the name first
+        self.assertLessEqual({b"USER=nobody", b"HOME=" + NOBODY.pw_dir.encode()}, set(environment.split(b"\0")))
         self.assertEqual(sql_as(NOBODY.pw_uid, primary.mount / "app.db", "PRAGMA journal_mode=WAL; CREATE TABLE t(x)",
                                 NOBODY.pw_gid), "")
         primary.sql("app.db", "INSERT INTO t VALUES (1)")
@@ -88,7 +88,7 @@ class Privileges(Case):
             self.assertEqual(replica.sql(name, "SELECT x FROM t"), [(1,)])
         for node in primary, replica:
             self.check_node(node)
-        self.assertIn("app.db", (self.top / "traces/trace").read_text())
+        until(lambda: "app.db" in (self.top / "traces/trace").read_text())
 
         primary.kill()
         self.assertRegex(primary.litefs("doctor").stdout, r"mount point +warning")
