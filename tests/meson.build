@@ -8,7 +8,7 @@ test_args = ['-g1']
 # Suites: 'slow' ones are for g++'s build alone in CI, and 'one-thread' ones have nothing for the thread sanitizer.
 # Each program ends itself before, and says what it has waited for (wait.h).
 test_seconds = 1800
-# The suites NAME-cached run NAME on mounts without passthrough. Those in the suite 'full' are for `tests/run --full`.
+# The suites NAME-cached run NAME on mounts without passthrough. Only `tests/run --full` runs the suite 'full'.
 no_passthrough_env = ['LITEFS_TEST_PASSTHROUGH=off']
 
 # doctest and its main() once for all. A program with a main() of its own takes test_doctest_dep alone.

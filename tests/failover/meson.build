@@ -19,7 +19,7 @@ if is_variable('litefs_exe') and get_option('b_sanitize') == 'none'
   test('failover-async', python, args: [failover, '--durability=async', '--rounds=18'], kwargs: failover_settings)
   test('failover-five', python, args: [failover, '--nodes=5', '--rounds=8'], kwargs: failover_settings)
   test('failover-cached', python, args: [failover, '--rounds=18'],
-    kwargs: failover_settings + {'suite': 'full', 'env': failover_settings['env'] + no_passthrough_env})
+    kwargs: failover_settings + {'suite': ['slow', 'full'], 'env': failover_settings['env'] + no_passthrough_env})
   if has_coordinators
     test('failover-etcd', python, args: [failover, '--lease=etcd', '--rounds=8'], kwargs: failover_settings)
     test('failover-consul', with_consul,

@@ -1,15 +1,25 @@
 """Boots each kernel of LITEFS_KERNELS once, and runs inside/cluster_cases.py there. Arguments are unittest's."""
 
+import os
 import sys
 import tempfile
+import time
 from pathlib import Path
 
 import suite
 from guest import Guest
 
+USERS = ("root", "ordinary", "namespace")
+
+
+def share_of_users():
+    """One kind of user in LITEFS_TEST_CASES and at least one, chosen by LITEFS_TEST_SEED."""
+    share = min(max(1, int(os.environ.get("LITEFS_TEST_CASES", 1))), len(USERS))
+    return USERS[int(os.environ.get("LITEFS_TEST_SEED", time.time())) % share::share]
+
 
 def passes_on(version, kernel, files):
-    command = suite.python("cluster_cases.py", version, *sys.argv[1:])
+    command = suite.python("cluster_cases.py", version, ",".join(share_of_users()), *sys.argv[1:])
     with tempfile.TemporaryDirectory(prefix="litefs-") as work:
         with Guest(kernel, command, files, [Path(work, "disk")]) as guest:
             return guest.pass_on() == 0

@@ -12,7 +12,7 @@ if is_variable('litefs_exe')
     test('roles-' + name, test_roles, args: ['--test-suite=' + name, '--medium'], suite: 'fast',
       timeout: test_seconds, env: system_env + linked_env, depends: system_programs + [linked_app])
     test('roles-' + name + '-cached', test_roles, args: ['--test-suite=' + name, '--medium'],
-      suite: name == 'durability' ? 'fast' : 'full', timeout: test_seconds,
+      suite: name == 'durability' ? 'fast' : ['fast', 'full'], timeout: test_seconds,
       env: system_env + linked_env + no_passthrough_env, depends: system_programs + [linked_app])
   endforeach
 endif

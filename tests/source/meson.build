@@ -3,4 +3,7 @@ test_source = executable('test_source',
   files('documents_test.cc', 'includes_test.cc', 'runtime_test.cc', 'sizes_test.cc'),
   dependencies: [config_dep, test_main_dep], override_options: test_options,
   cpp_args: test_args + ['-DLITEFS_SOURCE_DIR="' + meson.project_source_root() + '"'])
-test('source', test_source, suite: 'one-thread', timeout: test_seconds)
+# It reads files and starts no node, so a sanitizer has nothing to add.
+if get_option('b_sanitize') == 'none'
+  test('source', test_source, suite: 'one-thread', timeout: test_seconds)
+endif

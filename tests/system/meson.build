@@ -62,7 +62,7 @@ if is_variable('litefs_exe')
     test(t[0], system_tests[t[1]], suite: t[2], timeout: test_seconds, args: t[3], env: system_env,
       depends: system_programs, priority: t[2] == 'slow' ? 1 : 0)
     if t[0] != 'cached'
-      test(t[0] + '-cached', system_tests[t[1]], suite: t[0] in ['end-to-end', 'kill'] ? t[2] : 'full',
+      test(t[0] + '-cached', system_tests[t[1]], suite: t[0] in ['end-to-end', 'kill'] ? t[2] : [t[2], 'full'],
         timeout: test_seconds, args: t[3], env: system_env + no_passthrough_env, depends: system_programs)
     endif
   endforeach

@@ -48,6 +48,6 @@ if get_option('b_sanitize') == 'none'
   test('example-python', python, args: [examples / 'python/notes.py'], depends: litefs_extension,
     env: python_env + ['LITEFS_EXTENSION=' + litefs_extension.full_path()], timeout: test_seconds)
   # It compiles SQLite.
-  test('example-node', find_program('node_example_test.sh'), args: [examples / 'node', litefs_extension], suite: 'slow',
-    priority: 1, timeout: test_seconds)
+  test('example-node', find_program('node_example_test.sh'), args: [examples / 'node', litefs_extension],
+    suite: ['slow', 'full'], priority: 1, timeout: test_seconds)
 endif

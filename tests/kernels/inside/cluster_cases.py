@@ -1,6 +1,6 @@
 """What a cluster must do under any kernel. Runs in a guest, once for each kind of user.
 
-Arguments: the kernel's version, then unittest's.
+Arguments: the kernel's version, the kinds of user with commas between them, then unittest's.
 """
 
 import ctypes
@@ -157,8 +157,11 @@ def become_root_of_a_user_namespace():
             file.write(text)
 
 
+USERS = {"root": stay_root, "ordinary": become_ordinary_user, "namespace": become_root_of_a_user_namespace}
+
+
 def run_cases():
-    result = unittest.main(argv=[sys.argv[0], *sys.argv[2:]], exit=False, verbosity=2).result
+    result = unittest.main(argv=[sys.argv[0], *sys.argv[3:]], exit=False, verbosity=2).result
     failed = len({case.id() for case, _ in result.failures + result.errors})
     say(f"[unittest] test cases: {result.testsRun} | {result.testsRun - failed} passed | {failed} failed | 0 skipped")
     return result.testsRun > 0 and result.wasSuccessful()
@@ -169,7 +172,7 @@ def main():
     assert os.uname().release.startswith(version + "."), os.uname().release
     os.chmod("/mnt/0", 0o1777)
     failures = 0
-    for number, become in enumerate((stay_root, become_ordinary_user, become_root_of_a_user_namespace)):
+    for number, become in enumerate(USERS[kind] for kind in sys.argv[2].split(",")):
         say(f"== Linux {os.uname().release}: {become.__name__.replace('_', ' ')}")
         Cluster.ports = itertools.count(21000 + 100 * number)
         Cluster.has_passthrough = become is stay_root and [int(part) for part in version.split(".")] >= [6, 9]
