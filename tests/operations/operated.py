@@ -1,5 +1,6 @@
 """Helpers for stories in which nodes restart and change their roles."""
 
+import contextlib
 import sqlite3
 import sys
 from pathlib import Path
@@ -31,3 +32,19 @@ def write(nodes, database, *statements):
 
 def make_primary(node):
     until(lambda: node.litefs("promote").returncode == 0 and node.status().get("role") == "primary")
+
+
+def start_with_old_file(nodes):
+    """The first node has old.db, with the row 1, from before its first start."""
+    (nodes[0].data / "db").mkdir(parents=True)
+    with contextlib.closing(sqlite3.connect(nodes[0].data / "db/old.db")) as connection:
+        connection.executescript("CREATE TABLE t(x); INSERT INTO t VALUES(1)")
+    return start_all(nodes)
+
+
+def rows_after_failover_with_old_file(nodes):
+    """The next primary changes the row to 2."""
+    start_with_old_file(nodes)
+    until(lambda: all(state_of(node, "old.db").get("epoch") for node in nodes))
+    primary_of(nodes).kill()
+    return write(nodes, "old.db", "UPDATE t SET x = 2").sql("old.db", "SELECT x FROM t")

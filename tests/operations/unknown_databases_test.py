@@ -1,10 +1,9 @@
 """A database that a node cannot read is unknown, never absent: for who is in sync, who votes and who is the primary."""
 
-import contextlib
 import shutil
-import sqlite3
 
-from operated import QUORUM, Case, main, make_primary, primary_of, start_all, state_of, until, write
+from operated import (QUORUM, Case, main, make_primary, primary_of, rows_after_failover_with_old_file, start_all,
+                      start_with_old_file, state_of, until, write)
 
 CREATE = ("PRAGMA journal_mode=WAL", "CREATE TABLE IF NOT EXISTS t(x PRIMARY KEY)")
 
@@ -21,21 +20,10 @@ class UnknownDatabases(Case):
         return holder
 
     def test_a_file_from_before_the_first_start_does_not_prevent_a_failover(self):
-        nodes = self.cluster(3, "raft", start=False)
-        (nodes[0].data / "db").mkdir(parents=True)
-        with contextlib.closing(sqlite3.connect(nodes[0].data / "db/old.db")) as connection:
-            connection.executescript("CREATE TABLE t(x); INSERT INTO t VALUES(1)")
-        start_all(nodes)
-        until(lambda: all(state_of(node, "old.db").get("epoch") for node in nodes))
-        primary_of(nodes).kill()
-        self.assertEqual(write(nodes, "old.db", "UPDATE t SET x = 2").sql("old.db", "SELECT x FROM t"), [(2,)])
+        self.assertEqual(rows_after_failover_with_old_file(self.cluster(3, "raft", start=False)), [(2,)])
 
     def test_a_file_from_before_the_first_start_does_not_prevent_a_promotion(self):
-        first, second = nodes = self.cluster(2, start=False)
-        (first.data / "db").mkdir(parents=True)
-        with contextlib.closing(sqlite3.connect(first.data / "db/old.db")) as connection:
-            connection.executescript("CREATE TABLE t(x); INSERT INTO t VALUES(1)")
-        start_all(nodes)
+        first, second = start_with_old_file(self.cluster(2, start=False))
         make_primary(second)
         second.sql("old.db", "UPDATE t SET x = 2")
         first.reach(second, "old.db")

@@ -26,7 +26,7 @@ def standing_still(node):
 
 
 def is_checkpointed(node):
-    """Whether the file has all frames of a WAL that is not empty. Another process reads the index, to keep our locks."""
+    """Whether the WAL has frames, and the file all of them. Another process reads the index, to keep our locks."""
     index = subprocess.check_output(["head", "-c100", node.mount / "app.db-shm"])
     max_frame, backfilled = index[16:20], index[96:100]
     return any(max_frame) and backfilled == max_frame
