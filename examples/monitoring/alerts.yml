@@ -92,6 +92,52 @@ groups:
           summary: "Commits on {{ $labels.instance }} have not waited for replicas"
           description: "A failover may lose them until the replicas have caught up."
 
+      - alert: LitefsBackupBehind
+        expr: litefs_backup_lag_seconds > 300
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backup of {{ $labels.job }} lacks commits that are over five minutes old"
+          description: "`litefs status` on {{ $labels.instance }} shows the last error. Without one, the uploads are too slow."
+
+      - alert: LitefsBackupFails
+        expr: litefs_backup_failing == 1 unless ignoring (state) litefs_backup_state{state="refused"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup keeps failing on {{ $labels.instance }}"
+          description: "`litefs status` there says why, and `litefs doctor` tries the store."
+
+      - alert: LitefsBackupRefused
+        expr: litefs_backup_state{state="refused"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} uploads nothing to its backup"
+          description: "The store is another cluster's or a later primary's, or the key does not fit. See `litefs status`."
+
+      - alert: LitefsBackupNotOnPrimary
+        expr: litefs_backup_enabled == 0 and litefs_is_primary == 1 and on (job) litefs_backup_enabled == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The primary {{ $labels.instance }} has no backup, though other nodes have"
+          description: "Only the primary uploads. Give every node that can become the primary the keys below backup."
+
+      - alert: LitefsBackupDamaged
+        expr: litefs_backup_damaged == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "An object of the backup of {{ $labels.job }} is missing or damaged"
+          description: "`litefs status` on {{ $labels.instance }} names it. `litefs backup verify` tries the restores."
+
+      - alert: LitefsBackupGap
+        expr: time() - litefs_backup_last_gap_timestamp_seconds < 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup of {{ $labels.job }} has skipped transactions within the last day"
+          description: "The change log no longer had them. `litefs backup list` shows which moments can be restored."
+
       - alert: LitefsSlowDisk
         expr: histogram_quantile(0.99, rate(litefs_fsync_seconds_bucket[5m])) > 1
         for: 10m

@@ -116,6 +116,7 @@ NodeStatus StatusReporter::status_on_loop() {
   status.addr = node_.address();
   if (parts_.env.security) status.security = parts_.env.security->status();
   status.lease = lease_status();
+  if (parts_.env.backup) status.backup = parts_.env.backup->status();
   ReplicaRole* const replica = status.role == NodeRole::kReplica ? roles_.replica() : nullptr;
   if (replica) {
     replica->look_at_lag();

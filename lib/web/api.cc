@@ -66,6 +66,9 @@ const Api::Route Api::kRoutes[] = {
      [](Api& api, auto& exchange) { return api.transfers_.begin_import(exchange); }, true},
     {"/export", kReads, AccessRole::kRead,
      [](Api& api, auto& exchange) { return api.transfers_.begin_export(exchange); }, true},
+    {"/backup", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.backup_.show(*exchange); }},
+    {"/backup/sync", "POST", AccessRole::kAdmin, [](Api& api, auto& exchange) { return api.backup_.sync(exchange); },
+     true},
     {"/tokens", "POST, DELETE", AccessRole::kAdmin,
      [](Api& api, auto& exchange) {
        return exchange->request().method == "POST" ? api.access_.issue_token(exchange)
@@ -91,13 +94,15 @@ Api::Api(Node& node, WebThreads& threads, Importer importer, TokenLedger tokens)
       monitor_(node, reporter_),
       databases_(node, threads, reporter_),
       events_(node, threads),
-      transfers_(node, threads, std::move(importer)) {}
+      transfers_(node, threads, std::move(importer)),
+      backup_(node, threads) {}
 
 void Api::serve(const HttpExchangePtr& exchange) {
   exchange->add_header("Date", http_date(node_.environment().clock.wall_ms()));
   std::string_view path = exchange->request().raw_path();
   // A client that has closed its connection looks the same, and these must end with their clients.
-  if (path != "/events" && path != "/import" && !path.ends_with("/wait")) exchange->allow_half_close();
+  const bool waits = path == "/events" || path == "/import" || path == "/backup/sync" || path.ends_with("/wait");
+  if (!waits) exchange->allow_half_close();
   if (path.starts_with(DatabaseApi::kPrefix)) path = DatabaseApi::kPrefix;
   const Route* const route =
       std::find_if(std::begin(kRoutes), std::end(kRoutes), [path](const Route& each) { return each.path == path; });
@@ -145,7 +150,8 @@ Status Api::check_may_control(HttpExchange& exchange, const Route& route) const 
   const bool is_own_user = !exchange.identity().local_user.empty();
   if (control == HttpControl::kAll || (control == HttpControl::kLocal && (is_own_user || is_loopback(exchange.peer()))))
     return {};
-  if (is_own_user && route.path == "/tokens") return {};  // the command has no other way
+  // Their commands have no other way.
+  if (is_own_user && (route.path == "/tokens" || route.path == "/backup/sync")) return {};
   return Error(ErrorCode::kInvalid, "http.control forbids this; run 'litefs' on the node's machine, without -url");
 }
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "web/access_control.h"
+#include "web/backup_api.h"
 #include "web/database_api.h"
 #include "web/event_feed.h"
 #include "web/monitor.h"
@@ -50,6 +51,7 @@ class Api {
   DatabaseApi databases_;
   EventFeed events_;
   Transfers transfers_;
+  BackupApi backup_;
   size_t role_requests_ = 0;  // that are under way
   std::atomic<bool> is_winding_down_{false};
 };

@@ -1,6 +1,10 @@
-"""embed.py FILE OUT: writes a file's text as a string literal of C++, to be included."""
+"""embed.py FILE OUT: writes a file's text and a zero byte as the initialiser of an array of char, to be included.
+
+A string literal may not have more than 65,536 bytes."""
 
 import pathlib
 import sys
 
-pathlib.Path(sys.argv[2]).write_bytes(b'R"litefs(' + pathlib.Path(sys.argv[1]).read_bytes() + b')litefs"\n')
+lines = (pathlib.Path(sys.argv[1]).read_bytes() + b"\0").splitlines(keepends=True)
+rows = ("".join(f"'\\x{byte:02x}'," for byte in line) for line in lines)
+pathlib.Path(sys.argv[2]).write_text("{" + "\n".join(rows) + "}\n")

@@ -155,6 +155,48 @@ void expose_security(Exposition& out, const SecurityStatus& security) {
   out.counter("litefs_login_failures_total", "Requests whose token did not hold.").add(security.failed_logins);
 }
 
+// Without a backup the metrics have no series, but for the first.
+void expose_backup(Exposition& out, const std::optional<BackupStatus>& configured) {
+  using State = BackupStatus::State;
+  const BackupStatus backup = configured.value_or(BackupStatus());
+  const auto add = [&](const auto& number, const std::string& labels = "") {
+    if (configured) out.add(number, labels);
+  };
+  const auto add_time = [&](int64_t wall_ms) {
+    if (wall_ms != 0) out.add(wall_ms / 1000);
+  };
+  out.gauge("litefs_backup_enabled", "Whether a backup is configured.").add(configured.has_value());
+  out.gauge("litefs_backup_state", "1 for the state that the backup has on this node.");
+  for (const State state : {State::kStandby, State::kStarting, State::kRunning, State::kFailing, State::kRefused}) {
+    add(backup.state == state, label("state", backup_state_name(state)));
+  }
+  out.gauge("litefs_backup_failing", "Whether the backup, or that of one database, does not go on.");
+  add(backup.state == State::kFailing || backup.state == State::kRefused || !backup.error.empty());
+  out.gauge("litefs_backup_damaged", "Whether a missing or damaged object was found.");
+  add(!backup.damage.empty());
+  out.gauge("litefs_backup_lag_seconds", "Age of the oldest commit that the store lacks.");
+  add(lag_seconds(backup.lag_ms));
+  out.gauge("litefs_backup_databases_behind", "Databases with a commit that the store lacks.");
+  add(backup.databases_behind);
+  out.gauge("litefs_backup_last_upload_timestamp_seconds", "When the store last took transactions.");
+  add_time(backup.uploaded_at_ms);
+  out.gauge("litefs_backup_last_verification_timestamp_seconds", "When the backup was last verified.");
+  add_time(backup.verified_at_ms);
+  out.gauge("litefs_backup_last_gap_timestamp_seconds", "When the backup last had to skip transactions.");
+  add_time(backup.gap_at_ms);
+  out.gauge("litefs_backup_stored_bytes", "Size of the backup.");
+  add(backup.stored_bytes);
+  out.counter("litefs_backup_uploaded_bytes_total", "Bytes that the store has taken.");
+  add(backup.uploaded_bytes);
+  out.counter("litefs_backup_requests_total", "Requests to the store.");
+  add(backup.puts, label("method", "put"));
+  add(backup.gets, label("method", "get"));
+  add(backup.lists, label("method", "list"));
+  add(backup.deletes, label("method", "delete"));
+  out.counter("litefs_backup_request_failures_total", "Requests to the store that have failed.");
+  add(backup.failed_requests);
+}
+
 void expose_process(Exposition& out, const ProcessUsage& usage) {
   out.gauge("litefs_disk_free_bytes", "Room on the file system of data.dir.").add(usage.disk_free_bytes);
   out.gauge("process_resident_memory_bytes", "Resident memory.").add(usage.resident_bytes);
@@ -206,6 +248,7 @@ std::string metrics_text(Node& node, const NodeReport& report, const WalSizes& w
   expose_replication(out, report.status, totals);
   expose_totals(out, report.status, totals);
   expose_security(out, report.status.security);
+  expose_backup(out, report.status.backup);
   expose_process(out, process_usage(node.environment().files, node.options().data_dir));
   expose_times(out, node.environment().metrics);
   expose_databases(out, report.status, wals, pattern);

@@ -7,6 +7,7 @@ const POLL_MS = 1000;
 const ANSWER_MAX_MS = 5000;
 const GRAPH_SPANS_MS = [30e3, 60e3, 120e3, 300e3];
 const LAG_WARNING_MS = 5000;
+const BACKUP_LAG_WARNING_MS = 5 * 60e3;
 const BEHIND_WARNING = 1000;
 const ROWS = 15;
 const EVENTS_MAX = 100;
@@ -35,6 +36,7 @@ const number = value => value.toLocaleString("en", {maximumFractionDigits: value
 const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
 const transactions = value => `${number(value)} tx`;
 const clock = ms => new Date(ms).toLocaleTimeString("en-GB");
+const moment = time => new Date(time).toLocaleString("en-GB", {dateStyle: "medium", timeStyle: "medium"});
 const facts = (...all) => all.filter(Boolean).join(" · ");
 const shortHex = hex => hex.replace(/^0{1,10}/, "");
 const shellWord = word => /^[\w./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
@@ -143,6 +145,44 @@ function showCluster() {
   })));
 }
 
+// ---- the backup ----
+
+function backupState({state, error, damage, lag_ms, databases_behind}) {
+  if (state === "standby") return toned("", "Standby. Only the primary uploads, so see its page.");
+  if (state === "refused") return toned("bad", `Refused: ${error}`);
+  if (state === "failing" || error) return toned("bad", `Failing: ${error}`);
+  if (damage) return toned("bad", `Damaged: ${damage}`);
+  if (state === "starting") return toned("warn", "Reads what the store has");
+  if (databases_behind === 0) return toned("good", "Up to date");
+  return toned(lag_ms < BACKUP_LAG_WARNING_MS ? "good" : "warn", `${count(databases_behind, "database")} to upload`);
+}
+
+function showBackup() {
+  const {backup} = overview;
+  set($("backup-store"), backup ? facts(backup.url, backup.encrypted ? "encrypted" : "not encrypted") : "");
+  set($("backup-state"), backup ? backupState(backup)
+    : toned("", "No backup is configured. Replicas do not help against a wrong DELETE or a lost cluster: set backup.url."));
+  const shown = !backup || backup.state === "standby" ? {} : {
+    "Lag": duration(backup.lag_ms),
+    "Last upload": backup.uploaded_at ? moment(backup.uploaded_at) : "none since the start",
+    "Last verification": backup.verified_at ? moment(backup.verified_at) : "none yet",
+    "Stored": size(backup.stored_bytes),
+    "Failed requests": number(backup.requests.failed),
+  };
+  setList($("backup-facts"), "fact", Object.entries(shown).map(([name, value]) => ({name, value})));
+}
+
+function* backupNotices({state, error, damage, warning, lag_ms, gap_at}) {
+  if (state === "refused") yield ["bad", "The backup is refused:", error];
+  else if (state === "failing" || error) yield ["bad", "The backup fails:", error];
+  if (damage) yield ["bad", "The backup is damaged:", damage];
+  if (lag_ms >= BACKUP_LAG_WARNING_MS) {
+    yield ["warn", "The backup is behind.", "The store lacks commits that are over five minutes old."];
+  }
+  if (gap_at) yield ["warn", "The backup has a gap.", `Transactions before ${moment(gap_at)} were skipped.`];
+  if (warning) yield ["warn", "The backup's store is limited:", warning];
+}
+
 // ---- what needs a look ----
 
 // Yields [tone, what, why].
@@ -168,6 +208,7 @@ function* notices() {
   if (waits_for) yield ["warn", "Not ready.", `The node waits for ${waits_for}.`];
   const down = [...nodes.values()].filter(node => node.isDown).map(node => node.name);
   if (down.length) yield ["warn", `${count(down.length, "replica")} not connected:`, down.join(", ")];
+  if (overview.backup) yield* backupNotices(overview.backup);
   if (totals.troubled) yield ["warn", `${count(totals.troubled, "database")} to look at.`, "The list below says why."];
   if (totals.lost) yield ["warn", `${count(totals.lost, "lost state")}.`, "This node has data that the cluster lacks."];
   if (lease.unknown_outcomes) {
@@ -321,7 +362,7 @@ function showLost() {
   setList($("lost-states"), "lost-state", lost.map(({database, state}) => ({
     name: database,
     facts: facts(state.transactions && `up to ${count(state.transactions, "transaction")}`, size(state.size_bytes),
-                 new Date(state.kept_at_ms).toLocaleString("en-GB", {dateStyle: "medium", timeStyle: "medium"})),
+                 moment(state.kept_at_ms)),
     why: state.why,
     command: `litefs lost export ${shellWord(database)} ${state.id} lost.db`,
   })));
@@ -406,7 +447,7 @@ function lock(why) {
   $("answer").close();
   document.querySelector("main").hidden = true;
   for (const id of ["role", "summary", "about", "charts", "lease", "nodes", "lost-states", "totals", "rows", "events",
-                    "commits", "answer-title", "answer-text"]) {
+                    "commits", "backup-store", "backup-state", "backup-facts", "answer-title", "answer-text"]) {
     $(id).replaceChildren();
   }
   set($("refusal"), why);
@@ -508,7 +549,7 @@ function show() {
   showHeader();
   if (!overview) return;
   set(document.querySelector("main"), {hidden: null, "data-role": overview.role});
-  for (const part of [showGraphs, showCluster, showLost, showDatabases, showEvents]) part();
+  for (const part of [showGraphs, showCluster, showBackup, showLost, showDatabases, showEvents]) part();
 }
 
 const isLive = () => !isPaused && !isLocked && !document.hidden;

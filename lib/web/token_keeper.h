@@ -8,7 +8,7 @@
 #include <list>
 
 #include "env/file.h"
-#include "web/token_exchange.h"
+#include "web/peers/token_exchange.h"
 #include "web/web_threads.h"
 
 namespace litefs {

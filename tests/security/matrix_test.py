@@ -49,6 +49,8 @@ ROUTES = {
     "/promote": Route("admin", {"POST": 200}),
     "/handoff": Route("admin", {"POST": 500}, "?nodeID=nobody"),
     "/import": Route("admin", {"POST": 200}, "?name=imported.db"),
+    "/backup": Route("read", {"GET": 404, "HEAD": 404}),
+    "/backup/sync": Route("admin", {"POST": 404}),
     "/tokens": Route("admin", {"POST": 200, "DELETE": 200}, "?role=admin&id=0123456789abcdef"),
     "/halt": Route("admin", {"POST": 501, "DELETE": 501}),
     "/tx": Route("admin", {"POST": 501}),

@@ -1,4 +1,5 @@
 node_sources += files(
+  'backup_status.cc',
   'lease_status.cc',
   'local_files_status.cc',
   'status.cc',

@@ -274,7 +274,13 @@ void write_node_keys(JsonWriter& json, const NodeStatus& status) {
   }
   write_optional(json.key("lag_ms"), status.lag_ms);
   json.key("detail").value(status.detail);
-  json.key("waits_for").value(status.waits_for);
+  json.key("waits_for").value(status.waits_for).key("backup");
+  if (status.backup) {
+    write_backup_keys(json.begin_object(), *status.backup);
+    json.end_object();
+  } else {
+    json.null();
+  }
 }
 
 std::string status_json(const NodeStatus& status) {
@@ -300,7 +306,8 @@ std::string status_json(const NodeStatus& status) {
 }
 
 std::string status_text(const NodeStatus& status, int64_t now_wall_ms, const std::string& others) {
-  return heading_text(status) + lease_text(status.lease) + databases_text(status, others) + local_files_text(status) +
+  return heading_text(status) + (status.backup ? backup_text(*status.backup, now_wall_ms) : "") +
+         lease_text(status.lease) + databases_text(status, others) + local_files_text(status) +
          peers_text(status, now_wall_ms) + rejected_text(status);
 }
 

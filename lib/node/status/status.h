@@ -15,6 +15,7 @@
 //    "security": {"tls": "off" | "secret" | "certificates", "accepts_plain", "secret_ids": [...], "risk", "error",
 //                 "certificate_expires_ms": since 1970 | null},
 //    "addr", "primary": {"hostname", "url", "connected", "error", "version", "git_commit"} | null, "lag_ms",
+//    "backup": see backup_status.h | null,
 //    "detail", "waits_for", "databases": [{"name", "id", "page_size", "size_bytes", "epoch", "txid", "checksum",
 //                   "position": "TXID/CHECKSUM", "state": "ready" | "loading" | "fenced" | "stopped" | "opening",
 //                   "detail", "lag_ms", "log_bytes",
@@ -49,6 +50,7 @@
 #include "db/state/database_state.h"
 #include "db/state/rejected_files.h"
 #include "node/core/version.h"
+#include "node/status/backup_status.h"
 #include "node/status/lease_status.h"
 #include "node/status/local_files_status.h"
 #include "tls/security.h"
@@ -137,6 +139,7 @@ struct NodeStatus {
   std::vector<RejectedFile> rejected;
   std::optional<int64_t> would_lose_txids;
   LeaseStatus lease;
+  std::optional<BackupStatus> backup;  // nothing: none is configured
 };
 
 const char* node_role_name(NodeRole role);

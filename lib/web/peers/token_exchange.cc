@@ -1,4 +1,4 @@
-#include "web/token_exchange.h"
+#include "web/peers/token_exchange.h"
 
 namespace litefs {
 namespace {
