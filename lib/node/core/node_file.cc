@@ -59,11 +59,15 @@ Result<std::unique_ptr<NodeFile>> NodeFile::open(FileSystem& files, const std::s
 }
 
 Status NodeFile::check(FileSystem& files, const std::string& data_dir) {
-  const std::string path = data_dir + "/node";
-  if (!TRY(files.exists(path))) return {};
-  const Bytes text = TRY(files.read_all(path, kNodeFileBytesMax));
-  TRY(parse(std::string(text.begin(), text.end()), path));
+  TRY(cluster_of(files, data_dir));
   return {};
+}
+
+Result<uint64_t> NodeFile::cluster_of(FileSystem& files, const std::string& data_dir) {
+  const std::string path = data_dir + "/node";
+  if (!TRY(files.exists(path))) return uint64_t{0};
+  const Bytes text = TRY(files.read_all(path, kNodeFileBytesMax));
+  return TRY(parse(std::string(text.begin(), text.end()), path)).cluster;
 }
 
 // Closing would leave the lock to a forked process that has a copy of the descriptor.

@@ -60,6 +60,8 @@ class NodeFile {
   ~NodeFile();
   // Reads the identity as open() does, without the lock. Changes nothing.
   static Status check(FileSystem& files, const std::string& data_dir);
+  // The same, and answers the cluster's id. 0: the directory has none yet.
+  static Result<uint64_t> cluster_of(FileSystem& files, const std::string& data_dir);
 
   NodeId node();
   uint64_t cluster();
