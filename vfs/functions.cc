@@ -119,14 +119,19 @@ Result<litefs_position> wanted_position(sqlite3_value* value) {
   return position;
 }
 
-Status wait(const Call& call) {
-  const litefs_position wanted = TRY(wanted_position(call.arguments[0]));
-  const std::optional<sqlite3_int64> timeout_ms = integer_of(call.arguments[1]);
+Result<unsigned> timeout_ms_of(sqlite3_value* value) {
+  const std::optional<sqlite3_int64> timeout_ms = integer_of(value);
   if (!timeout_ms || *timeout_ms < 0 || *timeout_ms > std::numeric_limits<unsigned>::max()) {
     return invalid_argument("the timeout is no number of milliseconds from 0 to 4294967295");
   }
+  return static_cast<unsigned>(*timeout_ms);
+}
+
+Status wait(const Call& call) {
+  const litefs_position wanted = TRY(wanted_position(call.arguments[0]));
+  const unsigned timeout_ms = TRY(timeout_ms_of(call.arguments[1]));
   const std::string database = TRY(database_of(call, 2));
-  const int result = litefs_wait_position(call.node, database.c_str(), &wanted, static_cast<unsigned>(*timeout_ms));
+  const int result = litefs_wait_position(call.node, database.c_str(), &wanted, timeout_ms);
   if (result != LITEFS_TIMED_OUT) TRY(checked(call, result));
   sqlite3_result_int(call.context, result == LITEFS_OK ? 1 : 0);
   return {};
@@ -137,6 +142,22 @@ Status delete_database(const Call& call) {
   const int result = litefs_delete(call.node, database.c_str());
   if (result != LITEFS_NOT_FOUND) TRY(checked(call, result));
   sqlite3_result_int(call.context, result == LITEFS_OK ? 1 : 0);
+  return {};
+}
+
+// The deadline is an error: a caller that ignores the answer must not take its commit for stored.
+Status backup_sync(const Call& call) {
+  constexpr unsigned kBackupSyncMs = 60'000;
+  const unsigned timeout_ms = call.argument_count > 1 ? TRY(timeout_ms_of(call.arguments[1])) : kBackupSyncMs;
+  std::string database = TRY(database_of(call, 0));
+  const char* of_schema = nullptr;
+  sqlite3* db = sqlite3_context_db_handle(call.context);
+  if (call.argument_count > 0 &&
+      sqlite3_file_control(db, database.c_str(), kControlDatabaseName, &of_schema) == SQLITE_OK && of_schema) {
+    database = of_schema;
+  }
+  TRY(checked(call, litefs_backup_sync(call.node, database.c_str(), timeout_ms)));
+  sqlite3_result_int(call.context, 1);
   return {};
 }
 
@@ -155,6 +176,9 @@ constexpr Function kFunctions[] = {{"litefs_role", 0, 0, role},
                                    {"litefs_position", 1, 0, position},
                                    {"litefs_lag", 0, 0, lag},
                                    {"litefs_delete", 1, SQLITE_DIRECTONLY, delete_database},
+                                   {"litefs_backup_sync", 0, SQLITE_DIRECTONLY, backup_sync},
+                                   {"litefs_backup_sync", 1, SQLITE_DIRECTONLY, backup_sync},
+                                   {"litefs_backup_sync", 2, SQLITE_DIRECTONLY, backup_sync},
                                    {"litefs_wait", 2, SQLITE_DIRECTONLY, wait},
                                    {"litefs_wait", 3, SQLITE_DIRECTONLY, wait}};
 

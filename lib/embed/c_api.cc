@@ -309,6 +309,13 @@ int litefs_delete(litefs_node* node, const char* database) {
   });
 }
 
+int litefs_backup_sync(litefs_node* node, const char* database, unsigned timeout_ms) {
+  return call(node, [&](NodeAccess& self) -> Status {
+    if (database) TRY(check_database_name(database));
+    return self.sync_backup(database ? database : "", std::chrono::milliseconds(timeout_ms));
+  });
+}
+
 int litefs_lag(litefs_node* node, litefs_int64* lag_ms) {
   return call(node, [&](NodeAccess& self) -> Status {
     if (!lag_ms) return missing("lag_ms");

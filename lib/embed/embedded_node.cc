@@ -1,6 +1,7 @@
 #include "embed/embedded_node.h"
 
 #include "env/process.h"
+#include "node/core/backup_control.h"
 #include "sqlite/locks.h"
 
 namespace litefs {
@@ -12,6 +13,15 @@ Error stopped(const DatabaseInfo& info) {
 
 Error no_database(const std::string& name) {
   return Error(ErrorCode::kNotFound, "this node has no database '" + name + "'");
+}
+
+// Clients that have databases open may commit before they send a request.
+void follow_all(EmbeddedNode& owner) {
+  for (const std::shared_ptr<Database>& database : owner.node().store().all()) {
+    database->journal().set_writes_unseen(true);
+    Result<bool> wal = owner.files().exists(owner.root() + "/" + database->name() + "-wal");
+    if (!wal.ok() || wal.value()) owner.node().tail_poller().watch_writes(database);
+  }
 }
 
 }  // namespace
@@ -26,18 +36,9 @@ Result<std::unique_ptr<EmbeddedNode>> EmbeddedNode::open(const Options& options,
   const OtherProcesses others = TRY(context.taken());
   self->node_->set_front_end(self.get());
   TRY(self->node_->open_databases(others.clients || others.orphans));
-  if (others.clients && self->node_->may_capture()) self->follow_all();
+  if (others.clients && self->node_->may_capture()) follow_all(*self);
   TRY(self->services_->serve());
   return self;
-}
-
-// Clients that have databases open may commit before they send a request.
-void EmbeddedNode::follow_all() {
-  for (const std::shared_ptr<Database>& database : node_->store().all()) {
-    database->journal().set_writes_unseen(true);
-    Result<bool> wal = files_.exists(root_ + "/" + database->name() + "-wal");
-    if (!wal.ok() || wal.value()) node_->tail_poller().watch_writes(database);
-  }
 }
 
 // Connections that were opened on the replica tell nothing of their commits.
@@ -192,6 +193,15 @@ Status EmbeddedNode::wait_position(const std::string& name, const Position& want
                    "'" + name + "' is at " + position_text(now) + ", not at " + position_text(wanted) + " yet");
     }
   }
+}
+
+Status EmbeddedNode::sync_backup(const std::string& name, std::chrono::milliseconds timeout) {
+  BackupControl* const backup = node_->environment().backup;
+  if (!backup) return Error(ErrorCode::kUnsupported, "this node has no backup: backup.url is not set");
+  if (!name.empty()) TRY(check_database_name(name));
+  if (!node_->is_primary()) return node_->read_only();
+  return backup->sync(
+      {.name = name, .timeout_ms = timeout.count(), .is_cancelled = [this] { return !changes().ok(); }});
 }
 
 }  // namespace litefs

@@ -63,6 +63,8 @@ class EmbeddedNode final : private FrontEnd {
   // Waits until the database has been at `wanted`. Epoch 0: the TXID alone counts; checksum 0: it is not compared.
   // kTimedOut, kDiverged; kIo: the database is stopped.
   Status wait_position(const std::string& name, const Position& wanted, std::chrono::milliseconds timeout);
+  // As BackupControl::sync(); an empty name means all databases. kUnsupported: no backup is configured.
+  Status sync_backup(const std::string& name, std::chrono::milliseconds timeout);
 
  private:
   EmbeddedNode(NodeListener& listener, DeferredCloseFileSystem& files, std::string root)
@@ -70,7 +72,6 @@ class EmbeddedNode final : private FrontEnd {
   Result<uint64_t> changes();
   bool wait_change(uint64_t seen, std::chrono::steady_clock::time_point until);
   void note_change();
-  void follow_all();
   Status check_closed(const Database& database);
 
   // FrontEnd

@@ -98,6 +98,9 @@ LocalChannel::Deadline IpcClient::deadline(const IpcRequest& request) const {
   if (const auto* wait = std::get_if<ipc::WaitPosition>(&request.message)) {
     wait_max += std::chrono::milliseconds(wait->timeout_ms);
   }
+  if (const auto* sync = std::get_if<ipc::SyncBackup>(&request.message)) {
+    wait_max += std::chrono::milliseconds(sync->timeout_ms);
+  }
   return std::chrono::steady_clock::now() + wait_max;
 }
 

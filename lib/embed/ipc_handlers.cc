@@ -262,6 +262,11 @@ Result<Bytes> answer(EmbeddedNode& node, const ipc::DeleteDatabase& message) {
   TRY(node.delete_database(message.database));
   return Bytes();
 }
+Result<Bytes> answer(EmbeddedNode& node, const ipc::SyncBackup& message) {
+  const uint64_t timeout_ms = std::min<uint64_t>(message.timeout_ms, UINT32_MAX);
+  TRY(node.sync_backup(message.database, std::chrono::milliseconds(timeout_ms)));
+  return Bytes();
+}
 // The server does it.
 Result<Bytes> answer(EmbeddedNode&, const ipc::FollowPositions&) { return Bytes(); }
 

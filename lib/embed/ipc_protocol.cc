@@ -6,6 +6,7 @@ namespace {
 constexpr size_t kTextBytesMax = 1u << 16;
 constexpr uint8_t kErrorLast = static_cast<uint8_t>(kErrorCodeLast);
 constexpr const char* kWhat = "a message between processes of one data directory";
+constexpr const char* kUnknownRequest = "an unknown request";  // earlier releases say the same
 
 Error corrupt(const char* why) { return Error(ErrorCode::kCorrupt, std::string(kWhat) + ": " + why); }
 
@@ -129,7 +130,7 @@ Status get(ByteReader& in, Position& position) {
 template <size_t kPlace = 0>
 Result<IpcMessage> get_message(ByteReader& in, size_t kind) {
   if constexpr (kPlace == std::variant_size_v<IpcMessage>) {
-    return corrupt("an unknown request");
+    return corrupt(kUnknownRequest);
   } else {
     if (kind != kPlace) return get_message<kPlace + 1>(in, kind);
     std::variant_alternative_t<kPlace, IpcMessage> message;
@@ -142,6 +143,8 @@ Result<IpcMessage> get_message(ByteReader& in, size_t kind) {
 }
 
 }  // namespace
+
+bool is_unknown_request(const Error& error) { return error.message() == corrupt(kUnknownRequest).message(); }
 
 Bytes encode(const IpcRequest& request) {
   Bytes bytes;

@@ -13,7 +13,8 @@
 // since the last request, the struct's fields: strings, numbers as varint, yes and no as u8, a position as le64 epoch,
 // le64 TXID and le64 checksum. Reply: u8 0, then the answer; or u8 1 + ErrorCode, string message. Hello: string
 // "litefs-client 8", u8 kind; its reply: string address. Both ends are of one version: the hello's text changes with
-// every change of any of this. Neither end trusts the other's lengths. Thread rule: plain values.
+// every change of any of this, but for a struct that is added behind the last: an earlier owner answers it with
+// kCorrupt. Neither end trusts the other's lengths. Thread rule: plain values.
 #pragma once
 
 #include <string>
@@ -76,6 +77,11 @@ struct FollowPositions {
 struct DeleteDatabase {
   std::string database;
   static auto fields(auto& self) { return std::tie(self.database); }
+};
+struct SyncBackup {
+  std::string database;  // empty: all
+  uint64_t timeout_ms = 0;
+  static auto fields(auto& self) { return std::tie(self.database, self.timeout_ms); }
 };
 
 // What SQLite's connections in the client do to a database's files: FileGate's methods. An answer of u8 1 says that the
@@ -166,7 +172,7 @@ using IpcMessage =
                  ipc::FollowPositions, ipc::DeleteDatabase, ipc::OpenDatabase, ipc::WalOpened, ipc::IndexMapped,
                  ipc::IndexUnmapped, ipc::BeforeIndexUnlink, ipc::WriteJournal, ipc::TruncateJournal,
                  ipc::BeforeCheckpoint, ipc::ResizeDatabase, ipc::SyncDatabase, ipc::ResizeWal, ipc::SyncWal,
-                 ipc::Unlink, ipc::WalUnlinked, ipc::BeforePlayback, ipc::BeforeCommit>;
+                 ipc::Unlink, ipc::WalUnlinked, ipc::BeforePlayback, ipc::BeforeCommit, ipc::SyncBackup>;
 
 struct IpcRequest {
   IpcMessage message;
@@ -175,6 +181,8 @@ struct IpcRequest {
 
 Bytes encode(const IpcRequest& request);
 Result<IpcRequest> decode_ipc_request(ByteView message);
+// Whether an owner has answered that it does not know a request.
+bool is_unknown_request(const Error& error);
 
 // A reply, and what it answers; an error is one as it was sent.
 Bytes encode_reply(const Result<Bytes>& answer);

@@ -284,6 +284,21 @@ Status NodeAccess::delete_database(const std::string& name) {
   });
 }
 
+Status NodeAccess::sync_backup(const std::string& name, std::chrono::milliseconds timeout) {
+  const auto until = SteadyClock::now() + timeout;
+  return with_owner([&](const NodeOwner& owner) -> Status {
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - SteadyClock::now());
+    const auto rest = std::max(left, std::chrono::milliseconds(0));
+    if (owner.node) return owner.node->sync_backup(name, rest);
+    const auto timeout_ms = static_cast<uint64_t>(rest.count());
+    const Result<Bytes> answer = owner.client->call({ipc::SyncBackup{.database = name, .timeout_ms = timeout_ms}});
+    if (answer.ok()) return {};
+    return is_unknown_request(answer.error())
+               ? Error(ErrorCode::kUnsupported, "the process that runs the node is of a release without backups")
+               : answer.error();
+  });
+}
+
 void NodeAccess::follow_positions() {
   follows_ = true;
   const NodeOwner owner = owner_.get();

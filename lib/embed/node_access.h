@@ -65,6 +65,7 @@ class NodeAccess final : private NodeListener {
   Result<Position> position(const std::string& name, bool drains);
   Status wait_position(const std::string& name, const Position& wanted, std::chrono::milliseconds timeout);
   Status delete_database(const std::string& name);
+  Status sync_backup(const std::string& name, std::chrono::milliseconds timeout);
   // From here on the listener is told of positions. An owner's listener always is.
   void follow_positions();
 

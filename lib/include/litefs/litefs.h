@@ -330,6 +330,20 @@ LITEFS_API int litefs_get_position(litefs_node *node, const char *database, lite
 LITEFS_API int litefs_wait_position(litefs_node *node, const char *database, const litefs_position *position,
                                     unsigned timeout_ms);
 
+/** @brief Sleeps until the backup's store has all that was committed before this call.
+ *
+ * The upload begins at once, without waiting for backup.interval. After an error the transactions are committed all the
+ * same, and the node keeps trying to upload them.
+ *
+ * @param database  its name; NULL: all databases.
+ * @param timeout_ms  how long at most.
+ * Errors: LITEFS_TIMED_OUT: the message has the last error; LITEFS_UNSUPPORTED: no backup is configured;
+ * LITEFS_READONLY: this node is not the primary; LITEFS_NOT_FOUND: there is no such database; LITEFS_UNAVAILABLE: the
+ * store belongs to another cluster or a later primary, or the key does not fit; LITEFS_INVALID, LITEFS_FORKED.
+ * Threads: any. The node must not be closed meanwhile.
+ */
+LITEFS_API int litefs_backup_sync(litefs_node* node, const char* database, unsigned timeout_ms);
+
 /** @brief Deletes a database, here and on all replicas.
  *
  * Its files are gone afterwards, and its name is free. Nobody may have it open, in any process: who has is named in the
@@ -447,6 +461,8 @@ struct sqlite3;
  *                            answers: then the checksum counts, too, and another one is an error. Not for triggers and
  *                            views.
  *   litefs_delete(DB)        as litefs_delete: 1, or 0 where there is no such database. Not for triggers and views.
+ *   litefs_backup_sync([DB [, MS]])   as litefs_backup_sync: 1, or an error, also at the deadline. DB may be a schema
+ *                            of the connection, such as 'main'. MS is 60000 by default. Not for triggers and views.
  *   litefs_lag()             as litefs_lag; NULL where it is not known
  *   litefs_message()         why the VFS last refused something to this thread; NULL where it has not
  *   litefs_databases         a table of litefs_list_databases: name, state, detail, epoch, txid, checksum, position,

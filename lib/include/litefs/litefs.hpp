@@ -7,6 +7,7 @@
 #ifndef LITEFS_LITEFS_HPP
 #define LITEFS_LITEFS_HPP
 
+#include <algorithm>
 #include <chrono>
 #include <exception>
 #include <functional>
@@ -126,6 +127,12 @@ class OpenNode {
     if (result == LITEFS_TIMED_OUT) return false;
     check(result);
     return true;
+  }
+  /** Throws at the deadline, too. An empty name means all databases. */
+  void backup_sync(const std::string& database, std::chrono::milliseconds timeout) const {
+    const auto timeout_ms = std::clamp<std::chrono::milliseconds::rep>(timeout.count(), 0, 0xffffffff);
+    check(
+        litefs_backup_sync(handle(), database.empty() ? nullptr : database.c_str(), static_cast<unsigned>(timeout_ms)));
   }
   /** @return false where there is none of this name. */
   bool delete_database(const std::string& database) {
