@@ -21,3 +21,16 @@ subdir('net')
 env_lib = static_library('litefs-env', env_sources,
   dependencies: [base_dep, threads_dep, uv_dep], include_directories: lib_inc, cpp_args: room_args, pic: true)
 env_dep = declare_dependency(link_with: env_lib, dependencies: [base_dep, threads_dep, uv_dep])
+
+# libcurl is loaded at run time. Its own dependency object would put it into the pkg-config file all the same.
+curl_dep = dependency('libcurl', version: '>=7.87', required: get_option('coordinators').enabled(),
+  include_type: 'system')
+curl_client_deps = [env_dep]
+if curl_dep.found()
+  curl_client_deps += [declare_dependency(compile_args: '-idirafter' + curl_dep.get_variable('includedir')),
+    dependency('dl')]
+endif
+curl_client_lib = static_library('litefs-curl-client',
+  curl_dep.found() ? files('net/curl_library.cc', 'net/http_pool.cc') : files('net/http_pool_absent.cc'),
+  dependencies: curl_client_deps, include_directories: lib_inc, cpp_args: room_args, pic: true)
+curl_client_dep = declare_dependency(link_with: curl_client_lib, dependencies: curl_client_deps)

@@ -1,14 +1,18 @@
 #include "backup/store/open_store.h"
 
 #include "backup/store/directory_store.h"
+#include "backup/store/s3_store.h"
+#include "config/backup_keys.h"
 
 namespace litefs {
 
 Result<std::unique_ptr<ObjectStore>> open_object_store(const BackupEnvironment& environment,
                                                        const BackupOptions& options) {
-  constexpr std::string_view kFileScheme = "file://";
-  if (options.url.starts_with("file:///")) return directory_store(environment, options.url.substr(kFileScheme.size()));
-  return Error(ErrorCode::kInvalid, "a backup's URL is s3://BUCKET/PREFIX or file:///PATH");
+  BackupOptions checked = options;
+  checked.url = TRY(parse_backup_url(options.url));
+  const std::string directory = backup_directory_of(checked.url);
+  if (directory.empty()) return s3_store(environment, checked);
+  return directory_store(environment, directory);
 }
 
 }  // namespace litefs
