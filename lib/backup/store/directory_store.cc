@@ -2,12 +2,17 @@
 
 #include <algorithm>
 #include <atomic>
+#include <set>
 
 namespace litefs {
 namespace {
 
 constexpr std::chrono::seconds kDirectoryLockMax{10};
 constexpr std::chrono::milliseconds kDirectoryLockPause{1};
+constexpr std::chrono::hours kLeftoverSweepInterval{1};
+// No write takes so long, even by the clock of another machine.
+constexpr int64_t kLeftoverAgeMs = int64_t{24} * 3600 * 1000;
+constexpr size_t kDurableDirectoriesMax = 1000;
 
 class DirectoryStore final : public ObjectStore {
  public:
@@ -18,7 +23,9 @@ class DirectoryStore final : public ObjectStore {
     TRY(check_running());
     const std::string path = root_ + key, directory = directory_of(path);
     TRY(make_directory(directory));
-    const std::string temporary = directory + "/.new-" + hex16(env_.random.u64());
+    TRY(make_directory(root_ + ".new"));
+    if (is_sweep_due()) remove_leftovers();
+    const std::string temporary = root_ + ".new/" + hex16(env_.random.u64());
     Status stored = write_file(temporary, bytes);
     if (stored.ok()) stored = publish(temporary, path, how);
     if (!stored.ok()) static_cast<void>(env_.files.remove_if_there(temporary).ok());
@@ -61,15 +68,55 @@ class DirectoryStore final : public ObjectStore {
     return is_cancelled_ ? Error(ErrorCode::kCancelled, "the request to " + url_ + " is cancelled") : Status();
   }
 
+  // Some file systems have no permissions of their own, and refuse this. There the mount's options decide.
+  void keep_private(const std::string& path, uint32_t mode) {
+    const Result<FileInfo> info = env_.files.info(path);
+    if (!info.ok() || (info.value().mode & 0077) == 0) return;
+    static_cast<void>(env_.files.set_owner(path, info.value().uid, info.value().gid, mode).ok());
+  }
+
+  // A directory that is there may still not be durable: its maker may be at work, or have crashed.
   Status make_directory(const std::string& directory) {
-    if (TRY(env_.files.exists(directory))) return {};
+    const bool is_there = TRY(env_.files.exists(directory));
+    const bool is_below_root = directory.starts_with(root_);
+    if (is_there && (!is_below_root || is_known_durable(directory))) return {};
     TRY(make_directory(directory_of(directory)));
     TRY(env_.files.make_directories(directory));
-    return env_.files.sync_directory(directory_of(directory));
+    if (is_below_root || directory + "/" == root_) keep_private(directory, 0700);
+    TRY(env_.files.sync_directory(directory_of(directory)));
+    MutexLock lock(mutex_);
+    if (durable_directories_.size() == kDurableDirectoriesMax) durable_directories_.clear();
+    durable_directories_.insert(directory);
+    return {};
+  }
+
+  bool is_known_durable(const std::string& directory) {
+    MutexLock lock(mutex_);
+    return durable_directories_.contains(directory);
+  }
+
+  bool is_sweep_due() {
+    MutexLock lock(mutex_);
+    if (env_.runtime.now() < next_sweep_) return false;
+    next_sweep_ = env_.runtime.now() + kLeftoverSweepInterval;
+    return true;
+  }
+
+  // What stays after a failure is tried again at the next sweep.
+  void remove_leftovers() {
+    const Result<std::vector<std::string>> names = env_.files.list(root_ + ".new");
+    if (!names.ok()) return;
+    for (const std::string& name : names.value()) {
+      const std::string path = root_ + ".new/" + name;
+      const Result<FileInfo> info = env_.files.info(path);
+      if (!info.ok() || env_.clock.wall_ms() - info.value().mtime_ns / 1'000'000 < kLeftoverAgeMs) continue;
+      static_cast<void>(env_.files.remove(path).ok());
+    }
   }
 
   Status write_file(const std::string& path, ByteView bytes) {
     const std::unique_ptr<File> file = TRY(env_.files.open(path, OpenMode::kCreateNew));
+    keep_private(path, 0600);
     TRY(file->write_at(0, bytes));
     return file->sync();
   }
@@ -77,6 +124,7 @@ class DirectoryStore final : public ObjectStore {
   Status publish(const std::string& temporary, const std::string& path, Put how) {
     if (how == Put::kReplace) return env_.files.rename(temporary, path);
     const std::unique_ptr<File> lock = TRY(env_.files.open(root_ + ".lock", OpenMode::kCreate));
+    keep_private(lock->path(), 0600);  // whoever can read the file can hold a lock on it
     for (const auto until = env_.runtime.now() + kDirectoryLockMax;; env_.runtime.sleep_for(kDirectoryLockPause)) {
       Status locked = lock->try_lock(0, 1, LockKind::kExclusive);
       if (locked.ok()) break;
@@ -88,21 +136,36 @@ class DirectoryStore final : public ObjectStore {
     return env_.files.rename(temporary, path);
   }
 
+  // In the order of the keys, where "a-b" comes before what is in the folder "a".
+  Result<std::vector<std::string>> names_in(const std::string& folder) {
+    Result<std::vector<std::string>> listed = env_.files.list(root_ + folder);
+    if (!listed.ok()) return listed.error().code() == ErrorCode::kNotFound ? std::vector<std::string>() : listed;
+    std::vector<std::string> names = std::move(listed).value();
+    for (size_t i = 0; i + 1 < names.size(); ++i) {
+      if (!names[i + 1].starts_with(names[i])) continue;
+      const Result<FileInfo> info = env_.files.info(root_ + folder + names[i]);
+      if (info.ok() && is_directory(info.value())) names[i] += '/';
+    }
+    std::sort(names.begin(), names.end());
+    for (std::string& name : names) name.resize(name.size() - (name.ends_with('/') ? 1 : 0));
+    return names;
+  }
+
   Status list_below(const std::string& folder, const ListRequest& request, ListPage& page) {
-    const Result<std::vector<std::string>> names = env_.files.list(root_ + folder);
-    if (!names.ok()) return names.error().code() == ErrorCode::kNotFound ? Status() : names.error();
-    for (const std::string& name : names.value()) {
+    const std::vector<std::string> names = TRY(names_in(folder));
+    for (const std::string& name : names) {
       const std::string key = folder + name;
       if (page.has_more) break;
-      if (name.starts_with('.') || (key <= request.after && !request.after.starts_with(key + "/"))) continue;
+      // The last one is at the top of a disk of its own, and only root may read it.
+      if (name.starts_with('.') || name == "lost+found") continue;
+      if (key + "/" < request.after && !request.after.starts_with(key + "/")) continue;
       const Result<FileInfo> info = env_.files.info(root_ + key);
       if (!info.ok() && info.error().code() == ErrorCode::kNotFound) continue;
       if (is_directory(TRY(info))) {
         TRY(list_below(key + "/", request, page));
-      } else if (page.objects.size() < request.count_max) {
-        page.objects.push_back({key, info.value().size_bytes});
-      } else {
-        page.has_more = true;
+      } else if (key > request.after) {
+        page.has_more = page.objects.size() >= request.count_max;
+        if (!page.has_more) page.objects.push_back({key, info.value().size_bytes});
       }
     }
     return {};
@@ -114,6 +177,9 @@ class DirectoryStore final : public ObjectStore {
   const std::string root_;
   const std::string url_;
   std::atomic<bool> is_cancelled_{false};
+  Mutex mutex_;  // a leaf
+  std::set<std::string> durable_directories_ GUARDED_BY(mutex_);
+  Runtime::TimePoint next_sweep_ GUARDED_BY(mutex_) = Runtime::TimePoint::min();
 };
 
 }  // namespace

@@ -1,6 +1,7 @@
 // A store in a directory: an object is the file at its key. Several processes may share the directory.
 //
-// An object is written under a name that begins with a dot, synced, and renamed while the file `.lock` is locked.
+// An object is written in the folder `.new`, synced, and renamed while the file `.lock` is locked. What a crash leaves
+// in `.new` is removed by a put() a day later. The files and folders that the store makes are its user's alone.
 #pragma once
 
 #include <memory>
