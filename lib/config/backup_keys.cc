@@ -16,7 +16,7 @@ constexpr std::string_view kS3UrlStart = "s3://";
 constexpr size_t kBucketBytesMax = 255;
 // S3's keys have at most 1024 bytes, and ours follow the prefix.
 constexpr size_t kPrefixBytesMax = 800;
-constexpr size_t kKeyFileBytesMax = 4096;
+constexpr size_t kBackupKeysBytesMax = 4096;
 constexpr int64_t kBackupIntervalMsMin = 10;
 constexpr int64_t kBackupHourMs = 3'600'000;
 
@@ -122,9 +122,9 @@ Status take_backup_key_variable(const VariableLookup& variable, BackupOptions& b
   return {};
 }
 
-Result<std::vector<std::string>> read_backup_keys(FileSystem& files, const BackupOptions& backup) {
+Result<std::vector<std::string>> load_backup_keys(FileSystem& files, const BackupOptions& backup) {
   if (backup.key_file.empty()) return backup.keys;
-  const Result<Bytes> bytes = files.read_all(backup.key_file, kKeyFileBytesMax);
+  const Result<Bytes> bytes = files.read_all(backup.key_file, kBackupKeysBytesMax);
   if (!bytes.ok()) return bytes.error().with_context("backup.key-file");
   Result<std::vector<std::string>> keys = parse_backup_keys(std::string(bytes.value().begin(), bytes.value().end()));
   if (!keys.ok()) return keys.error().with_context("backup.key-file " + backup.key_file);

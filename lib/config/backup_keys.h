@@ -61,6 +61,6 @@ Result<std::string> parse_s3_region(const std::string& text);
 // process's environment.
 Status take_backup_key_variable(const VariableLookup& variable, BackupOptions& backup);
 // Those of the options, or of their file. Empty if the options have none.
-Result<std::vector<std::string>> read_backup_keys(FileSystem& files, const BackupOptions& backup);
+Result<std::vector<std::string>> load_backup_keys(FileSystem& files, const BackupOptions& backup);
 
 }  // namespace litefs

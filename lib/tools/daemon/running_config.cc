@@ -41,7 +41,7 @@ void apply_flags(const MountFlags& flags, Options& options) {
 std::vector<std::string> secrets_and_keys(const Options& options) {
   const std::unique_ptr<FileSystem> files = posix_file_system();
   std::vector<std::string> all;
-  for (const auto& some : {read_secrets(*files, options.security), read_backup_keys(*files, options.backup)}) {
+  for (const auto& some : {read_secrets(*files, options.security), load_backup_keys(*files, options.backup)}) {
     if (some.ok()) all.insert(all.end(), some.value().begin(), some.value().end());
   }
   return all;
