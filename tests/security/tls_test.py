@@ -136,6 +136,27 @@ class Secrets(TlsCase):
             self.assertNotIn(self.secret, text)
             self.assertNotIn(other, text)
 
+    def test_the_key_of_the_backup_is_hidden_too_and_a_change_needs_a_restart(self):
+        seen, key_file, keys = self.top / "seen", self.top / "key", [new_secret() for _ in range(3)]
+        node = self.node(backup={"url": f"file://{self.top}/backup", "key-file": str(key_file)}, log={"level": "debug"},
+                         exec=f"sh -c 'env > {seen}.new; mv {seen}.new {seen}; exec sleep 10000'")
+        node.environment = {"COPY": keys[0], "LITEFS_BACKUP_KEY": keys[1], "KEPT": "1"}
+        node.write_config()
+        self.assertRegex(node.litefs("config", "check").stdout, "error: .*backup.key-file: .*No such file")
+        key_file.write_text(keys[0])
+        node.start()
+        until(seen.exists)
+        self.assertTrue(node.reload())
+        self.assertEqual(node.logged("need a restart"), 0)
+        key_file.write_text(f"{keys[2]}\n{keys[0]}\n")
+        node.config["backup"]["url"] += "2"
+        self.assertTrue(node.reload())
+        self.assertIn("need a restart keys=backup.url,backup.key-file", node.log.read_text())
+        self.assertIn("KEPT=1", seen.read_text())
+        for text in (seen.read_text(), node.log.read_text(), Path(f"/proc/{node.process.pid}/environ").read_text(),
+                     node.output("status", "--json"), node.litefs("config", "check").stdout):
+            self.assertEqual([key for key in keys if key in text], [])
+
     def test_the_process_cannot_be_dumped(self):
         self.top.chmod(0o755)
         for security, owner in (({}, 65534), ({"secret": self.secret}, 0)):

@@ -112,7 +112,7 @@ Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<
   // The usual 1,024 would do for some hundred databases.
   share_open_files(TRY(raise_open_files_max()));
   const Privileges privileges = TRY(Privileges::become_user(options, config.log()));
-  if (options.security.is_on()) forbid_core_dumps();  // each change of the process's user resets that
+  if (has_secrets(options)) forbid_core_dumps();  // each change of the process's user resets that
   const std::unique_ptr<NodeServices> services = TRY(NodeServices::create(environment, privileges.options(), settings));
   std::optional<TransactionTrace> trace;
   if (config.has_trace()) trace.emplace(services->node().watchers(), config.trace());

@@ -30,6 +30,10 @@ std::map<std::string, std::string> withdraw_secret_variables(const std::vector<s
   return withdrawn;
 }
 
+bool has_secrets(const Options& options) {
+  return options.security.is_on() || !options.backup.keys.empty() || !options.backup.key_file.empty();
+}
+
 void forbid_core_dumps() { prctl(PR_SET_DUMPABLE, 0); }
 
 }  // namespace litefs

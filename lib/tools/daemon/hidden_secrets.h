@@ -6,11 +6,16 @@
 #include <string>
 #include <vector>
 
+#include "config/options.h"
+
 namespace litefs {
 
 // Removes LITEFS_SECRET, LITEFS_BACKUP_KEY and each variable that contains one of `secrets` from this process's
 // environment, and wipes its text. Returns them by name.
 std::map<std::string, std::string> withdraw_secret_variables(const std::vector<std::string>& secrets);
+
+// Whether a node with these options holds a key, for TLS or for its backup.
+bool has_secrets(const Options& options);
 
 // From here on the process writes no core dump, and only root can read its memory. A program that it executes is not
 // affected.

@@ -95,9 +95,8 @@ Result<std::unique_ptr<RunningConfig>> RunningConfig::load(ConfigSource source, 
   TRY(report.status());
   apply_flags(flags, report.options);
   source.path = report.file_name;  // a reload does not search again
-  const std::vector<std::string> secrets = secrets_and_keys(report.options);
-  if (report.options.security.is_on() || !secrets.empty()) forbid_core_dumps();
-  source.withdrawn_variables = withdraw_secret_variables(secrets);
+  if (has_secrets(report.options)) forbid_core_dumps();
+  source.withdrawn_variables = withdraw_secret_variables(secrets_and_keys(report.options));
   return std::unique_ptr<RunningConfig>(new RunningConfig(std::move(source), flags, std::move(report)));
 }
 
@@ -105,6 +104,7 @@ RunningConfig::RunningConfig(ConfigSource source, MountFlags flags, ConfigReport
     : source_(std::move(source)),
       flags_(std::move(flags)),
       started_(std::move(report)),
+      backup_keys_(load_backup_keys(*posix_file_system(), started_.options.backup)),
       values_(started_.values),
       sink_(std::make_shared<Sink>(started_.options, flags_.tracing)),
       log_(sink_, LogLevel::kDebug),
@@ -142,13 +142,19 @@ void RunningConfig::reload(const std::function<Status(const Options&)>& apply) {
     log_.error(kKept).kv("file", source_.path);
     return;
   }
-  if (report.options.security.is_on()) forbid_core_dumps();
+  if (has_secrets(report.options)) forbid_core_dumps();
   if (const Status applied = apply(report.options); !applied.ok()) {
     log_.error(kKept).error(explained(applied.error()));
     return;
   }
   sink_->configure(report.options);
-  const std::string waiting = changed_keys(started_.values, report.values, false);
+  KeyValues wanted = report.values;
+  const Result<std::vector<std::string>> keys = load_backup_keys(*posix_file_system(), report.options.backup);
+  // A key file with another content counts as a changed value.
+  if (wanted.contains("backup.key-file") && keys.ok() && backup_keys_.ok() && keys.value() != backup_keys_.value()) {
+    wanted["backup.key-file"].clear();
+  }
+  const std::string waiting = changed_keys(started_.values, wanted, false);
   if (!waiting.empty()) log_.warning("changed keys need a restart").kv("keys", waiting);
   log_.info("configuration reloaded")
       .kv("file", source_.path)

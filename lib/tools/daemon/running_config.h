@@ -44,6 +44,7 @@ class RunningConfig {
   const ConfigSource source_;
   const MountFlags flags_;
   const ConfigReport started_;
+  const Result<std::vector<std::string>> backup_keys_;  // at the start
   std::map<std::string, std::string> values_;  // of the last good reading
   const std::shared_ptr<Sink> sink_;
   const Log log_;

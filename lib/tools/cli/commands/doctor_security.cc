@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "base/time_text.h"
+#include "config/backup_keys.h"
 #include "tls/security.h"
 #include "tools/cli/commands/doctor.h"
 
@@ -56,6 +57,15 @@ bool examine_security_files(Examination& exam) {
   return trouble.empty();
 }
 
+void examine_backup_key_file(Examination& exam) {
+  const BackupOptions& options = exam.options->backup;
+  const std::unique_ptr<FileSystem> files = posix_file_system();
+  examine_privacy(exam, *files, "backup.key-file", options.key_file);
+  if (const Result<std::vector<std::string>> keys = load_backup_keys(*files, options); !keys.ok()) {
+    note_start_error(exam, kSecurityCheck, keys.error(), "no node starts with it: mend it, or change backup.key-file");
+  }
+}
+
 void note_protection(Examination& exam, const std::string& tls, bool accepts_plain, const std::string& risk) {
   if (tls != "off") {
     exam.ok(kSecurityCheck, std::string(tls == "secret" ? "TLS with a secret" : "TLS with certificates") +
@@ -81,6 +91,7 @@ void examine_running_security(Examination& exam) {
 }  // namespace
 
 void examine_security(Examination& exam) {
+  if (exam.options) examine_backup_key_file(exam);
   const bool is_on = exam.options && exam.options->security.is_on();
   const bool is_usable = is_on && examine_security_files(exam);
   // A running node may have a LITEFS_SECRET that this command lacks.
