@@ -304,6 +304,11 @@ class Faults(S3Case):
         self.relay.answer(200, body=self.page([], more), times=None)
         self.refused("invalid", "does not come to an end", store.list)
 
+    def test_the_first_key_is_found_on_a_server_that_does_not_sort(self):
+        self.relay.answer(200, body=self.page(["b", "c", "a"]))
+        self.assertEqual(self.open().list(count=1), ["a=1", "more"])
+        self.assertIn("max-keys=1000&", self.relay.requests[0].target)
+
     def test_no_part_of_a_listing_passes_for_the_whole(self):
         store, whole = self.open(), self.page(["a&amp;"])
         for length in range(len(whole)):

@@ -120,7 +120,8 @@ class S3Store final : public ObjectStore {
 
   Result<ListPage> list(const ListRequest& request) override {
     const size_t count_max = std::clamp<size_t>(request.count_max, 1, kListedMax);
-    S3Call call{.query = {{"list-type", "2"}, {"max-keys", std::to_string(count_max)}},
+    // A full page costs the same. Some servers cut a page before they sort it, and would leave the first keys out.
+    S3Call call{.query = {{"list-type", "2"}, {"max-keys", std::to_string(kListedMax)}},
                 .answer_bytes_max = kListingBytesMax};
     if (!(prefix_ + request.prefix).empty()) call.query["prefix"] = prefix_ + request.prefix;
     if (!request.after.empty()) call.query["start-after"] = prefix_ + request.after;
