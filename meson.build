@@ -41,7 +41,7 @@ subdir('vfs')
 
 liblitefs = both_libraries('litefs',
   link_whole: [base_lib, env_lib, tls_lib, auth_lib, config_lib, changelog_lib, sqlite_room_lib, db_lib, repl_lib,
-               lease_lib, node_lib, build_commit_lib, backup_store_lib,
+               lease_lib, node_lib, build_commit_lib, backup_store_lib, backup_lib,
                http_lib, proxy_lib, web_lib, services_lib, embed_lib, sql_lib,
                vfs_lib, curl_client_lib, json_lib],
   dependencies: [openssl_dep, raft_dep, sqlite_library_dep, threads_dep, uv_dep, xxhash_dep, yaml_dep, zstd_dep],

@@ -5,6 +5,7 @@
 
 #include "env/process.h"
 #include "node/cluster/start_checks.h"
+#include "node/core/backup_control.h"
 
 namespace litefs {
 namespace {
@@ -307,6 +308,7 @@ void Node::stop() {
     requests_->stop();
     roles_->stop();
     if (role() == NodeRole::kPrimary) send_rest(env_.runtime, store_, access_, *server_);
+    if (env_.backup) env_.backup->finish();
     access_.run([this] { housekeeper_->stop(); });
     access_.run([this] { scrubber_->stop(); });
   }

@@ -1,5 +1,6 @@
 #include "services/node_services.h"
 
+#include "backup/service/backup_service.h"
 #include "proxy/proxy.h"
 #include "tls/secure_loop.h"
 #include "web/web_service.h"
@@ -12,8 +13,10 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
   services->security_ =
       TRY(Security::create(environment.files, environment.clock, environment.log, options.security, place_of(options)));
   services->runtime_ = secure_runtime(environment.runtime, *services->security_);
-  const NodeEnvironment secured{environment.files, environment.clock,   environment.random,       *services->runtime_,
-                                environment.log,   environment.metrics, services->security_.get()};
+  NodeEnvironment secured{environment.files, environment.clock,   environment.random,       *services->runtime_,
+                          environment.log,   environment.metrics, services->security_.get()};
+  if (options.backup.is_on()) services->backup_ = TRY(BackupService::create(secured, options));
+  secured.backup = services->backup_.get();
   services->node_ = TRY(Node::create(secured, options, settings.predecessor_max));
   services->security_->announce();
   services->web_ = TRY(WebService::create(services->node(), settings.importer));
@@ -27,6 +30,7 @@ NodeServices::~NodeServices() = default;
 
 Status NodeServices::serve() {
   if (proxy_) proxy_->serve();
+  if (backup_) backup_->start(*node_, nullptr);
   return node_->serve();
 }
 
@@ -47,6 +51,8 @@ void NodeServices::stop() {
   web_.reset();
   node_->stop();
 }
+
+Status NodeServices::backup_outcome() const { return backup_ ? backup_->outcome() : Status(); }
 
 void NodeServices::close_proxy() {
   if (proxy_) proxy_->close();

@@ -1,12 +1,12 @@
-// A node with the services around it: TLS, the HTTP API and the proxy. Every front end gets its node from here, so a
-// service is wired in one place, and starts and stops in one order.
+// A node with the services around it: TLS, the backup, the HTTP API and the proxy. Every front end gets its node from
+// here, so a service is wired in one place, and starts and stops in one order.
 //
 // The steps of a run:
 //   1. create() takes the data directory and the ports.
 //   2. The front end opens the databases, and gives itself to the node.
 //   3. serve() admits peers and clients.
 //   4. wind_down() makes the health checks fail. Requests under way go on until is_drained().
-//   5. stop() ends the HTTP API, and then the node, which hands its role over.
+//   5. stop() ends the HTTP API, and then the node, which hands its role over and uploads what its backup lacks.
 //   6. close_proxy() lets the requests that have waited go to the next primary, until is_drained().
 // Steps 4 and 6 may be left out.
 //
@@ -21,6 +21,7 @@
 
 namespace litefs {
 
+class BackupService;
 class Proxy;
 class WebService;
 
@@ -50,6 +51,8 @@ class NodeServices {
   bool is_drained() const;
   // May be called again.
   void stop();
+  // After stop(): an error if the backup lacks commits, and no other node has taken over.
+  Status backup_outcome() const;
   void close_proxy();
   // Ends the proxy and frees its port, at any step.
   void end_proxy();
@@ -59,6 +62,7 @@ class NodeServices {
 
   std::unique_ptr<Security> security_;
   std::unique_ptr<Runtime> runtime_;
+  std::unique_ptr<BackupService> backup_;  // null if there is none
   std::unique_ptr<Node> node_;
   std::unique_ptr<WebService> web_;  // null after stop()
   std::unique_ptr<Proxy> proxy_;     // null if there is none

@@ -13,11 +13,12 @@ class RetryingStore final : public ObjectStore {
   RetryingStore(Runtime& runtime, std::unique_ptr<ObjectStore> store, const StoreRetries& retries)
       : runtime_(runtime),
         store_(std::move(store)),
-        time_max_(retries.time_max),
+        retries_(retries),
         counters_(retries.counters ? *retries.counters : own_counters_) {}
 
   Status put(const std::string& key, ByteView bytes, Put how) override {
-    TRY(repeat(counters_.puts, [&] { return store_->put(key, bytes, how); }));
+    TRY(repeat(
+        counters_.puts, [&] { return store_->put(key, bytes, how); }, retries_.insists_on_puts));
     counters_.uploaded_bytes += bytes.size();
     return {};
   }
@@ -44,25 +45,36 @@ class RetryingStore final : public ObjectStore {
 
  private:
   template <class Call>
-  auto repeat(std::atomic<uint64_t>& count, const Call& call) -> decltype(call()) {
-    const Runtime::TimePoint until = runtime_.now() + time_max_;
+  auto repeat(std::atomic<uint64_t>& count, const Call& call, bool insists = false) -> decltype(call()) {
+    const Runtime::TimePoint until = runtime_.now() + retries_.time_max;
+    bool has_failed = false;
     for (std::chrono::milliseconds pause = kRetryPauseFirst;; pause = std::min(2 * pause, kRetryPauseMax)) {
       ++count;
       auto answer = call();
-      if (answer.ok()) return answer;
-      const ErrorCode code = answer.error().code();
-      if (code != ErrorCode::kNotFound && code != ErrorCode::kExists) ++counters_.failures;
       const Runtime::TimePoint next = runtime_.now() + pause;
-      if (!is_transient(answer.error()) || next > until) return answer;
+      const bool is_failure = !answer.ok() && !is_an_answer(answer.error(), insists);
+      counters_.failures += is_failure;
+      if (!is_failure || !(insists || is_transient(answer.error())) || next > until) {
+        if (has_failed && retries_.trouble) retries_.trouble->ended(answer.ok());
+        return answer;
+      }
+      if (retries_.trouble) retries_.trouble->failed(answer.error(), !has_failed);
+      has_failed = true;
       MutexLock lock(mutex_);
       while (!is_cancelled_ && runtime_.wait_until(cancelled_, mutex_, next)) {
       }
     }
   }
 
+  static bool is_an_answer(const Error& error, bool is_put) {
+    const ErrorCode code = error.code();
+    return code == ErrorCode::kExists || code == ErrorCode::kUnsupported || code == ErrorCode::kCancelled ||
+           (code == ErrorCode::kNotFound && !is_put);
+  }
+
   Runtime& runtime_;
   const std::unique_ptr<ObjectStore> store_;
-  const std::chrono::milliseconds time_max_;
+  const StoreRetries retries_;
   StoreCounters own_counters_;
   StoreCounters& counters_;
   Mutex mutex_;
@@ -71,6 +83,25 @@ class RetryingStore final : public ObjectStore {
 };
 
 }  // namespace
+
+void StoreTrouble::failed(const Error& error, bool is_first) {
+  MutexLock lock(mutex_);
+  if (is_first && calls_++ == 0)
+    log_.warning("a request to the backup's store has failed, and is repeated").error(error);
+  reason_ = error.message();
+}
+
+void StoreTrouble::ended(bool has_succeeded) {
+  MutexLock lock(mutex_);
+  if (--calls_ != 0) return;
+  reason_.clear();
+  if (has_succeeded) log_.info("the backup's store takes requests again");
+}
+
+std::string StoreTrouble::reason() {
+  MutexLock lock(mutex_);
+  return reason_;
+}
 
 std::unique_ptr<ObjectStore> retrying_store(Runtime& runtime, std::unique_ptr<ObjectStore> store,
                                             const StoreRetries& retries) {

@@ -19,10 +19,33 @@ struct StoreCounters {
   std::atomic<uint64_t> uploaded_bytes{0};
 };
 
+// Keeps the reason of the calls that are being repeated, for a status. Thread rule: any thread.
+class StoreTrouble {
+ public:
+  explicit StoreTrouble(Log log) : log_(std::move(log)) {}
+
+  // `is_first`: no attempt of this call has failed before.
+  void failed(const Error& error, bool is_first);
+  // A call of which an attempt has failed is over.
+  void ended(bool has_succeeded);
+  // Empty: no call is being repeated.
+  std::string reason();
+
+ private:
+  const Log log_;
+  Mutex mutex_;
+  size_t calls_ GUARDED_BY(mutex_) = 0;
+  std::string reason_ GUARDED_BY(mutex_);
+};
+
 struct StoreRetries {
   // No attempt begins later than this after the first.
   std::chrono::milliseconds time_max{30'000};
-  StoreCounters* counters = nullptr;  // outlives the store
+  // Also repeats a put() that the store has refused, as for a full disk or expired credentials.
+  bool insists_on_puts = false;
+  // These outlive the store.
+  StoreCounters* counters = nullptr;
+  StoreTrouble* trouble = nullptr;
 };
 
 std::unique_ptr<ObjectStore> retrying_store(Runtime& runtime, std::unique_ptr<ObjectStore> store,

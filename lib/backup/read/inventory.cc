@@ -1,0 +1,99 @@
+#include "backup/read/inventory.h"
+
+#include <algorithm>
+#include <set>
+
+#include "backup/read/parallel.h"
+#include "backup/store/retrying_store.h"
+
+namespace litefs {
+namespace {
+
+// Each holds up to 32 MB.
+constexpr size_t kObjectsCheckedAtOnce = 4;
+
+using PiecesByObject = std::map<ObjectId, std::set<PieceRef>>;
+
+bool is_fault_of_object(const Error& error) {
+  return error.code() == ErrorCode::kNotFound || error.code() == ErrorCode::kCorrupt;
+}
+
+Status collect_pieces(PieceFetcher& fetcher, const Timeline& timeline, PiecesByObject& pieces, Inventory& inventory) {
+  for (const Section& section : timeline.sections) {
+    for (const PieceRef& piece : section.pieces) pieces[piece.object].insert(piece);
+  }
+  for (const BackupSnapshot& snapshot : timeline.snapshots) {
+    const Result<std::vector<StoredRange>> table = fetcher.fetch_table(snapshot);
+    if (!table.ok()) {
+      if (!is_fault_of_object(table.error())) return table.error();
+      inventory.faults.emplace(snapshot.table.object, table.error().message());
+      continue;
+    }
+    for (const StoredRange& range : table.value()) pieces[range.piece.object].insert(range.piece);
+  }
+  return {};
+}
+
+Status check_object(PieceFetcher& fetcher, ObjectId object, const std::set<PieceRef>& pieces) {
+  const Bytes bytes = TRY(fetcher.fetch_object(object));
+  for (const PieceRef& piece : pieces) {
+    if (piece.end_bytes() <= bytes.size() &&
+        PieceCodec::is_intact(piece, ByteView(bytes).subspan(piece.offset_bytes, piece.size_bytes))) {
+      continue;
+    }
+    return fetcher.damaged(object, {ErrorCode::kCorrupt, "the piece at byte " + std::to_string(piece.offset_bytes) +
+                                                             " does not have its checksum"});
+  }
+  return {};
+}
+
+}  // namespace
+
+Result<Inventory> take_inventory(PieceFetcher& fetcher, const std::map<ObjectId, ObjectInfo>& objects) {
+  Inventory inventory;
+  std::set<ObjectId> unseen;
+  for (const auto& [id, info] : objects) {
+    if (info.dropped_ms == 0) unseen.insert(unseen.end(), id);
+  }
+  for (const char* folder : {kCatalogFolder, kPackFolder, kDataFolder}) {
+    TRY(list_objects(fetcher.store(), {.prefix = folder}, [&](const ObjectStore::Listed& listed) {
+      const std::optional<ObjectId> id = ObjectId::parse(listed.key);
+      if (!id) return;
+      const auto known = objects.find(*id);
+      if (known == objects.end()) {
+        if (inventory.unknown.size() < Inventory::kUnknownMax) inventory.unknown.push_back({*id, listed.size_bytes});
+      } else if (unseen.erase(*id) != 0 && known->second.size_bytes != listed.size_bytes) {
+        inventory.faults[*id] = fetcher.url_of(*id) + " has " + std::to_string(listed.size_bytes) +
+                                " bytes, and was stored with " + std::to_string(known->second.size_bytes);
+      }
+    }));
+  }
+  for (const ObjectId& id : unseen) inventory.faults[id] = fetcher.url_of(id) + " is missing";
+  return inventory;
+}
+
+Status check_pieces(PieceFetcher& fetcher, const BackupCatalog& catalog, const RestoreProgress& progress,
+                    Inventory& inventory) {
+  PiecesByObject pieces;
+  for (const auto& [name, database] : catalog.databases) {
+    for (const Timeline& timeline : database.timelines) TRY(collect_pieces(fetcher, timeline, pieces, inventory));
+  }
+  std::vector<ObjectBytes> objects;
+  uint64_t total_bytes = 0, done_bytes = 0;
+  for (const auto& [id, held] : pieces) {
+    objects.push_back({id, held.rbegin()->end_bytes()});
+    total_bytes += objects.back().bytes;
+  }
+  Mutex mutex;
+  return run_in_parallel(fetcher.environment().runtime, {objects.size(), kObjectsCheckedAtOnce},
+                         [&](size_t i) -> Status {
+                           Status checked = check_object(fetcher, objects[i].object, pieces.at(objects[i].object));
+                           if (!checked.ok() && !is_fault_of_object(checked.error())) return checked;
+                           MutexLock lock(mutex);
+                           if (!checked.ok()) inventory.faults.emplace(objects[i].object, checked.error().message());
+                           done_bytes += objects[i].bytes;
+                           return progress ? progress(done_bytes, total_bytes) : Status();
+                         });
+}
+
+}  // namespace litefs

@@ -1,0 +1,25 @@
+// Compares a catalog with what a store holds. Thread rule: any thread that may block.
+#pragma once
+
+#include "backup/format/catalog.h"
+#include "backup/read/backup_reader.h"
+#include "backup/read/piece_fetcher.h"
+
+namespace litefs {
+
+struct Inventory {
+  // If deleting is not allowed, a store holds any number of objects that no catalog names.
+  static constexpr size_t kUnknownMax = 100'000;
+
+  std::map<ObjectId, std::string> faults;  // a sentence for each object that is needed, and is not as it was stored
+  std::vector<ObjectBytes> unknown;
+};
+
+// Lists the store. `objects` were stored before the call.
+Result<Inventory> take_inventory(PieceFetcher& fetcher, const std::map<ObjectId, ObjectInfo>& objects);
+
+// Fetches each object that holds a piece of a timeline, and adds those with a damaged piece to the faults.
+Status check_pieces(PieceFetcher& fetcher, const BackupCatalog& catalog, const RestoreProgress& progress,
+                    Inventory& inventory);
+
+}  // namespace litefs

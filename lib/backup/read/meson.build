@@ -1,0 +1,11 @@
+backup_sources += files(
+  'backup_reader.cc',
+  'chain.cc',
+  'inventory.cc',
+  'parallel.cc',
+  'past_database.cc',
+  'piece_fetcher.cc',
+  'replay.cc',
+  'restore_plan.cc',
+  'scratch.cc',
+)

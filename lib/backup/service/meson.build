@@ -1,0 +1,11 @@
+backup_sources += files(
+  'backup_progress.cc',
+  'backup_service.cc',
+  'database_feed.cc',
+  'fork_point.cc',
+  'group_cut.cc',
+  'pack_uploader.cc',
+  'snapshot_copy.cc',
+  'snapshot_worker.cc',
+  'upload_queue.cc',
+)

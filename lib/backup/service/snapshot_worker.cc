@@ -1,0 +1,153 @@
+#include "backup/service/snapshot_worker.h"
+
+#include <algorithm>
+
+namespace litefs {
+namespace {
+
+// Small databases share objects, and a pack names their snapshots, after this much at the latest.
+constexpr uint64_t kBatchDatabaseBytes = 256u << 20;
+constexpr std::chrono::seconds kSnapshotRetryPause{30};
+// No database's name has a control character.
+constexpr const char* kMaintenanceSubject = "\nmaintenance";
+
+std::string snapshot_subject(const std::string& name) { return name + "\nsnapshot"; }
+
+bool ends_run(const Error& error) {
+  return error.code() == ErrorCode::kCancelled || error.code() == ErrorCode::kDiverged;
+}
+
+// The newest snapshot of which ranges can be used again.
+std::optional<BackupSnapshot> reusable_snapshot(const BackupCatalog& catalog, const std::string& name,
+                                                uint32_t page_size) {
+  const std::vector<Timeline>& timelines = catalog.databases.at(name).timelines;
+  for (auto timeline = timelines.rbegin(); timeline != timelines.rend(); ++timeline) {
+    // Ranges of a deleted database must expire with it.
+    if (timeline->size_pages == 0 || BackupSchedule::is_damaged(catalog, *timeline)) break;
+    if (timeline->page_size == page_size && !timeline->snapshots.empty()) return timeline->snapshots.back();
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+SnapshotWorker::SnapshotWorker(const PackUploader::Parts& parts, const BackupSchedule& schedule)
+    : parts_(parts),
+      env_(parts.run.environment()),
+      schedule_(schedule),
+      maintenance_(parts.run, schedule, [this] { return parts_.queue.hand_over({}); }) {}
+
+Status SnapshotWorker::run() {
+  publish_status();
+  want_all();
+  const std::chrono::milliseconds idle_period(schedule_.daily_ms);
+  Runtime::TimePoint idle_end = env_.runtime.now() + idle_period;
+  for (;;) {
+    TRY(take_snapshots(std::exchange(wanted_, {})));
+    std::optional<UploadQueue::SnapshotWork> work =
+        parts_.queue.wait_for_snapshot_work(failed_.empty() ? idle_end : std::min(idle_end, retry_at_));
+    if (!work) return {};
+    wanted_ = std::move(work->names);
+    if (env_.runtime.now() >= retry_at_) wanted_.merge(std::exchange(failed_, {}));
+    // While nothing is committed, only what expires is worth a request.
+    if (env_.runtime.now() >= idle_end || (work->has_packs && maintenance_.is_due())) {
+      TRY(maintain());
+      idle_end = env_.runtime.now() + idle_period;
+    }
+  }
+}
+
+Status SnapshotWorker::maintain() {
+  Status done = maintenance_.run();
+  if (!done.ok() && ends_run(done.error())) return done;
+  if (!done.ok()) env_.log.warning("the backup's maintenance has failed").error(done.error());
+  parts_.progress.set_error(kMaintenanceSubject, done.ok() ? "" : "maintenance: " + done.error().message());
+  publish_status();
+  want_all();
+  return {};
+}
+
+void SnapshotWorker::want_all() {
+  parts_.run.with_catalog([&](const BackupCatalog& catalog) {
+    for (const auto& [name, database] : catalog.databases) {
+      wanted_.insert(name);
+      const Timeline& last = database.timelines.back();
+      if (last.size_pages != 0 && BackupSchedule::is_damaged(catalog, last)) maintenance_.unsound().insert(name);
+    }
+  });
+}
+
+Status SnapshotWorker::take_snapshots(const std::set<std::string>& names) {
+  for (auto name = names.begin(); name != names.end();) {
+    std::optional<DataWriter> writer;
+    SnapshotBatch batch;
+    for (uint64_t bytes = 0; name != names.end() && bytes < kBatchDatabaseBytes; ++name) {
+      const bool is_due =
+          maintenance_.unsound().contains(*name) || parts_.run.with_catalog([&](const BackupCatalog& catalog) {
+            return schedule_.wants_snapshot(catalog, *name, env_.clock.wall_ms());
+          });
+      if (!is_due) parts_.progress.set_error(snapshot_subject(*name), "");
+      if (!is_due || failed_.contains(*name)) continue;
+      if (!writer) writer.emplace(parts_.run);
+      Result<std::optional<SnapshotBatch::Taken>> taken = take_snapshot(*name, *writer);
+      parts_.progress.set_error(snapshot_subject(*name),
+                                taken.ok() ? "" : "a snapshot of " + *name + ": " + taken.error().message());
+      if (!taken.ok()) {
+        if (taken.error().code() == ErrorCode::kCancelled) return taken.error();
+        env_.log.warning("a snapshot for the backup has failed").kv("database", *name).error(taken.error());
+        failed_.insert(*name);
+        retry_at_ = env_.runtime.now() + kSnapshotRetryPause;
+        continue;
+      }
+      maintenance_.unsound().erase(*name);
+      if (!taken.value()) continue;
+      bytes += uint64_t{taken.value()->snapshot.size_pages} * taken.value()->page_size;
+      batch.snapshots.push_back(std::move(*taken.value()));
+    }
+    if (writer) batch.objects = TRY(writer->flush());
+    if (!batch.objects.empty()) TRY(parts_.queue.hand_over(std::move(batch)));
+  }
+  return {};
+}
+
+Result<std::optional<SnapshotBatch::Taken>> SnapshotWorker::take_snapshot(const std::string& name, DataWriter& writer) {
+  SnapshotSource source{parts_.databases.find(name), {}, 0};
+  if (!source.database) return std::optional<SnapshotBatch::Taken>();
+  source.page_size = source.database->info().page_size;
+  const std::optional<BackupSnapshot> earlier = parts_.run.with_catalog([&](const BackupCatalog& catalog) {
+    return maintenance_.unsound().contains(name) || !catalog.last_timeline(name)
+               ? std::nullopt
+               : reusable_snapshot(catalog, name, source.page_size);
+  });
+  if (earlier) {
+    // If the table is damaged, every range is copied. The next verification names the object.
+    Result<std::vector<StoredRange>> table = parts_.run.fetcher().fetch_table(*earlier);
+    if (table.ok()) source.earlier = std::move(table).value();
+    parts_.run.fetcher().take_faulty();
+  }
+  std::optional<BackupSnapshot> snapshot = TRY(copy_snapshot(source, writer, parts_.queue, env_));
+  if (!snapshot) return std::optional<SnapshotBatch::Taken>();
+  env_.log.debug("snapshot for the backup taken").kv("database", name).kv("position", snapshot->consistent);
+  return std::optional(SnapshotBatch::Taken{name, source.page_size, std::move(*snapshot)});
+}
+
+void SnapshotWorker::publish_status() {
+  std::string warning;
+  if (!parts_.run.has_conditional_writes()) {
+    warning = "the store has no conditional writes, so only the lease keeps a former primary from uploading";
+  }
+  if (!maintenance_.delete_refusal().empty()) {
+    warning += (warning.empty() ? "" : "; ") + ("expired objects cannot be deleted: " + maintenance_.delete_refusal());
+  }
+  const auto facts = parts_.run.with_catalog(
+      [](const BackupCatalog& catalog) { return std::pair(catalog.upkeep, catalog.stored_bytes()); });
+  parts_.progress.update([&](BackupStatus& status) {
+    status.warning = warning;
+    status.damage = facts.first.damage;
+    status.verified_at_ms = facts.first.verified_ms;
+    status.gap_at_ms = facts.first.gap_ms;
+    status.stored_bytes = facts.second;
+  });
+}
+
+}  // namespace litefs

@@ -1,0 +1,34 @@
+// The uploader's second thread: it takes the snapshots that are due, and does the maintenance. Packs never wait for it.
+// Thread rule: one thread.
+#pragma once
+
+#include "backup/service/pack_uploader.h"
+#include "backup/service/snapshot_copy.h"
+#include "backup/write/maintenance.h"
+
+namespace litefs {
+
+class SnapshotWorker {
+ public:
+  SnapshotWorker(const PackUploader::Parts& parts, const BackupSchedule& schedule);
+
+  // Until the queue is closed, or the run is superseded.
+  Status run();
+
+ private:
+  Status maintain();
+  void want_all();
+  Status take_snapshots(const std::set<std::string>& names);
+  Result<std::optional<SnapshotBatch::Taken>> take_snapshot(const std::string& name, DataWriter& writer);
+  void publish_status();
+
+  const PackUploader::Parts parts_;
+  const BackupEnvironment& env_;
+  const BackupSchedule& schedule_;
+  Maintenance maintenance_;
+  std::set<std::string> wanted_;
+  std::set<std::string> failed_;  // they are tried again at `retry_at_`
+  Runtime::TimePoint retry_at_;
+};
+
+}  // namespace litefs

@@ -1,0 +1,83 @@
+// What the threads of an uploader, and the commits of applications, ask of each other. Thread rule: any thread.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <set>
+
+#include "backup/format/timeline.h"
+#include "env/runtime.h"
+
+namespace litefs {
+
+// Snapshots whose objects are stored, for a pack to name. Even an empty one causes a pack.
+struct SnapshotBatch {
+  struct Taken {
+    std::string name;
+    uint32_t page_size = 0;
+    BackupSnapshot snapshot;
+  };
+  std::vector<Taken> snapshots;
+  std::vector<ObjectBytes> objects;
+};
+
+class UploadQueue {
+ public:
+  explicit UploadQueue(Runtime& runtime) : runtime_(runtime) {}
+
+  // Between these two, waits block. Outside, they end at once, and all that was asked for is forgotten.
+  void open();
+  void close();
+  // Waits until close() or the deadline, and answers whether the queue is closed.
+  bool wait_closed(Runtime::TimePoint deadline);
+
+  // ---- for the thread that stores packs ----
+
+  // Only notes and wakes.
+  void note_commit(const std::string& name, int64_t wall_ms);
+  // Of the commits that have not been taken yet; 0: there is none.
+  int64_t oldest_commit_ms();
+  // While anybody hurries, packs do not wait for the interval.
+  void hurry(bool begins);
+
+  struct PackWait {
+    bool has_leftovers = false;
+    Runtime::TimePoint interval_end;
+    Runtime::TimePoint pause_end;  // not even a hurry ends the wait earlier
+    Runtime::TimePoint deadline;   // it ends here, even with nothing to do
+  };
+  struct PackWork {
+    std::map<std::string, int64_t> commits;  // each database with the time of its oldest
+    std::optional<SnapshotBatch> batch;
+  };
+  // Nothing: the queue is closed.
+  std::optional<PackWork> wait_for_pack_work(const PackWait& wait);
+  // The packs have all of the batch that they can take.
+  void batch_done();
+
+  // ---- for the thread that takes snapshots ----
+
+  // After a pack: these databases may want a snapshot, and maintenance may be due.
+  void note_pack(const std::vector<std::string>& names);
+  struct SnapshotWork {
+    bool has_packs = false;
+    std::set<std::string> names;
+  };
+  // Nothing: the queue is closed.
+  std::optional<SnapshotWork> wait_for_snapshot_work(Runtime::TimePoint deadline);
+  // Blocks until batch_done(). kCancelled: the queue is closed.
+  Status hand_over(SnapshotBatch batch);
+
+ private:
+  Runtime& runtime_;
+  Mutex mutex_;  // a leaf: commits take it
+  CondVar for_packs_;
+  CondVar for_snapshots_;
+  bool is_open_ GUARDED_BY(mutex_) = false;
+  size_t hurrying_ GUARDED_BY(mutex_) = 0;
+  bool has_batch_ GUARDED_BY(mutex_) = false;  // from hand_over() until batch_done()
+  PackWork pack_work_ GUARDED_BY(mutex_);
+  SnapshotWork snapshot_work_ GUARDED_BY(mutex_);
+};
+
+}  // namespace litefs

@@ -1,0 +1,223 @@
+#include "backup/write/maintenance.h"
+
+#include <algorithm>
+
+#include "backup/read/inventory.h"
+#include "backup/read/parallel.h"
+#include "backup/read/replay.h"
+#include "backup/write/retention.h"
+
+namespace litefs {
+namespace {
+
+// One pass of a compaction takes this much room in DATA.
+constexpr uint64_t kCompactionBytesMax = 256u << 20;
+constexpr size_t kDeletesAtOnce = 4;
+// A day's trial restores end after this much, or after a thirtieth of the databases if that is more.
+constexpr uint64_t kTrialBytes = 64u << 20;
+constexpr size_t kTrialDatabases = 16;
+constexpr int64_t kTrialRoundDays = 30;
+
+uint64_t newest_size_bytes(const DatabaseBackup& database) {
+  const Timeline& timeline = database.timelines.back();
+  return timeline.first ? uint64_t{timeline.size_pages} * timeline.page_size : 0;
+}
+
+bool has_changed_since(const BackupCatalog& catalog, int64_t time_ms) {
+  return std::any_of(catalog.databases.begin(), catalog.databases.end(),
+                     [&](const auto& database) { return database.second.timelines.back().last_ms >= time_ms; });
+}
+
+// Also if the clock was put back.
+bool has_passed(int64_t now_ms, int64_t since_ms, int64_t period_ms) {
+  return std::abs(now_ms - since_ms) >= period_ms;
+}
+
+}  // namespace
+
+bool Maintenance::is_due() {
+  const int64_t since_ms = run_.with_catalog([](const BackupCatalog& catalog) { return catalog.upkeep.regrouped_ms; });
+  return run_.has_many_packs() || has_passed(env_.clock.wall_ms(), since_ms, schedule_.hourly_ms);
+}
+
+Status Maintenance::run() {
+  const int64_t now_ms = env_.clock.wall_ms();
+  has_changed_ = has_changed_ || run_.has_many_packs();
+  const bool is_daily = run_.with_catalog([&](BackupCatalog& catalog) {
+    catalog.upkeep.regrouped_ms = now_ms;
+    if (expire_before(catalog, now_ms - schedule_.retention_ms)) has_changed_ = true;
+    if (!has_passed(now_ms, catalog.upkeep.daily_ms, schedule_.daily_ms)) return false;
+    catalog.upkeep.daily_ms = now_ms;
+    return true;
+  });
+  Status outcome;
+  const auto note = [&](Status done) {
+    if (outcome.ok()) outcome = std::move(done);
+  };
+  if (is_daily) note(verify());
+  note(compact(CompactionKind::kHourly));
+  if (is_daily) note(compact(CompactionKind::kDaily));
+  if (has_changed_) TRY(run_.store_catalog());
+  has_changed_ = false;
+  TRY(delete_dropped());
+  return outcome;
+}
+
+Status Maintenance::compact(CompactionKind kind) {
+  std::vector<ObjectBytes> objects =
+      run_.with_catalog([&](const BackupCatalog& catalog) { return choose_compaction(catalog, kind); });
+  while (!objects.empty()) {
+    size_t count = 0;
+    for (uint64_t bytes = 0; count < objects.size() && bytes < kCompactionBytesMax; ++count)
+      bytes += objects[count].bytes;
+    Status done = compact_objects(run_, std::span(objects).first(count), kind);
+    if (done.ok()) {
+      objects.erase(objects.begin(), objects.begin() + static_cast<ptrdiff_t>(count));
+      has_changed_ = true;
+      continue;
+    }
+    if (!take_damage(done.error())) return done;
+    const size_t lost = run_.with_catalog([&](BackupCatalog& catalog) {
+      return std::erase_if(objects, [&](const ObjectBytes& object) { return catalog.objects[object.object].is_lost; });
+    });
+    if (lost == 0) return {};
+  }
+  return {};
+}
+
+Status Maintenance::verify() {
+  const int64_t now_ms = env_.clock.wall_ms();
+  const Upkeep before = run_.with_catalog([](const BackupCatalog& catalog) { return catalog.upkeep; });
+  const bool has_news =
+      run_.with_catalog([&](const BackupCatalog& catalog) { return has_changed_since(catalog, before.verified_ms); });
+  if (!has_news && before.damage.empty()) return {};
+  has_found_damage_ = false;
+  TRY(check_inventory());
+  if (now_ms >= before.next_restore_ms) TRY(try_restores());
+  run_.with_catalog([&](BackupCatalog& catalog) {
+    catalog.upkeep.verified_ms = now_ms;
+    if (!has_found_damage_ && unsound_.empty()) catalog.upkeep.damage.clear();
+  });
+  has_changed_ = true;
+  return {};
+}
+
+Status Maintenance::check_inventory() {
+  std::map<ObjectId, ObjectInfo> objects =
+      run_.with_catalog([](const BackupCatalog& catalog) { return catalog.objects; });
+  const Inventory inventory = TRY(take_inventory(run_.fetcher(), objects));
+  for (const auto& [id, sentence] : inventory.faults) {
+    if (!objects[id].is_lost) note_damage(id, sentence);
+  }
+  if (!delete_refusal_.empty()) return {};
+  run_.with_catalog([&](BackupCatalog& catalog) {
+    for (const ObjectBytes& orphan : inventory.unknown) {
+      // This run's may be on their way into a pack.
+      if (orphan.object.run >= run_.id() || orphan.object.run < catalog.upkeep.keeps_runs_before) continue;
+      catalog.objects[orphan.object].size_bytes = orphan.bytes;
+    }
+  });
+  return {};
+}
+
+Status Maintenance::try_restores() {
+  const std::vector<std::string> names = run_.with_catalog([&](BackupCatalog& catalog) {
+    std::vector<std::string> chosen;
+    uint64_t bytes = 0, all_bytes = 0;
+    const size_t count = catalog.databases.size();
+    auto next = catalog.databases.upper_bound(catalog.upkeep.restored_last);
+    for (size_t seen = 0; seen < count; ++seen, ++next) {
+      if (next == catalog.databases.end()) next = catalog.databases.begin();
+      const uint64_t size_bytes = newest_size_bytes(next->second);
+      all_bytes += size_bytes;
+      if (size_bytes == 0 || bytes >= kTrialBytes ||
+          chosen.size() >= std::max(kTrialDatabases, count / kTrialRoundDays))
+        continue;
+      bytes += size_bytes;
+      chosen.push_back(next->first);
+    }
+    if (!chosen.empty()) catalog.upkeep.restored_last = chosen.back();
+    // A large database takes its share of a round at once.
+    const double share = bytes <= kTrialBytes ? 0 : static_cast<double>(bytes) / static_cast<double>(all_bytes);
+    catalog.upkeep.next_restore_ms =
+        env_.clock.wall_ms() + static_cast<int64_t>(share * static_cast<double>(kTrialRoundDays * schedule_.daily_ms));
+    return chosen;
+  });
+  for (const std::string& name : names) {
+    Status restored = try_restore(name);
+    if (restored.ok() || take_damage(restored.error())) continue;
+    if (restored.error().code() != ErrorCode::kCorrupt) return restored;
+    unsound_.insert(name);
+    note_damage(std::nullopt, name + ": " + restored.error().message());
+  }
+  return {};
+}
+
+Status Maintenance::try_restore(const std::string& name) {
+  const RestorePlan plan =
+      TRY(run_.with_catalog([&](const BackupCatalog& catalog) { return plan_restore(catalog, "", name, {}); }));
+  const std::unique_ptr<Replay> replay = TRY(Replay::load(run_.fetcher(), plan, nullptr));
+  if (replay->info().size_pages == 0) return {};
+  // One job at a time leaves the processors to the applications.
+  Mutex turn;
+  const MakeRanges make = [&](Replay::Ranges ranges, const Replay::TakeRange& take) {
+    MutexLock lock(turn);
+    return replay->make(ranges, take);
+  };
+  return restore_ranges(env_.runtime, replay->info(), make, nullptr, nullptr);
+}
+
+bool Maintenance::take_damage(const Error& error) {
+  const std::optional<ObjectId> faulty = run_.fetcher().take_faulty();
+  if (!faulty || (error.code() != ErrorCode::kCorrupt && error.code() != ErrorCode::kNotFound)) return false;
+  note_damage(faulty,
+              error.code() == ErrorCode::kNotFound ? run_.fetcher().url_of(*faulty) + " is missing" : error.message());
+  return true;
+}
+
+void Maintenance::note_damage(std::optional<ObjectId> object, const std::string& sentence) {
+  env_.log.error("the backup is damaged; what needs the damaged part gets a new snapshot").kv("damage", sentence);
+  has_changed_ = has_found_damage_ = true;
+  run_.with_catalog([&](BackupCatalog& catalog) {
+    catalog.upkeep.damage = sentence;
+    if (!object) return;
+    catalog.objects[*object].is_lost = true;
+    std::erase(catalog.seals, *object);
+  });
+}
+
+Status Maintenance::delete_dropped() {
+  const int64_t until_ms = env_.clock.wall_ms() - schedule_.delete_ms;
+  std::vector<ObjectId> due;
+  run_.with_catalog([&](const BackupCatalog& catalog) {
+    for (const auto& [id, info] : catalog.objects) {
+      if (info.dropped_ms != 0 && info.dropped_ms <= until_ms) due.push_back(id);
+    }
+  });
+  if (due.empty()) return {};
+  TRY(fence_());
+  TRY(run_.check_not_superseded());
+  // Readers rely on this order (backup/read/chain.cc).
+  const auto others =
+      std::partition(due.begin(), due.end(), [](ObjectId id) { return id.kind() == ObjectKind::kCatalog; });
+  Status deleted = delete_objects({due.begin(), others});
+  if (deleted.ok()) deleted = delete_objects({others, due.end()});
+  if (!deleted.ok() && deleted.error().code() != ErrorCode::kReadOnly) return deleted;
+  if (!deleted.ok() && delete_refusal_.empty()) {
+    env_.log.warning("the backup's store does not let this node delete, so expired objects stay")
+        .error(deleted.error());
+  }
+  delete_refusal_ = deleted.ok() ? "" : deleted.error().message();
+  // If they stay, they are forgotten all the same: the catalog must not grow without end.
+  run_.with_catalog([&](BackupCatalog& catalog) {
+    for (const ObjectId& id : due) catalog.objects.erase(id);
+  });
+  return {};
+}
+
+Status Maintenance::delete_objects(std::span<const ObjectId> objects) {
+  return run_in_parallel(env_.runtime, {objects.size(), kDeletesAtOnce},
+                         [&](size_t i) { return run_.fetcher().store().remove(objects[i].key()); });
+}
+
+}  // namespace litefs

@@ -1,0 +1,52 @@
+// What an uploader does each hour and each day: expire, compact, verify, store a catalog, delete
+// (docs/internals/backup.md section 5). If there is nothing to do, it sends no request.
+//
+// Thread rule: one thread, which also takes the snapshots. So no snapshot builds on an object that is being dropped.
+#pragma once
+
+#include <set>
+
+#include "backup/write/compaction.h"
+#include "backup/write/schedule.h"
+
+namespace litefs {
+
+class Maintenance {
+ public:
+  // `fence` stores a pack, which proves that the run is not sealed. Nothing is deleted without that proof.
+  Maintenance(BackupRun& run, const BackupSchedule& schedule, std::function<Status()> fence)
+      : run_(run), env_(run.environment()), schedule_(schedule), fence_(std::move(fence)) {}
+
+  // To be asked after a pack.
+  bool is_due();
+  // Goes on after a step that fails, and answers the first error.
+  Status run();
+
+  // The databases whose newest state cannot be restored, until a snapshot of every page is taken.
+  std::set<std::string>& unsound() { return unsound_; }
+  // Empty: the store lets this node delete.
+  const std::string& delete_refusal() const { return delete_refusal_; }
+
+ private:
+  Status compact(CompactionKind kind);
+  Status verify();
+  Status check_inventory();
+  Status try_restores();
+  Status try_restore(const std::string& name);
+  // Takes `error` as the damage of the object that the fetcher blames. False: it is no object's fault.
+  bool take_damage(const Error& error);
+  void note_damage(std::optional<ObjectId> object, const std::string& sentence);
+  Status delete_dropped();
+  Status delete_objects(std::span<const ObjectId> objects);
+
+  BackupRun& run_;
+  const BackupEnvironment& env_;
+  const BackupSchedule& schedule_;
+  const std::function<Status()> fence_;
+  bool has_changed_ = false;       // the catalog, in a way that no pack tells
+  bool has_found_damage_ = false;  // since the last verification began
+  std::set<std::string> unsound_;
+  std::string delete_refusal_;
+};
+
+}  // namespace litefs
