@@ -273,7 +273,8 @@ void BackupKeys::finish_place() {
   if (directory.empty()) return;
   for (const auto& [name, other] : {std::pair{"data.dir", options_.data_dir}, {"fuse.dir", options_.fuse_dir}}) {
     if (other.empty() || !is_inside(directory, other)) continue;
-    wrong(key, directory + " lies in " + name + ", " + other + "; name a directory apart, best on another disk");
+    const std::string place = std::string(name) + ", " + other;
+    wrong(key, (directory + " lies in ").append(place) + "; name a directory apart, best on another disk");
   }
 }
 

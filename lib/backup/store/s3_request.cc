@@ -54,7 +54,7 @@ std::string authorization(const S3Bucket& bucket, const S3Call& call, const S3Ad
   std::string names, lines;
   for (const auto& [name, value] : headers) {
     names += (names.empty() ? "" : ";") + name;
-    lines += name + ":" + value + "\n";
+    lines.append(name).append(":").append(value).append("\n");
   }
   const std::string canonical = call.method + "\n" + address.path + "\n" + address.query + "\n" + lines + "\n" + names +
                                 "\n" + headers.at("x-amz-content-sha256");
@@ -89,7 +89,7 @@ HttpPool::Request signed_s3_request(const S3Bucket& bucket, const S3Call& call, 
       .headers = call.headers,
       .body = call.body,
       .answer_bytes_max = std::max(call.answer_bytes_max, kS3ErrorBytesMax)};
-  for (const auto& [name, value] : headers) request.headers.push_back(name + ": " + value);
+  for (const auto& [name, value] : headers) request.headers.push_back((name + ": ").append(value));
   request.headers.push_back("authorization: " + authorization(bucket, call, address, headers, credentials));
   return request;
 }

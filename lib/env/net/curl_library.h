@@ -14,6 +14,7 @@ class CurlLibrary {
   void* const handle_ = dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL);
 
  public:
+// NOLINTNEXTLINE(bugprone-macro-parentheses): the argument is a name that is declared
 #define LITEFS_CURL(name) decltype(&curl_##name) name = reinterpret_cast<decltype(&curl_##name)>(find("curl_" #name))
   LITEFS_CURL(easy_cleanup);
   LITEFS_CURL(easy_escape);
