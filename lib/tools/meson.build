@@ -3,6 +3,7 @@ tools_sources = []
 subdir('client')
 subdir('ltx')
 subdir('transfer')
+subdir('backup')
 subdir('daemon')
 subdir('cli')
 

@@ -28,7 +28,7 @@ const std::map<std::string, std::vector<std::string>> kFolders = {
     {"node", {"core", "status", "cluster", "primary", "replica", "failover", "admin", ""}},
     {"backup", {"store", "format", "read", "write", "service", "bootstrap"}},
     {"web", {"peers", ""}},
-    {"tools", {"client", "ltx", "transfer", "daemon", "cli", ""}},
+    {"tools", {"client", "ltx", "transfer", "backup", "daemon", "cli", ""}},
     {"fuse", {"kernel", "helper", "fs", "databases", ""}}};
 
 // Headers through which a file reaches the operating system or SQLite itself.

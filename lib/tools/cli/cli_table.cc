@@ -4,6 +4,7 @@
 #include "config/values.h"
 #include "tools/cli/cli_completion.h"
 #include "tools/cli/cli_help.h"
+#include "tools/cli/commands/cli_backup.h"
 #include "tools/cli/commands/cli_change_log.h"
 #include "tools/cli/commands/cli_databases.h"
 #include "tools/cli/commands/cli_events.h"
@@ -30,6 +31,10 @@ constexpr CliTerm kTokenFlag{"-token TOKEN", "for a node with TLS; else LITEFS_T
 constexpr CliTerm kAuthorityFlag{"-ca FILE", "the authority of the node's own certificate; else LITEFS_CA"};
 constexpr CliTerm kJsonFlag{"--json", "JSON, for programs"};
 constexpr CliTerm kWaitFlag{"-wait DURATION", "how long to wait for applications that are in the way (30s)"};
+constexpr CliTerm kFromFlag{"-from URL", "the store, s3://BUCKET/PREFIX or file:///PATH; else the node's"};
+constexpr CliTerm kEndpointFlag{"-endpoint URL", "of a store that is not AWS's; else AWS_ENDPOINT_URL_S3"};
+constexpr CliTerm kRegionFlag{"-region REGION", "of the bucket; else AWS_REGION"};
+constexpr CliTerm kKeyFileFlag{"-key-file FILE", "the key of an encrypted backup; else LITEFS_BACKUP_KEY"};
 constexpr CliTerm kPatternWord{"NAME", "only this database, or those that a pattern names: 'tenant*'"};
 
 CliCommand init_entry() {
@@ -301,6 +306,65 @@ standard output.)",
           .run = export_command};
 }
 
+CliCommand restore_entry() {
+  return {
+      .name = "restore",
+      .summary = "restore a database from the backup, as of any moment",
+      .forms = {"NAME FILE", "-all DIR", "-into-cluster NAME", "-into-cluster -all"},
+      .about = R"(Writes the database NAME, as it was at a time or after a transaction, to FILE, a plain SQLite file.
+Without -time and -txid it is the newest state. The result is proved by its checksum.
+
+With -from it needs no configuration and no node, and takes credentials as AWS's tools do.)",
+      .terms = {{"-time TIME", "'2026-12-26 14:03' in the local time zone, 2026-12-26T14:03:05Z, or '10m ago'"},
+                {"-txid TXID", "all 16 hex digits or TXID/CHECKSUM, as other commands print them; or a decimal number"},
+                {"-all", "every database that existed at that moment, into the directory DIR"},
+                {"-into-cluster",
+                 "make the state the content of the primary's database, as one new transaction, and print the "
+                 "command that undoes it"},
+                {"--force", "replace files that exist; with -into-cluster, go on although it cannot be undone"},
+                kFromFlag,
+                kEndpointFlag,
+                kRegionFlag,
+                kKeyFileFlag,
+                {"-wait DURATION", "for -into-cluster: how long to wait for applications, and for the store (30s)"},
+                kConfigFlag,
+                kDataFlag,
+                kUrlFlag,
+                kJsonFlag},
+      .notes = R"(For example:
+
+  litefs restore -from s3://backups/app -time '10m ago' app.db before.db
+  litefs restore -time '2026-12-26 14:03' -into-cluster app.db)",
+      .run = restore_command};
+}
+
+CliCommand backup_entry() {
+  return {
+      .name = "backup",
+      .summary = "list and verify the backup, or wait for it",
+      .forms = {"list [NAME]", "verify [NAME]", "sync [NAME]", "status"},
+      .about = R"(A node with backup.url uploads every transaction to a store. 'list' and 'verify' read the store,
+and need no node. 'sync' and 'status' ask the primary.)",
+      .terms = {{"list [NAME]", "the moments that can be restored; NAME may be a pattern"},
+                {"verify [NAME]",
+                 "look for missing objects, restore each newest state without writing it, and compare with the "
+                 "node if it runs. Ends with 1 on damage"},
+                {"sync [NAME]", "wait until the store has all that is committed"},
+                {"status", "how far the store is behind. Ends with 1 if the backup fails, is refused or is damaged"},
+                {"-full", "for verify: also read every object that an earlier moment needs"},
+                {"-txid TXID", "for sync: wait only for this transaction of NAME; as in 'litefs restore'"},
+                {"-timeout DURATION", "for sync and verify: how long to wait for the node's upload (30s)"},
+                kFromFlag,
+                kEndpointFlag,
+                kRegionFlag,
+                kKeyFileFlag,
+                kConfigFlag,
+                kDataFlag,
+                kUrlFlag,
+                kJsonFlag},
+      .run = backup_command};
+}
+
 CliCommand verify_entry() {
   return {.name = "verify",
           .summary = "check the pages of databases against their checksums",
@@ -497,11 +561,11 @@ std::string CliCommand::suggest_verb(const std::string& word) const {
 
 std::vector<CliCommand> cli_commands() {
   std::vector<CliCommand> commands = {
-      init_entry(),     mount_entry(),   serve_entry(),  status_entry(), run_entry(),     list_entry(),
-      position_entry(), wait_entry(),    events_entry(), log_entry(),    doctor_entry(),  verify_entry(),
-      lost_entry(),     import_entry(),  export_entry(), delete_entry(), migrate_entry(), promote_entry(),
-      handoff_entry(),  cluster_entry(), secret_entry(), token_entry(),  config_entry(),  completion_entry(),
-      version_entry(),  help_entry()};
+      init_entry(),     mount_entry(),      serve_entry(),   status_entry(),  run_entry(),    list_entry(),
+      position_entry(), wait_entry(),       events_entry(),  log_entry(),     doctor_entry(), verify_entry(),
+      lost_entry(),     import_entry(),     export_entry(),  restore_entry(), backup_entry(), delete_entry(),
+      migrate_entry(),  promote_entry(),    handoff_entry(), cluster_entry(), secret_entry(), token_entry(),
+      config_entry(),   completion_entry(), version_entry(), help_entry()};
   for (CliCommand& command : commands) {
     const CliTerm* url = command.flag("url");
     if (url)

@@ -21,7 +21,12 @@ class TemporaryDirectory {
   // Answers its path.
   Result<std::string> make(const std::string& purpose) {
     const char* named = std::getenv("TMPDIR");
-    std::string path = std::string(named && *named ? named : "/tmp") + "/litefs-" + purpose + "-XXXXXX";
+    return make_at(std::string(named && *named ? named : "/tmp") + "/litefs-" + purpose);
+  }
+
+  // Makes it elsewhere: its path begins with `prefix`.
+  Result<std::string> make_at(const std::string& prefix) {
+    std::string path = prefix + "-XXXXXX";
     if (!mkdtemp(path.data())) return errno_error(errno, "make " + path);
     return path_ = path;
   }

@@ -28,6 +28,14 @@ constexpr size_t kInitHostsMin = 3;
 constexpr size_t kInitHostsMax = 9;  // as lease.raft.peers
 constexpr const char* kInitConfigName = "litefs.yml";
 constexpr const char* kInitSecretName = "litefs.secret";
+constexpr const char* kInitBackupSection =
+    R"(# Uploads every transaction, so that 'litefs restore' can bring back any moment.
+# Credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+# backup:
+#   url: s3://BUCKET/PREFIX           # or file:///PATH
+#   key-file: /etc/litefs-backup.key  # from 'litefs secret new FILE'; keep a copy elsewhere
+
+)";
 
 enum class InitLayout { kOneNode, kOneMachine, kMachines };
 
@@ -162,7 +170,8 @@ std::string init_config_text(const InitPlan& plan, const InitNode& node) {
        << "http:\n  addr: " << init_yaml_string(listen.text()) << "\n\n"
        << "# The port speaks only TLS. Whoever has this secret can read and replace every database.\n"
        << "security:\n  secret-file: "
-       << init_yaml_string((plan.is_local() ? node.directory : "/etc") + "/" + kInitSecretName) << "\n\n";
+       << init_yaml_string((plan.is_local() ? node.directory : "/etc") + "/" + kInitSecretName) << "\n\n"
+       << kInitBackupSection;
   if (plan.layout == InitLayout::kOneNode) return text.str() + "lease:\n  type: static\n  candidate: true\n";
   text << "lease:\n  type: raft\n  hostname: " << init_yaml_string(node.name) << "\n  advertise-url: " << url_of(node)
        << "\n  raft:\n    peers:\n";

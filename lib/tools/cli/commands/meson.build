@@ -1,4 +1,5 @@
 tools_sources += files(
+  'cli_backup.cc',
   'cli_change_log.cc',
   'cli_databases.cc',
   'cli_events.cc',

@@ -1,0 +1,61 @@
+// A backup that a command reads. The reading runs on other threads, so that the main thread can show its progress and
+// end it at a signal, also while the store does not answer.
+//
+// Thread rule: the main thread; reader() and restore_state() on any.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "backup/read/backup_reader.h"
+#include "base/mutex.h"
+#include "tools/client/command.h"
+
+namespace litefs {
+
+class BackupSession {
+ public:
+  // Reads what the store has. `scratch_dir` is a directory that no other user may look into.
+  static Result<std::unique_ptr<BackupSession>> open(FileSystem& files, const BackupOptions& options,
+                                                     const std::string& scratch_dir, CommandContext& context);
+
+  BackupReader& reader() { return *reader_; }
+  // As of the last refresh().
+  const BackupSummary& summary() const { return summary_; }
+  Status refresh();
+
+  // Runs `task` to its end, and shows its progress as `what`. After kCancelled the session is of no more use.
+  Status run(const std::string& what, const std::function<Status(const RestoreProgress&)>& task);
+
+  // Runs `job` for each index of `sizes_bytes`, several at once. The sizes weigh the jobs in the progress. The first
+  // error ends the other jobs and the session.
+  using Job = std::function<Status(size_t index, const RestoreProgress&)>;
+  Status run_each(const std::string& what, const std::vector<uint64_t>& sizes_bytes, const Job& job);
+
+  // PastDatabase::restore(), for one large database at a time, since each of those keeps the store and the disk busy.
+  Status restore_state(PastDatabase& state, File* file, const RestoreProgress& progress);
+
+ private:
+  explicit BackupSession(CommandContext& context) : context_(context) {}
+
+  CommandContext& context_;
+  const std::unique_ptr<Clock> clock_ = system_clock();
+  const std::unique_ptr<Random> random_ = system_random();
+  std::unique_ptr<BackupEnvironment> environment_;
+  std::shared_ptr<BackupReader> reader_;
+  BackupSummary summary_;
+  Mutex large_restore_;
+};
+
+// For the step of a job that comes before its pages: it passes on the wish to end, but counts no bytes.
+RestoreProgress without_counting(const RestoreProgress& progress);
+
+// Whether this error of one database would be the error of all others too.
+bool ends_all_restores(const Error& error);
+
+// "1 database", "2 databases".
+std::string databases_text(size_t count);
+
+}  // namespace litefs

@@ -1,0 +1,10 @@
+tools_sources += files(
+  'backup_list.cc',
+  'backup_session.cc',
+  'backup_verify.cc',
+  'node_backup.cc',
+  'restore.cc',
+  'restore_cluster.cc',
+  'restore_report.cc',
+  'restore_target.cc',
+)

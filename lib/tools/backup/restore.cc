@@ -1,0 +1,113 @@
+#include "tools/backup/restore.h"
+
+#include "base/text_table.h"
+#include "db/state/paths.h"
+#include "tools/backup/restore_target.h"
+
+namespace litefs {
+namespace {
+
+Result<FetchedStates> fetch_one_state(BackupSession& session, const RestoreRequest& request, const TakeRestored& take) {
+  std::shared_ptr<PastDatabase> state;
+  const std::string shown = printable(request.name);
+  TRY(session.run("reading the transactions of " + shown, [&](const RestoreProgress& progress) -> Status {
+    state = TRY(session.reader().open(request.name, request.point, progress));
+    return {};
+  }));
+  RestoredDatabase entry{.name = request.name, .state = state->info()};
+  TRY(session.run("restoring " + shown,
+                  [&](const RestoreProgress& progress) { return take(0, *state, entry, progress); }));
+  FetchedStates fetched{.report = {}, .numbers = {0}};
+  fetched.report.restored.push_back(entry);
+  return fetched;
+}
+
+// Nothing: the database did not exist at that point.
+Result<std::optional<RestoredDatabase>> fetch_listed_state(BackupSession& session, size_t number,
+                                                           const RestorePoint& point, const TakeRestored& take,
+                                                           const RestoreProgress& progress) {
+  const std::string& name = session.summary().databases[number].name;
+  // The store's names become paths.
+  TRY(check_database_name(name));
+  const Result<std::shared_ptr<PastDatabase>> state = session.reader().open(name, point, without_counting(progress));
+  if (!state.ok() && state.error().code() == ErrorCode::kNotFound) return std::optional<RestoredDatabase>();
+  if (!state.ok()) return state.error();
+  RestoredDatabase entry{.name = name, .state = state.value()->info()};
+  TRY(take(number, *state.value(), entry, progress));
+  return std::optional(entry);
+}
+
+Result<FetchedStates> fetch_all_states(BackupSession& session, const RestorePoint& point, const TakeRestored& take) {
+  const std::vector<BackedUpDatabase>& databases = session.summary().databases;
+  std::vector<uint64_t> sizes_bytes;
+  sizes_bytes.reserve(databases.size());
+  for (const BackedUpDatabase& db : databases) sizes_bytes.push_back(db.size_bytes);
+  std::vector<Result<std::optional<RestoredDatabase>>> results(databases.size(), std::optional<RestoredDatabase>());
+  const auto job = [&](size_t number, const RestoreProgress& progress) -> Status {
+    results[number] = fetch_listed_state(session, number, point, take, progress);
+    if (results[number].ok()) return {};
+    const Error& error = results[number].error();
+    return ends_all_restores(error) || error.code() == ErrorCode::kExists ? error : Status();
+  };
+  TRY(session.run_each("restoring " + databases_text(databases.size()), sizes_bytes, job));
+  FetchedStates fetched;
+  for (size_t number = 0; number < databases.size(); ++number) {
+    if (!results[number].ok()) {
+      fetched.report.failed.push_back({databases[number].name, results[number].error().message()});
+    } else if (const std::optional<RestoredDatabase>& entry = results[number].value()) {
+      fetched.report.restored.push_back(*entry);
+      fetched.numbers.push_back(number);
+    } else {
+      fetched.report.left_out.push_back(databases[number].name);
+    }
+  }
+  if (fetched.numbers.empty() && fetched.report.failed.empty()) {
+    return Error(ErrorCode::kNotFound,
+                 "the backup has no database at that moment; 'litefs backup list' shows its moments");
+  }
+  return fetched;
+}
+
+}  // namespace
+
+Result<FetchedStates> fetch_states(BackupSession& session, const RestoreRequest& request, const TakeRestored& take) {
+  FetchedStates fetched = TRY(request.name.empty() ? fetch_all_states(session, request.point, take)
+                                                   : fetch_one_state(session, request, take));
+  if (const std::string& damage = session.summary().damage; !damage.empty()) {
+    fetched.report.warnings.push_back("the backup's newest part cannot be read: " + damage);
+  }
+  return fetched;
+}
+
+Result<RestoreReport> restore_to_files(FileSystem& files, const RestoreRequest& request, const std::string& path,
+                                       CommandContext& context) {
+  const bool is_of_all = request.name.empty();
+  const std::string directory = is_of_all ? path : directory_of(path);
+  const std::unique_ptr<RestoreTarget> target =
+      TRY(RestoreTarget::open({.directory = directory, .makes_directory = is_of_all, .replaces = request.force}));
+  const auto file_of = [&](const std::string& name) { return is_of_all ? name : path.substr(path.rfind('/') + 1); };
+  if (!is_of_all) TRY(target->check(file_of(request.name)));
+  const std::unique_ptr<BackupSession> session =
+      TRY(BackupSession::open(files, request.backup, target->private_dir(), context));
+  const auto take = [&](size_t number, PastDatabase& state, RestoredDatabase& entry,
+                        const RestoreProgress& progress) -> Status {
+    entry.file = target->path_of(file_of(entry.name));
+    TRY(target->check(file_of(entry.name)));
+    return target->stage(number, *session, state, progress);
+  };
+  FetchedStates fetched = TRY(fetch_states(*session, request, take));
+  RestoreReport& report = fetched.report;
+  const std::vector<RestoredDatabase> staged = std::exchange(report.restored, {});
+  for (size_t i = 0; i < staged.size(); ++i) {
+    const Status placed = target->put_in_place(fetched.numbers[i], file_of(staged[i].name));
+    if (placed.ok()) {
+      report.restored.push_back(staged[i]);
+    } else {
+      report.failed.push_back({staged[i].name, placed.error().message()});
+    }
+  }
+  if (const Status synced = target->finish(); !synced.ok()) report.error = synced.error().message();
+  return std::move(report);
+}
+
+}  // namespace litefs

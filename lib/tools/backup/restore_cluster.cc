@@ -1,0 +1,266 @@
+#include "tools/backup/restore_cluster.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cctype>
+#include <map>
+
+#include "node/admin/local_requests.h"
+#include "tools/backup/node_backup.h"
+#include "tools/backup/restore_target.h"
+#include "tools/client/effective_user.h"
+#include "tools/transfer/http_transfer.h"
+#include "web/answers.h"
+
+namespace litefs {
+namespace {
+
+// Of SQLite's header. An import always changes it.
+constexpr uint64_t kSchemaCookieOffset = 40;
+constexpr mode_t kImportedMode = 0644;
+
+struct SchemaAtTransaction {
+  Position position;
+  std::array<uint8_t, 4> cookie{};
+};
+
+Result<SchemaAtTransaction> schema_at(BackupReader& reader, const std::string& name, TxId txid,
+                                      const RestoreProgress& progress) {
+  const std::shared_ptr<PastDatabase> state = TRY(reader.open(name, {.txid = txid}, progress));
+  SchemaAtTransaction schema{.position = state->info().position};
+  TRY(state->read(kSchemaCookieOffset, schema.cookie));
+  return schema;
+}
+
+// Applications may commit between the two looks at the position, before the import and after it. The import is the
+// first of those transactions that changes the schema's cookie, or else follows that one.
+Result<Position> last_before_import(BackupReader& reader, const std::string& name, TxId before, TxId after,
+                                    const RestoreProgress& progress) {
+  SchemaAtTransaction last = TRY(schema_at(reader, name, before, progress));
+  while (last.position.txid.value + 1 < after.value) {
+    const TxId middle{last.position.txid.value + (after.value - last.position.txid.value) / 2};
+    const SchemaAtTransaction found = TRY(schema_at(reader, name, middle, progress));
+    if (found.cookie == last.cookie) {
+      last = found;
+    } else {
+      after = middle;
+    }
+  }
+  return last.position;
+}
+
+class ClusterRestore {
+ public:
+  ClusterRestore(FileSystem& files, const ClusterRestoreRequest& request, CommandContext& context)
+      : files_(files), request_(request), context_(context) {}
+
+  Result<RestoreReport> run() {
+    TRY(look_at_node());
+    TRY(secure_present_state());
+    directory_ = TRY(temporary_.make("restore"));
+    session_ = TRY(BackupSession::open(files_, request_.restore.backup, directory_, context_));
+    const auto take = [this](size_t number, PastDatabase& state, RestoredDatabase& entry,
+                             const RestoreProgress& progress) { return stage(number, state, entry, progress); };
+    FetchedStates fetched = TRY(fetch_states(*session_, request_.restore, take));
+    report_ = std::move(fetched.report);
+    const std::vector<RestoredDatabase> staged = std::exchange(report_.restored, {});
+    for (size_t i = 0; i < staged.size(); ++i) {
+      const Status imported = is_interrupted_ ? Error(ErrorCode::kCancelled, "interrupted")
+                                              : import_one(staged_path(fetched.numbers[i]), staged[i]);
+      if (imported.ok()) continue;
+      is_interrupted_ = is_interrupted_ || imported.error().code() == ErrorCode::kCancelled;
+      report_.failed.push_back({staged[i].name, imported.error().message()});
+    }
+    find_ways_back();
+    if (request_.restore.name.empty()) name_later_databases();
+    return std::move(report_);
+  }
+
+ private:
+  Status look_at_node() {
+    if (const std::string primary = TRY(primary_url_of(context_.node)); !primary.empty()) {
+      return Error(ErrorCode::kReadOnly, "the node is a replica; run this on the primary, or with -url " + primary);
+    }
+    node_store_ = TRY(backup_url_of(context_.node, until_interrupted(context_)));
+    live_ = TRY(live_positions(context_.node, request_.restore.name));
+    if (context_.node.is_remote()) return {};
+    const Json status = TRY(parse_answer(TRY(context_.node.status(NodeClient::no_databases())).text));
+    if (const std::string mount = status["mount"].text(); !mount.empty()) {
+      // Where the mount cannot be seen, the import says so.
+      if (TRY(files_.exists(mount + "/.lag"))) databases_dir_.path = mount;
+    } else {
+      databases_dir_.path = context_.node.data_dir() + "/db";
+    }
+    return {};
+  }
+
+  Status sync() {
+    if (node_store_.empty()) return Error(ErrorCode::kUnavailable, "the node has no backup");
+    const bool is_named = live_.contains(request_.restore.name);
+    TRY(sync_backup(context_.node, {.name = is_named ? request_.restore.name : "",
+                                    .time_max = request_.wait,
+                                    .check = until_interrupted(context_).check}));
+    return {};
+  }
+
+  Status secure_present_state() {
+    Status synced = sync();
+    is_present_stored_ = synced.ok();
+    if (synced.ok() || synced.error().code() == ErrorCode::kCancelled) return synced;
+    if (request_.restore.force || live_.empty()) return {};
+    return Error(synced.error().code(), "the present state is not in a store, so the restore could not be undone: " +
+                                            synced.error().message() +
+                                            ". Nothing was changed; 'litefs export' saves it, and --force goes on");
+  }
+
+  std::string staged_path(size_t number) const { return directory_ + "/" + std::to_string(number) + ".db"; }
+
+  // On the session's threads.
+  Status stage(size_t number, PastDatabase& state, RestoredDatabase& entry, const RestoreProgress& progress) {
+    const auto live = live_.find(entry.name);
+    entry.is_unchanged = live != live_.end() && live->second.checksum == state.info().position.checksum;
+    if (entry.is_unchanged) {
+      entry.new_position = position_text(live->second);
+      return {};
+    }
+    const std::unique_ptr<File> file = TRY(files_.open(staged_path(number), OpenMode::kCreateNew));
+    return session_->restore_state(state, file.get(), progress);
+  }
+
+  Status import_one(const std::string& path, RestoredDatabase entry) {
+    if (!entry.is_unchanged) {
+      TRY(context_.check_interrupted());
+      const std::map<std::string, Position> before = TRY(live_positions(context_.node, entry.name));
+      const ImportRequest import{.file = path, .name = entry.name, .wait = request_.wait};
+      const Status imported = before.empty() ? import_new(import, entry.state.permissions) : import_file(import);
+      static_cast<void>(files_.remove(path).ok());
+      TRY(imported);
+      entry.new_position = context_.transferred.back().position;
+      before_.insert(before.begin(), before.end());
+    }
+    report_.restored.push_back(std::move(entry));
+    return {};
+  }
+
+  Status import_file(const ImportRequest& import) {
+    TRY(context_.node.is_remote() ? upload_database(files_, import, context_)
+                                  : import_database(files_, import, context_));
+    return {};
+  }
+
+  // An import makes no folders, and knows nothing of the permissions that the database had.
+  Status import_new(const ImportRequest& import, const std::optional<Permissions>& permissions) {
+    const mode_t mode = permissions ? permissions->mode : kImportedMode;
+    if (databases_dir_.path.empty()) {
+      TRY(import_file(import));
+      if ((kImportedMode & ~mode & 077) != 0) {
+        report_.warnings.push_back(import.name + " has the permissions of a new file, but was private: run chmod");
+      }
+      return {};
+    }
+    const std::unique_ptr<FileSystem> place = posix_file_system(nullptr, databases_dir_);
+    const std::string path = databases_dir_.path + "/" + import.name;
+    TRY(make_folders_as_node(*place, directory_of(path)));
+    const mode_t umask_before = umask(077 & ~mode);
+    const Status imported = import_file(import);
+    umask(umask_before);
+    TRY(imported);
+    if (!permissions) return {};
+    if (const Status set = place->set_owner(path, permissions->uid, permissions->gid, mode); !set.ok()) {
+      report_.warnings.push_back(import.name + " lacks the owner or the mode that it had: " + set.error().message());
+    }
+    return {};
+  }
+
+  // The import writes as the node's user.
+  Status make_folders_as_node(FileSystem& place, const std::string& path) {
+    const FileInfo socket = TRY(files_.info(context_.node.data_dir() + "/" + kStatusSocketName));
+    std::unique_ptr<EffectiveUser> node_user;
+    if (geteuid() == 0 && socket.uid != 0) node_user = TRY(EffectiveUser::become(socket.uid, socket.gid));
+    return place.make_directories(path);
+  }
+
+  // The databases are restored by now, so whatever fails here is only a warning.
+  void find_ways_back() {
+    const bool reads_node_store = node_store_ == request_.restore.backup.url;
+    Status can_search = Error(ErrorCode::kUnavailable, "the node's store was not read");
+    if (is_present_stored_ && !is_interrupted_ && !before_.empty()) {
+      const Status synced = sync();
+      if (!synced.ok()) report_.warnings.push_back("the restore is not in the store yet: " + synced.error().message());
+      if (synced.ok() && reads_node_store) can_search = session_->refresh();
+    }
+    // Without -from, the command takes the node's store.
+    const std::string flags = request_.node_flags + (reads_node_store ? request_.store_flags : "");
+    for (RestoredDatabase& db : report_.restored) {
+      if (db.is_unchanged) continue;
+      const std::string name = (db.name.starts_with('-') ? " -- " : " ") + as_shell_word(db.name);
+      const auto before = before_.find(db.name);
+      if (before == before_.end()) {
+        db.undo = context_.node.is_remote() ? "litefs delete" + name + "  # on the primary"
+                                            : "litefs delete" + request_.node_flags + name;
+      } else if (is_present_stored_) {
+        const Position last = position_to_go_back_to(db, before->second, &can_search);
+        db.undo = "litefs restore" + flags + " -txid " + position_text(last) + " -into-cluster";
+        db.undo += name;
+      }
+    }
+  }
+
+  Position position_to_go_back_to(const RestoredDatabase& db, const Position& before, Status* can_search) {
+    const Result<Position> after = parse_txid_or_position(db.new_position);
+    if (!after.ok() || after.value().txid.value <= before.txid.value + 1) return before;
+    Position last = before;
+    const auto search = [&](const RestoreProgress& progress) -> Status {
+      last = TRY(last_before_import(session_->reader(), db.name, before.txid, after.value().txid, progress));
+      return {};
+    };
+    if (can_search->ok()) *can_search = session_->run("finding the last transaction before the restore", search);
+    if (!can_search->ok()) {
+      report_.warnings.push_back(db.name + " was written during the restore, and the command that undoes it may " +
+                                 "leave out some of those transactions: " + can_search->error().message());
+    }
+    return last;
+  }
+
+  void name_later_databases() {
+    for (const std::string& name : report_.left_out) {
+      if (live_.contains(name)) report_.warnings.push_back(name + " did not exist then, and stays as it is");
+    }
+  }
+
+  FileSystem& files_;
+  const ClusterRestoreRequest& request_;
+  CommandContext& context_;
+  std::string node_store_;                  // its URL; empty: there is none
+  SharedDirectory databases_dir_;           // where applications open them; empty: it is out of reach
+  std::map<std::string, Position> live_;    // when the command began
+  std::map<std::string, Position> before_;  // just before their import
+  bool is_present_stored_ = false;
+  bool is_interrupted_ = false;
+  TemporaryDirectory temporary_;
+  std::string directory_;
+  std::unique_ptr<BackupSession> session_;
+  RestoreReport report_;
+};
+
+}  // namespace
+
+Result<RestoreReport> restore_into_cluster(FileSystem& files, const ClusterRestoreRequest& request,
+                                           CommandContext& context) {
+  return ClusterRestore(files, request, context).run();
+}
+
+std::string as_shell_word(const std::string& text) {
+  const auto is_plain = [](unsigned char c) {
+    return std::isalnum(c) != 0 || std::string_view("/._-:").find(static_cast<char>(c)) != std::string_view::npos;
+  };
+  if (std::all_of(text.begin(), text.end(), is_plain)) return text;
+  std::string quoted = "'";
+  for (const char c : text) quoted += c == '\'' ? "'\\''" : std::string(1, c);
+  return quoted + "'";
+}
+
+}  // namespace litefs

@@ -1,0 +1,269 @@
+#include "tools/cli/commands/cli_backup.h"
+
+#include <algorithm>
+
+#include "base/glob.h"
+#include "base/text_table.h"
+#include "base/time_text.h"
+#include "config/backup_keys.h"
+#include "db/state/paths.h"
+#include "tools/backup/backup_list.h"
+#include "tools/backup/backup_verify.h"
+#include "tools/backup/restore_cluster.h"
+#include "tools/client/temporary_directory.h"
+#include "tools/daemon/cli_config.h"
+#include "web/answers.h"
+
+namespace litefs {
+namespace {
+
+using FlagNames = std::vector<std::string>;
+
+Status refuse_flags(CliCall& call, const FlagNames& flags, const std::string& why) {
+  const auto given = std::find_if(flags.begin(), flags.end(), [&](const std::string& flag) { return call.has(flag); });
+  return given == flags.end() ? Status() : call.wrong("-" + *given + " " + why);
+}
+
+// Those of the flags that are given, as a command line that works in any directory.
+std::string repeated_flags(const CliCall& call, const FlagNames& flags) {
+  std::string line;
+  for (const std::string& flag : flags) {
+    if (!call.has(flag)) continue;
+    const bool is_path = flag == "config" || flag == "data" || flag == "ca" || flag == "key-file";
+    line += " -" + flag + " " + as_shell_word(is_path ? absolute_path(call.value(flag)) : call.value(flag));
+  }
+  return line;
+}
+
+bool names_a_node(const CliCall& call) { return call.has("url") || call.has("data"); }
+
+Result<LoadedConfig> config_of_call(const CliCall& call) {
+  return load_config({.path = call.value("config"), .ignores_security_errors = true});
+}
+
+Status take_store_flag(CliCall& call, const std::string& flag, Result<std::string> (*parse)(const std::string&),
+                       std::string* value) {
+  if (!call.has(flag)) return {};
+  const Result<std::string> parsed = parse(call.value(flag));
+  if (!parsed.ok()) return call.wrong("-" + flag + ": " + parsed.error().message());
+  *value = parsed.value();
+  return {};
+}
+
+// The configuration of this machine may be another cluster's, so its keys are used only for its own store.
+Result<BackupOptions> store_of_named_node(CliCall& call) {
+  NodeClient node = TRY(call.node());
+  const std::string url = TRY(backup_url_of(node, {}));
+  if (url.empty()) return Error(ErrorCode::kNotFound, "the node has no backup; -from URL names a store");
+  const Result<LoadedConfig> config = config_of_call(call);
+  if (config.ok() && config.value().options.backup.url == url) return config.value().options.backup;
+  return BackupOptions{.url = url};
+}
+
+Result<BackupOptions> configured_store(CliCall& call) {
+  if (call.has("from") && !call.has("config")) return BackupOptions();
+  if (names_a_node(call)) return store_of_named_node(call);
+  const Result<LoadedConfig> config = config_of_call(call);
+  if (!config.ok() && call.lacks_configuration(config.error())) {
+    return Error(ErrorCode::kNotFound, "name the store with -from URL, since there is " + config.error().message());
+  }
+  const BackupOptions backup = TRY(config).options.backup;
+  if (backup.is_on() || call.has("from")) return backup;
+  return Error(ErrorCode::kNotFound, config.value().path + " has no backup.url; -from URL names a store");
+}
+
+Result<BackupOptions> chosen_store(CliCall& call) {
+  BackupOptions backup = TRY(configured_store(call));
+  TRY(take_store_flag(call, "from", parse_backup_url, &backup.url));
+  TRY(take_store_flag(call, "endpoint", parse_s3_endpoint, &backup.s3.endpoint));
+  TRY(take_store_flag(call, "region", parse_s3_region, &backup.s3.region));
+  if (call.has("key-file")) {
+    backup.keys.clear();
+    backup.key_file = absolute_path(call.value("key-file"));
+  }
+  TRY(take_backup_key_variable({}, backup));
+  return backup;
+}
+
+// Runs work that is to end in order at a signal. Unlike CliCall::work(), it looks for no node.
+template <class Value>
+Result<Value> until_signal(CliCall& call, NodeClient node,
+                           const std::function<Result<Value>(FileSystem&, CommandContext&)>& work) {
+  const std::unique_ptr<Signals> signals = TRY(Signals::create());
+  const std::unique_ptr<FileSystem> files = posix_file_system();
+  const CliStreams& streams = call.streams();
+  CommandContext context{call.err(), streams.err_is_terminal, streams.in_fd, streams.out_fd, *signals, node};
+  Result<Value> value = work(*files, context);
+  signals->release();
+  return value;
+}
+
+// ---- restore ----
+
+Status check_restore_words(CliCall& call) {
+  const bool is_of_all = call.has("all");
+  const bool is_into_cluster = call.has("into-cluster");
+  TRY(call.exclude({"time", "txid"}));
+  if (is_of_all) TRY(refuse_flags(call, {"txid"}, "is of one database; -all takes -time"));
+  if (!is_into_cluster) TRY(refuse_flags(call, {"wait"}, "is for -into-cluster"));
+  if (call.words().size() == (is_of_all ? 0u : 1u) + (is_into_cluster ? 0u : 1u)) {
+    if (!is_of_all) TRY(check_database_name(call.words()[0]));
+    if (is_into_cluster) return {};
+    const std::string& target = call.words().back();
+    if (target == "-") return call.wrong("restore cannot write to standard output");
+    if (target.empty() || (!is_of_all && target.ends_with('/'))) return call.wrong("'" + target + "' names no file");
+    return {};
+  }
+  if (is_of_all) return call.wrong(is_into_cluster ? "-all -into-cluster takes no name" : "-all takes a directory");
+  return call.wrong(is_into_cluster ? "-into-cluster takes a database's name"
+                                    : "restore takes a database's name and a file");
+}
+
+Result<std::optional<ParsedTime>> chosen_time(CliCall& call) {
+  if (!call.has("time")) return std::optional<ParsedTime>();
+  const int64_t now_ms = system_clock()->wall_ms();
+  const Result<ParsedTime> time = parse_time(call.value("time"), now_ms);
+  if (!time.ok()) return call.wrong("-time: " + time.error().message());
+  if (time.value().wall_ms <= now_ms) return std::optional(time.value());
+  return Error(ErrorCode::kInvalid, taken_time_text(call.value("time"), time.value()) +
+                                        ", which is in the future: it is " + rfc3339_text(now_ms) +
+                                        " now. Without -time you get the newest state");
+}
+
+// Hex must be written in full. Otherwise 29 would be decimal and its neighbour 2a hex.
+Result<RestorePoint> chosen_transaction(CliCall& call) {
+  if (!call.has("txid")) return RestorePoint();
+  const std::string text = call.value("txid");
+  const bool has_checksum = text.find('/') != std::string::npos;
+  RestorePoint point;
+  if (has_checksum || text.size() == hex16(0).size()) {
+    const Result<Position> position = parse_txid_or_position(text);
+    if (position.ok()) point.txid = position.value().txid;
+    if (position.ok() && has_checksum) point.checksum = position.value().checksum;
+  } else if (const Result<uint64_t> number = parse_count(text); number.ok() && !text.starts_with('0')) {
+    point.txid = TxId{number.value()};
+  }
+  if (point.txid && point.txid->value != 0) return point;
+  return call.wrong("-txid: '" + text + "' is no transaction: give a decimal number from 1, all 16 hex digits of a " +
+                    "TXID, or TXID/CHECKSUM");
+}
+
+Result<RestoreReport> run_restore(CliCall& call, const RestoreRequest& request) {
+  if (!call.has("into-cluster")) {
+    return until_signal<RestoreReport>(call, NodeClient(""), [&](FileSystem& files, CommandContext& context) {
+      return restore_to_files(files, request, absolute_path(call.words().back()), context);
+    });
+  }
+  const ClusterRestoreRequest into{.restore = request,
+                                   .wait = TRY(call.duration("wait", kImportWaitDefault)),
+                                   .node_flags = repeated_flags(call, {"config", "data", "url", "ca"}),
+                                   .store_flags = repeated_flags(call, {"from", "endpoint", "region", "key-file"})};
+  return until_signal<RestoreReport>(call, TRY(call.node()), [&](FileSystem& files, CommandContext& context) {
+    return restore_into_cluster(files, into, context);
+  });
+}
+
+// ---- backup ----
+
+Result<int> list_backup(CliCall& call, const std::string& pattern) {
+  TRY(refuse_flags(call, {"txid", "timeout", "full"}, "is not for 'backup list'"));
+  const BackupOptions backup = TRY(chosen_store(call));
+  const auto read = [&](FileSystem& files, CommandContext& context) -> Result<BackupSummary> {
+    TemporaryDirectory scratch;
+    return TRY(BackupSession::open(files, backup, TRY(scratch.make("backup")), context))->summary();
+  };
+  BackupSummary summary = TRY(until_signal<BackupSummary>(call, NodeClient(""), read));
+  if (!pattern.empty()) {
+    std::erase_if(summary.databases,
+                  [&](const BackedUpDatabase& db) { return db.name != pattern && !matches_glob(pattern, db.name); });
+    if (summary.databases.empty() && summary.damage.empty()) {
+      return Error(ErrorCode::kNotFound, "the backup has no database '" + printable(pattern) + "'");
+    }
+  }
+  call.show(call.has("json") ? backup_list_json(backup.url, summary) : backup_list_text(backup.url, summary));
+  if (summary.damage.empty()) return 0;
+  return Error(ErrorCode::kCorrupt, "later moments cannot be read: " + summary.damage);
+}
+
+Result<int> verify_the_backup(CliCall& call, const std::string& name) {
+  TRY(refuse_flags(call, {"txid"}, "is not for 'backup verify'"));
+  BackupVerifyRequest request{.name = name, .reads_all = call.has("full")};
+  request.sync_time_max = TRY(call.duration("timeout", request.sync_time_max));
+  request.backup = TRY(chosen_store(call));
+  request.asks_node = names_a_node(call) || config_of_call(call).ok();
+  const BackupVerdict verdict = TRY(until_signal<BackupVerdict>(
+      call, request.asks_node ? TRY(call.node()) : NodeClient(""),
+      [&](FileSystem& files, CommandContext& context) { return verify_backup(files, request, context); }));
+  call.out() << (call.has("json") ? verdict.json() : verdict.text());
+  return verdict.is_ok() ? 0 : kExitFailure;
+}
+
+// Only the primary uploads, so a replica is asked for nothing but the way there.
+Result<std::string> ask_uploader(CliCall& call, const std::function<Result<std::string>(NodeClient&)>& ask) {
+  TRY(refuse_flags(call, {"from", "endpoint", "region", "key-file", "full"}, "is not for a command that asks a node"));
+  NodeClient node = TRY(call.node());
+  if (TRY(parse_answer(TRY(node.fetch("GET", "/backup"))))["state"].text() != "standby") return ask(node);
+  const std::string url = TRY(primary_url_of(node));
+  if (url.empty()) return ask(node);
+  NodeClient primary("", TRY(parse_http_url(url)));
+  primary.set_login(call.login());
+  Result<std::string> answer = ask(primary);
+  if (answer.ok()) return answer;
+  return answer.error().with_context("the node is a replica, and its primary is " + printable(url));
+}
+
+Result<int> sync_the_backup(CliCall& call, const std::string& name) {
+  if (name.empty()) TRY(refuse_flags(call, {"txid"}, "needs a database's name"));
+  const BackupSyncRequest request{.name = name,
+                                  .txid = TRY(chosen_transaction(call)).txid,
+                                  .time_max = TRY(call.duration("timeout", kBackupSyncTimeDefault))};
+  const std::string answer = TRY(ask_uploader(call, [&](NodeClient& node) { return sync_backup(node, request); }));
+  const Json status = TRY(parse_answer(answer));
+  const std::string stored = name.empty() ? "all commits" : name + " up to " + status["stored_position"].text();
+  call.out() << (call.has("json") ? answer : printable(status["url"].text() + " has " + stored) + "\n");
+  return 0;
+}
+
+Result<int> show_backup_status(CliCall& call) {
+  TRY(refuse_flags(call, {"txid", "timeout"}, "is not for 'backup status'"));
+  const std::string answer = TRY(ask_uploader(call, [](NodeClient& node) { return node.fetch("GET", "/backup"); }));
+  const Json status = TRY(parse_answer(answer));
+  call.out() << (call.has("json") ? answer : node_backup_text(status));
+  return needs_an_operator(status) ? kExitFailure : 0;
+}
+
+}  // namespace
+
+Result<int> restore_command(CliCall& call) {
+  TRY(check_restore_words(call));
+  RestoreRequest request{.name = call.has("all") ? "" : call.words()[0], .force = call.has("force")};
+  request.point = TRY(chosen_transaction(call));
+  const std::optional<ParsedTime> time = TRY(chosen_time(call));
+  request.backup = TRY(chosen_store(call));
+  if (time) {
+    request.point.time_ms = time->wall_ms;
+    // Before the work, so that whoever meant another zone can interrupt it.
+    if (!call.has("json")) call.out() << taken_time_text(call.value("time"), *time) << std::endl;
+  }
+  const RestoreReport report = TRY(run_restore(call, request));
+  call.out() << (call.has("json") ? report.json(time) : report.text(call.has("all"))) << std::flush;
+  call.err() << report.remarks() << std::flush;
+  return report.is_ok() ? 0 : kExitFailure;
+}
+
+Result<int> backup_command(CliCall& call) {
+  const std::vector<std::string>& words = call.words();
+  const std::string verb = words.empty() ? "" : words[0];
+  const bool takes_name = verb == "list" || verb == "verify" || verb == "sync";
+  if (!takes_name && verb != "status") return call.wrong("backup takes list, verify, sync or status");
+  if (words.size() > (takes_name ? 2u : 1u)) {
+    return call.wrong("backup " + verb + (takes_name ? " takes at most one database's name" : " takes no name"));
+  }
+  if (verb == "status") return show_backup_status(call);
+  const std::string name = words.size() == 2 ? words[1] : "";
+  if (verb == "list") return list_backup(call, name);
+  if (words.size() == 2) TRY(check_database_name(name));
+  return verb == "verify" ? verify_the_backup(call, name) : sync_the_backup(call, name);
+}
+
+}  // namespace litefs

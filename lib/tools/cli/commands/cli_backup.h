@@ -1,0 +1,12 @@
+// `litefs restore` and `litefs backup`: their flags, and which store and node they mean. lib/tools/backup does the
+// work. Thread rule: the main thread.
+#pragma once
+
+#include "tools/cli/cli_call.h"
+
+namespace litefs {
+
+Result<int> restore_command(CliCall& call);
+Result<int> backup_command(CliCall& call);
+
+}  // namespace litefs
