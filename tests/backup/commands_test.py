@@ -351,6 +351,7 @@ class Looking(CommandCase):
         primary.stop()
         self.failed(f"its primary is {primary.url}", replica.litefs("backup", "status"))
         self.assertIn("not compared with a node", self.succeeds(primary, "backup", "verify"))
+        self.assertIn("no node runs", json.loads(self.succeeds(primary, "backup", "verify", "--json"))["not_compared"])
 
     def test_a_store_that_fails_makes_every_command_fail(self):
         node = self.backed_up_node().start()

@@ -160,7 +160,7 @@ std::string BackupVerdict::json() const {
     json.key("checked_bytes").value(db.state ? db.state->size_bytes() : 0).key("matches_node").value(db.is_compared);
     json.key("note").value(db.note).key("error").value(db.error).end_object();
   }
-  return json.end_array().end_object().take();
+  return json.end_array().key("not_compared").value(not_compared).end_object().take();
 }
 
 Result<BackupVerdict> verify_backup(FileSystem& files, const BackupVerifyRequest& request, CommandContext& context) {
