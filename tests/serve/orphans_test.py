@@ -125,6 +125,20 @@ class InPlace(ServeCase):
         self.assert_overwritten(primary, before)
         self.assert_same([primary, replica])
 
+    def test_the_wal_of_a_killed_connection_is_not_laid_over_a_copy_that_was_reported(self):
+        primary, replica = self.pair()
+        larger = self.plain_file(WAL, CREATE, insert(7), "CREATE TABLE more(x)")
+        with subprocess.Popen(["sqlite3", "-cmd", ".timeout 1000000", primary.mount / "app.db"], bufsize=0,
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE) as shell:
+            shell.stdin.write(f"{insert(2)}; SELECT 1;\n".encode())
+            shell.stdout.readline()
+            while not is_checkpointed(primary):  # without a pause, to come before the node has noted the file
+                pass
+            shutil.copyfile(larger, primary.mount / "app.db")
+            until(lambda: "close all of them" in state_of(primary, "app.db").get("detail", ""))
+            shell.kill()
+        replica.until_rows([7])
+
     def test_links_and_encrypted_files_are_reported(self):
         primary, _ = self.pair()
         os.symlink(self.plain_file(CREATE), primary.mount / "link.db")

@@ -114,6 +114,12 @@ Status PlainStart::check_backfilled_pages(const OnDisk& disk) {
     TRY(files_.read_file_page(pgno, in_file));
     TRY(disk.read(pgno, in_wal));
     if (in_file == in_wal) return {};
+    // For drop_stale_wal(): the last connection may leave the WAL behind, and a new index forgets the checkpoint.
+    ControlState control = state_.control();
+    if (!control.wal_in_file && progress->frames_left() == 0 && progress->header.anchor() == control.current.anchor) {
+      control.wal_in_file = true;
+      state_.store(control);
+    }
     return Error(ErrorCode::kBusy, "its file was overwritten while connections were open: close all of them");
   });
 }
