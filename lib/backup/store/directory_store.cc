@@ -36,12 +36,16 @@ class DirectoryStore final : public ObjectStore {
 
   Result<Bytes> get(const std::string& key) override {
     TRY(check_running());
-    return env_.files.read_all(root_ + key, kObjectBytesMax);
+    Result<Bytes> bytes = env_.files.read_all(root_ + key, kObjectBytesMax);
+    if (!bytes.ok()) return explained(bytes.error());
+    return bytes;
   }
 
   Result<Bytes> get_range(const std::string& key, Range range) override {
     TRY(check_running());
-    const std::unique_ptr<File> file = TRY(env_.files.open(root_ + key, OpenMode::kReadOnly));
+    Result<std::unique_ptr<File>> opened = env_.files.open(root_ + key, OpenMode::kReadOnly);
+    if (!opened.ok()) return explained(opened.error());
+    const std::unique_ptr<File> file = std::move(opened).value();
     const uint64_t size_bytes = TRY(file->info()).size_bytes;
     Bytes bytes(std::min(range.size_bytes, size_bytes - std::min(size_bytes, range.offset_bytes)));
     bytes.resize(TRY(file->read_at(range.offset_bytes, bytes)));
@@ -52,6 +56,7 @@ class DirectoryStore final : public ObjectStore {
     TRY(check_running());
     ListPage page;
     TRY(list_below(request.prefix, request, page));
+    if (page.objects.empty()) TRY(check_root());
     return page;
   }
 
@@ -66,6 +71,21 @@ class DirectoryStore final : public ObjectStore {
  private:
   Status check_running() const {
     return is_cancelled_ ? Error(ErrorCode::kCancelled, "the request to " + url_ + " is cancelled") : Status();
+  }
+
+  // A directory that is not made yet is an empty store. A file in its way is none, nor is a link that leads nowhere.
+  Status check_root() {
+    for (std::string path = root_.substr(0, root_.size() - 1); path.size() > 1; path = directory_of(path)) {
+      if (!env_.files.info(path).ok()) continue;
+      if (env_.files.info(path + "/.").ok()) break;
+      return Error(ErrorCode::kIo, path + " is no directory that can be used");
+    }
+    return {};
+  }
+
+  Error explained(const Error& error) {
+    const Status usable = error.code() == ErrorCode::kNotFound ? check_root() : Status();
+    return usable.ok() ? error : usable.error();
   }
 
   // Some file systems have no permissions of their own, and refuse this. There the mount's options decide.
