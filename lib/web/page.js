@@ -8,6 +8,7 @@ const ANSWER_MAX_MS = 5000;
 const GRAPH_SPANS_MS = [30e3, 60e3, 120e3, 300e3];
 const LAG_WARNING_MS = 5000;
 const BACKUP_LAG_WARNING_MS = 5 * 60e3;
+const BACKUP_GAP_WARNING_MS = 86400e3;
 const BEHIND_WARNING = 1000;
 const ROWS = 15;
 const EVENTS_MAX = 100;
@@ -161,11 +162,12 @@ function showBackup() {
   const {backup} = overview;
   set($("backup-store"), backup ? facts(backup.url, backup.encrypted ? "encrypted" : "not encrypted") : "");
   set($("backup-state"), backup ? backupState(backup)
-    : toned("", "No backup is configured. Replicas do not help against a wrong DELETE or a lost cluster: set backup.url."));
+    : toned("", "No backup is configured. Replicas do not help against a wrong DELETE: set backup.url."));
   const shown = !backup || backup.state === "standby" ? {} : {
     "Lag": duration(backup.lag_ms),
     "Last upload": backup.uploaded_at ? moment(backup.uploaded_at) : "none since the start",
     "Last verification": backup.verified_at ? moment(backup.verified_at) : "none yet",
+    ...backup.gap_at && {"Last gap": moment(backup.gap_at)},
     "Stored": size(backup.stored_bytes),
     "Failed requests": number(backup.requests.failed),
   };
@@ -179,7 +181,9 @@ function* backupNotices({state, error, damage, warning, lag_ms, gap_at}) {
   if (lag_ms >= BACKUP_LAG_WARNING_MS) {
     yield ["warn", "The backup is behind.", "The store lacks commits that are over five minutes old."];
   }
-  if (gap_at) yield ["warn", "The backup has a gap.", `Transactions before ${moment(gap_at)} were skipped.`];
+  if (gap_at && Date.now() - Date.parse(gap_at) < BACKUP_GAP_WARNING_MS) {
+    yield ["warn", "The backup has a gap.", `Some transactions before ${moment(gap_at)} were skipped.`];
+  }
   if (warning) yield ["warn", "The backup's store is limited:", warning];
 }
 
