@@ -80,6 +80,7 @@ static void check_sql(litefs_node* node) {
   CHECK(after.txid == before.txid + 1 && after.epoch == before.epoch && after.checksum != before.checksum);
   CHECK(litefs_delete(node, "c.db") == LITEFS_BUSY);
   CHECK(litefs_delete(node, "none.db") == LITEFS_NOT_FOUND);
+  CHECK(litefs_backup_sync(node, NULL, 0) == LITEFS_UNSUPPORTED);
   CHECK(litefs_wait_position(node, "c.db", &after, 0) == LITEFS_OK);
   ++after.txid;
   CHECK(litefs_wait_position(node, "c.db", &after, 1) == LITEFS_TIMED_OUT);

@@ -3,6 +3,10 @@
 Arguments: the extension, then unittest's. Ends with 77 where Python's sqlite3 cannot load extensions.
 """
 
+import contextlib
+import fcntl
+import http.client
+import json
 import os
 import shutil
 import sqlite3
@@ -41,6 +45,44 @@ class Case(unittest.TestCase):
         self.config("first", True, listen=address, primary=address)
         replica = self.node("second", LITEFS_CONFIG=self.config("second", False, primary=address)).load()
         return primary, replica
+
+
+class BackupTest(Case):
+    def stored_position(self, owner, name):
+        with contextlib.closing(http.client.HTTPConnection(address_in(owner.log_path))) as connection:
+            connection.request("GET", "/backup?name=" + name)
+            return json.load(connection.getresponse())["stored_position"]
+
+    def test_the_owner_and_its_client_wait_until_their_commits_are_stored(self):
+        config, store = self.config("first", True), os.path.join(self.directory, "store")
+        with open(config, "a") as out:
+            out.write('backup:\n  url: "file://%s"\n  interval: 1h\n' % store)
+        owner, client = (self.node("first", LITEFS_CONFIG=config).load().open() for _ in range(2))
+        owner.sql("PRAGMA journal_mode=WAL")
+        owner.sql("CREATE TABLE t(x)")
+        for node in (owner, client):
+            node.sql("ATTACH 'file:other.db?vfs=litefs' AS second")
+            node.sql("CREATE TABLE IF NOT EXISTS second.u(x)")
+            for table, name, arguments in (("t", "app.db", ""), ("t", "app.db", "'main', 4000000"),
+                                           ("u", "other.db", "'second'"), ("u", "other.db", "'other.db'")):
+                node.sql("INSERT INTO %s VALUES(1)" % table)
+                self.assertEqual(node.value("SELECT litefs_backup_sync(%s)" % arguments), 1)
+                self.assertEqual(self.stored_position(owner, name), node.value("SELECT litefs_position('%s')" % name))
+            for arguments, words in (("'none.db'", "none.db"), ("NULL", "is NULL"), ("'main', -1", "timeout")):
+                self.assertIn(words, node.error("sql", "c", "SELECT litefs_backup_sync(%s)" % arguments))
+
+        with open(os.path.join(store, ".lock"), "a") as lock:
+            fcntl.lockf(lock, fcntl.LOCK_EX)  # uploads hang
+            client.sql("INSERT INTO t VALUES(2)")
+            self.assertIn("litefs_backup_sync: ", client.error("sql", "c", "SELECT litefs_backup_sync('main', 10)"))
+            client.send("sql", "c", "SELECT litefs_backup_sync('main', 4000000)")
+            owner.clean_up()
+        self.assertEqual(client.receive(), [[1]])
+        self.assertEqual(self.stored_position(client, "app.db"), client.value("SELECT litefs_position()"))
+
+    def test_without_a_backup_the_wait_is_an_error(self):
+        node = self.start_primary().open()
+        self.assertIn("backup.url is not set", node.error("sql", "c", "SELECT litefs_backup_sync()"))
 
 
 class PairTest(Case):

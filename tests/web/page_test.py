@@ -189,6 +189,22 @@ class Page(Case):
         self.assertIn("\nlitefs_lost_states 1\n", old.request("/metrics").text)
         self.assertIn("default-src 'none'", old.request("/").getheader("Content-Security-Policy"))
 
+    def test_the_backup_is_shown_and_its_error_is_never_markup(self):
+        self.open(self.node().start()).shows("#backup", "No backup is configured.")
+        store = self.top / "<img src=x>"
+        store.touch()
+        node = self.node(backup={"url": f"file://{store}"}).start()
+        node.sql("orders.db", TABLE)
+        page = self.open(node)
+        page.shows("#notices li", "The backup fails:")
+        page.shows("#backup-state", str(store))
+        self.assertEqual(page.value("document.images.length"), 0)
+        self.check_fits_a_phone("phone-backup")
+        store.unlink()
+        page.shows("#backup", "Up to date Lag 0 ms Last upload")
+        self.assertEqual(page.texts("#notices li"), [])
+        page.shot("backup")
+
     def test_an_open_port_is_a_warning(self):
         node = self.node()
         page = self.open(node.configure(http={"addr": f":{node.port}"}).start())

@@ -93,6 +93,7 @@ Result<int> doctor_command(CliCall& call) {
   }
   if (!exam.data_dir.empty()) examine_data_directory(exam);
   examine_security(exam);
+  examine_backup(exam);
   exam.login = call.login();
   if (call.has("data")) exam.login.security = {};  // a file that is found may be another node's
   TRY(examine_cluster(exam));

@@ -47,6 +47,8 @@ std::optional<pid_t> find_node_process(const std::string& data_dir);
 void note_start_error(Examination& exam, const std::string& check, const Error& error, const std::string& advice);
 // The secret and the certificates as a start reads them, and the security of the node if it runs (doctor_security.cc).
 void examine_security(Examination& exam);
+// The backup's store, and the backup of the node if it runs (doctor_backup.cc).
+void examine_backup(Examination& exam);
 // The data directory and the lease, as a start checks them (doctor_start.cc).
 void examine_data_directory(Examination& exam);
 // The limit of open files: of the running node, or with a null `node` of this process (doctor_machine.cc).

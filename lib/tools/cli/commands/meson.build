@@ -14,6 +14,7 @@ tools_sources += files(
   'cli_verify.cc',
   'config_command.cc',
   'doctor.cc',
+  'doctor_backup.cc',
   'doctor_cluster.cc',
   'doctor_machine.cc',
   'doctor_security.cc',
