@@ -50,9 +50,11 @@ bool NodeServices::is_drained() const { return !proxy_ || proxy_->is_drained(); 
 void NodeServices::stop() {
   web_.reset();
   node_->stop();
+  if (!backup_ || !backup_outcome_.ok()) return;
+  backup_outcome_ = backup_->outcome(*node_);
+  if (backup_outcome_.ok()) return;
+  node_->environment().log.error("the backup may lack the last commits").error(backup_outcome_.error());
 }
-
-Status NodeServices::backup_outcome() const { return backup_ ? backup_->outcome() : Status(); }
 
 void NodeServices::close_proxy() {
   if (proxy_) proxy_->close();

@@ -52,7 +52,7 @@ class NodeServices {
   // May be called again.
   void stop();
   // After stop(): an error if the backup lacks commits, and no other node has taken over.
-  Status backup_outcome() const;
+  const Status& backup_outcome() const { return backup_outcome_; }
   void close_proxy();
   // Ends the proxy and frees its port, at any step.
   void end_proxy();
@@ -65,6 +65,7 @@ class NodeServices {
   std::unique_ptr<BackupService> backup_;  // null if there is none
   std::unique_ptr<Node> node_;
   std::unique_ptr<WebService> web_;  // null after stop()
+  Status backup_outcome_;
   std::unique_ptr<Proxy> proxy_;     // null if there is none
 };
 

@@ -67,6 +67,7 @@ struct Upkeep {
   std::string restored_last;    // the database of the last one
   std::string damage;           // that the last verification has found, or that has been found since
   int64_t gap_ms = 0;
+  int64_t trusted_ms = 0;       // the time by which states expire. It follows a clock that jumps ahead only slowly
   int64_t horizon_ms = 0;       // states before this time may have expired
   RunId keeps_runs_before = 0;  // their catalog was lost, so nobody knows which of their objects are of use
 };

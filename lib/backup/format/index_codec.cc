@@ -59,8 +59,8 @@ void stored_fields(auto& io, IsA<ObjectInfo> auto& v) {
   io(v.size_bytes, v.dropped_ms, v.is_hourly, v.has_expired, v.is_lost);
 }
 void stored_fields(auto& io, IsA<Upkeep> auto& v) {
-  io(v.regrouped_ms, v.daily_ms, v.verified_ms, v.next_restore_ms, v.restored_last, v.damage, v.gap_ms, v.horizon_ms,
-     fixed64(v.keeps_runs_before));
+  io(v.regrouped_ms, v.daily_ms, v.verified_ms, v.next_restore_ms, v.restored_last, v.damage, v.gap_ms, v.trusted_ms,
+     v.horizon_ms, fixed64(v.keeps_runs_before));
 }
 void stored_fields(auto& io, IsA<BackupCatalog> auto& v) {
   io(v.run, v.next_pack, fixed64(v.last_hash), v.time_ms, v.seals, v.upkeep, v.objects, v.databases);

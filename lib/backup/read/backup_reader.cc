@@ -75,7 +75,7 @@ class StoreReader final : public BackupReader, public std::enable_shared_from_th
     const PastDatabase::Info& info = replay->info();
     if (info.size_pages == 0) {
       return Error(ErrorCode::kNotFound, name + " was deleted at " + rfc3339_text(info.time_ms) + ", by transaction " +
-                                             std::to_string(info.position.txid.value) + "; name an earlier moment");
+                                             hex16(info.position.txid.value) + "; name an earlier moment");
     }
     const RestorePoint same{.txid = info.position.txid, .checksum = info.position.checksum};
     return past_database(env_.runtime, std::move(replay),
@@ -140,8 +140,8 @@ class StoreReader final : public BackupReader, public std::enable_shared_from_th
       const Result<RestorePlan> plan = plan_restore(used.chain->catalog, used.chain->damage, name, point, meanings);
       if (!plan.ok() && meanings == 0) return plan.error();
       if (!plan.ok()) {
-        return Error(ErrorCode::kInvalid, "in the backup, transaction " + std::to_string(point.txid->value) + " of " +
-                                              name + " has another checksum");
+        return Error(ErrorCode::kInvalid, "in the backup, transaction " + hex16(point.txid->value) + " of " + name +
+                                              " has another checksum");
       }
       Result<std::unique_ptr<Replay>> replay = Replay::load(*used.fetcher, plan.value(), progress);
       if (!replay.ok()) {

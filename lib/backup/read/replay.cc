@@ -185,7 +185,7 @@ Status Replay::load_record(const RestorePlan& plan, const Section& section, Reco
   if (has_ended_) return {};
   if (header.txid_first.value != info_.position.txid.value + 1 || header.before != info_.position.checksum ||
       (header.size_after != 0 && header.page_size != info_.page_size)) {
-    return wrong("transaction " + std::to_string(header.txid_first.value) + " does not follow the one before it");
+    return wrong("transaction " + hex16(header.txid_first.value) + " does not follow the one before it");
   }
   const bool is_fuzzy = plan.snapshot && header.txid_last <= plan.snapshot->consistent.txid;
   while (const std::optional<EncodedPage> page = TRY(reader.next())) {

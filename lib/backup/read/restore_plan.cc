@@ -20,9 +20,9 @@ Error point_not_reached(const BackupCatalog& catalog, const std::string& name, c
   const std::string since = rfc3339_text(oldest.first->time_ms);
   if (point.txid) {
     const Timeline& newest = timelines.back().first ? timelines.back() : timelines[timelines.size() - 2];
-    return {ErrorCode::kInvalid, "the backup does not have transaction " + std::to_string(point.txid->value) + " of " +
-                                     name + ": its oldest is " + std::to_string(oldest.first->position.txid.value) +
-                                     ", and its newest " + std::to_string(newest.last().txid.value) +
+    return {ErrorCode::kInvalid, "the backup does not have transaction " + hex16(point.txid->value) + " of " + name +
+                                     ": its oldest is " + hex16(oldest.first->position.txid.value) +
+                                     ", and its newest " + hex16(newest.last().txid.value) +
                                      "; 'litefs backup list' shows what lies between"};
   }
   const bool is_first_life = oldest.begin == Timeline::Begin::kCreated && oldest.has_creation;
@@ -32,42 +32,72 @@ Error point_not_reached(const BackupCatalog& catalog, const std::string& name, c
   return {ErrorCode::kInvalid, "the backup of " + name + " does not reach back to that time: it begins at " + since};
 }
 
-const BackupSnapshot* snapshot_for_point(const Timeline& timeline, const RestorePoint& point, TxId until) {
-  if (point.txid || !point.time_ms) return timeline.snapshot_for(until);
-  const BackupSnapshot* found =
-      timeline.has_creation || timeline.snapshots.empty() ? nullptr : timeline.snapshots.data();
-  for (const BackupSnapshot& snapshot : timeline.snapshots) {
-    if (snapshot.time_ms <= *point.time_ms) found = &snapshot;
+// The section with the latest first time that is not after `time_ms`; null: there is none. As a rule times rise, and it
+// is the last such section. After a clock was wrong they do not.
+const Section* section_at(const Timeline& timeline, int64_t time_ms) {
+  const Section* found = nullptr;
+  for (const Section& section : timeline.sections) {
+    if (section.first_ms <= time_ms && (!found || section.first_ms >= found->first_ms)) found = &section;
   }
   return found;
 }
 
+int64_t latest_time_until(const Timeline& timeline, int64_t time_ms) {
+  const Section* section = section_at(timeline, time_ms);
+  return std::max(timeline.first->time_ms, section ? section->first_ms : 0);
+}
+
+// Null: none holds the point.
+const Timeline* timeline_for(const std::vector<Timeline>& timelines, const RestorePoint& point, size_t older_meanings) {
+  const bool is_by_time = point.time_ms && !point.txid;
+  const Timeline* found = nullptr;
+  for (auto timeline = timelines.rbegin(); timeline != timelines.rend(); ++timeline) {
+    if (!holds_point(*timeline, point)) continue;
+    if (!is_by_time && older_meanings-- == 0) return &*timeline;
+    if (!is_by_time) continue;
+    if (!found || latest_time_until(*timeline, *point.time_ms) > latest_time_until(*found, *point.time_ms))
+      found = &*timeline;
+  }
+  return found;
+}
+
+// Whether a transaction before the plan's end has a later time than the point, or one after it an earlier time.
+bool is_time_ambiguous(const std::vector<Timeline>& timelines, const Timeline& chosen, const RestorePlan& plan) {
+  const auto is_out_of_order = [&](const Section& section) {
+    if (section.last.txid <= chosen.first->position.txid) return false;
+    return section.first > plan.until ? section.first_ms <= *plan.until_ms
+                                      : section.last.txid < plan.at_least && section.last_ms > *plan.until_ms;
+  };
+  const auto begins_before = [&](const Timeline& later) {
+    return later.first && later.first->time_ms <= *plan.until_ms;
+  };
+  return std::any_of(chosen.sections.begin(), chosen.sections.end(), is_out_of_order) ||
+         std::any_of(&chosen + 1, timelines.data() + timelines.size(), begins_before);
+}
+
 RestorePlan plan_in_timeline(const Timeline& timeline, const RestorePoint& point) {
   RestorePlan plan;
-  plan.until = point.txid.value_or(timeline.last().txid);
-  plan.at_least = timeline.first->position.txid;
+  plan.at_least = plan.until = point.txid.value_or(timeline.last().txid);
+  if (point.time_ms && !point.txid) {
+    plan.until_ms = point.time_ms;
+    plan.at_least = plan.until = timeline.first->position.txid;
+    if (const Section* section = section_at(timeline, *point.time_ms)) {
+      plan.at_least = std::max(plan.at_least, section->last_ms <= *point.time_ms ? section->last.txid : section->first);
+      plan.until = std::max(plan.at_least, section->last.txid);
+    }
+    const BackupSnapshot* within = timeline.snapshot_for(plan.until);
+    if (within && within->time_ms <= *point.time_ms) plan.at_least = std::max(plan.at_least, within->consistent.txid);
+  }
   plan.info.position = timeline.start;
   plan.info.time_ms = timeline.first->time_ms;
   plan.info.page_size = timeline.page_size;
-  if (const BackupSnapshot* snapshot = snapshot_for_point(timeline, point, plan.until)) {
+  if (const BackupSnapshot* snapshot = timeline.snapshot_for(plan.at_least)) {
     plan.snapshot = *snapshot;
-    plan.at_least = std::max(plan.at_least, snapshot->consistent.txid);
     plan.info.position = snapshot->first;
-    plan.info.time_ms = snapshot->time_ms;
+    const auto section = timeline.section_after(TxId{snapshot->first.txid.value - 1});
+    const bool ends_section = section != timeline.sections.end() && section->last == snapshot->first;
+    plan.info.time_ms = ends_section ? section->last_ms : snapshot->time_ms;
     plan.info.size_pages = snapshot->size_pages;
-  }
-  if (point.time_ms && !point.txid) {
-    // From the end, so that one record with a time far ahead does not hide all after it.
-    const auto last = std::find_if(timeline.sections.rbegin(), timeline.sections.rend(),
-                                   [&](const Section& section) { return section.first_ms <= *point.time_ms; });
-    plan.until = plan.at_least;
-    if (last != timeline.sections.rend()) {
-      plan.at_least = std::max(plan.at_least, last->first);
-      plan.until = std::max(plan.at_least, last->last.txid);
-    }
-    plan.until_ms = point.time_ms;
-  } else {
-    plan.at_least = plan.until;
   }
   if (plan.until <= plan.info.position.txid) return plan;
   for (auto section = timeline.section_after(plan.info.position.txid);
@@ -106,19 +136,18 @@ Result<RestorePlan> plan_restore(const BackupCatalog& catalog, const std::string
     return damage.empty() ? Error(ErrorCode::kNotFound, "the backup has no database " + name) : cut_short;
   }
   const std::vector<Timeline>& timelines = found->second.timelines;
-  size_t skipped = 0;
-  for (size_t index = timelines.size(); index-- > 0;) {
-    const Timeline& timeline = timelines[index];
-    if (!holds_point(timeline, point) || skipped++ < older_meanings) continue;
-    RestorePlan plan = plan_in_timeline(timeline, point);
-    plan.name = name;
-    plan.info.id = found->second.id;
-    plan.info.permissions = found->second.permissions;
-    if (point.txid || point.time_ms.value_or(INT64_MAX) < timeline.last_ms) return plan;
-    plan.info.caveat = index + 1 < timelines.size() ? gap_caveat(timeline, timelines[index + 1]) : damage;
-    return plan;
+  const Timeline* timeline = timeline_for(timelines, point, older_meanings);
+  if (!timeline) return damage.empty() || !point.txid ? point_not_reached(catalog, name, point) : cut_short;
+  RestorePlan plan = plan_in_timeline(*timeline, point);
+  plan.name = name;
+  plan.info.id = found->second.id;
+  plan.info.permissions = found->second.permissions;
+  if (plan.until_ms && is_time_ambiguous(timelines, *timeline, plan)) {
+    plan.info.caveat = "a primary's clock was wrong, so this time may mean another transaction; a TXID leaves no doubt";
+  } else if (!point.txid && point.time_ms.value_or(INT64_MAX) >= timeline->last_ms) {
+    plan.info.caveat = timeline == &timelines.back() ? damage : gap_caveat(*timeline, timeline[1]);
   }
-  return damage.empty() || !point.txid ? point_not_reached(catalog, name, point) : cut_short;
+  return plan;
 }
 
 }  // namespace litefs

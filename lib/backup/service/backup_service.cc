@@ -19,6 +19,7 @@ constexpr std::chrono::milliseconds kRunPauseFirst{250};
 constexpr std::chrono::milliseconds kRunPauseMax{30'000};
 constexpr std::chrono::milliseconds kRefusedPauseMax{600'000};
 constexpr std::chrono::milliseconds kSyncLookEvery{100};
+constexpr int kLastUploadsMax = 5;
 
 bool is_refusal(const Error& error) {
   const ErrorCode code = error.code();
@@ -32,6 +33,17 @@ BackupProgress::Positions positions_of(const std::vector<std::shared_ptr<Databas
   for (const std::shared_ptr<Database>& database : databases)
     positions.emplace_back(database->name(), database->position());
   return positions;
+}
+
+// Goes on after an error, and answers the first.
+Status drain_databases(const std::vector<std::shared_ptr<Database>>& databases) {
+  Status outcome;
+  for (const std::shared_ptr<Database>& database : databases) {
+    if (database->state() != DatabaseState::kReady) continue;
+    const Status drained = database->update_position();
+    if (outcome.ok() && !drained.ok()) outcome = drained.error().with_context(database->name());
+  }
+  return outcome;
 }
 
 class NodeBackup final : public BackupService, private NodeWatcher {
@@ -91,8 +103,6 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     Node* const node = node_;
     if (!node) return;
     outcome_ = upload_the_rest(*node);
-    if (!outcome_.ok())
-      env_.log.error("the node stops, and the backup may lack its last commits").error(outcome_.error());
     node->watchers().remove(*this);
     {
       MutexLock lock(mutex_);
@@ -103,7 +113,14 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     node_ = nullptr;
   }
 
-  Status outcome() override { return outcome_; }
+  Status outcome(Node& node) override {
+    for (const auto& [name, position] : final_ ? positions_of(node.store().all()) : BackupProgress::Positions()) {
+      if (!outcome_.ok() || (*final_)[name].txid >= position.txid) continue;
+      outcome_ =
+          Error(ErrorCode::kBusy, name + " was written after the last upload; stop the applications before the node");
+    }
+    return outcome_;
+  }
 
  private:
   void position_moved(const std::string& name, std::span<const TransactionInfo> steps) override {
@@ -216,9 +233,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
         wait.name.empty() ? node.store().all() : std::vector{node.store().find(wait.name)};
     if (!wait.name.empty() && !databases.front())
       return Error(ErrorCode::kNotFound, "there is no database " + wait.name);
-    for (const std::shared_ptr<Database>& database : databases) {
-      if (database->state() == DatabaseState::kReady) TRY(database->update_position());
-    }
+    TRY(drain_databases(databases));
     BackupProgress::Positions positions = positions_of(databases);
     if (!wait.name.empty() && wait.txid) positions.front().second.txid = *wait.txid;
     return positions;
@@ -238,8 +253,8 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       if (outcome.ok() && now.state == BackupState::kRefused) outcome = Error(ErrorCode::kUnavailable, now.error);
       if (outcome.ok() && env_.runtime.now() >= until) {
         const std::string reason = status().error;
-        outcome = Error(ErrorCode::kTimedOut, "transaction " + std::to_string(positions.front().second.txid.value) +
-                                                  " of " + positions.front().first + " is not in the backup after " +
+        outcome = Error(ErrorCode::kTimedOut, "transaction " + hex16(positions.front().second.txid.value) + " of " +
+                                                  positions.front().first + " is not in the backup after " +
                                                   std::to_string(wait.timeout_ms) + " ms" +
                                                   (reason.empty() ? "" : ": " + reason));
       }
@@ -261,11 +276,23 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       return term && node.options().lease.elects() && (is_superseded_ || node.node_file().epoch() > term->epoch);
     };
     if (has_successor()) return {};
-    const Wait wait{.timeout_ms = setup_.options.stop_timeout_ms};
-    Status stored = wait_stored(TRY(positions_now(node, wait)), wait, [&]() -> Status {
+    const Runtime::TimePoint until = env_.runtime.now() + std::chrono::milliseconds(setup_.options.stop_timeout_ms);
+    const auto may_go_on = [&]() -> Status {
       return has_successor() ? Error(ErrorCode::kCancelled, "another node has taken over") : Status();
-    });
-    return has_successor() ? Status() : stored;
+    };
+    // Applications that `exec` has not started may still be writing.
+    for (int round = 0; round < kLastUploadsMax; ++round) {
+      Status drained = drain_databases(node.store().all());
+      BackupProgress::Positions positions = positions_of(node.store().all());
+      final_ = {positions.begin(), positions.end()};
+      progress_.keep_lacking(positions);
+      if (positions.empty()) return drained;
+      const int64_t left_ms = std::chrono::ceil<std::chrono::milliseconds>(until - env_.runtime.now()).count();
+      Status stored = wait_stored(std::move(positions), {.timeout_ms = std::max<int64_t>(left_ms, 0)}, may_go_on);
+      if (!stored.ok()) final_.reset();
+      if (!stored.ok()) return has_successor() ? Status() : stored;
+    }
+    return {};
   }
 
   const Setup setup_;
@@ -278,6 +305,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   std::atomic<Node*> node_{nullptr};  // from start() until finish()
   std::atomic<bool> is_superseded_{false};
   Status outcome_;
+  std::optional<std::map<std::string, Position>> final_;  // what finish() has stored; nothing: it had no need to
 
   Mutex mutex_;  // behind the watchers', before the queue's and the node file's
   CondVar changed_;

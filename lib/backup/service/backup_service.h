@@ -24,8 +24,8 @@ class BackupService : public BackupControl {
   // After the databases are open. The node calls finish(), after which the service does not use it any more.
   virtual void start(Node& node, Superseded superseded) = 0;
 
-  // After finish(): an error if the store lacks commits, and no other node has taken over.
-  virtual Status outcome() = 0;
+  // After Node::stop(): an error if the store lacks commits, and no other node has taken over.
+  virtual Status outcome(Node& node) = 0;
 };
 
 }  // namespace litefs

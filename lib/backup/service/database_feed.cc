@@ -11,6 +11,7 @@ namespace {
 constexpr uint64_t kLogInsteadOfSnapshotBytes = 16u << 20;
 // So much of a large record is stored between two packs.
 constexpr size_t kLargePiecesAtOnce = 2;
+constexpr int64_t kGroupRoomBytes = 2 << 20;
 // A time that is further ahead was a wrong clock's, and later records do not follow it.
 constexpr int64_t kFutureMsMax = 3'600'000;
 
@@ -117,9 +118,13 @@ void DatabaseFeed::skip_to_present(FeedRound& round, Timeline::Begin begin) {
 
 Status DatabaseFeed::read_log(FeedRound& round, bool is_awaited) {
   const Position committed = database_->position();
+  // Records that wait for their group are in memory. What that group waits for has room of its own.
+  uint64_t waiting_bytes = 0;
+  for (const Record& record : pending_) waiting_bytes += record.size_bytes;
+  const int64_t room_end = is_awaited ? std::min<int64_t>(0, round.room_bytes - kGroupRoomBytes) : 0;
   while (read_ != committed) {
     if (read_.txid >= committed.txid) return log_does_not_continue();
-    if (round.room_bytes <= 0 && !(is_awaited && pending_.empty())) return {};
+    if (round.room_bytes <= room_end || waiting_bytes > kGroupRoomBytes) return {};
     if (!large_) TRY(read_record(round));
     if (large_) TRY(store_large(round));
     round.has_progress = is_confirmed_ = true;

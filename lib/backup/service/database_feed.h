@@ -39,7 +39,8 @@ class DatabaseFeed {
 
   Database& database() const { return *database_; }
 
-  // Adds to pending() while the round has room. `is_awaited`: reads one record even without room.
+  // Adds to pending() while the round has room. `is_awaited`: a group waits for this database, which gets some room in
+  // any case.
   Status read(FeedRound& round, bool is_awaited);
   // Oldest first.
   std::vector<Record>& pending() { return pending_; }

@@ -94,10 +94,11 @@ std::shared_ptr<Database> GroupCut::find_member(DatabaseId id) {
   return databases_.find(names_[id]);
 }
 
-// A member whose history in the backup begins after the group never gives its record.
+// A member whose history in the backup begins after the group never gives its record, nor does one that is stopped.
 bool GroupCut::may_still_come(const std::string& name, TxId through) const {
   const auto feed = feeds_.find(name);
-  return feed == feeds_.end() || (!feed->second.has_failed() && feed->second.read_position().txid < through);
+  return feed == feeds_.end() ||
+         (feed->second.read_position().txid < through && feed->second.database().state() != DatabaseState::kStopped);
 }
 
 }  // namespace litefs

@@ -8,6 +8,8 @@ namespace {
 constexpr int64_t kPackRoomBytes = 12 << 20;
 // A busy writer gets the processors: packs of this size are compressed less.
 constexpr size_t kBusySectionBytes = 1u << 20;
+// After a longer pause a clock may have been corrected, and readers go by the first times of sections.
+constexpr int64_t kSectionPauseMsMax = 3'600'000;
 constexpr size_t kOpenCursorsMax = 32;
 // How often positions are compared, in case a commit was not announced. That takes no request.
 constexpr std::chrono::seconds kSweepEvery{10};
@@ -21,6 +23,7 @@ bool begins_timeline(const DatabaseFeed::Record& record) { return (record.header
 size_t section_length(std::span<const DatabaseFeed::Record> records) {
   size_t count = 1;
   for (uint64_t bytes = records[0].size_bytes; count < records.size(); ++count) {
+    if (records[count].time_ms - records[count - 1].time_ms > kSectionPauseMsMax) break;
     bytes += records[count].size_bytes;
     if (bytes > Section::kContentBytes || begins_timeline(records[count]) ||
         records[count].after.epoch != records[0].after.epoch)
@@ -138,8 +141,6 @@ Result<std::vector<DatabaseFeed*>> PackUploader::read_feeds(FeedRound& round) {
     const std::shared_ptr<Database> database = parts_.databases.find(name);
     if (!database) continue;
     feeds.push_back(&feeds_.try_emplace(name, database).first->second);
-    for (const DatabaseFeed::Record& record : feeds.back()->pending())
-      round.room_bytes -= static_cast<int64_t>(record.bytes.size());
   }
   wanted_.clear();
   is_wanted_.clear();

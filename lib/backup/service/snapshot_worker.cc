@@ -7,7 +7,9 @@ namespace {
 
 // Small databases share objects, and a pack names their snapshots, after this much at the latest.
 constexpr uint64_t kBatchDatabaseBytes = 256u << 20;
-constexpr std::chrono::seconds kSnapshotRetryPause{30};
+// Each attempt may upload most of a database.
+constexpr std::chrono::seconds kSnapshotPauseFirst{5};
+constexpr std::chrono::seconds kSnapshotPauseMax{6 * 3600};
 // No database's name has a control character.
 constexpr const char* kMaintenanceSubject = "\nmaintenance";
 
@@ -44,11 +46,12 @@ Status SnapshotWorker::run() {
   Runtime::TimePoint idle_end = env_.runtime.now() + idle_period;
   for (;;) {
     TRY(take_snapshots(std::exchange(wanted_, {})));
-    std::optional<UploadQueue::SnapshotWork> work =
-        parts_.queue.wait_for_snapshot_work(failed_.empty() ? idle_end : std::min(idle_end, retry_at_));
+    Runtime::TimePoint deadline = idle_end;
+    for (const auto& [name, retry] : retries_) deadline = std::min(deadline, retry.at);
+    std::optional<UploadQueue::SnapshotWork> work = parts_.queue.wait_for_snapshot_work(deadline);
     if (!work) return {};
     wanted_ = std::move(work->names);
-    if (env_.runtime.now() >= retry_at_) wanted_.merge(std::exchange(failed_, {}));
+    for (const auto& [name, retry] : retries_) wanted_.insert(name);
     // While nothing is committed, only what expires is worth a request.
     if (env_.runtime.now() >= idle_end || (work->has_packs && maintenance_.is_due())) {
       TRY(maintain());
@@ -77,30 +80,42 @@ void SnapshotWorker::want_all() {
   });
 }
 
+bool SnapshotWorker::is_due(const std::string& name) {
+  const auto retry = retries_.find(name);
+  if (retry != retries_.end() && env_.runtime.now() < retry->second.at) return false;
+  const bool is_wanted =
+      maintenance_.unsound().contains(name) || parts_.run.with_catalog([&](const BackupCatalog& catalog) {
+        return schedule_.wants_snapshot(catalog, name, env_.clock.wall_ms());
+      });
+  if (!is_wanted && retry != retries_.end()) note_attempt(name, {});
+  return is_wanted;
+}
+
+void SnapshotWorker::note_attempt(const std::string& name, const Status& outcome) {
+  parts_.progress.set_error(snapshot_subject(name),
+                            outcome.ok() ? "" : "a snapshot of " + name + ": " + outcome.error().message());
+  if (outcome.ok()) {
+    maintenance_.unsound().erase(name);
+    retries_.erase(name);
+    return;
+  }
+  env_.log.warning("a snapshot for the backup has failed").kv("database", name).error(outcome.error());
+  Retry& retry = retries_[name];
+  retry.pause = std::clamp(2 * retry.pause, kSnapshotPauseFirst, kSnapshotPauseMax);
+  retry.at = env_.runtime.now() + retry.pause;
+}
+
 Status SnapshotWorker::take_snapshots(const std::set<std::string>& names) {
   for (auto name = names.begin(); name != names.end();) {
     std::optional<DataWriter> writer;
     SnapshotBatch batch;
     for (uint64_t bytes = 0; name != names.end() && bytes < kBatchDatabaseBytes; ++name) {
-      const bool is_due =
-          maintenance_.unsound().contains(*name) || parts_.run.with_catalog([&](const BackupCatalog& catalog) {
-            return schedule_.wants_snapshot(catalog, *name, env_.clock.wall_ms());
-          });
-      if (!is_due) parts_.progress.set_error(snapshot_subject(*name), "");
-      if (!is_due || failed_.contains(*name)) continue;
+      if (!is_due(*name)) continue;
       if (!writer) writer.emplace(parts_.run);
       Result<std::optional<SnapshotBatch::Taken>> taken = take_snapshot(*name, *writer);
-      parts_.progress.set_error(snapshot_subject(*name),
-                                taken.ok() ? "" : "a snapshot of " + *name + ": " + taken.error().message());
-      if (!taken.ok()) {
-        if (taken.error().code() == ErrorCode::kCancelled) return taken.error();
-        env_.log.warning("a snapshot for the backup has failed").kv("database", *name).error(taken.error());
-        failed_.insert(*name);
-        retry_at_ = env_.runtime.now() + kSnapshotRetryPause;
-        continue;
-      }
-      maintenance_.unsound().erase(*name);
-      if (!taken.value()) continue;
+      if (!taken.ok() && taken.error().code() == ErrorCode::kCancelled) return taken.error();
+      note_attempt(*name, taken.ok() ? Status() : taken.error());
+      if (!taken.ok() || !taken.value()) continue;
       bytes += uint64_t{taken.value()->snapshot.size_pages} * taken.value()->page_size;
       batch.snapshots.push_back(std::move(*taken.value()));
     }

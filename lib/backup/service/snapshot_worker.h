@@ -18,6 +18,8 @@ class SnapshotWorker {
  private:
   Status maintain();
   void want_all();
+  bool is_due(const std::string& name);
+  void note_attempt(const std::string& name, const Status& outcome);
   Status take_snapshots(const std::set<std::string>& names);
   Result<std::optional<SnapshotBatch::Taken>> take_snapshot(const std::string& name, DataWriter& writer);
   void publish_status();
@@ -27,8 +29,11 @@ class SnapshotWorker {
   const BackupSchedule& schedule_;
   Maintenance maintenance_;
   std::set<std::string> wanted_;
-  std::set<std::string> failed_;  // they are tried again at `retry_at_`
-  Runtime::TimePoint retry_at_;
+  struct Retry {
+    Runtime::TimePoint at;
+    std::chrono::seconds pause{0};
+  };
+  std::map<std::string, Retry> retries_;  // of the snapshots that have failed
 };
 
 }  // namespace litefs

@@ -71,6 +71,7 @@ class Compaction {
       // One that waits for its snapshot may be replaced at any time.
       if (!is_affected || !timeline.first) continue;
       Rewritten rewritten{name, index, timeline.sections.size(), {}, timeline.snapshots};
+      last_ms_ = fell_from_ms_ = 0;
       for (const Section& section : timeline.sections) TRY(rewrite(section, rewritten.sections));
       TRY(end_joined(rewritten.sections));
       for (BackupSnapshot& snapshot : rewritten.snapshots) TRY(rewrite(snapshot));
@@ -135,9 +136,19 @@ class Compaction {
     return writer_.add_table(ranges, snapshot);
   }
 
+  // Whether times fall with this section, or come back to where they fell from. Readers go by the first times of
+  // sections, so the two sides are not joined.
+  bool marks_clock_change(const Section& section) {
+    const int64_t before_ms = std::exchange(last_ms_, section.last_ms);
+    if (section.first_ms >= before_ms) return before_ms < fell_from_ms_ && section.first_ms >= fell_from_ms_;
+    fell_from_ms_ = before_ms;
+    return true;
+  }
+
   Status rewrite(const Section& section, std::vector<Section>& sections) {
     const bool joins = !section.is_large() && sources_.contains(section.pieces.front().object);
-    if (joined_ && (!joins || joined_->last.epoch != section.last.epoch ||
+    const bool is_clock_changed = marks_clock_change(section);
+    if (joined_ && (!joins || is_clock_changed || joined_->last.epoch != section.last.epoch ||
                     joined_content_.size() + section.content_bytes > Section::kContentBytes)) {
       TRY(end_joined(sections));
     }
@@ -171,6 +182,8 @@ class Compaction {
   std::map<ObjectId, ObjectStore::Range> sources_;  // where each is in `copies_`
   DataWriter writer_;
   std::map<PieceRef, PieceRef> moved_;  // of one database
+  int64_t last_ms_ = 0;
+  int64_t fell_from_ms_ = 0;
   std::optional<Section> joined_;
   Bytes joined_content_;
   Bytes stored_;

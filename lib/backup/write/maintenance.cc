@@ -13,6 +13,8 @@ namespace {
 // One pass of a compaction takes this much room in DATA.
 constexpr uint64_t kCompactionBytesMax = 256u << 20;
 constexpr size_t kDeletesAtOnce = 4;
+// How much faster than real time the retention catches up with a clock that is ahead of it.
+constexpr int64_t kCatchUpRate = 4;
 // A day's trial restores end after this much, or after a thirtieth of the databases if that is more.
 constexpr uint64_t kTrialBytes = 64u << 20;
 constexpr size_t kTrialDatabases = 16;
@@ -42,10 +44,17 @@ bool Maintenance::is_due() {
 
 Status Maintenance::run() {
   const int64_t now_ms = env_.clock.wall_ms();
+  // One wrong reading of the clock must not expire the whole history.
+  const int64_t boottime_ms = env_.clock.boottime_ms();
+  const int64_t step_ms =
+      kCatchUpRate * (boottime_ms - std::exchange(last_boottime_ms_, boottime_ms)) + std::exchange(downtime_ms_, 0);
   has_changed_ = has_changed_ || run_.has_many_packs();
   const bool is_daily = run_.with_catalog([&](BackupCatalog& catalog) {
     catalog.upkeep.regrouped_ms = now_ms;
-    if (expire_before(catalog, now_ms - schedule_.retention_ms)) has_changed_ = true;
+    int64_t& trusted_ms = catalog.upkeep.trusted_ms;
+    trusted_ms = std::clamp(now_ms, trusted_ms, trusted_ms + step_ms);
+    if (expire_before(catalog, {std::min(now_ms, trusted_ms) - schedule_.retention_ms, env_.clock.wall_ms()}))
+      has_changed_ = true;
     if (!has_passed(now_ms, catalog.upkeep.daily_ms, schedule_.daily_ms)) return false;
     catalog.upkeep.daily_ms = now_ms;
     return true;
@@ -92,6 +101,7 @@ Status Maintenance::verify() {
       run_.with_catalog([&](const BackupCatalog& catalog) { return has_changed_since(catalog, before.verified_ms); });
   if (!has_news && before.damage.empty()) return {};
   has_found_damage_ = false;
+  if (const std::string fault = TRY(run_.repair_format()); !fault.empty()) note_damage(std::nullopt, fault);
   TRY(check_inventory());
   if (now_ms >= before.next_restore_ms) TRY(try_restores());
   run_.with_catalog([&](BackupCatalog& catalog) {

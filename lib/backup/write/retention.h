@@ -5,7 +5,12 @@
 
 namespace litefs {
 
-// Keeps every state from `horizon_ms` on, and the state at that time. Answers whether anything has expired.
-bool expire_before(BackupCatalog& catalog, int64_t horizon_ms);
+struct RetentionWindow {
+  int64_t horizon_ms = 0;
+  int64_t now_ms = 0;
+};
+
+// Keeps every state from the horizon on, and the state at that time. Answers whether anything has expired.
+bool expire_before(BackupCatalog& catalog, const RetentionWindow& window);
 
 }  // namespace litefs

@@ -61,6 +61,7 @@ Result<std::unique_ptr<BackupRun>> BackupRun::begin(const BackupEnvironment& env
     TRY(store.put(kFormatKey, as_bytes(format.encode()), ObjectStore::Put::kReplace));
     environment.log.info("the backup can be opened with the new key from now on");
   }
+  run->format_text_ = format.encode();
   return run;
 }
 
@@ -83,7 +84,7 @@ Status BackupRun::seal_last_run(const BackupOwner& owner, std::optional<RunInfo>
       catalog = chain->catalog;
       Upkeep& upkeep = catalog.upkeep;
       if (!chain->damage.empty()) upkeep.keeps_runs_before = id_;
-      if (upkeep.regrouped_ms == 0) upkeep.regrouped_ms = environment().clock.wall_ms();
+      if (upkeep.regrouped_ms == 0) upkeep.regrouped_ms = upkeep.trusted_ms = environment().clock.wall_ms();
     });
     PackIndex seal;
     seal.seal = RunInfo{id_, owner.epoch, owner.node};
@@ -163,6 +164,18 @@ Status BackupRun::store_catalog() {
   catalog_.objects[place.object].size_bytes = object.size();
   new_catalog_ = {place.object, object.size()};
   return {};
+}
+
+Result<std::string> BackupRun::repair_format() {
+  ObjectStore& store = fetcher_.store();
+  const Result<Bytes> stored = store.get(kFormatKey);
+  if (!stored.ok() && stored.error().code() != ErrorCode::kNotFound) return stored.error();
+  if (stored.ok()) {
+    const Result<BackupFormat> format = BackupFormat::decode(stored.value(), {}, "");
+    if (format.ok() || format.error().code() != ErrorCode::kCorrupt) return std::string();
+  }
+  TRY(store.put(kFormatKey, as_bytes(format_text_), ObjectStore::Put::kReplace));
+  return store.url() + "/" + kFormatKey + (stored.ok() ? " was damaged" : " was missing") + ", and is stored again";
 }
 
 Status BackupRun::check_not_superseded() {

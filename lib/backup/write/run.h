@@ -46,6 +46,8 @@ class BackupRun {
   Status store_pack(Bytes pack, PackIndex index, PieceCodec& codec);
   // Notes which objects are no longer needed, and stores the catalog.
   Status store_catalog();
+  // Stores `format` again if it is missing or damaged, and answers a sentence that says so. Empty: it is sound.
+  Result<std::string> repair_format();
   // Asks the store whether a later run has stored a catalog.
   Status check_not_superseded();
 
@@ -61,6 +63,7 @@ class BackupRun {
   Status put_pack(ObjectId id, ByteView pack, bool probes);
 
   PieceFetcher fetcher_;
+  std::string format_text_;
   RunId id_ = 0;
   bool has_conditional_writes_ = true;
   std::atomic<uint64_t> data_objects_{0};

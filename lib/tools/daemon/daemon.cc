@@ -92,8 +92,7 @@ Result<int> run_services(NodeServices& services, DaemonFrontEnd& front_end, Runn
   supervision.is_drained = [&] { return services.is_drained(); };
   Result<int> exit_code = run_application(node, config, signals, supervision);
   stop_daemon(services, front_end, config, signals);
-  const Status backed_up = services.backup_outcome();
-  if (exit_code.ok() && !backed_up.ok()) return backed_up.error().with_context("the backup may lack the last commits");
+  if (exit_code.ok() && !services.backup_outcome().ok()) return 1;
   return exit_code;
 }
 
