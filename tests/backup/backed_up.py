@@ -107,6 +107,6 @@ class BackupCase(ServeCase):
         sizes = {}
         for path in sorted((self.store / folder).rglob("[!.]*")):
             with contextlib.suppress(FileNotFoundError):
-                if path.is_file():
+                if path.is_file() and path.parent.name != ".new":
                     sizes[str(path.relative_to(self.store))] = path.stat().st_size
         return sizes

@@ -132,6 +132,31 @@ class Retention(MountCase):
         self.assert_newest(node, "gone.db")
 
 
+class WrongClock(MountCase):
+    def test_it_neither_erases_the_history_nor_hides_it(self):
+        shift = self.top / "shift"
+
+        def set_clock(days):
+            os.symlink(str(days * 86400), f"{shift}.new")
+            os.replace(f"{shift}.new", shift)
+        node = self.backed_up_node({**EAGER, "snapshot_transactions": 2})
+        node.environment.update(LD_PRELOAD=os.environ["LITEFS_STEPPED_CLOCK"], LITEFS_CLOCK_SHIFT=str(shift),
+                                ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0")
+        node.start()
+        states = []
+        for days in (0, -400, 0, 400, 0):
+            set_clock(days)
+            catalogs = set(self.objects("catalog"))
+            write_until(node, lambda: not catalogs & set(self.objects("catalog")) and self.objects("data"), "app.db")
+            sync(node)
+            if not days:
+                states.append((now_text(), content_of(node)))
+        for moment, content in states:
+            self.assertEqual(dump(self.restore("app.db", "-time", moment)), content, moment)
+        done, _ = self.try_restore("app.db", "-time", states[0][0])
+        self.assertIn("clock was wrong", done.stdout + done.stderr)
+
+
 class Damage(MountCase):
     def small_backup(self):
         """It has two runs, a snapshot, and packs after that."""
@@ -185,6 +210,13 @@ class Damage(MountCase):
             self.assert_newest(node)
             node.stop()
             self.back_up(node)
+
+    def test_the_node_stores_a_lost_format_again(self):
+        node = self.backed_up_node(EAGER).start()
+        write_until(node, lambda: backup_of(node)["verified_at"])
+        os.remove(self.store / "format")
+        write_until(node, lambda: "format was missing" in node.log.read_text())
+        self.assert_newest(node, "busy.db")
 
     def test_a_node_goes_on_after_a_pack_or_all_catalogs_are_lost(self):
         node = self.small_backup()

@@ -5,3 +5,9 @@ test('backup-stores', python, args: files('stores_test.py'), timeout: test_secon
   env: python_env + ['LITEFS_STORE_DRIVER=' + store_driver.full_path()])
 test('backup-commands', python, args: files('commands_test.py'), kwargs: web_settings)
 test('backup-watch', python, args: files('watch_test.py'), kwargs: web_settings)
+foreach name : ['upload', 'chaos']
+  test('backup-' + name, python, args: files(name + '_test.py'), kwargs: web_settings)
+endforeach
+test('backup-maintenance', python, args: files('maintenance_test.py'), kwargs: web_settings + {
+  'depends': [litefs_exe, stepped_clock],
+  'env': web_settings['env'] + ['LITEFS_STEPPED_CLOCK=' + stepped_clock.full_path()]})

@@ -64,26 +64,24 @@ class Transactions(MountCase):
         self.assertEqual(self.rows_in(self.restore("app.db")), [2])
 
     def test_one_over_two_databases_is_in_both_or_in_neither_at_every_moment(self):
-        node = self.backed_up_node(interval="10ms").start()
+        node = self.backed_up_node({"snapshot_bytes": 1 << 30}, interval="10ms").start()
         for name in ("a.db", "b.db"):
             node.sql(name, CREATE, BLOBS)
+        sync(node)
         connection = self.connection(node, f"ATTACH '{node.mount}/b.db' AS other", database="a.db")
-        for value in range(12):
+        for value in range(8):
             # The record of a.db takes several rounds, while that of b.db is ready at once.
             large = blobs(20, 1 << 20) if value == 5 else "SELECT 1"
             connection.executescript(f"BEGIN; {insert(value)}; INSERT INTO other.t VALUES({value}); {large}; COMMIT")
         sync(node)
         # A store that ends with any pack has whole transactions.
-        for pack in sorted(self.objects("log"), reverse=True)[:12]:
-            done = [self.try_restore(name) for name in ("a.db", "b.db")]
-            if any(result.returncode for result, _ in done) or not self.has_table(done[1][1]):
-                break
-            self.assertEqual(*(self.rows_in(path) for _, path in done))
-            (self.store / pack).unlink()
-        self.assertIsNotNone(pack)
-
-    def has_table(self, path):
-        return "TABLE t" in dump(path)
+        counts = []
+        while 0 not in counts:
+            first, second = (self.rows_in(self.restore(name)) for name in ("a.db", "b.db"))
+            self.assertEqual(first, second)
+            counts.append(len(first))
+            (self.store / max(self.objects("log"))).unlink()
+        self.assertEqual(counts[0], 8)
 
     def test_a_slow_snapshot_under_writes_that_shrink_and_grow_is_exact(self):
         """Behaviour 7."""
@@ -162,7 +160,7 @@ class Requests(MountCase):
         self.assert_newest(node)
 
     def test_an_outage_leaves_no_gap_while_the_log_is_within_its_bound(self):
-        node = self.backed_up_node().configure(data={"retention": "1ms", "retention-monitor-interval": "50ms"}).start()
+        node = self.backed_up_node().configure(data={"retention": "1ms", "retention-monitor-interval": "1s"}).start()
         node.sql("app.db", WAL, BLOBS, blobs(1, 10))
         sync(node)
         self.relay.down()
@@ -171,14 +169,14 @@ class Requests(MountCase):
         node.kill()
         node.start()
         until(lambda: backup_of(node)["state"] == "failing")
-        time.sleep(0.6)  # for the retention's turn; a slow machine can only make this pass
+        time.sleep(1.3)  # for the retention's turn; a slow machine can only make this pass
         self.relay.up()
         self.assert_newest(node)
         self.assertEqual([span["begin"] for span in self.spans()], ["created"])
 
     def test_a_long_outage_bounds_the_log_and_is_reported_as_a_gap(self):
         """Behaviour 10."""
-        node = self.backed_up_node().configure(data={"retention-size": "1MB", "retention-monitor-interval": "50ms"})
+        node = self.backed_up_node().configure(data={"retention-size": "1MB", "retention-monitor-interval": "1s"})
         node.start().sql("app.db", WAL, BLOBS, blobs(1, 10))
         sync(node)
         held = self.relay.hold("PUT")
@@ -223,6 +221,20 @@ class Requests(MountCase):
         self.assertIn("the backup may lack the last commits", node.log.read_text())
         self.relay.up()
         self.assert_newest(node.configure(backup={"stop-timeout": "10m"}).start())
+
+    def test_a_stop_under_a_writer_succeeds_only_with_all_of_its_commits(self):
+        node = self.backed_up_node(interval="1h", stop_timeout="10m").start()
+        connection = self.connection(node, WAL, CREATE)
+        sync(node)
+        held = self.relay.hold("PUT", times=1)
+        connection.execute(insert(1))
+        node.process.send_signal(signal.SIGTERM)
+        until(lambda: held.hits)
+        connection.execute(insert(2))
+        connection.close()
+        held.release()
+        self.assertIn(node.end(), (0, 128 + signal.SIGTERM))
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2])
 
 
 class Owners(MountCase):

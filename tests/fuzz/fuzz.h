@@ -24,6 +24,7 @@ struct Target {
 using Targets = std::vector<Target>;
 
 Targets auth_targets();
+Targets backup_targets();
 Targets changelog_targets();
 Targets http_targets();
 Targets local_targets();

@@ -1,5 +1,5 @@
-fuzz_sources = files('auth_targets.cc', 'changelog_targets.cc', 'http_targets.cc', 'local_targets.cc', 'main.cc',
-  'raft_targets.cc', 'repl_targets.cc', 'sqlite_targets.cc')
+fuzz_sources = files('auth_targets.cc', 'backup_targets.cc', 'changelog_targets.cc', 'http_targets.cc',
+  'local_targets.cc', 'main.cc', 'raft_targets.cc', 'repl_targets.cc', 'sqlite_targets.cc')
 
 if '-fsanitize=fuzzer-no-link' not in get_option('cpp_args')
   test('fuzz', executable('test_fuzz', fuzz_sources, dependencies: cli_dep, include_directories: tests_inc,
@@ -10,7 +10,9 @@ endif
 
 # The build of `run`. Of the large libraries it compiles only the parsers, and the linker drops what no target calls.
 fuzzed_sources = []
-foreach file : ['config/hostname', 'db/apply/snapshot_codec', 'db/apply/snapshot_load', 'db/state/page_sums',
+foreach file : ['backup/format/catalog', 'backup/format/format_object', 'backup/format/index_codec',
+    'backup/format/object_id', 'backup/format/timeline', 'backup/read/restore_plan', 'backup/write/retention',
+    'db/state/paths', 'config/hostname', 'db/apply/snapshot_codec', 'db/apply/snapshot_load', 'db/state/page_sums',
     'embed/ipc_protocol', 'node/admin/export_stream', 'node/admin/local_requests', 'node/cluster/roster',
     'proxy/cookie', 'proxy/rewrite', 'tools/ltx/ltx', 'tools/ltx/lz4_frame']
   fuzzed_sources += files('../../lib' / file + '.cc')
