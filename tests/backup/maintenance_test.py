@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import shutil
 import subprocess
 
 from backed_up import CREATE, LITEFS, WAL, backup_of, dump, insert, main, sync, until
@@ -211,12 +212,18 @@ class Damage(MountCase):
             node.stop()
             self.back_up(node)
 
-    def test_the_node_stores_a_lost_format_again(self):
-        node = self.backed_up_node(EAGER).start()
+    def test_the_node_fills_a_store_that_was_emptied_under_it(self):
+        node = self.backed_up_node({"hourly_ms": 50}).start()
         write_until(node, lambda: backup_of(node)["verified_at"])
-        os.remove(self.store / "format")
-        write_until(node, lambda: "format was missing" in node.log.read_text())
+        while "format was missing" not in node.log.read_text():
+            node.sql("busy.db", insert(next(VALUES)))
+            sync(node)
+            shutil.rmtree(self.store, ignore_errors=True)
+            catalogs = set(self.objects("catalog"))
+            write_until(node, lambda: len(set(self.objects("catalog")) - catalogs) > 1)
+        write_until(node, lambda: self.try_restore("busy.db")[0].returncode == 0)
         self.assert_newest(node, "busy.db")
+        self.assertTrue(backup_of(node)["damage"])
 
     def test_a_node_goes_on_after_a_pack_or_all_catalogs_are_lost(self):
         node = self.small_backup()

@@ -20,7 +20,9 @@ Error log_does_not_continue() { return {ErrorCode::kNotFound, "the log does not 
 }  // namespace
 
 Status DatabaseFeed::read(FeedRound& round, bool is_awaited) {
-  has_more_ = true;
+  // A database without any transaction is about to be made or adopted. That is no deletion of one that the backup has.
+  has_more_ = database_->position() != Position();
+  if (!has_more_) return {};
   if (!is_attached_) attach(round, database_->info());
   Status done = is_lost_ ? Status() : read_log(round, is_awaited);
   if (!done.ok() && database_->state() == DatabaseState::kReady && !large_) {
@@ -66,7 +68,7 @@ void DatabaseFeed::attach(FeedRound& round, const DatabaseInfo& info) {
     return true;
   });
   // If the log has lost its first record, reattach() follows.
-  if (!is_known && round.is_first && info.position != Position()) {
+  if (!is_known && round.is_first) {
     is_lost_ = info.size_pages == 0 || info.log_bytes > kLogInsteadOfSnapshotBytes;
   }
 }

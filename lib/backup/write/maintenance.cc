@@ -63,8 +63,10 @@ Status Maintenance::run() {
   const auto note = [&](Status done) {
     if (outcome.ok()) outcome = std::move(done);
   };
-  if (is_daily) note(verify());
+  has_found_damage_ = false;
   note(compact(CompactionKind::kHourly));
+  // If one pack is gone, more may be: a disk that is not mounted, or a prefix that somebody has emptied.
+  if (is_daily || has_found_damage_) note(verify());
   if (is_daily) note(compact(CompactionKind::kDaily));
   if (has_changed_) TRY(run_.store_catalog());
   has_changed_ = false;
@@ -100,7 +102,6 @@ Status Maintenance::verify() {
   const bool has_news =
       run_.with_catalog([&](const BackupCatalog& catalog) { return has_changed_since(catalog, before.verified_ms); });
   if (!has_news && before.damage.empty()) return {};
-  has_found_damage_ = false;
   if (const std::string fault = TRY(run_.repair_format()); !fault.empty()) note_damage(std::nullopt, fault);
   TRY(check_inventory());
   if (now_ms >= before.next_restore_ms) TRY(try_restores());

@@ -61,6 +61,7 @@ bool expire_before(BackupCatalog& catalog, const RetentionWindow& window) {
     if (!timelines.empty() && expire_within(timelines.front(), window)) has_expired = true;
   }
   std::erase_if(catalog.databases, [](const auto& database) { return database.second.timelines.empty(); });
+  if (catalog.upkeep.gap_ms < window.horizon_ms) catalog.upkeep.gap_ms = 0;
   if (has_expired) catalog.upkeep.horizon_ms = std::max(catalog.upkeep.horizon_ms, window.horizon_ms);
   return has_expired;
 }
