@@ -14,12 +14,7 @@ Result<std::string> backup_database_of(HttpExchange& exchange) {
   return name;
 }
 
-// A TXID that is copied from a position would be read as a smaller one, and the wait would end too early.
-Result<TxId> parse_decimal_txid(const std::string& text) {
-  const Result<uint64_t> count = parse_count(text);
-  if (count.ok() && !text.starts_with('0')) return TxId{count.value()};
-  return Error(ErrorCode::kInvalid, "'" + text + "' is no decimal number of 1 or more, without leading zeros");
-}
+Result<TxId> parse_awaited_txid(const std::string& text) { return TRY(parse_txid_or_position(text)).txid; }
 
 void respond_backup(HttpExchange& exchange, BackupControl& backup, const std::string& name) {
   JsonWriter json;
@@ -54,7 +49,7 @@ Status BackupApi::sync(const HttpExchangePtr& exchange) {
   BackupControl* const backup = TRY(control());
   BackupControl::Wait wait;
   wait.name = TRY(backup_database_of(*exchange));
-  wait.txid = TRY(parameter(*exchange, "txid", parse_decimal_txid));
+  wait.txid = TRY(parameter(*exchange, "txid", parse_awaited_txid));
   if (wait.txid && wait.name.empty()) return Error(ErrorCode::kInvalid, "txid: needs the name of a database");
   wait.timeout_ms = TRY(parameter(*exchange, "timeout", parse_duration_ms)).value_or(kSyncMs);
   if (wait.timeout_ms > kSyncMaxMs) return Error(ErrorCode::kInvalid, "timeout: is over an hour");

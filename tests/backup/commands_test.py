@@ -79,7 +79,7 @@ class ToFiles(CommandCase):
         self.assertEqual(dump(self.out / "newest.db"), dump(self.restore("app.db", "-time", "now")))
         node.stop()
 
-        for flags in (("-txid", position), ("-txid", position[:16]), ("-txid", number), ("-time", text_of(then))):
+        for flags in (("-txid", position), ("-txid", position[:16]), ("-txid", f"{number:x}"), ("-time", text_of(then))):
             self.assertEqual(self.rows_in(self.restore("app.db", *flags)), [0, 1], flags)
         self.variables["TZ"] = "IST-5:30"
         local = (then + datetime.timedelta(hours=5.5)).strftime("%Y-%m-%d %H:%M:%S.%f")
@@ -106,8 +106,8 @@ class ToFiles(CommandCase):
                           ("takes no name", "restore -all -into-cluster app.db"), ("names no file", "restore a out/"),
                           ("standard output", "restore a -"), ("-all takes -time", "restore -all -txid 1 out"),
                           ("exclude each other", "restore -time now -txid 1 a b"),
-                          ("is not a time", "restore -time yesterday a b"), ("16 hex", "restore -txid 2a a b"),
-                          ("16 hex", "restore -txid 010 a b"), ("16 hex", "restore -txid 0 a b"),
+                          ("is not a time", "restore -time yesterday a b"), ("in hex", "restore -txid 2x a b"),
+                          ("in hex", "restore -txid 0 a b"),
                           ("-from: ", "restore -from /backups a b"), ("for -into-cluster", "restore -wait 1s a b"),
                           ("-endpoint: ", "restore -from s3://bucket -endpoint ftp://x a b"),
                           ("list, verify, sync or status", "backup"), ("mean.*verify", "backup verfy"),

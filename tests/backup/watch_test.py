@@ -102,7 +102,7 @@ class Routes(WatchCase):
                 self.assertEqual(backup_of(node, "?name=app.db")["stored_position"], node.position("app.db"))
             connection.execute(ROW)
             position = node.position("app.db")
-            stored = self.sync(node, f"name=app.db&txid={int(position[:16], 16)}")
+            stored = self.sync(node, f"name=app.db&txid={position}")
         self.assertEqual((stored["stored_position"], stored["lag_ms"], stored["databases_behind"]), (position, 0, 0))
         self.assertIsNone(backup_of(node, "?name=other.db")["stored_position"])
 
@@ -110,8 +110,8 @@ class Routes(WatchCase):
         primary, replica = self.cluster(2, backup=self.backup)
         primary.sql("app.db", TABLE)
         for query, status, words in (
-                ("txid=1", 400, "needs the name"), ("name=app.db&txid=1f", 400, "txid: '1f' is no decimal"),
-                ("name=app.db&txid=0000000000000010", 400, "leading zeros"), ("timeout=soon", 400, "timeout"),
+                ("txid=1", 400, "needs the name"), ("name=app.db&txid=1x", 400, "txid: '1x' is not TXID"),
+                ("timeout=soon", 400, "timeout"),
                 ("timeout=2h", 400, "over an hour"), ("name=../a", 400, "../a"), ("name=other.db", 404, "other.db"),
                 ("name=app.db&txid=99&timeout=10ms", 504, "")):
             self.assert_refuses(primary, "/backup/sync?" + query, status, words)

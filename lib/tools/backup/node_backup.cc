@@ -22,7 +22,7 @@ Result<std::string> backup_url_of(NodeClient& node, const HttpPatience& patience
 Result<std::string> sync_backup(NodeClient& node, const BackupSyncRequest& request) {
   std::string target = "/backup/sync?timeout=" + std::to_string(request.time_max.count()) + "ms";
   if (!request.name.empty()) target += "&name=" + percent_encode(request.name);
-  if (request.txid) target += "&txid=" + std::to_string(request.txid->value);
+  if (request.txid) target += "&txid=" + hex16(request.txid->value);
   return node.fetch("POST", target, {.silence_max = request.time_max + kBackupSyncGrace, .check = request.check});
 }
 

@@ -316,7 +316,7 @@ Without -time and -txid it is the newest state. The result is proved by its chec
 
 With -from it needs no configuration and no node, and takes credentials as AWS's tools do.)",
       .terms = {{"-time TIME", "'2026-12-26 14:03' in the local time zone, 2026-12-26T14:03:05Z, or '10m ago'"},
-                {"-txid TXID", "all 16 hex digits or TXID/CHECKSUM, as other commands print them; or a decimal number"},
+                {"-txid TXID", "TXID or TXID/CHECKSUM, in hex, as other commands print them"},
                 {"-all", "every database that existed at that moment, into the directory DIR"},
                 {"-into-cluster",
                  "make the state the content of the primary's database, as one new transaction, and print the "

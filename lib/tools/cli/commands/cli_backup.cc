@@ -130,22 +130,16 @@ Result<std::optional<ParsedTime>> chosen_time(CliCall& call) {
                                         " now. Without -time you get the newest state");
 }
 
-// Hex must be written in full. Otherwise 29 would be decimal and its neighbour 2a hex.
 Result<RestorePoint> chosen_transaction(CliCall& call) {
   if (!call.has("txid")) return RestorePoint();
   const std::string text = call.value("txid");
-  const bool has_checksum = text.find('/') != std::string::npos;
-  RestorePoint point;
-  if (has_checksum || text.size() == hex16(0).size()) {
-    const Result<Position> position = parse_txid_or_position(text);
-    if (position.ok()) point.txid = position.value().txid;
-    if (position.ok() && has_checksum) point.checksum = position.value().checksum;
-  } else if (const Result<uint64_t> number = parse_count(text); number.ok() && !text.starts_with('0')) {
-    point.txid = TxId{number.value()};
+  const Result<Position> position = parse_txid_or_position(text);
+  if (!position.ok() || position.value().txid.value == 0) {
+    return call.wrong("-txid: '" + text + "' is no transaction: give TXID or TXID/CHECKSUM, in hex");
   }
-  if (point.txid && point.txid->value != 0) return point;
-  return call.wrong("-txid: '" + text + "' is no transaction: give a decimal number from 1, all 16 hex digits of a " +
-                    "TXID, or TXID/CHECKSUM");
+  RestorePoint point{.txid = position.value().txid};
+  if (text.find('/') != std::string::npos) point.checksum = position.value().checksum;
+  return point;
 }
 
 Result<RestoreReport> run_restore(CliCall& call, const RestoreRequest& request) {
