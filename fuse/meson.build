@@ -2,6 +2,7 @@
 fuse_sources = []
 subdir('kernel')
 subdir('helper')
+subdir('past')
 subdir('fs')
 fuse_room_lib = static_library('litefs-fuse', fuse_sources,
   dependencies: [sqlite_room_dep, env_dep, fuse_dep, threads_dep],

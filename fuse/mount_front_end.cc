@@ -12,6 +12,8 @@
 #include "fuse/fs/mount.h"
 #include "fuse/kernel/mount_point.h"
 #include "fuse/mount_checks.h"
+#include "node/core/backup_control.h"
+#include "services/past_states.h"
 
 namespace litefs {
 namespace {
@@ -73,6 +75,17 @@ MountOptions mount_options_of(const Options& options) {
   return mount;
 }
 
+// Null: the node has no backup.
+std::unique_ptr<PastStates> past_of(const NodeEnvironment& env, const Options& options) {
+  if (!env.backup) return nullptr;
+  const auto upload = [backup = env.backup](const std::string& name, std::chrono::milliseconds timeout,
+                                            const std::function<bool()>& is_cancelled) {
+    return backup->sync({.name = name, .timeout_ms = timeout.count(), .is_cancelled = is_cancelled});
+  };
+  return past_states({env.files, env.clock, env.random, env.runtime, env.log, options.data_dir}, options.backup,
+                     upload);
+}
+
 class MountFrontEnd final : public DaemonFrontEnd {
  public:
   MountFrontEnd(const Options& options, Log log) : options_(options), log_(std::move(log)) {}
@@ -116,6 +129,7 @@ Status MountFrontEnd::start(Node& node, const std::function<void()>& failed) {
   hooks_ = std::make_shared<DatabaseHooks>(node, log_);
   MountOptions mount_options = mount_options_of(options_);
   mount_options.metrics = &node.environment().metrics;
+  mount_options.past = past_of(node.environment(), options_);
   mount_options.mounting = [&node](uint64_t device) { return node.mounting(device); };
   mount_options.ended = [this, failed] {
     failure_ = "the mount was taken away; stopping";

@@ -25,6 +25,7 @@ class Binding {
   bool forked() const { return handle_.forked(); }
   const Options& options() const { return access_.options(); }
   const Log& log() const { return access_.log(); }
+  PastStates& past() const { return access_.past(); }
 
   // The file of a path, or nothing where it does not lie in DATA/db.
   std::optional<FileName> file_at(const std::string& path) const;

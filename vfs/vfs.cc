@@ -12,6 +12,7 @@
 #include "vfs/answers.h"
 #include "vfs/elsewhere.h"
 #include "vfs/file.h"
+#include "vfs/past_file.h"
 #include "vfs/registration.h"
 
 namespace litefs {
@@ -205,7 +206,8 @@ int open_file(sqlite3_vfs*, const char* path, sqlite3_file* f, int flags, int* o
   constexpr int kOurs = SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_MAIN_JOURNAL | SQLITE_OPEN_WAL | SQLITE_OPEN_SUPER_JOURNAL;
   // Ours is larger, so a file of "unix" alone fits in its place.
   // A database elsewhere has come through xFullPathname; what belongs to it lies beside it.
-  if (!path || !(flags & kOurs) || lies_elsewhere(path))
+  const bool is_past = (flags & SQLITE_OPEN_MAIN_DB) && names_past(path);
+  if (!path || !(flags & kOurs) || (!is_past && lies_elsewhere(path)))
     return real_vfs()->xOpen(real_vfs(), path, f, flags, out_flags);
   try {
     std::shared_ptr<Binding> binding = registration().bound();
@@ -213,6 +215,7 @@ int open_file(sqlite3_vfs*, const char* path, sqlite3_file* f, int flags, int* o
     if (binding->forked()) {
       return refuse(SQLITE_CANTOPEN, path, "this process was forked from the one that opened the node");
     }
+    if (is_past) return open_past(std::move(binding), path, f, flags, out_flags);
     // Who rolls back reads the super-journal, and the journals that it names: some may lie elsewhere (pager_delsuper).
     if ((flags & SQLITE_OPEN_SUPER_JOURNAL) && !(flags & SQLITE_OPEN_CREATE) && !binding->file_at(path)) {
       return real_vfs()->xOpen(real_vfs(), path, f, flags, out_flags);
@@ -266,12 +269,14 @@ int delete_file(sqlite3_vfs*, const char* path, int sync) {
 int full_pathname(sqlite3_vfs*, const char* name, int size, char* out) {
   try {
     Result<std::shared_ptr<Binding>> binding = node_for(name);
-    if (names_elsewhere(name)) {
+    const bool is_past = names_past(name);
+    if (!is_past && names_elsewhere(name)) {
       log_elsewhere(binding.ok() ? binding.value() : nullptr, name);
       return real_vfs()->xFullPathname(real_vfs(), name, size, out);
     }
     if (!binding.ok()) return refuse(SQLITE_CANTOPEN, name, binding.error().message());
-    Result<Binding::DatabasePath> found = binding.value()->database_path(name);
+    Result<Binding::DatabasePath> found =
+        is_past ? past_path(*binding.value(), name) : binding.value()->database_path(name);
     if (!found.ok()) return refuse(SQLITE_CANTOPEN, name, found.error().message());
     const std::string& path = found.value().path;
     if (path.size() >= static_cast<size_t>(size)) return refuse(SQLITE_CANTOPEN, name, "its path is too long");

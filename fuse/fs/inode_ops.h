@@ -50,6 +50,7 @@ class InodeOps {
   bool look_up_local(fuse_req* request, const std::string& path);
   // The attributes of an ordinary file, or of a directory where the mount has such files.
   int local_attributes(const NodeView& view, struct stat* info) const;
+  int root_attributes(struct stat* info);
   // How long the kernel may keep a node's attributes.
   double attribute_timeout_s(const FileNode& node);
   // How long the kernel may keep an ordinary file's name.
@@ -66,7 +67,6 @@ class InodeOps {
   // The attributes as applications see them.
   int attributes(const NodeView& view, struct stat* info);
   int virtual_attributes(const FileNode& node, struct stat* info);
-  int root_attributes(struct stat* info);
   int change_root(const struct stat& wanted, int which);
   int change_attributes(const NodeView& view, const struct stat& wanted, int which, uint32_t pid, uint64_t remakes);
   int change_local(const NodeView& view, const struct stat& wanted, int which, uint64_t remakes) const;

@@ -175,7 +175,7 @@ Status Mount::Core::prepare() {
                    .own_client = client->thread_id(),
                    .log = log,
                    .root_mode_max = options.mode_max};
-  operations = std::make_unique<Operations>(std::move(parts), options.mode);
+  operations = std::make_unique<Operations>(std::move(parts), options.mode, options.past.get());
   device->set_user(operations.get());
   TRY(jobs->start());
   TRY(pending->start());
@@ -266,6 +266,7 @@ bool Mount::Core::end() {
   bool ended = true;
   // Our own files first: they would keep the mount busy.
   bool client_ended = !client || client->stop(deadline);
+  if (operations) ended = operations->stop_past(deadline);
   if (pending) ended = pending->stop(deadline) && ended;
   if (jobs) ended = jobs->stop(deadline) && ended;
   if (cache) {

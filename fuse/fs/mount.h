@@ -29,6 +29,8 @@
 
 namespace litefs {
 
+class PastStates;
+
 struct MountOptions {
   std::string mount_dir;    // exists, and is empty, or has a dead mount on it
   std::string backing_dir;  // DATA/db, exists
@@ -58,6 +60,7 @@ struct MountOptions {
   // is still due.
   std::function<void()> ended;
   NodeMetrics* metrics = nullptr;  // null: requests are not timed
+  std::shared_ptr<PastStates> past{};  // what the folder `.at` shows; null: there is no such folder
 };
 
 class Mount {

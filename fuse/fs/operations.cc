@@ -30,9 +30,13 @@ Operations& self(fuse_req_t request) {
   return *static_cast<Operations*>(static_cast<Device*>(fuse_req_userdata(request))->user());
 }
 
+bool is_past_node(uint64_t id) { return PastFolder::has_node(id); }
+
+void refuse_change(fuse_req_t request) { fuse_reply_err(request, EROFS); }
+
 }  // namespace
 
-Operations::Operations(MountParts parts, std::optional<mode_t> root_mode)
+Operations::Operations(MountParts parts, std::optional<mode_t> root_mode, PastStates* past)
     : parts_(std::move(parts)),
       tree_(parts_),
       inodes_(parts_, tree_, outcomes_, root_mode),
@@ -42,9 +46,23 @@ Operations::Operations(MountParts parts, std::optional<mode_t> root_mode)
       database_files_(parts_, tree_, inodes_, companions_, outcomes_),
       local_files_(parts_, tree_, inodes_, detector_, database_files_),
       io_(parts_, detector_, outcomes_),
-      renames_(parts_, tree_, companions_, detector_) {}
+      renames_(parts_, tree_, companions_, detector_) {
+  if (!past) return;
+  const auto stat = [this](const std::string& path, struct stat* info) { return stat_present(path, info); };
+  past_ = std::make_unique<PastFolder>(*past, stat, parts_.log);
+}
 
 const fuse_lowlevel_ops& Operations::table() {
+  static const fuse_lowlevel_ops ops = [] {
+    fuse_lowlevel_ops made = present();
+    add_past_handlers(made);
+    add_past_refusals(made);
+    return made;
+  }();
+  return ops;
+}
+
+const fuse_lowlevel_ops& Operations::present() {
   static const fuse_lowlevel_ops ops = [] {
     fuse_lowlevel_ops made = {};
     add_name_handlers(made);
@@ -59,11 +77,11 @@ void Operations::add_name_handlers(fuse_lowlevel_ops& ops) {
   ops.init = set_capabilities;
   ops.lookup = [](fuse_req_t r, fuse_ino_t parent, const char* name) { self(r).inodes_.lookup(r, parent, name); };
   ops.forget = [](fuse_req_t r, fuse_ino_t id, uint64_t lookups) {
-    self(r).parts_.nodes.forget(id, lookups);
+    self(r).forget(id, lookups);
     fuse_reply_none(r);
   };
   ops.forget_multi = [](fuse_req_t r, size_t count, fuse_forget_data* forgets) {
-    for (size_t i = 0; i < count; ++i) self(r).parts_.nodes.forget(forgets[i].ino, forgets[i].nlookup);
+    for (size_t i = 0; i < count; ++i) self(r).forget(forgets[i].ino, forgets[i].nlookup);
     fuse_reply_none(r);
   };
   ops.getattr = [](fuse_req_t r, fuse_ino_t id, fuse_file_info*) { self(r).inodes_.getattr(r, id); };
@@ -125,6 +143,85 @@ void Operations::add_local_handlers(fuse_lowlevel_ops& ops) {
   ops.fallocate = [](fuse_req_t r, fuse_ino_t id, int mode, off_t offset, off_t size, fuse_file_info*) {
     self(r).local_files_.fallocate(r, id, mode, offset, size);
   };
+}
+
+void Operations::add_past_handlers(fuse_lowlevel_ops& ops) {
+  ops.lookup = [](fuse_req_t r, fuse_ino_t parent, const char* name) {
+    self(r).is_past(parent, name) ? self(r).past_->lookup(r, parent, name) : present().lookup(r, parent, name);
+  };
+  ops.getattr = [](fuse_req_t r, fuse_ino_t id, fuse_file_info* info) {
+    is_past_node(id) ? self(r).past_->getattr(r, id) : present().getattr(r, id, info);
+  };
+  ops.open = [](fuse_req_t r, fuse_ino_t id, fuse_file_info* info) {
+    is_past_node(id) ? self(r).past_->open(r, id, info->flags) : present().open(r, id, info);
+  };
+  ops.read = [](fuse_req_t r, fuse_ino_t id, size_t size, off_t offset, fuse_file_info* info) {
+    is_past_node(id) ? self(r).past_->read(r, info->fh, size, offset) : present().read(r, id, size, offset, info);
+  };
+  ops.flush = [](fuse_req_t r, fuse_ino_t id, fuse_file_info* info) {
+    is_past_node(id) ? static_cast<void>(fuse_reply_err(r, 0)) : present().flush(r, id, info);
+  };
+  ops.fsync = [](fuse_req_t r, fuse_ino_t id, int data_only, fuse_file_info* info) {
+    is_past_node(id) ? static_cast<void>(fuse_reply_err(r, 0)) : present().fsync(r, id, data_only, info);
+  };
+  ops.release = [](fuse_req_t r, fuse_ino_t id, fuse_file_info* info) {
+    is_past_node(id) ? self(r).past_->release(r, info->fh) : present().release(r, id, info);
+  };
+  ops.opendir = [](fuse_req_t r, fuse_ino_t id, fuse_file_info* info) {
+    is_past_node(id) ? self(r).past_->opendir(r, id) : present().opendir(r, id, info);
+  };
+  ops.readdir = [](fuse_req_t r, fuse_ino_t id, size_t size, off_t offset, fuse_file_info* info) {
+    is_past_node(id) ? self(r).past_->readdir(r, info->fh, size, offset) : present().readdir(r, id, size, offset, info);
+  };
+  ops.fsyncdir = [](fuse_req_t r, fuse_ino_t id, int data_only, fuse_file_info* info) {
+    is_past_node(id) ? static_cast<void>(fuse_reply_err(r, 0)) : present().fsyncdir(r, id, data_only, info);
+  };
+  ops.releasedir = [](fuse_req_t r, fuse_ino_t id, fuse_file_info* info) {
+    is_past_node(id) ? self(r).past_->release(r, info->fh) : present().releasedir(r, id, info);
+  };
+}
+
+// No file of the past is open for writing, so WRITE and FALLOCATE do not come.
+void Operations::add_past_refusals(fuse_lowlevel_ops& ops) {
+  ops.setattr = [](fuse_req_t r, fuse_ino_t id, struct stat* wanted, int which, fuse_file_info* opened) {
+    is_past_node(id) ? refuse_change(r) : present().setattr(r, id, wanted, which, opened);
+  };
+  ops.create = [](fuse_req_t r, fuse_ino_t parent, const char* name, mode_t mode, fuse_file_info* info) {
+    self(r).is_past(parent, name) ? refuse_change(r) : present().create(r, parent, name, mode, info);
+  };
+  ops.mkdir = [](fuse_req_t r, fuse_ino_t parent, const char* name, mode_t mode) {
+    self(r).is_past(parent, name) ? refuse_change(r) : present().mkdir(r, parent, name, mode);
+  };
+  ops.mknod = [](fuse_req_t r, fuse_ino_t parent, const char* name, mode_t mode, dev_t device) {
+    self(r).is_past(parent, name) ? refuse_change(r) : present().mknod(r, parent, name, mode, device);
+  };
+  ops.symlink = [](fuse_req_t r, const char* target, fuse_ino_t parent, const char* name) {
+    self(r).is_past(parent, name) ? refuse_change(r) : present().symlink(r, target, parent, name);
+  };
+  ops.link = [](fuse_req_t r, fuse_ino_t id, fuse_ino_t parent, const char* name) {
+    is_past_node(id) || self(r).is_past(parent, name) ? refuse_change(r) : present().link(r, id, parent, name);
+  };
+  ops.unlink = [](fuse_req_t r, fuse_ino_t parent, const char* name) {
+    self(r).is_past(parent, name) ? refuse_change(r) : present().unlink(r, parent, name);
+  };
+  ops.rmdir = [](fuse_req_t r, fuse_ino_t parent, const char* name) {
+    self(r).is_past(parent, name) ? refuse_change(r) : present().rmdir(r, parent, name);
+  };
+  ops.rename = [](fuse_req_t r, fuse_ino_t parent, const char* name, fuse_ino_t new_parent, const char* new_name,
+                  unsigned flags) {
+    if (self(r).is_past(parent, name) || self(r).is_past(new_parent, new_name)) return refuse_change(r);
+    present().rename(r, parent, name, new_parent, new_name, flags);
+  };
+}
+
+int Operations::stat_present(const std::string& path, struct stat* info) {
+  if (path.empty()) return inodes_.root_attributes(info);
+  const int error = parts_.local ? parts_.local->stat(path, info) : ENOENT;
+  return error == ENOENT ? tree_.stat_name(path, info) : error;
+}
+
+void Operations::forget(uint64_t id, uint64_t lookups) {
+  is_past_node(id) ? past_->forget(id, lookups) : parts_.nodes.forget(id, lookups);
 }
 
 void Operations::mkdir(fuse_req* request, uint64_t parent, const std::string& entry, mode_t mode) {

@@ -13,6 +13,7 @@
 #include <sys/types.h>
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 
@@ -27,13 +28,14 @@
 #include "fuse/fs/mount_parts.h"
 #include "fuse/fs/mount_tree.h"
 #include "fuse/fs/rename_ops.h"
+#include "fuse/past/past_folder.h"
 
 namespace litefs {
 
 class Operations {
  public:
-  // `root_mode` as for InodeOps.
-  Operations(MountParts parts, std::optional<mode_t> root_mode);
+  // `root_mode` as for InodeOps. `past` is null if the mount has no folder `.at`.
+  Operations(MountParts parts, std::optional<mode_t> root_mode, PastStates* past);
   Operations(const Operations&) = delete;
   Operations& operator=(const Operations&) = delete;
 
@@ -42,11 +44,21 @@ class Operations {
 
   // For PendingOpens: opens or creates the file, or refuses it, and answers.
   void finish_open(const OpenRequest& open, const Status& admitted) { database_files_.finish_open(open, admitted); }
+  // As PastFolder::stop().
+  bool stop_past(Deadline deadline) { return !past_ || past_->stop(deadline); }
 
  private:
+  // The handlers for all but the folder `.at`.
+  static const fuse_lowlevel_ops& present();
   static void add_name_handlers(fuse_lowlevel_ops& ops);
   static void add_file_handlers(fuse_lowlevel_ops& ops);
   static void add_local_handlers(fuse_lowlevel_ops& ops);
+  static void add_past_handlers(fuse_lowlevel_ops& ops);
+  static void add_past_refusals(fuse_lowlevel_ops& ops);
+
+  bool is_past(uint64_t parent, const char* entry) const { return past_ && past_->has_name(parent, entry); }
+  int stat_present(const std::string& path, struct stat* info);
+  void forget(uint64_t id, uint64_t lookups);
 
   // The requests whose class depends on the file.
   void mkdir(fuse_req* request, uint64_t parent, const std::string& entry, mode_t mode);
@@ -72,6 +84,7 @@ class Operations {
   LocalFileOps local_files_;
   FileIoOps io_;
   RenameOps renames_;
+  std::unique_ptr<PastFolder> past_;  // null: there is none
 };
 
 }  // namespace litefs

@@ -45,6 +45,11 @@ Result<std::unique_ptr<NodeAccess>> NodeAccess::open(const Options& options, con
   access->directory_ = TRY(DirectoryUse::begin(access->files_, options.data_dir));
   access->options_.data_dir = access->directory_->data_dir();
   access->databases_ = {access->options_.data_dir + "/db", admit_companion};
+  access->past_ = past_states(
+      {access->files_, *access->clock_, *access->random_, system_runtime(), log, access->options_.data_dir},
+      options.backup, [self = access.get()](const std::string& name, std::chrono::milliseconds timeout, const auto&) {
+        return self->sync_backup(name, timeout);
+      });
   TRY(access->join());
   if (!access->own_node()) access->thread_ = std::thread([self = access.get()] { self->run(); });
   return access;
@@ -73,6 +78,7 @@ Status NodeAccess::join() {
 }
 
 void NodeAccess::end() {
+  if (past_) past_->cancel();
   NodeOwner owner = owner_.close();
   if (owner.client) owner.client->shut();
   if (owner.node) owner.node->cancel_waits();

@@ -31,6 +31,7 @@
 #include "embed/node_listener.h"
 #include "env/beneath.h"
 #include "env/deferred_close.h"
+#include "services/past_states.h"
 
 namespace litefs {
 
@@ -73,6 +74,8 @@ class NodeAccess final : private NodeListener {
   CurrentOwner& owner() { return owner_; }
   // For POST /import, whenever this process runs the node.
   ImporterSlot& importer() { return importer_; }
+  // Each process reads the backup by itself, whichever runs the node.
+  PastStates& past() { return *past_; }
 
  private:
   NodeAccess(const Options& options, const Log& log, NodeListener& listener, Mode mode)
@@ -103,6 +106,9 @@ class NodeAccess final : private NodeListener {
   DeferredCloseFileSystem files_{*real_files_};
   std::unique_ptr<DirectoryUse> directory_;
   CurrentOwner owner_;
+  const std::unique_ptr<Clock> clock_ = system_clock();
+  const std::unique_ptr<Random> random_ = system_random();
+  std::unique_ptr<PastStates> past_;  // null if open() has failed early
 
   Mutex mutex_;
   std::shared_ptr<IpcServer> server_ GUARDED_BY(mutex_);  // of an owner

@@ -11,3 +11,8 @@ endforeach
 test('backup-maintenance', python, args: files('maintenance_test.py'), kwargs: web_settings + {
   'depends': [litefs_exe, stepped_clock],
   'env': web_settings['env'] + ['LITEFS_STEPPED_CLOCK=' + stepped_clock.full_path()]})
+
+# Python cannot load an extension that is built with a sanitizer.
+past_env = get_option('b_sanitize') == 'none' ? ['LITEFS_EXTENSION=' + litefs_extension.full_path()] : []
+test('backup-past', python, args: files('past_test.py'),
+  kwargs: web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + past_env})

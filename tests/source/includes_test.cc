@@ -29,7 +29,7 @@ const std::map<std::string, std::vector<std::string>> kFolders = {
     {"backup", {"store", "format", "read", "write", "service", "bootstrap"}},
     {"web", {"peers", ""}},
     {"tools", {"client", "ltx", "transfer", "backup", "daemon", "cli", ""}},
-    {"fuse", {"kernel", "helper", "fs", "databases", ""}}};
+    {"fuse", {"kernel", "helper", "past", "fs", "databases", ""}}};
 
 // Headers through which a file reaches the operating system or SQLite itself.
 const std::set<std::string> kSystemHeaders = {"dirent.h", "fcntl.h", "netdb.h",  "poll.h", "pthread.h", "signal.h",

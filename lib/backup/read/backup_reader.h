@@ -74,7 +74,9 @@ class PastDatabase {
     int64_t time_ms = 0;  // of that transaction; for the first state of a snapshot, of the snapshot
     uint32_t page_size = 0;
     Pgno size_pages = 0;
-    std::optional<Permissions> permissions;
+    std::optional<Permissions> permissions;  // the newest of this name
+    // The database was deleted after this state, and `permissions` are those of a later one.
+    bool has_successor = false;
     // For people: the database may have held later transactions at the time asked for, which the backup lacks.
     std::string caveat;
 

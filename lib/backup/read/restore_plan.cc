@@ -142,6 +142,8 @@ Result<RestorePlan> plan_restore(const BackupCatalog& catalog, const std::string
   plan.name = name;
   plan.info.id = found->second.id;
   plan.info.permissions = found->second.permissions;
+  plan.info.has_successor =
+      std::any_of(timeline, &timelines.back(), [](const Timeline& later) { return later.size_pages == 0; });
   if (plan.until_ms && is_time_ambiguous(timelines, *timeline, plan)) {
     plan.info.caveat = "a primary's clock was wrong, so this time may mean another transaction; a TXID leaves no doubt";
   } else if (!point.txid && point.time_ms.value_or(INT64_MAX) >= timeline->last_ms) {

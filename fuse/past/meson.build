@@ -1,0 +1,1 @@
+fuse_sources += files('past_folder.cc', 'store_requests.cc')
