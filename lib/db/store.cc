@@ -2,26 +2,15 @@
 
 #include <sys/stat.h>
 
-#include <sys/stat.h>
-
 #include <algorithm>
 
+#include "db/state/directories.h"
 #include "env/process.h"
 #include "env/worker_pool.h"
 #include "sqlite/header.h"
 
 namespace litefs {
 namespace {
-
-// The change logs have the content of all databases, whatever their modes. A umask that lets others write is meant for
-// users who share the node.
-Status make_private_directory(FileSystem& files, const std::string& path) {
-  TRY(files.make_directories(path));
-  const FileInfo made = TRY(files.info(path));
-  // Not every file system has permissions.
-  if ((made.mode & S_IWOTH) == 0) static_cast<void>(files.set_owner(path, made.uid, made.gid, made.mode & 0770).ok());
-  return {};
-}
 
 Status capture_together(const std::vector<std::shared_ptr<Database>>& databases, uint64_t group,
                         bool prepares = false) {

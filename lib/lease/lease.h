@@ -127,6 +127,8 @@ class Lease {
 
   // Why the lease cannot be had or seen now, for people. Empty: nothing is wrong.
   virtual std::string trouble() = 0;
+  // False until a coordinator has answered. Before that, the listener's silence does not mean that there is no lease.
+  virtual bool has_been_read() { return true; }
   // Null where a coordinator or the configuration decides.
   virtual Membership* membership() { return nullptr; }
   // Takes a connection that began with kLeasePreface. `received` is what came behind that.

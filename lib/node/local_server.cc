@@ -11,7 +11,7 @@ namespace litefs {
 namespace {
 
 Error not_the_primary(Node& node, const std::string& what) {
-  if (node.primary_url().empty()) return node.read_only();
+  if (node.primary_url().empty() || node.node_file().is_superseded()) return node.read_only();
   const std::string hostname = node.primary_hostname();
   return Error(ErrorCode::kReadOnly, "this node is a replica; " + what + " on the primary, " +
                                          (hostname.empty() ? "" : hostname + " ") + "(" + node.primary_url() + ")");

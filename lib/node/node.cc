@@ -296,6 +296,7 @@ void Node::begins_capture(const std::shared_ptr<Database>& database) {
 
 Error Node::read_only() {
   if (is_primary()) return Error(ErrorCode::kReadOnly, "this primary waits for replicas, or for its lease");
+  if (node_file_->is_superseded()) return Error(ErrorCode::kReadOnly, kSupersededText);
   const std::string hostname = primary_hostname(), url = primary_url();
   const std::string primary = url.empty() ? "not known" : hostname.empty() ? url : hostname + " (" + url + ")";
   return Error(ErrorCode::kReadOnly, "this node is a replica; the primary is " + primary);

@@ -6,9 +6,7 @@
 #include "repl/session_times.h"
 
 namespace litefs {
-namespace {
 
-// A URL without a host names a port at the address that the connection comes from.
 std::string complete_url(const std::string& url, const std::string& peer) {
   constexpr std::string_view kHere = "http://:";
   if (!url.starts_with(kHere)) return url;
@@ -20,8 +18,6 @@ std::string complete_url(const std::string& url, const std::string& peer) {
   // Heartbeats pass it on, and the other replicas would refuse each of them.
   return whole.size() <= wire::kTextBytesMax ? whole : "";
 }
-
-}  // namespace
 
 using wire::RefuseCode;
 

@@ -14,6 +14,9 @@
 
 namespace litefs {
 
+// A HELLO's URL without a host names a port at the address that the connection comes from, `peer`.
+std::string complete_url(const std::string& url, const std::string& peer);
+
 class PrimaryHandshake {
  public:
   class Listener {

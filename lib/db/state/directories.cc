@@ -4,6 +4,14 @@
 
 namespace litefs {
 
+Status make_private_directory(FileSystem& files, const std::string& path) {
+  TRY(files.make_directories(path));
+  const FileInfo made = TRY(files.info(path));
+  // Not every file system has permissions.
+  if ((made.mode & S_IWOTH) == 0) static_cast<void>(files.set_owner(path, made.uid, made.gid, made.mode & 0770).ok());
+  return {};
+}
+
 Status make_parents(const DatabaseDirectories& directories, const std::string& name, uint32_t uid) {
   for (size_t end = name.find('/'); end != std::string::npos; end = name.find('/', end + 1)) {
     const std::string part = name.substr(0, end);

@@ -25,4 +25,8 @@ Status make_parents(const DatabaseDirectories& directories, const std::string& n
 // Those of `name` that are empty, from below.
 Status remove_empty_parents(const DatabaseDirectories& directories, const std::string& name);
 
+// Makes DATA/meta. The change logs have the content of all databases, whatever their modes. A umask that lets others
+// write is meant for users who share the node.
+Status make_private_directory(FileSystem& files, const std::string& path);
+
 }  // namespace litefs

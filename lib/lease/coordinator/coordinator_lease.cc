@@ -54,6 +54,8 @@ class CoordinatorLease final : public Lease {
     wake();
   }
 
+  bool has_been_read() override { return view_.was_read(); }
+
   std::string trouble() override {
     if (!failure_.empty() || tenure_) return failure_;
     if (!view_.was_read()) return "the coordinator has not answered yet";

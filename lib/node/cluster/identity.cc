@@ -87,13 +87,17 @@ Status settle_identity(const NodeEnvironment& environment, const Options& option
     return noted.ok() || noted.error().code() == ErrorCode::kNoSpace ? Status() : noted;
   }
   const NodeId original = original_of(former, stored_roster(environment.files, options));
-  const NodeId id{derived_bits_of(original) | (environment.random.u64() & ~kDerivedBits) | 1};
+  const NodeId id = derived_node_id(original, environment.random);
   TRY(node.set_place(id, url, environment.clock.boot_id()));
   environment.log.info("this node joins under a new id, and keeps its databases")
       .kv("why", why)
       .kv("node", id)
       .kv("former", former);
   return {};
+}
+
+NodeId derived_node_id(NodeId original, Random& random) {
+  return NodeId{derived_bits_of(original) | (random.u64() & ~kDerivedBits) | 1};
 }
 
 bool is_derived_from(NodeId node, NodeId original) {

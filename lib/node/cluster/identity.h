@@ -38,6 +38,9 @@ std::string roster_path(const Options& options);
 // Gives the node a new id where the rules above say so, and notes its place. Called once, before the node listens.
 Status settle_identity(const NodeEnvironment& environment, const Options& options, NodeFile& node);
 
+// A new id for a node that has `original`'s data.
+NodeId derived_node_id(NodeId original, Random& random);
+
 // Whether `node` has got its id on a data directory that was `original`'s.
 bool is_derived_from(NodeId node, NodeId original);
 

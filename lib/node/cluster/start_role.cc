@@ -52,9 +52,13 @@ Result<Options> with_start_role(const NodeEnvironment& environment, const Option
     }
   }
   if (primary == configured) return options;
-  environment.log.info("another primary than the configured one, since a promotion")
-      .kv("primary", primary)
-      .kv("configured", configured);
+  if (node.is_superseded()) {
+    environment.log.warning("this node is not the primary any more").kv("why", kSupersededText);
+  } else {
+    environment.log.info("another primary than the configured one, since a promotion")
+        .kv("primary", primary)
+        .kv("configured", configured);
+  }
   Options now = options;
   now.candidate = primary == kSelf;
   now.primary = now.candidate ? HostPort() : TRY(parse_http_url(primary));

@@ -116,6 +116,8 @@ Result<NodeFile::Identity> NodeFile::parse(const std::string& text, const std::s
       identity.promoted = value;
     } else if (key == "configured") {
       identity.configured = value;
+    } else if (key == "superseded") {
+      identity.is_superseded = true;
     } else if (key == "replica") {
       identity.replicas.push_back(value);
     } else if (key == "url" || key == "boot") {
@@ -143,6 +145,7 @@ Status NodeFile::change(const std::function<void(Identity&)>& edit) {
   if (!identity.promoted.empty()) {
     text += "primary " + identity.promoted + "\nconfigured " + identity.configured + "\n";
   }
+  if (identity.is_superseded) text += "superseded 1\n";
   for (const std::string& replica : identity.replicas) text += "replica " + replica + "\n";
   if (may_be_noted(identity.url)) text += "url " + identity.url + "\n";
   if (may_be_noted(identity.boot)) text += "boot " + identity.boot + "\n";
@@ -219,6 +222,7 @@ Result<std::optional<std::string>> NodeFile::promoted(const std::string& configu
   std::optional<std::string> promoted;
   TRY(change([&](Identity& identity) {
     if (identity.configured != configured) identity.promoted.clear();
+    if (identity.promoted.empty()) identity.is_superseded = false;
     if (!identity.promoted.empty()) promoted = identity.promoted;
   }));
   return promoted;
@@ -229,8 +233,24 @@ Status NodeFile::set_promoted(const std::string& primary, const std::string& con
   return change([&](Identity& identity) {
     identity.promoted = primary;
     identity.configured = configured;
+    identity.is_superseded = false;
     identity.raise(epoch, primary == kSelf ? identity.node : NodeId());
   });
+}
+
+Status NodeFile::set_superseded(const std::string& primary, const std::string& configured, Epoch epoch, NodeId by) {
+  if (!may_be_noted(primary)) return Error(ErrorCode::kInvalid, "'" + primary + "' is no URL of a node");
+  return change([&](Identity& identity) {
+    identity.promoted = primary;
+    identity.configured = configured;
+    identity.is_superseded = true;
+    identity.raise(epoch, by);
+  });
+}
+
+bool NodeFile::is_superseded() {
+  MutexLock lock(mutex_);
+  return identity_.is_superseded;
 }
 
 std::vector<std::string> NodeFile::replicas() {

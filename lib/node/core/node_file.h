@@ -14,6 +14,7 @@
 //   synced       decimal: the last epoch of whose primary this node had all that it began with (node/cluster/survey.h)
 //   primary      "self" or a URL: who is the primary since a promotion; missing: the one that the configuration names
 //   configured   what the configuration said of the primary then (start_role.h)
+//   superseded   1: this node was the primary, and has found in its backup that another one is; else missing
 //   replica      the URL of another node that is, or was, a replica; any number of them
 //   url          at which the node runs; missing with the static lease. This and the next three are its place
 //   boot         the machine's boot id
@@ -82,6 +83,9 @@ class NodeFile {
   // configuration says `configured`: one of another configuration is forgotten.
   Result<std::optional<std::string>> promoted(const std::string& configured);
   Status set_promoted(const std::string& primary, const std::string& configured, Epoch epoch);
+  // The same, where only the backup has told of that primary, the node `by`. `primary` is where it may be found.
+  Status set_superseded(const std::string& primary, const std::string& configured, Epoch epoch, NodeId by);
+  bool is_superseded();
   // Other nodes: of a primary its last replicas, of a replica the others of its primary.
   std::vector<std::string> replicas();
   Status note_replica(const std::string& url);
@@ -98,6 +102,7 @@ class NodeFile {
     Epoch synced;
     std::string promoted;  // empty: nobody
     std::string configured;
+    bool is_superseded = false;
     std::vector<std::string> replicas;
     std::string url;
     std::string boot;

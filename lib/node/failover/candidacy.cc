@@ -42,6 +42,13 @@ Result<Roster> Candidacy::run() {
   Status asked = ask_until_enough();
   if (!asked.ok() && asked.error().code() == ErrorCode::kUnavailable && take_stand_ins()) asked = Status();
   if (!asked.ok() && !(terms_.is_forced && asked.error().code() == ErrorCode::kUnavailable)) return asked.error();
+  // The option is still set only if the start has left the backup alone, as another node had data (backup/bootstrap).
+  const auto has_data = [](const SurveyAnswer& answer) { return !answer.databases.empty(); };
+  if (parts_.options.backup.restores_if_empty && std::none_of(answers_.begin(), answers_.end(), has_data)) {
+    return Error(ErrorCode::kUnavailable,
+                 "this node is empty, and the node that had data at its start does not answer. Start that node, or "
+                 "start this one again, so that it restores the backup");
+  }
   const Survey survey(terms_.roster, answers_);
   for (const auto& [url, wanted] : survey.to_fetch()) {
     const Status fetched = fetch(url, wanted);

@@ -3,6 +3,8 @@
 #include <future>
 
 #include "base/check.h"
+#include "node/cluster/identity.h"
+#include "node/cluster/start_role.h"
 #include "node/failover/candidacy.h"
 
 namespace litefs {
@@ -48,8 +50,10 @@ void RoleMachine::look_for_lost_transactions() {
   Epoch seen;
   for (const OtherNode& other :
        ask_nodes(parts_.env, parts_.node, parts_.node.replicas(), kAnswerMaxMs, wire::kKindSurvey)) {
-    // Not one that has been a primary itself since, or has followed another.
-    if (!other.answer || other.answer->seen_of != parts_.node.node()) continue;
+    if (!other.answer) continue;
+    // Not one that has been a primary itself since, or has followed another. A restored primary has a derived id.
+    const NodeId followed = other.answer->seen_of;
+    if (followed != parts_.node.node() && !is_derived_from(parts_.node.node(), followed)) continue;
     answers.push_back({other.answer->node, other.url, Epoch(), other.databases});
     seen = std::max(seen, other.answer->seen);
   }
@@ -128,6 +132,7 @@ void RoleMachine::stop() {
 std::string RoleMachine::trouble() {
   if (lease_.is_of_other_cluster())
     return other_cluster(parts_.node.cluster(), lease_.observed().note.cluster_id).message();
+  if (parts_.node.is_superseded()) return kSupersededText;
   const std::string lease = replica() ? lease_.backend().trouble() : "";
   return trouble_.empty() || lease.empty() ? trouble_ + lease : trouble_ + "; " + lease;
 }
@@ -333,6 +338,12 @@ void RoleMachine::step_down(const Error& why, int64_t pause_ms) {
       tracker_.follow_known();
     });
   });
+}
+
+void RoleMachine::give_way(const std::string& url, Epoch epoch, NodeId node) {
+  if (!state_.holds_lease() || epoch <= state_.term()->epoch()) return;
+  tracker_.follow({node, "", url}, epoch);
+  step_down(Error(ErrorCode::kReadOnly, kSupersededText), 0);
 }
 
 // ---- handoff ----

@@ -69,6 +69,9 @@ class RoleMachine final : private LeaseListener {
 
   // `name`: the successor, as is_called() has it; empty: any that can be. `done` is called once, on any thread.
   void hand_off(const std::string& name, const LeaseDone& done);
+  // A static primary steps down, as `node` is the primary in a later epoch. It looks for that node at `url`.
+  void give_way(const std::string& url, Epoch epoch, NodeId node);
+  const Settings& settings() const { return settings_; }
 
  private:
   void tick();

@@ -237,6 +237,25 @@ Result<std::string> RoleRequests::pass_lease(const std::string& name) {
                "this node has handed off, and the successor has not taken over; see 'litefs status'");
 }
 
+void RoleRequests::superseded(Epoch epoch, NodeId node) {
+  const Epoch own = parts_.databases.epoch();
+  if (own.value == 0 || epoch <= own) return;
+  // The backup does not say where that node is. One that replaces the configured primary has its URL.
+  const RoleSettings& settings = machine_.settings();
+  const std::string url =
+      settings.configured_primary.empty() ? "http://" + parts_.options.primary.text() : settings.configured_primary;
+  const Status noted = parts_.reserve.lend([&] {
+    return parts_.elects() ? parts_.node.raise_epoch(epoch, node)
+                           : parts_.node.set_superseded(url, settings.configured_role, epoch, node);
+  });
+  if (!noted.ok()) parts_.env.log.error("cannot note the epoch that the backup has").error(noted.error());
+  if (parts_.elects()) return;
+  thread_.post([=, this] {
+    if (!wait(LoopAccess::kForEverMs, [this] { return machine_.role() != NodeRole::kStarting; })) return;
+    parts_.access.run([&] { machine_.give_way(url, epoch, node); });
+  });
+}
+
 // ---- cluster ----
 
 void RoleRequests::change_cluster(const std::vector<std::string>& words, Done done) {

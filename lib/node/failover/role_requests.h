@@ -27,6 +27,11 @@ class RoleRequests {
   // `words`: init | join URL CLUSTER [non-voter] | add URL [non-voter] | remove NODE | recover
   void change_cluster(const std::vector<std::string>& words, Done done);
 
+  // The backup shows that `node` is this cluster's primary in `epoch`. If that is later than its own, a static primary
+  // takes no more writes, also after a restart. An elected one goes on, as the lease decides; the next epoch will be
+  // above that one. Writes to the disk on the caller's thread, also after stop().
+  void superseded(Epoch epoch, NodeId node);
+
  private:
   void post(Done done, std::function<Result<std::string>()> request);
   bool wait(int64_t max_ms, const std::function<bool()>& holds);
