@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "backup/bootstrap/bootstrap.h"
 #include "db/files/companion_owners.h"
 #include "env/quiet_signals.h"
 #include "env/worker_pool.h"
@@ -57,7 +58,7 @@ Result<std::unique_ptr<NodeAccess>> NodeAccess::open(const Options& options, con
 
 // Becomes the owner, or the client of the process that is.
 Status NodeAccess::join() {
-  const auto until = SteadyClock::now() + kJoinMax;
+  auto until = SteadyClock::now() + kJoinMax;
   for (;;) {
     Status owns = become_owner();
     if (owns.ok() || owns.error().code() != ErrorCode::kBusy) return owns;
@@ -69,6 +70,9 @@ Status NodeAccess::join() {
       case ErrorCode::kTimedOut:
         return Error(ErrorCode::kBusy, "the data directory " + options_.data_dir + ": " + joined.error().message());
       case ErrorCode::kNotFound:
+        if (mode_ == Mode::kOwnerOrClient && is_restoring(files_, options_.data_dir)) {
+          until = SteadyClock::now() + kJoinMax;
+        }
         if (SteadyClock::now() >= until) return owns;
         break;
       default: break;

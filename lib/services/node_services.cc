@@ -1,5 +1,6 @@
 #include "services/node_services.h"
 
+#include "backup/bootstrap/bootstrap.h"
 #include "backup/service/backup_service.h"
 #include "proxy/proxy.h"
 #include "tls/secure_loop.h"
@@ -17,7 +18,11 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
                           environment.log,   environment.metrics, services->security_.get()};
   if (options.backup.is_on()) services->backup_ = TRY(BackupService::create(secured, options));
   secured.backup = services->backup_.get();
-  services->node_ = TRY(Node::create(secured, options, settings.predecessor_max));
+  const BootstrapOutcome found = TRY(bootstrap(secured, options, {settings.predecessor_max, settings.is_cancelled}));
+  // For the node the option means that it must not become a primary while it is empty (node/failover/candidacy.cc).
+  Options started = options;
+  started.backup.restores_if_empty = found == BootstrapOutcome::kLeftToPeers;
+  services->node_ = TRY(Node::create(secured, started, settings.predecessor_max));
   services->security_->announce();
   services->web_ = TRY(WebService::create(services->node(), settings.importer));
   if (settings.runs_proxy) services->proxy_ = TRY(Proxy::create(services->node()));
@@ -30,7 +35,7 @@ NodeServices::~NodeServices() = default;
 
 Status NodeServices::serve() {
   if (proxy_) proxy_->serve();
-  if (backup_) backup_->start(*node_, nullptr);
+  if (backup_) backup_->start(*node_, [this](Epoch epoch, NodeId by) { node_->requests().superseded(epoch, by); });
   return node_->serve();
 }
 

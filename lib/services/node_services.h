@@ -2,7 +2,7 @@
 // here, so a service is wired in one place, and starts and stops in one order.
 //
 // The steps of a run:
-//   1. create() takes the data directory and the ports.
+//   1. create() takes the data directory and the ports. Before that it may restore an empty one from the backup.
 //   2. The front end opens the databases, and gives itself to the node.
 //   3. serve() admits peers and clients.
 //   4. wind_down() makes the health checks fail. Requests under way go on until is_drained().
@@ -14,6 +14,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <memory>
 
 #include "node/node.h"
@@ -33,6 +34,8 @@ class NodeServices {
     bool runs_proxy = false;
     // How long a predecessor that was killed may keep the data directory and the port.
     std::chrono::milliseconds predecessor_max{0};
+    // Asked while create() restores a backup or waits for its store, on the caller's thread. True: it ends, kCancelled.
+    std::function<bool()> is_cancelled{};
   };
   static Result<std::unique_ptr<NodeServices>> create(const NodeEnvironment& environment, const Options& options,
                                                       const Settings& settings);

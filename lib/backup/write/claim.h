@@ -14,6 +14,8 @@ struct BackupOwner {
 
 // Seals the last uploader's run, so that the store takes nothing more from it. The same owner may upload afterwards.
 // kDiverged: the backup is another cluster's, or has a higher epoch, or the same one of another node.
-Status claim_backup(const BackupEnvironment& environment, const BackupOptions& options, const BackupOwner& owner);
+// `store` is the one that the options name; its cancel() ends the call.
+Status claim_backup(const BackupEnvironment& environment, const BackupOptions& options, ObjectStore& store,
+                    const BackupOwner& owner);
 
 }  // namespace litefs

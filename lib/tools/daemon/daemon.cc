@@ -114,7 +114,11 @@ Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<
   share_open_files(TRY(raise_open_files_max()));
   const Privileges privileges = TRY(Privileges::become_user(options, config.log()));
   if (has_secrets(options)) forbid_core_dumps();  // each change of the process's user resets that
-  const std::unique_ptr<NodeServices> services = TRY(NodeServices::create(environment, privileges.options(), settings));
+  bool is_stopped = false;
+  settings.is_cancelled = [&] { return is_stopped = signals.wait(std::chrono::steady_clock::now()).stops(); };
+  Result<std::unique_ptr<NodeServices>> created = NodeServices::create(environment, privileges.options(), settings);
+  if (is_stopped) return 0;
+  const std::unique_ptr<NodeServices> services = TRY(std::move(created));
   std::optional<TransactionTrace> trace;
   if (config.has_trace()) trace.emplace(services->node().watchers(), config.trace());
   Result<int> exit_code = run_services(*services, *front_end, config, signals, descriptors, privileges);

@@ -1,0 +1,40 @@
+// backup.restore-if-empty: fills an empty data directory from the backup, before a node is made on it.
+//
+// Afterwards the directory is as a replica's that has stopped in order: it has the backup's cluster id, and each
+// database has its id and position and is in WAL mode. A directory with any database is never changed, and a store that
+// gives no answer is never taken for an empty one. bootstrap.cc has the steps.
+//
+// Thread rule: the thread that makes the node.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <string>
+
+#include "config/options.h"
+#include "node/core/node_environment.h"
+
+namespace litefs {
+
+struct BootstrapSettings {
+  // How long a predecessor that was killed may keep the data directory and the port.
+  std::chrono::milliseconds predecessor_max{0};
+  // Asked many times a second, on the caller's thread, until it says true. Null: nothing cancels.
+  std::function<bool()> is_cancelled{};
+};
+
+enum class BootstrapOutcome {
+  kSettled,      // the node goes on from what its directory holds, even if that is nothing
+  kLeftToPeers,  // it is empty, and must not become a primary before it has another node's data
+};
+
+// To be called at each start, whatever the options say: it also completes a restore that was cut off. Waits for as long
+// as the store or the lease's coordinator cannot be reached. kBusy: another process has the data directory or the port.
+// kCancelled. After any error the node must not start.
+Result<BootstrapOutcome> bootstrap(const NodeEnvironment& environment, const Options& options,
+                                   const BootstrapSettings& settings);
+
+// Whether a process that has the data directory's lock is still in bootstrap(). Any thread.
+bool is_restoring(FileSystem& files, const std::string& data_dir);
+
+}  // namespace litefs
