@@ -23,7 +23,7 @@ compat_settings = {
   ],
 }
 test('compat-stored-data', python, args: [files('stored_data_test.py'), '--medium'], kwargs: compat_settings)
-foreach name : ['later_data', 'versions']
+foreach name : ['later_data', 'stored_backups', 'versions']
   test('compat-' + name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: compat_settings)
 endforeach
 

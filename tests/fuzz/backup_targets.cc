@@ -12,7 +12,7 @@ namespace {
 constexpr IndexPlace kSamplePlace{7, {}};
 constexpr const char* kSampleBackupKey = "q7Lw0cVx3mZr8TbN5hKd2YfJ9sPa6GuE1oRi4WnXtCe";
 
-struct CountingRandom final : Random {
+struct RisingRandom final : Random {
   void fill(MutableByteView out) override { std::fill(out.begin(), out.end(), ++next); }
   uint8_t next = 0;
 };
@@ -28,7 +28,7 @@ void fuzz_backup_format(ByteView input) {
 }
 
 Inputs backup_format_seeds() {
-  CountingRandom random;
+  RisingRandom random;
   Inputs seeds;
   for (const BackupFormat& format :
        {BackupFormat::create(1, {}, random), BackupFormat::create(1, {kSampleBackupKey}, random)}) {

@@ -1,0 +1,85 @@
+"""Records backups with the program that LITEFS_BIN names, as root. Run it once for each new format version.
+
+LITEFS_STEPPED_CLOCK names stepped_clock.so. The node's clock is years back, so the times are in every machine's past.
+"""
+
+import datetime
+import json
+import os
+import random
+import shutil
+import tarfile
+
+from stored_backups import BACKUPS, KEYS, MountCase, content_of, digest, main, now_text, sync, until
+
+SHIFT = datetime.timedelta(days=-1000)
+TABLE = "CREATE TABLE t(n INTEGER PRIMARY KEY, v)"
+# No page compresses by itself, so the record is a large one. Together they do.
+LARGE = ("WITH RECURSIVE c(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM c WHERE i < 1100) "
+         f"INSERT INTO t(v) SELECT x'{random.Random(1).randbytes(4000).hex()}' FROM c")
+
+
+def anonymous(member):
+    member.uname, member.gname, member.mtime = "", "", 0
+    return member
+
+
+class Record(MountCase):
+    def write(self, node, database, *statements):
+        node.sql(database, *statements)
+        sync(node)
+        time = (datetime.datetime.fromisoformat(now_text()) + SHIFT).isoformat(timespec="milliseconds")
+        self.states.append({"database": database, "position": node.position(database), "time": time,
+                            "sha256": digest(content_of(node, database))})
+
+    def record(self, kind):
+        """The backup has packs, regrouped records, a large record, snapshots, a fork, a gap and a deletion."""
+        self.states = []
+        if KEYS[kind]:
+            self.variables["LITEFS_BACKUP_KEY"] = KEYS[kind]
+        node = self.backed_up_node({"hourly_ms": 100, "delete_ms": 0, "snapshot_transactions": 5})
+        os.symlink(str(int(SHIFT.total_seconds())), self.top / "shift")
+        node.environment.update(LD_PRELOAD=os.environ["LITEFS_STEPPED_CLOCK"],
+                                LITEFS_CLOCK_SHIFT=str(self.top / "shift"))
+        node.start()
+        self.write(node, "gone.db", TABLE)
+        os.remove(node.mount / "gone.db")
+        self.write(node, "large.db", TABLE, LARGE)
+        self.write(node, "gap.db", "PRAGMA page_size=512", TABLE)
+        self.write(node, "app.db", "PRAGMA journal_mode=WAL", TABLE)
+        for value in range(12):
+            self.write(node, "app.db", f"INSERT INTO t(v) VALUES('row {value}')")
+        until(lambda: self.objects("data"))
+        node.stop()
+
+        earlier = self.top / "earlier"
+        shutil.copytree(node.data, earlier, ignore=shutil.ignore_patterns("*.sock", "mounts*"))
+        self.write(self.back_up(node).start(), "app.db", "INSERT INTO t(v) VALUES('only the store keeps this')")
+        node.stop()
+        shutil.rmtree(node.data)
+        earlier.rename(node.data)
+        shutil.rmtree(node.data / "meta/gap.db")
+        node.config.pop("backup")
+        node.start().stop()
+        self.back_up(node).start()
+        for database in ("app.db", "gap.db"):
+            sync(node)
+            self.write(node, database, "INSERT INTO t(v) VALUES('last')")
+        node.stop()
+        self.assertEqual([self.spans(name)[-1]["begin"] for name in ("app.db", "gap.db")], ["failover", "gap"])
+
+        name = f"{(self.store / 'format').read_text().split()[1]}-{kind}"
+        BACKUPS.mkdir(exist_ok=True)
+        with tarfile.open(BACKUPS / f"{name}.tar.xz", "x:xz") as archive:
+            for key in self.objects():
+                archive.add(self.store / key, key, filter=anonymous)
+        (BACKUPS / f"{name}.json").write_text("[" + ",\n ".join(map(json.dumps, self.states)) + "]\n")
+
+    def test_plain(self):
+        self.record("plain")
+
+    def test_encrypted(self):
+        self.record("encrypted")
+
+
+main()
