@@ -63,6 +63,15 @@ class Transactions(MountCase):
         self.assertIn("was deleted", self.try_restore("app.db", "-time", between)[0].stderr)
         self.assertEqual(self.rows_in(self.restore("app.db")), [2])
 
+    def test_a_new_mode_is_stored_without_one(self):
+        node = self.backed_up_node().start()
+        node.sql("app.db", CREATE)
+        sync(node)
+        packs = len(self.objects("log"))
+        os.chmod(node.mount / "app.db", 0o600)
+        until(lambda: len(self.objects("log")) > packs)
+        self.assertEqual(self.restore("app.db").stat().st_mode & 0o777, 0o600)
+
     def test_one_over_two_databases_is_in_both_or_in_neither_at_every_moment(self):
         node = self.backed_up_node({"snapshot_bytes": 1 << 30}, interval="10ms").start()
         for name in ("a.db", "b.db"):

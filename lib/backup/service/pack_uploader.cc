@@ -11,8 +11,8 @@ constexpr size_t kBusySectionBytes = 1u << 20;
 // After a longer pause a clock may have been corrected, and readers go by the first times of sections.
 constexpr int64_t kSectionPauseMsMax = 3'600'000;
 constexpr size_t kOpenCursorsMax = 32;
-// How often positions are compared, in case a commit was not announced. That takes no request.
-constexpr std::chrono::seconds kSweepEvery{10};
+// How often positions and permissions are compared with the backup's. That takes no request.
+constexpr std::chrono::seconds kSweepEvery{5};
 constexpr std::chrono::milliseconds kFruitlessPause{20};
 // Without conditional writes, how often an uploader that stores packs asks whether another has taken over.
 constexpr std::chrono::seconds kOwnerCheckEvery{30};
@@ -74,8 +74,11 @@ void PackUploader::want(const std::string& name) {
 
 void PackUploader::want_lacking(const std::vector<std::shared_ptr<Database>>& databases) {
   BackupProgress::Positions positions;
-  for (const std::shared_ptr<Database>& database : databases)
-    positions.emplace_back(database->name(), database->position());
+  for (const std::shared_ptr<Database>& database : databases) {
+    const DatabaseInfo info = database->info();
+    positions.emplace_back(info.name, info.position);
+    if (has_other_permissions(info)) want(info.name);
+  }
   parts_.progress.keep_lacking(positions);
   for (const auto& [name, position] : positions) want(name);
 }
@@ -160,7 +163,6 @@ Result<std::vector<DatabaseFeed*>> PackUploader::read_feeds(FeedRound& round) {
 
 Status PackUploader::add_records(Draft& draft, DatabaseFeed& feed, size_t count) {
   const std::vector<DatabaseFeed::Record> records = feed.take(count);
-  if (records.empty()) return {};
   const DatabaseInfo info = feed.database().info();
   for (std::span<const DatabaseFeed::Record> rest = records; !rest.empty();) {
     const DatabaseFeed::Record& first = rest.front();
@@ -176,16 +178,17 @@ Status PackUploader::add_records(Draft& draft, DatabaseFeed& feed, size_t count)
     rest = rest.subspan(length);
   }
   const bool is_new = std::any_of(records.begin(), records.end(), begins_timeline);
-  parts_.run.with_catalog([&](const BackupCatalog& catalog) {
-    const auto stored = catalog.databases.find(info.name);
-    const bool is_known = stored != catalog.databases.end();
-    const FileEdit file{records.back().header.database,
-                        info.permissions || !is_known ? info.permissions : stored->second.permissions};
-    if (is_new || !is_known || stored->second.id != file.id || stored->second.permissions != file.permissions) {
-      draft.index.edits.push_back({info.name, file});
-    }
-  });
+  if (is_new || has_other_permissions(info))
+    draft.index.edits.push_back({info.name, FileEdit{info.id, info.permissions}});
   return {};
+}
+
+bool PackUploader::has_other_permissions(const DatabaseInfo& info) {
+  return info.permissions && info.size_pages != 0 && parts_.run.with_catalog([&](const BackupCatalog& catalog) {
+    const auto stored = catalog.databases.find(info.name);
+    return stored != catalog.databases.end() && stored->second.permissions != info.permissions &&
+           catalog.last_timeline(info.name)->size_pages != 0;
+  });
 }
 
 Status PackUploader::add_section(Draft& draft, const std::string& name, std::span<const DatabaseFeed::Record> records) {

@@ -38,6 +38,7 @@ class PackUploader {
   bool can_wait_for(const SnapshotBatch::Taken& taken) const;
   Result<std::vector<DatabaseFeed*>> read_feeds(FeedRound& round);
   Status add_records(Draft& draft, DatabaseFeed& feed, size_t count);
+  bool has_other_permissions(const DatabaseInfo& info);
   Status add_section(Draft& draft, const std::string& name, std::span<const DatabaseFeed::Record> records);
   Status store(Draft draft);
   void end_round(const std::vector<DatabaseFeed*>& feeds);
