@@ -10,7 +10,7 @@
   past          the time to the first row of a past state, with a pack for each of --seconds after the snapshot
   restore_huge  the memory to restore ten times the size
 
-The first three run side by side. All of them take about 45 minutes, and 40 GB in TMPDIR. LITEFS_BIN names the program,
+The first three run side by side. All of them take about an hour, and 40 GB in TMPDIR. LITEFS_BIN names the program,
 LITEFS_EXTENSION the extension and LITEFS_MINIO the server. JSON lines go to standard output.
 """
 
