@@ -79,7 +79,8 @@ class ToFiles(CommandCase):
         self.assertEqual(dump(self.out / "newest.db"), dump(self.restore("app.db", "-time", "now")))
         node.stop()
 
-        for flags in (("-txid", position), ("-txid", position[:16]), ("-txid", f"{number:x}"), ("-time", text_of(then))):
+        for flags in (("-txid", position), ("-txid", position[:16]), ("-txid", f"{number:x}"),
+                      ("-time", text_of(then))):
             self.assertEqual(self.rows_in(self.restore("app.db", *flags)), [0, 1], flags)
         self.variables["TZ"] = "IST-5:30"
         local = (then + datetime.timedelta(hours=5.5)).strftime("%Y-%m-%d %H:%M:%S.%f")

@@ -1,4 +1,4 @@
-"""Backups as a release has stored them: backups/FORMAT-KIND.tar.xz, and in FORMAT-KIND.json the states that they hold."""
+"""Backups as a release has stored them: backups/FORMAT-KIND.tar.xz, and in FORMAT-KIND.json their states."""
 
 import hashlib
 import sys

@@ -45,8 +45,8 @@ class Maintenance {
   const std::function<Status()> fence_;
   int64_t last_boottime_ms_ = env_.clock.boottime_ms();
   int64_t downtime_ms_ = schedule_.retention_ms / 8;  // at most so much is taken to have passed between two runs
-  bool has_changed_ = false;       // the catalog, in a way that no pack tells
-  bool has_found_damage_ = false;  // in this run()
+  bool has_changed_ = false;                          // the catalog, in a way that no pack tells
+  bool has_found_damage_ = false;                     // in this run()
   std::set<std::string> unsound_;
   std::string delete_refusal_;
 };
