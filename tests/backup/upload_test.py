@@ -179,6 +179,7 @@ class Requests(MountCase):
         node.start()
         until(lambda: backup_of(node)["state"] == "failing")
         time.sleep(1.3)  # for the retention's turn; a slow machine can only make this pass
+        self.assertGreaterEqual(backup_of(node)["lag_ms"], 1200)
         self.relay.up()
         self.assert_newest(node)
         self.assertEqual([span["begin"] for span in self.spans()], ["created"])

@@ -196,7 +196,7 @@ Result<BootstrapOutcome> Bootstrap::follow(const std::string& primary_url) {
 }
 
 Result<BootstrapOutcome> Bootstrap::begin_without_data() {
-  env_.log.info("there is no backup yet, so this node begins without data");
+  env_.log.info("there is no backup yet, so this node begins without data").kv("url", options_.backup.url);
   return BootstrapOutcome::kSettled;
 }
 

@@ -74,9 +74,10 @@ Result<BackupFormat> BackupFormat::decode(ByteView bytes, const std::vector<std:
                                           "encrypted backup under another prefix");
   }
   if (keys.empty()) {
-    return Error(ErrorCode::kInvalid, where +
-                                          " says that this backup is encrypted, and no key is given: set backup.key, "
-                                          "backup.key-file or LITEFS_BACKUP_KEY");
+    return Error(ErrorCode::kInvalid,
+                 where +
+                     " says that this backup is encrypted, and no key is given: set LITEFS_BACKUP_KEY, "
+                     "give a command -key-file, or give a node backup.key or backup.key-file");
   }
   for (const std::string& key : keys) {
     format.data_key = unwrap_data_key(format, key);

@@ -161,16 +161,25 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     return term_;
   }
 
+  // Until a run has compared them, all databases count as behind from now on.
+  void forget_stored(BackupState state, const std::string& error) {
+    progress_.reset(state, error);
+    const int64_t now_ms = env_.clock.wall_ms();
+    for (const std::shared_ptr<Database>& database : node_.load()->store().all()) {
+      if (database->position() != Position()) progress_.lacks(database->name(), now_ms);
+    }
+  }
+
   void run_terms() {
     while (const std::optional<BackupOwner> owner = wait_for_term()) {
-      progress_.reset(BackupState::kStarting, "");
+      forget_stored(BackupState::kStarting, "");
       std::string told;
       for (std::chrono::milliseconds pause = kRunPauseFirst;;) {
         bool has_begun = false;
         const Status ended = run_once(*owner, has_begun);
         if (ended.ok() || ended.error().code() == ErrorCode::kCancelled) break;
         const bool is_refused = !has_begun && is_refusal(ended.error());
-        progress_.reset(is_refused ? BackupState::kRefused : BackupState::kFailing, ended.error().message());
+        forget_stored(is_refused ? BackupState::kRefused : BackupState::kFailing, ended.error().message());
         if (std::exchange(told, ended.error().message()) != ended.error().message())
           env_.log.error("the backup cannot go on").error(ended.error());
         if (has_begun) pause = kRunPauseFirst;

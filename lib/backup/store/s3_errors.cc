@@ -30,7 +30,8 @@ std::optional<Error> wrong_setting(const S3Exchange& exchange, const std::string
                  "the bucket is in the region " + region + ", not " + exchange.bucket.region + "; set backup.region");
   }
   if (code == "NoSuchBucket") {
-    return Error(ErrorCode::kInvalid, "there is no bucket " + exchange.bucket.name + "; create it first");
+    return Error(ErrorCode::kInvalid,
+                 "there is no bucket " + exchange.bucket.name + "; correct the URL, or create the bucket");
   }
   if (code == "RequestTimeTooSkewed") {
     return Error(ErrorCode::kInvalid, "this machine's clock is wrong: it says " + rfc3339_text(exchange.wall_ms) +

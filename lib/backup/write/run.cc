@@ -25,7 +25,8 @@ Result<BackupFormat> establish_format(const BackupEnvironment& env, ObjectStore&
   return Error(ErrorCode::kDiverged,
                store.url() + " holds the backup of another cluster (" + hex16(format.value().cluster) +
                    "; this one is " + hex16(owner.cluster) +
-                   "): give this cluster its own prefix, or start it empty with backup.restore-if-empty");
+                   "): give this cluster its own prefix. Only to replace that cluster, start empty with "
+                   "backup.restore-if-empty");
 }
 
 Error superseded(const ObjectStore& store) {
