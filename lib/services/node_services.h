@@ -69,7 +69,7 @@ class NodeServices {
   std::unique_ptr<Node> node_;
   std::unique_ptr<WebService> web_;  // null after stop()
   Status backup_outcome_;
-  std::unique_ptr<Proxy> proxy_;     // null if there is none
+  std::unique_ptr<Proxy> proxy_;  // null if there is none
 };
 
 }  // namespace litefs

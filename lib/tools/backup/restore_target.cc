@@ -81,7 +81,8 @@ Status RestoreTarget::check_folders(const std::string& name) {
     if (!there.ok()) return there.error().code() == ErrorCode::kNotFound ? Status() : Status(there.error());
     if (S_ISDIR(there.value().mode)) continue;
     const char* what = S_ISLNK(there.value().mode) ? " is a symbolic link" : " is a file";
-    return Error(ErrorCode::kExists, folder + what + ", and '" + name + "' needs a directory there");
+    return Error(ErrorCode::kExists,
+                 (folder + what).append(", and '").append(name).append("' needs a directory there"));
   }
   return {};
 }
