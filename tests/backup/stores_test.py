@@ -319,7 +319,7 @@ class Faults(S3Case):
 class Settings(S3Case):
     def test_each_wrong_setting_is_named(self):
         for keys, variables, code, pattern in (
-                ({"url": "s3://missing/a"}, {}, "invalid", "there is no bucket missing; create it"),
+                ({"url": "s3://missing/a"}, {}, "invalid", "there is no bucket missing; correct the URL"),
                 ({"region": "eu-west-1"}, {}, "invalid", "in the region us-east-1, not eu-west-1; set backup.region"),
                 ({}, {"AWS_SECRET_ACCESS_KEY": "hidden"}, "read only", "from AWS_ACCESS_KEY_ID have a wrong secret"),
                 ({"access-key-id": "other", "secret-access-key": "hidden"}, {}, "read only",
