@@ -262,8 +262,8 @@ class Owners(MountCase):
         self.assertEqual(self.objects(), before)
 
     def primary_and_clone(self):
-        """The clone has the higher epoch, and has taken over."""
-        old = self.backed_up_node(stop_timeout="100ms").start()
+        """The clone has the higher epoch, and has taken the backup over."""
+        old = self.backed_up_node(stop_timeout="10m").start()
         old.sql("app.db", CREATE, insert(1))
         old.stop()
         new = self.backed_up_node()
