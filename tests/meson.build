@@ -50,6 +50,7 @@ if is_variable('litefs_exe')
   subdir('security')
   subdir('backup')
   subdir('kernels')
+  subdir('packages')
 endif
 subdir('compat')
 subdir('sqlite_suite')

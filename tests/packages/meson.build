@@ -1,0 +1,11 @@
+# What `.ci/package` makes, and the files of the deployment guides, used as a user would.
+
+# NAME runs NAME_test.py on the files in LITEFS_DIST. `tests/run --full` makes them first.
+package_suites = [
+]
+packages_env = python_env + [
+  'PYTHONPATH=' + ':'.join(meson.project_source_root() / 'tests', meson.project_source_root() / 'tests/web')]
+foreach name : package_suites
+  test('package-' + name, python, args: files(name.underscorify() + '_test.py'), env: packages_env,
+    suite: ['slow', 'full'], timeout: 2 * test_seconds)
+endforeach
