@@ -5,6 +5,8 @@
 #ifdef LITEFS_HAS_XXH_DISPATCH
 #define XXH_DISPATCH_DISABLE_REPLACE
 #include <xxh_x86dispatch.h>
+// Debian's libxxhash.so has this function, and its libxxhash.a has not.
+#pragma weak XXH3_64bits_withSeed_dispatch
 #endif
 
 #include <algorithm>
@@ -138,10 +140,9 @@ void PageCodec::release() { contexts_.reset(); }
 Checksum page_hash(Pgno pgno, ByteView page) {
 #ifdef LITEFS_HAS_XXH_DISPATCH
   // The same value, in a third of the time where there is AVX2.
-  return Checksum{XXH3_64bits_withSeed_dispatch(page.data(), page.size(), pgno)};
-#else
-  return Checksum{XXH3_64bits_withSeed(page.data(), page.size(), pgno)};
+  if (XXH3_64bits_withSeed_dispatch) return Checksum{XXH3_64bits_withSeed_dispatch(page.data(), page.size(), pgno)};
 #endif
+  return Checksum{XXH3_64bits_withSeed(page.data(), page.size(), pgno)};
 }
 
 PageEncoding PageCodec::encode(ByteView page, ByteView previous, Bytes& out) {
