@@ -12,6 +12,24 @@ if cpp.get_id() == 'clang'
   add_project_arguments('-Wthread-safety', language: 'cpp')
 endif
 
+is_top = not meson.is_subproject()
+if not is_top
+  # The options cpp_std and cpp_eh are the parent's, and these arguments come after theirs. Meson warns of '-std='.
+  add_project_arguments('--std=c++20', '-fexceptions', language: 'cpp')
+endif
+
+# A subproject is only the library, unless its parent asks for more.
+is_program_implied = is_top or get_option('tests') == 'true'
+with_program = get_option('program') == 'auto' ? is_program_implied : get_option('program') == 'true'
+with_tests = get_option('tests') == 'auto' ? is_top and with_program : get_option('tests') == 'true'
+with_examples = get_option('examples') == 'auto' ? is_top : get_option('examples') == 'true'
+if with_tests and not with_program
+  error('The tests need the program: -Dtests=true does not go with -Dprogram=false.')
+endif
+# It is linked into its parent's programs and installs nothing, unless the parent asks for the shared library.
+is_shared_asked_for = get_option('default_library') == 'shared'
+is_installed = is_top or is_shared_asked_for
+
 # Those that the machine has not, or too old, come from subprojects/, as static libraries.
 threads_dep = dependency('threads')
 sqlite_dep = dependency('sqlite3', version: '>=3.40', include_type: 'system')
@@ -19,13 +37,17 @@ zstd_dep = dependency('libzstd', version: '>=1.5', include_type: 'system')
 xxhash_dep = dependency('libxxhash', version: '>=0.8', include_type: 'system')
 uv_dep = dependency('libuv', version: '>=1.44', include_type: 'system')
 raft_dep = dependency('raft', version: ['>=0.22.1', '<0.23'], include_type: 'system')
-fuse_dep = dependency('fuse3', version: '>=3.14', required: get_option('fuse'), include_type: 'system')
 yaml_dep = dependency('yaml-0.1', version: '>=0.2', include_type: 'system')
 jansson_dep = dependency('jansson', version: '>=2.10', include_type: 'system')
-lz4_dep = dependency('liblz4', version: '>=1.9', include_type: 'system')
 # Only the machine's: it gets the security updates.
 openssl_dep = dependency('openssl', version: '>=3.0', include_type: 'system')
-doctest_dep = dependency('doctest', version: '>=2.4', required: get_option('tests'), include_type: 'system')
+if with_program
+  fuse_dep = dependency('fuse3', version: '>=3.14', required: get_option('fuse'), include_type: 'system')
+  lz4_dep = dependency('liblz4', version: '>=1.9', include_type: 'system')
+endif
+if with_tests
+  doctest_dep = dependency('doctest', version: '>=2.4', include_type: 'system')
+endif
 
 # An application and liblitefs need one SQLite between them. So a static one is in programs, and not in liblitefs.so,
 # which then takes the application's.
@@ -39,33 +61,48 @@ public_inc = include_directories('lib/include')
 subdir('lib')
 subdir('vfs')
 
-liblitefs = both_libraries('litefs',
-  link_whole: [base_lib, env_lib, tls_lib, auth_lib, config_lib, changelog_lib, sqlite_room_lib, db_lib, repl_lib,
-               lease_lib, node_lib, build_commit_lib, backup_store_lib, backup_lib,
-               http_lib, proxy_lib, web_lib, services_lib, embed_lib, sql_lib,
-               vfs_lib, curl_client_lib, json_lib],
-  dependencies: [openssl_dep, raft_dep, sqlite_library_dep, threads_dep, uv_dep, xxhash_dep, yaml_dep, zstd_dep],
-  link_language: 'cpp',
+# Both libraries contain those of subprojects/ that these link, except SQLite.
+liblitefs_rooms = [base_lib, env_lib, tls_lib, auth_lib, config_lib, changelog_lib, sqlite_room_lib, db_lib, repl_lib,
+                   lease_lib, node_lib, build_commit_lib, backup_store_lib, backup_lib,
+                   http_lib, proxy_lib, web_lib, services_lib, embed_lib, sql_lib,
+                   vfs_lib, curl_client_lib, json_lib]
+liblitefs_settings = {
+  'link_whole': liblitefs_rooms,
+  'dependencies': [openssl_dep, raft_dep, sqlite_library_dep, threads_dep, uv_dep, xxhash_dep, yaml_dep, zstd_dep],
+  'link_language': 'cpp',
+  'build_by_default': is_installed,
+  'install': is_installed,
+}
+liblitefs_static = static_library('litefs', pic: true, kwargs: liblitefs_settings)
+liblitefs_shared = shared_library('litefs', kwargs: liblitefs_settings,
   # nodelete: the thread of a name's look-up may outlive its node.
   link_args: ['-Wl,-z,nodelete', '-Wl,--version-script=' + (meson.current_source_dir() / 'lib/litefs.map')],
   link_depends: 'lib/litefs.map',
+  override_options: ['b_lundef=false'],
   version: meson.project_version(),
   # Programs load the library by this name. Releases only add to the interface, so the name stays.
-  soversion: '0.1',
-  install: true)
-import('pkgconfig').generate(liblitefs, name: 'litefs', description: 'Replicated SQLite',
-  requires: 'sqlite3 >=3.40', libraries_private: '-lstdc++', variables: {'extension': '${libdir}/litefs_vfs'})
+  soversion: '0.1')
 
-# litefs_exe is the program with the mount. Tests that need a mount are left out if it is not defined.
-subdir('lib/tools')
-if fuse_dep.found()
-  subdir('fuse')
+# What dependency('litefs') gives a parent project.
+litefs_dep = declare_dependency(link_with: is_shared_asked_for ? liblitefs_shared : liblitefs_static,
+  dependencies: [sqlite_dep, threads_dep], include_directories: public_inc)
+meson.override_dependency('litefs', litefs_dep, static: not is_shared_asked_for)
+if is_installed
+  subdir('lib/install')
 endif
-litefs_program = get_variable('litefs_exe', litefs_no_mount_exe)
+
+cli_documents = []
+if with_program
+  # litefs_exe is the program with the mount. Tests that need a mount are left out if it is not defined.
+  subdir('lib/tools')
+  if fuse_dep.found()
+    subdir('fuse')
+  endif
+  litefs_program = get_variable('litefs_exe', litefs_no_mount_exe)
+endif
 
 # The program writes its own man pages and completion scripts, where it can run as a part of the build.
-cli_documents = []
-if meson.can_run_host_binaries() and get_option('b_sanitize') == 'none'
+if with_program and meson.can_run_host_binaries() and get_option('b_sanitize') == 'none'
   cli_documents += custom_target('man-pages', output: 'man1', command: [litefs_program, 'help', '-man', '@OUTPUT@'],
     install: true, install_dir: get_option('mandir'))
   foreach shell, to : {'bash': ['litefs.bash', 'bash-completion/completions'], 'zsh': ['_litefs', 'zsh/site-functions'],
@@ -75,9 +112,9 @@ if meson.can_run_host_binaries() and get_option('b_sanitize') == 'none'
   endforeach
 endif
 
-if get_option('examples')
+if with_examples
   subdir('examples')
 endif
-if get_option('tests')
+if with_tests
   subdir('tests')
 endif

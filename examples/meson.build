@@ -1,5 +1,5 @@
 # What users copy: they see of liblitefs what is installed, the shared library and its public headers.
-examples_dep = declare_dependency(link_with: liblitefs.get_shared_lib(), dependencies: [sqlite_dep, threads_dep],
+examples_dep = declare_dependency(link_with: liblitefs_shared, dependencies: [sqlite_dep, threads_dep],
   include_directories: public_inc)
 example_kv = executable('kv', files('cpp/kv.cc'), dependencies: examples_dep, override_options: ['cpp_std=c++17'])
 if add_languages('c', required: false, native: false)

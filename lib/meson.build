@@ -21,5 +21,3 @@ subdir('services')
 subdir('serve')
 subdir('embed')
 subdir('sql')
-
-install_headers('include/litefs/litefs.h', 'include/litefs/litefs.hpp', subdir: 'litefs')

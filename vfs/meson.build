@@ -12,4 +12,5 @@ litefs_extension = shared_module('litefs_vfs', sql_sources + vfs_sources + files
   include_directories: [lib_inc, top_inc],
   cpp_args: room_args + ['-DLITEFS_SQLITE_EXTENSION'],
   link_args: ['-Wl,-z,nodelete', '-Wl,--version-script=' + (meson.current_source_dir() / 'extension.map')],
-  link_depends: 'extension.map', install: true, install_dir: get_option('libdir'))
+  link_depends: 'extension.map', build_by_default: with_program, install: with_program,
+  install_dir: get_option('libdir'))

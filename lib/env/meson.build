@@ -22,11 +22,14 @@ env_lib = static_library('litefs-env', env_sources,
   dependencies: [base_dep, threads_dep, uv_dep], include_directories: lib_inc, cpp_args: room_args, pic: true)
 env_dep = declare_dependency(link_with: env_lib, dependencies: [base_dep, threads_dep, uv_dep])
 
-# libcurl is loaded at run time. Its own dependency object would put it into the pkg-config file all the same.
+# libcurl is loaded at run time. Its own dependency object would link it all the same.
 curl_dep = dependency('libcurl', version: '>=7.87', required: get_option('coordinators').enabled(),
   include_type: 'system')
 curl_client_deps = [env_dep]
-if curl_dep.found()
+if curl_dep.type_name() == 'internal'
+  # A parent project builds it.
+  curl_client_deps += [curl_dep.partial_dependency(compile_args: true, includes: true), dependency('dl')]
+elif curl_dep.found()
   curl_client_deps += [declare_dependency(compile_args: '-idirafter' + curl_dep.get_variable('includedir')),
     dependency('dl')]
 endif

@@ -7,7 +7,7 @@ if not llhttp_dep.found()
   llhttp_dep = declare_dependency(compile_args: ['-isystem/usr/share/include/llhttp', '-DLLHTTP_STRICT_MODE=1'])
   llhttp_objects = static_library('llhttp', '/usr/share/llhttp/api.c', '/usr/share/llhttp/http.c',
     '/usr/share/llhttp/llhttp.c', dependencies: llhttp_dep, c_args: room_args + ['-w'],
-    override_options: ['unity=off'], pic: true).extract_all_objects(recursive: false)
+    override_options: ['c_std=none', 'unity=off'], pic: true).extract_all_objects(recursive: false)
 endif
 
 http_lib = static_library('litefs-http', files('connection.cc', 'exchange.cc', 'message.cc', 'parser.cc', 'server.cc'),

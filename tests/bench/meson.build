@@ -4,7 +4,7 @@ litefs_bench = executable('litefs-bench',
     'restart.cc', 'soak.cc', 'worker.cc'),
   dependencies: [cluster_dep, sql_helper_dep], override_options: ['unity=off'], build_by_default: false)
 litefs_vfs_bench = executable('litefs-vfs-bench', files('report.cc', 'vfs.cc'),
-  link_with: liblitefs.get_shared_lib(),
+  link_with: liblitefs_shared,
   dependencies: [cluster_dep, sql_helper_dep, threads_dep], include_directories: [tests_inc, public_inc],
   override_options: ['unity=off'], build_by_default: false)
 alias_target('benchmarks', litefs_bench, litefs_vfs_bench)

@@ -4,7 +4,7 @@ test('compat-wire', executable('test_compat_wire', files('wire_golden_test.cc'),
   suite: 'one-thread', timeout: test_seconds)
 
 # old_programs_test.py compiles it with each release's headers. This target tells the linters how to read it.
-executable('old_program', files('old_program.cc'), link_with: liblitefs.get_shared_lib(), build_by_default: false,
+executable('old_program', files('old_program.cc'), link_with: liblitefs_shared, build_by_default: false,
   include_directories: public_inc, dependencies: [sqlite_dep, threads_dep], cpp_args: '-DHAS_LITEFS_DELETE')
 
 # The other tests mount.
@@ -14,10 +14,10 @@ endif
 
 compat_settings = {
   'timeout': test_seconds,
-  'depends': [litefs_exe, liblitefs.get_shared_lib(), litefs_extension],
+  'depends': [litefs_exe, liblitefs_shared, litefs_extension],
   'env': python_env + [
     'LITEFS_BIN=' + litefs_exe.full_path(),
-    'LITEFS_LIBRARY=' + liblitefs.get_shared_lib().full_path(),
+    'LITEFS_LIBRARY=' + liblitefs_shared.full_path(),
     'LITEFS_EXTENSION=' + litefs_extension.full_path(),
     'LITEFS_RELEASES=' + meson.project_build_root() / 'releases',
   ],

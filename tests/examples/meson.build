@@ -9,7 +9,7 @@ if is_variable('example_guestbook')
   if get_option('b_sanitize') == 'none'
     test('install', find_program('install_test.sh'),
       args: [meson.project_source_root(), meson.project_build_root(), test_examples],
-      depends: [liblitefs.get_shared_lib(), liblitefs.get_static_lib(), litefs_program, cli_documents, test_examples],
+      depends: [liblitefs_shared, liblitefs_static, litefs_program, cli_documents, test_examples],
       timeout: test_seconds)
   endif
 endif

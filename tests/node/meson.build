@@ -6,10 +6,10 @@ test_node = executable('test_node',
 test('node', test_node, timeout: test_seconds)
 
 # The library as others see it.
-test('exports', find_program('exports_test.sh'), args: liblitefs.get_shared_lib(),
+test('exports', find_program('exports_test.sh'), args: liblitefs_shared,
   timeout: test_seconds)
 if add_languages('c', required: false, native: false)
   test('public-header', find_program('in_scratch.sh'), args: executable('test_public_header',
-    files('public_header_test.c'), link_with: liblitefs.get_shared_lib(), dependencies: sqlite_dep,
+    files('public_header_test.c'), link_with: liblitefs_shared, dependencies: sqlite_dep,
     include_directories: public_inc, c_args: '-std=c89'), timeout: test_seconds)
 endif

@@ -4,7 +4,7 @@ test_vfs = executable('test_vfs', files('c_api_test.cc', 'main.cc', 'vfs_test.cc
   override_options: test_options, cpp_args: test_args)
 test('vfs', test_vfs, args: '--medium', timeout: test_seconds)
 
-linked_app = executable('linked_app', files('linked_app.cc'), link_with: [workload_lib, liblitefs.get_shared_lib()],
+linked_app = executable('linked_app', files('linked_app.cc'), link_with: [workload_lib, liblitefs_shared],
   dependencies: [sql_helper_dep, threads_dep], include_directories: [tests_inc, public_inc])
 linked_lib = static_library('test-linked', files('linked_node.cc'), dependencies: cluster_dep,
   include_directories: tests_inc, override_options: test_options, cpp_args: test_args)
@@ -41,9 +41,9 @@ test('extension-symbols', find_program('extension_symbols_test.sh'), args: litef
 if get_option('b_sanitize') == 'none'
   test('extension', python, args: [files('extension_test.py'), litefs_extension], timeout: test_seconds, env: python_env)
   test('vfs-import', python, args: files('import_test.py'), timeout: test_seconds,
-    depends: [litefs_program, litefs_extension, liblitefs.get_shared_lib()],
+    depends: [litefs_program, litefs_extension, liblitefs_shared],
     env: python_env + ['LITEFS_BIN=' + litefs_program.full_path(), 'LITEFS_EXTENSION=' + litefs_extension.full_path(),
-      'LITEFS_LIBRARY=' + liblitefs.get_shared_lib().full_path()])
+      'LITEFS_LIBRARY=' + liblitefs_shared.full_path()])
   examples = meson.project_source_root() / 'examples'
   test('example-python', python, args: [examples / 'python/notes.py'], depends: litefs_extension,
     env: python_env + ['LITEFS_EXTENSION=' + litefs_extension.full_path()], timeout: test_seconds)

@@ -20,6 +20,6 @@ fuse3_lib = static_library('fuse3',
   c_args: ['-w', '-fno-strict-aliasing', '-D_REENTRANT', '-DHAVE_LIBFUSE_PRIVATE_CONFIG_H', '-DFUSE_USE_VERSION=312',
            '-DFUSERMOUNT_DIR="' + get_option('prefix') / get_option('bindir') + '"'],
   dependencies: [dependency('threads'), dependency('dl')],
-  override_options: ['optimization=2', 'unity=off'], pic: true, install: false)
+  override_options: ['c_std=none', 'optimization=2', 'unity=off'], pic: true, install: false)
 fuse3_dep = declare_dependency(link_with: fuse3_lib, include_directories: include_directories('.', 'include'),
   dependencies: [dependency('threads'), dependency('dl')])

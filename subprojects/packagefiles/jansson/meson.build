@@ -17,5 +17,5 @@ jansson_lib = static_library('jansson',
   'src/dump.c', 'src/error.c', 'src/hashtable.c', 'src/hashtable_seed.c', 'src/load.c', 'src/memory.c',
   'src/pack_unpack.c', 'src/strbuffer.c', 'src/strconv.c', 'src/utf.c', 'src/value.c', 'src/version.c',
   include_directories: jansson_inc, c_args: ['-w', '-DHAVE_CONFIG_H'],
-  override_options: ['optimization=2', 'unity=off'], pic: true, install: false)
+  override_options: ['c_std=none', 'optimization=2', 'unity=off'], pic: true, install: false)
 jansson_dep = declare_dependency(link_with: jansson_lib, include_directories: jansson_inc)

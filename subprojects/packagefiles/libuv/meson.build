@@ -13,6 +13,6 @@ uv_lib = static_library('uv',
   include_directories: include_directories('include', 'src'),
   c_args: ['-w', '-fno-strict-aliasing', '-D_GNU_SOURCE', '-D_LARGEFILE_SOURCE', '-D_POSIX_C_SOURCE=200112'],
   dependencies: [dependency('threads'), dependency('dl')],
-  override_options: ['optimization=2', 'unity=off'], pic: true, install: false)
+  override_options: ['c_std=none', 'optimization=2', 'unity=off'], pic: true, install: false)
 libuv_dep = declare_dependency(link_with: uv_lib, include_directories: include_directories('include'),
   dependencies: [dependency('threads'), dependency('dl')])

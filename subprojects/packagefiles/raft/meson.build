@@ -12,5 +12,5 @@ endforeach
 # Without assertions, as Debian builds it: some of them are about what a peer has sent.
 raft_lib = static_library('raft', sources, include_directories: include_directories('include'),
   c_args: ['-w', '-D_GNU_SOURCE', '-DNDEBUG'], gnu_symbol_visibility: 'hidden',
-  override_options: ['optimization=2', 'unity=off'], pic: true, install: false)
+  override_options: ['c_std=none', 'optimization=2', 'unity=off'], pic: true, install: false)
 raft_dep = declare_dependency(link_with: raft_lib, include_directories: include_directories('include'))

@@ -7,6 +7,6 @@ sqlite3_lib = static_library('sqlite3', 'sqlite3.c',
            '-DSQLITE_ENABLE_DBSTAT_VTAB', '-DSQLITE_ENABLE_FTS5', '-DSQLITE_ENABLE_RTREE',
            '-DSQLITE_ENABLE_UNLOCK_NOTIFY'],
   dependencies: sqlite3_deps,
-  override_options: ['optimization=2', 'unity=off'], pic: true, install: false)
+  override_options: ['c_std=none', 'optimization=2', 'unity=off'], pic: true, install: false)
 sqlite3_dep = declare_dependency(link_with: sqlite3_lib, include_directories: include_directories('.'),
   dependencies: sqlite3_deps)

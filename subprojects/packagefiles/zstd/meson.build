@@ -13,5 +13,5 @@ zstd_lib = static_library('zstd',
   'lib/decompress/zstd_decompress.c', 'lib/decompress/zstd_decompress_block.c',
   # Of xxHash it has a copy, which must not meet the other one.
   c_args: ['-w', '-DXXH_NAMESPACE=ZSTD_', '-DZSTD_LEGACY_SUPPORT=0'],
-  override_options: ['optimization=2', 'unity=off'], pic: true, install: false)
+  override_options: ['c_std=none', 'optimization=2', 'unity=off'], pic: true, install: false)
 zstd_dep = declare_dependency(link_with: zstd_lib, include_directories: include_directories('lib'))
