@@ -59,7 +59,8 @@ def check_post() -> None:
         return
     # Browsers say where a form comes from. Unlike a token, that needs no key that all nodes share.
     site, origin = request.headers.get("Sec-Fetch-Site"), request.headers.get("Origin")
-    if site not in (None, "same-origin") or (not site and origin and origin.partition("://")[2] != request.host):
+    is_own = site in ("same-origin", "none") if site else not origin or origin.partition("://")[2] == request.host
+    if not is_own:
         abort(403, "This form comes from another site.")
     if "Transfer-Encoding" in request.headers:
         abort(411)
