@@ -26,3 +26,8 @@ if is_variable('litefs_exe') and is_variable('example_kv')
   test('demo', find_program('bash'), args: demo, suite: 'slow', env: demo_env, depends: [litefs_exe, example_kv],
     priority: 1, timeout: test_seconds)
 endif
+
+if is_variable('web_settings')
+  test('webapp', python, args: files('webapp_test.py'), suite: 'slow', kwargs: web_settings)
+  test('webapp-deploy', python, args: files('webapp_deploy_test.py'), suite: ['slow', 'full'], kwargs: web_settings)
+endif
