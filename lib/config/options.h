@@ -77,6 +77,12 @@ struct UserOptions {
   std::string group{};  // empty: the user's groups
 };
 
+// The Service that is to lead to the primary (tools/daemon/primary_service.h).
+struct KubernetesOptions {
+  std::string primary_service{};  // its name; empty: none
+  std::string account_dir{};      // with the files of the pod's service account; empty: where Kubernetes puts them
+};
+
 // What only the program `litefs` heeds, and a node in an application does not.
 struct ProgramOptions {
   bool exit_on_error = true;  // else a process that could not start stays until a signal comes
@@ -85,6 +91,7 @@ struct ProgramOptions {
   Passthrough fuse_passthrough = Passthrough::kAuto;
   ServeOptions serve{};
   UserOptions user{};
+  KubernetesOptions kubernetes{};
   bool log_json = false;
   std::string trace_path{};  // of a file that gets the log at level debug; empty: none
   uint64_t trace_bytes_max = uint64_t{64} << 20;

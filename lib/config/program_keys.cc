@@ -9,6 +9,7 @@ namespace {
 constexpr uint32_t kTraceMegabytesMax = 1'000'000;
 constexpr uint32_t kTraceFilesMax = 1000;
 constexpr uint64_t kWalLimitMin = uint64_t{1} << 20;
+constexpr size_t kServiceNameCharsMax = 63;
 
 }  // namespace
 
@@ -23,6 +24,8 @@ const std::vector<ProgramKeys::Key>& ProgramKeys::keys() {
       {"fuse.passthrough", &ProgramKeys::set_passthrough},
       {"serve.switch-to-wal", &ProgramKeys::set_switch},
       {"serve.max-wal-size", &ProgramKeys::set_wal_limit},
+      {"kubernetes.primary-service", &ProgramKeys::set_primary_service},
+      {"kubernetes.account-dir", &ProgramKeys::set_account_dir},
       {"data.compress", &ProgramKeys::set_switch},
       {"http.snapshot-timeout", &ProgramKeys::take_snapshot_timeout},
       {"log.level", &ProgramKeys::set_log_level},
@@ -90,6 +93,23 @@ Status ProgramKeys::set_wal_limit(const std::string& key, const YamlNode& value)
   const uint64_t bytes = TRY(reader_.parsed(key, value, parse_size_bytes));
   if (bytes < kWalLimitMin) return reader_.at(value.line, key, "is under 1MB");
   options_.program.serve.wal_bytes_max = bytes;
+  return {};
+}
+
+Status ProgramKeys::set_primary_service(const std::string& key, const YamlNode& value) {
+  const std::string name = TRY(reader_.text(key, value));
+  if (name.size() > kServiceNameCharsMax || name.starts_with('-') || name.ends_with('-') ||
+      name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-") != name.npos) {
+    return reader_.at(value.line, key,
+                      "'" + name + "' is not the name of a Service: up to 63 small letters, digits and inner dashes");
+  }
+  options_.program.kubernetes.primary_service = name;
+  return {};
+}
+
+Status ProgramKeys::set_account_dir(const std::string& key, const YamlNode& value) {
+  const std::string path = TRY(reader_.text(key, value));
+  if (!path.empty()) options_.program.kubernetes.account_dir = reader_.absolute(path);
   return {};
 }
 

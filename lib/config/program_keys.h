@@ -27,6 +27,8 @@ class ProgramKeys {
   Status set_switch(const std::string& key, const YamlNode& value);
   Status set_passthrough(const std::string& key, const YamlNode& value);
   Status set_wal_limit(const std::string& key, const YamlNode& value);
+  Status set_primary_service(const std::string& key, const YamlNode& value);
+  Status set_account_dir(const std::string& key, const YamlNode& value);
   Status set_log_level(const std::string& key, const YamlNode& value);
   Status set_log_format(const std::string& key, const YamlNode& value);
   Status set_trace_path(const std::string& key, const YamlNode& value);

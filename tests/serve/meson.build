@@ -4,6 +4,7 @@ foreach name : ['node', 'files', 'roles', 'downtime', 'programs', 'orphans']
 endforeach
 test('serve-torture', python, args: [files('torture_test.py'), '--medium'], suite: 'slow', kwargs: web_settings)
 if has_coordinators
+  test('serve-kubernetes', python, args: files('kubernetes_test.py'), kwargs: web_settings)
   test('serve-coordinators', with_consul,
     args: with_consul_args + [python.full_path(), files('coordinators_test.py'), '--medium'], kwargs: web_settings)
 endif

@@ -103,7 +103,7 @@ class CurlLine {
     curl().easy_setopt(easy_, CURLOPT_CUSTOMREQUEST, request.method.c_str());
     curl().easy_setopt(easy_, CURLOPT_USERAGENT, "liblitefs");
     curl().easy_setopt(easy_, CURLOPT_HTTPHEADER, headers);
-    if (request.method == "PUT" || request.method == "POST") {
+    if (request.method == "PUT" || request.method == "POST" || request.method == "PATCH") {
       // With a null pointer libcurl would read the standard input.
       const void* body = request.body.empty() ? static_cast<const void*>("") : request.body.data();
       curl().easy_setopt(easy_, CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(request.body.size()));

@@ -27,7 +27,7 @@ class HttpPool {
     std::string method = "GET";
     std::string url{};
     std::vector<std::string> headers{};  // "Name: value"
-    ByteView body{};                     // of PUT and POST. It is not copied, and goes out with its length
+    ByteView body{};                     // of PUT, POST and PATCH. It is not copied, and goes out with its length
     size_t answer_bytes_max = size_t{1} << 20;
     Limits limits{};
     std::string proxy{};     // a URL; empty: none

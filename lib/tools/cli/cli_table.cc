@@ -433,6 +433,7 @@ CliCommand handoff_entry() {
 everything; connections stay open. Where a transaction does not end within 5 seconds, this node stays the
 primary.)",
           .terms = {{"NODE", "its host name, URL or id; without it any candidate that has caught up"},
+                    {"-if-primary", "do nothing, and exit with 0, if the node is not the primary"},
                     kConfigFlag,
                     kDataFlag,
                     kUrlFlag,

@@ -6,6 +6,7 @@
 #include "services/node_services.h"
 #include "tools/daemon/exec.h"
 #include "tools/daemon/hidden_secrets.h"
+#include "tools/daemon/primary_service.h"
 #include "tools/daemon/privileges.h"
 #include "tools/daemon/trace_file.h"
 #include "tools/transfer/import_process.h"
@@ -119,6 +120,7 @@ Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<
   Result<std::unique_ptr<NodeServices>> created = NodeServices::create(environment, privileges.options(), settings);
   if (is_stopped) return 0;
   const std::unique_ptr<NodeServices> services = TRY(std::move(created));
+  const std::unique_ptr<PrimaryService> primary_service = TRY(PrimaryService::start(services->node()));
   std::optional<TransactionTrace> trace;
   if (config.has_trace()) trace.emplace(services->node().watchers(), config.trace());
   Result<int> exit_code = run_services(*services, *front_end, config, signals, descriptors, privileges);

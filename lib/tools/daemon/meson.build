@@ -5,6 +5,7 @@ tools_sources += files(
   'exec.cc',
   'hidden_secrets.cc',
   'node_user.cc',
+  'primary_service.cc',
   'privileges.cc',
   'process_group.cc',
   'running_config.cc',

@@ -2,6 +2,7 @@
 
 #include <map>
 
+#include "json/json.h"
 #include "node/admin/local_requests.h"
 
 namespace litefs {
@@ -62,8 +63,16 @@ Result<int> handoff_command(CliCall& call) {
   if (call.words().size() > 1) return call.wrong("handoff takes one node");
   const std::string successor = call.words().empty() ? "" : call.words()[0];
   NodeClient node = TRY(call.node());
+  if (node.is_remote() && successor.empty()) return call.wrong("a handoff over HTTP needs NODE");
+  if (call.has("if-primary")) {
+    const std::string answer = TRY(node.fetch("GET", "/info"));
+    const Json info = TRY(parse_answer(answer));
+    if (!info["isPrimary"].is_true()) {
+      call.show_done(call.out(), "the node is not the primary, so nothing is handed off");
+      return 0;
+    }
+  }
   if (node.is_remote()) {
-    if (successor.empty()) return call.wrong("a handoff over HTTP needs NODE");
     TRY(node.fetch("POST", "/handoff?nodeID=" + percent_encode(successor)));
     call.show_done(call.out(), successor + " is the primary");
   } else {
