@@ -31,7 +31,7 @@ from relay import Relay  # noqa: E402
 from served import CREATE, LITEFS, WAL, ServeCase, insert, primary_of, start_all, until  # noqa: E402
 
 __all__ = ["CREATE", "LITEFS", "WAL", "BackupCase", "MountNode", "backup_of", "dump", "insert", "main", "primary_of",
-           "start_all", "sync", "txid_of", "until"]
+           "start_all", "sync", "sync_elected", "txid_of", "until"]
 
 
 def backup_of(node, database=None):
@@ -44,6 +44,14 @@ def sync(node):
     response = node.request("/backup/sync?timeout=10m", "POST")
     assert response.status == 200, response.text
     return json.loads(response.body)
+
+
+def sync_elected(nodes):
+    """As sync(), on whichever node is the primary: on a busy machine it may lose its lease meanwhile."""
+    def attempt():
+        response = primary_of(nodes).request("/backup/sync", "POST")
+        return response.status == 200 and json.loads(response.body)
+    return until(attempt)
 
 
 def txid_of(node, database="app.db"):
@@ -76,7 +84,7 @@ class BackupCase(ServeCase):
         node.environment.update(self.variables)
         node.environment["LITEFS_TEST_BACKUP_SCHEDULE"] = ",".join(f"{k}={v}" for k, v in (schedule or {}).items())
         keys = {key.replace("_", "-"): value for key, value in keys.items()}
-        return node.configure(backup={"url": self.url, "interval": "20ms", **keys})
+        return node.configure(backup={"url": self.url, "interval": "20ms", "stop-timeout": "10m", **keys})
 
     def backed_up_node(self, schedule=None, **keys):
         """A static primary that is not started yet."""
@@ -99,6 +107,16 @@ class BackupCase(ServeCase):
         done, path = self.try_restore(database, *flags)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         return path
+
+    def until_snapshot(self, database, *flags):
+        """Waits until the newest state needs an object in data/. Such an object is stored before the pack that names
+        it, and neither sync() nor a stop waits for that pack."""
+        partial = self.top / f"partial-{uuid.uuid4().hex}"
+        partial.mkdir()
+        for name in ("format", "catalog", "log"):
+            (partial / name).symlink_to(self.store / name)
+        words = ("restore", "-from", f"file://{partial}", *flags, "--force", database, f"{partial}.db")
+        until(lambda: self.objects("data") and f"{partial}/data/" in self.command(*words).stderr)
 
     def objects(self, folder=""):
         """The size of each object of the store below a folder, by its key."""

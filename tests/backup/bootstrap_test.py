@@ -1,6 +1,7 @@
 """backup.restore-if-empty: nodes without a lasting disk. LITEFS_CONSUL names Consul (tests/lease/with_consul)."""
 
 import contextlib
+import re
 import secrets
 import shutil
 import signal
@@ -8,7 +9,7 @@ import sqlite3
 import tempfile
 from pathlib import Path
 
-from backed_up import CREATE, BackupCase, insert, main, primary_of, start_all, sync, until
+from backed_up import CREATE, BackupCase, insert, main, primary_of, start_all, sync, sync_elected, until
 from any_node import AnyNode
 from served import ROWS, state_of, until_logged, write
 import leases
@@ -28,7 +29,7 @@ class BootstrapCase(BackupCase):
 
     def backed_up(self, way="serve", **sections):
         """A stopped node, whose backup has app.db with the row 1."""
-        node = self.node(way, **sections).start()
+        node = self.node(way, **sections).configure(backup={"restore-if-empty": False}).start()
         node.write("app.db", CREATE, insert(1))
         node.stop()
         return node
@@ -270,7 +271,7 @@ class ElectedCluster(BootstrapCase):
         self.assertNotIn(RESTORED, follower.log.read_text())
         until_all_vote(nodes)
         write(nodes, "app.db", insert(2))
-        until(lambda: primary_of(nodes).request("/backup/sync", "POST").status == 200)
+        sync_elected(nodes)
         epoch = primary_of(nodes).status()["epoch"]
         self.wipe(*nodes)
         return epoch
@@ -281,7 +282,7 @@ class ElectedCluster(BootstrapCase):
         for node in nodes:
             node.until_rows([1, 2, 3])
         self.assertGreater(primary.status()["epoch"], epoch)
-        until(lambda: primary_of(nodes).request("/backup/sync", "POST").status == 200)
+        sync_elected(nodes)
         self.assertLess(sum(node.json("/backup")["uploaded_bytes"] for node in nodes), 50_000)
 
     def test_raft_comes_back_one_after_the_other(self):
@@ -309,17 +310,17 @@ class ElectedCluster(BootstrapCase):
     def test_the_next_election_passes_the_epoch_of_the_store(self):
         first, copy = (self.cluster(1, "raft", start=False)[0] for _ in range(2))
         write([first.start()], "app.db", CREATE, insert(1))
-        sync(first)
+        sync_elected([first])
         for _ in range(2):
-            sync(primary_of([copy.start()]))
+            sync_elected([copy.start()])
             epoch = copy.status()["epoch"]
             copy.stop()
         write([first], "app.db", insert(2))
-        until(lambda: f"epoch {epoch}\n" in (first.data / "node").read_text())
+        until(lambda: int(re.search(r"(?m)^epoch (\d+)", (first.data / "node").read_text())[1]) >= epoch)
         write([first], "app.db", insert(3))
         first.kill()
         self.assertGreater(primary_of([first.start()]).status()["epoch"], epoch)
-        self.assertEqual(sync(first)["state"], "running")
+        self.assertEqual(sync_elected([first])["state"], "running")
 
     def test_empty_nodes_do_not_begin_without_the_peer_that_had_data(self):
         holder, first, second = self.node().start(), self.node(), self.node()
@@ -328,7 +329,7 @@ class ElectedCluster(BootstrapCase):
         for node in first, second:
             node.configure(lease={"type": "raft", "raft": {"peers": [holder.url, first.url, second.url]}})
             until_logged(node.start(wait=False), "another node has data")
-            first.process.send_signal(signal.SIGSTOP)
+            first.freeze()
         holder.kill()
         first.process.send_signal(signal.SIGCONT)
         until(lambda: any("so that it restores the backup" in node.log.read_text() for node in (first, second)))

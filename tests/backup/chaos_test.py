@@ -15,7 +15,7 @@ import time
 import uuid
 from typing import NamedTuple
 
-from backed_up import main, primary_of, until
+from backed_up import main, primary_of, sync_elected, until
 from mounted import MountCase
 
 ROUNDS = int(os.environ.get("LITEFS_BACKUP_ROUNDS", 200))
@@ -172,7 +172,7 @@ class Chaos(MountCase):
             until(lambda: all(node.is_ready() for node in self.nodes))
             while counts["restored"] < done * RESTORES_EACH:
                 known = self.commits[:]
-                until(lambda: primary_of(self.nodes).request("/backup/sync", "POST").status == 200)
+                sync_elected(self.nodes)
                 recent = [commit for commit in known if commit.began > time.time() - RETENTION_S] or known[-1:]
                 for commit in self.random.choices(recent, k=done * RESTORES_EACH - counts["restored"]):
                     counts[self.check_restore(commit)] += 1

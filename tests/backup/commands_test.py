@@ -33,6 +33,11 @@ def text_of(when):
     return when.isoformat(timespec="milliseconds")
 
 
+def is_taken(node, database):
+    """Whether the node has a transaction of it. Requests wait for a new file of `litefs serve` only for two seconds."""
+    return int((node.position(database) or "0")[:16], 16)
+
+
 def mode_of(path):
     return stat.S_IMODE(path.stat().st_mode)
 
@@ -47,7 +52,7 @@ class CommandCase(BackupCase):
     def write(self, node, database, *statements):
         """Returns the position, once the store has it."""
         node.sql(database, *statements)
-        until(lambda: node.request("/databases/" + database.replace("/", "%2F")).status == 200)
+        until(lambda: is_taken(node, database))
         position = self.succeeds(node, "position", database).strip()
         sync(node)
         return position
@@ -180,7 +185,7 @@ class ToFiles(CommandCase):
         names = sorted(["gone.db", "it's.db", *(f"tenants/eu/{number}.db" for number in range(10))])
         for name in names:
             node.sql(name, WAL, CREATE, insert(name))
-        until(lambda: node.names() == names)
+        until(lambda: all(is_taken(node, name) for name in names))
         sync(node)
         then = moment()
         self.write(node, "it's.db", "DELETE FROM t")

@@ -1,8 +1,8 @@
 """Regrouping, retention, deletion and verification. "Behaviour N" cites docs/internals/backup.md section 6."""
 
+import contextlib
 import itertools
 import os
-import shutil
 import subprocess
 
 from backed_up import CREATE, LITEFS, WAL, backup_of, dump, insert, main, sync, until
@@ -34,8 +34,13 @@ class Regrouping(MountCase):
         node.stop()
         self.back_up(node, EAGER).start()
         write_until(node, lambda: len(packs & set(self.objects("log"))) == 1)  # the first seal
-        hourly = set(self.objects("data"))
-        write_until(node, lambda: not hourly <= set(self.objects("data")))
+        seen = set()
+
+        def is_one_gone():
+            """The day's object stays, and may be the only one at the first look."""
+            seen.update(now := set(self.objects("data")))
+            return seen - now
+        write_until(node, is_one_gone)
         for database, position, moment, content in states:
             self.assertEqual(dump(self.restore(database, "-txid", position)), content)
             self.assertEqual(dump(self.restore(database, "-time", moment)), content)
@@ -111,23 +116,29 @@ class Retention(MountCase):
         self.restore("busy.db", "-time", span["first_time"])
 
     def test_the_bytes_of_a_deleted_database_leave_the_store_even_if_nothing_is_committed(self):
-        noise = os.urandom(200)
-        node = self.backed_up_node(EAGER, retention="1s", interval="1h").start()
-        node.sql("first.db", CREATE)
-        sync(node)
-        node.sql("gone.db", BLOBS, f"INSERT INTO b VALUES(1, x'{noise.hex()}')")
+        """early.db is deleted before it has a snapshot. The snapshot of gone.db shares an object with stays.db."""
+        noises = {name: os.urandom(3000) for name in ("early.db", "gone.db")}  # too much for compression to recode
+        node = self.backed_up_node(interval="1h").start()
+        for name, noise in noises.items():
+            node.sql(name, BLOBS, f"INSERT INTO b VALUES(1, x'{noise.hex()}')")
         node.sql("stays.db", BLOBS, blobs(20, 1000))
         sync(node)
+        os.remove(node.mount / "early.db")
+        node.stop()
 
-        def has_noise():
-            try:
-                return any(noise[50:66] in (self.store / key).read_bytes() for key in self.objects())
-            except FileNotFoundError:
-                return True
-        self.assertTrue(has_noise())
+        def with_noise():
+            """None: the objects have changed meanwhile."""
+            with contextlib.suppress(FileNotFoundError):
+                stored = {key: (self.store / key).read_bytes() for key in self.objects()}
+                if stored.keys() == self.objects().keys():
+                    return {name for name, noise in noises.items() if noise[50:66] in b"".join(stored.values())}
+        self.assertEqual(with_noise(), set(noises))
+        self.back_up(node, EAGER, retention="1s", interval="1h").start()
+        until(lambda: [span["begin"] for span in self.spans("gone.db")] == ["snapshot"])
+        until(lambda: not self.spans("early.db") and with_noise() == {"gone.db"})
         os.remove(node.mount / "gone.db")
         sync(node)
-        until(lambda: not self.spans("gone.db") and not has_noise())
+        until(lambda: not self.spans("gone.db") and with_noise() == set())
         self.assert_newest(node, "stays.db")
         node.sql("gone.db", CREATE, insert(1))
         self.assert_newest(node, "gone.db")
@@ -163,7 +174,7 @@ class Damage(MountCase):
         """It has two runs, a snapshot, and packs after that."""
         node = self.backed_up_node({"snapshot_transactions": 2}).start()
         node.sql("app.db", CREATE, insert(1))
-        until(lambda: self.objects("data"))
+        self.until_snapshot("app.db")
         node.stop()
         self.back_up(node).start()
         for value in (2, 3):
@@ -218,9 +229,9 @@ class Damage(MountCase):
         while "format was missing" not in node.log.read_text():
             node.sql("busy.db", insert(next(VALUES)))
             sync(node)
-            shutil.rmtree(self.store, ignore_errors=True)
-            catalogs = set(self.objects("catalog"))
-            write_until(node, lambda: len(set(self.objects("catalog")) - catalogs) > 1)
+            # In one step: what goes after the node has listed the objects is missed only a day later.
+            self.store.rename(self.top / f"emptied{next(VALUES)}")
+            write_until(node, lambda: len(self.objects("catalog")) > 1)
         write_until(node, lambda: self.try_restore("busy.db")[0].returncode == 0)
         self.assert_newest(node, "busy.db")
         self.assertTrue(backup_of(node)["damage"])

@@ -14,7 +14,7 @@ import time
 import unittest
 from pathlib import Path
 
-from backed_up import main, until
+from backed_up import main, sync, until
 from fixture import Case
 from sandbox import NOBODY, without_capabilities
 
@@ -102,7 +102,7 @@ class Application:
 class PastCase(Case):
     def backup(self, **keys):
         # With this interval only a reader of the past makes the primary upload.
-        return {"url": f"file://{self.top}/store", "interval": "1h", **keys}
+        return {"url": f"file://{self.top}/store", "interval": "1h", "stop-timeout": "10m", **keys}
 
     def damage_store(self):
         for path in (self.top / "store").rglob("*"):
@@ -236,6 +236,7 @@ class OnTheMount(PastCase):
         for name in ("app.db", "a/b/gone.db"):
             primary.sql(name, "CREATE TABLE t(x)", "INSERT INTO t VALUES (1)")
         before = self.after(primary)
+        sync(primary)  # a backup that begins after a deletion leaves the database out
         (primary.mount / "a/b/gone.db").unlink()
         primary.sql("new.db", "CREATE TABLE t(x)")
         later = self.after(primary, "new.db")

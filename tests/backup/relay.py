@@ -13,6 +13,7 @@ times=None it lasts until heal(). A listing has the method LIST, and its prefix 
 import contextlib
 import dataclasses
 import http.client
+import select
 import socket
 import ssl
 import threading
@@ -212,6 +213,8 @@ class Relay:
             request.status, fields, answer = fault.status, "", fault.body
         else:
             dropped = ("expect", "if-none-match") if "strip" in faults else ("expect",)
+            if server.sock and select.select([server.sock], [], [], 0)[0]:  # MinIO has closed it for being idle
+                server.close()
             server.request(method, target, body or None, {name: headers[name] for name in headers.keys() - dropped})
             response = server.getresponse()
             answer = response.read()

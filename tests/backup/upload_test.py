@@ -7,9 +7,9 @@ import shutil
 import signal
 import time
 
-from backed_up import CREATE, WAL, backup_of, dump, insert, main, primary_of, sync, until
+from backed_up import CREATE, WAL, backup_of, dump, insert, main, sync, sync_elected, until
 from mounted import BLOBS, MountCase, blobs, content_of, now_text
-from served import make_primary, write
+from served import make_primary, until_logged, write
 
 KEY, OTHER_KEY = (random.Random(seed).randbytes(32).hex() for seed in (1, 2))
 
@@ -69,8 +69,7 @@ class Transactions(MountCase):
         sync(node)
         packs = len(self.objects("log"))
         os.chmod(node.mount / "app.db", 0o600)
-        until(lambda: len(self.objects("log")) > packs)
-        self.assertEqual(self.restore("app.db").stat().st_mode & 0o777, 0o600)
+        until(lambda: len(self.objects("log")) > packs and self.restore("app.db").stat().st_mode & 0o777 == 0o600)
 
     def test_one_over_two_databases_is_in_both_or_in_neither_at_every_moment(self):
         node = self.backed_up_node({"snapshot_bytes": 1 << 30}, interval="10ms").start()
@@ -96,12 +95,12 @@ class Transactions(MountCase):
         """Behaviour 7."""
         self.use_s3()
         node = self.node().start()
-        node.sql("app.db", "PRAGMA auto_vacuum=FULL", WAL, BLOBS, blobs(7000, 3900))
+        node.sql("app.db", "PRAGMA auto_vacuum=FULL", WAL, BLOBS, blobs(4500, 3900))  # 3,300 fill an object
         node.stop()
         held = self.relay.hold("PUT", key="/data/", times=1)
         self.back_up(node).start()
         until(lambda: held.hits)
-        node.sql("app.db", "UPDATE b SET v = n WHERE n % 97 = 0", "DELETE FROM b WHERE n > 4000", blobs(500, 3900))
+        node.sql("app.db", "UPDATE b SET v = n WHERE n % 97 = 0", "DELETE FROM b WHERE n > 3500", blobs(500, 3900))
         held.release()
         for step in range(20):
             node.sql("app.db", f"DELETE FROM b WHERE n % 40 = {step}", blobs(30, 3000))
@@ -125,6 +124,14 @@ class Requests(MountCase):
         super().setUp()
         self.use_s3()
 
+    def resting_node(self):
+        """It uploads nothing before the next sync(). In the run of a commit, one more round may follow its sync()."""
+        node = self.backed_up_node(interval="1h").start()
+        node.sql("app.db", CREATE)
+        node.stop()
+        sync(node.start())
+        return node
+
     def test_an_idle_node_sends_none(self):
         """Behaviour 1. A slow machine can only make this pass."""
         node = self.backed_up_node({"hourly_ms": 3_600_000}, interval="10ms").start()
@@ -137,9 +144,7 @@ class Requests(MountCase):
 
     def test_many_databases_share_them(self):
         """Behaviour 2."""
-        node = self.backed_up_node(interval="1h").start()
-        node.sql("first.db", CREATE)
-        sync(node)
+        node = self.resting_node()
         self.relay.clear()
         for number in range(100):
             node.sql(f"{number}.db", "PRAGMA synchronous=OFF", CREATE, insert(number))
@@ -205,9 +210,7 @@ class Requests(MountCase):
 
     def test_a_damaged_record_is_not_uploaded(self):
         """Behaviour 8."""
-        node = self.backed_up_node(interval="1h").start()
-        node.sql("app.db", CREATE)
-        sync(node)
+        node = self.resting_node()
         node.sql("app.db", insert("a row that the disk spoils"), insert("another"))
         segment, = (node.data / "meta/app.db/log").glob("*.seg")
         with segment.open("r+b") as file:
@@ -218,7 +221,7 @@ class Requests(MountCase):
 
     def test_a_stop_uploads_the_rest_or_fails(self):
         """Behaviour 15."""
-        node = self.backed_up_node(interval="1h", stop_timeout="10m").start()
+        node = self.backed_up_node(interval="1h").start()
         node.sql("app.db", WAL, CREATE)
         sync(node)
         node.sql("app.db", insert(1))
@@ -233,7 +236,7 @@ class Requests(MountCase):
         self.assert_newest(node.configure(backup={"stop-timeout": "10m"}).start())
 
     def test_a_stop_under_a_writer_succeeds_only_with_all_of_its_commits(self):
-        node = self.backed_up_node(interval="1h", stop_timeout="10m").start()
+        node = self.backed_up_node(interval="1h").start()
         connection = self.connection(node, WAL, CREATE)
         sync(node)
         held = self.relay.hold("PUT", times=1)
@@ -263,7 +266,7 @@ class Owners(MountCase):
 
     def primary_and_clone(self):
         """The clone has the higher epoch, and has taken the backup over."""
-        old = self.backed_up_node(stop_timeout="10m").start()
+        old = self.backed_up_node().start()
         old.sql("app.db", CREATE, insert(1))
         old.stop()
         new = self.backed_up_node()
@@ -282,7 +285,7 @@ class Owners(MountCase):
         only_old = old.position("app.db")
         old.sql("app.db", insert(3))
         until(lambda: old.status()["role"] == "replica")
-        self.assertIn("has taken this node's backup over", old.log.read_text())
+        until_logged(old, "has taken this node's backup over")
         new.sql("app.db", insert(4))
         sync(new)
         self.assertEqual(self.rows_in(self.restore("app.db")), [1, 4])
@@ -305,7 +308,7 @@ class Owners(MountCase):
             self.assertEqual(self.rows_in(self.restore("app.db")), [1, 4])
 
     def test_a_handoff_and_a_failover_continue_the_backup_without_a_snapshot(self):
-        nodes = self.backed_up_cluster(3, "raft", stop_timeout="10m")
+        nodes = self.backed_up_cluster(3, "raft")
         first = write(nodes, "app.db", WAL, CREATE, insert(1))
         make_primary(next(node for node in nodes if node is not first))
         second = write(nodes, "app.db", insert(2))
@@ -313,7 +316,7 @@ class Owners(MountCase):
             node.reach(second, "app.db")
         second.kill()
         write(nodes, "app.db", insert(3))
-        until(lambda: primary_of(nodes).request("/backup/sync", "POST").status == 200)
+        sync_elected(nodes)
         self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2, 3])
         self.assertEqual([span["begin"] for span in self.spans()], ["created"])
         self.assertEqual(self.objects("data"), {})
@@ -326,8 +329,8 @@ class Encryption(MountCase):
         node = self.backed_up_node({"snapshot_transactions": 2}, key=KEY).start()
         self.noise = os.urandom(64)  # which compression would leave as it is
         node.sql("customers.db", BLOBS, f"INSERT INTO b VALUES(1, x'{self.noise.hex()}')", "DELETE FROM b WHERE n = 2")
-        until(lambda: self.objects("data"))
-        sync(node)
+        (self.top / "key").write_text(KEY)
+        self.until_snapshot("customers.db", "-key-file", self.top / "key")
         return node
 
     def test_no_object_has_a_name_or_a_row_and_only_the_key_opens_them(self):

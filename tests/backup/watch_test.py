@@ -51,7 +51,7 @@ class WatchCase(Case):
         self.store, self.link = self.top / "objects", self.top / "store"
         self.store.mkdir()
         self.link.symlink_to(self.store)
-        self.backup = {"url": f"file://{self.link}", "interval": "10ms"}
+        self.backup = {"url": f"file://{self.link}", "interval": "10ms", "stop-timeout": "10m"}
 
     def lead_to(self, target):
         (self.top / "new").symlink_to(target)
@@ -170,6 +170,8 @@ class Trouble(WatchCase):
 
     def test_the_lag_is_the_age_of_the_oldest_commit_that_the_store_lacks_even_without_an_error(self):
         node = self.primary()
+        node.stop()  # for one interval, a commit that is stored may still count as the oldest
+        self.sync(node.start())
         with open(self.store / ".lock", "a") as lock:
             fcntl.lockf(lock, fcntl.LOCK_EX)  # uploads hang
             began = time.time()

@@ -166,7 +166,7 @@ class Pools(Case):
         primary, replica = self.cluster(2, durability={"replicas": 1, "timeout": "1h"})
         primary = write([primary], "app.db", "PRAGMA journal_mode=WAL", CREATE)
         old = self.connection(primary, ROWS, "PRAGMA busy_timeout=60000", "PRAGMA wal_checkpoint(TRUNCATE)")
-        replica.process.send_signal(signal.SIGSTOP)
+        replica.freeze()
         insert = f"import sqlite3; sqlite3.connect('{primary.mount}/app.db').executescript('INSERT INTO t VALUES(1)')"
         with subprocess.Popen([sys.executable, "-c", insert], stderr=subprocess.DEVNULL) as writer:
             until(lambda: (primary.data / "db/app.db-wal").stat().st_size > 4096 or writer.poll() is not None)

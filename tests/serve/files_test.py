@@ -45,7 +45,8 @@ class Names(ServeCase):
             for name in "a/app.db", "a/b/c/app.db":
                 primary.sql(name, WAL, CREATE, insert(value))
                 replica.until_rows([value], name)
-            subprocess.run(["rm", "-rf", primary.mount / "a"], check=True)
+            # The node makes a -wal anew whose database stays for a tenth of a second.
+            until(lambda: subprocess.run(["rm", "-rf", primary.mount / "a"]).returncode == 0)
             until(lambda: replica.names() == [])
 
     def test_rm_deletes_on_all_nodes_for_good(self):
@@ -214,7 +215,7 @@ class Many(ServeCase):
         def evicted(node):
             return until(lambda: sorted(set(names) - open_files(node))[:20])
 
-        written, removed = evicted(primary)[:10], evicted(primary)[-1]
+        removed, *written = evicted(primary)[:11]
         for number, name in enumerate(written):
             primary.sql(name, insert(2), *["PRAGMA busy_timeout=0", "PRAGMA wal_checkpoint(TRUNCATE)"] * (number % 2))
         (primary.mount / removed).unlink()

@@ -4,9 +4,11 @@ A case stops the node with SIGSTOP, so that the node is always too late.
 """
 
 import contextlib
+import itertools
 import os
 import shutil
 import signal
+import sqlite3
 import subprocess
 import time
 
@@ -18,7 +20,7 @@ def standing_still(node):
     """From a moment at which the node has nothing to do, and so holds no lock that an application needs."""
     until(lambda: os.stat(node.mount / "app.db-wal").st_size == 0 and state_of(node, "app.db").get("state") == "ready")
     node.sql("app.db", ROWS)  # waits for the end of the node's checkpoint
-    node.process.send_signal(signal.SIGSTOP)
+    node.freeze()
     try:
         yield
     finally:
@@ -87,8 +89,8 @@ class Open(ServeCase):
     def test_an_emptied_file_is_deleted_only_if_no_copy_fills_it_for_two_seconds(self):
         primary, replica = self.prepared()
         with standing_still(primary):
-            os.truncate(primary.mount / "app.db", 0)
             emptied = time.monotonic()
+            os.truncate(primary.mount / "app.db", 0)
         until(lambda: replica.names() == [])
         self.assertGreaterEqual(time.monotonic() - emptied, 2)
 
@@ -163,34 +165,44 @@ class Stop(ServeCase):
 
 
 class Pauses(ServeCase):
+    def setUp(self):
+        self.generations = {None: time.monotonic()}  # of the WAL: when each was first seen
+        self.primary, self.replica = self.pair(serve={"max-wal-size": "1MB"})
+        self.writer = self.connection(self.primary, "PRAGMA synchronous=OFF",
+                                      "CREATE TABLE filler(id INTEGER PRIMARY KEY, data)", "PRAGMA busy_timeout=0")
+
+    def repeat(self, transaction, generations):
+        """No transaction may fail, unless a checkpoint can have taken the two seconds after which the node takes the
+        write lock (docs/internals/serve.md section 2)."""
+        with open(self.primary.mount / "app.db-wal", "rb", buffering=0) as wal:  # SQLite has no lock on that file
+            while len(self.generations) <= generations:
+                try:
+                    transaction()
+                except sqlite3.OperationalError:
+                    if time.monotonic() - [*self.generations.values()][-3:][0] < 2:
+                        raise
+                    self.writer.rollback()
+                self.generations.setdefault(os.pread(wal.fileno(), 8, 16), time.monotonic())
+        self.assert_same([self.primary, self.replica])
+
     def test_a_lone_writer_without_a_busy_timeout_never_meets_the_nodes_checkpoints(self):
-        primary, replica = self.pair(serve={"max-wal-size": "1MB"})
-        writer = self.connection(primary, "PRAGMA synchronous=OFF", "PRAGMA busy_timeout=0",
-                                 "CREATE TABLE filler(id INTEGER PRIMARY KEY, data)")
-        generations, number = set(), 0
-        with open(primary.mount / "app.db-wal", "rb", buffering=0) as wal:  # SQLite has no lock on that file
-            while len(generations) < 8:
-                number += 1
-                for statement in "BEGIN", ROWS, f"REPLACE INTO filler VALUES({number % 8}, randomblob(9000))", "COMMIT":
-                    writer.execute(statement).fetchall()
-                generations.add(os.pread(wal.fileno(), 8, 16))
-        self.assert_same([primary, replica])
+        rows = itertools.cycle(range(8))
+
+        def transaction():
+            for statement in "BEGIN", ROWS, f"REPLACE INTO filler VALUES({next(rows)}, randomblob(9000))", "COMMIT":
+                self.writer.execute(statement).fetchall()
+        self.repeat(transaction, 8)
 
     def test_the_wal_is_restarted_between_long_transactions_and_beside_readers(self):
-        primary, replica = self.pair(serve={"max-wal-size": "1MB"})
-        writer = self.connection(primary, "PRAGMA synchronous=OFF", "PRAGMA busy_timeout=0",
-                                 "CREATE TABLE filler(id INTEGER PRIMARY KEY, data)")
-        reader = self.connection(primary, "PRAGMA busy_timeout=0")
-        generations = set()
-        with open(primary.mount / "app.db-wal", "rb", buffering=0) as wal:
-            while len(generations) < 4:
-                writer.execute("BEGIN IMMEDIATE")
-                for number in range(200):
-                    writer.execute("REPLACE INTO filler VALUES(?, randomblob(2000))", (number,))
-                    self.assertEqual(reader.execute(ROWS).fetchall(), [(1,)])
-                writer.execute("COMMIT")
-                generations.add(os.pread(wal.fileno(), 8, 16))
-        self.assert_same([primary, replica])
+        reader = self.connection(self.primary, "PRAGMA busy_timeout=0")
+
+        def transaction():
+            self.writer.execute("BEGIN IMMEDIATE")
+            for number in range(200):
+                self.writer.execute("REPLACE INTO filler VALUES(?, randomblob(2000))", (number,))
+                self.assertEqual(reader.execute(ROWS).fetchall(), [(1,)])
+            self.writer.execute("COMMIT")
+        self.repeat(transaction, 4)
 
 
 main()

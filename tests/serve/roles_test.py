@@ -104,7 +104,7 @@ class Raft(ServeCase):
     def test_a_write_on_a_frozen_primary_ends_in_lost(self):
         nodes, connections = self.elected()
         frozen = primary_of(nodes)
-        frozen.process.send_signal(signal.SIGSTOP)
+        frozen.freeze()
         self.write_on_all([node for node in nodes if node is not frozen], connections, 2)
         try:
             connections[frozen].execute(insert(-1))

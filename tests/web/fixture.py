@@ -116,6 +116,14 @@ class Node:
     def kill(self):
         self.end(signal.SIGKILL)
 
+    def freeze(self):
+        """Lasts until SIGCONT. The other threads go on until the kernel has run the one that takes the signal."""
+        def has_stopped(thread):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                return "State:\tT" in (thread / "status").read_text()
+        self.process.send_signal(signal.SIGSTOP)
+        until(lambda: any(map(has_stopped, Path(f"/proc/{self.process.pid}/task").iterdir())))
+
     def status(self):
         """Empty while the node does not run."""
         return status_of(self.directory)
