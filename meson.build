@@ -14,7 +14,7 @@ endif
 
 is_top = not meson.is_subproject()
 if not is_top
-  # The options cpp_std and cpp_eh are the parent's, and these arguments come after theirs. Meson warns of '-std='.
+  # The options cpp_std and cpp_eh may be the parent's. These arguments come after theirs; meson warns of '-std='.
   add_project_arguments('--std=c++20', '-fexceptions', language: 'cpp')
 endif
 
