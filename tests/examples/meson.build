@@ -11,6 +11,13 @@ if is_variable('example_guestbook')
       args: [meson.project_source_root(), meson.project_build_root(), test_examples],
       depends: [liblitefs_shared, liblitefs_static, litefs_program, cli_documents, test_examples],
       timeout: test_seconds)
+    # It compiles the whole library once more.
+    test('subproject', find_program('subproject_test.sh'), args: [meson.project_source_root(), test_examples],
+      suite: ['slow', 'full'], timeout: test_seconds)
+    test('linking', find_program('linking_test.sh'),
+      args: [meson.project_source_root(), meson.project_build_root(), test_examples],
+      depends: [liblitefs_shared, liblitefs_static, litefs_program, litefs_extension, cli_documents],
+      timeout: test_seconds)
   endif
 endif
 
