@@ -131,9 +131,13 @@ class PrimaryService(ServeCase):
         node.environment = {"POD_NAME": "notes-0", "POD_NAMESPACE": "notes", "BACKUP_URL": f"file://{self.top}/store"}
         node.write_config()
         for name in ("litefs.secret", "backup.key"):
-            sandbox.command(LITEFS, "secret", "new", self.top / name)
+            sandbox.command(LITEFS, "secret", "new", self.top / f"..{name}")
+            (self.top / name).symlink_to(f"..{name}")  # as in the volume of a Secret
         report = json.loads(self.succeeds(node, "config", "check", "-serve", "--json", node.config_file))
         self.assertEqual([finding for finding in report["findings"] if finding["severity"] != "note"], [])
+        (self.top / "backup.key").chmod(0o644)
+        done = node.litefs("config", "check", "-serve", node.config_file)
+        self.assertIn("backup.key may be read by every user", done.stdout + done.stderr)
 
 
 if __name__ == "__main__":

@@ -26,12 +26,12 @@ void examine_expiry(Examination& exam, int64_t until_ms) {
   exam.warning(kSecurityCheck, what, "renew it; a running node takes the changed files by itself");
 }
 
-void examine_privacy(Examination& exam, FileSystem& files, const std::string& key, const std::string& path) {
-  if (path.empty()) return;
-  const Result<FileInfo> info = files.info(path);
-  if (!info.ok() || (info.value().mode & (S_IROTH | S_IWOTH)) == 0) return;
+void examine_privacy(Examination& exam, const std::string& key, const std::string& path) {
+  // Through a symbolic link, whose own mode allows everything. Kubernetes provides its Secrets that way.
+  struct stat info = {};
+  if (path.empty() || stat(path.c_str(), &info) != 0 || (info.st_mode & (S_IROTH | S_IWOTH)) == 0) return;
   exam.warning(kSecurityCheck,
-               key + " " + path + " may be " + (info.value().mode & S_IROTH ? "read" : "written") + " by every user",
+               key + " " + path + " may be " + (info.st_mode & S_IROTH ? "read" : "written") + " by every user",
                "run 'chmod o-rw' on it");
 }
 
@@ -40,8 +40,8 @@ bool examine_security_files(Examination& exam) {
   const SecurityOptions& options = exam.options->security;
   const std::unique_ptr<FileSystem> files = posix_file_system();
   const int64_t now_ms = system_clock()->wall_ms();
-  examine_privacy(exam, *files, "security.secret-file", options.secret_file);
-  examine_privacy(exam, *files, "security.key-file", options.key_file);
+  examine_privacy(exam, "security.secret-file", options.secret_file);
+  examine_privacy(exam, "security.key-file", options.key_file);
   const Result<SecurityFiles> read = SecurityFiles::read(*files, options);
   const Result<Credentials::Ptr> made =
       read.ok() ? Credentials::for_node(options, read.value(), {}, now_ms) : Result<Credentials::Ptr>(read.error());
@@ -60,7 +60,7 @@ bool examine_security_files(Examination& exam) {
 void examine_backup_key_file(Examination& exam) {
   const BackupOptions& options = exam.options->backup;
   const std::unique_ptr<FileSystem> files = posix_file_system();
-  examine_privacy(exam, *files, "backup.key-file", options.key_file);
+  examine_privacy(exam, "backup.key-file", options.key_file);
   if (const Result<std::vector<std::string>> keys = load_backup_keys(*files, options); !keys.ok()) {
     note_start_error(exam, kSecurityCheck, keys.error(), "no node starts with it: mend it, or change backup.key-file");
   }
