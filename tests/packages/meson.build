@@ -2,6 +2,7 @@
 
 # NAME runs NAME_test.py on the files in LITEFS_DIST. `tests/run --full` makes them first.
 package_suites = [
+  'kubernetes',
 ]
 packages_env = python_env + [
   'PYTHONPATH=' + ':'.join(meson.project_source_root() / 'tests', meson.project_source_root() / 'tests/web')]
