@@ -1,9 +1,11 @@
 """Regrouping, retention, deletion and verification. "Behaviour N" cites docs/internals/backup.md section 6."""
 
 import contextlib
+import datetime
 import itertools
 import os
 import subprocess
+import time
 
 from backed_up import CREATE, LITEFS, WAL, backup_of, dump, insert, main, sync, until
 from mounted import BLOBS, MountCase, blobs, content_of, now_text
@@ -145,19 +147,36 @@ class Retention(MountCase):
 
 
 class WrongClock(MountCase):
-    def test_it_neither_erases_the_history_nor_hides_it(self):
-        shift = self.top / "shift"
+    def set_clock(self, days):
+        os.symlink(str(days * 86400), self.top / "shift.new")
+        os.replace(self.top / "shift.new", self.top / "shift")
 
-        def set_clock(days):
-            os.symlink(str(days * 86400), f"{shift}.new")
-            os.replace(f"{shift}.new", shift)
-        node = self.backed_up_node({**EAGER, "snapshot_transactions": 2})
-        node.environment.update(LD_PRELOAD=os.environ["LITEFS_STEPPED_CLOCK"], LITEFS_CLOCK_SHIFT=str(shift),
+    def started(self, **schedule):
+        node = self.backed_up_node({**EAGER, **schedule})
+        node.environment.update(LD_PRELOAD=os.environ["LITEFS_STEPPED_CLOCK"], LITEFS_CLOCK_SHIFT=f"{self.top}/shift",
                                 ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0")
-        node.start()
+        return node.start()
+
+    def test_one_that_was_ahead_puts_off_neither_verification_nor_deletion(self):
+        node = self.started(delete_ms=3_600_000)
+
+        def verified_in_days():
+            if text := backup_of(node)["verified_at"]:
+                return round((datetime.datetime.fromisoformat(text).timestamp() - time.time()) / 86400)
+        self.set_clock(400)
+        write_until(node, lambda: verified_in_days() == 400 and len(self.objects("catalog")) > 2)
+        dropped = set(self.objects("catalog"))
+        self.set_clock(0)
+        write_until(node, lambda: verified_in_days() == 0)
+        self.set_clock(1)
+        write_until(node, lambda: not dropped & set(self.objects("catalog")))
+        self.assert_newest(node, "busy.db")
+
+    def test_it_neither_erases_the_history_nor_hides_it(self):
+        node = self.started(snapshot_transactions=2)
         states = []
         for days in (0, -400, 0, 400, 0):
-            set_clock(days)
+            self.set_clock(days)
             catalogs = set(self.objects("catalog"))
             write_until(node, lambda: not catalogs & set(self.objects("catalog")) and self.objects("data"), "app.db")
             sync(node)

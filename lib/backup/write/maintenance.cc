@@ -101,10 +101,12 @@ Status Maintenance::verify() {
   const Upkeep before = run_.with_catalog([](const BackupCatalog& catalog) { return catalog.upkeep; });
   const bool has_news =
       run_.with_catalog([&](const BackupCatalog& catalog) { return has_changed_since(catalog, before.verified_ms); });
-  if (!has_news && before.damage.empty()) return {};
+  // What a clock that was ahead has noted would put off all verifications until that time has come.
+  const bool was_clock_ahead = before.verified_ms > now_ms;
+  if (!has_news && !was_clock_ahead && before.damage.empty()) return {};
   if (const std::string fault = TRY(run_.repair_format()); !fault.empty()) note_damage(std::nullopt, fault);
   TRY(check_inventory());
-  if (now_ms >= before.next_restore_ms) TRY(try_restores());
+  if (was_clock_ahead || now_ms >= before.next_restore_ms) TRY(try_restores());
   run_.with_catalog([&](BackupCatalog& catalog) {
     catalog.upkeep.verified_ms = now_ms;
     if (!has_found_damage_ && unsound_.empty()) catalog.upkeep.damage.clear();

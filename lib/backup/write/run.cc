@@ -43,7 +43,7 @@ void mark_dropped(BackupCatalog& catalog, int64_t now_ms) {
   for (auto& [id, info] : catalog.objects) {
     if (needed.contains(id)) {
       info.dropped_ms = 0;
-    } else if (info.dropped_ms == 0) {
+    } else if (info.dropped_ms == 0 || info.dropped_ms > now_ms) {  // a clock that was ahead must not keep it
       info.dropped_ms = now_ms;
     }
   }
