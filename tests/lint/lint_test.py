@@ -99,6 +99,8 @@ class LintTest(unittest.TestCase):
             "tools/untyped": "#!/usr/bin/env python3\ndef untyped(x):\n    return x\n",
             "tools/good.sh": '#!/bin/sh\necho "$1"\n',
             "tools/unquoted": "#!/usr/bin/env bash\necho $1\n",
+            "tools/good.mjs": "export const one = await 1;\n",
+            "tools/broken.js": "const one = 1;\nconst one = 2;\n",
             "build/ignored.py": "import os\n",
         })
         self.configure("lib/old.cc", "lib/good.cc", "lib/untidy.cc", "lib/unformatted.cc", single=("tests/single.cc",))
@@ -106,7 +108,7 @@ class LintTest(unittest.TestCase):
             "clang-format: lib/unformatted.cc", "clang-tidy: lib/stray.cc", "clang-tidy: lib/stray.h",
             "clang-tidy: lib/sub/untidy.h", "clang-tidy: lib/untidy.cc", "clang-tidy: tests/single.cc",
             "clang-tidy: tests/unbuilt.c", "flake8: tests/wide.py", "mypy: tools/untyped",
-            "shellcheck: tools/unquoted"])
+            "node: tools/broken.js", "shellcheck: tools/unquoted"])
 
     def test_a_new_file_passes_beside_exempt_ones_unless_it_does_not_compile(self) -> None:
         self.write({"lib/new.cc": GOOD_CC})
@@ -142,7 +144,7 @@ class LintTest(unittest.TestCase):
 
 
 def main() -> int:
-    missing = [name for name in ("git", "clang-tidy", "clang-format", "shellcheck") if not shutil.which(name)]
+    missing = [name for name in ("git", "clang-tidy", "clang-format", "shellcheck", "node") if not shutil.which(name)]
     missing += [name for name in ("flake8", "mypy") if not importlib.util.find_spec(name)]
     if missing:
         print(f"skipped: not installed: {', '.join(missing)}")
