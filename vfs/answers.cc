@@ -22,6 +22,8 @@ int refuse(int code, const std::string& file, const std::string& why) {
 
 std::string last_refusal() { return refusal(); }
 
+void forget_refusal() { refusal().clear(); }
+
 int open_code(const Error& error) {
   switch (error.code()) {
     case ErrorCode::kTimedOut:

@@ -17,6 +17,7 @@ int refuse(int code, const std::string& file, const std::string& why);
 
 // "FILE: why" of this thread's last refusal; empty where there has been none.
 std::string last_refusal();
+void forget_refusal();
 
 // What an open that is refused answers: SQLITE_BUSY where trying later may help, SQLITE_READONLY, SQLITE_FULL, else
 // SQLITE_CANTOPEN.

@@ -4,7 +4,10 @@
 // it, the first open with the URI parameter litefs_config=FILE does. LITEFS_DEFAULT=1 makes the VFS SQLite's default.
 // LITEFS_LOG=stderr or a file's name is where the node logs. The functions are there on the connection that loads it
 // and on each that is opened later. It stays loaded and the node runs until the process ends, which stops it in order.
+// A forked process opens its parent's configuration again at its first use, and then shares the data directory.
 // Thread rule: any thread.
+#include <dlfcn.h>
+
 #include <atomic>
 #include <condition_variable>
 #include <cstdio>
@@ -15,15 +18,22 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <string_view>
 #include <thread>
 #include <utility>
 
+#include "config/open_options.h"
 #include "env/fork_guard.h"
+#include "env/owned_descriptor.h"
 #include "env/quiet_signals.h"
 #include "litefs/litefs.h"
 #include "sql/sqlite_api.h"
+#include "vfs/answers.h"
+#include "vfs/elsewhere.h"
+#include "vfs/file.h"
 #include "vfs/functions.h"
 #include "vfs/registration.h"
+#include "vfs/uri_names.h"
 
 SQLITE_EXTENSION_INIT1
 
@@ -35,26 +45,44 @@ constexpr int kSqliteMin = 3040000;
 // How long a process that ends waits for its node.
 constexpr std::chrono::seconds kEndMax{10};
 
+// What a node was started with. Both paths are canonical.
+struct NodeOrigin {
+  std::string config;
+  std::string data_dir;
+};
+
+// What a forked process inherits. It may read it at any time, as there is no mutex that could have been held.
+struct Inherited {
+  std::atomic<const NodeOrigin*> origin{nullptr};  // of the latest node; never destroyed
+  std::atomic<bool> ends_in_order{false};          // std::atexit knows
+  std::atomic<bool> is_registered{false};
+  std::atomic<bool> is_default{false};
+};
+constinit Inherited inherited;
+
 // Never destroyed: other threads may use it while the process ends.
 struct Extension {
+  const uint32_t generation = fork_generation();
   std::atomic<ForkGuard*> guard{nullptr};  // set with the node, never destroyed
   Mutex mutex;
   litefs_node* node GUARDED_BY(mutex) = nullptr;
-  std::string config GUARDED_BY(mutex);  // the node's, absolute
   bool ending GUARDED_BY(mutex) = false;
-  bool ends_in_order GUARDED_BY(mutex) = false;  // std::atexit knows
-  bool is_registered GUARDED_BY(mutex) = false;
-  bool is_default GUARDED_BY(mutex) = false;
   std::FILE* log GUARDED_BY(mutex) = nullptr;
 };
 
+// A forked process gets one of its own: the fork may have copied a mutex that was held.
 Extension& extension() {
-  static Extension& one = *new Extension;
-  return one;
+  static constinit std::atomic<Extension*> current{nullptr};
+  Extension* now = current.load();
+  while (!now || now->generation != fork_generation()) {
+    auto next = std::make_unique<Extension>();
+    if (current.compare_exchange_strong(now, next.get())) return *next.release();
+  }
+  return *now;
 }
 
-// Whether the node is another process's, from which this one was forked. Asked before the mutex, which another thread
-// may have had at that moment.
+// Whether the node is another process's, which made this one past the handlers of fork(), as a bare clone() does. Asked
+// before the mutex, which another thread may have had at that moment.
 bool forked(const Extension& self) {
   const ForkGuard* guard = self.guard;
   return guard && guard->forked();
@@ -116,7 +144,7 @@ void end_node(std::chrono::steady_clock::time_point until) {
 // A thread of its own does it, so that whatever it meets does not keep the process from ending: what is then left
 // undone the next start does, as after a SIGKILL.
 void on_exit() {
-  if (forked(extension())) return;
+  if (!extension().guard || forked(extension())) return;
   struct Ended {
     std::mutex mutex;
     std::condition_variable told;
@@ -141,10 +169,37 @@ void on_exit() {
 
 // ---- the node ----
 
+Result<std::string> canonical_path(const std::string& path) {
+  std::error_code error;
+  std::string canonical = std::filesystem::weakly_canonical(std::filesystem::absolute(path, error), error).string();
+  if (error) return invalid(path + ": " + error.message());
+  return canonical;
+}
+
+// Whether a forked process may open the node of these options.
+Status check_after_fork(const litefs_options& options) {
+  const NodeOrigin* parents = inherited.origin;
+  if (!parents) return {};
+  // SQLite would take the locks that the parent has by these files for this process's.
+  if (open_files() > 0) {
+    return Error(ErrorCode::kUnavailable,
+                 "this process was forked while connections to the node's databases were open, and cannot use the "
+                 "node; close them before the fork, or first in this process");
+  }
+  if (parents->config != options.config_path) return {};
+  // A relative data.dir would be a new, empty one after a chdir().
+  const OpenOptions read = TRY(read_open_options(options));
+  const std::string data_dir = TRY(canonical_path(read.options.data_dir));
+  if (data_dir == parents->data_dir) return {};
+  return invalid("this process was forked from one whose data.dir is " + parents->data_dir + ", but here " +
+                 parents->config + " leads to " + data_dir);
+}
+
 Status open_node(Extension& self, const std::string& config) REQUIRES(self.mutex) {
-  TRY(open_log(self));
   litefs_options options = LITEFS_OPTIONS_INIT;
   options.config_path = config.c_str();
+  TRY(check_after_fork(options));
+  TRY(open_log(self));
   if (self.log) {
     options.log = write_log;
     options.log_context = self.log;
@@ -160,22 +215,20 @@ Status open_node(Extension& self, const std::string& config) REQUIRES(self.mutex
     litefs_close(node);
     return Error(ErrorCode::kBusy, "this process has a node already");
   }
-  self.config = config;
+  inherited.origin = new NodeOrigin{config, node->access()->options().data_dir};
   self.node = node;
   self.guard = guard.release();
-  if (!self.ends_in_order) self.ends_in_order = std::atexit(on_exit) == 0;
+  if (!inherited.ends_in_order) inherited.ends_in_order = std::atexit(on_exit) == 0;
   return {};
 }
 
 // The one node is that of `config`, from here on.
 Status start_node(Extension& self, const std::string& config) REQUIRES(self.mutex) {
   if (self.ending) return Error(ErrorCode::kCancelled, kEnding);
-  std::error_code error;
-  const std::string path = std::filesystem::weakly_canonical(config, error).string();
-  if (error) return invalid(config + ": " + error.message());
+  const std::string path = TRY(canonical_path(config));
   if (!self.node) return open_node(self, path);
-  return path == self.config ? Status()
-                             : invalid("the node of this process is that of " + self.config + ", not of " + path);
+  const std::string& running = inherited.origin.load()->config;
+  return path == running ? Status() : invalid("the node of this process is that of " + running + ", not of " + path);
 }
 
 // NodeStarter.
@@ -188,15 +241,81 @@ Status start_for(const char* name) {
   if (config) return start_node(self, config);
   if (self.ending) return Error(ErrorCode::kCancelled, kEnding);
   if (self.node) return {};
+  // A forked process that only opens files of its own needs no node.
+  if (const NodeOrigin* parents = inherited.origin) {
+    return leads_elsewhere(name) ? Status() : open_node(self, parents->config);
+  }
   return Error(ErrorCode::kUnavailable,
                std::string(kNoNode) +
                    ": set LITEFS_CONFIG to its configuration file before the extension is loaded, or "
                    "open a database as file:NAME?vfs=litefs&litefs_config=FILE");
 }
 
+// ---- the functions that only the extension has ----
+
+// `config` may be null.
+Status start_by_function(const char* config) {
+  Extension& self = extension();
+  if (forked(self)) return invalid("this process was forked from one that has a node, and cannot use it");
+  MutexLock lock(self.mutex);
+  if (config) return start_node(self, config);
+  if (self.ending) return Error(ErrorCode::kCancelled, kEnding);
+  if (self.node) return {};
+  if (const NodeOrigin* parents = inherited.origin) return open_node(self, parents->config);
+  const std::string named = variable("LITEFS_CONFIG");
+  if (named.empty()) return invalid("no configuration file was given, and LITEFS_CONFIG is not set");
+  return start_node(self, named);
+}
+
+Status accept_uris_by_function() {
+  TRY(start_by_function(nullptr));
+  Extension& self = extension();
+  MutexLock lock(self.mutex);
+  return accept_uri_names();
+}
+
+// No exception gets out into SQLite.
+template <class Work>
+void answer_done(sqlite3_context* context, const std::string_view function, const Work& work) try {
+  const Status done = work();
+  if (done.ok()) return sqlite3_result_int(context, 1);
+  sqlite3_result_error(context, (std::string(function) + ": " + done.error().message()).c_str(), -1);
+} catch (const std::exception& error) {
+  sqlite3_result_error(context, error.what(), -1);
+}
+
+void start_function(sqlite3_context* context, int, sqlite3_value** arguments) {
+  // So that litefs_message() after the next open is about that open.
+  forget_refusal();
+  const auto* config = reinterpret_cast<const char*>(sqlite3_value_text(arguments[0]));
+  answer_done(context, "litefs_start", [config] { return start_by_function(config); });
+}
+
+void accept_uris_function(sqlite3_context* context, int, sqlite3_value**) {
+  answer_done(context, "litefs_accept_uris", accept_uris_by_function);
+}
+
+// SQLITE_BUSY as in add_functions().
+int add_all_functions(sqlite3* db) {
+  constexpr int kFlags = SQLITE_UTF8 | SQLITE_DIRECTONLY;
+  int code = sqlite3_create_function(db, "litefs_start", 1, kFlags, nullptr, start_function, nullptr, nullptr);
+  if (code == SQLITE_OK) {
+    code =
+        sqlite3_create_function(db, "litefs_accept_uris", 0, kFlags, nullptr, accept_uris_function, nullptr, nullptr);
+  }
+  return code == SQLITE_OK || code == SQLITE_BUSY ? add_functions(db) : code;
+}
+
 // ---- loading ----
 
-int on_open(sqlite3* db, char**, const sqlite3_api_routines*) { return add_functions(db); }
+int on_open(sqlite3* db, char**, const sqlite3_api_routines*) { return add_all_functions(db); }
+
+// Node.js unloads an addon, and the SQLite in it, with the worker thread that loaded it. The node goes on calling it.
+// This fails where SQLite is a part of the program itself, which stays anyway.
+void keep_sqlite_loaded(const sqlite3_api_routines* api) {
+  Dl_info library{};
+  if (dladdr(api, &library) != 0) dlopen(library.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE);
+}
 
 Result<bool> wants_default() {
   const std::string value = variable("LITEFS_DEFAULT");
@@ -213,16 +332,17 @@ Status register_once(Extension& self) REQUIRES(self.mutex) {
     if (!started.ok()) return started.error().with_context("LITEFS_CONFIG");
   }
   // Registering it again would change which VFS is the default.
-  if (self.is_registered && (self.is_default || !make_default)) return {};
+  if (inherited.is_registered && (inherited.is_default || !make_default)) return {};
   if (register_vfs(make_default, start_for) != SQLITE_OK) {
     return Error(ErrorCode::kUnsupported, "this SQLite has no VFS 'unix' that the VFS 'litefs' could stand on");
   }
-  self.is_registered = true;
-  self.is_default = make_default;
+  inherited.is_registered = true;
+  inherited.is_default = make_default;
   return {};
 }
 
 Status load(sqlite3* db, const sqlite3_api_routines* api) {
+  { const ForkHold counts_forks_from_now_on; }
   Extension& self = extension();
   if (forked(self)) {
     return Error(ErrorCode::kUnsupported, "this process was forked from one that has loaded it, and cannot use it");
@@ -231,6 +351,7 @@ Status load(sqlite3* db, const sqlite3_api_routines* api) {
   if (sqlite3_api && sqlite3_api != api) {
     return Error(ErrorCode::kUnsupported, "another SQLite library in this process has loaded it already");
   }
+  if (!sqlite3_api) keep_sqlite_loaded(api);
   sqlite3_api = api;
   if (sqlite3_libversion_number() < kSqliteMin) {
     return Error(ErrorCode::kUnsupported,
@@ -238,7 +359,7 @@ Status load(sqlite3* db, const sqlite3_api_routines* api) {
   }
   TRY(register_once(self));
   const auto entry = reinterpret_cast<void (*)()>(on_open);
-  if (sqlite3_auto_extension(entry) == SQLITE_OK && add_functions(db) == SQLITE_OK) return {};
+  if (sqlite3_auto_extension(entry) == SQLITE_OK && add_all_functions(db) == SQLITE_OK) return {};
   return Error(ErrorCode::kUnavailable, "its functions cannot be added: " + std::string(sqlite3_errmsg(db)));
 }
 

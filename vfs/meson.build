@@ -7,7 +7,8 @@ vfs_dep = declare_dependency(link_with: vfs_lib, dependencies: [sql_dep, sqlite_
   include_directories: [public_inc, top_inc])
 
 # nodelete: its threads run on where SQLite lets go of it after an error.
-litefs_extension = shared_module('litefs_vfs', sql_sources + vfs_sources + files('extension.cc'), name_prefix: '',
+litefs_extension = shared_module('litefs_vfs', sql_sources + vfs_sources + files('extension.cc', 'uri_names.cc'),
+  name_prefix: '',
   dependencies: [embed_dep, sqlite_headers_dep],
   include_directories: [lib_inc, top_inc],
   cpp_args: room_args + ['-DLITEFS_SQLITE_EXTENSION'],

@@ -2,7 +2,8 @@
 //
 // What it is asked to open of a database lies in DATA/db and is opened by "unix", whose file is then behind ours
 // (vfs/file.h); temporary files are "unix"'s alone. There is one registration in a process, as SQLite has one list of
-// VFSs and may hold on to one of them at any time: so it is never freed. A forked process has none until it registers.
+// VFSs and may hold on to one of them at any time: so it is never freed. A forked process has no node until it binds
+// one.
 #include <atomic>
 
 #include "env/owned_descriptor.h"
@@ -36,13 +37,14 @@ sqlite3_vfs* real_vfs() { return registered().real; }
 // The node that it is registered for in this process. A forked one has a Registration of its own: the mutex of before
 // may have been held when it was made.
 struct Registration {
-  explicit Registration(bool is_forked) : forked(is_forked) {}
+  explicit Registration(const Registration* parents)
+      : forked(parents != nullptr), starter(parents ? parents->starter.load() : nullptr) {}
 
   const uint32_t generation = fork_generation();
   const bool forked;  // and before the fork there was one
   Mutex mutex;
   std::shared_ptr<Binding> binding GUARDED_BY(mutex);  // null: no node
-  std::atomic<NodeStarter> starter{nullptr};
+  std::atomic<NodeStarter> starter;
   NodeUsers users;
 
   std::shared_ptr<Binding> bound() {
@@ -55,7 +57,7 @@ Registration& registration() {
   static constinit std::atomic<Registration*> current{nullptr};
   Registration* now = current.load();
   while (!now || now->generation != fork_generation()) {
-    auto next = std::make_unique<Registration>(now != nullptr);
+    auto next = std::make_unique<Registration>(now);
     if (current.compare_exchange_strong(now, next.get())) return *next.release();
   }
   return *now;
