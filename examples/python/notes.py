@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """Notes on two nodes: a primary, which takes them, and a replica, which has its own live copy.
 
-  python3 examples/python/notes.py                                        with litefs_vfs.so installed
-  LITEFS_EXTENSION=build/vfs/litefs_vfs python3 examples/python/notes.py  with the one of a build
+  python3 examples/python/notes.py        with the wheel installed, or with the sources and a build:
+  PYTHONPATH=vfs/python LITEFS_EXTENSION=build/vfs/litefs_vfs python3 examples/python/notes.py
 
-The program is plain sqlite3. It loads the extension once, and opens its database by the VFS "litefs". Here both nodes
-are processes of this machine, in a directory that is removed at the end. It exits with 0 if all went as told.
+litefs.connect() starts the node and returns a plain sqlite3 connection. Here both nodes are processes of this machine,
+in a directory that is removed at the end. It exits with 0 if all went as told.
 """
 
 import multiprocessing
@@ -16,49 +16,34 @@ import sqlite3
 import sys
 import tempfile
 
-NOTES = "file:notes.db?vfs=litefs"
-WAIT_MS = 10000
+import litefs
 
-
-def load_litefs():
-    """Starts the node of the file that LITEFS_CONFIG names. This connection can ask about it, and so can later ones."""
-    connection = sqlite3.connect(":memory:")
-    connection.enable_load_extension(True)
-    connection.load_extension(os.environ.get("LITEFS_EXTENSION", "litefs_vfs"))
-    connection.enable_load_extension(False)
-    return connection
+WAIT_S = 60
 
 
 def primary(config, to_replica, done):
-    os.environ["LITEFS_CONFIG"] = config
-    load_litefs()
-    notes = sqlite3.connect(NOTES, uri=True)
+    notes = litefs.connect("notes.db", config=config)
     notes.execute("PRAGMA journal_mode=WAL")
     with notes:
         notes.execute("CREATE TABLE note(text)")
         notes.executemany("INSERT INTO note VALUES(?)", [("buy milk",), ("water the plants",)])
-    role, position = notes.execute("SELECT litefs_role(), litefs_position()").fetchone()
-    print("the %s has taken 2 notes, and is at %s" % (role, position), flush=True)
+    position = litefs.position("notes.db")
+    print("the %s has taken 2 notes, and is at %s" % (litefs.role(), position), flush=True)
     to_replica.send(position)
     done.wait()
 
 
 def replica(config, from_primary):
-    os.environ["LITEFS_CONFIG"] = config
-    node = load_litefs()
-    position = from_primary.recv()
+    litefs.start(config)
     # Whoever has written there wants to read it here: wait for that very state.
-    arrived, = node.execute("SELECT litefs_wait(?, ?, 'notes.db')", (position, WAIT_MS)).fetchone()
-    if not arrived:
+    if not litefs.wait("notes.db", from_primary.recv(), WAIT_S):
         sys.exit("the notes did not arrive")
-    notes = sqlite3.connect(NOTES, uri=True)
-    role, lag_ms = notes.execute("SELECT litefs_role(), litefs_lag()").fetchone()
-    print("the %s, %s ms behind, reads %s" % (role, lag_ms, [text for text, in notes.execute("SELECT text FROM note")]))
+    notes = litefs.connect("notes.db")
+    print("the %s reads %s" % (litefs.role(), [text for text, in notes.execute("SELECT text FROM note")]))
     try:
         notes.execute("INSERT INTO note VALUES('not here')")
     except sqlite3.OperationalError as error:
-        host_name, = notes.execute("SELECT litefs_primary()").fetchone()
-        print("a write on it fails (%s): the primary is %s" % (error, host_name), flush=True)
+        print("a write on it fails (%s): the primary is %s" % (error, litefs.primary()), flush=True)
         return
     sys.exit("the replica took a write")
 
@@ -82,7 +67,6 @@ def free_address():
 def main():
     # Nodes that share a secret speak TLS, and let nobody else in. Both processes inherit it.
     os.environ["LITEFS_SECRET"] = secrets.token_hex(32)
-    # Not "fork": a node stays in the process that has started it.
     processes = multiprocessing.get_context("spawn")
     with tempfile.TemporaryDirectory(prefix="litefs-notes-") as directory:
         address = free_address()

@@ -44,9 +44,13 @@ if get_option('b_sanitize') == 'none'
     depends: [litefs_program, litefs_extension, liblitefs_shared],
     env: python_env + ['LITEFS_BIN=' + litefs_program.full_path(), 'LITEFS_EXTENSION=' + litefs_extension.full_path(),
       'LITEFS_LIBRARY=' + liblitefs_shared.full_path()])
+  package_env = python_env + ['LITEFS_EXTENSION=' + litefs_extension.full_path(),
+    'PYTHONPATH=' + (meson.project_source_root() / 'vfs/python')]
+  test('python-api', python, args: files('python_api_test.py'), depends: litefs_extension, env: package_env,
+    timeout: test_seconds)
   examples = meson.project_source_root() / 'examples'
   test('example-python', python, args: [examples / 'python/notes.py'], depends: litefs_extension,
-    env: python_env + ['LITEFS_EXTENSION=' + litefs_extension.full_path()], timeout: test_seconds)
+    env: package_env, timeout: test_seconds)
   # It compiles SQLite.
   test('example-node', find_program('node_example_test.sh'), args: [examples / 'node', litefs_extension],
     suite: ['slow', 'full'], priority: 1, timeout: test_seconds)
