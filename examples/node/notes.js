@@ -1,12 +1,10 @@
 // Notes on two nodes: a primary, which takes them, and a replica, which has its own live copy.
 //
-//   npm install
-//   node notes.js                                              with litefs_vfs.so installed
-//   LITEFS_EXTENSION=../../build/vfs/litefs_vfs node notes.js  with the one of a build
+//   npm install PATH/litefs-VERSION-linux-ARCH.npm.tgz
+//   node notes.js
 //
-// better-sqlite3 has an SQLite of its own inside, and opens no URIs. So the VFS is made the default (LITEFS_DEFAULT=1),
-// and a database is opened by its name alone. Here both nodes are processes of this machine, in a directory that is
-// removed at the end. It exits with 0 if all went as told.
+// litefs.connect() starts the node and returns a plain connection of better-sqlite3. Here both nodes are processes of
+// this machine, in a directory that is removed at the end. It exits with 0 if all went as told.
 'use strict';
 
 const { fork } = require('node:child_process');
@@ -15,48 +13,37 @@ const fs = require('node:fs');
 const net = require('node:net');
 const os = require('node:os');
 const path = require('node:path');
-const Database = require('better-sqlite3');
+const litefs = require('litefs/better-sqlite3');
 
-const WAIT_MS = 10000;
+const WAIT_MS = 60000;
 
-// Starts the node of the file that LITEFS_CONFIG names. This connection can ask about it, and so can all later ones.
-function loadLitefs() {
-  const connection = new Database(':memory:');
-  connection.loadExtension(process.env.LITEFS_EXTENSION || 'litefs_vfs');
-  return connection;
-}
-
+// Each node finds its configuration by LITEFS_CONFIG.
 function primary() {
-  loadLitefs();
-  const notes = new Database('notes.db');
+  const notes = litefs.connect('notes.db');
   notes.pragma('journal_mode = WAL');
   notes.transaction(() => {
     notes.exec('CREATE TABLE note(text)');
     const insert = notes.prepare('INSERT INTO note VALUES(?)');
     for (const text of ['buy milk', 'water the plants']) insert.run(text);
   })();
-  const now = notes.prepare('SELECT litefs_role() AS role, litefs_position() AS position').get();
-  console.log(`the ${now.role} has taken 2 notes, and is at ${now.position}`);
-  process.send(now.position);
+  const position = litefs.position('notes.db');
+  console.log(`the ${litefs.role()} has taken 2 notes, and is at ${position}`);
+  process.send(position);
   process.on('message', () => process.exit(0));
 }
 
 function replica() {
-  const node = loadLitefs();
-  process.on('message', (position) => {
-    // Whoever has written there wants to read it here: wait for that very state. (A server would wait in a worker
-    // thread, as nothing else runs on this one meanwhile.)
-    const arrived = node.prepare("SELECT litefs_wait(?, ?, 'notes.db')").pluck().get(position, WAIT_MS);
-    if (!arrived) throw new Error('the notes did not arrive');
-    const notes = new Database('notes.db');
-    const now = notes.prepare('SELECT litefs_role() AS role, litefs_lag() AS lag').get();
+  litefs.start();
+  process.on('message', async (position) => {
+    // Whoever has written there wants to read it here: wait for that very state.
+    if (!await litefs.wait('notes.db', position, WAIT_MS)) throw new Error('the notes did not arrive');
+    const notes = litefs.connect('notes.db');
     const texts = notes.prepare('SELECT text FROM note').pluck().all();
-    console.log(`the ${now.role}, ${now.lag} ms behind, reads ${JSON.stringify(texts)}`);
+    console.log(`the ${litefs.role()} reads ${JSON.stringify(texts)}`);
     try {
       notes.exec("INSERT INTO note VALUES('not here')");
     } catch (error) {
-      const host = notes.prepare('SELECT litefs_primary()').pluck().get();
-      console.log(`a write on it fails (${error.message}): the primary is ${host}`);
+      console.log(`a write on it fails (${error.message}): the primary is ${litefs.primary()}`);
       process.exit(0);
     }
     throw new Error('the replica took a write');
@@ -85,7 +72,7 @@ function freeAddress() {
 }
 
 function start(role, config) {
-  return fork(__filename, [role], { env: { ...process.env, LITEFS_CONFIG: config, LITEFS_DEFAULT: '1' } });
+  return fork(__filename, [role], { env: { ...process.env, LITEFS_CONFIG: config } });
 }
 
 function ended(child) {

@@ -1,6 +1,7 @@
 #!/bin/sh
-# node_example_test.sh EXAMPLE EXTENSION: runs examples/node with the extension. npm gets better-sqlite3, which is compiled,
-# into a directory that is removed. Ends with 77 where there is no node or no npm, or where node's headers are missing.
+# node_example_test.sh EXAMPLE EXTENSION: runs examples/node with vfs/node and the extension.
+# npm gets better-sqlite3, which is compiled, into a directory that is removed. Ends with 77 where there is no node or no
+# npm, or where node's headers are missing.
 set -eu
 example=$1
 extension=$(readlink -f "$2")
@@ -28,4 +29,5 @@ if ! CFLAGS=-O0 CXXFLAGS=-O0 npm install --no-audit --no-fund > install.log 2>&1
   cat install.log
   exit 1
 fi
+cp -r "$example/../../vfs/node" node_modules/litefs
 LITEFS_EXTENSION=${extension%.so} node notes.js
