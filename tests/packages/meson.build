@@ -2,6 +2,8 @@
 
 # NAME runs NAME_test.py on the files in LITEFS_DIST. `tests/run --full` makes them first.
 package_suites = [
+  'npm',
+  'wheel',
   'kubernetes',
 ]
 packages_env = python_env + [

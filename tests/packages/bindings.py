@@ -1,0 +1,75 @@
+"""What the tests of the wheel and of the npm package share. All that they run is outside the checkout."""
+
+import os
+import platform
+import re
+import secrets
+import subprocess
+import sys
+import tempfile
+import textwrap
+import unittest
+from pathlib import Path
+
+from vfs.extension_fixture import write_config
+
+TOP = Path(__file__).resolve().parents[2]
+DIST = Path(os.environ.get("LITEFS_DIST", TOP / "build/dist")).resolve()
+MACHINE = platform.machine()
+ENVIRONMENT = {name: value for name, value in os.environ.items()
+               if not name.startswith(("LITEFS_", "PYTHON", "NODE_PATH"))}
+ENVIRONMENT["LITEFS_SECRET"] = secrets.token_hex(32)
+
+
+def run(*words, cwd, fails=False, **environment):
+    """Returns all that the program has printed."""
+    done = subprocess.run(list(map(str, words)), cwd=cwd, env=ENVIRONMENT | environment, text=True,
+                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    assert (done.returncode != 0) == fails, f"{words} has ended with {done.returncode}:\n{done.stdout}"
+    return done.stdout
+
+
+def new_directory(add_cleanup):
+    scratch = tempfile.TemporaryDirectory(prefix="litefs-package-")
+    add_cleanup(scratch.cleanup)
+    return Path(scratch.name).resolve()
+
+
+def copy_manual(page, program):
+    """Writes the program of a manual page, and its configuration beside it, with a free port."""
+    blocks = re.findall(r"(?:^    .*\n\n?)+", (TOP / page).read_text(), re.MULTILINE)
+    _, config, text = map(textwrap.dedent, blocks)
+    program.with_name("litefs.yml").write_text(config.replace("addr: 127.0.0.1:20202", "addr: 127.0.0.1:0"))
+    program.write_text(text)
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        self.top = new_directory(self.addCleanup)
+
+    def config(self, name, candidate, **options):
+        return Path(write_config(str(self.top / name), candidate, **options))
+
+    def start(self, *words, cwd, pass_fds=(), **environment):
+        """A program with pipes, which is told to end with the case."""
+        process = subprocess.Popen(list(map(str, words)), cwd=cwd, env=ENVIRONMENT | environment, text=True,
+                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, pass_fds=pass_fds)
+        self.addCleanup(process.__exit__, None, None, None)
+        self.addCleanup(process.terminate)
+        return process
+
+
+def package(pattern):
+    found = sorted(DIST.glob(pattern), key=os.path.getmtime)
+    if not found:
+        print(f"skipped: {DIST} has no {pattern}; 'bash .ci/package' makes it")
+        sys.exit(77)
+    return found[-1]
+
+
+def main():
+    result = unittest.main(exit=False, verbosity=2).result
+    failed, skipped = len(result.failures) + len(result.errors), len(result.skipped)
+    passed = max(result.testsRun - failed - skipped, 0)
+    print(f"[unittest] test cases: {result.testsRun} | {passed} passed | {failed} failed | {skipped} skipped")
+    sys.exit(1 if failed else 0)
