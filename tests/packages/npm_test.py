@@ -80,7 +80,7 @@ class Scenes:
         self.assertRegex(position, "^[0-9a-f/]{33}$")
         config = self.config("second", False, primary=address_in(log))
         run(*self.words("replica", position), cwd=self.top, LITEFS_CONFIG=str(config))
-        self.assertRegex(log.read_text(), "(?i)tls")
+        self.assertIn("TLS is on", log.read_text())
         primary.stdin.close()
         self.assertEqual(primary.wait(), 0)
 

@@ -76,7 +76,7 @@ class WheelTest(Case):
 
     def test_two_processes_replicate(self):
         self.replicates(self.python, LITEFS_LOG=str(self.top / "log"))
-        self.assertRegex((self.top / "log").read_text(), "(?i)tls")
+        self.assertEqual((self.top / "log").read_text().count("TLS is on"), 2)
 
     def test_the_manuals_program_runs(self):
         copy_manual("docs/develop/python.md", self.top / "manual.py")
@@ -108,7 +108,7 @@ class WheelTest(Case):
             port = listener.getsockname()[1]
             self.server = self.start(
                 sys.executable, "-m", "gunicorn", "--preload", "--workers=2", "--timeout=0", "--log-level=warning",
-                "--graceful-timeout=1000", f"--bind=fd://{listener.fileno()}", "app:app",
+                f"--bind=fd://{listener.fileno()}", "app:app",
                 *([] if master == "imports" else ["--max-requests=4"]), cwd=self.top, pass_fds=[listener.fileno()],
                 MASTER=master, PYTHONPATH=str(self.site), LITEFS_CONFIG=str(self.config("first", True)),
                 LITEFS_LOG=str(self.top / "log"))
