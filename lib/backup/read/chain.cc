@@ -14,10 +14,6 @@ constexpr size_t kPacksFetchedAtOnce = 256;
 // How often a catalog may be deleted under a reader.
 constexpr int kChainTriesMax = 10;
 
-bool is_objects_fault(const Error& error) {
-  return error.code() == ErrorCode::kCorrupt || error.code() == ErrorCode::kNotFound;
-}
-
 Result<bool> has_any_object(ObjectStore& store, const std::string& folder, const std::string& after) {
   return !TRY(store.list({.prefix = folder, .after = after, .count_max = 1})).objects.empty();
 }
@@ -31,7 +27,7 @@ Status fetch_pack(PieceFetcher& fetcher, const ObjectBytes& pack, FetchedPack& f
   const Result<PieceFetcher::Index> stored = fetcher.fetch_index(pack);
   if (!stored.ok()) {
     fetched.index = stored.error();
-    return is_objects_fault(stored.error()) ? Status() : stored.error();
+    return is_fault_of_object(stored.error()) ? Status() : stored.error();
   }
   fetched.hash = stored.value().hash;
   fetched.index = decode_pack_index({fetcher.format().id, pack.object}, stored.value().content);
@@ -101,7 +97,7 @@ Result<BackupChain> fetch_from_catalogs(PieceFetcher& fetcher, const std::vector
       chain.base = object.object;
       break;
     }
-    if (!is_objects_fault(catalog.error())) return catalog.error();
+    if (!is_fault_of_object(catalog.error())) return catalog.error();
     if (unreadable.empty()) unreadable = catalog.error().message();
   }
   TRY(follow_runs(fetcher, chain));

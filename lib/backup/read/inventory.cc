@@ -14,10 +14,6 @@ constexpr size_t kObjectsCheckedAtOnce = 4;
 
 using PiecesByObject = std::map<ObjectId, std::set<PieceRef>>;
 
-bool is_fault_of_object(const Error& error) {
-  return error.code() == ErrorCode::kNotFound || error.code() == ErrorCode::kCorrupt;
-}
-
 Status collect_pieces(PieceFetcher& fetcher, const Timeline& timeline, PiecesByObject& pieces, Inventory& inventory) {
   for (const Section& section : timeline.sections) {
     for (const PieceRef& piece : section.pieces) pieces[piece.object].insert(piece);

@@ -16,6 +16,11 @@
 
 namespace litefs {
 
+// Not the store's, or the network's: asking again does not help.
+inline bool is_fault_of_object(const Error& error) {
+  return error.code() == ErrorCode::kNotFound || error.code() == ErrorCode::kCorrupt;
+}
+
 class PieceFetcher {
  public:
   // How many requests a reader has under way at most.

@@ -116,14 +116,6 @@ std::string gap_caveat(const Timeline& timeline, const Timeline& next) {
 
 }  // namespace
 
-uint64_t RestorePlan::stored_bytes() const {
-  uint64_t bytes = 0;
-  for (const Section& section : sections) {
-    for (const PieceRef& piece : section.pieces) bytes += piece.size_bytes;
-  }
-  return bytes;
-}
-
 Result<RestorePlan> plan_restore(const BackupCatalog& catalog, const std::string& damage, const std::string& name,
                                  const RestorePoint& point, size_t older_meanings) {
   const Error cut_short(

@@ -14,8 +14,6 @@ struct RestorePlan {
   TxId until;                       // no record after this one counts
   TxId at_least;                    // those up to this one count, whatever their times
   std::optional<int64_t> until_ms;  // after `at_least`, none counts from the first one with a later time on
-
-  uint64_t stored_bytes() const;
 };
 
 // Errors as BackupReader::open(). `damage`: why the catalog is not the store's last state; empty: it is.

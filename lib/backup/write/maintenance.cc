@@ -182,7 +182,7 @@ Status Maintenance::try_restore(const std::string& name) {
 
 bool Maintenance::take_damage(const Error& error) {
   const std::optional<ObjectId> faulty = run_.fetcher().take_faulty();
-  if (!faulty || (error.code() != ErrorCode::kCorrupt && error.code() != ErrorCode::kNotFound)) return false;
+  if (!faulty || !is_fault_of_object(error)) return false;
   note_damage(faulty,
               error.code() == ErrorCode::kNotFound ? run_.fetcher().url_of(*faulty) + " is missing" : error.message());
   return true;
