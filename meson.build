@@ -42,7 +42,9 @@ jansson_dep = dependency('jansson', version: '>=2.10', include_type: 'system')
 # Only the machine's: it gets the security updates.
 openssl_dep = dependency('openssl', version: '>=3.0', include_type: 'system')
 if with_program
-  fuse_dep = dependency('fuse3', version: '>=3.14', required: get_option('fuse'), include_type: 'system')
+  # Debian 12 and 13 have different libfuses, so a package has its own.
+  fuse_dep = dependency('fuse3', version: '>=3.14', required: get_option('fuse'), include_type: 'system',
+    kwargs: get_option('bundle') ? {'static': true} : {})
   lz4_dep = dependency('liblz4', version: '>=1.9', include_type: 'system')
 endif
 if with_tests
@@ -112,6 +114,9 @@ if with_program and meson.can_run_host_binaries() and get_option('b_sanitize') =
   endforeach
 endif
 
+if with_program and curl_dep.found()
+  subdir('lib/bundle')
+endif
 if with_examples
   subdir('examples')
 endif

@@ -1,11 +1,17 @@
 #include "env/net/curl_library.h"
 
+#include <dlfcn.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "env/owned_descriptor.h"
 
 namespace litefs {
+
+[[gnu::weak]] void* find_curl_function(const char* name) {
+  static void* const handle = dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL);
+  return handle ? dlsym(handle, name) : nullptr;
+}
 
 const CurlLibrary& curl() {
   static const CurlLibrary library;

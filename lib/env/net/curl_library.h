@@ -1,46 +1,33 @@
 // The functions of libcurl, which is loaded once in a process, when it is first needed. Linked, it and the libraries
-// behind it would add several milliseconds to each start of each program. For this folder only.
+// behind it would add several milliseconds to each start of each program.
 // Thread rule: any thread.
 #pragma once
 
 #include <curl/curl.h>
-#include <dlfcn.h>
 
 #include "base/result.h"
 
 namespace litefs {
 
-class CurlLibrary {
-  void* const handle_ = dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL);
+// clang-format off
+#define LITEFS_CURL_FUNCTIONS(each) \
+  each(easy_cleanup) each(easy_escape) each(easy_getinfo) each(easy_header) each(easy_init) each(easy_reset) \
+  each(easy_setopt) each(easy_strerror) each(free) each(global_init) each(multi_add_handle) each(multi_cleanup) \
+  each(multi_info_read) each(multi_init) each(multi_perform) each(multi_poll) each(multi_remove_handle) \
+  each(multi_wakeup) each(slist_append) each(slist_free_all) each(url) each(url_cleanup) each(url_get) each(url_set) \
+  each(version_info)
+// clang-format on
 
+// Null if libcurl cannot be loaded. A weak symbol: the self-contained files have their own (lib/bundle).
+void* find_curl_function(const char* name);
+
+class CurlLibrary {
  public:
-// NOLINTNEXTLINE(bugprone-macro-parentheses): the argument is a name that is declared
-#define LITEFS_CURL(name) decltype(&curl_##name) name = reinterpret_cast<decltype(&curl_##name)>(find("curl_" #name))
-  LITEFS_CURL(easy_cleanup);
-  LITEFS_CURL(easy_escape);
-  LITEFS_CURL(easy_getinfo);
-  LITEFS_CURL(easy_header);
-  LITEFS_CURL(easy_init);
-  LITEFS_CURL(easy_reset);
-  LITEFS_CURL(easy_setopt);
-  LITEFS_CURL(easy_strerror);
-  LITEFS_CURL(free);
-  LITEFS_CURL(global_init);
-  LITEFS_CURL(multi_add_handle);
-  LITEFS_CURL(multi_cleanup);
-  LITEFS_CURL(multi_info_read);
-  LITEFS_CURL(multi_init);
-  LITEFS_CURL(multi_perform);
-  LITEFS_CURL(multi_poll);
-  LITEFS_CURL(multi_remove_handle);
-  LITEFS_CURL(multi_wakeup);
-  LITEFS_CURL(slist_append);
-  LITEFS_CURL(slist_free_all);
-  LITEFS_CURL(url);
-  LITEFS_CURL(url_cleanup);
-  LITEFS_CURL(url_get);
-  LITEFS_CURL(url_set);
-  LITEFS_CURL(version_info);
+// NOLINTBEGIN(bugprone-macro-parentheses): the argument is a name that is declared
+#define LITEFS_CURL(name) \
+  decltype(&curl_##name) name = reinterpret_cast<decltype(&curl_##name)>(find_curl_function("curl_" #name));
+  // NOLINTEND(bugprone-macro-parentheses)
+  LITEFS_CURL_FUNCTIONS(LITEFS_CURL)
 #undef LITEFS_CURL
 
   // No function may be called unless this succeeds.
@@ -50,8 +37,6 @@ class CurlLibrary {
   }
 
  private:
-  void* find(const char* name) const { return handle_ ? dlsym(handle_, name) : nullptr; }
-
   const bool is_started_ = version_info && version_info(CURLVERSION_NOW)->version_num >= CURL_VERSION_BITS(7, 87, 0) &&
                            global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK;
 };
