@@ -1,5 +1,8 @@
 # One static library a room, bottom up; liblitefs is all of them and the VFS.
 room_args = ['-fvisibility=hidden']
+# For the rooms that do not work on pages. It keeps the self-contained program under 15 MB.
+small_args = get_option('bundle') ? ['-Os'] : []
+small_room_args = room_args + small_args
 
 subdir('base')
 subdir('env')

@@ -24,8 +24,10 @@ program_objects = []
 foreach part : [litefs_exe, fuse_room_lib, cli_lib, serve_lib, name_services_lib] + bundle_libs
   program_objects += part.extract_all_objects(recursive: false)
 endforeach
+# Saves 0.7 MB. Debian 12's linker can do it only for x86.
+packed_args = host_machine.cpu_family() == 'x86_64' ? ['-Wl,-z,pack-relative-relocs'] : []
 executable('litefs', objects: program_objects, link_language: 'cpp',
-  link_args: ['-static-pie'] + static_library_args, link_depends: liblitefs_static)
+  link_args: ['-static-pie'] + packed_args + static_library_args, link_depends: liblitefs_static)
 
 extension_objects = []
 foreach part : [litefs_extension, libc_data_lib] + bundle_libs
