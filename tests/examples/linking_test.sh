@@ -79,3 +79,20 @@ quietly cmake -S requests -B requests/build -Dprefix="$prefix" -Dversion="$(pkg-
 quietly make -C examples/static
 [[ -z $(needs examples/static/guestbook) ]] || fail "the static program needs $(needs examples/static/guestbook)"
 replicates examples/static/guestbook
+
+# refuses NAME YAML: the static program does not start with this, which needs libcurl. Nothing is sent to the URLs.
+refuses() {
+  local code=0
+  printf 'data: {dir: %s}\nhttp: {addr: "127.0.0.1:0"}\n%s\n' "$scratch/$1" "$2" > "$1.yml"
+  examples/static/guestbook "$1.yml" < /dev/null > log 2>&1 || code=$?
+  # A build without libcurl has a reason of its own.
+  if [ $code != 1 ] || ! grep -q -E 'a static program cannot load libcurl|built without|this build has no' log; then
+    fail "with $1 the static program ends with $code, and says: $(cat log)"
+  fi
+  echo "passed: no $1 in a static program"
+}
+for lease in consul etcd; do
+  refuses $lease "lease: {type: $lease, advertise-url: 'http://127.0.0.1:1', $lease: {url: 'http://127.0.0.1:1', key: k}}"
+done
+refuses s3 "lease: {type: static, candidate: true, advertise-url: 'http://127.0.0.1:1'}
+backup: {url: 's3://bucket/a', endpoint: 'http://127.0.0.1:1', access-key-id: a, secret-access-key: b}"

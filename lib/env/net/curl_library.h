@@ -31,10 +31,7 @@ class CurlLibrary {
 #undef LITEFS_CURL
 
   // No function may be called unless this succeeds.
-  Status loaded() const {
-    if (is_started_) return {};
-    return Error(ErrorCode::kUnsupported, "libcurl.so.4 of version 7.87 or later cannot be loaded: install libcurl");
-  }
+  Status loaded() const;
 
  private:
   const bool is_started_ = version_info && version_info(CURLVERSION_NOW)->version_num >= CURL_VERSION_BITS(7, 87, 0) &&
