@@ -223,7 +223,7 @@ class Pod:
         self.name, self.uid, self.address = item["metadata"]["name"], item["metadata"]["uid"], f"10.77.0.{number}"
         self.directory, self.device = cluster.directory / f"pods/{self.name}.{number}", f"pod{number}"
         self.containers, self.volumes, self.failed, self.is_ready, self.thread = {}, {}, [], None, None
-        self.is_deleted, self.loses_power = threading.Event(), False
+        self.is_deleted, self.loses_power, self.ready_until = threading.Event(), False, {}
         self.sidecars = [spec for spec in self.spec["initContainers"] if spec.get("restartPolicy") == "Always"]
 
     def run(self):
@@ -237,7 +237,7 @@ class Pod:
             running = self.sidecars + self.spec["containers"]
             while not self.is_deleted.wait(PAUSE_S):
                 assert all(self.containers[spec["name"]].is_running() for spec in running), f"{self.name} has crashed"
-                self._report(all(self.probe(spec.get("readinessProbe")) for spec in running))
+                self._report(all([self._counts_as_ready(spec) for spec in running]))
         self._stop()
         sandbox.command("ip", "link", "delete", self.device)
         self.holder.kill()
@@ -355,6 +355,13 @@ class Pod:
                 connection.request("GET", probe["httpGet"]["path"])
                 return 200 <= connection.getresponse().status < 400
         return False
+
+    def _counts_as_ready(self, spec):
+        """A container that has been ready stays so until its probe has failed for as long as it may."""
+        probe = spec["readinessProbe"]
+        if self.probe(probe):
+            self.ready_until[spec["name"]] = time.monotonic() + (probe["failureThreshold"] - 1) * probe["periodSeconds"]
+        return time.monotonic() < self.ready_until.get(spec["name"], 0)
 
     def _report(self, is_ready):
         if is_ready != self.is_ready:

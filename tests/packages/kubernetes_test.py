@@ -174,6 +174,7 @@ class Kubernetes(unittest.TestCase):
         super().run(result)
         if len(result.failures) + len(result.errors) > faults:
             self.cluster.show_logs()
+            result.stop()  # the next case might wait for ever
 
     def setUp(self):
         self.site.settle()
@@ -262,7 +263,7 @@ class Kubernetes(unittest.TestCase):
         self.site.run("kubectl apply -k .")
         pod = self.replacement(pod)
         until(lambda: pod.failed)
-        self.assertEqual(sorted(self.cluster.endpoints("notes")), ["notes-0", "notes-1"])
+        until(lambda: sorted(self.cluster.endpoints("notes")) == ["notes-0", "notes-1"])
         self.site.write_everywhere()
         (self.site.work / "kustomization.yaml").write_text(former)
         self.site.run("kubectl apply -k .")
