@@ -121,7 +121,7 @@ bool may_keep_descriptor(int descriptor, DescriptorUse use) {
 
 Status check_descriptors() {
   if (application_descriptors_end == UINT64_MAX) return {};
-  const int lowest = open("/dev/null", O_RDONLY | O_CLOEXEC);
+  const int lowest = open("/", O_PATH | O_CLOEXEC);  // a chroot may have no /dev/null
   const int error = errno;
   if (lowest >= 0) close(lowest);
   if (lowest >= 0 && may_keep_descriptor(lowest, DescriptorUse::kApplications)) return {};

@@ -28,6 +28,7 @@ Result<std::unique_ptr<WriteWatch>> WriteWatch::create() {
 Result<int> WriteWatch::add(int fd) {
   std::string path = "/proc/self/fd/" + std::to_string(fd);
   int watch = inotify_add_watch(inotify_fd_.get(), path.c_str(), IN_MODIFY);
+  if (watch < 0 && errno == ENOENT) return errno_error(errno, "watch a WAL (/proc may not be mounted)");
   if (watch < 0) return errno_error(errno, "watch a WAL (fs.inotify.max_user_watches may be too low)");
   return watch;
 }
