@@ -7,7 +7,7 @@ import shlex
 import sqlite3
 import subprocess
 
-from fixture import LITEFS, Case, main, primary_of, until
+from fixture import LITEFS, TOP, Case, main, primary_of, until
 
 
 class Init(Case):
@@ -75,6 +75,13 @@ class Init(Case):
             self.assertIn('secret-file: "/etc/litefs.secret"', text)
         self.init()
         self.assertNotEqual((self.top / "litefs.secret").read_text(), (folders[0] / "litefs.secret").read_text())
+
+    def test_machines_are_told_a_unit_that_the_package_has(self):
+        for name, words in ("mount", ()), ("serve", ("-serve",)):
+            told = self.init("-dir", name, *words, "db1", "db2", "db3").stdout
+            self.assertIn(f"systemctl enable --now --no-block litefs-{name}\n", told)
+            unit = (TOP / f"examples/deploy/systemd/litefs-{name}.service").read_text()
+            self.assertEqual("chown litefs " in told, "\nUser=litefs\n" in unit)
 
     def test_a_file_or_link_in_the_way_leaves_all_as_it_was(self):
         (self.top / "litefs.yml").write_text("mine")

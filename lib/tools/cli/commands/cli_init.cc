@@ -252,7 +252,10 @@ std::string init_next_steps(const InitPlan& plan) {
       text << "  scp -p " << init_shell_word(node.directory) << "/litefs.* root@"
            << (is_ipv6 ? "'[" + node.name + "]'" : node.name) << ":/etc/\n";
     }
-    text << "\nThen start the node on each machine:\n  " << start << "\n";
+    text << "\nThen start the node on each machine:\n  " << start << "\n"
+         << "\nOr, with the Debian package, start it as a service:\n"
+         << (plan.serves ? "  chown litefs /etc/litefs.yml /etc/litefs.secret\n" : "")
+         << "  systemctl enable --now --no-block " << (plan.serves ? "litefs-serve" : "litefs-mount") << "\n";
   }
   text << "\nSee how it runs:\n  litefs status" << (plan.is_local() ? config_of(first) : "") << "\n\n"
        << "Applications open their databases in "
