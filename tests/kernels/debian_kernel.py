@@ -17,7 +17,8 @@ from pathlib import Path
 SUITES = {"5.10": "bullseye", "6.1": "bookworm", "6.12": "trixie"}
 OFFICIAL_ARCHIVE = "http://deb.debian.org/debian"
 # File systems, virtio, and the modules that those depend on.
-KEPT_MODULE = re.compile(r"/kernel/(fs|lib|crypto|net/9p|drivers/virtio|drivers/\w+(?=/virtio_))/.*\.ko(\.xz)?$")
+KEPT_MODULE = re.compile(
+    r"/kernel/(fs|lib|crypto|net/9p|drivers/virtio|drivers/\w+(?=/virtio_)|[\w/]+(?=/(net_)?failover))/.*\.ko(\.xz)?$")
 XZ_MAGIC = b"\xfd7zXZ\0"
 
 

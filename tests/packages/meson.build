@@ -4,6 +4,9 @@
 package_suites = [
   'npm',
   'wheel',
+  'deb',
+  'empty-root',
+  'systemd',
   'kubernetes',
 ]
 packages_env = python_env + [
