@@ -15,7 +15,7 @@ endif
 
 # As arguments, because a target of meson would bring along the shared libraries that it depends on.
 static_library_args = [liblitefs_static.full_path(), '-L' + curl_dep.get_variable('libdir')]
-foreach name : ['curl', 'ssl', 'crypto', 'uv_a', 'zstd', 'xxhash', 'yaml', 'jansson', 'lz4', 'fuse3', 'sqlite3']
+foreach name : ['curl', 'ssl', 'crypto', 'uv_a', 'zstd', 'xxhash', 'yaml', 'jansson', 'stdc++']
   static_library_args += '-l:lib' + name + '.a'
 endforeach
 static_library_args += ['-Wl,--gc-sections']
@@ -27,14 +27,15 @@ endforeach
 # Saves 0.7 MB. Debian 12's linker can do it only for x86.
 packed_args = host_machine.cpu_family() == 'x86_64' ? ['-Wl,-z,pack-relative-relocs'] : []
 executable('litefs', objects: program_objects, link_language: 'cpp',
-  link_args: ['-static-pie'] + packed_args + static_library_args, link_depends: liblitefs_static)
+  link_args: ['-static-pie', '-l:libfuse3.a', '-l:liblz4.a', '-l:libsqlite3.a'] + packed_args + static_library_args,
+  link_depends: liblitefs_static)
 
 extension_objects = []
 foreach part : [litefs_extension, libc_data_lib] + bundle_libs
   extension_objects += part.extract_all_objects(recursive: false)
 endforeach
 shared_module('litefs_vfs', name_prefix: '', objects: extension_objects, link_language: 'cpp',
-  link_args: ['-static-libstdc++', '-static-libgcc', '-Wl,-z,nodelete', '-Wl,-z,defs',
+  link_args: ['-static-libgcc', '-Wl,-z,nodelete', '-Wl,-z,defs',
               '-L' + (curl_dep.get_variable('libdir') / 'extension'),
               '-Wl,--version-script=' + (meson.project_source_root() / 'vfs/extension.map')] + static_library_args,
   link_depends: liblitefs_static)

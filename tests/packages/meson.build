@@ -15,3 +15,7 @@ foreach name : package_suites
   test('package-' + name, python, args: files(name.underscorify() + '_test.py'), env: packages_env,
     suite: ['slow', 'full'], timeout: 2 * test_seconds)
 endforeach
+if has_coordinators
+  test('package-program', with_consul, args: with_consul_args + [python.full_path(), files('program_test.py')],
+    env: packages_env, suite: ['slow', 'full'], timeout: 2 * test_seconds)
+endif
