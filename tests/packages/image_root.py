@@ -75,7 +75,7 @@ class Container:
         directory.mkdir(parents=True, exist_ok=True)
         subprocess.run(["cp", "-a", image.root, self.root], check=True)
         self.log.touch()
-        hostname = hostname or directory.name
+        self.name = hostname = hostname or directory.name
         if command is None:
             command = [] if entrypoint else image.config["Cmd"]
         self.words = [*(entrypoint or image.config["Entrypoint"]), *command]

@@ -8,6 +8,8 @@ package_suites = [
   'empty-root',
   'systemd',
   'kubernetes',
+  'containers',
+  'image',
 ]
 packages_env = python_env + [
   'PYTHONPATH=' + ':'.join(meson.project_source_root() / 'tests', meson.project_source_root() / 'tests/web')]
@@ -19,3 +21,5 @@ if has_coordinators
   test('package-program', with_consul, args: with_consul_args + [python.full_path(), files('program_test.py')],
     env: packages_env, suite: ['slow', 'full'], timeout: 2 * test_seconds)
 endif
+
+test('container-files', python, args: files('container_files_test.py'), kwargs: web_settings)

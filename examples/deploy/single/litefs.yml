@@ -1,0 +1,18 @@
+# One node whose only lasting copy is in a bucket. docs/deploy/single-container.md explains this file.
+data:
+  dir: /var/lib/litefs                  # the application opens /var/lib/litefs/db/notes.db
+http:
+  addr: 127.0.0.1:20202                 # no other node calls
+security:
+  secret: ${LITEFS_SECRET}              # so that no request which the application is tricked into can use that port
+
+backup:
+  url: ${BACKUP_URL}
+  key: ${LITEFS_BACKUP_KEY}
+  restore-if-empty: true
+  interval: 1s                          # about what a kill loses
+
+exec:
+  - cmd: python3 migrate.py
+  - cmd: gunicorn --bind 0.0.0.0:${PORT:-8080} --threads 8 app:app
+    stop-timeout: 5s                    # leaves time for the last upload, if the platform kills after 10 seconds
