@@ -235,6 +235,17 @@ class IntoServedCluster(CommandCase):
         for line in lines:
             self.succeeds(node, *shlex.split(line)[1:])
 
+    def test_the_nodes_user_syncs_and_restores_while_the_port_takes_no_control(self):
+        node = self.backed_up_node().configure(http={"control": "none"}).start()
+        node.sql("app.db", WAL, CREATE, insert(1))
+        until(lambda: node.request("/databases/app.db").status == 200)
+        good = self.succeeds(node, "position", "app.db").strip()
+        self.succeeds(node, "backup", "sync")
+        self.assertEqual(node.request("/backup/sync", "POST").status, 403)
+        node.sql("app.db", insert(2))
+        self.succeeds(node, "restore", "-txid", good, "-into-cluster", "app.db")
+        self.assertEqual(node.sql("app.db", ROWS), [(1,)])
+
     def test_a_past_state_is_one_transaction_that_can_be_undone(self):
         primary, replica = self.backed_up_cluster(2)
         good = self.write(primary, "app.db", WAL, CREATE, insert(1))

@@ -23,7 +23,15 @@ Result<std::string> sync_backup(NodeClient& node, const BackupSyncRequest& reque
   std::string target = "/backup/sync?timeout=" + std::to_string(request.time_max.count()) + "ms";
   if (!request.name.empty()) target += "&name=" + percent_encode(request.name);
   if (request.txid) target += "&txid=" + hex16(request.txid->value);
-  return node.fetch("POST", target, {.silence_max = request.time_max + kBackupSyncGrace, .check = request.check});
+  const HttpPatience patience{.silence_max = request.time_max + kBackupSyncGrace, .check = request.check};
+  // `http.control: none` closes this route on the node's port, but not on its socket.
+  BlockingHttp local(patience);
+  if (node.is_remote() || !local.connect_local(node.data_dir() + "/" + kApiSocketName).ok()) {
+    return node.fetch("POST", target, patience);
+  }
+  TRY(local.begin("POST", target));
+  TRY(local.answer());
+  return local.read_all();
 }
 
 Result<std::string> primary_url_of(NodeClient& node) {
