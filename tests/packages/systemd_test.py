@@ -26,7 +26,7 @@ echo "for ${@: -1} $(tar -c -C /etc $(basename -a "${@:2:$#-2}") | gzip | base64
 # A handoff and the waits for the backup give up after seconds, which an emulated machine may exceed.
 PATIENT_LITEFS = """#!/bin/sh
 case "$*" in
-  "run -promote "*) until /usr/bin/litefs run -promote -- true; do sleep 1; done ;;
+  "run -promote "*) until /usr/bin/litefs "$@"; do sleep 1; done; exit ;;
   "backup sync") set -- "$@" -timeout 1h ;;
   *-into-cluster*) set -- "$@" -wait 1h ;;
 esac
