@@ -71,6 +71,16 @@ void FileFollower::flush(Runtime::TimePoint deadline) {
   }
 }
 
+Status FileFollower::check_followed(const std::string& name) {
+  MutexLock lock(mutex_);
+  for (const auto& [each, pending] : pending_) {
+    if (!name.empty() && each != name) continue;
+    if (!pending.last_look.ok()) return pending.last_look.error().with_context(each + " is not replicated");
+    if (pending.is_awaited) return Error(ErrorCode::kBusy, "the node is still reading " + each);
+  }
+  return {};
+}
+
 std::map<std::string, std::string> FileFollower::unreplicated() {
   MutexLock lock(mutex_);
   std::map<std::string, std::string> files;
@@ -111,6 +121,7 @@ void FileFollower::finish(const std::string& name, const Status& looked, bool wa
     MutexLock lock(mutex_);
     Pending& pending = pending_.at(name);
     pending.is_running = false;
+    pending.last_look = looked;
     const bool is_asked_again = std::exchange(pending.is_asked_again, false);
     const bool is_done = looked.ok() && !is_asked_again;
     if (pending.is_awaited && (was_awaited || is_done)) {

@@ -30,6 +30,8 @@ class FileFollower {
   void look_at(const std::string& name);
   // Looks at once at all that is noted, and waits for that until the deadline.
   void flush(Runtime::TimePoint deadline);
+  // After a flush: an error if the look at this file has failed or has not ended; at any, if the name is empty.
+  Status check_followed(const std::string& name);
   std::map<std::string, std::string> unreplicated();
 
  private:
@@ -40,6 +42,7 @@ class FileFollower {
     bool is_asked_again = false;  // while it was running
     bool is_awaited = false;      // by a flush
     std::string reason{};         // empty until it is reported
+    Status last_look{};
   };
   void run();
   void set_due(const std::string& name, Pending& pending, Runtime::TimePoint due) REQUIRES(mutex_);

@@ -78,12 +78,14 @@ Result<std::unique_ptr<LockClient>> PlainFrontEnd::lock_client(const std::string
   return direct_lock_client(node_.environment().files, root_ + name);
 }
 
-void PlainFrontEnd::catch_up() {
-  if (!is_following_) return;
+Status PlainFrontEnd::catch_up_with(const std::string& name) {
+  if (!is_following_) return {};
   const Runtime::TimePoint deadline =
       node_.environment().runtime.now() + (node_.is_stopping() ? kCatchUpAtStopMax : kCatchUpMax);
-  watcher_->flush(deadline);
+  const bool has_all_events = watcher_->flush(deadline);
   follower_.flush(deadline);
+  if (!has_all_events) return Error(ErrorCode::kBusy, "the node is still looking through its directory");
+  return follower_.check_followed(name);
 }
 
 // Applications may open the files and commit at any time, also after the node has stopped.

@@ -40,7 +40,8 @@ class PlainFrontEnd final : private FrontEnd {
   void became_ready() override { status_files_.role_changed(); }
   void before_exec() override { status_files_.update(); }
   bool has_users() override;
-  void catch_up() override;
+  void catch_up() override { (void)catch_up_with(""); }
+  Status catch_up_with(const std::string& name) override;
   std::map<std::string, std::string> unreplicated() override { return follower_.unreplicated(); }
 
   Node& node_;

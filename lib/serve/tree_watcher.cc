@@ -74,12 +74,13 @@ void TreeWatcher::remember(const Result<int>& watch, Watched watched) {
   }
 }
 
-void TreeWatcher::flush(Runtime::TimePoint deadline) {
+bool TreeWatcher::flush(Runtime::TimePoint deadline) {
   MutexLock lock(mutex_);
   const uint64_t ticket = ++flushes_asked_;
   watch_->wake();
   while (flushes_done_ < ticket && !is_stopping_ && env_.runtime.wait_until(flushed_, mutex_, deadline)) {
   }
+  return flushes_done_ >= ticket;
 }
 
 void TreeWatcher::run() {

@@ -30,8 +30,8 @@ class TreeWatcher {
   void stop();
   // Tells of the next write to this database's WAL.
   void watch_wal(const std::string& database);
-  // Waits until `changed` has been called for all events so far, or the deadline has passed.
-  void flush(Runtime::TimePoint deadline);
+  // Waits until `changed` has been called for all events so far, or the deadline has passed: then false.
+  bool flush(Runtime::TimePoint deadline);
 
  private:
   struct Watched {

@@ -9,6 +9,7 @@ import shlex
 import shutil
 import signal
 import socket
+import sqlite3
 import stat
 import subprocess
 import threading
@@ -337,6 +338,19 @@ class IntoMountedCluster(IntoServedCluster):
 
 
 class Looking(CommandCase):
+    def test_a_sync_fails_while_a_new_file_is_not_replicated(self):
+        node = self.backed_up_node().start()
+        self.write(node, "app.db", WAL, CREATE)
+        with contextlib.closing(sqlite3.connect(node.data / "new.db", isolation_level=None)) as holder:
+            for statement in "PRAGMA locking_mode=EXCLUSIVE", CREATE, insert(1):
+                holder.execute(statement)
+            (node.data / "new.db").rename(node.mount / "new.db")
+            for names in (), ("new.db",):
+                self.failed("504", node.litefs("backup", "sync", *names, "-timeout", "10ms"))
+            self.succeeds(node, "backup", "sync", "app.db", "-timeout", "10m")
+        self.succeeds(node, "backup", "sync", "-timeout", "10m")
+        self.assertEqual(self.rows_in(self.restore("new.db")), [1])
+
     def test_list_sync_status_and_verify_follow_a_cluster(self):
         primary, replica = self.backed_up_cluster(2, interval="10m")
         self.write(primary, "gone.db", WAL, CREATE)

@@ -19,6 +19,7 @@ constexpr std::chrono::milliseconds kRunPauseFirst{250};
 constexpr std::chrono::milliseconds kRunPauseMax{30'000};
 constexpr std::chrono::milliseconds kRefusedPauseMax{600'000};
 constexpr std::chrono::milliseconds kSyncLookEvery{100};
+constexpr const char* kSyncCancelled = "the wait for the backup is cancelled";
 constexpr int kLastUploadsMax = 5;
 
 bool is_refusal(const Error& error) {
@@ -95,8 +96,10 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     Node* const node = node_;
     if (!node) return Error(ErrorCode::kReadOnly, "the node is starting or stopping, and uploads nothing");
     if (node->role() != NodeRole::kPrimary) return node->read_only();
-    return wait_stored(TRY(positions_now(*node, wait)), wait,
-                       [&]() -> Status { return node->role() == NodeRole::kPrimary ? Status() : node->read_only(); });
+    const auto is_primary = [&] { return node->role() == NodeRole::kPrimary ? Status() : Status(node->read_only()); };
+    const Runtime::TimePoint until = env_.runtime.now() + std::chrono::milliseconds(wait.timeout_ms);
+    TRY(wait_followed(*node, wait, until, is_primary));
+    return wait_stored(TRY(positions_now(*node, wait)), wait, until, is_primary);
   }
 
   void finish() override {
@@ -237,7 +240,6 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   }
 
   static Result<BackupProgress::Positions> positions_now(Node& node, const Wait& wait) {
-    if (FrontEnd* front_end = node.front_end(); front_end && !node.is_stopping()) front_end->catch_up();
     std::vector<std::shared_ptr<Database>> databases =
         wait.name.empty() ? node.store().all() : std::vector{node.store().find(wait.name)};
     if (!wait.name.empty() && !databases.front())
@@ -248,8 +250,23 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     return positions;
   }
 
-  Status wait_stored(BackupProgress::Positions positions, const Wait& wait, const std::function<Status()>& may_go_on) {
-    const Runtime::TimePoint until = env_.runtime.now() + std::chrono::milliseconds(wait.timeout_ms);
+  // A file that the node has not taken in yet has no position to wait for.
+  Status wait_followed(Node& node, const Wait& wait, Runtime::TimePoint until,
+                       const std::function<Status()>& may_go_on) {
+    for (uint64_t seen = 0;; progress_.wait(seen, std::min(until, env_.runtime.now() + kSyncLookEvery))) {
+      FrontEnd* const front_end = node.front_end();
+      const Status followed = front_end && !node.is_stopping() ? front_end->catch_up_with(wait.name) : Status();
+      if (followed.ok()) return {};
+      TRY(may_go_on());
+      if (wait.is_cancelled && wait.is_cancelled()) return Error(ErrorCode::kCancelled, kSyncCancelled);
+      if (env_.runtime.now() < until) continue;
+      return Error(ErrorCode::kTimedOut, "the backup lacks a database after " + std::to_string(wait.timeout_ms) +
+                                             " ms: " + followed.error().message());
+    }
+  }
+
+  Status wait_stored(BackupProgress::Positions positions, const Wait& wait, Runtime::TimePoint until,
+                     const std::function<Status()>& may_go_on) {
     queue_.hurry(true);
     Status outcome;
     for (uint64_t seen = 0;; progress_.wait(seen, std::min(until, env_.runtime.now() + kSyncLookEvery))) {
@@ -258,7 +275,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       const BackupStatus now = progress_.status({}, 0);
       outcome = may_go_on();
       if (outcome.ok() && wait.is_cancelled && wait.is_cancelled())
-        outcome = Error(ErrorCode::kCancelled, "the wait for the backup is cancelled");
+        outcome = Error(ErrorCode::kCancelled, kSyncCancelled);
       if (outcome.ok() && now.state == BackupState::kRefused) outcome = Error(ErrorCode::kUnavailable, now.error);
       if (outcome.ok() && env_.runtime.now() >= until) {
         const std::string reason = status().error;
@@ -297,7 +314,8 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       progress_.keep_lacking(positions);
       if (positions.empty()) return drained;
       const int64_t left_ms = std::chrono::ceil<std::chrono::milliseconds>(until - env_.runtime.now()).count();
-      Status stored = wait_stored(std::move(positions), {.timeout_ms = std::max<int64_t>(left_ms, 0)}, may_go_on);
+      Status stored =
+          wait_stored(std::move(positions), {.timeout_ms = std::max<int64_t>(left_ms, 0)}, until, may_go_on);
       if (!stored.ok()) final_.reset();
       if (!stored.ok()) return has_successor() ? Status() : stored;
     }

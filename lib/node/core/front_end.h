@@ -44,6 +44,8 @@ class FrontEnd {
   // Waits, with a deadline, until the node knows of the databases that applications have made or begun to write by now.
   // For a front end that applications do not ask first.
   virtual void catch_up() {}
+  // The same, and an error if the node does not know of this one even then; of any, if the name is empty.
+  virtual Status catch_up_with(const std::string&) { return {}; }
   // Database files that the node does not replicate, each with the reason.
   virtual std::map<std::string, std::string> unreplicated() { return {}; }
   // Node::is_ready() answers true now.
