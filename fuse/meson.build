@@ -7,7 +7,7 @@ subdir('fs')
 fuse_room_lib = static_library('litefs-fuse', fuse_sources,
   dependencies: [sqlite_room_dep, env_dep, fuse_dep, threads_dep],
   include_directories: [lib_inc, top_inc],
-  cpp_args: small_room_args + ['-DFUSE_USE_VERSION=314'])
+  cpp_args: cold_room_args + ['-DFUSE_USE_VERSION=314'])
 fuse_room_dep = declare_dependency(link_with: fuse_room_lib,
   dependencies: [sqlite_room_dep, env_dep, fuse_dep], include_directories: [lib_inc, top_inc])
 

@@ -1,8 +1,8 @@
 # One static library a room, bottom up; liblitefs is all of them and the VFS.
 room_args = ['-fvisibility=hidden']
-# For the rooms that do not work on pages. It keeps the self-contained program under 15 MB.
-small_args = get_option('bundle') ? ['-Os'] : []
-small_room_args = room_args + small_args
+# For the rooms that do not work on pages. They are most of the code.
+cold_args = get_option('cold_optimization') == 'same' ? [] : ['-O' + get_option('cold_optimization')]
+cold_room_args = room_args + cold_args
 
 subdir('base')
 subdir('env')

@@ -7,7 +7,7 @@ subdir('write')
 subdir('service')
 
 backup_lib = static_library('litefs-backup', backup_sources,
-  dependencies: [backup_store_dep, node_dep, zstd_dep], include_directories: lib_inc, cpp_args: small_room_args,
+  dependencies: [backup_store_dep, node_dep, zstd_dep], include_directories: lib_inc, cpp_args: cold_room_args,
   pic: true)
 backup_dep = declare_dependency(link_with: backup_lib, dependencies: [backup_store_dep, node_dep])
 

@@ -44,5 +44,5 @@ lease_deps = [config_dep, env_dep, raft_dep, xxhash_dep]
 subdir('coordinator')
 
 lease_lib = static_library('litefs-lease', lease_sources,
-  dependencies: lease_deps, include_directories: lib_inc, cpp_args: small_room_args, pic: true)
+  dependencies: lease_deps, include_directories: lib_inc, cpp_args: cold_room_args, pic: true)
 lease_dep = declare_dependency(link_with: lease_lib, dependencies: lease_deps)

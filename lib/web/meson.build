@@ -10,5 +10,5 @@ web_lib = static_library('litefs-web', web_texts,
         'event_feed.cc', 'event_replay.cc', 'importer.cc', 'metrics_text.cc', 'monitor.cc',
     'overview.cc', 'peers/token_exchange.cc', 'report.cc', 'token_keeper.cc', 'totals.cc', 'transfers.cc',
     'web_service.cc'),
-  dependencies: [auth_dep, http_dep, node_dep], include_directories: lib_inc, cpp_args: small_room_args, pic: true)
+  dependencies: [auth_dep, http_dep, node_dep], include_directories: lib_inc, cpp_args: cold_room_args, pic: true)
 web_dep = declare_dependency(link_with: web_lib, dependencies: [auth_dep, http_dep, node_dep])

@@ -1,4 +1,4 @@
 backup_bootstrap_lib = static_library('litefs-backup-bootstrap',
   files('bootstrap.cc', 'callers.cc', 'peer_search.cc', 'staged_restore.cc', 'staging.cc'),
-  dependencies: [backup_dep, node_dep], include_directories: lib_inc, cpp_args: small_room_args, pic: true)
+  dependencies: [backup_dep, node_dep], include_directories: lib_inc, cpp_args: cold_room_args, pic: true)
 backup_bootstrap_dep = declare_dependency(link_with: backup_bootstrap_lib, dependencies: [backup_dep, node_dep])
