@@ -98,8 +98,21 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     if (node->role() != NodeRole::kPrimary) return node->read_only();
     const auto is_primary = [&] { return node->role() == NodeRole::kPrimary ? Status() : Status(node->read_only()); };
     const Runtime::TimePoint until = env_.runtime.now() + std::chrono::milliseconds(wait.timeout_ms);
-    TRY(wait_followed(*node, wait, until, is_primary));
-    return wait_stored(TRY(positions_now(*node, wait)), wait, until, is_primary);
+    // A file that the node has not taken in yet has no position to wait for. It does not hold up the others' upload.
+    for (uint64_t seen = 0;; progress_.wait(seen, std::min(until, env_.runtime.now() + kSyncLookEvery))) {
+      FrontEnd* const front_end = node->front_end();
+      const Status followed = front_end && !node->is_stopping() ? front_end->catch_up_with(wait.name) : Status();
+      if (followed.ok() || wait.name.empty()) {
+        BackupProgress::Positions positions = TRY(positions_now(*node, wait));
+        TRY(wait_stored(std::move(positions), wait, until, is_primary));
+      }
+      if (followed.ok()) return {};
+      TRY(is_primary());
+      if (wait.is_cancelled && wait.is_cancelled()) return Error(ErrorCode::kCancelled, kSyncCancelled);
+      if (env_.runtime.now() < until) continue;
+      return Error(ErrorCode::kTimedOut, "the backup lacks a database after " + std::to_string(wait.timeout_ms) +
+                                             " ms: " + followed.error().message());
+    }
   }
 
   void finish() override {
@@ -248,21 +261,6 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     BackupProgress::Positions positions = positions_of(databases);
     if (!wait.name.empty() && wait.txid) positions.front().second.txid = *wait.txid;
     return positions;
-  }
-
-  // A file that the node has not taken in yet has no position to wait for.
-  Status wait_followed(Node& node, const Wait& wait, Runtime::TimePoint until,
-                       const std::function<Status()>& may_go_on) {
-    for (uint64_t seen = 0;; progress_.wait(seen, std::min(until, env_.runtime.now() + kSyncLookEvery))) {
-      FrontEnd* const front_end = node.front_end();
-      const Status followed = front_end && !node.is_stopping() ? front_end->catch_up_with(wait.name) : Status();
-      if (followed.ok()) return {};
-      TRY(may_go_on());
-      if (wait.is_cancelled && wait.is_cancelled()) return Error(ErrorCode::kCancelled, kSyncCancelled);
-      if (env_.runtime.now() < until) continue;
-      return Error(ErrorCode::kTimedOut, "the backup lacks a database after " + std::to_string(wait.timeout_ms) +
-                                             " ms: " + followed.error().message());
-    }
   }
 
   Status wait_stored(BackupProgress::Positions positions, const Wait& wait, Runtime::TimePoint until,
