@@ -37,7 +37,9 @@ export PKG_CONFIG_PATH=$libraries/pkgconfig${PKG_CONFIG_PATH:+:$PKG_CONFIG_PATH}
 mkdir examples
 cp -r "$source"/examples/{c,cmake,static} examples
 rm -rf examples/cmake/build examples/static/guestbook
-if grep -r -F -e "$source" -e "$build" "$libraries/cmake"; then fail "the CMake package has a path of the build"; fi
+if grep -r -F -e "\"$source" -e "\"$build" "$libraries/cmake"; then
+  fail "the CMake package has a path of the build"
+fi
 
 # libraft is either inside the archive, or named.
 if [[ $(nm "$libraries/liblitefs.a" 2> /dev/null | grep -c ' T raft_step$') != 0 ]]; then

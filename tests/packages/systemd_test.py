@@ -90,7 +90,7 @@ class Guide(unittest.TestCase):
                 machine.wait_for_boot()
             self.follow(machines)
             self.assertEqual(db2.run("sqlite3 restored.db 'SELECT text FROM notes'"), "hello\n")
-            self.assertRegex(db1.run("litefs backup status"), r"\(encrypted\)")
+            self.assertRegex(db1.run("litefs backup status"), ", encrypted")
             self.assertRegex(db3.run("litefs doctor || true"), "TLS with a secret")
             self.assertEqual(db3.run("stat -c '%U %G %a' /var/lib/litefs/db/app.db"), "litefs litefs 660\n")
             self.assertEqual(db3.run("find /etc/litefs* /var/lib/litefs -maxdepth 0 -perm /o=rwx"), "")

@@ -96,15 +96,15 @@ class PrimaryService(ServeCase):
 
     def test_it_outlasts_a_new_token_and_a_change_by_someone_else(self):
         [node] = self.pods(1)
-        self.api.token = "second"
+        self.api.token = "tok-9f3a71"
         node.configure(lease={"hostname": "db-0.db-nodes.shop.svc"}).start()
         until_logged(node, "is refused with 401: who are you")
-        (self.api.account / "token").write_text("second")
+        (self.api.account / "token").write_text("tok-9f3a71")
         until(lambda: self.api.pod == "db-0")
         with self.api.lock:
             self.api.pod, self.api.version = "other", self.api.version + 1
         until(lambda: self.api.pod == "db-0")
-        self.assertNotIn("second", node.log.read_text())
+        self.assertNotIn("tok-9f3a71", node.log.read_text())
 
     def test_a_node_that_is_in_no_pod_does_not_start(self):
         [node] = self.pods(1)

@@ -8,6 +8,7 @@
 
 #include <cerrno>
 #include <cstdlib>
+#include <filesystem>
 #include <map>
 #include <stdexcept>
 
@@ -27,6 +28,10 @@ Child::Child(const std::vector<std::string>& arguments) {
   int in[2], out[2];
   if (pipe2(in, O_CLOEXEC) != 0 || pipe2(out, O_CLOEXEC) != 0) throw std::runtime_error("pipe");
   std::vector<std::string> words = {"/proc/self/exe", "--child"};
+  // The kernel may not know how to start a program of another architecture.
+  if (const char* emulator = getenv("LITEFS_TEST_EMULATOR")) {
+    words = {emulator, std::filesystem::read_symlink("/proc/self/exe"), "--child"};
+  }
   words.insert(words.end(), arguments.begin(), arguments.end());
   std::vector<char*> argv;
   for (std::string& word : words) argv.push_back(word.data());
@@ -39,7 +44,7 @@ Child::Child(const std::vector<std::string>& arguments) {
     if (getppid() != parent) _exit(1);
     dup2(in[0], 0);
     dup2(out[1], 1);
-    execv("/proc/self/exe", argv.data());
+    execvp(argv[0], argv.data());
     _exit(127);
   }
   ::close(in[0]);
