@@ -2,6 +2,7 @@
 
 import hashlib
 import os
+import re
 import shutil
 import ssl
 import subprocess
@@ -77,7 +78,7 @@ class OtherMachines(BackupCase):
             node.environment.update(OPENSSL_CONF=str(settings), LITEFS_SECRET=secret)
             node.start()
             self.assertNotIn(".so", Path(f"/proc/{node.process.pid}/maps").read_text())
-        primary.sql("app.db", WAL, CREATE, insert(1))
+        self.succeeds(primary, "import", self.plain_file(WAL, CREATE, insert(1)), "app.db")
         replica.until_rows([1])
 
     def test_it_finds_the_certificate_authorities_where_other_distributions_keep_them(self):
@@ -102,13 +103,15 @@ class OtherMachines(BackupCase):
 
 
 class OrdinarySuites(Case):
-    def passes(self, suite):
-        done = subprocess.run([sys.executable, TOP / "tests" / suite], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              text=True)
-        self.assertRegex(done.stdout, r"\| [1-9]\d* passed \| 0 failed \| 0 skipped")
+    def passes(self, suite, *words):
+        done = subprocess.run([sys.executable, TOP / "tests" / suite, *words], stdout=subprocess.PIPE,
+                              stderr=subprocess.STDOUT, text=True)
+        self.assertTrue(re.search(r"\| [1-9]\d* passed \| 0 failed \| 0 skipped", done.stdout), done.stdout)
 
     def test_tls(self):
-        self.passes("security/tls_test.py")
+        # The other cases set the clock by LD_PRELOAD, which a static program ignores.
+        self.passes("security/tls_test.py", *(f"-k{word}" for word in ("secret", "reload", "authority", "host_name")))
+        self.passes("security/outside_test.py")
 
     def test_name_look_ups(self):
         self.passes("web/names_test.py")
