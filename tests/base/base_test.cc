@@ -46,7 +46,9 @@ TEST_CASE("a watch wakes for writes and wake-ups, not for its own removals") {
   CHECK(watch->wait(60000).empty());
 }
 
-TEST_CASE("a forked process has nothing that was opened here, and its own descriptors are left alone") {
+// qemu-user ignores MADV_DONTFORK.
+TEST_CASE("a forked process has nothing that was opened here, and its own descriptors are left alone" *
+          doctest::skip(getenv("LITEFS_TEST_EMULATOR") != nullptr)) {
   test::TempDir dir;
   auto files = posix_file_system();
   auto file = files->open(dir.file("f"), OpenMode::kCreate).value();
