@@ -5,6 +5,7 @@
 #include <chrono>
 
 #include "sqlite/empty_wal_index.h"
+#include "sqlite/file_owner.h"
 #include "sqlite/wal_checkpoint.h"
 
 namespace litefs {
@@ -21,10 +22,7 @@ Result<std::unique_ptr<File>> open_companion(FileSystem& files, const std::strin
   if (!made.ok()) return made;
   const FileInfo own = TRY(made.value()->info());
   const Permissions wanted = database.permissions();
-  if (own.permissions() == wanted || files.set_owner(path, wanted.uid, wanted.gid, wanted.mode).ok()) return made;
-  if (!files.set_owner(path, own.uid, wanted.gid, wanted.mode).ok()) {
-    TRY(files.set_owner(path, own.uid, own.gid, wanted.mode));
-  }
+  if (own.permissions() != wanted) TRY(give_permissions(files, path, wanted));
   return made;
 }
 

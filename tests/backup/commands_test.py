@@ -341,7 +341,6 @@ class Looking(CommandCase):
     def test_a_sync_fails_while_a_new_file_is_not_replicated(self):
         node = self.backed_up_node(interval="1h").start()
         self.write(node, "app.db", WAL, CREATE)
-        sync(node)
         with contextlib.closing(sqlite3.connect(node.data / "new.db", isolation_level=None)) as holder:
             for statement in "PRAGMA locking_mode=EXCLUSIVE", CREATE, insert(1):
                 holder.execute(statement)
@@ -349,10 +348,11 @@ class Looking(CommandCase):
             for names in (), ("new.db",):
                 self.failed("504", node.litefs("backup", "sync", *names, "-timeout", "10ms"))
             self.succeeds(node, "backup", "sync", "app.db", "-timeout", "10m")
-            self.write(node, "app.db", insert(2))
+            node.sql("app.db", insert(2))
+            position = self.succeeds(node, "position", "app.db").strip()
             waiting = threading.Thread(target=sync, args=(node,))
             waiting.start()
-            until(lambda: backup_of(node, "app.db")["stored_position"] == node.position("app.db"))
+            until(lambda: backup_of(node, "app.db")["stored_position"] == position)
             self.assertTrue(waiting.is_alive())
         waiting.join()
         self.assertEqual(self.rows_in(self.restore("new.db")), [1])

@@ -12,7 +12,7 @@ import os
 import sqlite3
 from pathlib import Path
 
-from served import CREATE, LIMIT_S, LITEFS, ROWS, WAL, ServeCase, insert, state_of, until, until_logged
+from served import CREATE, LIMIT_S, LITEFS, ROWS, WAL, ServeCase, insert, make_primary, state_of, until, until_logged, write
 import fixture
 from mixed_test import AnyNode
 
@@ -284,6 +284,72 @@ class WalIndex(UsersCase):
         before = node.position("app.db")
         self.user(MEMBER)(query, path, insert(2))
         until(lambda: node.position("app.db") != before)
+
+
+class NodeWithoutPrivilege(UsersCase):
+    """The nodes run as OWNER, and the application as MEMBER, in a directory of their group."""
+
+    def cluster_with_file_of_application(self):
+        nodes = self.cluster(2, start=False, user=f"{OWNER}:{GROUP}")
+        for node in nodes:
+            node.command, node.mount = [LITEFS, "serve"], node.data / "db"
+            for directory, mode in (node.data, 0o2750), (node.mount, 0o2770):
+                directory.mkdir(exist_ok=True)
+                os.chown(directory, OWNER, GROUP)
+                directory.chmod(mode)
+        application = self.user(MEMBER, [GROUP])
+        application(query, nodes[0].mount / "app.db", WAL, CREATE, insert(1))
+        application(close_all)
+        application(os.chmod, nodes[0].mount / "app.db", 0o660)
+        application(query, nodes[0].mount / "app.db", insert(2))  # so that -wal and -shm are the application's too
+        fixture.start_all(nodes)
+        for node in nodes:
+            until(lambda: state_of(node, "app.db").get("state") == "ready")
+        return nodes, application
+
+    def test_it_changes_its_role_with_files_of_another_user(self):
+        nodes, application = self.cluster_with_file_of_application()
+        first, second = nodes
+        for value, primary in enumerate((second, first, second), 3):
+            make_primary(primary)
+            write([primary], "app.db", insert(value))
+            until(lambda: application(query, first.mount / "app.db", ROWS)[-1] == (value,))
+        with self.assertRaises(sqlite3.OperationalError):
+            application(query, first.mount / "app.db", "PRAGMA busy_timeout=20", insert(-1))
+        self.assertEqual(permissions(first.mount / "app.db"), (MEMBER, GROUP, 0o660))
+
+    def test_it_replaces_the_content_of_a_file_of_another_user(self):
+        nodes, application = self.cluster_with_file_of_application()
+        first, second = nodes
+        application(close_all)
+        self.succeeds(first, "import", self.plain_file(WAL, CREATE, insert(3)), "app.db")
+        make_primary(second)
+        first.stop()
+        application(query, first.mount / "app.db", insert(-1))
+        application(close_all)
+        write([second], "app.db", insert(4))
+        first.configure(lease={"candidate": False, "advertise-url": second.url}).start()
+        until(lambda: application(query, first.mount / "app.db", ROWS) == [(3,), (4,)])
+        self.assertEqual(len(first.lost()), 1)
+
+    def test_doctor_names_the_files_that_it_may_not_use(self):
+        key = self.top / "backup.key"
+        node = self.node(user=f"{OWNER}:{GROUP}", backup={"url": f"file://{self.top}/store", "key-file": str(key)})
+        node.command, node.mount = [LITEFS, "serve"], node.data / "db"
+        node.write_config()
+        self.succeeds(node, "secret", "new", key)
+        self.assertIn(f"may not read {key}", node.litefs("doctor", "-serve").stdout)
+        os.chown(key, OWNER, GROUP)
+        (self.top / "store").mkdir()
+        os.chown(self.top / "store", OWNER, GROUP)
+        self.assertNotIn("may not read", node.litefs("doctor", "-serve").stdout)
+
+        node.start()
+        self.plain_file(WAL, CREATE).rename(node.mount / "app.db")
+        until(lambda: "chmod 660" in node.litefs("doctor", "-serve").stdout)
+        verified = node.litefs("backup", "verify")
+        self.assertIn("app.db: failed: not replicated", verified.stdout, verified.stderr)
+        self.assertEqual(verified.returncode, 1)
 
 
 class SharedDirectory(UsersCase):

@@ -2,6 +2,8 @@
 
 #include <sys/stat.h>
 
+#include "sqlite/file_owner.h"
+
 namespace litefs {
 
 void FilePermissions::refresh() {
@@ -42,11 +44,12 @@ Status FilePermissions::change_files() {
 
 Status FilePermissions::give_to(const std::string& path, const Permissions& otherwise) {
   const Permissions given = wanted(otherwise);
+  if (given.uid == otherwise.uid && given.gid == otherwise.gid) return give_permissions(env_.files, path, given);
   const Status set = env_.files.set_owner(path, given.uid, given.gid, given.mode);
-  if (set.ok() || (given.uid == otherwise.uid && given.gid == otherwise.gid)) return set;
+  if (set.ok()) return set;
   // A container may lack CAP_CHOWN, or that user. The data is to arrive all the same.
   env_.log.warning("a database cannot be given its owner").kv("database", paths_.name()).error(set.error());
-  return env_.files.set_owner(path, otherwise.uid, otherwise.gid, given.mode);
+  return give_permissions(env_.files, path, {otherwise.uid, otherwise.gid, given.mode});
 }
 
 // As SQLite has it: a reader that can write the wal-index could damage the database, on all nodes from here on.
@@ -54,14 +57,14 @@ Status FilePermissions::close_index_to_readers() {
   refresh();
   const std::optional<Permissions> database = state_.status.info().permissions;
   if (!database || !TRY(env_.files.exists(paths_.shm()))) return {};
-  TRY(env_.files.set_owner(paths_.shm(), database->uid, database->gid, database->mode));
+  TRY(give_permissions(env_.files, paths_.shm(), *database));
   return env_.observer.attributes_changed(paths_.name() + "-shm");
 }
 
 Status FilePermissions::give_to_companions(const Permissions& database) {
   // Who can write -shm can make a checkpoint copy the wrong frames. Readers do without (sqlite/wal_checkpoint.h).
   for (const std::string& path : {paths_.wal(), paths_.shm()}) {
-    const Status set = env_.files.set_owner(path, database.uid, database.gid, database.mode);
+    const Status set = give_permissions(env_.files, path, database);
     if (!set.ok() && set.error().code() != ErrorCode::kNotFound) return set;
   }
   return {};

@@ -19,6 +19,7 @@
 
 #include "db/capture/whole_comparison.h"
 #include "db/state/rejected_files.h"
+#include "sqlite/file_owner.h"
 #include "sqlite/whole_database.h"
 
 namespace litefs {
@@ -228,7 +229,7 @@ Status Adoption::copy_to_load(const std::string& path) {
     TRY(files_.check_room(info.size_bytes));
     TRY(copy_content(*from, *copy));
   }
-  TRY(env_.files.set_owner(paths_.load(), info.uid, info.gid, info.mode));
+  TRY(give_permissions(env_.files, paths_.load(), info.permissions()));
   return copy->sync();
 }
 

@@ -2,6 +2,8 @@
 
 #include <sys/stat.h>
 
+#include "sqlite/file_owner.h"
+
 namespace litefs {
 
 Status make_private_directory(FileSystem& files, const std::string& path) {
@@ -22,7 +24,7 @@ Status make_parents(const DatabaseDirectories& directories, const std::string& n
     if (there.error().code() != ErrorCode::kNotFound) return there.error();
     FileInfo above = TRY(directories.files.info(directory_of(path)));
     TRY(directories.files.make_directories(path));
-    TRY(directories.files.set_owner(path, uid, above.gid, above.mode));
+    TRY(give_permissions(directories.files, path, {uid, above.gid, above.mode}));
     TRY(directories.files.sync_directory(directory_of(path)));
     directories.changed(part);
   }

@@ -54,6 +54,7 @@ class BackupVerification {
       return Error(ErrorCode::kInvalid, "the node does not upload to this store");
     }
     live_ = TRY(live_positions(context_.node, request_.name));
+    unreplicated_ = TRY(unreplicated_files(context_.node, request_.name));
     if (live_.empty()) return {};
     const Result<std::string> synced = sync_backup(
         context_.node, {.name = request_.name, .time_max = request_.sync_time_max, .check = patience.check});
@@ -68,6 +69,7 @@ class BackupVerification {
   std::vector<uint64_t> choose_databases() {
     std::map<std::string, const BackedUpDatabase*> chosen;
     for (const auto& [name, position] : live_) chosen[name] = nullptr;
+    for (const auto& [name, why] : unreplicated_) chosen[name] = nullptr;
     for (const BackedUpDatabase& db : session_->summary().databases) {
       if (request_.name.empty() || db.name == request_.name) chosen[db.name] = &db;
     }
@@ -82,6 +84,7 @@ class BackupVerification {
 
   // On the session's threads. `stored` is null for a database that only the node has.
   Status verify(VerifiedBackupDatabase& db, const BackedUpDatabase* stored, const RestoreProgress& progress) {
+    if (unreplicated_.contains(db.name)) return Error(ErrorCode::kDiverged, unreplicated_.at(db.name));
     if (!stored || stored->spans.empty()) return lacks(db, "the store has no complete snapshot of it");
     if (stored->spans.back().ends_deleted) {
       db.note = "deleted";
@@ -117,6 +120,7 @@ class BackupVerification {
   const BackupVerifyRequest& request_;
   CommandContext& context_;
   std::map<std::string, Position> live_;
+  std::map<std::string, std::string> unreplicated_;
   bool must_have_live_ = false;
   std::string why_behind_;
   TemporaryDirectory temporary_;

@@ -54,6 +54,17 @@ Result<std::map<std::string, Position>> live_positions(NodeClient& node, const s
   return positions;
 }
 
+Result<std::map<std::string, std::string>> unreplicated_files(NodeClient& node, const std::string& name) {
+  std::map<std::string, std::string> reasons;
+  const Json status = TRY(parse_answer(TRY(node.fetch("GET", "/status"))));
+  for (const Json& db : status["databases"].items()) {
+    const bool is_chosen = name.empty() || db["name"].text() == name;
+    if (is_chosen && db["detail"].text().starts_with("not replicated"))
+      reasons[db["name"].text()] = db["detail"].text();
+  }
+  return reasons;
+}
+
 std::string node_backup_text(const Json& answer) {
   const auto time_of = [&](const char* key) { return answer[key].is_null() ? "never" : answer[key].text(); };
   const uint64_t behind = answer["databases_behind"].number();

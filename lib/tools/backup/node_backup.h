@@ -30,6 +30,8 @@ Result<std::string> primary_url_of(NodeClient& node);
 
 // The positions of the node's databases that have pages, without their epochs. `name` empty: of all.
 Result<std::map<std::string, Position>> live_positions(NodeClient& node, const std::string& name);
+// For each file that `litefs serve` cannot take in, why. `name` as above.
+Result<std::map<std::string, std::string>> unreplicated_files(NodeClient& node, const std::string& name);
 
 // These take the answer of GET /backup.
 std::string node_backup_text(const Json& answer);

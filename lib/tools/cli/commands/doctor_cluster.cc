@@ -28,6 +28,9 @@ void examine_role(Examination& exam) {
 }
 
 const char* advice_for(const std::string& state, const std::string& detail) {
+  if (detail.starts_with("not replicated") && detail.ends_with("Permission denied")) {
+    return "let the node's user write the file, for example by its group and 'chmod 660'";
+  }
   if (detail.starts_with("not replicated")) return "mend that, or move the file out of the data directory";
   return state == "fenced" ? "end the processes that have it open since before the node's start"
                            : "put its files back and restart the node, or give it up with 'litefs delete'";

@@ -30,6 +30,12 @@ void examine_user(Examination& exam) {
     if (const Status usable = user.value().check_directories(*exam.options); !usable.ok()) {
       return exam.problem("user", usable.error().message(), "no node starts with the key 'user' until then");
     }
+    const Options& options = *exam.options;
+    for (const std::string& path : {options.security.secret_file, options.security.key_file, options.backup.key_file}) {
+      if (path.empty() || access(path.c_str(), F_OK) != 0 || user.value().may(path, R_OK)) continue;
+      exam.warning("user", user.value().name + " may not read " + path,
+                   "give it to that user; else only root can start the node, and no reload reads it");
+    }
   }
   exam.ok("user", "the node is to run as " + user.value().name);
 }
