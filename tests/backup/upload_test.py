@@ -51,6 +51,7 @@ class Transactions(MountCase):
 
     def test_a_deleted_database_is_restored_from_before_and_may_be_made_again(self):
         node = self.backed_up_node().start()
+        until(lambda: backup_of(node)["state"] == "running")  # it never learns of what is deleted before that
         node.sql("app.db", CREATE, insert(1))
         before = now_text()
         os.remove(node.mount / "app.db")
