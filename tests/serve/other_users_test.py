@@ -12,7 +12,8 @@ import os
 import sqlite3
 from pathlib import Path
 
-from served import CREATE, LIMIT_S, LITEFS, ROWS, WAL, ServeCase, insert, make_primary, state_of, until, until_logged, write
+from served import (CREATE, LIMIT_S, LITEFS, ROWS, WAL, ServeCase, insert, make_primary, state_of, until, until_logged,
+                    write)
 import fixture
 from mixed_test import AnyNode
 
