@@ -1,7 +1,6 @@
 #include "vfs/uri_names.h"
 
 #include <algorithm>
-#include <charconv>
 #include <memory>
 #include <new>
 #include <optional>
@@ -9,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "http/message.h"
 #include "sql/sqlite_api.h"
 #include "vfs/answers.h"
 #include "vfs/elsewhere.h"
@@ -38,16 +38,8 @@ std::string& named_past() {
 
 // As SQLite does it: a percent sign without two hexadecimal digits stands for itself.
 Result<std::string> uri_decoded(std::string_view text) {
-  std::string plain;
-  for (size_t i = 0; i < text.size(); ++i) {
-    unsigned char byte = 0;
-    const char* digits = text.data() + i + 1;
-    const bool is_escape =
-        text[i] == '%' && i + 2 < text.size() && std::from_chars(digits, digits + 2, byte, 16).ptr == digits + 2;
-    if (is_escape && byte == 0) return Error(ErrorCode::kInvalid, "it has %00");
-    plain += is_escape ? static_cast<char>(byte) : text[i];
-    if (is_escape) i += 2;
-  }
+  std::string plain = percent_decode(text);
+  if (plain.find('\0') != plain.npos) return Error(ErrorCode::kInvalid, "it has %00");
   return plain;
 }
 
