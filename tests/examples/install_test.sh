@@ -5,14 +5,8 @@
 #   install_test.sh SOURCE BUILD TEST_EXAMPLES
 set -eu
 source=$1 build=$2 test_examples=$(realpath "$3")
-unset LD_LIBRARY_PATH  # meson sets it, for the build
-scratch=$(mktemp -d)
-trap 'rm -rf "$scratch"' EXIT
-
-fail() {
-  printf '%s\n' "$*" >&2
-  exit 1
-}
+# shellcheck source=scratch.sh
+. "$source/tests/examples/scratch.sh"
 
 # As a package is made: into a staging directory, then to where it is used. Only there can it be found.
 meson install -C "$build" --no-rebuild --quiet --destdir "$scratch/staging" > "$scratch/log" 2>&1 || {

@@ -4,18 +4,11 @@
 #   linking_test.sh SOURCE BUILD TEST_EXAMPLES
 set -eu -o pipefail
 source=$1 build=$2 test_examples=$(realpath "$3")
-unset LD_LIBRARY_PATH # meson sets it, for the build
-scratch=$(mktemp -d)
-trap 'rm -rf "$scratch"' EXIT
+# shellcheck source=scratch.sh
+. "$source/tests/examples/scratch.sh"
 
-fail() {
-  printf '%s\n' "$*" >&2
-  exit 1
-}
-quietly() { "$@" > "$scratch/log" 2>&1 || fail "$(cat "$scratch/log")"$'\n'"failed: $*"; }
 replicates() {
-  quietly env LITEFS_GUESTBOOK="$scratch/$1" "$test_examples" -tc='the guest book*'
-  grep -q ' 1 passed' "$scratch/log" || fail "no test of the guest book has run"
+  guestbook_replicates "$test_examples" "$scratch/$1"
   echo "passed: $1"
 }
 needs() { readelf -d "$1" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p'; }

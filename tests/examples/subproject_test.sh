@@ -5,15 +5,9 @@
 #   subproject_test.sh SOURCE TEST_EXAMPLES
 set -eu -o pipefail
 source=$1 test_examples=$(realpath "$2")
-unset LD_LIBRARY_PATH # meson sets it, for the build
-scratch=$(mktemp -d)
-trap 'rm -rf "$scratch"' EXIT
+# shellcheck source=scratch.sh
+. "$source/tests/examples/scratch.sh"
 
-fail() {
-  printf '%s\n' "$*" >&2
-  exit 1
-}
-quietly() { "$@" > "$scratch/log" 2>&1 || fail "$(tail -40 "$scratch/log")"$'\n'"failed: $*"; }
 commit_all() {
   quietly git -C "$1" init
   quietly git -C "$1" add -A
@@ -59,8 +53,7 @@ grep -q -F "\"$(git -C "$scratch/origin" rev-parse --short=7 HEAD)\"" build/subp
   fail "the library does not have its own commit"
 mv build/guestbook "$scratch"
 rm -r build
-quietly env LITEFS_GUESTBOOK="$scratch/guestbook" "$test_examples" -tc='the guest book*'
-grep -q ' 1 passed' "$scratch/log" || fail "no test of the guest book has run"
+guestbook_replicates "$test_examples" "$scratch/guestbook"
 echo "passed: a parent in C"
 
 sed -i "s/^project('guestbook', 'c',/project('guestbook', 'c', 'cpp',/" meson.build

@@ -1,0 +1,23 @@
+# shellcheck shell=sh
+# Sourced by the tests that build the examples outside the tree. `scratch` is a directory that goes with the test.
+unset LD_LIBRARY_PATH # meson sets it, for the build
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+
+fail() {
+  printf '%s\n' "$*" >&2
+  exit 1
+}
+
+# quietly COMMAND…: its output is in $scratch/log, and is shown only if it fails.
+quietly() {
+  "$@" > "$scratch/log" 2>&1 && return
+  cat "$scratch/log" >&2
+  fail "failed: $*"
+}
+
+# guestbook_replicates TEST_EXAMPLES PROGRAM
+guestbook_replicates() {
+  quietly env LITEFS_GUESTBOOK="$2" "$1" -tc='the guest book*'
+  grep -q ' 1 passed' "$scratch/log" || fail "no test of the guest book has run"
+}
