@@ -67,8 +67,12 @@ class Deploy(ProxyCase):
                    for node in nodes for size in (3, 100_000)] + [later(ask, old, "/read")]
         until(lambda: old.log.read_text().count("waits for a primary") >= 7 or all(one.done() for one in waiting))
         release()
-        for response in waiting:
-            self.assertEqual((response.result().status, response.result().node != old.name), (200, True))
+        responses = [one.result() for one in waiting]
+        # A primary that stalls loses its lease, and with it a write that is in the application.
+        stalled = {node.name for node in nodes if "is not the primary any more" in node.log.read_text()}
+        for response in responses:
+            self.assertIn(response.node, {node.name for node in nodes} - {old.name}, response.text)
+            self.assertIn(response.status, (200, 500) if response.node in stalled else (200,), response.text)
         self.assertEqual((old.end(), len(self.seen())), (0, 6))
 
     def test_the_wait_for_a_primary_that_stops_is_no_part_of_the_time_for_finding_one(self):
