@@ -38,7 +38,7 @@ show_nodes() {
 
 import_history() {
   # As root in somebody else's clone git wants to be told that this is meant.
-  git -c "safe.directory=*" -C "$top" fast-export --all 2> "$work/git.log" |
+  git -c "safe.directory=*" -C "$top" fast-export --max-count=100 HEAD 2> "$work/git.log" |
     fossil import --git "$work/$database" > "$work/fossil.log" 2>&1
 }
 
@@ -83,9 +83,9 @@ told=$(cat "$work/$(files 1)/.primary")
 say "$told"
 check "node1 names the primary" [ "$told" = node0 ]
 
-step "2. A real database is loaded on the primary: this project's history, as fossil keeps it"
+step "2. A real database is loaded on the primary: this project's last commits, as fossil keeps it"
 if import_history && [ "$(sqlite3 "$work/$database" 'SELECT count(*) > 0 FROM event' 2> /dev/null)" = 1 ]; then
-  shown "git fast-export --all | fossil import --git $database"
+  shown "git fast-export --max-count=100 HEAD | fossil import --git $database"
 else
   import_tree || die "fossil cannot import this project"
   shown "fossil init $database; fossil commit …"
