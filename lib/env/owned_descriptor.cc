@@ -6,13 +6,11 @@
 
 #include <atomic>
 #include <cerrno>
-#include <chrono>
 
 namespace litefs {
 namespace {
 
 constexpr int kBits = 64;
-constexpr auto kForkWaitMax = std::chrono::milliseconds(200);
 constexpr long kNapNs = 50'000;
 
 // Constant initialisation: they are used before main() and after it.

@@ -15,12 +15,14 @@
 // of those.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <utility>
 
 namespace litefs {
 
 constexpr int kNotedMax = 1 << 20;  // fs.nr_open's default
+constexpr auto kForkWaitMax = std::chrono::milliseconds(200);
 
 // Counts the forks that led to this process. What was noted under another number is not here any more, and its number
 // may be somebody else's.

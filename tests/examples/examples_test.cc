@@ -176,7 +176,9 @@ class Client {
   std::string answer() {
     std::string line;
     for (char c;;) {
-      if (recv(socket_, &c, 1, 0) != 1) throw std::runtime_error("kv does not answer; so far: " + line);
+      // With a timeout the call ends early whenever the process is stopped and continued.
+      if (TEMP_FAILURE_RETRY(recv(socket_, &c, 1, 0)) != 1)
+        throw std::runtime_error("kv does not answer; so far: " + line);
       if (c == '\n') return line;
       line += c;
     }
