@@ -86,15 +86,13 @@ struct Width {
 
 // Of one member's declaration, without what stands in braces.
 void count_member(std::string member, Width& width) {
-  member = std::regex_replace(member, std::regex("\\b(public|private|protected):"), " ");
-  member = std::regex_replace(
-      member, std::regex("\\b(GUARDED_BY|ACQUIRED_(AFTER|BEFORE))\\([^()]*(\\([^()]*\\))?[^()]*\\)"), " ");
+  static const std::regex access("\\b(public|private|protected):");
+  static const std::regex annotation("\\b(GUARDED_BY|ACQUIRED_(AFTER|BEFORE))\\([^()]*(\\([^()]*\\))?[^()]*\\)");
+  static const std::regex no_member(
+      "^\\s*(using|friend|enum|struct|class|static_assert|static constexpr|template <[^>]*>\\s*friend)\\b");
+  member = std::regex_replace(std::regex_replace(member, access, " "), annotation, " ");
   if (std::all_of(member.begin(), member.end(), [](unsigned char c) { return std::isspace(c); })) return;
-  if (std::regex_search(
-          member,
-          std::regex(
-              "^\\s*(using|friend|enum|struct|class|static_assert|static constexpr|template <[^>]*>\\s*friend)\\b")))
-    return;
+  if (std::regex_search(member, no_member)) return;
   if (member.find("= delete") != std::string::npos) return;
   // A function's type within a template's arguments is a field's.
   for (size_t begin; (begin = member.rfind('<')) != std::string::npos;) {
