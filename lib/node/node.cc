@@ -305,11 +305,14 @@ Error Node::read_only() {
 void Node::stop() {
   if (stopping_.exchange(true)) return;
   if (loop_thread_) {
-    databases_.catch_up();
+    FrontEnd* const files = front_end();
+    Status followed = files ? files->catch_up_with("") : Status();
+    if (!is_primary()) followed = {};
+    if (!followed.ok()) env_.log.warning("the primary stops without having read all files").error(followed.error());
     requests_->stop();
     roles_->stop();
     if (role() == NodeRole::kPrimary) send_rest(env_.runtime, store_, access_, *server_);
-    if (env_.backup) env_.backup->finish();
+    if (env_.backup) env_.backup->finish(followed);
     access_.run([this] { housekeeper_->stop(); });
     access_.run([this] { scrubber_->stop(); });
   }

@@ -60,10 +60,10 @@ void FileFollower::set_due(const std::string& name, Pending& pending, Runtime::T
   changed_.notify_one();
 }
 
-void FileFollower::flush(Runtime::TimePoint deadline) {
+void FileFollower::flush(Runtime::TimePoint deadline, bool is_last_chance) {
   MutexLock lock(mutex_);
   for (auto& [name, pending] : pending_) {
-    if (!pending.reason.empty() || std::exchange(pending.is_awaited, true)) continue;
+    if ((!pending.reason.empty() && !is_last_chance) || std::exchange(pending.is_awaited, true)) continue;
     ++awaited_;
     if (!pending.is_running) set_due(name, pending, env_.runtime.now());
   }

@@ -28,8 +28,9 @@ class FileFollower {
   void stop();
   // Only notes and wakes.
   void look_at(const std::string& name);
-  // Looks at once at all that is noted, and waits for that until the deadline.
-  void flush(Runtime::TimePoint deadline);
+  // Looks at once at all that is noted, and waits for that until the deadline. A file that is reported as not
+  // replicated is left out, but for the node's last chance.
+  void flush(Runtime::TimePoint deadline, bool is_last_chance);
   // After a flush: an error if the look at this file has failed or has not ended; at any, if the name is empty.
   Status check_followed(const std::string& name);
   std::map<std::string, std::string> unreplicated();

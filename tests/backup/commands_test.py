@@ -337,14 +337,46 @@ class IntoMountedCluster(IntoServedCluster):
         self.assertEqual(other.sql("app.db", "PRAGMA journal_mode"), [("delete",)])
 
 
+@contextlib.contextmanager
+def locked_file(node):
+    """Gives the node a new.db of one row, which it cannot replicate for so long."""
+    with contextlib.closing(sqlite3.connect(node.data / "new.db", isolation_level=None)) as holder:
+        for statement in "PRAGMA locking_mode=EXCLUSIVE", CREATE, insert(1):
+            holder.execute(statement)
+        (node.data / "new.db").rename(node.mount / "new.db")
+        yield
+
+
 class Looking(CommandCase):
+    def test_the_status_names_a_file_that_is_not_replicated(self):
+        node = self.backed_up_node().start()
+        with locked_file(node):
+            until(lambda: "a database is not replicated" in node.log.read_text())
+            shown = node.litefs("backup", "status")
+            self.assertEqual(shown.returncode, 1)
+            self.assertRegex(shown.stdout, "state +failing\n(.*\n)*error +new.db is not replicated")
+            self.assertIn("\nlitefs_backup_failing 1\n", node.request("/metrics").text)
+        until(lambda: node.litefs("backup", "status").returncode == 0)
+
+    def test_a_stop_fails_while_a_file_is_not_replicated(self):
+        node = self.backed_up_node(interval="1h").start()
+        self.write(node, "app.db", WAL, CREATE, insert(2))
+        with locked_file(node):
+            self.assertEqual(node.end(signal.SIGTERM), 1)
+        self.assertRegex(node.log.read_text(), "the backup may lack the last commits.*new.db is not replicated")
+        self.assertEqual(self.rows_in(self.restore("app.db")), [2])
+
+    def test_a_stop_takes_in_a_file_that_has_just_become_free(self):
+        node = self.backed_up_node(interval="1h").start()
+        with locked_file(node):
+            until(lambda: "a database is not replicated" in node.log.read_text())
+        node.stop()
+        self.assertEqual(self.rows_in(self.restore("new.db")), [1])
+
     def test_a_sync_fails_while_a_new_file_is_not_replicated(self):
         node = self.backed_up_node(interval="1h").start()
         self.write(node, "app.db", WAL, CREATE)
-        with contextlib.closing(sqlite3.connect(node.data / "new.db", isolation_level=None)) as holder:
-            for statement in "PRAGMA locking_mode=EXCLUSIVE", CREATE, insert(1):
-                holder.execute(statement)
-            (node.data / "new.db").rename(node.mount / "new.db")
+        with locked_file(node):
             for names in (), ("new.db",):
                 self.failed("504", node.litefs("backup", "sync", *names, "-timeout", "10ms"))
             self.succeeds(node, "backup", "sync", "app.db", "-timeout", "10m")

@@ -47,6 +47,15 @@ Status drain_databases(const std::vector<std::shared_ptr<Database>>& databases) 
   return outcome;
 }
 
+// Empty: the node replicates all database files.
+std::string unreplicated_text(FrontEnd* front_end) {
+  if (!front_end) return "";
+  const std::map<std::string, std::string> files = front_end->unreplicated();
+  if (files.empty()) return "";
+  const std::string others = files.size() == 1 ? "" : " (" + std::to_string(files.size()) + " files in all)";
+  return files.begin()->first + " is not replicated, and so not backed up" + others + ": " + files.begin()->second;
+}
+
 class NodeBackup final : public BackupService, private NodeWatcher {
  public:
   struct Setup {
@@ -78,6 +87,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     }
     if (std::string reason = trouble_.reason(); !reason.empty() && status.state != BackupState::kRefused)
       status.error = std::move(reason);
+    if (status.error.empty() && is_primary) status.error = unreplicated_text(node->front_end());
     if (!status.error.empty() && status.state != BackupState::kRefused) status.state = BackupState::kFailing;
     status.url = setup_.url;
     status.is_encrypted = !setup_.keys.empty();
@@ -115,10 +125,11 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     }
   }
 
-  void finish() override {
+  void finish(const Status& followed) override {
     Node* const node = node_;
     if (!node) return;
     outcome_ = upload_the_rest(*node);
+    if (outcome_.ok()) outcome_ = followed;
     node->watchers().remove(*this);
     {
       MutexLock lock(mutex_);

@@ -67,7 +67,8 @@ class BackupControl {
   virtual Status sync(const Wait& wait) = 0;
 
   // Called once, by Node::stop(), when the role is handed over or given up and the databases can still be read.
-  virtual void finish() = 0;
+  // `followed`: an error if the node was the primary and had a file that it could not take in.
+  virtual void finish(const Status& followed) = 0;
 };
 
 }  // namespace litefs
