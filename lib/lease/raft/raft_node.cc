@@ -91,7 +91,10 @@ std::string RaftNode::trouble() const {
     return "this node is of no raft cluster: it waits for `litefs cluster init` or `join`";
   }
   if (core_.image().id == 0 || (knows_of_cluster_ && core_.latest().cluster == 0)) {
-    return "this node waits for a raft leader to admit it";
+    std::string waits = "this node waits for a raft leader to admit it";
+    if (context_.options.peers.empty() || context_.is_configured(context_.self.url)) return waits;
+    return waits + "; its own URL, " + context_.self.url +
+           ", is not in lease.raft.peers. If it is to be a voter, set lease.advertise-url to its entry there";
   }
   std::string silent;
   for (const RaftMember& member : core_.latest().members) {
