@@ -67,7 +67,7 @@ void Passage::route() {
   if (place.kind == ReadPlace::Kind::kHere) return use(parts_.application);
   if (place.kind == ReadPlace::Kind::kPrimary || has_waited_for_position()) return route_to_primary();
   release_upstream();
-  const bool was_watched = watched_database_ == place.database;
+  const bool was_watched = watch_ && watch_->database == place.database;
   if (!was_watched) trace("waits for " + place.database);
   wait_for(Awaited::kPosition, place.database);
   if (!was_watched && !exchange_->is_over()) route();  // the database may have moved just before the wait began
@@ -83,11 +83,19 @@ bool Passage::has_waited_for_position() {
 }
 
 void Passage::route_to_primary() {
+  ticket_.reset();
+  // Taken before the look at the role, so that no handoff can come between the two.
+  RequestGate::Ticket ticket = kind_ == Kind::kWrite ? parts_.writes.enter() : nullptr;
   if (parts_.stage != ProxyStage::kClosed && parts_.positions.is_on_primary()) {
-    if (parts_.stage == ProxyStage::kServing) return use(parts_.application);
+    const bool is_serving = parts_.stage == ProxyStage::kServing;
+    if (is_serving && (ticket || kind_ != Kind::kWrite)) {
+      ticket_ = std::move(ticket);
+      return use(parts_.application);
+    }
     // Also another node's request waits here: sent back, it would use up its time for finding a primary.
     release_upstream();
-    return wait_for(Awaited::kHandoff);
+    if (is_serving) last_failure_ = "this primary hands off";
+    return wait_for(is_serving ? Awaited::kPrimary : Awaited::kHandoff);
   }
   if (from_ == From::kNode) {
     trace("is sent back");
@@ -138,10 +146,10 @@ void Passage::wait_for(Awaited awaited, const std::string& database) {
     return fail(502, "Proxy error: the application takes no connection at proxy.target", last_failure_);
   }
   look_again_and_again();
-  if (std::exchange(watched_database_, database) == database) return;
+  if (watch_ && watch_->database == database) return;
   if (awaited != Awaited::kPosition)
     trace(awaited == Awaited::kApplication ? "waits for the application" : "waits for a primary");
-  wait_ = parts_.waits.wait(database, [this] { shared_from_this()->route(); });
+  watch_ = Watch{database, parts_.waits.wait(database, [this] { shared_from_this()->route(); })};
 }
 
 void Passage::look_again_and_again() {
@@ -167,8 +175,7 @@ void Passage::send() {
   const bool is_node = upstream_->destination().is_node;
   if (parts_.options.debug) trace(is_node ? "goes to the primary" : "goes to the application");
   phase_ = Phase::kSent;
-  wait_.reset();
-  watched_database_.reset();
+  watch_.reset();
   sent_ms_ = primary_seen_ms_ = parts_.loop.now_ms();
   count_in_application(!is_node);
   is_node ? look_again_and_again() : timer_.reset();
@@ -196,6 +203,7 @@ void Passage::send_head_and_ask() {
 }
 
 void Passage::count_in_application(bool counts) {
+  if (!counts) ticket_.reset();
   if (std::exchange(is_in_application_, counts) != counts) counts ? ++parts_.in_application : --parts_.in_application;
 }
 
@@ -300,6 +308,7 @@ void Passage::response_part(ByteView part) {
 }
 
 void Passage::response_ended() {
+  ticket_.reset();
   std::shared_ptr<Upstream> upstream = release_upstream();
   // Some applications send a body for HEAD, a moment later. Some take a body that they do not read for a further
   // request, whose answer would go to the next client.

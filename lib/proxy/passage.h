@@ -4,6 +4,7 @@
 
 #include "base/repeat_log.h"
 #include "http/exchange.h"
+#include "node/core/request_gate.h"
 #include "proxy/positions.h"
 #include "proxy/upstream.h"
 
@@ -23,6 +24,7 @@ struct ProxyParts {
   EventLoop& loop;
   const ProxyOptions& options = node.options().proxy;
   const Log& log = node.environment().log;
+  RequestGate& writes = *node.environment().proxied_writes;
   const Destination application{options.target.text()};
   RepeatLog repeats{log};
   ProxyPositions positions{node, loop};
@@ -44,6 +46,10 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
  private:
   enum class Phase { kUnsent, kSent, kAnswered };
   enum class Awaited { kPosition, kPrimary, kApplication, kHandoff };
+  struct Watch {
+    std::string database;  // empty: only the node's role
+    DatabaseWaits::Wait wait;
+  };
   // What has come of a response while its cookie is being made: at most one read from the socket.
   struct Held {
     ResponseHead head;
@@ -98,13 +104,13 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   Phase phase_ = Phase::kUnsent;
   std::shared_ptr<Upstream> upstream_;
   std::unique_ptr<Timer> timer_;
-  DatabaseWaits::Wait wait_;
-  std::optional<std::string> watched_database_;
+  std::optional<Watch> watch_;
   std::map<Awaited, int64_t> waiting_since_ms_;
   std::string last_failure_;
   int64_t sent_ms_ = 0;
   int64_t primary_seen_ms_ = 0;
   uint64_t move_count_ = 0;
+  RequestGate::Ticket ticket_;  // of a write that the application has, or is about to get
   std::optional<Held> held_;
   bool is_streaming_ = false;  // the request's body, which then cannot be sent again
   bool is_sent_whole_ = false;

@@ -2,6 +2,7 @@
 
 #include "backup/bootstrap/bootstrap.h"
 #include "backup/service/backup_service.h"
+#include "node/core/request_gate.h"
 #include "proxy/proxy.h"
 #include "tls/secure_loop.h"
 #include "web/web_service.h"
@@ -18,6 +19,8 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
                           environment.log,   environment.metrics, services->security_.get()};
   if (options.backup.is_on()) services->backup_ = TRY(BackupService::create(secured, options));
   secured.backup = services->backup_.get();
+  services->proxied_writes_ = std::make_unique<RequestGate>(environment.runtime);
+  secured.proxied_writes = services->proxied_writes_.get();
   const BootstrapOutcome found = TRY(bootstrap(secured, options, {settings.predecessor_max, settings.is_cancelled}));
   // For the node the option means that it must not become a primary while it is empty (node/failover/candidacy.cc).
   Options started = options;

@@ -66,6 +66,7 @@ class NodeServices {
   std::unique_ptr<Security> security_;
   std::unique_ptr<Runtime> runtime_;
   std::unique_ptr<BackupService> backup_;  // null if there is none
+  std::unique_ptr<RequestGate> proxied_writes_;
   std::unique_ptr<Node> node_;
   std::unique_ptr<WebService> web_;  // null after stop()
   Status backup_outcome_;

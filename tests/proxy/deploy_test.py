@@ -99,6 +99,36 @@ class Deploy(ProxyCase):
         self.assertTrue(write.result().status == 200 or "does not wait any longer" in primary.log.read_text())
         primary.end()
 
+    def test_a_requested_handoff_waits_for_running_writes_and_holds_back_new_ones(self):
+        old, new = self.deployed(2, fuse={"replica-open": "guarded"})
+        release = self.hold("slow")
+        running = later(ask, new, "/slow", "POST", b"")
+        until(self.seen)
+        promoted = later(new.litefs, "promote")
+        until(lambda: promoted.done() or "the handoff waits for" in old.log.read_text())
+        self.assertIn("the handoff waits for", old.log.read_text())
+        held = later(ask, old, "/held", "POST", b"")
+        until(lambda: held.done() or "waits for a primary" in old.log.read_text())
+        release()
+        self.assertEqual(promoted.result().returncode, 0, promoted.result().stderr)
+        self.assertEqual((held.result().status, held.result().node), (200, new.name), held.result().text)
+        if "the handoff does not wait any longer" not in old.log.read_text():
+            self.assertEqual((running.result().status, running.result().node), (200, old.name))
+            self.assertEqual(new.sql("app.db", "SELECT key FROM t ORDER BY rowid"), [("/slow",), ("/held",)])
+
+    def test_a_write_that_does_not_end_keeps_no_node_from_handing_off(self):
+        first, second = self.deployed(2, fuse={"replica-open": "guarded"})
+        release = self.hold("slow")
+        running = later(ask, first, "/slow", "POST", b"")
+        until(self.seen)
+        for node in second, first:
+            until(lambda: node.litefs("promote").returncode == 0)
+            response = ask(first, f"/{node.name}", "POST", b"")
+            self.assertEqual((response.status, response.node), (200, node.name), response.text)
+        self.assertIn("the handoff does not wait any longer", first.log.read_text())
+        release()
+        self.assertEqual(running.result().status, 200)
+
     def test_a_slow_download_outlasts_the_application_and_the_mount(self):
         node, = self.proxied(1)
         client = self.enterContext(socket.socket())

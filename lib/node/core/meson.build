@@ -3,6 +3,7 @@ node_sources += files(
   'database_relay.cc',
   'deferred_jobs.cc',
   'node_file.cc',
+  'request_gate.cc',
   'version.cc',
   'watchers.cc',
 )

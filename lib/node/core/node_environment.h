@@ -12,6 +12,7 @@
 namespace litefs {
 
 class BackupControl;
+class RequestGate;
 class Security;
 
 struct NodeEnvironment {
@@ -23,6 +24,7 @@ struct NodeEnvironment {
   NodeMetrics& metrics;
   Security* security = nullptr;  // set by NodeServices, along with a runtime whose loops use it
   BackupControl* backup = nullptr;  // set by NodeServices if backup.url is
+  RequestGate* proxied_writes = nullptr;  // set by NodeServices
 };
 
 // Where the node's jobs run, and where their answers go.

@@ -1,4 +1,4 @@
-// 1. A successor catches up while writes go on.
+// 1. A successor catches up while writes go on. Then the proxy's writes end, and new ones wait.
 // 2. Each database becomes a replica's (db/lifecycle/demotion.h), while commits under way still pass.
 // 3. The successor gets the rest.
 // 4. The lease passes.
@@ -7,11 +7,39 @@
 #include "node/failover/lease_handoff.h"
 
 #include "node/cluster/roster.h"
+#include "node/core/request_gate.h"
 
 namespace litefs {
+namespace {
+
+// All writes wait meanwhile, and a forced promotion passes this node over after two seconds.
+constexpr int64_t kProxiedWritesMaxMs = 1000;
+
+// While it lives, the proxy gives the application no new write.
+class ProxiedWritesPause {
+ public:
+  explicit ProxiedWritesPause(const NodeEnvironment& env) : gate_(env.proxied_writes) {
+    const size_t running = gate_ ? gate_->close() : 0;
+    if (running == 0) return;
+    env.log.info("the handoff waits for the proxy's writes").kv("requests", running);
+    if (gate_->wait_empty(kProxiedWritesMaxMs)) return;
+    env.log.warning("the handoff does not wait any longer for the proxy's writes");
+  }
+  ~ProxiedWritesPause() {
+    if (gate_) gate_->open();
+  }
+  ProxiedWritesPause(const ProxiedWritesPause&) = delete;
+  ProxiedWritesPause& operator=(const ProxiedWritesPause&) = delete;
+
+ private:
+  RequestGate* const gate_;
+};
+
+}  // namespace
 
 Status LeaseHandoff::run(const std::string& name, int64_t max_ms) {
   TRY(find_successor(name, max_ms));
+  const ProxiedWritesPause proxied_writes(parts_.env);
   parts_.databases.catch_up();
   bool stops = false;
   const auto pause = [&] {

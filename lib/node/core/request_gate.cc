@@ -1,0 +1,36 @@
+#include "node/core/request_gate.h"
+
+namespace litefs {
+
+void RequestGate::Leave::operator()(RequestGate* gate) const {
+  MutexLock lock(gate->mutex_);
+  if (--gate->running_ == 0) gate->emptied_.notify_all();
+}
+
+RequestGate::Ticket RequestGate::enter() {
+  MutexLock lock(mutex_);
+  if (is_closed_) return nullptr;
+  ++running_;
+  return Ticket(this);
+}
+
+size_t RequestGate::close() {
+  MutexLock lock(mutex_);
+  is_closed_ = true;
+  return running_;
+}
+
+bool RequestGate::wait_empty(int64_t max_ms) {
+  const Runtime::TimePoint until = runtime_.now() + std::chrono::milliseconds(max_ms);
+  MutexLock lock(mutex_);
+  while (running_ != 0 && runtime_.wait_until(emptied_, mutex_, until)) {
+  }
+  return running_ == 0;
+}
+
+void RequestGate::open() {
+  MutexLock lock(mutex_);
+  is_closed_ = false;
+}
+
+}  // namespace litefs

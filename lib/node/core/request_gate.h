@@ -1,0 +1,40 @@
+// Lets a handoff wait for the writes that the proxy has given to the application, and holds back new ones meanwhile.
+//
+// Thread rule: any thread; one at a time calls close() and open().
+#pragma once
+
+#include <memory>
+
+#include "base/mutex.h"
+#include "env/runtime.h"
+
+namespace litefs {
+
+class RequestGate {
+ public:
+  struct Leave {
+    void operator()(RequestGate* gate) const;
+  };
+  // A request counts as running for as long as its ticket lives.
+  using Ticket = std::unique_ptr<RequestGate, Leave>;
+
+  explicit RequestGate(Runtime& runtime) : runtime_(runtime) {}
+
+  // Null while the gate is closed.
+  Ticket enter();
+
+  // Answers how many requests are running.
+  size_t close();
+  // False: some are still running after `max_ms`.
+  bool wait_empty(int64_t max_ms);
+  void open();
+
+ private:
+  Runtime& runtime_;
+  Mutex mutex_;  // a leaf
+  CondVar emptied_;
+  size_t running_ GUARDED_BY(mutex_) = 0;
+  bool is_closed_ GUARDED_BY(mutex_) = false;
+};
+
+}  // namespace litefs
