@@ -111,7 +111,8 @@ TEST_CASE("whatever other threads open and close meanwhile, a forked process has
     });
   }
   int had_some = 0;
-  for (int round = 0; round < 200;) {
+  int had_none = 0;
+  for (int round = 0; round < 200; ++round) {
     const auto began = std::chrono::steady_clock::now();
     const pid_t child = fork();
     if (child == 0) {
@@ -126,11 +127,11 @@ TEST_CASE("whatever other threads open and close meanwhile, a forked process has
     const bool has_given_up = std::chrono::steady_clock::now() - began >= kForkWaitMax;
     int status = -1;
     waitpid(child, &status, 0);
-    if (status != 0 && has_given_up) continue;  // a thread has stalled within its open()
-    if (status != 0) ++had_some;
-    ++round;
+    if (status == 0) ++had_none;
+    if (status != 0 && !has_given_up) ++had_some;  // else a thread has stalled within its open()
   }
   stop = true;
   for (std::thread& thread : threads) thread.join();
   CHECK(had_some == 0);
+  CHECK(had_none > 0);
 }
