@@ -94,8 +94,7 @@ void Passage::route_to_primary() {
     }
     // Also another node's request waits here: sent back, it would use up its time for finding a primary.
     release_upstream();
-    if (is_serving) last_failure_ = "this primary hands off";
-    return wait_for(is_serving ? Awaited::kPrimary : Awaited::kHandoff);
+    return wait_for(is_serving ? Awaited::kGate : Awaited::kHandoff);
   }
   if (from_ == From::kNode) {
     trace("is sent back");

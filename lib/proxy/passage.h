@@ -45,7 +45,7 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
 
  private:
   enum class Phase { kUnsent, kSent, kAnswered };
-  enum class Awaited { kPosition, kPrimary, kApplication, kHandoff };
+  enum class Awaited { kPosition, kPrimary, kApplication, kHandoff, kGate };  // the handoff bounds kGate
   struct Watch {
     std::string database;  // empty: only the node's role
     DatabaseWaits::Wait wait;
