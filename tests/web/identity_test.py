@@ -156,11 +156,13 @@ class Raft(Stories, Case):
         put([*nodes, new], 2)
 
     def test_a_node_that_does_not_find_itself_in_its_peers_says_so(self):
-        node, other = self.node(), self.node()
-        node.configure(lease={"type": "raft", "raft": {"peers": [other.url]}}).start(wait=False)
+        node = self.node()
+        alias = node.url.replace("127.0.0.1", "localhost")
+        node.configure(lease={"type": "raft", "raft": {"peers": [alias]}}).start(wait=False)
         said = f"its own URL, {node.url}, is not in lease.raft.peers"
         until(lambda: said in node.litefs("status").stdout)
-        self.assertIn(said, node.litefs("doctor").stdout)
+        self.assertIn("own URL is not in lease.raft.peers", node.log.read_text())
+        self.assertIn(f"set lease.advertise-url to {alias}", node.litefs("doctor").stdout)
 
     def test_without_a_majority_nobody_is_in_sync_and_commands_name_recover(self):
         left, *lost = self.elected(3, QUORUM)

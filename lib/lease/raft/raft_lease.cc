@@ -111,6 +111,10 @@ Result<std::unique_ptr<Lease>> raft_lease(const LeaseEnvironment& environment, c
     return Error(ErrorCode::kInvalid, "the hostname is too long");
   TRY(raft_address_of(environment.self.url));
   for (const std::string& url : options.raft.peers) TRY(raft_address_of(url));
+  if (!options.raft.peers.empty() && std::ranges::count(options.raft.peers, environment.self.url) == 0) {
+    environment.log.info("this node's own URL is not in lease.raft.peers, so it is none of the first voters")
+        .kv("url", environment.self.url);
+  }
   RaftFile file(environment.files, environment.data_dir);
   const RaftImage image = TRY(file.read());
   return std::unique_ptr<Lease>(std::make_unique<RaftLease>(environment, options.raft, std::move(file), image));

@@ -1,4 +1,5 @@
 // What `litefs doctor` (doctor.h) finds out by asking the node and its peers.
+#include <algorithm>
 #include <set>
 
 #include "db/apply/lost_state.h"
@@ -145,6 +146,17 @@ PeerAccess greet_secure_peer(Examination& exam, const std::string& url, const Lo
   return PeerAccess::kNone;
 }
 
+void note_own_url(Examination& exam, const std::string& url) {
+  const auto is_peer = [&](const std::string& one) {
+    return exam.options && std::ranges::count(exam.options->lease.raft.peers, one) != 0;
+  };
+  if (!is_peer(url) || is_peer(http_url(exam.options->primary))) return exam.ok("peers", url + " is this node");
+  exam.problem("peers",
+               url + " of lease.raft.peers is this node, but it calls itself " + http_url(exam.options->primary) +
+                   ", and so does not take that vote",
+               "set lease.advertise-url to " + url);
+}
+
 void examine_peer(Examination& exam, const std::string& url) {
   std::optional<LoginSources> login = login_for_peers(exam);
   const PeerAccess access = login ? greet_secure_peer(exam, url, *login) : PeerAccess::kPlain;
@@ -167,7 +179,7 @@ void examine_peer(Examination& exam, const std::string& url) {
     return node["cluster_id"].text().find_first_not_of('0') != std::string::npos;
   };
   if (peer["node_id"].text() == own["node_id"].text() && peer["hostname"].text() == own["hostname"].text()) {
-    exam.ok("peers", url + " is this node");
+    note_own_url(exam, url);
   } else if (peer["role"].text() == "primary" && own["role"].text() == "primary") {
     exam.problem("peers", who + ", a primary as this node is",
                  "correct lease.advertise-url; with the static lease give one node alone lease.candidate: true");
