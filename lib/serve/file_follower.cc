@@ -62,6 +62,7 @@ void FileFollower::set_due(const std::string& name, Pending& pending, Runtime::T
 
 void FileFollower::flush(Runtime::TimePoint deadline, bool is_last_chance) {
   MutexLock lock(mutex_);
+  if (is_last_chance && !retries_until_) retries_until_ = env_.runtime.now() + kPatientFor;
   for (auto& [name, pending] : pending_) {
     if ((!pending.reason.empty() && !is_last_chance) || std::exchange(pending.is_awaited, true)) continue;
     ++awaited_;
@@ -124,7 +125,8 @@ void FileFollower::finish(const std::string& name, const Status& looked, bool wa
     pending.last_look = looked;
     const bool is_asked_again = std::exchange(pending.is_asked_again, false);
     const bool is_done = looked.ok() && !is_asked_again;
-    if (pending.is_awaited && (was_awaited || is_done)) {
+    const bool is_retried = was_awaited && !looked.ok() && retries_until_ && now < *retries_until_;
+    if (pending.is_awaited && !is_retried && (was_awaited || is_done)) {
       pending.is_awaited = false;
       if (--awaited_ == 0) looked_.notify_all();
     }
@@ -137,8 +139,8 @@ void FileFollower::finish(const std::string& name, const Status& looked, bool wa
       pending.reason.clear();
     }
     const bool is_overdue = now >= pending.first + kPatientFor + kLookAgainSoon;
-    const auto pause = is_overdue ? kLookAgainLater : kLookAgainSoon;
-    set_due(name, pending, looked.ok() || pending.is_awaited ? now : now + pause);
+    const auto pause = is_overdue && !is_retried ? kLookAgainLater : kLookAgainSoon;
+    set_due(name, pending, looked.ok() || (pending.is_awaited && !is_retried) ? now : now + pause);
     if (looked.ok() || !is_overdue || !std::exchange(pending.reason, looked.error().message()).empty()) return;
   }
   env_.log.error("a database is not replicated").kv("database", name).error(looked.error());
@@ -159,7 +161,10 @@ Status FileFollower::look(const std::string& name, bool is_patient) {
   if (database) followed_(database);
   TRY(followed);
   const DatabaseInfo info = database->info();
-  return info.state == DatabaseState::kFenced ? Status(Error(ErrorCode::kBusy, info.detail)) : Status();
+  if (info.state != DatabaseState::kFenced) return {};
+  constexpr std::string_view kSaidByCallers = "not replicated: ";
+  return Error(ErrorCode::kBusy,
+               info.detail.substr(info.detail.starts_with(kSaidByCallers) ? kSaidByCallers.size() : 0));
 }
 
 // Takes no lock, and opens nothing for writing: most files are the application's own.

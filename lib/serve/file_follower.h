@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -29,7 +30,7 @@ class FileFollower {
   // Only notes and wakes.
   void look_at(const std::string& name);
   // Looks at once at all that is noted, and waits for that until the deadline. A file that is reported as not
-  // replicated is left out, but for the node's last chance.
+  // replicated is left out, but for a primary's last chance: then each file is tried again and again for a moment.
   void flush(Runtime::TimePoint deadline, bool is_last_chance);
   // After a flush: an error if the look at this file has failed or has not ended; at any, if the name is empty.
   Status check_followed(const std::string& name);
@@ -62,6 +63,7 @@ class FileFollower {
   std::map<std::string, Pending> pending_ GUARDED_BY(mutex_);
   std::set<std::pair<Runtime::TimePoint, std::string>> queue_ GUARDED_BY(mutex_);  // those that are not running
   size_t awaited_ GUARDED_BY(mutex_) = 0;
+  std::optional<Runtime::TimePoint> retries_until_ GUARDED_BY(mutex_);  // set by the first flush of a last chance
   bool is_stopping_ GUARDED_BY(mutex_) = false;
   std::vector<std::unique_ptr<Thread>> threads_;
 };

@@ -83,7 +83,7 @@ Status PlainFrontEnd::catch_up_with(const std::string& name) {
   const Runtime::TimePoint deadline =
       node_.environment().runtime.now() + (node_.is_stopping() ? kCatchUpAtStopMax : kCatchUpMax);
   const bool has_all_events = watcher_->flush(deadline);
-  follower_.flush(deadline, node_.is_stopping());
+  follower_.flush(deadline, node_.is_stopping() && node_.is_primary());
   if (!has_all_events) return Error(ErrorCode::kBusy, "the node is still looking through its directory");
   return follower_.check_followed(name);
 }

@@ -9,6 +9,7 @@ import errno
 import fcntl
 import multiprocessing
 import os
+import signal
 import sqlite3
 from pathlib import Path
 
@@ -351,6 +352,7 @@ class NodeWithoutPrivilege(UsersCase):
         verified = node.litefs("backup", "verify")
         self.assertIn("app.db: failed: not replicated", verified.stdout, verified.stderr)
         self.assertEqual(verified.returncode, 1)
+        self.assertEqual(node.end(signal.SIGTERM), 1)
 
 
 class SharedDirectory(UsersCase):
