@@ -5,6 +5,9 @@ import sqlite3
 
 from served import CREATE, ROWS, WAL, ServeCase, insert, main, make_primary, primary_of, until, write
 from operated import rows_after_failover_with_old_file
+from proxied import later
+
+NOT_AWAITED = "the change of role does not wait any longer for a new file"
 
 
 def rows_of(connection):
@@ -66,6 +69,53 @@ class Static(ServeCase):
         self.assertEqual(replica.read("new.db", ROWS), [(1,)])
         replica.sql("new.db", insert(2))
         primary.until_rows([1, 2], "new.db")
+
+    def test_a_handoff_waits_for_the_transaction_that_keeps_a_new_file_locked(self):
+        primary, replica = self.pair()
+        writer = self.connection(primary, CREATE, insert(1), "BEGIN", insert(2), database="new.db")
+        promoted = later(replica.litefs, "promote")
+        until(lambda: promoted.done() or primary.status()["role"] != "primary")
+        writer.execute("COMMIT")
+        promoted.result()
+        make_primary(replica)
+        if NOT_AWAITED in primary.log.read_text():
+            self.assertEqual(until(lambda: self.lost_rows(primary)), [[1, 2]])
+        else:
+            self.assertEqual((replica.read("new.db", ROWS), primary.lost()), ([(1,), (2,)], []))
+
+    def hand_off_with_a_late_file(self, primary, replica):
+        """new.db, with the row 7, comes free while the handoff waits for the connection that is returned."""
+        file = self.plain_file(CREATE, insert(7))
+        late = sqlite3.connect(file, isolation_level=None)
+        self.addCleanup(late.close)
+        late.execute("BEGIN EXCLUSIVE")
+        file.rename(primary.mount / "new.db")
+        until(lambda: "a database is not replicated" in primary.log.read_text())
+        writer = self.connection(primary, "BEGIN", insert(2))
+        while NOT_AWAITED not in primary.log.read_text():
+            promoted = later(replica.litefs, "promote")
+            until(lambda: promoted.done() or NOT_AWAITED in primary.log.read_text())
+        late.close()
+        until(lambda: promoted.done() or primary.lost())
+        return promoted, writer
+
+    def test_a_new_file_that_comes_too_late_for_a_handoff_is_kept_and_does_not_prevent_it(self):
+        primary, replica = self.pair()
+        promoted, writer = self.hand_off_with_a_late_file(primary, replica)
+        writer.execute("COMMIT")
+        if "a transaction does not end" not in promoted.result().stderr:
+            self.assertEqual(promoted.result().returncode, 0, promoted.result().stderr)
+            self.assertEqual(until(lambda: self.lost_rows(primary)), [[7]])
+        replica.until_rows([1, 2])
+
+    def test_such_a_file_is_replicated_if_the_handoff_is_cancelled(self):
+        primary, replica = self.pair()
+        promoted, writer = self.hand_off_with_a_late_file(primary, replica)
+        self.assertEqual(promoted.result().returncode, 1)
+        writer.execute("COMMIT")
+        replica.until_rows([7], "new.db")
+        make_primary(replica)
+        self.assert_same([primary, replica], "new.db")
 
 
 class Raft(ServeCase):

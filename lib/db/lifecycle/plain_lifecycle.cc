@@ -6,6 +6,8 @@ namespace litefs {
 namespace {
 
 constexpr int64_t kEmptiedPatienceNs = 2'000'000'000;
+// A file may be locked for good, and writes to all databases wait meanwhile.
+constexpr int64_t kNewFilePatienceNs = 1'000'000'000;
 
 }  // namespace
 
@@ -34,6 +36,7 @@ Status PlainLifecycle::run_start(const PlainStart::Settings& settings) {
   if (started.ok()) started = state_.open_files();
   if (started.ok()) started = PlainStart(parts_, wal_index_, promotion(), settings).run();
   was_started_ = was_started_ || state_.started;
+  if (files_.pin) awaited_since_ns_.reset();
   if (state_.started && overwrite_) {
     if (!state_.is_replica) foreign_.note_outside_change(overwrite_->after);
     overwrite_.reset();
@@ -110,8 +113,22 @@ Status PlainLifecycle::prepare_demotion() {
     const FileChange change = TRY(files_.pin->check_file());
     TRY(restart({.epoch = state_.start_epoch}, change));
   }
+  if (state_.started && !files_.pin && !exists() && TRY(is_file_changed())) TRY(adopt_before_demotion());
   // Without a pin there is no file to demote, or one that is not the database's.
   return state_.started && !files_.pin ? restart({.epoch = Epoch()}, FileChange::kNone) : Status();
+}
+
+// On a replica the file would end as a lost state. kBusy: it is worth another try.
+Status PlainLifecycle::adopt_before_demotion() {
+  Status adopted = restart({.epoch = state_.start_epoch}, FileChange::kReplaced);
+  if (adopted.ok() || adopted.error().code() != ErrorCode::kBusy) return adopted;
+  const int64_t now_ns = env_.clock.monotonic_ns();
+  if (!awaited_since_ns_) awaited_since_ns_ = now_ns;
+  if (now_ns - *awaited_since_ns_ < kNewFilePatienceNs) return adopted;
+  env_.log.warning("the change of role does not wait any longer for a new file")
+      .kv("database", paths_.name())
+      .error(adopted.error());
+  return {};
 }
 
 Promotion PlainLifecycle::promotion() {

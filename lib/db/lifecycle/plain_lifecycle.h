@@ -43,6 +43,7 @@ class PlainLifecycle {
   Promotion promotion();
   Status run_start(const PlainStart::Settings& settings) REQUIRES(capture_mutex);
   Status check_not_just_emptied() REQUIRES(capture_mutex);
+  Status adopt_before_demotion() REQUIRES(capture_mutex);
   Result<bool> is_file_changed() REQUIRES(capture_mutex);
   bool exists() { return state_.status.info().size_pages != 0; }
 
@@ -57,6 +58,7 @@ class PlainLifecycle {
   Fence& fence_;
   bool was_started_ GUARDED_BY(capture_mutex) = false;  // in this run of the node
   std::optional<Overwrite> overwrite_ GUARDED_BY(capture_mutex);
+  std::optional<int64_t> awaited_since_ns_ GUARDED_BY(capture_mutex);  // a new file, by a demotion
 };
 
 }  // namespace litefs

@@ -56,7 +56,8 @@ Status DatabaseRoles::align(const std::shared_ptr<Database>& database, Epoch epo
   TRY(database->lifecycle().become_primary(epoch));
   if (was_replica && !database->is_resting()) begins_capture_(database);
   if (database->commit().is_open()) gate_.watch(database);
-  return is_elected_ ? database->lifecycle().leave_epoch_zero() : Status();
+  // Replicas that stayed connected through a cancelled handoff hear of a diverged database only by a commit.
+  return is_elected_ || was_replica ? database->lifecycle().leave_epoch_zero() : Status();
 }
 
 }  // namespace litefs

@@ -41,8 +41,13 @@ void LoopAccess::notify() {
 
 Positions RoleParts::positions() const {
   Positions positions;
+  const bool is_demoted = databases.epoch().value == 0;
   for (const PrimaryDatabase& database : primary.databases()) {
-    positions.emplace_hint(positions.end(), database.name, database.position);
+    Position position = database.position;
+    // Divergence::mark_diverged() counts one up for a state that is in lost/, and that no successor will ever get.
+    const bool is_diverged = database.readable && position.epoch.value == 0 && position.txid.value != 0;
+    if (is_demoted && is_diverged) --position.txid.value;
+    positions.emplace_hint(positions.end(), database.name, position);
   }
   return positions;
 }
