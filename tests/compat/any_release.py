@@ -6,10 +6,11 @@ import sys
 
 from releases import TOP
 
-sys.path += [str(TOP / "tests" / folder) for folder in ("security", "web")]
+sys.path += [str(TOP / "tests" / folder) for folder in ("operations", "security", "web")]
 import fixture  # noqa: E402
 import secured  # noqa: E402
 from fixture import LITEFS, main, primary_of, sandbox, start_all, until  # noqa: E402
+from operated import state_of  # noqa: E402
 
 __all__ = ["LITEFS", "Case", "Node", "main", "primary_of", "run_script", "sandbox", "start_all", "until"]
 
@@ -19,12 +20,19 @@ class Node(secured.Node):
 
     def __init__(self, top, name, program):
         super().__init__(top, name)
-        self.program = program
+        self.program, self.way = program, "mount"
+
+    def use_serve(self):
+        self.way, self.mount = "serve", self.data / "db"
+        return self
+
+    def position(self, database):
+        return super().position(database) if self.way == "mount" else state_of(self, database).get("position")
 
     def start(self, wait=True):
         self.write_config()
         with open(self.log, "ab") as log:
-            self.process = subprocess.Popen([self.program, "mount", "-config", self.config_file], stdout=log,
+            self.process = subprocess.Popen([self.program, self.way, "-config", self.config_file], stdout=log,
                                             stderr=log, stdin=subprocess.DEVNULL, env=os.environ | self.environment)
         if wait:
             until(self.is_ready)

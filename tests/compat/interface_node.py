@@ -9,7 +9,7 @@ from any_release import primary_of, start_all, until
 from fixture import new_port, request
 from interface_program import command_names
 from releases import RELEASES
-from stored_data import StoredCluster
+from stored_data import SECRET, StoredCluster
 
 LAG_UNKNOWN = 2**31 - 1
 
@@ -17,6 +17,11 @@ LAG_UNKNOWN = 2**31 - 1
 def has_http(node):
     """The first release has no HTTP API, proxy or raft. They came together with the command `list`."""
     return "list" in command_names(node)
+
+
+def has_backup(node):
+    """It came together with `serve` and TLS."""
+    return "backup" in command_names(node)
 
 
 def static_pair(case):
@@ -62,17 +67,22 @@ def opened(node, method, path):
         yield connection.getresponse()
 
 
+def has_route(node, method, path):
+    with opened(node, method, path) as response:
+        return response.status not in (404, 405)
+
+
 def routes(case, product):
     """Those that the node describes and does not answer with 404 or 405, with their parameters and statuses."""
     primary, _ = static_pair(case)
     if not has_http(primary):
         return
+    nodes = [primary] + ([backed_up_node(case)] if has_backup(primary) else [])
     for path, operations in primary.json("/openapi.json")["paths"].items():
         for method, operation in operations.items():
             route = f"{method.upper()} {path}"
-            with opened(primary, method.upper(), path.replace("{name}", "wal.db")) as response:
-                if response.status in (404, 405):
-                    continue
+            if not any(has_route(node, method.upper(), path.replace("{name}", "wal.db")) for node in nodes):
+                continue
             yield route
             yield from (f"{route} takes {parameter['name']}" for parameter in operation.get("parameters", ()))
             yield from (f"{route} may answer {status}" for status in operation["responses"])
@@ -127,6 +137,14 @@ def raft_cluster(case):
     return primary_of(nodes)
 
 
+def backed_up_node(case):
+    """A node of `serve` with a backup and a secret, which still answers without TLS."""
+    node = case.node(backup={"url": f"file://{case.top}/store"}, security={"secret": SECRET, "accept-plain": True})
+    node.use_serve().start().sql("wal.db", "PRAGMA journal_mode=WAL", "CREATE TABLE t(x)")
+    node.output("backup", "sync", "-timeout", "10m")
+    return node
+
+
 def json_keys(case, product):
     primary, replica = static_pair(case)
     for node in (primary, replica):
@@ -143,6 +161,10 @@ def json_keys(case, product):
     for name, schema in primary.json("/openapi.json")["components"]["schemas"].items():
         yield from described_paths(schema, f"schema {name}: ")
     yield from keys_of_commands(raft_cluster(case), "status", "cluster list")
+    if has_backup(primary):
+        yield from keys_of_commands(
+            backed_up_node(case), "status", "verify", "backup status", "backup list", "backup sync wal.db",
+            "backup verify", "restore -time=now wal.db copy.db", "token new -role=read", "init -dir=new")
 
 
 def metrics(case, product):
@@ -150,7 +172,7 @@ def metrics(case, product):
     if not has_http(primary):
         return
     ask_proxy(primary, "/healthz")
-    for node in (primary, replica, raft_cluster(case)):
+    for node in [primary, replica, raft_cluster(case)] + ([backed_up_node(case)] if has_backup(primary) else []):
         for line in node.request("/metrics").text.splitlines():
             if line.startswith("# TYPE "):
                 yield "{}: {}".format(*line.split()[2:])

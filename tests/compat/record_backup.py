@@ -1,4 +1,4 @@
-"""Records backups with the program that LITEFS_BIN names, as root. Run it once for each new format version.
+"""Records backups with the program that LITEFS_BIN names, as root. Run it once for each release.
 
 LITEFS_STEPPED_CLOCK names stepped_clock.so. The node's clock is years back, so the times are in every machine's past.
 """
@@ -68,7 +68,7 @@ class Record(MountCase):
         node.stop()
         self.assertEqual([self.spans(name)[-1]["begin"] for name in ("app.db", "gap.db")], ["failover", "gap"])
 
-        name = f"{(self.store / 'format').read_text().split()[1]}-{kind}"
+        name = f"{json.loads(self.command('version', '--json').stdout)['git_commit']}-{kind}"
         BACKUPS.mkdir(exist_ok=True)
         with tarfile.open(BACKUPS / f"{name}.tar.xz", "x:xz") as archive:
             for key in self.objects():

@@ -1,6 +1,6 @@
 """The table of releases, and their files in git's history.
 
-A new release needs a line in RELEASES, then `build_release`, `record_data` and `record_interface` with its commit.
+A new release needs a line in RELEASES, and then the steps in docs/internals/testing.md.
 """
 
 import subprocess
@@ -17,6 +17,11 @@ class Release(NamedTuple):
     soname: str
     leases: tuple = ("static", "raft")  # those of which stored data is kept
     builds_as_unity: bool = True
+
+    @property
+    def is_early(self):
+        """Whether it lacks `serve`, TLS, tokens and the backup."""
+        return self.version == "0.1.0"
 
     def _git(self, *words, **options):
         # Tests run as root, also in a checkout that another user owns.
@@ -42,6 +47,7 @@ class Release(NamedTuple):
 RELEASES = [
     Release("c887370", "0.1.0", "liblitefs.so.0.1", leases=("static",), builds_as_unity=False),
     Release("0bef75e", "0.1.0", "liblitefs.so.0.1"),
+    Release("eb50e74", "0.2.0", "liblitefs.so.0.1"),
 ]
 LAST = RELEASES[-1]
 

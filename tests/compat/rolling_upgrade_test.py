@@ -1,11 +1,12 @@
 """Nodes of the last release and of today in one raft cluster, under a writer whose commits wait for a quorum.
-After the upgrade the cluster goes to TLS.
+The cluster has a backup, and after the upgrade it goes to TLS. LITEFS_RELEASE names another release by its commit.
 
 LITEFS_RELEASES names the directory in which `build_release` builds that release, unless it has before. Each step prints
 the longest pause between two commits. That is a timing, and so no assertion.
 """
 
 import contextlib
+import json
 import os
 import shutil
 import sqlite3
@@ -15,9 +16,10 @@ from pathlib import Path
 
 from any_release import LITEFS, Case, main, primary_of, start_all, until
 from quorum_writer import QuorumWriter
-from releases import HERE, TOP
+from releases import HERE, LAST, TOP, release_of
 from secured import new_secret
 
+RELEASE = release_of(os.environ.get("LITEFS_RELEASE", LAST.commit))
 COMMITS_A_STEP = 10
 TABLE = "CREATE TABLE IF NOT EXISTS t(n INTEGER PRIMARY KEY)"
 # An empty replica gets a snapshot of a database whose log is much larger than its content.
@@ -25,29 +27,60 @@ LARGE_LOG = ("CREATE TABLE IF NOT EXISTS noise(x)", "INSERT INTO noise VALUES(ra
              "DELETE FROM noise", "VACUUM")
 
 
-def build_last_release():
+def build_release():
     directory = os.environ.get("LITEFS_RELEASES", TOP / "build/releases")
-    done = subprocess.run([sys.executable, "-B", HERE / "build_release", directory], stdout=subprocess.PIPE, text=True)
+    done = subprocess.run([sys.executable, "-B", HERE / "build_release", directory, RELEASE.commit],
+                          stdout=subprocess.PIPE, text=True)
     if done.returncode != 0:
         print(done.stdout, end="")
         sys.exit(done.returncode)
     return str(Path(done.stdout.strip(), "litefs"))
 
 
-OLD, NEW = build_last_release(), LITEFS
+OLD, NEW = build_release(), LITEFS
 
 
-class RollingUpgrade(Case):
+class BackedUpCase(Case):
+    def backup_section(self):
+        return {"url": f"file://{self.top}/store", "key": new_secret(), "interval": "100ms", "stop-timeout": "10m"}
+
+    def sync(self, node):
+        until(lambda: node.litefs("backup", "sync").returncode == 0)
+
+    def restored_rows(self, node, database, *flags):
+        node.output("restore", "--force", *flags, database, "restored.db")
+        with contextlib.closing(sqlite3.connect(node.directory / "restored.db")) as connection:
+            return connection.execute("SELECT n FROM t").fetchall()
+
+    def note_first_state(self, node):
+        self.sync(node)
+        self.first_position, self.first_rows = node.position("app.db"), node.sql("app.db", "SELECT n FROM t")
+
+    def check_backup(self, node, databases):
+        """It has the first state and the newest, and no gap between them."""
+        self.sync(node)
+        self.assertEqual(self.restored_rows(node, "app.db", "-txid", self.first_position), self.first_rows)
+        for database in databases:
+            self.assertEqual(self.restored_rows(node, database), node.sql(database, "SELECT n FROM t"), database)
+        listed, = json.loads(node.output("backup", "list", "--json", "app.db"))["databases"]
+        self.assertNotIn("gap", [span["begin"] for span in listed["spans"]])
+        node.output("backup", "verify", "-full", "-timeout", "10m")
+
+
+class RollingUpgrade(BackedUpCase):
     """On a busy machine raft may elect another primary at any time. So each verb makes sure of the one it needs."""
 
     def begin(self, *programs):
         """Starts a node for each program, the first as the primary, and the writer."""
-        self.nodes = self.cluster(3, "raft", start=False, durability={"level": "quorum"})
+        backup = {} if RELEASE.is_early else {"backup": self.backup_section()}
+        self.nodes = self.cluster(3, "raft", start=False, durability={"level": "quorum"}, **backup)
         for node, program in zip(self.nodes, programs):
             node.program = program
         start_all(self.nodes)
         self.databases = []
         self.create(self.nodes[0], "app.db", "WAL")
+        if backup:
+            self.note_first_state(self.nodes[0])
         self.running = self.enterContext(contextlib.ExitStack())
         self.writer = self.running.enter_context(QuorumWriter(self.nodes, "app.db"))
         self.writes_on(self.nodes[0])
@@ -106,9 +139,10 @@ class RollingUpgrade(Case):
 
     def upgrade(self, node, **sections):
         with self.step(f"upgrade of {self.name_of(node)}"):
+            node_id = node.status()["node_id"]
             node.stop()
             node.program = NEW
-            node.configure(**sections).start()
+            self.assertEqual(node.configure(**sections).start().status()["node_id"], node_id)
             self.all_may_fail()
 
     def change_security(self, security, by):
@@ -142,6 +176,8 @@ class RollingUpgrade(Case):
         acknowledged = {(commit.number,) for commit in self.writer.acknowledged}
         for node in self.nodes:
             self.assertEqual(acknowledged - set(node.sql("app.db", "SELECT n FROM t")), set(), f"lost on {node.name}")
+        if not RELEASE.is_early:
+            self.check_backup(next(node for node in self.nodes if node.program == NEW), self.databases)
 
     def test_replicas_first_and_then_to_tls(self):
         primary, *replicas = self.begin(OLD, OLD, OLD)
@@ -196,6 +232,33 @@ class RollingUpgrade(Case):
         self.live_together(*self.begin(NEW, OLD, OLD))
 
 
+class ServedUpgrade(BackedUpCase):
+    def test_an_application_writes_through_the_upgrade_and_empty_disks_get_it_all_back(self):
+        primary, replica = nodes = self.cluster(2, start=False, security={"secret": new_secret()},
+                                                backup={**self.backup_section(), "restore-if-empty": True})
+        for node in nodes:
+            node.use_serve().program = OLD
+        start_all(nodes)
+        with contextlib.closing(primary.connect("app.db")) as application:
+            application.executescript(f"PRAGMA journal_mode=WAL; {TABLE}")
+            self.note_first_state(primary)
+            for node in replica, primary:
+                node.stop()
+                application.execute("INSERT INTO t VALUES(NULL)")
+                node.program = NEW
+                node.start()
+                application.execute("INSERT INTO t VALUES(NULL)")
+                self.sync(primary)
+                replica.reach(primary, "app.db")
+        self.assertEqual(replica.sql("app.db", "SELECT count(*) FROM t"), [(4,)])
+        for node in replica, primary:
+            node.stop()
+            shutil.rmtree(node.data)
+        primary.start()
+        self.assertEqual(primary.sql("app.db", "INSERT INTO t VALUES(NULL)", "SELECT count(*) FROM t"), [(5,)])
+        self.check_backup(primary, ["app.db"])
+
+
 class LeftBehind(Case):
     def test_an_old_replica_of_a_primary_with_tls_logs_why_it_is_refused(self):
         primary, replica = self.cluster(2, start=False)
@@ -214,5 +277,10 @@ class LeftBehind(Case):
         until(replica.is_ready)
         replica.reach(primary, "app.db")
 
+
+if RELEASE.is_early:
+    del ServedUpgrade
+else:
+    del LeftBehind
 
 main()

@@ -1,4 +1,7 @@
-"""Backups as a release has stored them: backups/FORMAT-KIND.tar.xz, and in FORMAT-KIND.json their states."""
+"""Backups as a release has stored them: backups/NAME-KIND.tar.xz, and in NAME-KIND.json their states.
+
+NAME is the release's commit, or the version of the format.
+"""
 
 import hashlib
 import sys

@@ -1,6 +1,7 @@
 """The data directories that releases have left, as `record_data` keeps them under data/COMMIT/.
 
-NAME.tar.xz has a directory for each node of one cluster, and NAME.json says what they hold. NAME is LEASE-ENDING.
+NAME.tar.xz has a directory for each node of one cluster, and NAME.json says what they hold. NAME is LEASE-ENDING,
+with "serve-" before it if the nodes had no mounts.
 
     class Story(Case):
         def test_it_opens(self):
@@ -9,15 +10,19 @@ NAME.tar.xz has a directory for each node of one cluster, and NAME.json says wha
 """
 
 import contextlib
+import hashlib
 import json
 import subprocess
 import tempfile
 
 from any_release import sandbox
-from releases import HERE, RELEASES
+from releases import HERE, RELEASES, release_of
+from secured import Authority
 
 NODES = {"static": 2, "raft": 3}
 ENDINGS = ("stopped", "killed")
+SERVED = (("static", "killed"), ("raft", "stopped"))
+SECRET = hashlib.sha256(b"a stored cluster").hexdigest()  # it protects nothing
 # Raft's file names the members' URLs. The sandbox has a network of its own, so these ports are free.
 FIRST_PORT = 20301
 BOOT_ID = "00000000-0000-4000-8000-000000000001"
@@ -41,10 +46,12 @@ def rows_of(node, database):
 
 
 class StoredCluster:
-    def __init__(self, commit, lease, ending):
-        self.commit, self.lease, self.ending = commit, lease, ending
-        self.archive = HERE / "data" / commit / f"{lease}-{ending}.tar.xz"
-        self.record_file = self.archive.with_name(f"{lease}-{ending}.json")
+    def __init__(self, commit, lease, ending, way="mount"):
+        self.commit, self.lease, self.ending, self.way = commit, lease, ending, way
+        self.name = f"{way}-{lease}-{ending}".removeprefix("mount-")
+        self.has_tokens = self.knows_its_place = not release_of(commit).is_early
+        self.archive = HERE / "data" / commit / f"{self.name}.tar.xz"
+        self.record_file = self.archive.with_name(f"{self.name}.json")
 
     def record(self):
         return json.loads(self.record_file.read_text())
@@ -56,11 +63,18 @@ class StoredCluster:
             node.port, node.url = port, f"http://127.0.0.1:{port}"
             node.configure(http={"addr": f"127.0.0.1:{port}"}, lease={"advertise-url": node.url})
         for node in nodes:
+            if self.way == "serve":
+                node.use_serve()
             if self.lease == "raft":
                 node.configure(lease={"type": "raft", "raft": {"peers": [peer.url for peer in nodes]}},
-                               durability={"level": "quorum"})
+                               durability={"level": "quorum" if self.way == "mount" else "async"})
             else:
                 node.configure(lease={"advertise-url": nodes[0].url, "candidate": node is nodes[0]})
+        if self.has_tokens:
+            # A secret signs tokens. With certificates, the nodes keep a hash of each.
+            security = {"secret": SECRET} if self.lease == "static" else Authority(case.top / "authority").issue("node")
+            for node in nodes:
+                node.configure(security=security)
         return nodes
 
     def unpack(self, number, data_dir):
@@ -78,5 +92,7 @@ class StoredCluster:
 
 
 def stored_clusters(releases=RELEASES):
-    return [StoredCluster(release.commit, lease, ending)
-            for release in releases for lease in release.leases for ending in ENDINGS]
+    for release in releases:
+        yield from (StoredCluster(release.commit, lease, ending) for lease in release.leases for ending in ENDINGS)
+        if not release.is_early:
+            yield from (StoredCluster(release.commit, lease, ending, "serve") for lease, ending in SERVED)

@@ -20,6 +20,8 @@ class Stored(Case):
                          dict.fromkeys(record["databases"], "ready"))
         self.assertFalse((node.mount / record["deleted"]).exists())
         self.assertEqual(node.status()["cluster_id"], record["cluster_id"])
+        for kind, token in record.get("tokens", {}).items():
+            self.assertEqual(node.https("/info", token).status, {"valid": 200, "revoked": 401}[kind], node.name)
 
     def check_lost_states(self, node, expected):
         found = {}
@@ -58,10 +60,12 @@ class Stored(Case):
         until(lambda: all(node.is_ready() for node in nodes))
         for node, expected in zip(nodes, record["nodes"]):
             self.check_content(node, record)
-            self.assertEqual(node.status()["node_id"], expected["node_id"])
+            if not stored.knows_its_place:  # else it is a copy, which gets a new id
+                self.assertEqual(node.status()["node_id"], expected["node_id"])
         rows = {name: expected["rows"] for name, expected in record["databases"].items()} | {record["deleted"]: []}
         for name in rows:
             primary = self.write(nodes, name)
+            until(lambda: primary.position(name))
             for node in nodes:
                 node.reach(primary, name)
                 self.assertEqual(rows_of(node, name), rows[name] + [[1000, "today"]], (node.name, name))
@@ -89,13 +93,14 @@ class Stored(Case):
 
 
 def add_case(story, stored):
-    name = f"test_{stored.commit}_{stored.lease}_{stored.ending}_{story.__name__}"
+    name = f"test_{stored.commit}_{stored.name.replace('-', '_')}_{story.__name__}"
     setattr(Stored, name, lambda case: story(case, stored))
 
 
 for cluster in stored_clusters():
     add_case(Stored.goes_on, cluster)
-    add_case(Stored.goes_on_in_the_same_boot, cluster)
+    if cluster.ending == "killed" or not cluster.knows_its_place:
+        add_case(Stored.goes_on_in_the_same_boot, cluster)
     if cluster.lease == "static":
         add_case(Stored.replica_serves_alone, cluster)
 
