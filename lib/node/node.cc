@@ -178,6 +178,7 @@ Node::~Node() {
   roles_.reset();
   relay_.end();
   server_.reset();
+  primary_role_.reset();
   loop_.reset();
 }
 

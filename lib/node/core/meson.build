@@ -4,6 +4,7 @@ node_sources += files(
   'deferred_jobs.cc',
   'node_file.cc',
   'request_gate.cc',
+  'retried_writes.cc',
   'version.cc',
   'watchers.cc',
 )

@@ -68,10 +68,10 @@ void LeaseClient::take_note(const LeaseNote& note) {
   const bool is_same_cluster = note.cluster_id == parts_.node.cluster();
   if (is_same_cluster && (roster.value().epoch < roster_.epoch || roster.value() == roster_)) return;
   roster_ = roster.value();
-  disk_->post([this, note] {
-    Status stored = parts_.join(note.cluster_id, Epoch(), NodeId());
-    if (stored.ok()) stored = parts_.env.files.write_atomically(roster_path(parts_.options), as_bytes(note.text));
-    if (!stored.ok()) parts_.env.log.warning("cannot note the cluster's nodes").error(stored.error());
+  writes_.post("the cluster's nodes", [this, note]() -> Status {
+    TRY(parts_.join(note.cluster_id, Epoch(), NodeId()));
+    return parts_.reserve.lend(
+        [&] { return parts_.env.files.write_atomically(roster_path(parts_.options), as_bytes(note.text)); });
   });
 }
 

@@ -11,6 +11,7 @@
 #include "base/repeat_log.h"
 #include "node/cluster/roster.h"
 #include "node/cluster/static_lease.h"
+#include "node/core/retried_writes.h"
 #include "node/failover/role_parts.h"
 
 namespace litefs {
@@ -49,6 +50,7 @@ class LeaseClient {
   const RoleSettings& settings_;
   RepeatLog repeats_;
   const std::shared_ptr<Strand> disk_;
+  RetriedWrites writes_{parts_.threads.loop, parts_.threads.workers, parts_.env.log};
   std::unique_ptr<Lease> backend_;
   StaticLease* static_ = nullptr;
   LeaseState observed_;

@@ -137,10 +137,9 @@ Status ReplicaRole::session_welcomed(ReplicaSession& session, const wire::Welcom
   first_sync_.connected();
   options_.welcomed();
   options_.changed();
-  threads_.workers.post([this, welcome] {
-    Status stored = node_.cluster() == 0 ? node_.set_cluster(welcome.cluster_id) : Status();
-    if (stored.ok()) stored = node_.raise_epoch(welcome.epoch, welcome.node);
-    if (!stored.ok()) log_.error("cannot store the node's identity").error(stored.error());
+  writes_.post("the primary's epoch", [this, welcome]() -> Status {
+    if (node_.cluster() == 0) TRY(node_.set_cluster(welcome.cluster_id));
+    return node_.cluster() == welcome.cluster_id ? node_.raise_epoch(welcome.epoch, welcome.node) : Status();
   });
   return {};
 }
@@ -177,10 +176,7 @@ void ReplicaRole::look_whether_caught_up() {
 // One of them may become the primary, or this node: then they are told.
 void ReplicaRole::other_replicas(const std::vector<std::string>& urls) {
   if (source_.is_fetch()) return;
-  threads_.workers.post([&node = node_, log = log_, urls] {
-    const Status noted = node.set_replicas(urls);
-    if (!noted.ok()) log.warning("cannot note where other replicas are").error(noted.error());
-  });
+  writes_.post("the other replicas", [&node = node_, urls] { return node.set_replicas(urls); });
 }
 
 // The node that is asked may follow another primary itself. (The connector writes of the refusal.)

@@ -16,6 +16,7 @@
 #include "env/worker_pool.h"
 #include "node/cluster/survey.h"
 #include "node/core/node_file.h"
+#include "node/core/retried_writes.h"
 #include "node/replica/catch_up.h"
 #include "node/replica/database_receiver.h"
 #include "node/replica/first_sync.h"
@@ -114,6 +115,7 @@ class ReplicaRole final : public ReplicaSink {
   NodeFile& node_;
   const NodeThreads threads_;
   Log log_;
+  RetriedWrites writes_{threads_.loop, threads_.workers, log_};
   const ReplicaRoleOptions options_;
   ReplicaSource source_;
   FirstSync first_sync_;
