@@ -9,6 +9,9 @@ constexpr std::chrono::milliseconds kReleasedPause{20};
 constexpr int64_t kDeadMountFilesMaxNs = 1'000'000'000;
 // In the log of a start. After a kill all databases that were open may wait for a moment.
 constexpr size_t kWaitingNamedMax = 10;
+// A start may read the whole database before it finds the disk full. The pause is so many times as long as that took.
+constexpr int64_t kFullDiskPauseFactor = 4;
+constexpr const char* kWaitsForSpace = "it waits for free space";
 
 }  // namespace
 
@@ -30,7 +33,7 @@ void DatabaseStarter::start_all(Housekeeper& housekeeper) {
     if (started.error().code() == ErrorCode::kNotFound && housekeeper.was_removed(*database)) continue;
     if (started.error().code() == ErrorCode::kBusy) {
       if (++waiting > kWaitingNamedMax) continue;
-      parts_.env.log.warning("database waits for the processes that have it open")
+      parts_.env.log.warning("database waits for the processes that have it open, or for free space")
           .kv("database", database->name())
           .error(started.error());
     } else if (database->info().state != DatabaseState::kStopped) {
@@ -44,6 +47,24 @@ void DatabaseStarter::start_all(Housekeeper& housekeeper) {
 }
 
 Status DatabaseStarter::start(Database& database) {
+  const int64_t began_ns = parts_.env.clock.monotonic_ns();
+  {
+    MutexLock lock(mutex_);
+    const auto next = next_try_ns_.find(database.name());
+    if (next != next_try_ns_.end() && began_ns < next->second) return Error(ErrorCode::kBusy, kWaitsForSpace);
+    next_try_ns_.erase(database.name());
+  }
+  Status started = start_now(database);
+  if (started.ok() || started.error().code() != ErrorCode::kNoSpace) return started;
+  const Error waits(ErrorCode::kBusy, started.error().with_context(kWaitsForSpace).message());
+  database.lifecycle().wait_free(waits);
+  const int64_t now_ns = parts_.env.clock.monotonic_ns();
+  MutexLock lock(mutex_);
+  next_try_ns_[database.name()] = now_ns + kFullDiskPauseFactor * (now_ns - began_ns);
+  return waits;
+}
+
+Status DatabaseStarter::start_now(Database& database) {
   if (parts_.options.program.serve.is_on) return start_plain(database);
   Status started = try_to_start(database);
   // The role may have changed meanwhile. And a primary's database that is taken over goes on capturing.
@@ -57,8 +78,12 @@ Status DatabaseStarter::start(Database& database) {
 Status DatabaseStarter::start_plain(Database& database) {
   const Epoch epoch = parts_.databases.epoch();
   const Status started = database.lifecycle().plain().start(epoch);
-  // At once, as applications can write until then.
-  if (epoch.value == 0 && database.captures()) static_cast<void>(database.lifecycle().become_replica().ok());
+  if (epoch.value == 0 && database.captures()) {
+    // The present primary may lack its last commits, so the node is not ready before the two have compared it.
+    if (!node_.is_ready()) database.replica().set_shown(false);
+    // At once, as applications can write until then.
+    static_cast<void>(database.lifecycle().become_replica().ok());
+  }
   if (database.capture_epoch() != parts_.databases.epoch()) parts_.databases.set_due();
   // The front end reports a file that has not become a database.
   return database.state() == DatabaseState::kReady ? Status() : started;

@@ -4,6 +4,8 @@
 #pragma once
 
 #include <atomic>
+#include <map>
+#include <string>
 
 #include "node/failover/role_parts.h"
 #include "node/housekeeper.h"
@@ -19,13 +21,14 @@ class DatabaseStarter {
 
   // At the node's start. A database that cannot start waits or is stopped, and the log says why.
   void start_all(Housekeeper& housekeeper);
-  // kBusy: the database waits for processes or for descriptors, and the housekeeper tries again.
+  // kBusy: the database waits for processes, descriptors or free space, and the housekeeper tries again.
   Status start(Database& database);
   Status start_fenced(Database& database);
   // See Node::start_released().
   void start_released();
 
  private:
+  Status start_now(Database& database);
   Status start_plain(Database& database);
   Status try_to_start(Database& database);
   void start_released_now();
@@ -34,6 +37,9 @@ class DatabaseStarter {
   const RoleParts parts_;
   DeadMounts& dead_mounts_;
   const std::atomic<bool>& live_;  // other processes use the databases, which are never fenced
+  Mutex mutex_;                    // a leaf
+  // When each database that has met a full disk is tried again.
+  std::map<std::string, int64_t> next_try_ns_ GUARDED_BY(mutex_);
 };
 
 }  // namespace litefs

@@ -12,6 +12,7 @@ node_sources = files(
   'local_server.cc',
   'node.cc',
   'primary_repair.cc',
+  'readiness.cc',
   'scrubber.cc',
   'status_reporter.cc',
   'verify_work.cc',

@@ -8,9 +8,12 @@ void ReplicaLink::list_databases(const std::vector<PrimaryDatabase>& databases) 
   std::vector<wire::DatabaseHeld> here;
   for (const PrimaryDatabase& database : databases) {
     if (database.name.empty() || database.name.size() > wire::kNameBytesMax) continue;  // SenderSet says so
-    wire::DatabaseHeld& held = here.emplace_back(wire::DatabaseHeld{.name = database.name, .id = {}, .position = {}});
-    if (database.readable) held.id = database.id;
-    if (database.readable || peer_.kind == wire::kKindSurvey) held.position = database.position;
+    if (peer_.kind == wire::kKindSurvey) {
+      database.add_to_survey(here);
+    } else {
+      here.push_back(database.readable ? wire::DatabaseHeld{database.name, database.id, database.position}
+                                       : wire::DatabaseHeld{database.name, DatabaseId(), Position()});
+    }
   }
   Bytes pages;
   wire::append_databases_held(here, pages);

@@ -74,6 +74,13 @@ struct PrimaryDatabase {
   bool readable = true;
   std::optional<Permissions> permissions{};  // of its file; nothing: not known
   std::optional<TxId> commit{};              // through which its log is committed; nothing: all of it
+  std::optional<Position> last_real{};       // it has diverged, and its files have all commits through this position
+
+  // Adds what the answer to a survey says of it (wire_cluster.h).
+  void add_to_survey(std::vector<wire::DatabaseHeld>& answer) const {
+    if (last_real) answer.push_back({name, DatabaseId(), *last_real});
+    answer.push_back({name, readable ? id : DatabaseId(), position});
+  }
 };
 
 // A part of one record in a feed. A record comes in one piece or in several, in order.

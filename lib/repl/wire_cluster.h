@@ -14,7 +14,8 @@
 // epoch, unless it has seen a higher one, or this one of another node: it stores the epoch, leaves its primary or stops
 // being it, and takes no record of a lower epoch from then on. Every node answers with WELCOME and DATABASES_HELD, and
 // closes. It has promised where `seen` and `seen of` are the candidate's. Positions are those of the logs; database id
-// zero says that the database cannot be read now. Epoch 0 asks for no promise.
+// zero says that the database cannot be read now. Epoch 0 asks for no promise. A database that has stray writes on top
+// of its last real position is named twice in a row: at that position with id zero, and then as it is.
 //
 // A FETCH is a HELLO of kind 5, by the candidate whom the node has promised. The course is that of replication, with
 // the node in the primary's place, for the databases that the candidate names in DATABASES_HELD and no others.

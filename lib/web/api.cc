@@ -1,6 +1,7 @@
 #include "web/api.h"
 
 #include "node/node.h"
+#include "node/readiness.h"
 #include "node/status/status_view.h"
 #include "web/answers.h"
 #include "web/browser_guard.h"
@@ -174,11 +175,7 @@ Status Api::readiness(HttpExchange& exchange) {
     return Error(ErrorCode::kInvalid, "role: is neither primary nor replica");
   }
   if (is_winding_down_) return Error(ErrorCode::kBusy, "this node is stopping");
-  if (!node_.is_ready()) return Error(ErrorCode::kBusy, "this node is starting; /status says what it waits for");
-  for (const std::shared_ptr<Database>& database : node_.store().open_ones()) {
-    if (database->state() != DatabaseState::kFenced) continue;
-    return Error(ErrorCode::kBusy, "'" + database->name() + "' is fenced: " + database->info().detail);
-  }
+  TRY(check_ready(node_));
   const std::string role = node_role_name(node_.role());
   if (wanted && wanted != role) return Error(ErrorCode::kBusy, "this node's role is " + role);
   if (wanted == "primary" && !node_.takes_writes()) return node_.read_only();

@@ -73,6 +73,31 @@ TEST_CASE("a voter that has lost a database is no part of a majority") {
   CHECK(Survey(three_voters(true), {behind, damaged, answer_of(1, 1, {held_at("a", 0, 1)})}).check_enough(true).ok());
 }
 
+// What a node says of the database "a", which has stray writes on top of this transaction.
+std::vector<wire::DatabaseHeld> strayed_from(uint64_t txid) {
+  return {held_at("a", 1, txid, false), held_at("a", 0, txid + 1)};
+}
+
+TEST_CASE("stray writes are given up for the same commits, and kept rather than lose one") {
+  const SurveyAnswer behind = answer_of(3, 1, {held_at("a", 1, 1)}), strayed = answer_of(2, 2, strayed_from(5));
+  const SurveyAnswer clean = answer_of(1, 1, {held_at("a", 1, 5)});
+  for (const bool has_quorum_commits : {false, true}) {
+    const Roster roster = three_voters(has_quorum_commits);
+    CHECK(Survey(roster, {behind, strayed}).to_fetch().at("http://n2").at("a") == held_at("a", 0, 6).position);
+    CHECK(Survey(roster, {strayed, behind}).to_fetch().empty());
+    CHECK(Survey(roster, {strayed, clean}).to_fetch().contains("http://n1"));
+    CHECK(Survey(roster, {strayed, clean}).check_enough(true).ok());
+    CHECK(Survey(roster, {clean, strayed}).to_fetch().empty());
+    CHECK(Survey(roster, {behind, strayed}).check_enough(true).ok() == !has_quorum_commits);
+    CHECK(Survey(roster, {behind, strayed, answer_of(1, 1, strayed_from(5))}).check_enough(true).ok());
+  }
+}
+
+TEST_CASE("a node whose stray writes came before the end of its log cannot vouch for that end") {
+  const SurveyAnswer strayed = answer_of(2, 1, {held_at("a", 1, 5, false), held_at("a", 0, 9)});
+  CHECK_FALSE(Survey(three_voters(false), {answer_of(3, 1, {held_at("a", 1, 5)}), strayed}).check_enough(true).ok());
+}
+
 TEST_CASE("a replica that has caught up without one database knows that") {
   for (const DatabaseState state : {DatabaseState::kReady, DatabaseState::kStopped}) {
     CatchUp catch_up;

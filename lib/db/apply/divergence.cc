@@ -133,7 +133,8 @@ Result<Checksum> Divergence::write_lost_image(const std::string& path, Pgno size
   return sum;
 }
 
-Status Divergence::mark_diverged(const std::string& why) {
+Status Divergence::mark_diverged(const std::string& why, Cause cause) {
+  const std::optional<DivergenceNote> earlier = state_.status.info().diverged;
   const ControlState before = state_.control();
   if (before.current.size_pages == 0) return archive_and_remove_locked(why);
   ControlPoint point = before.current;
@@ -151,16 +152,19 @@ Status Divergence::mark_diverged(const std::string& why) {
     state_.store(state);
   }
   if (state_.log().last()) point.position.txid = std::max(point.position.txid, state_.log().last()->position.txid);
-  ++point.position.txid.value;
+  if (!earlier) ++point.position.txid.value;
+  DivergenceNote note = earlier.value_or(DivergenceNote{{}, before.current.position, true});
+  note.has_commits = note.has_commits && cause == Cause::kStrayWrites && state_.known_damage.pages().empty();
   env_.log.error("the database is in no state of its history; it will be compared with its primary's")
       .kv("database", paths_.name())
       .kv("why", why);
-  TRY(write_lost({.why = why,
-                  .position = point.position,
-                  .diverged_at = before.current.position,
-                  .size_pages = point.size_pages}));
+  TRY(write_lost(
+      {.why = why, .position = point.position, .diverged_at = note.last_real, .size_pages = point.size_pages}));
+  point.position.epoch = Epoch();  // so that no candidate takes the stray writes for the newest commits
+  note.state = point.position;
+  TRY(note.write(env_.files, paths_.diverged()));
   TRY(applier_.clear_log());
-  point.position.epoch = Epoch();  // so that no candidate takes it for the newest state
+  state_.status.set_diverged(note);
   state_.advance(point);
   replica_.forget_shown();
   state_.known_damage.clear();

@@ -13,6 +13,11 @@ namespace litefs {
 
 class Divergence {
  public:
+  enum class Cause {
+    kStrayWrites,  // an application has written while no node kept it out
+    kUnknown,      // such as damage, or another file in the database's place
+  };
+
   Divergence(CommittedState& state, History& history, OpenFiles& files, ReplicaFiles& replica, Applier& applier)
       : state_(state),
         env_(state.env),
@@ -28,7 +33,8 @@ class Divergence {
   Status keep(const std::string& why) REQUIRES(capture_mutex);
   // The files hold something that is not what the log and the page sums say. They stay, readable, under a position that
   // names their true content and that no primary knows, so that the next one it meets compares with it page by page.
-  Status mark_diverged(const std::string& why) REQUIRES(capture_mutex);
+  // The last real position is noted (db/state/divergence_note.h).
+  Status mark_diverged(const std::string& why, Cause cause = Cause::kStrayWrites) REQUIRES(capture_mutex);
 
  private:
   struct Lost {

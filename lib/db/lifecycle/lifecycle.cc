@@ -261,7 +261,7 @@ Status Lifecycle::mark_diverged(const std::string& why) {
   TRY(state_.usable());
   if (!state_.is_replica) return no_replica_error();
   snapshot_.abort_locked();
-  return parts_.divergence.mark_diverged(why);
+  return parts_.divergence.mark_diverged(why, Divergence::Cause::kUnknown);
 }
 
 Error Lifecycle::no_replica_error() const {

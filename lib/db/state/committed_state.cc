@@ -27,6 +27,9 @@ Status CommittedState::open() {
     doubt_sums();
   }
   sums_ = TRY(PageSums::open_closed(env.files, paths.sums(), sums_bytes));
+  if (current().position.epoch.value == 0 && current().size_pages != 0) {
+    status.set_diverged(DivergenceNote::read(env.files, paths.diverged()));
+  }
   return {};
 }
 

@@ -3,6 +3,7 @@ db_sources += files(
   'control.cc',
   'damage.cc',
   'directories.cc',
+  'divergence_note.cc',
   'history.cc',
   'known_damage.cc',
   'litefs_layout.cc',

@@ -38,6 +38,7 @@ class DatabasePaths {
   std::string past() const { return meta_ + "/past"; }
   std::string lost() const { return meta_ + "/lost"; }
   std::string damaged() const { return meta_ + "/damaged"; }
+  std::string diverged() const { return meta_ + "/diverged"; }
   // The super-journal elsewhere whose transaction had only to be committed (super_journal.cc).
   std::string prepared() const { return meta_ + "/prepared"; }
   // There while an application copies a file onto the mount that is to become the database.

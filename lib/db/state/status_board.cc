@@ -74,6 +74,11 @@ void StatusBoard::set_damage(const std::string& text) {
   if (!text.empty()) env_.log.error("the database is damaged").kv("database", name_).kv("what", text);
 }
 
+void StatusBoard::set_diverged(const std::optional<DivergenceNote>& note) {
+  MutexLock lock(mutex_);
+  diverged_ = note;
+}
+
 void StatusBoard::set_progress(uint64_t bytes, uint64_t total_bytes) {
   MutexLock lock(mutex_);
   if (info_.progress_total_bytes == 0) info_.progress_started_ns = env_.clock.monotonic_ns();
@@ -99,6 +104,7 @@ void StatusBoard::publish(const ControlState& control, const Position& received,
   info_.page_size = control.page_size;
   info_.size_pages = control.current.size_pages;
   info_.position = control.current.position;
+  info_.diverged = diverged_ && diverged_->state == info_.position ? diverged_ : std::nullopt;
   info_.log_bytes = log_bytes;
 }
 

@@ -11,6 +11,7 @@
 #include "db/state/control.h"
 #include "db/state/database_environment.h"
 #include "db/state/database_state.h"
+#include "db/state/divergence_note.h"
 
 namespace litefs {
 
@@ -33,6 +34,7 @@ struct DatabaseInfo {
   uint64_t progress_bytes = 0;
   uint64_t progress_total_bytes = 0;
   int64_t progress_started_ns = 0;
+  std::optional<DivergenceNote> diverged{};  // its files hold a state that no primary has had
 };
 
 class StatusBoard {
@@ -51,6 +53,8 @@ class StatusBoard {
   void set_detail(const std::string& text);
   // Stays until it is set anew, or the database is deleted or another one. Is logged where it is news.
   void set_damage(const std::string& text);
+  // Takes effect with the next publish(), and while the position is that of the note.
+  void set_diverged(const std::optional<DivergenceNote>& note);
   void set_progress(uint64_t bytes, uint64_t total_bytes);
   void count_commits(uint64_t commits);
   // Whether they were others.
@@ -62,6 +66,7 @@ class StatusBoard {
   const std::string name_;
   Mutex mutex_;
   DatabaseInfo info_ GUARDED_BY(mutex_);
+  std::optional<DivergenceNote> diverged_ GUARDED_BY(mutex_);
 };
 
 }  // namespace litefs

@@ -1,5 +1,6 @@
 #include "node/cluster/survey.h"
 
+#include <algorithm>
 #include <set>
 #include <tuple>
 
@@ -16,44 +17,77 @@ Rank rank_of(const Roster& roster, const SurveyAnswer& answer, const Position& p
   return {std::max(position.epoch, synced_counts ? answer.synced : Epoch()), position.epoch, position.txid};
 }
 
+// One node's copy of a database.
+struct SurveyedCopy {
+  const SurveyAnswer* at = nullptr;
+  Position position{};
+  Position real{};  // `position` without its stray writes
+  Rank rank{};
+  bool can_be_had = false;
+
+  // A diverged state has the TXID behind its log's end, and its files may not have reached that end.
+  bool is_lost() const {
+    if (position != real) return position.txid.value > real.txid.value + 1;
+    return position.epoch.value == 0 && position.txid.value != 0;
+  }
+};
+
+std::map<std::string, std::vector<SurveyedCopy>> copies_by_name(const Roster& roster,
+                                                                const std::vector<SurveyAnswer>& answers) {
+  std::map<std::string, std::vector<SurveyedCopy>> all;
+  for (const SurveyAnswer& answer : answers) {
+    for (const wire::DatabaseHeld& held : answer.databases) {
+      std::vector<SurveyedCopy>& copies = all[held.name];
+      if (copies.empty() || copies.back().at != &answer) copies.push_back({.at = &answer, .real = held.position});
+      SurveyedCopy& copy = copies.back();
+      copy.position = held.position;
+      copy.rank = rank_of(roster, answer, copy.real.epoch.value != 0 ? copy.real : copy.position);
+      copy.can_be_had = &answer == &answers.front() || held.id.value != 0;
+    }
+  }
+  return all;
+}
+
+// Stray writes are given up if another node has the same commits without them.
+SurveyedCopy best_of(const std::vector<SurveyedCopy>& copies) {
+  SurveyedCopy best;
+  for (const SurveyedCopy& copy : copies) {
+    if (copy.can_be_had && copy.rank > best.rank) best = copy;
+  }
+  for (const SurveyedCopy& copy : copies) {
+    if (best.position == best.real || !copy.can_be_had || copy.position != best.real || best.real == Position())
+      continue;
+    best.at = copy.at;
+    best.position = copy.position;
+  }
+  return best;
+}
+
 }  // namespace
 
 Roster roster_after_static_lease(NodeId last_primary) { return {.primary = last_primary}; }
 
 Survey::Survey(const Roster& roster, const std::vector<SurveyAnswer>& answers) : roster_(roster) {
-  struct Best {
-    Rank rank{};
-    const SurveyAnswer* at = nullptr;
-    Position position{};
-    Position here{};
-  };
-  std::map<std::string, Best> best;
-  for (const SurveyAnswer& answer : answers) {
-    const bool is_own = &answer == &answers.front();
-    for (const wire::DatabaseHeld& held : answer.databases) {
-      Best& known = best[held.name];
-      if (is_own) known.here = held.position;
-      const Rank rank = rank_of(roster, answer, held.position);
-      if ((is_own || held.id.value != 0) && rank > known.rank) known = {rank, &answer, held.position, known.here};
+  std::set<NodeId> beyond;
+  // These cannot vouch for what they have acknowledged. They count where no other voter is left to ask.
+  std::set<NodeId> unsure;
+  for (const auto& [name, copies] : copies_by_name(roster, answers)) {
+    const SurveyedCopy best = best_of(copies);
+    const Position here = copies.front().at == &answers.front() ? copies.front().position : Position();
+    if (best.at && best.position != here) to_fetch_[best.at->url][name] = best.position;
+    // Damage looks like a stray write. Where commits wait for a quorum, another voter has a sound copy.
+    const bool wants_sound_copy = roster.has_quorum_commits && best.position != best.real;
+    for (const SurveyedCopy& copy : copies) {
+      if (copy.real != best.real && copy.position != best.position && copy.rank > best.rank)
+        beyond.insert(copy.at->node);
+      if (copy.is_lost() || (wants_sound_copy && copy.position != copy.real)) unsure.insert(copy.at->node);
     }
   }
-  for (const auto& [name, found] : best) {
-    if (found.at && found.position != found.here) to_fetch_[found.at->url][name] = found.position;
-  }
-  // A node that has lost a database cannot tell what it has acknowledged. It counts where no other voter is left to
-  // ask.
-  const auto is_lost = [](const wire::DatabaseHeld& held) {
-    return held.position.epoch.value == 0 && held.position.txid.value != 0;
-  };
   std::set<NodeId> with_lost;
   for (const SurveyAnswer& answer : answers) {
-    const auto is_beyond = [&](const wire::DatabaseHeld& held) {
-      const Best& found = best[held.name];
-      return held.position != found.position && rank_of(roster, answer, held.position) > found.rank;
-    };
-    if (std::any_of(answer.databases.begin(), answer.databases.end(), is_beyond)) continue;
+    if (beyond.contains(answer.node)) continue;
     with_lost.insert(answer.node);
-    if (std::none_of(answer.databases.begin(), answer.databases.end(), is_lost)) heard_.push_back(answer.node);
+    if (!unsure.contains(answer.node)) heard_.push_back(answer.node);
   }
   if (std::includes(with_lost.begin(), with_lost.end(), roster.voters.begin(), roster.voters.end())) {
     heard_.assign(with_lost.begin(), with_lost.end());

@@ -179,7 +179,7 @@ Status Candidacy::fetch(const std::string& url, const Positions& wanted) {
     const std::shared_ptr<Database> database = parts_.store.find(name);
     const Position here = database ? database->info().received : Position();
     // A former primary's application may have committed since.
-    if (here == position || (is_done && position.before(here))) continue;
+    if (here == position || (is_done && position.epoch.value != 0 && position.before(here))) continue;
     return Error(ErrorCode::kUnavailable,
                  "'" + name + "' is newer at " + url + ", and cannot be fetched" + (why.empty() ? "" : ": " + why));
   }

@@ -51,7 +51,9 @@ Status DatabaseRoles::align(const std::shared_ptr<Database>& database, Epoch epo
       return Error(ErrorCode::kBusy, "a commit waits for replicas");
     }
   }
-  if (database->capture_epoch() == epoch) return is_elected_ ? database->lifecycle().leave_epoch_zero() : Status();
+  if (database->capture_epoch() == epoch && database->replica().shown()) {
+    return is_elected_ ? database->lifecycle().leave_epoch_zero() : Status();
+  }
   const bool was_replica = database->is_replica();
   TRY(database->lifecycle().become_primary(epoch));
   if (was_replica && !database->is_resting()) begins_capture_(database);

@@ -43,10 +43,12 @@ Positions RoleParts::positions() const {
   Positions positions;
   const bool is_demoted = databases.epoch().value == 0;
   for (const PrimaryDatabase& database : primary.databases()) {
-    Position position = database.position;
-    // Divergence::mark_diverged() counts one up for a state that is in lost/, and that no successor will ever get.
-    const bool is_diverged = database.readable && position.epoch.value == 0 && position.txid.value != 0;
-    if (is_demoted && is_diverged) --position.txid.value;
+    // A diverged state is in lost/, and no successor will ever get it.
+    const std::shared_ptr<Database> here =
+        is_demoted && database.position.epoch.value == 0 ? store.find(database.name) : nullptr;
+    const std::optional<DivergenceNote> diverged = here ? here->info().diverged : std::nullopt;
+    Position position = diverged ? diverged->last_real : database.position;
+    if (here && database.readable && position == kUnknownPosition) position = Position();
     positions.emplace_hint(positions.end(), database.name, position);
   }
   return positions;
@@ -54,9 +56,7 @@ Positions RoleParts::positions() const {
 
 SurveyAnswer RoleParts::own_answer() const {
   SurveyAnswer own{.node = node.node(), .synced = node.epochs().synced};
-  for (const PrimaryDatabase& database : primary.databases()) {
-    own.databases.push_back({database.name, database.id, database.position});
-  }
+  for (const PrimaryDatabase& database : primary.databases()) database.add_to_survey(own.databases);
   return own;
 }
 

@@ -26,12 +26,14 @@ std::optional<PrimaryDatabase> describe(const DatabaseInfo& info) {
   const bool readable = info.state == DatabaseState::kReady;
   if (readable && (info.id.value == 0 || info.received.txid.value == 0)) return std::nullopt;
   const bool is_unknown = info.state == DatabaseState::kStopped && info.received.txid.value == 0;
+  const bool has_commits = info.diverged && info.diverged->has_commits && info.received == info.position;
   return PrimaryDatabase{.name = info.name,
                          .id = info.id,
                          .position = is_unknown ? kUnknownPosition : info.received,
                          .readable = readable,
                          .permissions = info.permissions,
-                         .commit = info.position.txid};
+                         .commit = info.position.txid,
+                         .last_real = has_commits ? std::optional(info.diverged->last_real) : std::nullopt};
 }
 
 }  // namespace
@@ -96,10 +98,7 @@ void PrimaryRole::replica_joined(const NodeIdentity& replica) {
   followers_.joined(replica);
   owner_->followers_changed();
   if (replica.url.empty()) return;
-  threads_.workers.post([&node = node_, log = log_, url = replica.url] {
-    Status noted = node.note_replica(url);
-    if (!noted.ok()) log.warning("cannot note where a replica is").error(noted.error());
-  });
+  writes_.post("the replica at " + replica.url, [&node = node_, url = replica.url] { return node.note_replica(url); });
 }
 
 void PrimaryRole::replica_compared(NodeId replica, const std::vector<PrimaryDatabase>& listed,

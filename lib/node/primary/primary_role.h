@@ -8,6 +8,7 @@
 
 #include "db/store.h"
 #include "node/core/node_file.h"
+#include "node/core/retried_writes.h"
 #include "node/primary/followers.h"
 #include "node/primary/log_feed.h"
 #include "repl/session_interfaces.h"
@@ -89,6 +90,7 @@ class PrimaryRole final : public PrimarySource {
   Owner* owner_ = nullptr;
   NodeThreads threads_;
   Log log_;
+  RetriedWrites writes_{threads_.loop, threads_.workers, log_};
   PrimaryRoleOptions options_;
   Epoch epoch_;  // 0: not primary
   bool is_catching_up_ = false;

@@ -153,9 +153,9 @@ void FirstSync::show_as_last_seen(bool refused) {
   bool all = true, any = false;
   for (const std::shared_ptr<Database>& database : store_.all()) {
     any = any || database->replica().was_shown();
-    if (!database->replica().was_shown() || database->replica().shown()) continue;
+    if (database->replica().shown() || !(database->replica().was_shown() || database->exists())) continue;
     if (delays(*database)) all = false;
-    if (database->attached()) options_.show(database->name());
+    if (database->replica().was_shown() && database->attached()) options_.show(database->name());
   }
   if (ready_ || !any || !all) return;
   ready_ = true;

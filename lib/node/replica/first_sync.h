@@ -7,7 +7,7 @@
 //
 // The primary may be out of reach for a while after the start (lease.primary-wait). Then those databases are shown as
 // they are that this node has shown as the primary's before: an outage of the primary takes no reads away. The other
-// databases wait for the primary, for as long as that takes, with a reminder in the log at growing intervals. A
+// databases and the node's readiness wait for the primary, for as long as that takes, with reminders in the log. A
 // database that cannot take what the primary sends, as the disk is full, is treated likewise.
 //
 // Once shown, a database stays so until it is removed, whatever becomes of the connection. Thread rule: the loop's

@@ -3,6 +3,7 @@
 #include "db/files/companion_owners.h"
 #include "env/beneath.h"
 #include "env/process.h"
+#include "node/readiness.h"
 #include "services/node_services.h"
 #include "tools/daemon/exec.h"
 #include "tools/daemon/hidden_secrets.h"
@@ -14,6 +15,7 @@
 namespace litefs {
 namespace {
 
+constexpr std::chrono::milliseconds kFilesLookEvery{100};
 // An application is started when its databases can be read, or after this long.
 constexpr std::chrono::seconds kReadableMax{30};
 // How often a stop asks the proxy whether its requests have ended.
@@ -32,8 +34,17 @@ Result<int> run_application(Node& node, RunningConfig& config, Signals& signals,
   supervision.exit_on_error = options.program.exit_on_error;
   // With lease.promote the commands are to run on the primary.
   const bool waits = !options.program.skip_sync || (options.lease.promote && options.candidate);
-  while (waits && !node.is_ready()) {
-    const Signals::Event event = signals.wait(std::nullopt);
+  for (std::string told; waits;) {
+    std::optional<std::chrono::steady_clock::time_point> next_look;
+    if (node.is_ready()) {
+      const Status safe = options.exec.empty() ? Status() : check_files_are_safe(node);
+      if (safe.ok()) break;
+      if (told != safe.error().message())
+        config.log().warning("the application does not start yet").error(safe.error());
+      told = safe.error().message();
+      next_look = std::chrono::steady_clock::now() + kFilesLookEvery;
+    }
+    const Signals::Event event = signals.wait(next_look);
     if (supervision.node_failed()) return 1;
     if (event.stops()) return 0;
     if (event.reloads()) supervision.reload();

@@ -28,11 +28,12 @@ void examine_role(Examination& exam) {
   if (!status["detail"].text().empty()) exam.warning("node", status["detail"].text(), "see the node's log");
 }
 
-const char* advice_for(const std::string& state, const std::string& detail) {
-  if (detail.starts_with("not replicated") && detail.ends_with("Permission denied")) {
+const char* advice_for(const std::string& state, const std::string& detail, bool serves) {
+  const bool is_unreplicated = serves && state == "fenced";
+  if (is_unreplicated && detail.ends_with("Permission denied")) {
     return "let the node's user write the file, for example by its group and 'chmod 660'";
   }
-  if (detail.starts_with("not replicated")) return "mend that, or move the file out of the data directory";
+  if (is_unreplicated) return "mend that, or move the file out of the data directory";
   return state == "fenced" ? "end the processes that have it open since before the node's start"
                            : "put its files back and restart the node, or give it up with 'litefs delete'";
 }
@@ -48,7 +49,7 @@ void examine_databases(Examination& exam) {
     if (state != "stopped" && state != "fenced") {
       if (++warnings <= kDoctorDatabasesMax) exam.warning("databases", what, "if that lasts, see the node's log");
     } else if (++problems <= kDoctorDatabasesMax) {
-      exam.problem("databases", what, advice_for(state, db["detail"].text()));
+      exam.problem("databases", what, advice_for(state, db["detail"].text(), exam.serves));
     }
   }
   if (problems + warnings == 0) exam.ok("databases", std::to_string(databases.size()) + " ready");

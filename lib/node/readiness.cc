@@ -1,0 +1,38 @@
+#include "node/readiness.h"
+
+#include "node/node.h"
+
+namespace litefs {
+namespace {
+
+Status check_databases(Node& node, bool minds_fenced) {
+  // Stopped and fenced databases are not evicted.
+  for (const std::shared_ptr<Database>& database : node.store().open_ones()) {
+    const DatabaseInfo info = database->info();
+    if (info.state == DatabaseState::kStopped || (minds_fenced && info.state == DatabaseState::kFenced)) {
+      return Error(ErrorCode::kBusy, "'" + info.name + "' is " + database_state_name(info.state) + ": " + info.detail);
+    }
+    if (node.is_primary()) continue;
+    if (info.diverged || info.position == kUnknownPosition) {
+      return Error(ErrorCode::kBusy, "'" + info.name + "' differs from the primary's, and waits for its content");
+    }
+  }
+  return {};
+}
+
+}  // namespace
+
+Status check_ready(Node& node) {
+  if (node.node_file().is_superseded() && !node.is_primary() && !node.reaches_primary()) {
+    return Error(ErrorCode::kBusy, kSupersededText);
+  }
+  if (!node.is_ready()) return Error(ErrorCode::kBusy, "this node is starting; /status says what it waits for");
+  return check_databases(node, true);
+}
+
+Status check_files_are_safe(Node& node) {
+  // A primary's fenced file has the right content, and its commits are replicated as soon as the node can read it.
+  return node.options().program.serve.is_on ? check_databases(node, !node.is_primary()) : Status();
+}
+
+}  // namespace litefs
