@@ -295,6 +295,8 @@ class PosixFileSystem final : public FileSystem {
     if (!source.ok()) return shared_error(errno, "rename " + from);
     const Beneath target = place_of(to);
     if (target.ok() && renameat(source.directory(), source.name(), target.directory(), target.name()) == 0) return {};
+    if (errno == EXDEV)
+      return Error(ErrorCode::kUnsupported, "rename " + from + " to " + to + ": " + errno_text(EXDEV));
     return shared_error(errno, "rename " + from + " to " + to);
   }
 

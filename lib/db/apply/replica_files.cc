@@ -134,7 +134,7 @@ Status ReplicaFiles::try_put_file_in_place(const FileInfo* like) {
   TRY(files_.permissions.give_to(paths_.load(), like ? like->permissions() : Permissions{above.uid, above.gid, 0600}));
   TRY(make_parents(files_.directories(), paths_.name(), TRY(env_.files.info(paths_.load())).uid));
   if (env_.plain) return put_plain_file_in_place();
-  TRY(env_.files.rename(paths_.load(), paths_.database()));
+  TRY(move_file(env_.files, paths_.load(), paths_.database()));
   files_.end_guard();
   return {};
 }
@@ -150,12 +150,15 @@ Status ReplicaFiles::put_plain_file_in_place() {
     fills = next_locks_->try_lock(LockFile::kDatabase, kPendingByte, kLockBytes, LockKind::kExclusive).ok() &&
             TRY(env_.files.info(paths_.database())).size_bytes == 0;
   }
-  if (!fills) next_locks_ = TRY(direct_lock_client(env_.files, paths_.database(), paths_.load()));
-  TRY(next_locks_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kExclusive));
   if (!fills) {
-    TRY(next_locks_->try_lock(LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared));
-    return env_.files.rename(paths_.load(), paths_.database());
+    return move_file(env_.files, paths_.load(), paths_.database(),
+                     [&](const std::string& path) NO_THREAD_SAFETY_ANALYSIS -> Status {
+                       next_locks_ = TRY(direct_lock_client(env_.files, paths_.database(), path));
+                       TRY(next_locks_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kExclusive));
+                       return next_locks_->try_lock(LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared);
+                     });
   }
+  TRY(next_locks_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kExclusive));
   const std::unique_ptr<File> file = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
   TRY(copy_content(*TRY(env_.files.open(paths_.load(), OpenMode::kReadOnly)), *file));
   TRY(file->sync());

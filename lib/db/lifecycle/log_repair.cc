@@ -8,6 +8,8 @@
 
 #include <algorithm>
 
+#include "db/state/directories.h"
+
 namespace litefs {
 
 Status LogRepair::open_own_files() {
@@ -127,7 +129,7 @@ Status LogRepair::salvage(const std::string& why) {
   const std::string file = paths_.database().substr(paths_.database().rfind('/') + 1);
   TRY(env_.files.make_directories(aside));
   for (const char* suffix : {"", "-wal", "-journal"}) {
-    Status moved = env_.files.rename(paths_.database() + suffix, aside + "/" + file + suffix);
+    Status moved = move_file(env_.files, paths_.database() + suffix, aside + "/" + file + suffix);
     if (!moved.ok() && moved.error().code() != ErrorCode::kNotFound) return moved;
   }
   TRY(env_.files.rename(paths_.log(), aside + "/log"));

@@ -2,9 +2,37 @@
 
 #include <sys/stat.h>
 
+#include "changelog/page_codec.h"
 #include "sqlite/file_owner.h"
 
 namespace litefs {
+
+Status move_file(FileSystem& files, const std::string& from, const std::string& to,
+                 const std::function<Status(const std::string& path)>& prepare) {
+  const auto give_name = [&](const std::string& path) -> Status {
+    if (prepare) TRY(prepare(path));
+    return files.rename(path, to);
+  };
+  Status moved = give_name(from);
+  if (moved.ok() || moved.error().code() != ErrorCode::kUnsupported) return moved;
+  // No database's name has this suffix. The next attempt removes what a crash leaves.
+  const std::string beside = directory_of(to) + "/.litefs-" + hex16(page_hash(0, as_bytes(to)).value) + "-shm";
+  const auto copy = [&]() -> Status {
+    const std::unique_ptr<File> source = TRY(files.open(from, OpenMode::kReadOnly));
+    TRY(files.remove_if_there(beside));
+    const std::unique_ptr<File> target = TRY(files.open(beside, OpenMode::kCreateNew));
+    TRY(give_permissions(files, beside, TRY(source->info()).permissions()));
+    TRY(copy_content(*source, *target));
+    return target->sync();
+  };
+  moved = copy();
+  if (moved.ok()) moved = give_name(beside);
+  if (!moved.ok()) static_cast<void>(files.remove_if_there(beside).ok());
+  TRY(moved);
+  TRY(files.sync_directory(directory_of(to)));
+  TRY(files.remove(from));
+  return files.sync_directory(directory_of(from));
+}
 
 Status make_private_directory(FileSystem& files, const std::string& path) {
   TRY(files.make_directories(path));

@@ -25,6 +25,11 @@ Status make_parents(const DatabaseDirectories& directories, const std::string& n
 // Those of `name` that are empty, from below.
 Status remove_empty_parents(const DatabaseDirectories& directories, const std::string& name);
 
+// Renames a file into or out of DATA/db, which may be a mount of its own. Between mounts a synced copy gets the name,
+// and then `from` is removed: a crash may leave both. `prepare` is called with each file that is about to get the name.
+Status move_file(FileSystem& files, const std::string& from, const std::string& to,
+                 const std::function<Status(const std::string& path)>& prepare = nullptr);
+
 // Makes DATA/meta. The change logs have the content of all databases, whatever their modes. A umask that lets others
 // write is meant for users who share the node.
 Status make_private_directory(FileSystem& files, const std::string& path);

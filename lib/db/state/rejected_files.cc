@@ -4,6 +4,7 @@
 #include <functional>
 
 #include "base/types.h"
+#include "db/state/directories.h"
 #include "db/state/paths.h"
 
 namespace litefs {
@@ -50,7 +51,7 @@ Status make_rejected_directory(FileSystem& files, const std::string& data_dir) {
 
 Result<std::string> keep_rejected_file(FileSystem& files, const RejectedName& name, const std::string& path) {
   const std::string to = TRY(free_path(files, name));
-  TRY(files.rename(path, to));
+  TRY(move_file(files, path, to));
   TRY(files.sync_directory(directory(name.data_dir)));
   TRY(files.sync_directory(directory_of(path)));
   return to;
