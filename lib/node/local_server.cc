@@ -6,6 +6,7 @@
 
 #include "node/node.h"
 #include "node/verify_work.h"
+#include "sqlite/whole_database.h"
 
 namespace litefs {
 namespace {
@@ -31,6 +32,23 @@ Result<std::string> captured_position(Node& node, const std::string& name) {
   return position_text(database->position());
 }
 
+// Whether waiting does not help. `litefs serve` keeps trying a file that has no header or is cut short.
+bool is_broken(Node& node, Database& database) {
+  if (database.state() == DatabaseState::kStopped) return true;
+  if (database.state() != DatabaseState::kFenced || !node.options().program.serve.is_on) return false;
+  const auto check_file = [&]() -> Status {
+    const std::unique_ptr<File> file =
+        TRY(node.environment().files.open(database.paths().database(), OpenMode::kReadOnly));
+    uint8_t first[kDatabaseHeaderBytes];
+    const size_t first_bytes = TRY(file->read_at(0, first));
+    const DatabaseHeader header = TRY(DatabaseHeader::parse(ByteView(first, first_bytes)));
+    return check_whole(header, TRY(file->info()).size_bytes);
+  };
+  const Status checked = check_file();
+  return !checked.ok() &&
+         (checked.error().code() == ErrorCode::kInvalid || checked.error().code() == ErrorCode::kCorrupt);
+}
+
 // Those that change something, or hand out a database's content.
 bool is_audited(const LocalRequest& request) {
   using Kind = LocalRequest::Kind;
@@ -52,7 +70,8 @@ Status may_import(Node& node, const std::string& name) {
   // One that does not exist yet, or was deleted, is opened by its creation.
   if (info.state == DatabaseState::kReady || (info.state == DatabaseState::kOpening && info.size_pages == 0)) return {};
   return Error(ErrorCode::kBusy, "'" + name + "' is " + database_state_name(info.state) +
-                                     (info.detail.empty() ? "" : ": " + info.detail));
+                                     (info.detail.empty() ? "" : ": " + info.detail) +
+                                     (is_broken(node, *database) ? kImportReplacesIt : ""));
 }
 
 LocalServer::LocalServer(Node& node, const NodeEnvironment& environment, const NodeThreads& threads)

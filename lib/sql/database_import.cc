@@ -6,6 +6,7 @@
 
 #include "env/beneath.h"
 #include "env/process.h"
+#include "node/admin/local_requests.h"
 #include "sql/sqlite_api.h"
 
 namespace litefs {
@@ -19,8 +20,17 @@ class DatabaseImport {
   DatabaseImport(ImportDestination& destination, SourceDatabase& source, const ImportOptions& options)
       : destination_(destination), source_(source), options_(options), path_(destination.path()) {}
 
-  Result<std::string> run() {
-    TRY(open_destination());
+  // `succeed` is given if the database takes the place of a deleted one. It is called before any content is written.
+  Result<std::string> run(const std::function<void()>& succeed) {
+    if (const Status opened = open_destination(); !opened.ok()) {
+      const ErrorCode code = opened.error().code();
+      const bool is_unreadable = code == ErrorCode::kInvalid || code == ErrorCode::kCorrupt;
+      return Error(code, opened.error().message() + (is_unreadable && !is_refused_ ? kImportReplacesIt : ""));
+    }
+    if (succeed) {
+      succeed();
+      wal_after_ = true;
+    }
     TRY(copy());
     set_mode();
     connection_.reset();
@@ -41,7 +51,9 @@ class DatabaseImport {
       if (tried.ok() || tried.error().code() != ErrorCode::kBusy) return tried;
       if (std::chrono::steady_clock::now() >= until) return in_the_way();
       TRY(options_.pause(kLockRetry));
-      TRY(options_.ask_node());  // a node that has become a replica keeps the lock itself
+      const Status asked = options_.ask_node();  // a node that has become a replica keeps the lock itself
+      is_refused_ = !asked.ok();
+      TRY(asked);
     }
   }
 
@@ -59,6 +71,8 @@ class DatabaseImport {
 
   Status open_destination() {
     connection_ = TRY(destination_.connect());
+    // With this SQLite overlooks a damaged schema, which the import overwrites anyway.
+    TRY(connection_->exec("PRAGMA writable_schema=ON"));
     std::string mode;
     TRY(until_free([&] { return look_at_destination(&mode); }));
     wal_after_ = is_new_ ? source_.is_wal() : mode == "wal";
@@ -157,6 +171,7 @@ class DatabaseImport {
   const ImportOptions& options_;
   const std::string path_;
   std::unique_ptr<SqliteConnection> connection_;
+  bool is_refused_ = false;  // by the node, and not by SQLite
   bool is_new_ = false;
   bool wal_after_ = false;
   bool left_wal_ = false;  // for the import alone
@@ -191,8 +206,28 @@ Status check_import_name(FileSystem& files, const std::string& top, const std::s
   return {};
 }
 
-Result<std::string> import_into(ImportDestination& destination, SourceDatabase& source, const ImportOptions& options) {
-  return DatabaseImport(destination, source, options).run();
+bool import_replaces(const Error& refusal) { return refusal.message().ends_with(kImportReplacesIt); }
+
+Result<std::string> import_into(const ImportTarget& target, SourceDatabase& source, const ImportOptions& options) {
+  const Result<FileInfo> former = target.files.info(target.data_dir + "/db/" + options.name);
+  const auto attempt = [&](bool is_successor) -> Result<std::string> {
+    const std::unique_ptr<ImportDestination> destination = TRY(target.reach());
+    const std::function<void()> succeed = [&] {
+      if (!former.ok()) return;
+      const Permissions had = former.value().permissions();
+      const Status set = target.files.set_owner(destination->path(), had.uid, had.gid, had.mode);
+      if (!set.ok()) options.warn("'" + options.name + "' lacks its former owner or mode: " + set.error().message());
+    };
+    return DatabaseImport(*destination, source, options).run(is_successor ? succeed : nullptr);
+  };
+  Result<std::string> position = attempt(false);
+  if (position.ok() || !import_replaces(position.error())) return position;
+  if (const Status removed = target.remove(); !removed.ok()) {
+    return removed.error().with_context(position.error().message());
+  }
+  position = attempt(true);
+  if (position.ok()) return position;
+  return position.error().with_context("'" + options.name + "' could not be opened, and was deleted for this import");
 }
 
 }  // namespace litefs

@@ -8,12 +8,13 @@
 //   NAME in WAL, other page size   only while no other process has NAME open
 //   NAME in a rollback mode        readers and writers are waited for (SQLite's EXCLUSIVE lock); connections stay open
 //   no NAME                        it is made, in the file's journal mode
+//   NAME cannot be opened          it is deleted, which needs it closed, and made anew in WAL mode: two transactions
 //
 // Who is in the way longer than `wait` is named in the error. The schema's version is raised, so
-// that connections forget the schema they know. On every error NAME is as it was; one that did not
-// exist may be left as an empty file, which SQLite takes for an empty database and no replica sees;
-// one that had to leave WAL for another page size is in DELETE mode where the writer was killed.
-// Thread rule: one thread, which may wait.
+// that connections forget the schema they know. On every error NAME is as it was, unless it was deleted; one that did
+// not exist may be left as an empty file, which SQLite takes for an empty database and no replica sees; one that had to
+// leave WAL for another page size is in DELETE mode where the writer was killed. Thread rule: one thread, which may
+// wait.
 #pragma once
 
 #include <chrono>
@@ -59,7 +60,18 @@ struct ImportOptions {
 // message what `top` is, as "on the mount".
 Status check_import_name(FileSystem& files, const std::string& top, const std::string& name, const std::string& where);
 
+// How an import gets at its database.
+struct ImportTarget {
+  FileSystem& files;
+  std::string data_dir;
+  std::function<Result<std::unique_ptr<ImportDestination>>()> reach;  // asks the node first
+  std::function<Status()> remove;                                     // as `litefs delete`
+};
+
+// Whether this refusal of the node's leaves import_into() a way.
+bool import_replaces(const Error& refusal);
+
 // Answers the database's new position.
-Result<std::string> import_into(ImportDestination& destination, SourceDatabase& source, const ImportOptions& options);
+Result<std::string> import_into(const ImportTarget& target, SourceDatabase& source, const ImportOptions& options);
 
 }  // namespace litefs

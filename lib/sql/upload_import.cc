@@ -42,14 +42,19 @@ Status import_through_vfs(NodeAccess& access, Node& node, const ImportJob& job) 
     return check_cancelled(job);
   };
   options.warn = [&](const std::string& what) { access.log().warning("import incomplete").kv("detail", what); };
-  TRY(options.ask_node());
-  const std::unique_ptr<ImportDestination> destination = TRY(vfs_destination(access, job.name));
+  const auto reach = [&]() -> Result<std::unique_ptr<ImportDestination>> {
+    TRY(options.ask_node());
+    return vfs_destination(access, job.name);
+  };
+  if (const auto reached = reach(); !reached.ok() && !import_replaces(reached.error())) return reached.error();
+  const ImportTarget target{access.files(), node.options().data_dir, reach,
+                            [&] { return access.delete_database(job.name); }};
   TRY(read_source_header(access.files(), job.file));
   // The file is the node's own copy, so SQLite may write beside it, as it does to read one in WAL mode.
   const std::unique_ptr<SourceDatabase> source =
       TRY(SourceDatabase::open(access.files(), job.file, SqliteConnection::Mode::kReadWrite, job.file));
   TRY(check_until_cancelled(*source, job));
-  TRY(import_into(*destination, *source, options));
+  TRY(import_into(target, *source, options));
   return {};
 }
 

@@ -7,7 +7,9 @@
 #include <array>
 #include <cctype>
 #include <map>
+#include <sstream>
 
+#include "base/mutex.h"
 #include "node/admin/local_requests.h"
 #include "tools/backup/node_backup.h"
 #include "tools/backup/restore_target.h"
@@ -113,15 +115,35 @@ class ClusterRestore {
     if (request_.restore.force || live_.empty()) return {};
     return Error(synced.error().code(), "the present state is not in a store, so the restore could not be undone: " +
                                             synced.error().message() +
-                                            ". Nothing was changed; 'litefs export' saves it, and --force goes on");
+                                            ". Nothing was changed; --force goes on. 'litefs export' saves a database "
+                                            "that is neither stopped nor damaged");
   }
 
   std::string staged_path(size_t number) const { return directory_ + "/" + std::to_string(number) + ".db"; }
 
+  // A position says what the pages should be. Only the node's socket can have them verified.
+  bool is_sound(const std::string& name, const RestoreProgress& progress) {
+    if (context_.node.is_remote()) return false;
+    MutexLock turn(verifying_);
+    std::string lines;
+    const auto go_on = [&] { return progress(0, 0); };
+    const auto take = [&](ByteView bytes) {
+      lines.append(bytes.begin(), bytes.end());
+      return go_on();
+    };
+    if (!context_.node.receive(verify_request(name), take, go_on).ok()) return false;
+    std::istringstream in(lines);
+    for (std::string line; std::getline(in, line);) {
+      if (Json::parse(line)["ok"].is_true()) return true;
+    }
+    return false;
+  }
+
   // On the session's threads.
   Status stage(size_t number, PastDatabase& state, RestoredDatabase& entry, const RestoreProgress& progress) {
     const auto live = live_.find(entry.name);
-    entry.is_unchanged = live != live_.end() && live->second.checksum == state.info().position.checksum;
+    entry.is_unchanged = live != live_.end() && live->second.checksum == state.info().position.checksum &&
+                         is_sound(entry.name, without_counting(progress));
     if (entry.is_unchanged) {
       entry.new_position = position_text(live->second);
       return {};
@@ -135,7 +157,10 @@ class ClusterRestore {
       TRY(context_.check_interrupted());
       const std::map<std::string, Position> before = TRY(live_positions(context_.node, entry.name));
       const ImportRequest import{.file = path, .name = entry.name, .wait = request_.wait};
-      const Status imported = before.empty() ? import_new(import, entry.state.permissions) : import_file(import);
+      const bool is_missing =
+          !databases_dir_.path.empty() && !files_.info(context_.node.data_dir() + "/db/" + entry.name).ok();
+      const Status imported =
+          before.empty() || is_missing ? import_new(import, entry.state.permissions) : import_file(import);
       static_cast<void>(files_.remove(path).ok());
       TRY(imported);
       entry.new_position = context_.transferred.back().position;
@@ -240,6 +265,7 @@ class ClusterRestore {
   std::map<std::string, Position> before_;  // just before their import
   bool is_present_stored_ = false;
   bool is_interrupted_ = false;
+  Mutex verifying_;  // the node's client is for one thread at a time
   TemporaryDirectory temporary_;
   std::string directory_;
   std::unique_ptr<BackupSession> session_;

@@ -5,11 +5,13 @@
 #include <optional>
 
 #include "db/state/paths.h"
+#include "env/beneath.h"
 #include "node/admin/local_requests.h"
 #include "sql/vfs_destination.h"
 #include "tools/client/effective_user.h"
 #include "tools/client/temporary_directory.h"
 #include "tools/client/vfs_client.h"
+#include "tools/transfer/delete.h"
 #include "tools/transfer/import_source.h"
 
 namespace litefs {
@@ -90,7 +92,21 @@ Result<std::unique_ptr<ImportDestination>> mount_destination(FileSystem& files, 
   return std::unique_ptr<ImportDestination>(std::make_unique<MountDestination>(files, mount + "/" + name));
 }
 
-Result<std::string> import_file(ImportSource& file, const ImportRequest& request, ImportDestination& destination,
+// `client` is made if it is needed, and outlives the answer.
+Result<std::unique_ptr<ImportDestination>> reach_destination(FileSystem& files, const std::string& name,
+                                                             NodeClient& node, std::unique_ptr<VfsClient>& client) {
+  const std::string answer = TRY(node.ask(import_request(name)));
+  if (answer == kLocalOk) {
+    if (!client) client = TRY(VfsClient::connect(node.data_dir()));
+    return vfs_destination(client->access(), name);
+  }
+  if (!answer.starts_with(std::string(kLocalOk) + kPlainPath)) return mount_destination(files, name, answer);
+  const std::string root = node.data_dir() + "/db";
+  TRY(check_import_name(files, root, name, "in " + root));
+  return std::unique_ptr<ImportDestination>(std::make_unique<PlainDestination>(node, name));
+}
+
+Result<std::string> import_file(ImportSource& file, const ImportRequest& request, const ImportTarget& target,
                                 CommandContext& context) {
   TRY(file.check());
   SourceDatabase& source = file.database();
@@ -109,7 +125,7 @@ Result<std::string> import_file(ImportSource& file, const ImportRequest& request
     progress.reset();
     context.err << "litefs: warning: " << what << std::endl;
   };
-  const std::string position = TRY(import_into(destination, source, options));
+  const std::string position = TRY(import_into(target, source, options));
   return "imported " + source.shown_name() + " as " + context.report(request.name, source.size_bytes(), position);
 }
 
@@ -118,7 +134,8 @@ Result<std::string> import_file(ImportSource& file, const ImportRequest& request
 Result<std::string> import_database(FileSystem& files, const ImportRequest& request, CommandContext& context) {
   // Before it is a part of a line that is sent.
   TRY(check_database_name(request.name));
-  const std::string answer = TRY(context.node.ask(import_request(request.name)));
+  Result<std::string> allowed = context.node.ask(import_request(request.name));
+  if (!allowed.ok() && !import_replaces(allowed.error())) return allowed;
   const auto open_source = [&](const std::string& staging) {
     return ImportSource::open(files, request.file, staging, request.wait, context);
   };
@@ -133,19 +150,17 @@ Result<std::string> import_database(FileSystem& files, const ImportRequest& requ
     node_user = TRY(EffectiveUser::become(socket.uid, socket.gid));
   }
   std::unique_ptr<VfsClient> client;
-  std::unique_ptr<ImportDestination> destination;
-  if (answer == kLocalOk) {
-    client = TRY(VfsClient::connect(context.node.data_dir()));
-    destination = TRY(vfs_destination(client->access(), request.name));
-  } else if (answer.starts_with(std::string(kLocalOk) + kPlainPath)) {
-    const std::string root = context.node.data_dir() + "/db";
-    TRY(check_import_name(files, root, request.name, "in " + root));
-    destination = std::make_unique<PlainDestination>(context.node, request.name);
-  } else {
-    destination = TRY(mount_destination(files, request.name, answer));
-  }
+  const auto reach = [&] { return reach_destination(files, request.name, context.node, client); };
+  if (allowed.ok()) TRY(reach());  // before a large file is read
+  const auto remove = [&]() -> Status {
+    TRY(delete_database(files, request.name, context));
+    return {};
+  };
+  // Other users may write the directory, so none of their links is followed.
+  const SharedDirectory shared{.path = context.node.data_dir() + "/db"};
+  const std::unique_ptr<FileSystem> place = posix_file_system(nullptr, shared);
   if (!file) file = TRY(open_source(context.node.data_dir() + "/import"));
-  return import_file(*file, request, *destination, context);
+  return import_file(*file, request, {*place, context.node.data_dir(), reach, remove}, context);
 }
 
 }  // namespace litefs
