@@ -185,7 +185,8 @@ TEST_CASE("a node of another raft cluster is refused") {
   cluster.start(1);
   cluster.agreed_holder();
   cluster.start(2, false);
-  cluster.until("it says so", [&] { return cluster[2].lease->trouble().ends_with("is of another raft cluster"); });
+  cluster.until("it says so",
+                [&] { return cluster[2].lease->trouble().find("is of another raft cluster") != std::string::npos; });
   cluster.until("add() refuses it",
                 [&] { return cluster.error_of(0, &Membership::add, cluster.url(2), true) == ErrorCode::kExists; });
   cluster.until_members(2, "--v");

@@ -74,7 +74,10 @@ std::string RaftNode::trouble() const {
   for (const auto& [token, contact] : context_.contacts) {
     const std::string& url = contact.said.peer.url;
     if (!context_.is_recent(contact) || !context_.is_foreign(contact.said)) continue;
-    if (context_.is_configured(url) || core_.latest().with_url(url)) return url + " is of another raft cluster";
+    if (!context_.is_configured(url) && !core_.latest().with_url(url)) continue;
+    return url +
+           " is of another raft cluster. A node leaves its own, as one from before a restore must, if you stop it, "
+           "remove data.dir/raft and start it";
   }
   if (tenure_ && tenure_->holds()) return "";
   if (context_.leader && context_.leader->held.value != 0) return "";

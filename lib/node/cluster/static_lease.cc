@@ -6,6 +6,11 @@
 
 namespace litefs {
 
+Epoch promotion_epoch(Epoch known, Clock& clock, Random& random) {
+  const uint64_t now_us = static_cast<uint64_t>(clock.wall_ms()) * 1000 + random.u64() % 1000;
+  return Epoch{std::max(known.value + wire::kPromotionEpochs, now_us)};
+}
+
 void StaticLease::tell(std::function<void()> call) {
   env_.loop.post([alive = std::weak_ptr<char>(alive_), call = std::move(call)] {
     if (!alive.expired()) call();
@@ -44,11 +49,8 @@ void StaticLease::release(const std::optional<LeasePeer>& successor, LeaseDone d
   });
 }
 
-// Where two nodes know nothing of each other the later promotion is to win: so an epoch is not less than the time, in
-// us since 1970.
 void StaticLease::take(Epoch above, LeaseDone done) {
-  const uint64_t now_us = static_cast<uint64_t>(env_.clock.wall_ms()) * 1000 + env_.random.u64() % 1000;
-  const Epoch epoch{std::max(std::max(above, listener_->highest_epoch()).value + wire::kPromotionEpochs, now_us)};
+  const Epoch epoch = promotion_epoch(std::max(above, listener_->highest_epoch()), env_.clock, env_.random);
   note(kSelf, epoch, [=, this](const Status& noted) {
     done(noted);
     if (noted.ok()) listener_->lease_acquired({env_.self, epoch}, kLeaseForEver);

@@ -12,8 +12,10 @@ Succession::Succession(EventLoop& loop, const Log& log, const std::vector<std::s
   timer_->start(0, kTickMs);
 }
 
-void Succession::tell_again() {
-  for (Other& other : others_) other.next_ms = 0;
+void Succession::tell_again(const std::string& url) {
+  for (Other& other : others_) {
+    if (url.empty() || other.url == url) other.next_ms = 0;
+  }
 }
 
 void Succession::tick() {

@@ -29,8 +29,8 @@ class Succession {
   Succession(EventLoop& loop, const Log& log, const std::vector<std::string>& urls, const wire::Hello& self,
              Superseded superseded);
 
-  // Tells all of them at the next tick, whatever they have answered.
-  void tell_again();
+  // Tells the one at `url`, or all of them if that is empty, at the next tick, whatever they have answered.
+  void tell_again(const std::string& url);
 
  private:
   struct Other {

@@ -9,12 +9,15 @@
 namespace litefs {
 namespace {
 
-using Rank = std::tuple<Epoch, Epoch, TxId>;
+using Rank = std::tuple<bool, Epoch, Epoch, TxId>;
 
 // Epoch 0 is of a state that no primary has had (Divergence::mark_diverged).
-Rank rank_of(const Roster& roster, const SurveyAnswer& answer, const Position& position) {
+Rank rank_of(const Roster& roster, const SurveyAnswer& answer, const Position& position, Epoch newest_synced) {
   const bool synced_counts = roster.has_quorum_commits && position.epoch.value != 0;
-  return {std::max(position.epoch, synced_counts ? answer.synced : Epoch()), position.epoch, position.txid};
+  const bool is_since_restore =
+      position.epoch.value != 0 && !wire::was_promoted_since(newest_synced, std::max(position.epoch, answer.synced));
+  return {is_since_restore, std::max(position.epoch, synced_counts ? answer.synced : Epoch()), position.epoch,
+          position.txid};
 }
 
 // One node's copy of a database.
@@ -35,13 +38,15 @@ struct SurveyedCopy {
 std::map<std::string, std::vector<SurveyedCopy>> copies_by_name(const Roster& roster,
                                                                 const std::vector<SurveyAnswer>& answers) {
   std::map<std::string, std::vector<SurveyedCopy>> all;
+  Epoch newest_synced;
+  for (const SurveyAnswer& answer : answers) newest_synced = std::max(newest_synced, answer.synced);
   for (const SurveyAnswer& answer : answers) {
     for (const wire::DatabaseHeld& held : answer.databases) {
       std::vector<SurveyedCopy>& copies = all[held.name];
       if (copies.empty() || copies.back().at != &answer) copies.push_back({.at = &answer, .real = held.position});
       SurveyedCopy& copy = copies.back();
       copy.position = held.position;
-      copy.rank = rank_of(roster, answer, copy.real.epoch.value != 0 ? copy.real : copy.position);
+      copy.rank = rank_of(roster, answer, copy.real.epoch.value != 0 ? copy.real : copy.position, newest_synced);
       copy.can_be_had = &answer == &answers.front() || held.id.value != 0;
     }
   }

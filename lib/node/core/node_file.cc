@@ -108,10 +108,15 @@ Result<NodeFile::Identity> NodeFile::parse(const std::string& text, const std::s
       identity.cluster = TRY(parse_hex16(value));
     } else if (key == "epoch-of") {
       identity.epoch_of.value = TRY(parse_hex16(value));
-    } else if (key == "epoch" || key == "synced") {
+    } else if (key == "replaces") {
+      identity.replaced_cluster = TRY(parse_hex16(value));
+    } else if (key == "epoch" || key == "synced" || key == "restored") {
       if (value.find_first_not_of("0123456789") != std::string::npos || value.size() > 18)
         return corrupt(key + " '" + value + "'");
-      (key == "epoch" ? identity.epoch : identity.synced).value = std::stoull(value);
+      (key == "epoch"    ? identity.epoch
+       : key == "synced" ? identity.synced
+                         : identity.restored)
+          .value = std::stoull(value);
     } else if (key == "primary") {
       identity.promoted = value;
     } else if (key == "configured") {
@@ -145,6 +150,8 @@ Status NodeFile::change(const std::function<void(Identity&)>& edit) {
   if (!identity.promoted.empty()) {
     text += "primary " + identity.promoted + "\nconfigured " + identity.configured + "\n";
   }
+  if (identity.restored != Epoch()) text += "restored " + std::to_string(identity.restored.value) + "\n";
+  if (identity.replaced_cluster != 0) text += "replaces " + hex16(identity.replaced_cluster) + "\n";
   if (identity.is_superseded) text += "superseded 1\n";
   for (const std::string& replica : identity.replicas) text += "replica " + replica + "\n";
   if (may_be_noted(identity.url)) text += "url " + identity.url + "\n";
@@ -215,7 +222,25 @@ Status NodeFile::raise_synced(Epoch epoch) {
   return change([&](Identity& identity) {
     identity.raise(epoch, NodeId());
     identity.synced = std::max(identity.synced, epoch);
+    identity.restored = Epoch();
   });
+}
+
+Status NodeFile::set_restored(Epoch epoch, uint64_t replaced_cluster) {
+  return change([&](Identity& identity) {
+    identity.restored = epoch;
+    identity.replaced_cluster = replaced_cluster;
+  });
+}
+
+Epoch NodeFile::restored_epoch() {
+  MutexLock lock(mutex_);
+  return identity_.restored;
+}
+
+uint64_t NodeFile::cluster_of_lease(uint64_t cluster) {
+  MutexLock lock(mutex_);
+  return cluster != 0 && cluster == identity_.replaced_cluster ? identity_.cluster : cluster;
 }
 
 Result<std::optional<std::string>> NodeFile::promoted(const std::string& configured) {

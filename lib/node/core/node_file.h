@@ -12,6 +12,10 @@
 //   epoch        decimal: the highest seen or promised
 //   epoch-of     16 hex digits: the node whose epoch that is; 0: not known
 //   synced       decimal: the last epoch of whose primary this node had all that it began with (node/cluster/survey.h)
+//   restored     decimal: the data is from a backup, and a primary that begins with it must pass this epoch. Missing
+//   once
+//                the node has had all of a primary
+//   replaces     16 hex digits: a cluster without data, whose lease the restored cluster takes; may be missing
 //   primary      "self" or a URL: who is the primary since a promotion; missing: the one that the configuration names
 //   configured   what the configuration said of the primary then (start_role.h)
 //   superseded   1: this node was the primary, and has found in its backup that another one is; else missing
@@ -79,6 +83,13 @@ class NodeFile {
   Status raise_epoch(Epoch epoch, NodeId of);
   Status raise_synced(Epoch epoch);
 
+  // The keys `restored` and `replaces`; 0 for none. The epoch is not told to a primary, so a node that has restored
+  // only because nobody answered follows a living cluster as any replica does.
+  Status set_restored(Epoch epoch, uint64_t replaced_cluster);
+  Epoch restored_epoch();
+  // Which cluster a lease is of, for this node, if its note names `cluster`.
+  uint64_t cluster_of_lease(uint64_t cluster);
+
   // Who has been made the primary while nodes ran: kSelf or a URL. Nothing: nobody has. It holds as long as the
   // configuration says `configured`: one of another configuration is forgotten.
   Result<std::optional<std::string>> promoted(const std::string& configured);
@@ -100,6 +111,8 @@ class NodeFile {
     Epoch epoch;
     NodeId epoch_of;
     Epoch synced;
+    Epoch restored;
+    uint64_t replaced_cluster = 0;
     std::string promoted;  // empty: nobody
     std::string configured;
     bool is_superseded = false;

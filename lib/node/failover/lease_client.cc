@@ -51,11 +51,12 @@ void LeaseClient::observe(const LeaseState& state) {
 }
 
 bool LeaseClient::is_of_other_cluster() const {
-  const uint64_t cluster_id = observed_.note.cluster_id;
+  const uint64_t cluster_id = parts_.node.cluster_of_lease(observed_.note.cluster_id);
   return cluster_id != 0 && !parts_.may_join(cluster_id);
 }
 
-void LeaseClient::take_note(const LeaseNote& note) {
+void LeaseClient::take_note(const LeaseNote& found) {
+  const LeaseNote note{parts_.node.cluster_of_lease(found.cluster_id), found.text};
   if (note.cluster_id == 0) return;
   const Result<Roster> roster = parts_.may_join(note.cluster_id)
                                     ? Roster::parse(note.text)

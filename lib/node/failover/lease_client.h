@@ -40,8 +40,8 @@ class LeaseClient {
 
   // From the newest note.
   const Roster& roster() const { return roster_; }
-  // Takes the roster from `note`, unless it is older or of another cluster. The file is written in the background.
-  void take_note(const LeaseNote& note);
+  // Takes the roster from `found`, unless it is older or of another cluster. The file is written in the background.
+  void take_note(const LeaseNote& found);
 
  private:
   LeaseEnvironment environment() const;

@@ -62,7 +62,13 @@ void PeerEvents::promise(const NodeIdentity& candidate, std::function<void(const
   tracker_.begin_promise();
   if (state_.holds_lease() || !candidate.url.empty()) replaced_by(candidate);
   jobs_.post([=, this] {
-    const Status stored = parts_.join(candidate.cluster_id, candidate.epoch, candidate.node);
+    // A candidate that has not restored itself may begin with this node's data, so it has to try again in a later
+    // epoch.
+    const Epoch restored = parts_.node.restored_epoch();
+    const bool outbids =
+        parts_.elects() && restored > candidate.epoch && !wire::was_promoted_since(candidate.epoch, own.seen);
+    const Status stored = outbids ? parts_.join(candidate.cluster_id, restored, NodeId())
+                                  : parts_.join(candidate.cluster_id, candidate.epoch, candidate.node);
     parts_.wait_applied(*tracker_.replica());
     loop_.post([=, this] {
       // It has dropped databases whose commits it had acknowledged.

@@ -19,7 +19,7 @@ Status PrimaryActivation::run() {
   terms.is_over = [this] { return term_->is_over(); };
   const auto read_terms = [&] {
     terms.epoch = term_->epoch();
-    terms.cluster_id = term_->lease().note.cluster_id;
+    terms.cluster_id = parts_.node.cluster_of_lease(term_->lease().note.cluster_id);
     terms.roster = machine_.lease.roster();
     terms.url = term_->is_promoted() ? machine_.settings.url : "";
     terms.is_forced = machine_.election.is_forced() || !parts_.elects();
@@ -55,7 +55,8 @@ Status PrimaryActivation::establish(const Roster& roster) {
     const RosterKeeper& keeper = *term_->keeper();
     // The note must name this node before it writes what a successor needs.
     const Roster::Node* noted = keeper.roster().find(parts_.node.node());
-    const bool is_noted = keeper.is_stored() || (term_->lease().note.cluster_id != 0 && noted && noted->is_in_sync);
+    const bool is_noted =
+        keeper.is_stored() || (term_->lease().note.cluster_id == parts_.node.cluster() && noted && noted->is_in_sync);
     return is_noted &&
            (!needs_majority || machine_.election.is_forced() || is_majority(keeper.roster().voters, is_synced));
   });

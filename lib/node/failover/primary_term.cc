@@ -63,8 +63,8 @@ void PrimaryTerm::tell_others(const std::vector<std::string>& urls, const std::s
   succession_ = std::make_unique<Succession>(parts_.threads.loop, parts_.env.log, urls, hello, superseded);
 }
 
-void PrimaryTerm::tell_others_again() {
-  if (succession_) succession_->tell_again();
+void PrimaryTerm::tell_others_again(const std::string& only_url) {
+  if (succession_) succession_->tell_again(only_url);
 }
 
 void PrimaryTerm::end(const Error& why) {

@@ -50,7 +50,7 @@ class PrimaryTerm {
   // Tells the nodes at `urls`, from now on, that this node is the primary. A second call in a term does nothing.
   void tell_others(const std::vector<std::string>& urls, const std::string& own_url,
                    const Succession::Superseded& superseded);
-  void tell_others_again();
+  void tell_others_again(const std::string& only_url = "");
 
   // Refuses commits and replicas from here on. Does not give the lease back.
   void end(const Error& why);

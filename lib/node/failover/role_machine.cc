@@ -185,6 +185,10 @@ void RoleMachine::tick() {
   if (role() != NodeRole::kPrimary) replica()->tick();
   if (parts_.databases.is_due()) align_soon();
   if (parts_.elects()) check_fitness();
+  // A configured primary that has lost its disk listens only briefly before it restores (backup/bootstrap/callers.h).
+  if (!parts_.elects() && state_.holds_lease() && parts_.env.backup && !settings_.configured_primary.empty()) {
+    state_.term()->tell_others_again(settings_.configured_primary);
+  }
   election_.update();
   tracker_.publish();
   parts_.access.notify();

@@ -20,6 +20,8 @@
 // Thread rule: the loop's thread, where a function does not say otherwise.
 #pragma once
 
+#include <algorithm>
+
 #include "node/failover/election.h"
 #include "node/failover/lease_handoff.h"
 #include "node/failover/peer_events.h"
@@ -79,7 +81,7 @@ class RoleMachine final : private LeaseListener {
   void check_fitness();
 
   // LeaseListener
-  Epoch highest_epoch() override { return parts_.node.epoch(); }
+  Epoch highest_epoch() override { return std::max(parts_.node.epoch(), parts_.node.restored_epoch()); }
   void lease_acquired(const LeaseState& state, int64_t until_ms) override;
   void lease_renewed(int64_t until_ms) override;
   void lease_lost(const Error& why) override;
