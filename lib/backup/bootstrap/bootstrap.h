@@ -1,8 +1,14 @@
-// backup.restore-if-empty: fills an empty data directory from the backup, before a node is made on it.
+// Brings a data directory and its backup together, before a node that may become the primary is made on it.
 //
-// Afterwards the directory is as a replica's that has stopped in order: it has the backup's cluster id, and each
-// database has its id and position and is in WAL mode. A directory with any database is never changed, and a store that
-// gives no answer is never taken for an empty one. bootstrap.cc has the steps.
+//   the directory has                       with backup.restore-if-empty        without
+//   nothing                                 all is restored (new_node.h)        a new cluster begins
+//   only files that the backup has too      the backup is continued             the same
+//   other files, or another cluster's data  the node does not start             the uploader is refused
+//   a database whose file is gone           it is put back (missing_files.h)    it stays missing
+//
+// After a restore the directory is as a replica's that has stopped in order: it has the backup's cluster id, and each
+// database has its id and position. No content is replaced that the backup lacks, and with restore-if-empty a store
+// that gives no answer is never taken for an empty one.
 //
 // Thread rule: the thread that makes the node.
 #pragma once

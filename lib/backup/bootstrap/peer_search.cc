@@ -68,23 +68,26 @@ bool has_live_data(const OtherNode& node) {
   return node.answer && !node.databases.empty() && (node.answer->epoch.value != 0 || node.answer->synced.value != 0);
 }
 
-Result<std::vector<PeerSearch::Holder>> find_holders(const NodeEnvironment& env, NodeFile& self,
-                                                     const std::set<std::string>& urls,
-                                                     const std::atomic<bool>& is_cancelled) {
+Status ask_peers(const NodeEnvironment& env, NodeFile& self, const std::set<std::string>& urls,
+                 const std::atomic<bool>& is_cancelled, PeerSearch& search) {
   const std::unique_ptr<EventLoop> loop = env.runtime.make_loop(env.log);
   const Inquiry inquiry(*loop, {urls.begin(), urls.end()}, question_of(self, wire::kKindSurvey), [] {});
   const std::vector<OtherNode>& nodes = inquiry.nodes();
   const auto has_found = [&] { return std::any_of(nodes.begin(), nodes.end(), has_live_data); };
   TRY(run_search_loop(*loop, kAnswerMaxMs, is_cancelled, [&] { return inquiry.is_complete() || has_found(); }));
-  std::vector<PeerSearch::Holder> holders;
   for (const OtherNode& node : nodes) {
     if (!node.refusal.empty() && !has_found()) {
       return Error(ErrorCode::kUnavailable, node.url + " runs, and does not tell what it has: " + node.refusal);
     }
-    if (!node.answer || node.databases.empty()) continue;
-    holders.push_back({node.url, node.answer->cluster_id, has_live_data(node)});
+    if (!node.answer) continue;
+    if (node.url == search.silent_primary) search.silent_primary.clear();
+    if (!node.databases.empty()) {
+      search.holders.push_back({node.url, node.answer->cluster_id, has_live_data(node)});
+    } else if (node.answer->cluster_id != 0) {
+      search.empty_cluster = node.answer->cluster_id;
+    }
   }
-  return holders;
+  return {};
 }
 
 }  // namespace
@@ -101,6 +104,7 @@ Result<PeerSearch> search_peers(const NodeEnvironment& environment, const Option
   } else {
     const LeaseState lease = TRY(read_coordinator(environment, options, own_url, is_cancelled));
     if (lease.holder) urls.insert(lease.holder->url);
+    if (lease.holder && lease.holder->url != own_url) search.silent_primary = lease.holder->url;
     search.lease_cluster = lease.note.cluster_id;
     const Roster roster = search.lease_cluster == 0 ? Roster() : TRY(Roster::parse(lease.note.text));
     for (const Roster::Node& listed : roster.nodes) urls.insert(listed.peer.url);
@@ -108,7 +112,7 @@ Result<PeerSearch> search_peers(const NodeEnvironment& environment, const Option
   }
   // Its own URL is asked too: a predecessor may still answer there.
   urls.erase("");
-  search.holders = TRY(find_holders(environment, node, urls, is_cancelled));
+  TRY(ask_peers(environment, node, urls, is_cancelled, search));
   return search;
 }
 

@@ -22,6 +22,8 @@ struct PeerSearch {
     bool has_been_live = false;  // it is the primary, or has had all of one. The search ends at such a node
   };
   std::vector<Holder> holders;
+  uint64_t empty_cluster = 0;  // of a node that answers, and has no database
+  std::string silent_primary;  // the URL of a node that holds the coordinator's lease, and does not answer
 
   // These two are from the coordinator's note, and 0 without one.
   uint64_t lease_cluster = 0;

@@ -11,6 +11,11 @@ constexpr uint64_t kSmallDatabaseBytesMax = 4u << 20;
 constexpr size_t kSmallDatabasesAtOnce = 16;
 constexpr int64_t kRestoreLogEveryNs = 5'000'000'000;
 
+// Not if another node has uploaded more since the file was compared.
+bool stays(const FileMatch& file, const BackedUpDatabase& database) {
+  return file.stays && file.newest == database.spans.back().last;
+}
+
 }  // namespace
 
 Status StagedRestore::bring_to(const BackupSummary& summary) {
@@ -52,7 +57,12 @@ Result<std::vector<const BackedUpDatabase*>> StagedRestore::drop_stale(const Bac
       return Error(ErrorCode::kInvalid, "the backup has no complete snapshot of '" + database.name +
                                             "' yet. Start again when its primary has uploaded one");
     }
-    if (!is_deleted) TRY(staging_.check_place(database.name));
+    const auto file = files_.find(database.name);
+    if (file == files_.end()) {
+      if (!is_deleted) TRY(staging_.check_place(database.name));
+    } else if (!stays(file->second, database)) {
+      TRY(staging_.check_closed(database.name));
+    }
     const Held newest{database.id, database.spans.back().last, database.permissions, database.size_bytes};
     const auto held = held_.find(database.name);
     if (held != held_.end() && held->second == newest) {
@@ -95,6 +105,14 @@ Result<StagedRestore::Held> StagedRestore::fetch(const BackedUpDatabase& databas
     TRY(staging_.put_deleted(database.name, database.id, deletion));
     return Held{database.id, deletion, database.permissions, 0};
   }
+  const auto file = files_.find(database.name);
+  if (file != files_.end() && stays(file->second, database)) {
+    TRY(staging_.put_present(database.name, file->second));
+    env_.log.info("the backup goes on from a file that is here")
+        .kv("database", database.name)
+        .kv("position", file->second.position);
+    return Held{database.id, file->second.newest, database.permissions, database.size_bytes};
+  }
   const std::shared_ptr<PastDatabase> past =
       TRY(reader_.open(database.name, {}, [this](uint64_t, uint64_t) { return advance(0); }));
   const PastDatabase::Info& info = past->info();
@@ -103,6 +121,13 @@ Result<StagedRestore::Held> StagedRestore::fetch(const BackedUpDatabase& databas
     const uint64_t before_bytes = std::exchange(told_bytes, std::max(told_bytes, done_bytes));
     return advance(told_bytes - before_bytes);
   }));
+  if (file != files_.end()) {
+    TRY(staging_.allow_replacing(database.name, file->second.position.checksum));
+    env_.log.warning("a file has an earlier state of the backup, and gets the newest")
+        .kv("database", database.name)
+        .kv("to_go_back",
+            "litefs restore -into-cluster -txid " + position_text(file->second.position) + " " + database.name);
+  }
   if (!info.caveat.empty()) {
     env_.log.warning("a restored database may lack transactions").kv("database", database.name).kv("why", info.caveat);
   }

@@ -6,6 +6,7 @@
 #include <atomic>
 #include <map>
 #include <string>
+#include <utility>
 
 #include "backup/bootstrap/staging.h"
 
@@ -17,6 +18,8 @@ class StagedRestore {
                 const std::atomic<bool>& is_cancelled)
       : env_(environment), reader_(reader), staging_(staging), is_cancelled_(is_cancelled) {}
 
+  // The files that the node has already. Before the first bring_to().
+  void set_files(FileMatches files) { files_ = std::move(files); }
   // Makes the staging hold what `summary` lists, which is the reader's last. What an earlier call has fetched stays if
   // it has not changed, also after an error.
   Status bring_to(const BackupSummary& summary);
@@ -42,6 +45,7 @@ class StagedRestore {
   BackupReader& reader_;
   Staging& staging_;
   const std::atomic<bool>& is_cancelled_;
+  FileMatches files_;
   int64_t began_ns_ = 0;
 
   Mutex mutex_;

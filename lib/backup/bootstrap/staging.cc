@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "backup/bootstrap/local_data.h"
 #include "changelog/page_codec.h"
 #include "db/state/directories.h"
 #include "db/state/page_sums.h"
@@ -17,13 +18,9 @@ namespace {
 
 constexpr const char* kOpenStagingName = "/restoring";
 constexpr const char* kCommittedStagingName = "/restored";
+constexpr const char* kReplacesName = "/replaces";
+constexpr size_t kChecksumDigits = 16;
 constexpr size_t kHashedAtOnceBytes = 256u << 10;
-
-// Empty where there is no such directory.
-Result<std::vector<std::string>> entries_of(FileSystem& files, const std::string& directory) {
-  if (!TRY(files.exists(directory))) return std::vector<std::string>();
-  return files.list(directory);
-}
 
 // Follows no link: a link is removed by the first call.
 Status remove_with_content(FileSystem& files, const std::string& path) {
@@ -34,34 +31,6 @@ Status remove_with_content(FileSystem& files, const std::string& path) {
   const std::string directory = path + "/";
   for (const std::string& entry : entries.value()) TRY(remove_with_content(files, directory + entry));
   return files.remove(path);
-}
-
-// False for a database that was only opened, or whose first copy was cut off.
-Result<bool> has_history(FileSystem& files, const DatabasePaths& paths) {
-  if (TRY(files.exists(paths.lost())) || !TRY(entries_of(files, paths.log())).empty()) return true;
-  if (!TRY(files.exists(paths.control()))) return false;
-  const std::unique_ptr<Control> control = TRY(Control::open_closed(files, paths.control()));
-  return control->state().current.position.txid.value != 0 || control->state().planned_kind != PlannedKind::kNone;
-}
-
-// `directory` is relative to `root`, and empty or with a slash at its end.
-Result<std::string> find_sqlite_file(FileSystem& files, const std::string& root, const std::string& directory) {
-  for (const std::string& entry : TRY(entries_of(files, root + directory))) {
-    std::string name = directory + entry;
-    if (!check_database_name(name).ok()) continue;
-    const Result<FileInfo> info = files.info(root + name);
-    if (info.ok() && S_ISDIR(info.value().mode)) {
-      std::string below = TRY(find_sqlite_file(files, root, name + "/"));
-      if (!below.empty()) return below;
-    }
-    if (!info.ok() || !S_ISREG(info.value().mode)) continue;
-    // A file that cannot be read is no database for the node either, and check_place() keeps it.
-    const Result<std::unique_ptr<File>> file = files.open(root + name, OpenMode::kReadOnly);
-    if (!file.ok()) continue;
-    uint8_t first[kDatabaseHeaderBytes];
-    if (DatabaseHeader::parse(ByteView(first, TRY(file.value()->read_at(0, first)))).ok()) return name;
-  }
-  return std::string();
 }
 
 Error is_in_the_way(const std::string& path, const std::string& name) {
@@ -105,12 +74,17 @@ Status Staging::check_place(const std::string& name) {
     if (!there.ok() && there.error().code() == ErrorCode::kNotFound) continue;
     const FileInfo info = TRY(there);
     if (!S_ISREG(info.mode) || info.size_bytes != 0) return is_in_the_way(path, name);
-    if (const std::vector<ProcessName> users = processes_with_open({path}); !users.empty()) {
-      return Error(ErrorCode::kExists, path + " is open in " + process_list_text(users) +
-                                           ", which would not see the restored database: start it after this node");
-    }
+    TRY(check_closed(name));
   }
   return {};
+}
+
+Status Staging::check_closed(const std::string& name) {
+  const DatabasePaths paths(options_.data_dir, name);
+  const std::vector<ProcessName> users = processes_with_open({paths.database(), paths.wal(), paths.journal()});
+  if (users.empty()) return {};
+  return Error(ErrorCode::kExists, paths.database() + " is open in " + process_list_text(users) +
+                                       ", which would not see the restored database: start it after this node");
 }
 
 Status Staging::put(const std::string& name, PastDatabase& past, const RestoreProgress& progress) {
@@ -137,6 +111,28 @@ Status Staging::put(const std::string& name, PastDatabase& past, const RestorePr
   state.current = ControlPoint{info.position, info.size_pages, WalAnchor()};
   state.clean_size_bytes = written.size_bytes;
   state.clean_mtime_ns = written.mtime_ns;
+  return write_control(paths, state);
+}
+
+Status Staging::allow_replacing(const std::string& name, Checksum checksum) {
+  return files_.write_atomically(DatabasePaths(open_, name).meta() + kReplacesName, as_bytes(hex16(checksum.value)));
+}
+
+Status Staging::move_file_alone(const std::string& name) {
+  TRY(move_to_place(DatabasePaths(open_, name)));
+  return files_.sync_directory(directory_of(DatabasePaths(options_.data_dir, name).database()));
+}
+
+// The start hashes the file again, under its locks.
+Status Staging::put_present(const std::string& name, const FileMatch& file) {
+  const DatabasePaths paths(open_, name);
+  TRY(remove(name));
+  TRY(files_.make_directories(paths.meta()));
+  ControlState state;
+  state.id = file.id;
+  state.page_size = file.page_size;
+  state.current = ControlPoint{file.position, file.size_pages, WalAnchor()};
+  state.sums_in_doubt = true;
   return write_control(paths, state);
 }
 
@@ -206,6 +202,7 @@ Status Staging::commit(const Identity& identity) {
     TRY(node->set_place(identity.node, "", ""));
     TRY(node->join(identity.cluster, identity.epoch));
     TRY(node->set_replicas(identity.replicas));
+    TRY(node->set_restored(identity.restored_epoch, identity.replaced_cluster));
   }
   TRY(files_.sync_directory(open_ + "/meta"));
   TRY(files_.sync_directory(open_));
@@ -226,6 +223,7 @@ Result<bool> Staging::finish_committed() {
     const DatabasePaths paths(options_.data_dir, name);
     if (TRY(has_history(files_, paths))) return is_in_the_way(paths.meta(), name);
     TRY(remove_with_content(files_, paths.meta()));
+    TRY(files_.remove_if_there(DatabasePaths(committed_, name).meta() + kReplacesName));
     TRY(files_.rename(DatabasePaths(committed_, name).meta(), paths.meta()));
   }
   TRY(files_.sync_directory(meta));
@@ -238,19 +236,15 @@ Result<bool> Staging::finish_committed() {
 }
 
 Status Staging::move_databases(const std::vector<std::string>& entries) {
-  const DatabaseDirectories directories{files_, options_.data_dir + "/db", [](const std::string&) {}};
   std::set<std::string> changed;
   for (const std::string& entry : entries) {
     const std::string name = unescape_database_name(entry).value_or(entry);
-    const std::string from = DatabasePaths(committed_, name).load();
+    const DatabasePaths staged(committed_, name);
     const DatabasePaths to(options_.data_dir, name);
-    const bool is_here = TRY(files_.exists(from));
+    const bool is_here = TRY(files_.exists(staged.load()));
     if (is_here) {
-      TRY(check_place(name));
-      const FileInfo file = TRY(files_.info(from));
-      TRY(make_parents(directories, name, file.uid));
-      for (const std::string& path : {to.wal(), to.shm(), to.journal()}) TRY(files_.remove_if_there(path));
-      TRY(files_.rename(from, to.database()));
+      TRY(clear_place(staged));
+      TRY(move_to_place(staged));
     }
     // A start that was cut off may have moved it.
     if (is_here || files_.info(to.database()).ok()) changed.insert(directory_of(to.database()));
@@ -259,21 +253,30 @@ Status Staging::move_databases(const std::vector<std::string>& entries) {
   return {};
 }
 
-bool surely_has_database(FileSystem& files, const std::string& data_dir) {
-  const Result<std::vector<std::string>> entries = files.list(data_dir + "/meta");
-  return entries.ok() && std::any_of(entries.value().begin(), entries.value().end(), [&](const std::string& entry) {
-           const DatabasePaths paths(data_dir, unescape_database_name(entry).value_or(entry));
-           const Result<FileInfo> file = files.info(paths.database());
-           return file.ok() && S_ISREG(file.value().mode) && file.value().size_bytes != 0;
-         });
+Status Staging::clear_place(const DatabasePaths& staged) {
+  const DatabasePaths to(options_.data_dir, staged.name());
+  if (Status is_free = check_place(to.name()); !is_free.ok()) {
+    const Result<Bytes> allowed = files_.read_all(staged.meta() + kReplacesName, kChecksumDigits);
+    const Result<FileContent> there = read_file_content(files_, to.database());
+    // A start that was cut off may have removed the file but not its WAL, or have copied the restored one already.
+    bool gives_way = allowed.ok() && !there.ok() && there.error().code() == ErrorCode::kNotFound;
+    if (there.ok()) {
+      const Checksum found = there.value().checksum;
+      gives_way = (allowed.ok() && hex16(found.value) == std::string(allowed.value().begin(), allowed.value().end())) ||
+                  found == TRY(read_file_content(files_, staged.load())).checksum;
+    }
+    if (!gives_way) return is_free;
+    TRY(check_closed(to.name()));
+  }
+  for (const std::string& path : {to.database(), to.wal(), to.shm(), to.journal()}) TRY(files_.remove_if_there(path));
+  return {};
 }
 
-Result<std::string> find_any_database(FileSystem& files, const std::string& data_dir) {
-  for (const std::string& entry : TRY(entries_of(files, data_dir + "/meta"))) {
-    const std::optional<std::string> name = unescape_database_name(entry);
-    if (name && TRY(has_history(files, DatabasePaths(data_dir, *name)))) return *name;
-  }
-  return find_sqlite_file(files, data_dir + "/db/", "");
+Status Staging::move_to_place(const DatabasePaths& staged) {
+  const DatabasePaths to(options_.data_dir, staged.name());
+  const DatabaseDirectories directories{files_, to.root(), [](const std::string&) {}};
+  TRY(make_parents(directories, to.name(), TRY(files_.info(staged.load())).uid));
+  return move_file(files_, staged.load(), to.database());
 }
 
 }  // namespace litefs

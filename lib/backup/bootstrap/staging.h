@@ -1,16 +1,18 @@
 // Where a restore is put together, so that a node gets all of it or nothing.
 //
 // DATA/restoring has `node`, which is to be DATA/node, and meta/NAME for each database: `control`, `sums`, and in
-// `load` the SQLite file. Nothing in it counts. When all is synced it is renamed to DATA/restored. From then on all of
-// it counts: its files are moved to their places before a node starts, and the directory is removed.
+// `load` the SQLite file, and in `replaces` the checksum of a file that has to give way. Nothing in it counts. When all
+// is synced it is renamed to DATA/restored. From then on all of it counts: its files are moved to their places before a
+// node starts, and the directory is removed.
 //
-// Thread rule: the process has the data directory's lock. put(), put_deleted() and remove() by several threads at once,
+// Thread rule: the process has the data directory's lock. Functions that take a name by several threads at once,
 // for different names; the rest by one.
 #pragma once
 
 #include <string>
 #include <vector>
 
+#include "backup/bootstrap/file_match.h"
 #include "backup/read/backup_reader.h"
 #include "config/options.h"
 #include "db/state/control.h"
@@ -26,6 +28,8 @@ class Staging {
     uint64_t cluster = 0;
     Epoch epoch{};
     std::vector<std::string> replicas{};
+    Epoch restored_epoch{};  // these two as in node/core/node_file.h
+    uint64_t replaced_cluster = 0;
   };
 
   Staging(const NodeEnvironment& environment, const Options& options);
@@ -41,7 +45,15 @@ class Staging {
   std::string scratch_directory() const { return open_ + "/scratch"; }
   // kExists: something in DATA/db is in the way of this database.
   Status check_place(const std::string& name);
+  // kExists: a process has the file in DATA/db open.
+  Status check_closed(const std::string& name);
   Status put(const std::string& name, PastDatabase& past, const RestoreProgress& progress);
+  // After put(): a file in DATA/db with this checksum is not in the way.
+  Status allow_replacing(const std::string& name, Checksum checksum);
+  // After put(), in place of commit(): moves the SQLite file to its place, durably, and leaves DATA/meta as it is.
+  Status move_file_alone(const std::string& name);
+  // For a database whose file is in its place already.
+  Status put_present(const std::string& name, const FileMatch& file);
   // So that the database's history goes on from its deletion, and no other node's older state wins.
   Status put_deleted(const std::string& name, DatabaseId id, const Position& deletion);
   Status remove(const std::string& name);
@@ -52,6 +64,8 @@ class Staging {
   Status give_permissions(const DatabasePaths& paths, const std::optional<Permissions>& stored);
   Status write_control(const DatabasePaths& paths, ControlState state);
   Status move_databases(const std::vector<std::string>& entries);
+  Status clear_place(const DatabasePaths& staged);
+  Status move_to_place(const DatabasePaths& staged);
 
   const NodeEnvironment& env_;
   FileSystem& files_;
@@ -59,10 +73,5 @@ class Staging {
   const std::string open_;
   const std::string committed_;
 };
-
-// A quick look that opens no file and needs no lock. False: find_any_database() has to tell.
-bool surely_has_database(FileSystem& files, const std::string& data_dir);
-// The name of a database that the directory has, or has had until it was deleted. Empty: there is none.
-Result<std::string> find_any_database(FileSystem& files, const std::string& data_dir);
 
 }  // namespace litefs

@@ -1,0 +1,79 @@
+#include "backup/bootstrap/file_match.h"
+
+#include <algorithm>
+#include <memory>
+
+#include "backup/bootstrap/local_data.h"
+
+namespace litefs {
+namespace {
+
+// The transactions that may have left this content, the likeliest first.
+std::vector<TxId> likely_transactions(const BackedUpDatabase& database, const FileContent& content) {
+  std::vector<TxId> txids;
+  for (auto span = database.spans.rbegin(); span != database.spans.rend(); ++span) {
+    for (const Position& end : {span->last, span->first}) {
+      if (end.checksum == content.checksum) txids.push_back(end.txid);
+    }
+  }
+  // The counter has 32 bits, and a change of the journal mode adds one.
+  const uint64_t newest = database.spans.back().last.txid.value;
+  for (const uint32_t counter : {content.change_counter, content.change_counter - 1}) {
+    const uint32_t behind = static_cast<uint32_t>(newest) - counter;
+    if (counter != 0) txids.push_back(TxId{behind < newest ? newest - behind : counter});
+  }
+  return txids;
+}
+
+// Null: there is none.
+Result<std::shared_ptr<PastDatabase>> find_equal_state(StoreAccess& store, const BackedUpDatabase& database,
+                                                       const FileContent& content) {
+  for (const TxId txid : likely_transactions(database, content)) {
+    Result<std::shared_ptr<PastDatabase>> state =
+        store.reader().open(database.name, {.txid = txid, .checksum = content.checksum},
+                            [&](uint64_t, uint64_t) { return store.check_cancelled(); });
+    if (state.ok()) return state;
+    if (state.error().code() != ErrorCode::kInvalid && state.error().code() != ErrorCode::kNotFound) return state;
+  }
+  return std::shared_ptr<PastDatabase>();
+}
+
+Result<FileMatch> match_file(const NodeEnvironment& env, const Options& options, StoreAccess& store,
+                             const BackedUpDatabase& database) {
+  const std::string path = DatabasePaths(options.data_dir, database.name).database();
+  const Result<FileContent> content = read_file_content(env.files, path);
+  if (!content.ok()) return Error(ErrorCode::kDiverged, path + " cannot be compared: " + content.error().message());
+  const std::shared_ptr<PastDatabase> state = TRY(find_equal_state(store, database, content.value()));
+  if (!state) return Error(ErrorCode::kDiverged, path + " differs from what the backup has");
+  const PastDatabase::Info& info = state->info();
+  const RestorableSpan& newest = database.spans.back();
+  FileMatch match{info.position, info.id, info.page_size, info.size_pages, newest.last, true};
+  if (info.position == newest.last) return match;
+  // An image brings the same file to each new container, and must not take the database back each time.
+  match.stays = !options.backup.restores_if_empty;
+  // Who has restored the file after the backup's last commit has chosen to go back. A seed or an old copy has not.
+  const bool is_chosen = content.value().written_ms >= newest.last_ms && info.position.txid.value > 1;
+  if (match.stays && !is_chosen) return Error(ErrorCode::kDiverged, "the backup has later commits than " + path);
+  return match;
+}
+
+}  // namespace
+
+Result<FileMatches> match_files(const NodeEnvironment& environment, const Options& options, StoreAccess& store,
+                                const BackupSummary& summary, const std::vector<std::string>& names) {
+  const std::vector<BackedUpDatabase>& all = summary.databases;
+  FileMatches matches;
+  if (all.empty()) return matches;  // there is nothing to overrule
+  for (const std::string& name : names) {
+    TRY(store.check_cancelled());
+    const auto database =
+        std::partition_point(all.begin(), all.end(), [&](const auto& one) { return one.name < name; });
+    if (database == all.end() || database->name != name || database->spans.empty() || database->size_bytes == 0) {
+      return Error(ErrorCode::kDiverged, DatabasePaths(options.data_dir, name).database() + " is not in the backup");
+    }
+    matches[name] = TRY(match_file(environment, options, store, *database));
+  }
+  return matches;
+}
+
+}  // namespace litefs

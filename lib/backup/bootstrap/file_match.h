@@ -1,0 +1,31 @@
+// Compares the SQLite files that a new node finds in DATA/db with the states that a backup has.
+//
+// A file is recognized as the newest state, as the first or last of a span, or as any state that `litefs restore` has
+// written: that leaves the TXID in the change counter.
+//
+// Thread rule: a work of StoreAccess.
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "backup/bootstrap/store_access.h"
+
+namespace litefs {
+
+struct FileMatch {
+  Position position;
+  DatabaseId id;
+  uint32_t page_size = 0;
+  Pgno size_pages = 0;
+  Position newest;     // of the backup, when they were compared
+  bool stays = false;  // the database goes on from this file. Otherwise the newest state replaces it
+};
+using FileMatches = std::map<std::string, FileMatch>;
+
+// kDiverged names a file from which the backup cannot go on.
+Result<FileMatches> match_files(const NodeEnvironment& environment, const Options& options, StoreAccess& store,
+                                const BackupSummary& summary, const std::vector<std::string>& names);
+
+}  // namespace litefs

@@ -1,0 +1,128 @@
+#include "backup/bootstrap/local_data.h"
+
+#include <sys/stat.h>
+
+#include <map>
+#include <memory>
+#include <optional>
+
+#include "changelog/page_codec.h"
+#include "db/state/control.h"
+#include "sqlite/header.h"
+#include "sqlite/journal.h"
+#include "sqlite/wal.h"
+
+namespace litefs {
+namespace {
+
+Result<DatabaseHeader> header_of(File& file) {
+  uint8_t first[kDatabaseHeaderBytes];
+  return DatabaseHeader::parse(ByteView(first, TRY(file.read_at(0, first))));
+}
+
+// `directory` is relative to `root`, and empty or with a slash at its end. What cannot be read, as a volume's
+// lost+found, is no database for the node either, and Staging::check_place() keeps it.
+Status add_sqlite_files(FileSystem& files, const std::string& root, const std::string& directory,
+                        std::vector<std::string>& names) {
+  const Result<std::vector<std::string>> entries = entries_of(files, root + directory);
+  if (!entries.ok()) {
+    return !directory.empty() && entries.error().code() == ErrorCode::kReadOnly ? Status() : entries.error();
+  }
+  for (const std::string& entry : entries.value()) {
+    const std::string name = directory + entry;
+    if (!check_database_name(name).ok()) continue;
+    const Result<FileInfo> info = files.info(root + name);
+    if (info.ok() && S_ISDIR(info.value().mode)) TRY(add_sqlite_files(files, root, name + "/", names));
+    if (!info.ok() || !S_ISREG(info.value().mode)) continue;
+    const Result<std::unique_ptr<File>> file = files.open(root + name, OpenMode::kReadOnly);
+    if (file.ok() && header_of(*file.value()).ok()) names.push_back(name);
+  }
+  return {};
+}
+
+Checksum masked_hash(Pgno pgno, ByteView page) {
+  if (pgno != 1) return page_hash(pgno, page);
+  Bytes masked(page.begin(), page.end());
+  mask_local_bytes(masked);
+  return page_hash(pgno, masked);
+}
+
+struct CommittedFrames {
+  std::map<Pgno, Checksum> hashes;
+  Pgno size_pages = 0;  // 0: there is no commit
+};
+
+Result<CommittedFrames> read_committed_frames(FileSystem& files, const std::string& path) {
+  CommittedFrames committed;
+  const std::unique_ptr<File> wal = TRY(files.open_if_there(path, OpenMode::kReadOnly));
+  if (!wal) return committed;
+  uint8_t first[kWalHeaderBytes];
+  const size_t first_bytes = TRY(wal->read_at(0, first));
+  const std::optional<WalHeader> header = TRY(WalHeader::parse(ByteView(first, first_bytes)));
+  if (!header) return committed;
+  std::map<Pgno, Checksum> pending;
+  const auto take = [&](uint32_t /*frame*/, const WalFrame& meaning, ByteView page) {
+    pending[meaning.pgno] = masked_hash(meaning.pgno, page);
+    if (meaning.commit_size == 0) return true;
+    for (const auto& [pgno, hash] : pending) committed.hashes[pgno] = hash;
+    pending.clear();
+    return true;
+  };
+  const WalAnchor begin{header->salts, 0, header->checksum};
+  committed.size_pages = TRY(scan_wal(*wal, *header, begin, take)).size_pages;
+  return committed;
+}
+
+}  // namespace
+
+Result<std::vector<std::string>> entries_of(FileSystem& files, const std::string& directory) {
+  if (!TRY(files.exists(directory))) return std::vector<std::string>();
+  return files.list(directory);
+}
+
+Result<bool> has_history(FileSystem& files, const DatabasePaths& paths) {
+  if (TRY(files.exists(paths.lost())) || !TRY(entries_of(files, paths.log())).empty()) return true;
+  if (!TRY(files.exists(paths.control()))) return false;
+  const std::unique_ptr<Control> control = TRY(Control::open_closed(files, paths.control()));
+  return control->state().current.position.txid.value != 0 || control->state().planned_kind != PlannedKind::kNone;
+}
+
+Result<bool> has_any_history(FileSystem& files, const std::string& data_dir) {
+  for (const std::string& entry : TRY(entries_of(files, data_dir + "/meta"))) {
+    const std::optional<std::string> name = unescape_database_name(entry);
+    if (!name) continue;
+    // The node reports what cannot be read.
+    const Result<bool> has = has_history(files, DatabasePaths(data_dir, *name));
+    if (!has.ok() || has.value()) return true;
+  }
+  return false;
+}
+
+Result<std::vector<std::string>> find_sqlite_files(FileSystem& files, const std::string& data_dir) {
+  std::vector<std::string> names;
+  TRY(add_sqlite_files(files, data_dir + "/db/", "", names));
+  return names;
+}
+
+Result<FileContent> read_file_content(FileSystem& files, const std::string& path) {
+  if (TRY(journal_is_hot(files, path + "-journal"))) return Error(ErrorCode::kInvalid, path + " has a hot journal");
+  const std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kReadOnly));
+  const FileInfo info = TRY(file->info());
+  const DatabaseHeader header = TRY(header_of(*file));
+  const CommittedFrames frames = TRY(read_committed_frames(files, path + "-wal"));
+  const Pgno size_pages = frames.size_pages != 0 ? frames.size_pages : header.effective_size(info.size_bytes);
+  FileContent content{Checksum(), header.change_counter, info.mtime_ns / 1'000'000};
+  Bytes page(header.page_size);
+  for (Pgno pgno = 1; pgno <= size_pages; ++pgno) {
+    if (pgno == lock_page(header.page_size)) continue;
+    if (const auto frame = frames.hashes.find(pgno); frame != frames.hashes.end()) {
+      content.checksum ^= frame->second;
+      continue;
+    }
+    TRY(file->read_exactly(uint64_t{pgno - 1} * page.size(), page));
+    content.checksum ^= masked_hash(pgno, page);
+  }
+  return content;
+}
+
+}  // namespace litefs

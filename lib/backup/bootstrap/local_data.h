@@ -1,0 +1,33 @@
+// Finds out what a data directory holds, before a node is made on it. It changes no database.
+//
+// Thread rule: any thread of the process that has the data directory's lock.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "db/state/paths.h"
+#include "env/file.h"
+
+namespace litefs {
+
+// Empty where there is no such directory.
+Result<std::vector<std::string>> entries_of(FileSystem& files, const std::string& directory);
+
+// False for a database that was only opened, or whose first copy was cut off.
+Result<bool> has_history(FileSystem& files, const DatabasePaths& paths);
+// Whether a node has had a database here, even one that is deleted by now.
+Result<bool> has_any_history(FileSystem& files, const std::string& data_dir);
+// The names of the SQLite files below DATA/db.
+Result<std::vector<std::string>> find_sqlite_files(FileSystem& files, const std::string& data_dir);
+
+// What SQLite would read from a file and its WAL.
+struct FileContent {
+  Checksum checksum;  // as a position's
+  uint32_t change_counter = 0;
+  int64_t written_ms = 0;
+};
+// Reads every page. kInvalid, kCorrupt: the file is not whole, or is in the middle of a transaction.
+Result<FileContent> read_file_content(FileSystem& files, const std::string& path);
+
+}  // namespace litefs
