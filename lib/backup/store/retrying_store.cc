@@ -18,7 +18,7 @@ class RetryingStore final : public ObjectStore {
 
   Status put(const std::string& key, ByteView bytes, Put how) override {
     TRY(repeat(
-        counters_.puts, [&] { return store_->put(key, bytes, how); }, retries_.insists_on_puts));
+        counters_.puts, [&] { return put_once(key, bytes, how); }, retries_.insists_on_puts));
     counters_.uploaded_bytes += bytes.size();
     return {};
   }
@@ -44,6 +44,20 @@ class RetryingStore final : public ObjectStore {
   const std::string& url() const override { return store_->url(); }
 
  private:
+  // A store that forbids overwriting refuses it as it refuses wrong credentials. Repeating that would never end.
+  Status put_once(const std::string& key, ByteView bytes, Put how) {
+    Status stored = store_->put(key, bytes, how);
+    if (stored.ok() || stored.error().code() != ErrorCode::kReadOnly) return stored;
+    ++counters_.gets;
+    const Result<Bytes> there = store_->get(key);
+    if (!there.ok()) return stored;
+    const std::string why = "an object cannot be replaced: " + stored.error().message();
+    // Other credentials may be allowed to overwrite, so this does not show that the store heeds the condition.
+    if (how == Put::kIfAbsent) return Error(ErrorCode::kUnsupported, why);
+    if (std::equal(bytes.begin(), bytes.end(), there.value().begin(), there.value().end())) return {};
+    return Error(ErrorCode::kExists, why);
+  }
+
   template <class Call>
   auto repeat(std::atomic<uint64_t>& count, const Call& call, bool insists = false) -> decltype(call()) {
     const Runtime::TimePoint until = runtime_.now() + retries_.time_max;
