@@ -68,9 +68,16 @@ void DatabaseFeed::attach(FeedRound& round, const DatabaseInfo& info) {
     return true;
   });
   // If the log has lost its first record, reattach() follows.
-  if (!is_known && round.is_first) {
-    is_lost_ = info.size_pages == 0 || info.log_bytes > kLogInsteadOfSnapshotBytes;
+  if (is_known || !round.is_first) return;
+  if (info.size_pages != 0) {
+    is_lost_ = info.log_bytes > kLogInsteadOfSnapshotBytes;
+    return;
   }
+  // Only the log has a deleted database. One that has expired from the backup must not come back.
+  const std::optional<LogEntryInfo> deletion = database_->history().find(info.position.txid);
+  is_lost_ = !deletion || round.run.with_catalog([&](const BackupCatalog& catalog) {
+    return deletion->wall_ms <= catalog.upkeep.horizon_ms;
+  });
 }
 
 Status DatabaseFeed::reattach(FeedRound& round) {
