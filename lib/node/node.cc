@@ -165,7 +165,9 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
           env_, options_.lease.elects(), store_, commits_,
           [this](const std::shared_ptr<Database>& database) { begins_capture(database); },
           [this] {
-            if (FrontEnd* front_end = this->front_end()) front_end->catch_up();
+            FrontEnd* const files = front_end();
+            const Status followed = files ? files->catch_up_with("") : Status();
+            if (stopping_ && env_.backup) env_.backup->note_followed(followed);
           }) {}
 
 // These live until now, as a front end may still serve requests after stop(). What such a request captures is posted to
@@ -310,10 +312,11 @@ void Node::stop() {
     Status followed = files ? files->catch_up_with("") : Status();
     if (!is_primary()) followed = {};
     if (!followed.ok()) env_.log.warning("the primary stops without having read all files").error(followed.error());
+    if (env_.backup) env_.backup->note_followed(followed);
     requests_->stop();
     roles_->stop();
     if (role() == NodeRole::kPrimary) send_rest(env_.runtime, store_, access_, *server_);
-    if (env_.backup) env_.backup->finish(followed);
+    if (env_.backup) env_.backup->finish();
     access_.run([this] { housekeeper_->stop(); });
     access_.run([this] { scrubber_->stop(); });
   }

@@ -67,7 +67,7 @@ const Api::Route Api::kRoutes[] = {
      [](Api& api, auto& exchange) { return api.transfers_.begin_import(exchange); }, true},
     {"/export", kReads, AccessRole::kRead,
      [](Api& api, auto& exchange) { return api.transfers_.begin_export(exchange); }, true},
-    {"/backup", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.backup_.show(*exchange); }},
+    {"/backup", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.backup_.show(exchange); }},
     {"/backup/sync", "POST", AccessRole::kAdmin, [](Api& api, auto& exchange) { return api.backup_.sync(exchange); },
      true},
     {"/tokens", "POST, DELETE", AccessRole::kAdmin,

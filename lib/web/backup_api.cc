@@ -16,9 +16,15 @@ Result<std::string> backup_database_of(HttpExchange& exchange) {
 
 Result<TxId> parse_awaited_txid(const std::string& text) { return TRY(parse_txid_or_position(text)).txid; }
 
-void respond_backup(HttpExchange& exchange, BackupControl& backup, const std::string& name) {
+void respond_backup(HttpExchange& exchange, BackupControl& backup, const std::string& name,
+                    const Status& audited = {}) {
+  BackupStatus status = backup.status();
+  if (!audited.ok() && status.error.empty()) {
+    status.state = BackupStatus::State::kFailing;
+    status.error = audited.error().message();
+  }
   JsonWriter json;
-  write_backup_keys(json.begin_object(), backup.status());
+  write_backup_keys(json.begin_object(), status);
   if (!name.empty()) {
     const std::optional<Position> stored = backup.stored_position(name);
     json.key("stored_position");
@@ -38,10 +44,24 @@ Result<BackupControl*> BackupApi::control() const {
   return Error(ErrorCode::kNotFound, "this node has no backup: backup.url is not set");
 }
 
-Status BackupApi::show(HttpExchange& exchange) {
+Status BackupApi::show(const HttpExchangePtr& exchange) {
   BackupControl* const backup = TRY(control());
-  const std::string name = TRY(backup_database_of(exchange));
-  respond_backup(exchange, *backup, name);
+  const std::string name = TRY(backup_database_of(*exchange));
+  const bool audits = TRY(parameter(*exchange, "audit", parse_bool)).value_or(false);
+  if (!audits || node_.role() != NodeRole::kPrimary) {
+    respond_backup(*exchange, *backup, name);
+    return {};
+  }
+  // Readers must not take all the places from those who wait for a commit.
+  if (syncs_ >= kSyncsMax / 2) return too_many("waits for the backup");
+  const BackupControl::Wait wait{.timeout_ms = kAuditMs,
+                                 .is_cancelled = [&threads = threads_] { return threads.is_stopping(); }};
+  const auto reply = threads_.reply_to<Status>([this, exchange, backup, name](const Status& audited) {
+    --syncs_;
+    respond_backup(*exchange, *backup, name, audited);
+  });
+  waiters_.grow_to(++syncs_);
+  waiters_.post([backup, wait, reply] { reply(backup->audit(wait)); });
   return {};
 }
 

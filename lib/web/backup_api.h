@@ -13,11 +13,12 @@ class BackupApi {
  public:
   static constexpr int64_t kSyncMs = 60'000;
   static constexpr int64_t kSyncMaxMs = 3'600'000;
+  static constexpr int64_t kAuditMs = 20'000;
   static constexpr size_t kSyncsMax = 64;
 
   BackupApi(Node& node, WebThreads& threads);
 
-  Status show(HttpExchange& exchange);
+  Status show(const HttpExchangePtr& exchange);
   Status sync(const HttpExchangePtr& exchange);
 
  private:

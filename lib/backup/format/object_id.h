@@ -16,6 +16,7 @@ using RunId = uint64_t;
 enum class ObjectKind : uint8_t { kCatalog, kPack, kData };
 
 inline constexpr const char* kFormatKey = "format";
+inline constexpr const char* kFormatCopyKey = "format-copy";
 inline constexpr const char* kCatalogFolder = "catalog/";
 inline constexpr const char* kPackFolder = "log/";
 inline constexpr const char* kDataFolder = "data/";

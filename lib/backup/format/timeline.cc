@@ -52,4 +52,15 @@ void Timeline::for_each_use(const std::function<void(const ObjectBytes&)>& use) 
   }
 }
 
+void Timeline::for_each_newest_use(const std::function<void(ObjectId)>& use) const {
+  TxId after;
+  if (!snapshots.empty()) {
+    after = snapshots.back().first.txid;
+    for (const ObjectBytes& object : snapshots.back().objects) use(object.object);
+  }
+  for (auto section = section_after(after); section != sections.end(); ++section) {
+    for (const PieceRef& piece : section->pieces) use(piece.object);
+  }
+}
+
 }  // namespace litefs

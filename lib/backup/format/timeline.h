@@ -80,6 +80,8 @@ struct Timeline {
   void drop_before(const BackupSnapshot& snapshot);
   // Calls `use` for each snapshot's objects and each section's pieces. An object may come many times.
   void for_each_use(const std::function<void(const ObjectBytes&)>& use) const;
+  // The same for only those that the newest state needs.
+  void for_each_newest_use(const std::function<void(ObjectId)>& use) const;
 };
 
 struct DatabaseBackup {

@@ -46,6 +46,8 @@ class StoreReader final : public BackupReader, public std::enable_shared_from_th
     return {};
   }
 
+  std::shared_ptr<const BackupChain> chain() override { return view().chain; }
+
   BackupSummary summary() override {
     const View now = view();
     BackupSummary summary;

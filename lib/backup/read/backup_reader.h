@@ -16,6 +16,8 @@
 
 namespace litefs {
 
+struct BackupChain;
+
 // Which state of a database is meant. With neither time nor TXID it is the newest.
 struct RestorePoint {
   // The state after the last transaction that was captured at or before this time, in milliseconds since 1970. At one
@@ -108,6 +110,8 @@ class BackupReader {
 
   // These answer by the last refresh() that succeeded.
   virtual BackupSummary summary() = 0;
+  // Null: no refresh() has succeeded.
+  virtual std::shared_ptr<const BackupChain> chain() = 0;
   // Fetches the transactions between the last snapshot and the point, and tells `progress` of them. The answer keeps
   // the reader alive. kNotFound: there is no such database, or it did not exist at that point. kInvalid: the backup
   // does not reach the point; the message says what it has.

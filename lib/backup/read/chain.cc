@@ -114,20 +114,33 @@ Result<BackupChain> fetch_from_catalogs(PieceFetcher& fetcher, const std::vector
   return chain;
 }
 
+Result<BackupFormat> fetch_either_format(ObjectStore& store, const std::vector<std::string>& keys) {
+  const auto fetch = [&](const char* key) -> Result<BackupFormat> {
+    return BackupFormat::decode(TRY(store.get(key)), keys, store.url() + "/" + key);
+  };
+  Result<BackupFormat> format = fetch(kFormatKey);
+  if (format.ok() || !is_fault_of_object(format.error())) return format;
+  Result<BackupFormat> copy = fetch(kFormatCopyKey);
+  return !copy.ok() && copy.error().code() == ErrorCode::kNotFound ? format : copy;
+}
+
+Result<bool> has_any_pack(ObjectStore& store) {
+  const ObjectStore::ListPage page = TRY(store.list({.prefix = kPackFolder}));
+  return std::any_of(page.objects.begin(), page.objects.end(),
+                     [](const ObjectStore::Listed& listed) { return ObjectId::parse(listed.key).has_value(); });
+}
+
 }  // namespace
 
 Result<BackupFormat> fetch_format(ObjectStore& store, const std::vector<std::string>& keys) {
-  const std::string where = store.url() + "/" + kFormatKey;
-  Result<Bytes> bytes = store.get(kFormatKey);
-  if (!bytes.ok() && bytes.error().code() == ErrorCode::kNotFound) {
-    if (!TRY(has_any_object(store, kCatalogFolder, "")) && !TRY(has_any_object(store, pack_folder(0), ""))) {
-      return Error(ErrorCode::kNotFound, "there is no backup at " + store.url());
-    }
-    bytes = store.get(kFormatKey);  // the backup may have begun between the requests
-    if (!bytes.ok() && bytes.error().code() == ErrorCode::kNotFound)
-      return Error(ErrorCode::kCorrupt, where + " is missing");
+  Result<BackupFormat> format = fetch_either_format(store, keys);
+  if (format.ok() || format.error().code() != ErrorCode::kNotFound) return format;
+  if (!TRY(has_any_object(store, kCatalogFolder, "")) && !TRY(has_any_pack(store))) {
+    return Error(ErrorCode::kNotFound, "there is no backup at " + store.url());
   }
-  return BackupFormat::decode(TRY(std::move(bytes)), keys, where);
+  format = fetch_either_format(store, keys);  // the backup may have begun between the requests
+  if (format.ok() || format.error().code() != ErrorCode::kNotFound) return format;
+  return Error(ErrorCode::kCorrupt, store.url() + "/" + kFormatKey + " is missing, and so is its copy");
 }
 
 Result<std::vector<ObjectBytes>> list_catalogs(ObjectStore& store, size_t count_max) {

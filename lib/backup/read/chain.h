@@ -16,7 +16,8 @@ struct BackupChain {
   bool has_lost_catalog = false;           // runs have uploaded, and none of their catalogs can be read
 };
 
-// kNotFound: the store has no backup. kCorrupt: it has objects of one, but no sound `format`.
+// Reads `format`, or else its copy. kNotFound: the store has no backup. kCorrupt: it has objects of one, but neither of
+// the two is sound.
 Result<BackupFormat> fetch_format(ObjectStore& store, const std::vector<std::string>& keys);
 
 // Newest first.

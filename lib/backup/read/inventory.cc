@@ -43,6 +43,11 @@ Status check_object(PieceFetcher& fetcher, ObjectId object, const std::set<Piece
   return {};
 }
 
+std::string wrong_size_text(PieceFetcher& fetcher, const ObjectBytes& stored, uint64_t listed_bytes) {
+  return fetcher.url_of(stored.object) + " has " + std::to_string(listed_bytes) + " bytes, and was stored with " +
+         std::to_string(stored.bytes);
+}
+
 }  // namespace
 
 Result<Inventory> take_inventory(PieceFetcher& fetcher, const std::map<ObjectId, ObjectInfo>& objects) {
@@ -59,13 +64,48 @@ Result<Inventory> take_inventory(PieceFetcher& fetcher, const std::map<ObjectId,
       if (known == objects.end()) {
         if (inventory.unknown.size() < Inventory::kUnknownMax) inventory.unknown.push_back({*id, listed.size_bytes});
       } else if (unseen.erase(*id) != 0 && known->second.size_bytes != listed.size_bytes) {
-        inventory.faults[*id] = fetcher.url_of(*id) + " has " + std::to_string(listed.size_bytes) +
-                                " bytes, and was stored with " + std::to_string(known->second.size_bytes);
+        inventory.faults[*id] = wrong_size_text(fetcher, {*id, known->second.size_bytes}, listed.size_bytes);
       }
     }));
   }
   for (const ObjectId& id : unseen) inventory.faults[id] = fetcher.url_of(id) + " is missing";
   return inventory;
+}
+
+ObjectSizes newest_objects(const BackupCatalog& catalog) {
+  ObjectSizes objects;
+  for (const auto& [name, database] : catalog.databases) {
+    if (database.timelines.back().size_pages == 0) continue;
+    database.timelines.back().for_each_newest_use([&](ObjectId id) {
+      const auto found = catalog.objects.find(id);
+      if (found != catalog.objects.end() && !found->second.is_lost) objects[id] = found->second.size_bytes;
+    });
+  }
+  return objects;
+}
+
+Result<std::map<ObjectId, std::string>> find_faults(PieceFetcher& fetcher, const ObjectSizes& objects,
+                                                    ObjectKind kind) {
+  std::map<ObjectId, std::string> faults;
+  ObjectStore::ListRequest request{.prefix = kind == ObjectKind::kPack ? kPackFolder : kDataFolder};
+  ObjectStore::ListPage page{.objects = {}, .has_more = true};
+  for (const auto& [id, size_bytes] : objects) {
+    if (id.kind() != kind) continue;
+    const std::string key = id.key();
+    while (page.has_more && (page.objects.empty() || page.objects.back().key < key)) {
+      request.after = key.substr(0, key.size() - 1);
+      if (!page.objects.empty()) request.after = std::max(request.after, page.objects.back().key);
+      page = TRY(fetcher.store().list(request));
+    }
+    const auto listed = std::partition_point(page.objects.begin(), page.objects.end(),
+                                             [&](const ObjectStore::Listed& each) { return each.key < key; });
+    if (listed == page.objects.end() || listed->key != key) {
+      faults[id] = fetcher.url_of(id) + " is missing";
+    } else if (listed->size_bytes != size_bytes) {
+      faults[id] = wrong_size_text(fetcher, {id, size_bytes}, listed->size_bytes);
+    }
+  }
+  return faults;
 }
 
 Status check_pieces(PieceFetcher& fetcher, const BackupCatalog& catalog, const RestoreProgress& progress,

@@ -18,6 +18,15 @@ struct Inventory {
 // Lists the store. `objects` were stored before the call.
 Result<Inventory> take_inventory(PieceFetcher& fetcher, const std::map<ObjectId, ObjectInfo>& objects);
 
+using ObjectSizes = std::map<ObjectId, uint64_t>;
+
+// What the newest states of the databases need, but for objects that are known to be lost.
+ObjectSizes newest_objects(const BackupCatalog& catalog);
+
+// Answers a sentence for each of the packs, or of the data objects, that is missing or has another size. Lists only
+// the parts of the store in which they are.
+Result<std::map<ObjectId, std::string>> find_faults(PieceFetcher& fetcher, const ObjectSizes& objects, ObjectKind kind);
+
 // Fetches each object that holds a piece of a timeline, and adds those with a damaged piece to the faults.
 Status check_pieces(PieceFetcher& fetcher, const BackupCatalog& catalog, const RestoreProgress& progress,
                     Inventory& inventory);

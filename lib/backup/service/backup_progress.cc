@@ -17,6 +17,8 @@ void BackupProgress::reset(BackupStatus::State state, const std::string& error) 
   }
   for (auto& [name, entry] : databases_) entry.stored.reset();
   errors_.clear();
+  unsound_.clear();
+  audited_ = 0;
   status_.state = state;
   status_.error = error;
   changed();
@@ -40,6 +42,28 @@ void BackupProgress::has_stored(const std::string& name, const Position& positio
   changed();
 }
 
+void BackupProgress::has_lost(const std::string& name) {
+  MutexLock lock(mutex_);
+  databases_[name].stored.reset();
+}
+
+void BackupProgress::set_unsound(const std::set<std::string>& names) {
+  MutexLock lock(mutex_);
+  unsound_ = names;
+  changed();
+}
+
+void BackupProgress::has_audited(uint64_t request) {
+  MutexLock lock(mutex_);
+  audited_ = request;
+  changed();
+}
+
+bool BackupProgress::is_audited(uint64_t request) {
+  MutexLock lock(mutex_);
+  return audited_ >= request;
+}
+
 bool BackupProgress::set_error(const std::string& subject, const std::string& text) {
   MutexLock lock(mutex_);
   if (text.empty()) return errors_.erase(subject) != 0;
@@ -49,7 +73,16 @@ bool BackupProgress::set_error(const std::string& subject, const std::string& te
 std::optional<Position> BackupProgress::stored(const std::string& name) {
   MutexLock lock(mutex_);
   const auto found = databases_.find(name);
-  return found == databases_.end() ? std::nullopt : found->second.stored;
+  return found == databases_.end() || unsound_.contains(name) ? std::nullopt : found->second.stored;
+}
+
+std::map<std::string, Position> BackupProgress::all_stored() {
+  MutexLock lock(mutex_);
+  std::map<std::string, Position> positions;
+  for (const auto& [name, entry] : databases_) {
+    if (entry.stored && !unsound_.contains(name)) positions[name] = *entry.stored;
+  }
+  return positions;
 }
 
 void BackupProgress::keep_lacking(Positions& positions) {
@@ -65,7 +98,7 @@ BackupStatus BackupProgress::status(Positions positions, int64_t now_ms) {
   if (status.state == BackupStatus::State::kStandby) return status;
   for (const auto& [name, position] : positions) {
     Entry& entry = databases_[name];
-    if (entry.stored && entry.stored->txid >= position.txid) continue;
+    if (entry.stored && entry.stored->txid >= position.txid && !unsound_.contains(name)) continue;
     if (entry.lacking_ms == 0) entry.lacking_ms = now_ms;
     ++status.databases_behind;
     status.lag_ms = std::max({status.lag_ms, now_ms - entry.lacking_ms, int64_t{1}});

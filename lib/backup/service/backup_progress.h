@@ -5,6 +5,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <vector>
 
 #include "env/runtime.h"
@@ -28,10 +29,18 @@ class BackupProgress {
   // `position` is one of the database's own, and can be restored. `next_ms`: of the oldest commit after it; 0: not
   // known.
   void has_stored(const std::string& name, const Position& position, int64_t next_ms);
+  // The store has lost what has_stored() has told.
+  void has_lost(const std::string& name);
+  // These databases cannot be restored, whatever has_stored() tells.
+  void set_unsound(const std::set<std::string>& names);
+  // An audit has ended that began after the request of this number (UploadQueue::ask_audit()).
+  void has_audited(uint64_t request);
+  bool is_audited(uint64_t request);
   // `subject` is a database, or a job of the uploader. An empty text ends the error. Answers whether the text is news.
   bool set_error(const std::string& subject, const std::string& text);
 
   std::optional<Position> stored(const std::string& name);
+  std::map<std::string, Position> all_stored();
   // Leaves in `positions` those that the store lacks.
   void keep_lacking(Positions& positions);
   BackupStatus status(Positions positions, int64_t now_ms);
@@ -52,6 +61,8 @@ class BackupProgress {
   uint64_t changes_ GUARDED_BY(mutex_) = 0;
   BackupStatus status_ GUARDED_BY(mutex_);
   std::map<std::string, Entry> databases_ GUARDED_BY(mutex_);
+  std::set<std::string> unsound_ GUARDED_BY(mutex_);
+  uint64_t audited_ GUARDED_BY(mutex_) = 0;
   std::map<std::string, std::string> errors_ GUARDED_BY(mutex_);
 };
 

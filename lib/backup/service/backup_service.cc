@@ -4,9 +4,12 @@
 #include <cstdlib>
 
 #include "backup/service/snapshot_worker.h"
+#include "backup/service/stale_disk.h"
+#include "backup/service/successor_wait.h"
 #include "backup/store/retrying_store.h"
 #include "config/backup_keys.h"
 #include "node/node.h"
+#include "repl/wire.h"
 
 namespace litefs {
 namespace {
@@ -21,6 +24,8 @@ constexpr std::chrono::milliseconds kRefusedPauseMax{600'000};
 constexpr std::chrono::milliseconds kSyncLookEvery{100};
 constexpr const char* kSyncCancelled = "the wait for the backup is cancelled";
 constexpr int kLastUploadsMax = 5;
+// How long a stop waits for snapshots and maintenance, unless the maintenance is overdue.
+constexpr std::chrono::seconds kWindUpMax{3};
 
 bool is_refusal(const Error& error) {
   const ErrorCode code = error.code();
@@ -34,6 +39,46 @@ BackupProgress::Positions positions_of(const std::vector<std::shared_ptr<Databas
   for (const std::shared_ptr<Database>& database : databases)
     positions.emplace_back(database->name(), database->position());
   return positions;
+}
+
+// The last position of a database that is not of a later epoch. Zero: the log has only later ones.
+Position last_position_in(Database& database, Epoch epoch) {
+  const Position now = database.position();
+  if (now.epoch <= epoch) return now;
+  Position last;
+  for (uint64_t low = 1, end = now.txid.value; low < end;) {
+    const uint64_t middle = low + (end - low) / 2;
+    const std::optional<LogEntryInfo> entry = database.history().find(TxId{middle});
+    if (entry && entry->position.epoch > epoch) {
+      end = middle;
+      continue;
+    }
+    if (entry) last = entry->position;
+    low = middle + 1;
+  }
+  return last;
+}
+
+// What a primary of this epoch has to leave in the backup.
+BackupProgress::Positions positions_owed(Store& databases, Epoch epoch) {
+  BackupProgress::Positions positions;
+  for (const std::shared_ptr<Database>& database : databases.all()) {
+    const Position last = last_position_in(*database, epoch);
+    if (last != Position()) positions.emplace_back(database->name(), last);
+  }
+  return positions;
+}
+
+// An error if the file of a database may have commits beyond its position. An empty name stands for all.
+Status check_captured(Store& databases, const std::string& name) {
+  for (const std::shared_ptr<Database>& database : name.empty() ? databases.all() : std::vector{databases.find(name)}) {
+    const DatabaseState state = database ? database->state() : DatabaseState::kReady;
+    if (state != DatabaseState::kStopped && state != DatabaseState::kFenced) continue;
+    return Error(
+        state == DatabaseState::kStopped ? ErrorCode::kUnavailable : ErrorCode::kBusy,
+        database->name() + " is " + database_state_name(state) + ", and so not backed up: " + database->info().detail);
+  }
+  return {};
 }
 
 // Goes on after an error, and answers the first.
@@ -56,6 +101,14 @@ std::string unreplicated_text(FrontEnd* front_end) {
   return files.begin()->first + " is not replicated, and so not backed up" + others + ": " + files.begin()->second;
 }
 
+Error not_in_time(const BackupProgress::Positions& lacking, int64_t timeout_ms, const std::string& reason) {
+  const std::string what = lacking.empty() ? "the store has not confirmed that it has the backup"
+                                           : "transaction " + hex16(lacking.front().second.txid.value) + " of " +
+                                                 lacking.front().first + " is not in the backup";
+  return {ErrorCode::kTimedOut,
+          what + " after " + std::to_string(timeout_ms) + " ms" + (reason.empty() ? "" : ": " + reason)};
+}
+
 class NodeBackup final : public BackupService, private NodeWatcher {
  public:
   struct Setup {
@@ -71,7 +124,9 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   void start(Node& node, Superseded superseded) override {
     superseded_ = std::move(superseded);
     node_ = &node;
+    record_ = std::make_unique<UploadRecord>(env_, node.options().data_dir);
     node.watchers().add(*this);
+    role_changed();
     thread_ = env_.runtime.start_thread("backup", [this] { run_terms(); });
   }
 
@@ -88,6 +143,10 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     if (std::string reason = trouble_.reason(); !reason.empty() && status.state != BackupState::kRefused)
       status.error = std::move(reason);
     if (status.error.empty() && is_primary) status.error = unreplicated_text(node->front_end());
+    if (status.error.empty() && is_primary) {
+      if (const Status captured = check_captured(node->store(), ""); !captured.ok())
+        status.error = captured.error().message();
+    }
     if (!status.error.empty() && status.state != BackupState::kRefused) status.state = BackupState::kFailing;
     status.url = setup_.url;
     status.is_encrypted = !setup_.keys.empty();
@@ -109,12 +168,17 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     const auto is_primary = [&] { return node->role() == NodeRole::kPrimary ? Status() : Status(node->read_only()); };
     const Runtime::TimePoint until = env_.runtime.now() + std::chrono::milliseconds(wait.timeout_ms);
     // A file that the node has not taken in yet has no position to wait for. It does not hold up the others' upload.
+    bool has_uploaded_others = false;
     for (uint64_t seen = 0;; progress_.wait(seen, std::min(until, env_.runtime.now() + kSyncLookEvery))) {
       FrontEnd* const front_end = node->front_end();
-      const Status followed = front_end && !node->is_stopping() ? front_end->catch_up_with(wait.name) : Status();
-      if (followed.ok() || wait.name.empty()) {
-        BackupProgress::Positions positions = TRY(positions_now(*node, wait));
-        TRY(wait_stored(std::move(positions), wait, until, is_primary));
+      Status followed = front_end && !node->is_stopping() ? front_end->catch_up_with(wait.name) : Status();
+      // A commit that is named by its TXID has been captured.
+      Status captured = wait.txid ? Status() : check_captured(node->store(), wait.name);
+      if (!captured.ok() && captured.error().code() == ErrorCode::kUnavailable) return captured;
+      if (followed.ok()) followed = captured;
+      if (followed.ok() || (wait.name.empty() && !std::exchange(has_uploaded_others, true))) {
+        const BackupProgress::Positions positions = TRY(positions_now(*node, wait));
+        TRY(wait_restorable(positions, wait, until, is_primary));
       }
       if (followed.ok()) return {};
       TRY(is_primary());
@@ -125,14 +189,35 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     }
   }
 
-  void finish(const Status& followed) override {
+  Status audit(const Wait& wait) override {
+    const auto is_running = [this]() -> Status {
+      const BackupStatus now = status();
+      if (now.state == BackupState::kStandby) return Error(ErrorCode::kReadOnly, "this node is not the primary");
+      return now.error.empty() ? Status() : Error(ErrorCode::kUnavailable, now.error);
+    };
+    return wait_restorable({}, wait, env_.runtime.now() + std::chrono::milliseconds(wait.timeout_ms), is_running);
+  }
+
+  void take_over() override {
+    MutexLock lock(mutex_);
+    if (!wants_run_ || is_running_) return;
+    term_.is_forced = true;
+    retry_now();
+  }
+
+  void note_followed(const Status& followed) override {
+    MutexLock lock(mutex_);
+    followed_ = followed;
+  }
+
+  void finish() override {
     Node* const node = node_;
     if (!node) return;
     outcome_ = upload_the_rest(*node);
-    if (outcome_.ok()) outcome_ = followed;
     node->watchers().remove(*this);
     {
       MutexLock lock(mutex_);
+      if (outcome_.ok()) outcome_ = followed_;
       is_finished_ = true;
       end_run();
     }
@@ -141,8 +226,9 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   }
 
   Status outcome(Node& node) override {
-    for (const auto& [name, position] : final_ ? positions_of(node.store().all()) : BackupProgress::Positions()) {
-      if (!outcome_.ok() || (*final_)[name].txid >= position.txid) continue;
+    if (!final_) return outcome_;
+    for (const auto& [name, position] : positions_of(node.store().all())) {
+      if (!outcome_.ok() || position.epoch > final_->epoch || final_->positions[name].txid >= position.txid) continue;
       outcome_ =
           Error(ErrorCode::kBusy, name + " was written after the last upload; stop the applications before the node");
     }
@@ -155,12 +241,31 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   }
 
   void role_changed() override {
+    Node& node = *node_;
     MutexLock lock(mutex_);
+    const bool is_primary = node.role() == NodeRole::kPrimary;
+    const EpochsSeen epochs = node.node_file().epochs();
+    // A primary that has heard of another node's later epoch is about to step down.
+    if (is_primary && !wants_run_ && (epochs.seen_of == NodeId() || epochs.seen_of == node.node_file().node())) {
+      term_ = {.owner = {node.node_file().cluster(), epochs.seen, node.node_file().node()}};
+      wants_run_ = true;
+    }
     // A node that stops may have to upload what it has after it has given up the lease.
-    if (node_.load()->role() != NodeRole::kPrimary && !node_.load()->is_stopping() && term_) {
+    if (!is_primary && wants_run_ && !node.is_stopping()) {
+      term_.stored = progress_.all_stored();
+      wants_run_ = term_.is_forced = false;
       has_lost_role_ = true;
       end_run();
     }
+    changed_.notify_all();
+  }
+
+  // Ends the pause after a run that has failed or was refused.
+  void retry_now() REQUIRES(mutex_) {
+    retries_now_ = true;
+    progress_.update([](BackupStatus& status) {
+      if (status.state == BackupState::kRefused) status.state = BackupState::kStarting;
+    });
     changed_.notify_all();
   }
 
@@ -170,22 +275,12 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     changed_.notify_all();
   }
 
-  // Nothing: the service has finished.
-  std::optional<BackupOwner> wait_for_term() {
-    Node& node = *node_;
+  // False: the service has finished.
+  bool wait_for_term() {
     MutexLock lock(mutex_);
-    term_.reset();
+    while (!is_finished_ && !wants_run_) changed_.wait(mutex_);
     has_lost_role_ = false;
-    for (; !is_finished_; changed_.wait(mutex_)) {
-      const EpochsSeen epochs = node.node_file().epochs();
-      // A primary that has heard of another node's later epoch is about to step down.
-      if (node.role() != NodeRole::kPrimary ||
-          (epochs.seen_of != NodeId() && epochs.seen_of != node.node_file().node()))
-        continue;
-      term_ = BackupOwner{node.node_file().cluster(), epochs.seen, node.node_file().node()};
-      break;
-    }
-    return term_;
+    return !is_finished_;
   }
 
   // Until a run has compared them, all databases count as behind from now on.
@@ -198,56 +293,98 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   }
 
   void run_terms() {
-    while (const std::optional<BackupOwner> owner = wait_for_term()) {
+    while (wait_for_term()) {
       forget_stored(BackupState::kStarting, "");
       std::string told;
       for (std::chrono::milliseconds pause = kRunPauseFirst;;) {
         bool has_begun = false;
-        const Status ended = run_once(*owner, has_begun);
+        const Status ended = run_once(has_begun);
         if (ended.ok() || ended.error().code() == ErrorCode::kCancelled) break;
         const bool is_refused = !has_begun && is_refusal(ended.error());
-        forget_stored(is_refused ? BackupState::kRefused : BackupState::kFailing, ended.error().message());
+        forget_stored(BackupState::kFailing, ended.error().message());
         if (std::exchange(told, ended.error().message()) != ended.error().message())
           env_.log.error("the backup cannot go on").error(ended.error());
         if (has_begun) pause = kRunPauseFirst;
         const Runtime::TimePoint until = env_.runtime.now() + pause;
         pause = std::min(2 * pause, is_refused ? kRefusedPauseMax : kRunPauseMax);
         MutexLock lock(mutex_);
-        while (!is_finished_ && !has_lost_role_ && env_.runtime.wait_until(changed_, mutex_, until)) {
+        if (is_refused && !retries_now_) progress_.reset(BackupState::kRefused, ended.error().message());
+        while (!is_finished_ && !has_lost_role_ && !retries_now_ && env_.runtime.wait_until(changed_, mutex_, until)) {
         }
       }
       progress_.reset(BackupState::kStandby, "");
     }
   }
 
-  Status run_once(const BackupOwner& owner, bool& has_begun) {
-    const std::shared_ptr<ObjectStore> store = retrying_store(
-        env_.runtime, TRY(open_object_store(env_, setup_.options)), {kRetriesForEver, true, &counters_, &trouble_});
+  Result<std::unique_ptr<ObjectStore>> open_store() {
+    return retrying_store(env_.runtime, TRY(open_object_store(env_, setup_.options)),
+                          {kRetriesForEver, true, &counters_, &trouble_});
+  }
+
+  Status run_once(bool& has_begun) {
+    Result<std::unique_ptr<ObjectStore>> opened = open_store();
+    std::shared_ptr<ObjectStore> store;
+    BackupRun::Start start{.owner = {}, .record = record_.get()};
+    bool is_forced = false;
     {
       MutexLock lock(mutex_);
       if (is_finished_ || has_lost_role_) return {};
-      store_ = store;
+      retries_now_ = false;
+      store_ = store = TRY(std::move(opened));
+      start.owner = term_.owner;
+      is_forced = term_.is_forced;
       queue_.open();
     }
+    start.admit = [&](uint64_t backup, const BackupCatalog& catalog) {
+      return is_forced ? Status() : check_not_stale(*node_, start.owner, catalog, record_->next_pack(backup));
+    };
     std::optional<RunInfo> later;
-    Result<std::unique_ptr<BackupRun>> run = BackupRun::begin(env_, *store, setup_.keys, owner, later);
+    Result<std::unique_ptr<BackupRun>> run = BackupRun::begin(env_, *store, setup_.keys, start, later);
     has_begun = run.ok();
     Status ended = has_begun ? upload(*run.value()) : run.error();
-    if (later) {
-      is_superseded_ = true;
-      if (superseded_) superseded_(later->epoch, later->node);
-    }
+    if (later) ended = meet_later_run(*later, start.owner, is_forced, ended.error());
     MutexLock lock(mutex_);
     end_run();
+    is_running_ = false;
     store_.reset();
     return ended;
+  }
+
+  // Answers the error to report.
+  Error meet_later_run(const RunInfo& later, const BackupOwner& owner, bool is_forced, const Error& refusal) {
+    const bool elects = node_.load()->options().lease.elects();
+    const bool overrules = elects && is_forced;
+    const Epoch epoch{later.epoch.value + (overrules ? 1 : 0)};
+    // With the epoch of a restored cluster, the next election on disks from before the restore would outrank it.
+    const bool is_replaced = elects && !is_forced && wire::was_promoted_since(later.epoch, owner.epoch);
+    if (superseded_ && !is_replaced) superseded_(epoch, later.node);
+    MutexLock lock(mutex_);
+    if (term_.owner.epoch != owner.epoch) return refusal;
+    if (overrules) {
+      term_.owner.epoch = epoch;
+      retries_now_ = true;
+    } else {
+      term_.successor = later;
+    }
+    if (!is_replaced) return refusal;
+    return {refusal.code(), refusal.message() +
+                                ". To go on from this cluster's data instead, stop that node's cluster "
+                                "and run 'litefs promote --force' here"};
   }
 
   Status upload(BackupRun& run) {
     env_.log.info("backing up").kv("url", setup_.url).kv("encrypted", setup_.keys.empty() ? "no" : "yes");
     if (!run.has_conditional_writes())
       env_.log.warning("the backup's store has no conditional writes").kv("url", setup_.url);
-    is_superseded_ = false;
+    const int64_t maintained_ms =
+        run.with_catalog([](const BackupCatalog& catalog) { return catalog.upkeep.regrouped_ms; });
+    {
+      MutexLock lock(mutex_);
+      term_.successor.reset();
+      term_.is_forced = false;
+      is_running_ = true;
+      is_maintenance_overdue_ = env_.clock.wall_ms() - maintained_ms > setup_.schedule.daily_ms;
+    }
     progress_.reset(BackupState::kRunning, "");
     const PackUploader::Parts parts{run, node_.load()->store(), queue_, progress_};
     const auto until_ended = [this](Status ended) {
@@ -274,62 +411,112 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     return positions;
   }
 
-  Status wait_stored(BackupProgress::Positions positions, const Wait& wait, Runtime::TimePoint until,
-                     const std::function<Status()>& may_go_on) {
-    queue_.hurry(true);
+  // The one place where an uploader decides that a restore would give these commits: the packs have them, and an audit
+  // that began after that has found nothing missing.
+  Status wait_restorable(const BackupProgress::Positions& positions, const Wait& wait, Runtime::TimePoint until,
+                         const std::function<Status()>& may_go_on) {
+    if (!positions.empty()) queue_.hurry(true);
     Status outcome;
+    uint64_t audit = 0;
     for (uint64_t seen = 0;; progress_.wait(seen, std::min(until, env_.runtime.now() + kSyncLookEvery))) {
-      progress_.keep_lacking(positions);
-      if (positions.empty()) break;
+      // In this order: an audit takes back what it finds lost before it counts as done.
+      const bool is_audited = audit != 0 && progress_.is_audited(audit);
+      BackupProgress::Positions lacking = positions;
+      progress_.keep_lacking(lacking);
+      if (lacking.empty() && is_audited) break;
+      if (!lacking.empty()) audit = 0;
+      if (lacking.empty() && audit == 0) audit = queue_.ask_audit();
       const BackupStatus now = progress_.status({}, 0);
       outcome = may_go_on();
       if (outcome.ok() && wait.is_cancelled && wait.is_cancelled())
         outcome = Error(ErrorCode::kCancelled, kSyncCancelled);
       if (outcome.ok() && now.state == BackupState::kRefused) outcome = Error(ErrorCode::kUnavailable, now.error);
-      if (outcome.ok() && env_.runtime.now() >= until) {
-        const std::string reason = status().error;
-        outcome = Error(ErrorCode::kTimedOut, "transaction " + hex16(positions.front().second.txid.value) + " of " +
-                                                  positions.front().first + " is not in the backup after " +
-                                                  std::to_string(wait.timeout_ms) + " ms" +
-                                                  (reason.empty() ? "" : ": " + reason));
-      }
+      if (outcome.ok() && env_.runtime.now() >= until) outcome = not_in_time(lacking, wait.timeout_ms, status().error);
       if (!outcome.ok()) break;
     }
-    queue_.hurry(false);
+    if (!positions.empty()) queue_.hurry(false);
     return outcome;
   }
 
+  std::optional<RunInfo> successor() {
+    MutexLock lock(mutex_);
+    return term_.successor;
+  }
+
+  // Uploads the commits, or waits for the node that has taken the backup over to do so.
+  Status leave_in_backup(Node& node, const BackupProgress::Positions& positions, Epoch epoch,
+                         Runtime::TimePoint until) {
+    Status stored = wait_restorable(positions, {.timeout_ms = setup_.options.stop_timeout_ms}, until, [this] {
+      return successor() ? Status(Error(ErrorCode::kCancelled, "another node has taken over")) : Status();
+    });
+    const std::optional<RunInfo> later = successor();
+    if (stored.ok() || !later) return stored;
+    const bool is_peer = node.options().lease.elects() ? !wire::was_promoted_since(later->epoch, epoch)
+                                                       : !node.is_primary() && !node.node_file().is_superseded();
+    SuccessorWait wait{.commits = {}, .successor = later->id, .is_peer = is_peer, .deadline = until};
+    for (const auto& [name, position] : positions) {
+      const std::shared_ptr<Database> database = node.store().find(name);
+      wait.commits.push_back({name, position, !database || !database->exists()});
+    }
+    const std::unique_ptr<ObjectStore> store = TRY(open_store());
+    return wait_for_successor(env_, *store, setup_.keys, wait);
+  }
+
+  // Whether a former primary has stored all its commits, and a later one looks after the store.
+  bool is_relieved(Node& node, Epoch epoch) {
+    if (node.node_file().epoch() <= epoch) return false;
+    const BackupProgress::Positions positions = positions_owed(node.store(), epoch);
+    MutexLock lock(mutex_);
+    for (const auto& [name, position] : positions) {
+      if (term_.stored[name].txid < position.txid) return false;
+    }
+    return true;
+  }
+
   Status upload_the_rest(Node& node) {
-    std::optional<BackupOwner> term;
+    Epoch epoch;
+    bool was_primary = false;
     {
       MutexLock lock(mutex_);
-      if (!has_lost_role_) term = term_;
+      epoch = term_.owner.epoch;
+      was_primary = wants_run_;
     }
-    if (!term && node.role() != NodeRole::kPrimary) return {};
-    // An elected successor has the commits in its log, and goes on with the same backup.
-    const auto has_successor = [&] {
-      return term && node.options().lease.elects() && (is_superseded_ || node.node_file().epoch() > term->epoch);
-    };
-    if (has_successor()) return {};
+    if (epoch == Epoch() || (!was_primary && is_relieved(node, epoch))) return {};
+    {
+      // A primary that has lost its lease uploads once more in its last epoch. A later primary's run refuses that.
+      MutexLock lock(mutex_);
+      wants_run_ = true;
+      if (!is_running_) retry_now();
+    }
     const Runtime::TimePoint until = env_.runtime.now() + std::chrono::milliseconds(setup_.options.stop_timeout_ms);
-    const auto may_go_on = [&]() -> Status {
-      return has_successor() ? Error(ErrorCode::kCancelled, "another node has taken over") : Status();
-    };
+    BackupProgress::Positions stored;
+    Status drained;
     // Applications that `exec` has not started may still be writing.
     for (int round = 0; round < kLastUploadsMax; ++round) {
-      Status drained = drain_databases(node.store().all());
-      BackupProgress::Positions positions = positions_of(node.store().all());
-      final_ = {positions.begin(), positions.end()};
-      progress_.keep_lacking(positions);
-      if (positions.empty()) return drained;
-      const int64_t left_ms = std::chrono::ceil<std::chrono::milliseconds>(until - env_.runtime.now()).count();
-      Status stored =
-          wait_stored(std::move(positions), {.timeout_ms = std::max<int64_t>(left_ms, 0)}, until, may_go_on);
-      if (!stored.ok()) final_.reset();
-      if (!stored.ok()) return has_successor() ? Status() : stored;
+      drained = drain_databases(node.store().all());
+      BackupProgress::Positions positions = positions_owed(node.store(), epoch);
+      if (positions == stored) break;
+      TRY(leave_in_backup(node, positions, epoch, until));
+      stored = std::move(positions);
+      if (round == 0 && node.node_file().epoch() <= epoch) queue_.wind_up(wind_up_deadline(until));
     }
-    return {};
+    final_ = Final{epoch, {stored.begin(), stored.end()}};
+    TRY(drained);
+    return was_primary ? check_captured(node.store(), "") : Status();
   }
+
+  // Leaves time for what is committed meanwhile.
+  Runtime::TimePoint wind_up_deadline(Runtime::TimePoint until) {
+    const Runtime::TimePoint now = env_.runtime.now(), halfway = now + (until - now) / 2;
+    MutexLock lock(mutex_);
+    return is_maintenance_overdue_ ? halfway : std::min(halfway, now + kWindUpMax);
+  }
+
+  // What finish() has left in the backup.
+  struct Final {
+    Epoch epoch;
+    std::map<std::string, Position> positions;
+  };
 
   const Setup setup_;
   const BackupEnvironment& env_;
@@ -339,14 +526,26 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   BackupProgress progress_{env_.runtime};
   Superseded superseded_;
   std::atomic<Node*> node_{nullptr};  // from start() until finish()
-  std::atomic<bool> is_superseded_{false};
+  std::unique_ptr<UploadRecord> record_;
   Status outcome_;
-  std::optional<std::map<std::string, Position>> final_;  // what finish() has stored; nothing: it had no need to
+  std::optional<Final> final_;  // nothing: there was no need
 
   Mutex mutex_;  // behind the watchers', before the queue's and the node file's
   CondVar changed_;
-  std::optional<BackupOwner> term_ GUARDED_BY(mutex_);
-  bool has_lost_role_ GUARDED_BY(mutex_) = false;  // in this term
+  // The node's last time as the primary.
+  struct Term {
+    BackupOwner owner;  // with epoch 0: there has been none
+    std::optional<RunInfo> successor{};
+    std::map<std::string, Position> stored{};  // at its end
+    bool is_forced = false;                    // the next run takes the backup over, whatever that has
+  };
+  Term term_ GUARDED_BY(mutex_);
+  Status followed_ GUARDED_BY(mutex_);
+  bool wants_run_ GUARDED_BY(mutex_) = false;      // during a term, and at a stop after one
+  bool has_lost_role_ GUARDED_BY(mutex_) = false;  // since wait_for_term()
+  bool is_running_ GUARDED_BY(mutex_) = false;
+  bool retries_now_ GUARDED_BY(mutex_) = false;
+  bool is_maintenance_overdue_ GUARDED_BY(mutex_) = false;  // when the run began
   bool is_finished_ GUARDED_BY(mutex_) = false;
   std::shared_ptr<ObjectStore> store_ GUARDED_BY(mutex_);  // of the run
   std::unique_ptr<Thread> thread_;
@@ -364,7 +563,10 @@ Result<std::unique_ptr<BackupService>> BackupService::create(const NodeEnvironme
                           ""};
   setup.url = TRY(open_object_store(setup.environment, setup.options))->url();
   // NOLINTNEXTLINE(concurrency-mt-unsafe): the program changes its environment only before it has threads
-  if (const char* schedule = std::getenv("LITEFS_TEST_BACKUP_SCHEDULE")) TRY(setup.schedule.override_by(schedule));
+  if (const char* schedule = std::getenv("LITEFS_TEST_BACKUP_SCHEDULE"); schedule && *schedule != '\0') {
+    TRY(setup.schedule.override_by(schedule));
+    environment.log.warning("LITEFS_TEST_BACKUP_SCHEDULE is set, which is only for tests").kv("schedule", schedule);
+  }
   return std::unique_ptr<BackupService>(std::make_unique<NodeBackup>(std::move(setup)));
 }
 

@@ -7,5 +7,7 @@ backup_sources += files(
   'pack_uploader.cc',
   'snapshot_copy.cc',
   'snapshot_worker.cc',
+  'stale_disk.cc',
+  'successor_wait.cc',
   'upload_queue.cc',
 )

@@ -2,6 +2,9 @@
 
 #include <algorithm>
 
+#include "backup/write/audit.h"
+#include "backup/write/schedule.h"
+
 namespace litefs {
 namespace {
 
@@ -14,8 +17,8 @@ constexpr size_t kOpenCursorsMax = 32;
 // How often positions and permissions are compared with the backup's. That takes no request.
 constexpr std::chrono::seconds kSweepEvery{5};
 constexpr std::chrono::milliseconds kFruitlessPause{20};
-// Without conditional writes, how often an uploader that stores packs asks whether another has taken over.
-constexpr std::chrono::seconds kOwnerCheckEvery{30};
+// How often an uploader that stores packs audits the store if nobody asks.
+constexpr std::chrono::minutes kAuditEvery{5};
 
 bool begins_timeline(const DatabaseFeed::Record& record) { return (record.header.flags & RecordHeader::kCreate) != 0; }
 
@@ -23,7 +26,8 @@ bool begins_timeline(const DatabaseFeed::Record& record) { return (record.header
 size_t section_length(std::span<const DatabaseFeed::Record> records) {
   size_t count = 1;
   for (uint64_t bytes = records[0].size_bytes; count < records.size(); ++count) {
-    if (records[count].time_ms - records[count - 1].time_ms > kSectionPauseMsMax) break;
+    const int64_t pause_ms = records[count].time_ms - records[count - 1].time_ms;
+    if (pause_ms < 0 || pause_ms > kSectionPauseMsMax) break;
     bytes += records[count].size_bytes;
     if (bytes > Section::kContentBytes || begins_timeline(records[count]) ||
         records[count].after.epoch != records[0].after.epoch)
@@ -42,12 +46,14 @@ PackUploader::PackUploader(const Parts& parts, int64_t interval_ms)
       large_records_(parts.run),
       groups_(parts.databases, feeds_),
       last_pack_(env_.runtime.now() - interval_),
-      last_owner_check_(env_.runtime.now()) {}
+      last_audit_(env_.runtime.now()) {}
 
 Status PackUploader::run() {
   for (const std::shared_ptr<Database>& database : parts_.databases.all()) want(database->name());
   bool has_progress = TRY(store_round(true));
+  parts_.queue.ask_audit();
   for (Runtime::TimePoint next_sweep = env_.runtime.now() + kSweepEvery;;) {
+    TRY(audit_if_asked());
     const Runtime::TimePoint now = env_.runtime.now();
     std::optional<UploadQueue::PackWork> work =
         parts_.queue.wait_for_pack_work({.has_leftovers = !wanted_.empty(),
@@ -55,6 +61,7 @@ Status PackUploader::run() {
                                          .pause_end = has_progress || wanted_.empty() ? now : now + kFruitlessPause,
                                          .deadline = next_sweep});
     if (!work) return {};
+    if (work->is_only_audit) continue;
     if (work->batch) batch_ = std::move(work->batch);
     for (const auto& [name, wall_ms] : work->commits) {
       parts_.progress.lacks(name, wall_ms);
@@ -209,10 +216,7 @@ Status PackUploader::add_section(Draft& draft, const std::string& name, std::spa
 }
 
 Status PackUploader::store(Draft draft) {
-  if (!parts_.run.has_conditional_writes() && env_.runtime.now() >= last_owner_check_ + kOwnerCheckEvery) {
-    TRY(parts_.run.check_not_superseded());
-    last_owner_check_ = env_.runtime.now();
-  }
+  if (env_.runtime.now() >= last_audit_ + kAuditEvery) parts_.queue.ask_audit();
   std::vector<std::string> names;
   for (const CatalogEdit& edit : draft.index.edits) names.push_back(edit.name);
   uint64_t bytes = draft.pack.size();
@@ -226,6 +230,27 @@ Status PackUploader::store(Draft draft) {
     status.stored_bytes += bytes;
   });
   parts_.queue.note_pack(names);
+  return {};
+}
+
+Status PackUploader::audit_if_asked() {
+  const std::optional<uint64_t> request = parts_.queue.take_audit();
+  if (!request) return {};
+  const bool has_found_damage = TRY(audit_store(parts_.run));
+  last_audit_ = env_.runtime.now();
+  const std::string damage = parts_.run.with_catalog([&](const BackupCatalog& catalog) {
+    damaged_.clear();
+    for (const auto& [name, database] : catalog.databases) {
+      if (BackupSchedule::is_damaged(catalog, database.timelines.back())) damaged_.insert(name);
+    }
+    return catalog.upkeep.damage;
+  });
+  for (const std::string& name : damaged_) parts_.progress.has_lost(name);
+  if (has_found_damage) {
+    parts_.progress.update([&](BackupStatus& status) { status.damage = damage; });
+    parts_.queue.note_damage();
+  }
+  parts_.progress.has_audited(*request);
   return {};
 }
 
@@ -245,7 +270,8 @@ void PackUploader::end_round(const std::vector<DatabaseFeed*>& feeds) {
     const std::optional<Position> stored = feed.hold_log();
     const bool is_restorable = parts_.run.with_catalog([&](const BackupCatalog& catalog) {
       const Timeline* timeline = catalog.last_timeline(name);
-      return !timeline || timeline->first;
+      return !timeline ||
+             (timeline->first && !(damaged_.contains(name) && BackupSchedule::is_damaged(catalog, *timeline)));
     });
     if (!stored || !is_restorable) continue;
     // The next commit is no older than the last one that was stored.

@@ -41,6 +41,7 @@ class PackUploader {
   bool has_other_permissions(const DatabaseInfo& info);
   Status add_section(Draft& draft, const std::string& name, std::span<const DatabaseFeed::Record> records);
   Status store(Draft draft);
+  Status audit_if_asked();
   void end_round(const std::vector<DatabaseFeed*>& feeds);
 
   const Parts parts_;
@@ -56,7 +57,8 @@ class PackUploader {
   std::optional<SnapshotBatch> batch_;
   bool has_backlog_ = false;  // more is committed than one pack takes
   Runtime::TimePoint last_pack_;
-  Runtime::TimePoint last_owner_check_;
+  Runtime::TimePoint last_audit_;
+  std::set<std::string> damaged_;  // their newest states need lost objects
 };
 
 }  // namespace litefs

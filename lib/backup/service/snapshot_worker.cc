@@ -42,8 +42,10 @@ SnapshotWorker::SnapshotWorker(const PackUploader::Parts& parts, const BackupSch
 Status SnapshotWorker::run() {
   publish_status();
   want_all();
-  const std::chrono::milliseconds idle_period(schedule_.daily_ms);
-  Runtime::TimePoint idle_end = env_.runtime.now() + idle_period;
+  TRY(take_snapshots(std::exchange(wanted_, {})));
+  // A node that never runs for long has no other time for it.
+  if (maintenance_.is_due()) TRY(maintain());
+  Runtime::TimePoint idle_end = env_.runtime.now() + maintenance_.idle_period();
   for (;;) {
     TRY(take_snapshots(std::exchange(wanted_, {})));
     Runtime::TimePoint deadline = idle_end;
@@ -52,12 +54,23 @@ Status SnapshotWorker::run() {
     if (!work) return {};
     wanted_ = std::move(work->names);
     for (const auto& [name, retry] : retries_) wanted_.insert(name);
-    // While nothing is committed, only what expires is worth a request.
-    if (env_.runtime.now() >= idle_end || (work->has_packs && maintenance_.is_due())) {
+    if (work->has_damage) {
+      publish_status();
+      want_all();
+    }
+    if (work->winds_up) {
+      TRY(wind_up());
+    } else if (env_.runtime.now() >= idle_end || (work->has_packs && maintenance_.is_due())) {
       TRY(maintain());
-      idle_end = env_.runtime.now() + idle_period;
+      idle_end = env_.runtime.now() + maintenance_.idle_period();
     }
   }
+}
+
+Status SnapshotWorker::wind_up() {
+  TRY(maintenance_.leave_catalog());
+  parts_.queue.wound_up();
+  return {};
 }
 
 Status SnapshotWorker::maintain() {
@@ -74,10 +87,10 @@ void SnapshotWorker::want_all() {
   parts_.run.with_catalog([&](const BackupCatalog& catalog) {
     for (const auto& [name, database] : catalog.databases) {
       wanted_.insert(name);
-      const Timeline& last = database.timelines.back();
-      if (last.size_pages != 0 && BackupSchedule::is_damaged(catalog, last)) maintenance_.unsound().insert(name);
+      if (BackupSchedule::is_damaged(catalog, database.timelines.back())) maintenance_.unsound().insert(name);
     }
   });
+  parts_.progress.set_unsound(maintenance_.unsound());
 }
 
 bool SnapshotWorker::is_due(const std::string& name) {
@@ -121,6 +134,7 @@ Status SnapshotWorker::take_snapshots(const std::set<std::string>& names) {
     }
     if (writer) batch.objects = TRY(writer->flush());
     if (!batch.objects.empty()) TRY(parts_.queue.hand_over(std::move(batch)));
+    if (writer) parts_.progress.set_unsound(maintenance_.unsound());
   }
   return {};
 }
@@ -149,7 +163,7 @@ Result<std::optional<SnapshotBatch::Taken>> SnapshotWorker::take_snapshot(const 
 void SnapshotWorker::publish_status() {
   std::string warning;
   if (!parts_.run.has_conditional_writes()) {
-    warning = "the store has no conditional writes, so only the lease keeps a former primary from uploading";
+    warning = "the store has no conditional writes, so each upload takes a second request";
   }
   if (!maintenance_.delete_refusal().empty()) {
     warning += (warning.empty() ? "" : "; ") + ("expired objects cannot be deleted: " + maintenance_.delete_refusal());

@@ -17,6 +17,7 @@ class SnapshotWorker {
 
  private:
   Status maintain();
+  Status wind_up();
   void want_all();
   bool is_due(const std::string& name);
   void note_attempt(const std::string& name, const Status& outcome);

@@ -11,7 +11,7 @@ void UploadQueue::open() {
 
 void UploadQueue::close() {
   MutexLock lock(mutex_);
-  is_open_ = has_batch_ = false;
+  is_open_ = has_batch_ = is_winding_up_ = false;
   pack_work_ = {};
   snapshot_work_ = {};
   for_packs_.notify_all();
@@ -46,6 +46,18 @@ void UploadQueue::hurry(bool begins) {
   for_packs_.notify_all();
 }
 
+uint64_t UploadQueue::ask_audit() {
+  MutexLock lock(mutex_);
+  wants_audit_ = true;
+  for_packs_.notify_all();
+  return ++audits_asked_;
+}
+
+std::optional<uint64_t> UploadQueue::take_audit() {
+  MutexLock lock(mutex_);
+  return std::exchange(wants_audit_, false) ? std::optional(audits_asked_) : std::nullopt;
+}
+
 std::optional<UploadQueue::PackWork> UploadQueue::wait_for_pack_work(const PackWait& wait) {
   MutexLock lock(mutex_);
   while (is_open_) {
@@ -54,6 +66,7 @@ std::optional<UploadQueue::PackWork> UploadQueue::wait_for_pack_work(const PackW
       until = has_batch_ || hurrying_ != 0 ? wait.pause_end : std::max(wait.pause_end, wait.interval_end);
     }
     if (runtime_.now() >= until) return std::exchange(pack_work_, {});
+    if (wants_audit_) return PackWork{.commits = {}, .batch = {}, .is_only_audit = true};
     runtime_.wait_until(for_packs_, mutex_, until);
   }
   return std::nullopt;
@@ -73,9 +86,30 @@ void UploadQueue::note_pack(const std::vector<std::string>& names) {
   for_snapshots_.notify_all();
 }
 
+void UploadQueue::note_damage() {
+  MutexLock lock(mutex_);
+  snapshot_work_.has_damage = is_open_;
+  for_snapshots_.notify_all();
+}
+
+void UploadQueue::wind_up(Runtime::TimePoint deadline) {
+  MutexLock lock(mutex_);
+  snapshot_work_.winds_up = is_winding_up_ = is_open_;
+  for_snapshots_.notify_all();
+  while (is_winding_up_ && runtime_.wait_until(for_snapshots_, mutex_, deadline)) {
+  }
+}
+
+void UploadQueue::wound_up() {
+  MutexLock lock(mutex_);
+  is_winding_up_ = false;
+  for_snapshots_.notify_all();
+}
+
 std::optional<UploadQueue::SnapshotWork> UploadQueue::wait_for_snapshot_work(Runtime::TimePoint deadline) {
   MutexLock lock(mutex_);
-  while (is_open_ && !snapshot_work_.has_packs && runtime_.wait_until(for_snapshots_, mutex_, deadline)) {
+  while (is_open_ && !snapshot_work_.has_packs && !snapshot_work_.has_damage && !snapshot_work_.winds_up &&
+         runtime_.wait_until(for_snapshots_, mutex_, deadline)) {
   }
   if (!is_open_) return std::nullopt;
   return std::exchange(snapshot_work_, {});

@@ -39,6 +39,10 @@ class UploadQueue {
   int64_t oldest_commit_ms();
   // While anybody hurries, packs do not wait for the interval.
   void hurry(bool begins);
+  // Asks for an audit of the store (backup/write/audit.h), and answers the request's number. It outlasts close().
+  uint64_t ask_audit();
+  // Answers the number of the last request, if none was taken for it yet.
+  std::optional<uint64_t> take_audit();
 
   struct PackWait {
     bool has_leftovers = false;
@@ -49,6 +53,7 @@ class UploadQueue {
   struct PackWork {
     std::map<std::string, int64_t> commits;  // each database with the time of its oldest
     std::optional<SnapshotBatch> batch;
+    bool is_only_audit = false;  // no pack is due yet
   };
   // Nothing: the queue is closed.
   std::optional<PackWork> wait_for_pack_work(const PackWait& wait);
@@ -59,8 +64,15 @@ class UploadQueue {
 
   // After a pack: these databases may want a snapshot, and maintenance may be due.
   void note_pack(const std::vector<std::string>& names);
+  // After an audit has marked objects as lost.
+  void note_damage();
+  // The node stops. Waits until wound_up(), close() or the deadline.
+  void wind_up(Runtime::TimePoint deadline);
+  void wound_up();
   struct SnapshotWork {
     bool has_packs = false;
+    bool has_damage = false;
+    bool winds_up = false;
     std::set<std::string> names;
   };
   // Nothing: the queue is closed.
@@ -76,6 +88,9 @@ class UploadQueue {
   bool is_open_ GUARDED_BY(mutex_) = false;
   size_t hurrying_ GUARDED_BY(mutex_) = 0;
   bool has_batch_ GUARDED_BY(mutex_) = false;  // from hand_over() until batch_done()
+  bool is_winding_up_ GUARDED_BY(mutex_) = false;
+  uint64_t audits_asked_ GUARDED_BY(mutex_) = 0;
+  bool wants_audit_ GUARDED_BY(mutex_) = false;
   PackWork pack_work_ GUARDED_BY(mutex_);
   SnapshotWork snapshot_work_ GUARDED_BY(mutex_);
 };

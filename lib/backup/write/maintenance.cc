@@ -25,11 +25,6 @@ uint64_t newest_size_bytes(const DatabaseBackup& database) {
   return timeline.first ? uint64_t{timeline.size_pages} * timeline.page_size : 0;
 }
 
-bool has_changed_since(const BackupCatalog& catalog, int64_t time_ms) {
-  return std::any_of(catalog.databases.begin(), catalog.databases.end(),
-                     [&](const auto& database) { return database.second.timelines.back().last_ms >= time_ms; });
-}
-
 // Also if the clock was put back.
 bool has_passed(int64_t now_ms, int64_t since_ms, int64_t period_ms) {
   return std::abs(now_ms - since_ms) >= period_ms;
@@ -40,6 +35,19 @@ bool has_passed(int64_t now_ms, int64_t since_ms, int64_t period_ms) {
 bool Maintenance::is_due() {
   const int64_t since_ms = run_.with_catalog([](const BackupCatalog& catalog) { return catalog.upkeep.regrouped_ms; });
   return run_.has_many_packs() || has_passed(env_.clock.wall_ms(), since_ms, schedule_.hourly_ms);
+}
+
+std::chrono::milliseconds Maintenance::idle_period() {
+  const int64_t since_ms = run_.with_catalog([](const BackupCatalog& catalog) { return catalog.upkeep.daily_ms; });
+  return std::chrono::milliseconds(std::clamp(since_ms + schedule_.daily_ms - env_.clock.wall_ms(),
+                                              std::min(schedule_.hourly_ms, schedule_.daily_ms), schedule_.daily_ms));
+}
+
+Status Maintenance::leave_catalog() {
+  // A reader fetches so many packs at once.
+  if (!has_deleted_ && run_.new_packs() <= PieceFetcher::kRequestsMax) return {};
+  has_deleted_ = false;
+  return run_.store_catalog();
 }
 
 Status Maintenance::run() {
@@ -66,10 +74,15 @@ Status Maintenance::run() {
   has_found_damage_ = false;
   note(compact(CompactionKind::kHourly));
   // If one pack is gone, more may be: a disk that is not mounted, or a prefix that somebody has emptied.
-  if (is_daily || has_found_damage_) note(verify());
+  if (is_daily || has_found_damage_) {
+    Status verified = verify();
+    if (!verified.ok() && verified.error().code() == ErrorCode::kDiverged) return verified;
+    note(std::move(verified));
+  }
   if (is_daily) note(compact(CompactionKind::kDaily));
   if (has_changed_) TRY(run_.store_catalog());
-  has_changed_ = false;
+  if (has_found_damage_) TRY(run_.store_spare_catalog());
+  if (std::exchange(has_changed_, false)) has_deleted_ = false;
   TRY(delete_dropped());
   return outcome;
 }
@@ -99,17 +112,16 @@ Status Maintenance::compact(CompactionKind kind) {
 Status Maintenance::verify() {
   const int64_t now_ms = env_.clock.wall_ms();
   const Upkeep before = run_.with_catalog([](const BackupCatalog& catalog) { return catalog.upkeep; });
-  const bool has_news =
-      run_.with_catalog([&](const BackupCatalog& catalog) { return has_changed_since(catalog, before.verified_ms); });
   // What a clock that was ahead has noted would put off all verifications until that time has come.
   const bool was_clock_ahead = before.verified_ms > now_ms;
-  if (!has_news && !was_clock_ahead && before.damage.empty()) return {};
-  if (const std::string fault = TRY(run_.repair_format()); !fault.empty()) note_damage(std::nullopt, fault);
+  TRY(run_.check_not_superseded());
+  TRY(run_.format().renew());
   TRY(check_inventory());
   if (was_clock_ahead || now_ms >= before.next_restore_ms) TRY(try_restores());
   run_.with_catalog([&](BackupCatalog& catalog) {
     catalog.upkeep.verified_ms = now_ms;
-    if (!has_found_damage_ && unsound_.empty()) catalog.upkeep.damage.clear();
+    // An audit may have found damage meanwhile.
+    if (!has_found_damage_ && unsound_.empty() && catalog.upkeep.damage == before.damage) catalog.upkeep.damage.clear();
   });
   has_changed_ = true;
   return {};
@@ -191,25 +203,26 @@ bool Maintenance::take_damage(const Error& error) {
 void Maintenance::note_damage(std::optional<ObjectId> object, const std::string& sentence) {
   env_.log.error("the backup is damaged; what needs the damaged part gets a new snapshot").kv("damage", sentence);
   has_changed_ = has_found_damage_ = true;
-  run_.with_catalog([&](BackupCatalog& catalog) {
-    catalog.upkeep.damage = sentence;
-    if (!object) return;
-    catalog.objects[*object].is_lost = true;
-    std::erase(catalog.seals, *object);
-  });
+  run_.note_damage(object, sentence);
 }
 
 Status Maintenance::delete_dropped() {
   const int64_t until_ms = env_.clock.wall_ms() - schedule_.delete_ms;
   std::vector<ObjectId> due;
+  size_t catalogs_left = 0;
   run_.with_catalog([&](const BackupCatalog& catalog) {
     for (const auto& [id, info] : catalog.objects) {
-      if (info.dropped_ms != 0 && info.dropped_ms <= until_ms) due.push_back(id);
+      if (info.dropped_ms != 0 && info.dropped_ms <= until_ms) {
+        due.push_back(id);
+      } else if (id.kind() == ObjectKind::kCatalog && !info.is_lost) {
+        ++catalogs_left;
+      }
     }
   });
   if (due.empty()) return {};
   TRY(fence_());
   TRY(run_.check_not_superseded());
+  if (catalogs_left < 2) TRY(run_.store_spare_catalog());
   // Readers rely on this order (backup/read/chain.cc).
   const auto others =
       std::partition(due.begin(), due.end(), [](ObjectId id) { return id.kind() == ObjectKind::kCatalog; });
@@ -221,6 +234,7 @@ Status Maintenance::delete_dropped() {
         .error(deleted.error());
   }
   delete_refusal_ = deleted.ok() ? "" : deleted.error().message();
+  has_deleted_ = true;
   // If they stay, they are forgotten all the same: the catalog must not grow without end.
   run_.with_catalog([&](BackupCatalog& catalog) {
     for (const ObjectId& id : due) catalog.objects.erase(id);

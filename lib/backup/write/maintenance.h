@@ -1,5 +1,5 @@
 // What an uploader does each hour and each day: expire, compact, verify, store a catalog, delete
-// (docs/internals/backup.md section 5). If there is nothing to do, it sends no request.
+// (docs/internals/backup.md section 5). Only the daily verification sends requests without work to do.
 //
 // Thread rule: one thread, which also takes the snapshots. So no snapshot builds on an object that is being dropped.
 #pragma once
@@ -17,8 +17,12 @@ class Maintenance {
   Maintenance(BackupRun& run, const BackupSchedule& schedule, std::function<Status()> fence)
       : run_(run), env_(run.environment()), schedule_(schedule), fence_(std::move(fence)) {}
 
-  // To be asked after a pack.
+  // To be asked when the run begins, and after a pack.
   bool is_due();
+  // How long a node that stores no packs waits for the next run().
+  std::chrono::milliseconds idle_period();
+  // For a node that stops: stores a catalog if that saves the next reader or uploader many requests.
+  Status leave_catalog();
   // Goes on after a step that fails, and answers the first error.
   Status run();
 
@@ -47,6 +51,7 @@ class Maintenance {
   int64_t downtime_ms_ = schedule_.retention_ms / 8;  // at most so much is taken to have passed between two runs
   bool has_changed_ = false;                          // the catalog, in a way that no pack tells
   bool has_found_damage_ = false;                     // in this run()
+  bool has_deleted_ = false;                          // since the last catalog
   std::set<std::string> unsound_;
   std::string delete_refusal_;
 };

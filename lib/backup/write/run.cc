@@ -4,6 +4,8 @@
 
 #include "backup/format/index_codec.h"
 #include "backup/store/retrying_store.h"
+#include "backup/write/run_markers.h"
+#include "backup/write/store_probe.h"
 
 namespace litefs {
 namespace {
@@ -11,22 +13,14 @@ namespace {
 constexpr int kSealTriesMax = 100;
 constexpr uint64_t kNewPacksMax = 4000;
 constexpr uint64_t kNewEditsMax = 100'000;
+// Each audit lists the packs since the last catalog. This bounds the product of the two counts.
+constexpr uint64_t kAuditedPacksMax = 100'000;
+constexpr size_t kMarkersRemovedMax = 2;
 
-Result<BackupFormat> establish_format(const BackupEnvironment& env, ObjectStore& store,
-                                      const std::vector<std::string>& keys, const BackupOwner& owner) {
-  Result<BackupFormat> format = fetch_format(store, keys);
-  if (!format.ok() && format.error().code() == ErrorCode::kNotFound) {
-    const Status made =
-        put_new_object(store, kFormatKey, as_bytes(BackupFormat::create(owner.cluster, keys, env.random).encode()));
-    if (!made.ok() && made.error().code() != ErrorCode::kExists) return made.error();
-    format = fetch_format(store, keys);
-  }
-  if (!format.ok() || format.value().cluster == owner.cluster) return format;
-  return Error(ErrorCode::kDiverged,
-               store.url() + " holds the backup of another cluster (" + hex16(format.value().cluster) +
-                   "; this one is " + hex16(owner.cluster) +
-                   "): give this cluster its own prefix. Only to replace that cluster, start empty with "
-                   "backup.restore-if-empty");
+Error taken_over_by(const RunInfo& run, const BackupOwner& owner, const ObjectStore& store) {
+  return {ErrorCode::kDiverged, "node " + hex16(run.node.value) + " has taken over the backup at " + store.url() +
+                                    " in epoch " + std::to_string(run.epoch.value) + ", and this node is in epoch " +
+                                    std::to_string(owner.epoch.value)};
 }
 
 Error superseded(const ObjectStore& store) {
@@ -52,35 +46,47 @@ void mark_dropped(BackupCatalog& catalog, int64_t now_ms) {
 }  // namespace
 
 Result<std::unique_ptr<BackupRun>> BackupRun::begin(const BackupEnvironment& environment, ObjectStore& store,
-                                                    const std::vector<std::string>& keys, const BackupOwner& owner,
+                                                    const std::vector<std::string>& keys, const Start& start,
                                                     std::optional<RunInfo>& later) {
-  BackupFormat format = TRY(establish_format(environment, store, keys, owner));
-  std::unique_ptr<BackupRun> run(new BackupRun(environment, store, format));
-  TRY(run->seal_last_run(owner, later));
-  TRY(run->store_catalog());
-  if (format.add_keys(keys, environment.random)) {
-    TRY(store.put(kFormatKey, as_bytes(format.encode()), ObjectStore::Put::kReplace));
-    environment.log.info("the backup can be opened with the new key from now on");
+  BackupFormat format = TRY(establish_format(environment, store, keys, start.owner.cluster));
+  format.add_keys(keys, environment.random);
+  std::unique_ptr<BackupRun> run(new BackupRun(environment, store, format, keys, start.record));
+  run->has_conditional_writes_ = TRY(probe_store(environment.runtime, store));
+  const Result<bool> has_fallback = run->seal_last_run(start, later);
+  if (!has_fallback.ok()) {
+    if (!run->has_conditional_writes_ && run->id_ != 0)
+      remove_run_marker(store, {run->id_, start.owner.epoch, start.owner.node});
+    return has_fallback.error();
   }
-  run->format_text_ = format.encode();
+  if (start.record) start.record->set_next_pack(format.id, run->next_pack_id());
+  // The last run may still overwrite the seal, so nothing relies on it.
+  if (!run->has_conditional_writes_) run->with_catalog([](BackupCatalog& catalog) { catalog.seals.clear(); });
+  TRY(run->store_catalog());
+  if (!has_fallback.value()) TRY(run->store_spare_catalog());
+  TRY(run->format_.renew());
+  if (run->has_conditional_writes_) return run;
+  std::vector<RunInfo> markers = TRY(list_run_markers(store));
+  std::erase_if(markers, [&](const RunInfo& marker) { return marker.id >= run->id_; });
+  markers.resize(std::min(markers.size(), kMarkersRemovedMax));
+  for (const RunInfo& marker : markers) remove_run_marker(store, marker);
   return run;
 }
 
-Status BackupRun::seal_last_run(const BackupOwner& owner, std::optional<RunInfo>& later) {
+Result<bool> BackupRun::seal_last_run(const Start& start, std::optional<RunInfo>& later) {
+  const BackupOwner& owner = start.owner;
   PieceCodec codec(fetcher_.format());
   std::optional<BackupChain> chain;
   for (int tries = 0; tries < kSealTriesMax; ++tries) {
-    chain = TRY(fetch_chain(fetcher_, {.before = chain ? &*chain : nullptr}));
+    chain = TRY(fetch_chain(fetcher_, {.before = chain ? &*chain : start.known}));
     const RunInfo last = chain->catalog.run;
     if (last.epoch > owner.epoch || (last.epoch == owner.epoch && last.node != owner.node)) {
       later = last;
-      return Error(ErrorCode::kDiverged, "node " + hex16(last.node.value) + " has taken over the backup at " +
-                                             fetcher_.store().url() + " in epoch " + std::to_string(last.epoch.value) +
-                                             ", and this node is in epoch " + std::to_string(owner.epoch.value));
+      return taken_over_by(last, owner, fetcher_.store());
     }
+    if (start.admit) TRY(start.admit(fetcher_.format().id, chain->catalog));
     if (!chain->damage.empty()) TRY(pass_over_damage(*chain));
     const RunId counted = std::max(chain->catalog.run.id, chain->newest_catalog.value_or(ObjectId()).run);
-    id_ = ((counted >> 32) + 1) << 32 | static_cast<uint32_t>(environment().random.u64());
+    if (!TRY(choose_id(owner, counted, later))) continue;
     with_catalog([&](BackupCatalog& catalog) {
       catalog = chain->catalog;
       Upkeep& upkeep = catalog.upkeep;
@@ -89,10 +95,29 @@ Status BackupRun::seal_last_run(const BackupOwner& owner, std::optional<RunInfo>
     });
     PackIndex seal;
     seal.seal = RunInfo{id_, owner.epoch, owner.node};
-    Status sealed = store_pack({}, std::move(seal), codec);
-    if (sealed.ok() || sealed.error().code() != ErrorCode::kDiverged) return sealed;
+    const Status sealed = store_pack({}, std::move(seal), codec);
+    if (sealed.ok()) return has_conditional_writes_ && chain->damage.empty();
+    if (sealed.error().code() != ErrorCode::kDiverged) return sealed.error();
   }
   return Error(ErrorCode::kUnavailable, "another node keeps writing to " + fetcher_.store().url());
+}
+
+// Gives the run an id above `counted` and all markers. False: it has stored its marker, and must read the packs again.
+Result<bool> BackupRun::choose_id(const BackupOwner& owner, RunId counted, std::optional<RunInfo>& later) {
+  ObjectStore& store = fetcher_.store();
+  std::vector<RunInfo> markers;
+  if (!has_conditional_writes_) markers = TRY(list_run_markers(store));
+  for (const RunInfo& marker : markers) {
+    if (marker.id == id_) continue;
+    counted = std::max(counted, marker.id);
+    if (marker.epoch <= owner.epoch) continue;
+    later = marker;
+    return taken_over_by(marker, owner, store);
+  }
+  if (id_ > counted) return true;
+  id_ = ((counted >> 32) + 1) << 32 | static_cast<uint32_t>(environment().random.u64());
+  if (!has_conditional_writes_) TRY(put_run_marker(store, {id_, owner.epoch, owner.node}));
+  return has_conditional_writes_;
 }
 
 // The seal goes behind the newest pack of all. What cannot be reached is left in the store, for a repair by hand.
@@ -122,7 +147,10 @@ Status BackupRun::store_pack(Bytes pack, PackIndex index, PieceCodec& codec) {
   {
     MutexLock lock(mutex_);
     index.previous_hash = catalog_.last_hash;
-    if (new_catalog_) index.objects.push_back(*std::exchange(new_catalog_, std::nullopt));
+    // One that has been deleted meanwhile must not come back.
+    for (const ObjectBytes& stored : std::exchange(new_catalogs_, {})) {
+      if (catalog_.objects.contains(stored.object)) index.objects.push_back(stored);
+    }
   }
   index.time_ms = environment().clock.wall_ms();
   const Bytes content = encode_pack_index(place, index);
@@ -133,28 +161,40 @@ Status BackupRun::store_pack(Bytes pack, PackIndex index, PieceCodec& codec) {
   ++new_packs_;
   new_edits_ += index.edits.size();
   MutexLock lock(mutex_);
+  head_.packs[place.object] = pack.size();
   return catalog_.apply(index, stored.hash, pack.size());
 }
 
-Status BackupRun::put_pack(ObjectId id, ByteView pack, bool probes) {
+Status BackupRun::put_pack(ObjectId id, ByteView pack, bool is_seal) {
   ObjectStore& store = fetcher_.store();
-  if (!has_conditional_writes_) return store.put(id.key(), pack, ObjectStore::Put::kReplace);
-  Status stored = put_new_object(store, id.key(), pack);
+  if (record_ && !is_seal)
+    record_->set_next_pack(fetcher_.format().id, ObjectId::of(ObjectKind::kPack, id_, id.number() + 1));
+  Status stored = has_conditional_writes_ ? put_new_object(store, id.key(), pack)
+                                          : store.put(id.key(), pack, ObjectStore::Put::kReplace);
   if (!stored.ok()) return stored.error().code() == ErrorCode::kExists ? superseded(store) : stored;
-  if (!probes) return {};
-  Status again = store.put(id.key(), pack, ObjectStore::Put::kIfAbsent);
-  if (!again.ok() && again.error().code() == ErrorCode::kExists) return {};
-  if (!again.ok() && again.error().code() != ErrorCode::kUnsupported) return again;
-  has_conditional_writes_ = false;
-  return {};
+  return check_markers();
 }
 
-Status BackupRun::store_catalog() {
+Status BackupRun::check_markers() {
+  if (has_conditional_writes_) return {};
+  const std::vector<RunInfo> markers = TRY(list_run_markers(fetcher_.store()));
+  return markers.empty() || markers.front().id <= id_ ? Status() : superseded(fetcher_.store());
+}
+
+Status BackupRun::store_catalog() { return put_catalog(true); }
+
+Status BackupRun::store_spare_catalog() { return put_catalog(false); }
+
+Status BackupRun::put_catalog(bool drops) {
+  MutexLock turn(storing_catalog_);
   const IndexPlace place{fetcher_.format().id, ObjectId::of(ObjectKind::kCatalog, id_, catalogs_++)};
   new_packs_ = 0;
   new_edits_ = 0;
+  new_audits_ = 0;
+  ObjectId next_pack;
   const Bytes content = with_catalog([&](BackupCatalog& catalog) {
-    mark_dropped(catalog, environment().clock.wall_ms());
+    if (drops) mark_dropped(catalog, environment().clock.wall_ms());
+    next_pack = catalog.next_pack_id();
     return encode_catalog(place, catalog);
   });
   TRY(decode_catalog(place, content));
@@ -163,27 +203,35 @@ Status BackupRun::store_catalog() {
   TRY(fetcher_.store().put(place.object.key(), object, ObjectStore::Put::kReplace));
   MutexLock lock(mutex_);
   catalog_.objects[place.object].size_bytes = object.size();
-  new_catalog_ = {place.object, object.size()};
+  head_.catalog = {place.object, object.size()};
+  head_.packs.erase(head_.packs.begin(), head_.packs.lower_bound(next_pack));
+  new_catalogs_.push_back(head_.catalog);
   return {};
 }
 
-Result<std::string> BackupRun::repair_format() {
-  ObjectStore& store = fetcher_.store();
-  const Result<Bytes> stored = store.get(kFormatKey);
-  if (!stored.ok() && stored.error().code() != ErrorCode::kNotFound) return stored.error();
-  if (stored.ok()) {
-    const Result<BackupFormat> format = BackupFormat::decode(stored.value(), {}, "");
-    if (format.ok() || format.error().code() != ErrorCode::kCorrupt) return std::string();
-  }
-  TRY(store.put(kFormatKey, as_bytes(format_text_), ObjectStore::Put::kReplace));
-  return store.url() + "/" + kFormatKey + (stored.ok() ? " was damaged" : " was missing") + ", and is stored again";
-}
-
-Status BackupRun::check_not_superseded() {
+Result<std::optional<ObjectBytes>> BackupRun::check_not_superseded() {
+  TRY(check_markers());
   const std::vector<ObjectBytes> newest = TRY(list_catalogs(fetcher_.store(), 1));
-  return newest.empty() || newest.front().object.run <= id_ ? Status() : superseded(fetcher_.store());
+  if (newest.empty()) return std::optional<ObjectBytes>();
+  if (newest.front().object.run > id_) return superseded(fetcher_.store());
+  return std::optional(newest.front());
 }
 
-bool BackupRun::has_many_packs() const { return new_packs_ >= kNewPacksMax || new_edits_ >= kNewEditsMax; }
+void BackupRun::note_damage(std::optional<ObjectId> object, const std::string& sentence) {
+  MutexLock lock(mutex_);
+  catalog_.upkeep.damage = sentence;
+  if (!object) return;
+  catalog_.objects[*object].is_lost = true;
+  std::erase(catalog_.seals, *object);
+}
+
+BackupRun::Head BackupRun::head() {
+  MutexLock lock(mutex_);
+  return head_;
+}
+
+bool BackupRun::has_many_packs() const {
+  return new_packs_ >= kNewPacksMax || new_edits_ >= kNewEditsMax || new_packs_ * new_audits_ >= kAuditedPacksMax;
+}
 
 }  // namespace litefs

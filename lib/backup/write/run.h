@@ -2,10 +2,12 @@
 //
 // A run begins in these steps:
 //   1. Read `format`, or make it. A crash leaves a backup without databases.
-//   2. Read the newest catalog and the packs after it, and check who has written them.
+//   2. Read the newest catalog and the packs after it, and check who has written them. If the store has no conditional
+//      writes, store a marker (run_markers.h), and do this step again.
 //   3. Store a seal as the last run's next pack. If that run was faster, go back to 2. After a crash the next run seals
 //      this one.
 //   4. Store a catalog. Readers do not need it, but without conditional writes it is what ends the last run for them.
+//   5. Store the copy of `format`, and both if there is a new key.
 //
 // kDiverged: the store is not this node's to write, or has ceased to be. After any error of store_pack() the run is
 // over.
@@ -16,19 +18,30 @@
 #include <atomic>
 
 #include "backup/read/chain.h"
+#include "backup/read/inventory.h"
 #include "backup/write/claim.h"
+#include "backup/write/format_keeper.h"
+#include "backup/write/upload_record.h"
 
 namespace litefs {
 
 class BackupRun {
  public:
+  struct Start {
+    BackupOwner owner;
+    const BackupChain* known = nullptr;  // saves fetching what it has
+    UploadRecord* record = nullptr;      // outlives the run
+    // Is asked before the last run is sealed. An error leaves the backup to that run.
+    std::function<Status(uint64_t backup, const BackupCatalog&)> admit{};
+  };
   // The environment and the store outlive the run. `later` is set if the error is that a later primary has the backup.
   static Result<std::unique_ptr<BackupRun>> begin(const BackupEnvironment& environment, ObjectStore& store,
-                                                  const std::vector<std::string>& keys, const BackupOwner& owner,
+                                                  const std::vector<std::string>& keys, const Start& start,
                                                   std::optional<RunInfo>& later);
 
   const BackupEnvironment& environment() const { return fetcher_.environment(); }
   PieceFetcher& fetcher() { return fetcher_; }
+  const FormatKeeper& format() const { return format_; }
   RunId id() const { return id_; }
   // Whether the store refuses a pack whose key is taken.
   bool has_conditional_writes() const { return has_conditional_writes_; }
@@ -46,33 +59,52 @@ class BackupRun {
   Status store_pack(Bytes pack, PackIndex index, PieceCodec& codec);
   // Notes which objects are no longer needed, and stores the catalog.
   Status store_catalog();
-  // Stores `format` again if it is missing or damaged, and answers a sentence that says so. Empty: it is sound.
-  Result<std::string> repair_format();
-  // Asks the store whether a later run has stored a catalog.
-  Status check_not_superseded();
+  // Stores the catalog without dropping anything. Readers fall back on the catalog before one that is lost.
+  Status store_spare_catalog();
+  // Asks the store whether a later run has begun. Answers the newest catalog; nothing: there is none.
+  Result<std::optional<ObjectBytes>> check_not_superseded();
+  // Notes in the catalog what is wrong, and that the object cannot be used any more.
+  void note_damage(std::optional<ObjectId> object, const std::string& sentence);
 
-  // Whether the packs since the last catalog are so many that readers are slow, or the catalog is large.
+  // What a reader needs to come to this catalog: the last one that was stored, and the packs after it.
+  struct Head {
+    ObjectBytes catalog;
+    ObjectSizes packs;
+  };
+  Head head();
+  uint64_t new_packs() const { return new_packs_; }
+  // Whether the packs since the last catalog are so many that readers or audits are slow, or the catalog is large.
   bool has_many_packs() const;
+  void count_audit() { ++new_audits_; }
 
  private:
-  BackupRun(const BackupEnvironment& environment, ObjectStore& store, BackupFormat format)
-      : fetcher_(environment, store, std::move(format)) {}
+  BackupRun(const BackupEnvironment& environment, ObjectStore& store, const BackupFormat& format,
+            const std::vector<std::string>& keys, UploadRecord* record)
+      : fetcher_(environment, store, format), format_(environment.log, store, format, keys), record_(record) {}
 
-  Status seal_last_run(const BackupOwner& owner, std::optional<RunInfo>& later);
+  // Answers whether an earlier catalog leads to this run.
+  Result<bool> seal_last_run(const Start& start, std::optional<RunInfo>& later);
+  Result<bool> choose_id(const BackupOwner& owner, RunId counted, std::optional<RunInfo>& later);
   Status pass_over_damage(BackupChain& chain);
-  Status put_pack(ObjectId id, ByteView pack, bool probes);
+  Status put_pack(ObjectId id, ByteView pack, bool is_seal);
+  Status check_markers();
+  Status put_catalog(bool drops);
 
   PieceFetcher fetcher_;
-  std::string format_text_;
+  const FormatKeeper format_;
+  UploadRecord* const record_;
   RunId id_ = 0;
   bool has_conditional_writes_ = true;
   std::atomic<uint64_t> data_objects_{0};
-  uint64_t catalogs_ = 0;
-  std::atomic<uint64_t> new_packs_{0};  // these two since the last catalog
+  std::atomic<uint64_t> new_packs_{0};  // these three since the last catalog
   std::atomic<uint64_t> new_edits_{0};
+  std::atomic<uint64_t> new_audits_{0};
+  Mutex storing_catalog_;  // before mutex_
+  uint64_t catalogs_ GUARDED_BY(storing_catalog_) = 0;
   Mutex mutex_;
   BackupCatalog catalog_ GUARDED_BY(mutex_);
-  std::optional<ObjectBytes> new_catalog_ GUARDED_BY(mutex_);  // that no pack has named yet
+  Head head_ GUARDED_BY(mutex_);
+  std::vector<ObjectBytes> new_catalogs_ GUARDED_BY(mutex_);  // that no pack has named yet
 };
 
 }  // namespace litefs

@@ -23,15 +23,12 @@ Status BackupSchedule::override_by(const std::string& text) {
 }
 
 bool BackupSchedule::is_damaged(const BackupCatalog& catalog, const Timeline& timeline) {
-  const auto is_lost = [&](const auto& use) {
-    const auto found = catalog.objects.find(use.object);
-    return found != catalog.objects.end() && found->second.is_lost;
-  };
-  const BackupSnapshot* snapshot = timeline.snapshots.empty() ? nullptr : &timeline.snapshots.back();
-  if (snapshot && std::any_of(snapshot->objects.begin(), snapshot->objects.end(), is_lost)) return true;
-  return std::any_of(
-      timeline.section_after(snapshot ? snapshot->first.txid : TxId()), timeline.sections.end(),
-      [&](const Section& section) { return std::any_of(section.pieces.begin(), section.pieces.end(), is_lost); });
+  bool is_lost = false;
+  timeline.for_each_newest_use([&](ObjectId object) {
+    const auto found = catalog.objects.find(object);
+    is_lost = is_lost || (found != catalog.objects.end() && found->second.is_lost);
+  });
+  return is_lost && timeline.size_pages != 0;
 }
 
 bool BackupSchedule::wants_snapshot(const BackupCatalog& catalog, const std::string& name, int64_t now_ms) const {

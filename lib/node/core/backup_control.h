@@ -16,7 +16,7 @@ struct BackupStatus {
     kStarting,  // it reads what the store has
     kRunning,
     kFailing,  // the last attempt has failed, and is repeated
-    kRefused,  // the store belongs to another cluster or a later primary, or the key does not fit
+    kRefused,  // the store belongs to another cluster or a node that knows more, or the key or the store does not fit
   };
   State state = State::kStandby;
   std::string url;
@@ -61,14 +61,20 @@ class BackupControl {
     int64_t timeout_ms = 0;
     std::function<bool()> is_cancelled{};  // asked several times a second
   };
-  // Uploads without waiting for the interval, and blocks until the store has what is asked for. Not for the loop's
-  // thread. kReadOnly: this node is not the primary. kNotFound: no such database. kTimedOut, with the last error.
-  // kUnavailable: the backup is refused.
+  // Uploads without waiting for the interval, and blocks until a restore would give what is asked for. Not for the
+  // loop's thread. kReadOnly: this node is not the primary. kNotFound: no such database. kTimedOut, with the last
+  // error. kUnavailable: the backup is refused, or a database is stopped.
   virtual Status sync(const Wait& wait) = 0;
+  // Blocks until the store has been asked for what it is taken to have, so that status() tells of what it has lost.
+  // Uses only the wait's timeout and cancellation.
+  virtual Status audit(const Wait& wait) = 0;
+  // After a forced promotion: this primary's data is to become the newest state, even if the backup has later commits.
+  virtual void take_over() = 0;
 
+  // For a primary that stops: an error if it has a file that it could not take in. The last call counts.
+  virtual void note_followed(const Status& followed) = 0;
   // Called once, by Node::stop(), when the role is handed over or given up and the databases can still be read.
-  // `followed`: an error if the node was the primary and had a file that it could not take in.
-  virtual void finish(const Status& followed) = 0;
+  virtual void finish() = 0;
 };
 
 }  // namespace litefs

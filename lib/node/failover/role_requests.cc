@@ -1,6 +1,7 @@
 #include "node/failover/role_requests.h"
 
 #include "node/cluster/other_nodes.h"
+#include "node/core/backup_control.h"
 #include "tls/security.h"
 
 namespace litefs {
@@ -60,6 +61,7 @@ Status RoleRequests::wait_for(const std::function<void(LeaseDone)>& begin) {
 void RoleRequests::promote(bool force, Done done) {
   post(std::move(done), [this, force]() -> Result<std::string> {
     TRY(become_primary(force));
+    if (force && parts_.env.backup) parts_.env.backup->take_over();
     return std::string("this node is the primary");
   });
 }
@@ -211,8 +213,9 @@ Status RoleRequests::check_majority(int64_t max_ms) {
     return !membership || !membership->lacks_majority();
   };
   if (wait(max_ms, has_majority)) return {};
-  return Error(ErrorCode::kUnavailable, why + ". Start the missing voters. If a majority is lost for good, run 'litefs "
-                                              "cluster recover --force' on the node with the highest positions");
+  return Error(ErrorCode::kUnavailable, why +
+                                            ". Start the missing voters. If a majority is lost for good, run 'litefs "
+                                            "cluster recover --force' on the node with the highest positions");
 }
 
 // ---- handoff ----
@@ -316,8 +319,9 @@ Status RoleRequests::wait_counted(const std::string& url, bool is_voter) {
     });
   };
   if (wait(kCountedMaxMs, is_counted)) return {};
-  return Error(ErrorCode::kTimedOut, url + " is a member, but commits do not count by the new voters yet: there is no "
-                                           "primary, or too few have caught up. That goes on; run this again to wait");
+  return Error(ErrorCode::kTimedOut, url +
+                                         " is a member, but commits do not count by the new voters yet: there is no "
+                                         "primary, or too few have caught up. That goes on; run this again to wait");
 }
 
 Result<std::string> RoleRequests::remove(const std::string& name) {

@@ -220,7 +220,8 @@ Result<int> sync_the_backup(CliCall& call, const std::string& name) {
 
 Result<int> show_backup_status(CliCall& call) {
   TRY(refuse_flags(call, {"txid", "timeout"}, "is not for 'backup status'"));
-  const std::string answer = TRY(ask_uploader(call, [](NodeClient& node) { return node.fetch("GET", "/backup"); }));
+  const std::string answer =
+      TRY(ask_uploader(call, [](NodeClient& node) { return node.fetch("GET", "/backup?audit=true"); }));
   const Json status = TRY(parse_answer(answer));
   call.out() << (call.has("json") ? answer : node_backup_text(status));
   return needs_an_operator(status) ? kExitFailure : 0;
