@@ -7,6 +7,10 @@
 namespace litefs {
 namespace {
 
+// If times fall by less, the clock is taken to have been corrected, and the later transactions count. If they fall by
+// more, it may as well have gone wrong, and the nearest time counts.
+constexpr int64_t kClockCorrectionMsMax = 3'600'000;
+
 bool holds_point(const Timeline& timeline, const RestorePoint& point) {
   if (!timeline.first) return false;
   if (point.txid) return timeline.first->position.txid <= *point.txid && *point.txid <= timeline.last().txid;
@@ -32,12 +36,12 @@ Error point_not_reached(const BackupCatalog& catalog, const std::string& name, c
   return {ErrorCode::kInvalid, "the backup of " + name + " does not reach back to that time: it begins at " + since};
 }
 
-// The section with the latest first time that is not after `time_ms`; null: there is none. As a rule times rise, and it
-// is the last such section. After a clock was wrong they do not.
+// The last section that does not begin after `time_ms`; null: there is none.
 const Section* section_at(const Timeline& timeline, int64_t time_ms) {
   const Section* found = nullptr;
   for (const Section& section : timeline.sections) {
-    if (section.first_ms <= time_ms && (!found || section.first_ms >= found->first_ms)) found = &section;
+    if (section.first_ms <= time_ms && (!found || section.first_ms + kClockCorrectionMsMax >= found->first_ms))
+      found = &section;
   }
   return found;
 }
@@ -55,7 +59,8 @@ const Timeline* timeline_for(const std::vector<Timeline>& timelines, const Resto
     if (!holds_point(*timeline, point)) continue;
     if (!is_by_time && older_meanings-- == 0) return &*timeline;
     if (!is_by_time) continue;
-    if (!found || latest_time_until(*timeline, *point.time_ms) > latest_time_until(*found, *point.time_ms))
+    if (!found || latest_time_until(*timeline, *point.time_ms) >
+                      latest_time_until(*found, *point.time_ms) + kClockCorrectionMsMax)
       found = &*timeline;
   }
   return found;

@@ -5,6 +5,9 @@
 namespace litefs {
 namespace {
 
+// A time is raised by at most so much. A larger step back is a clock that was corrected.
+constexpr int64_t kRaisedMsMax = 1000;
+
 struct RecordAt {
   size_t feed = 0;
   size_t index = 0;
@@ -18,7 +21,8 @@ void assign_times(const std::vector<DatabaseFeed*>& active, const std::vector<si
     for (size_t feed = 0; feed < active.size(); ++feed) {
       int64_t time_ms = active[feed]->time_floor_ms();
       for (DatabaseFeed::Record& record : std::span(active[feed]->pending()).first(counts[feed])) {
-        time_ms = std::max(time_ms, record.header.wall_ms);
+        const int64_t wall_ms = record.header.wall_ms;
+        if (time_ms < wall_ms || time_ms > wall_ms + kRaisedMsMax) time_ms = wall_ms;
         if (record.header.group != 0) {
           int64_t& shared_ms = group_ms[record.header.group];
           is_settled = is_settled && shared_ms >= time_ms;
