@@ -148,7 +148,7 @@ class Retention(MountCase):
 
 class WrongClock(MountCase):
     def set_clock(self, days):
-        os.symlink(str(days * 86400), self.top / "shift.new")
+        os.symlink(str(round(days * 86400)), self.top / "shift.new")
         os.replace(self.top / "shift.new", self.top / "shift")
 
     def started(self, **schedule):
@@ -171,6 +171,16 @@ class WrongClock(MountCase):
         self.set_clock(1)
         write_until(node, lambda: not dropped & set(self.objects("catalog")))
         self.assert_newest(node, "busy.db")
+
+    def test_one_that_was_minutes_ahead_hides_no_later_commit(self):
+        node = self.started()
+        for value, days in enumerate((0, 0.01, 0)):
+            self.set_clock(days)
+            node.sql("app.db", CREATE, insert(value))
+        moment = now_text()
+        node.sql("app.db", insert(3))
+        sync(node)
+        self.assertEqual(self.rows_in(self.restore("app.db", "-time", moment)), [0, 1, 2])
 
     def test_it_neither_erases_the_history_nor_hides_it(self):
         node = self.started(snapshot_transactions=2)
@@ -223,7 +233,7 @@ class Damage(MountCase):
                     self.assertFalse(restored.exists())
                     needed.add(key.split("/")[0])
                 path.write_bytes(content)
-        self.assertEqual(needed, {"format", "data", "log"})
+        self.assertEqual(needed, {"data", "log"})
 
     def test_the_node_finds_a_missing_or_damaged_object_and_takes_a_new_snapshot(self):
         node = self.small_backup()

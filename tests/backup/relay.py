@@ -128,6 +128,10 @@ class Relay:
         """As a store that answers 501 to If-None-Match."""
         return self._add(Fault("refuse", "PUT", "", None, 501, b"<Error><Code>NotImplemented</Code></Error>"))
 
+    def deny_overwrite(self) -> Fault:
+        """As a store that answers 403 to a PUT of a key that is taken, whatever its condition."""
+        return self._add(Fault("once", "PUT", "", None, 403, b"<Error><Code>AccessDenied</Code></Error>"))
+
     def deny_delete(self) -> Fault:
         return self.answer(403, "DELETE", times=None)
 
@@ -209,6 +213,8 @@ class Relay:
         faults = self._record(request)
         if "delay" in faults:
             faults["delay"].released.wait(faults["delay"].seconds)
+        if "once" in faults and request.key in self.minio.list(request.key):
+            faults["answer"] = faults["once"]
         if fault := faults.get("answer") or faults.get("refuse"):
             request.status, fields, answer = fault.status, "", fault.body
         else:

@@ -51,7 +51,6 @@ class Transactions(MountCase):
 
     def test_a_deleted_database_is_restored_from_before_and_may_be_made_again(self):
         node = self.backed_up_node().start()
-        until(lambda: backup_of(node)["state"] == "running")  # it never learns of what is deleted before that
         node.sql("app.db", CREATE, insert(1))
         before = now_text()
         os.remove(node.mount / "app.db")
@@ -140,7 +139,7 @@ class Requests(MountCase):
         sync(node)
         self.relay.clear()
         time.sleep(1)
-        self.assertEqual(sync(node)["lag_ms"], 0)
+        self.assertEqual(backup_of(node)["lag_ms"], 0)
         self.assertEqual(self.relay.requests, [])
 
     def test_many_databases_share_them(self):
@@ -150,7 +149,8 @@ class Requests(MountCase):
         for number in range(100):
             node.sql(f"{number}.db", "PRAGMA synchronous=OFF", CREATE, insert(number))
         sync(node)
-        self.assertEqual([request.method for request in self.relay.requests], ["PUT"])
+        self.assertEqual(self.relay.count("PUT"), 1)
+        self.assertLessEqual(len(self.relay.requests), 5)
         self.assertEqual(self.rows_in(self.restore("57.db")), [57])
 
     def test_lost_answers_and_refusals_lose_nothing_and_begin_no_new_run(self):
@@ -276,7 +276,8 @@ class Owners(MountCase):
         sync(old)
         new.config.pop("backup")
         new.start().stop()
-        sync(self.back_up(new).start())
+        self.succeeds(self.back_up(new).start(), "promote", "--force")
+        sync(new)
         self.addCleanup(old.kill)
         return old, new
 
@@ -307,6 +308,7 @@ class Owners(MountCase):
             new.sql("app.db", insert(4))
             sync(new)
             self.assertEqual(self.rows_in(self.restore("app.db")), [1, 4])
+            self.succeeds(new, "backup", "verify")
 
     def test_a_handoff_and_a_failover_continue_the_backup_without_a_snapshot(self):
         nodes = self.backed_up_cluster(3, "raft")

@@ -22,6 +22,8 @@ constexpr std::chrono::milliseconds kRunPauseFirst{250};
 constexpr std::chrono::milliseconds kRunPauseMax{30'000};
 constexpr std::chrono::milliseconds kRefusedPauseMax{600'000};
 constexpr std::chrono::milliseconds kSyncLookEvery{100};
+// A caller that polls with a short timeout would never see the end of an audit.
+constexpr std::chrono::seconds kAuditWaitMin{2};
 constexpr const char* kSyncCancelled = "the wait for the backup is cancelled";
 constexpr int kLastUploadsMax = 5;
 // How long a stop waits for snapshots and maintenance, unless the maintenance is overdue.
@@ -425,7 +427,10 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       progress_.keep_lacking(lacking);
       if (lacking.empty() && is_audited) break;
       if (!lacking.empty()) audit = 0;
-      if (lacking.empty() && audit == 0) audit = queue_.ask_audit();
+      if (lacking.empty() && audit == 0) {
+        audit = queue_.ask_audit();
+        if (seen == 0) until = std::max(until, env_.runtime.now() + kAuditWaitMin);
+      }
       const BackupStatus now = progress_.status({}, 0);
       outcome = may_go_on();
       if (outcome.ok() && wait.is_cancelled && wait.is_cancelled())
