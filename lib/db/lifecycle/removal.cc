@@ -94,7 +94,9 @@ Status Removal::remove_closed() {
   if (file.ok() && !file.value()->try_lock(kInUseByte, 1, LockKind::kExclusive).ok()) {
     return Error(ErrorCode::kBusy, "'" + paths_.name() + "' has just been opened: close it, then delete it");
   }
-  TRY(state_.status.not_stopped().ok() ? drop_locked() : drop_stopped_locked());
+  // A plain file that is no database any more is not stopped, but tried again and again.
+  const bool is_unstarted = env_.plain && !state_.started && !state_.resting && state_.captures();
+  TRY(state_.status.not_stopped().ok() && !is_unstarted ? drop_locked() : drop_stopped_locked());
   // A connection that has opened it past the VFS finds an empty database, and SQLite refuses every write to a file
   // without a name. Else it would commit to a WAL that nobody reads.
   if (file.ok()) static_cast<void>(file.value()->truncate(0).ok());

@@ -125,6 +125,7 @@ class ClusterRestore {
   bool is_sound(const std::string& name, const RestoreProgress& progress) {
     if (context_.node.is_remote()) return false;
     MutexLock turn(verifying_);
+    if (!context_.node.ask(import_request(name)).ok()) return false;  // a verification would wait for it
     std::string lines;
     const auto go_on = [&] { return progress(0, 0); };
     const auto take = [&](ByteView bytes) {

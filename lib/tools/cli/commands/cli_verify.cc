@@ -68,7 +68,8 @@ class VerifyReport {
     return text + name + "damaged: " + database["damage"].text() + "\n" +
            (database["role"].text() == "replica"
                 ? "  this replica repairs it as soon as it reaches the primary\n"
-                : "  this primary repairs it from its change log or from a replica; run 'litefs verify' again\n");
+                : "  this primary repairs it from its change log or from a replica; run 'litefs verify' again\n"
+                  "  if the damage stays, run 'litefs restore -into-cluster' or 'litefs import'\n");
   }
 
   static std::string outside_change_of(const Json& database) {
