@@ -10,10 +10,12 @@ Result<std::shared_ptr<Database>> Database::open(const DatabaseEnvironment& envi
   auto database = std::shared_ptr<Database>(new Database(environment, name));
   database->state_.self = std::shared_ptr<CommittedState>(database, &database->state_);
   CaptureLock lock(database->state_.mutex);
+  // The front end comes back to a plain file that the node does not know, as when the disk has room again.
+  const bool is_unknown = environment.plain && !TRY(environment.files.exists(database->paths().meta()));
   Status opened = LogRepair(database->state_, database->files_, database->applier_).open_own_files();
   if (opened.ok() && how != How::kClosed) opened = database->state_.open_files();
   if (how == How::kClosed && database->state_.is_open()) database->state_.close_files();
-  if (!opened.ok() && how == How::kNew) {
+  if (!opened.ok() && (how == How::kNew || is_unknown)) {
     database->state_.remove_files();
     return opened.error();
   }

@@ -44,6 +44,7 @@ struct RawCheckpointInfo {
 static_assert(sizeof(RawCheckpointInfo) == kWalCheckpointInfoBytes);
 
 constexpr size_t kInfoOffset = 2 * kWalIndexHeaderBytes;
+constexpr size_t kInterceptedOffset = kInfoOffset + offsetof(RawCheckpointInfo, locks);
 constexpr size_t kEntriesOffset = kInfoOffset + kWalCheckpointInfoBytes;
 constexpr uint32_t kBlockEntries = 4096;
 constexpr uint32_t kFirstBlockEntries = kBlockEntries - kEntriesOffset / sizeof(Pgno);
@@ -175,6 +176,12 @@ Status store_backfill_attempted(File& shm, uint32_t frame) {
   uint8_t word[sizeof frame];
   std::memcpy(word, &frame, sizeof word);
   return shm.write_at(kInfoOffset + offsetof(RawCheckpointInfo, backfill_attempted), word);
+}
+
+Result<bool> are_writers_intercepted(File& shm) {
+  uint8_t mark[1] = {};
+  TRY(shm.read_at(kInterceptedOffset, mark));
+  return mark[0] == 1;
 }
 
 Status jam_wal_index(File& shm) {
@@ -397,6 +404,13 @@ void WalIndexWriter::set_read_mark(int reader, uint32_t frame) {
   __atomic_store_n(&raw->read_marks[reader], frame, __ATOMIC_SEQ_CST);
   const size_t place = static_cast<size_t>(reader) * sizeof frame;
   write_copy(0, kInfoOffset + offsetof(RawCheckpointInfo, read_marks) + place, sizeof frame);
+}
+
+void WalIndexWriter::set_writers_intercepted(bool are_intercepted) {
+  uint8_t& mark = blocks_[0]->data()[kInterceptedOffset];
+  if (mark == uint8_t{are_intercepted}) return;
+  mark = are_intercepted;
+  write_copy(0, kInterceptedOffset, 1);
 }
 
 void WalIndexWriter::reset() {

@@ -89,6 +89,10 @@ Result<std::optional<WalIndexHeader>> poison_wal_index(File& shm, Runtime& runti
 // commit (walIndexAppend).
 Status jam_wal_index(File& shm);
 
+// Whether every connection of this wal-index writes the WAL through the node, so that none can once the node is gone.
+// The node notes that in the byte of WAL_WRITE, which SQLite only locks.
+Result<bool> are_writers_intercepted(File& shm);
+
 // Whether a write transaction, if one is under way, may still commit after the poison and the jam. SQLite empties a
 // block at the block's first frame, so this is true if a writer stands before such a frame, or can go back there with
 // ROLLBACK TO. It is also true if the poison is gone. `wal` is null if there is no WAL.
@@ -122,6 +126,8 @@ class WalIndexWriter {
   void set_backfilled(uint32_t frame);
   void set_backfill_attempted(uint32_t frame);
   void set_read_mark(int reader, uint32_t frame);
+  // See are_writers_intercepted().
+  void set_writers_intercepted(bool are_intercepted);
   // Zeroes block 0: headers, checkpoint info, its entries. Those of later blocks go when they are
   // first appended to.
   void reset();

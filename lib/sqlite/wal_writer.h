@@ -112,6 +112,8 @@ class WalWriter {
   // lock, so that none restarts it. Those two answer kBusy while an application has the lock, and lend it again at
   // their end.
   void lend();
+  // Before applications may write the WAL by themselves: takes back what lend() has noted in the wal-index.
+  void end_lending();
 
   // Lets the node take WAL_WRITE shared a second time, and so hand it on without a gap. Applications stay out.
   Status share_write_lock();

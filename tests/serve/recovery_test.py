@@ -4,7 +4,8 @@ import contextlib
 import sqlite3
 
 from any_node import AnyNode
-from served import CREATE, ROWS, WAL, ServeCase, fixture, insert, make_primary, primary_of, sandbox, start_all, until
+from served import (CREATE, ROWS, WAL, ServeCase, fixture, insert, make_primary, primary_of, sandbox, start_all,
+                    state_of, until)
 
 
 def write_past_node(node, *statements):
@@ -76,15 +77,14 @@ class Recovery:
         self.assertEqual(self.lost_rows(strayed), [[-1, 1, 2]])
 
     def test_a_diverged_replica_is_not_ready_without_its_primary(self):
-        primary, replica = self.nodes(2, lease="static")
+        primary, replica = self.nodes(2)
         primary.write("other.db", CREATE, insert(1))
         replica.until_rows([1], "other.db")
         replica.stop()
         primary.stop()
         write_past_node(replica, insert(-1))
         replica.configure(lease={"primary-wait": "1ms"}).start(wait=False)
-        until(lambda: {"name": "other.db", "state": "ready"}.items()
-              <= replica.status().get("databases", [{}])[-1].items())
+        until(lambda: state_of(replica, "other.db").get("state") == "ready")
         self.assertEqual(replica.litefs("wait", "-timeout", "1s").returncode, 1)
         self.assertFalse(replica.is_ready())
         primary.start()
@@ -134,7 +134,10 @@ class Mounted(Recovery, ServeCase):
     way = "mount"
 
     def test_a_reader_that_is_cut_off_keeps_its_snapshot(self):
-        primary, replica = self.nodes(2)
+        for mode in "readonly", "guarded":
+            self.cut_reader_off(*self.nodes(2, fuse={"replica-open": mode}))
+
+    def cut_reader_off(self, primary, replica):
         commit([primary, replica], "CREATE TABLE IF NOT EXISTS u AS SELECT 7", insert(2))
         reader = self.connection(replica, "BEGIN", ROWS)
         replica.kill()
@@ -163,6 +166,16 @@ class Served(Recovery, ServeCase):
         old.configure(exec=f"sqlite3 -cmd '.timeout 600000' -cmd '.output {seen}' {old.mount}/app.db '{ROWS}'")
         self.assertEqual(old.start(wait=False).end(), 0)
         self.assertEqual(seen.read_text().split(), ["1", "2"])
+
+    def test_a_file_that_comes_on_a_full_disk_is_replicated_when_there_is_room(self):
+        primary, replica = self.nodes(2, small_disk=0)
+        (primary.data / "new.db").write_bytes(self.plain_file(CREATE, insert(7)).read_bytes())
+        until(lambda: (primary.mount / "app.db-wal").stat().st_size == 0)  # that frees space
+        fill(primary)
+        (primary.data / "new.db").rename(primary.mount / "new.db")
+        until(lambda: state_of(primary, "new.db"))
+        (primary.data / "ballast").unlink()
+        replica.until_rows([7], "new.db")
 
     def test_the_roster_is_written_again_once_it_can_be(self):
         first, second, third = self.nodes(3, "raft")

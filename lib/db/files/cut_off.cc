@@ -1,7 +1,7 @@
 // 1. No connection of an earlier mount can begin a transaction. With a wal-index it finds the poison. Without one
 //    SQLite asks for the database's size first, which fails on a mount that has expired.
 // 2. Transactions that are under way get kTransactionMaxMs to end. If none is left, nothing more is needed.
-// 3. Otherwise, and if there may be processes that the node cannot see, the wal-index is jammed so that no commit
+// 3. If a writer is left, or there may be one that the node cannot see, the wal-index is jammed so that no commit
 //    succeeds. The rare writer that the jam cannot stop is waited for, and its commit is kept.
 // 4. The database and its WAL move to new inodes, in this order: a checkpoint that is under way writes only pages that
 //    the WAL has, and a transaction in a rollback mode only pages that its journal has.
@@ -121,9 +121,13 @@ std::vector<ProcessName> CutOff::in_transaction() {
 }
 
 Status CutOff::stop_commits(File& shm, WalTail& tail, bool sees_all) {
-  TRY(jam_wal_index(shm));
   const std::vector<ProcessName> writers =
       env_.dead_mounts->lockers(paths_.name() + "-shm", kWalWriteLock, kWalWriteLock);
+  // Readers would take the jam for a corrupt database. None of them can begin to write while the poison is there.
+  const bool has_only_readers =
+      writers.empty() && (sees_all || env_.dead_mounts->were_read_only() || TRY(are_writers_intercepted(shm)));
+  if (has_only_readers && !TRY(poison_for_fence(shm, tail, *env_.runtime))) return {};
+  TRY(jam_wal_index(shm));
   const std::unique_ptr<File> wal = TRY(env_.files.open_if_there(paths_.wal(), OpenMode::kReadOnly));
   if (!TRY(can_commit_despite_jam(shm, wal.get()))) return {};
   // Without a writer only the poison counts.

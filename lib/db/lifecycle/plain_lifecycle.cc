@@ -100,6 +100,7 @@ Status PlainLifecycle::restart(PlainStart::Settings settings, FileChange change)
 }
 
 Status PlainLifecycle::start_replica() {
+  TRY(state_.status.not_stopped());  // it may have no control file
   // A database that is new to this replica is no primary's, whatever an application has put there.
   TRY(run_start({.epoch = Epoch(), .is_running = was_started_ || !state_.control_existed()}));
   if (!state_.captures()) return {};
@@ -125,6 +126,7 @@ Status PlainLifecycle::adopt_before_demotion() {
   const int64_t now_ns = env_.clock.monotonic_ns();
   if (!awaited_since_ns_) awaited_since_ns_ = now_ns;
   if (now_ns - *awaited_since_ns_ < kNewFilePatienceNs) return adopted;
+  awaited_since_ns_.reset();  // the next handoff waits again
   env_.log.warning("the change of role does not wait any longer for a new file")
       .kv("database", paths_.name())
       .error(adopted.error());

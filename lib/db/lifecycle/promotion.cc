@@ -32,6 +32,7 @@ Status Promotion::begin_capture(Epoch epoch) {
 }
 
 void Promotion::become_primary(Epoch epoch, bool wal_is_open) {
+  if (files_.writer) files_.writer->end_lending();
   state_.is_replica = false;
   state_.start_epoch = state_.epoch = epoch;
   parts_.replica.set_shown(true);
