@@ -32,7 +32,8 @@ std::string without_uri_blanks(std::string text) {
   for (size_t i = 0; i < text.size(); ++i) {
     if (text[i] != '+' && text[i] != ' ') continue;
     const bool is_before_digit = i + 1 < text.size() && text[i + 1] >= '0' && text[i + 1] <= '9';
-    text[i] = is_before_digit && text.find(':') < i ? '+' : ' ';
+    const bool is_before_year = text.compare(i + 1, 2, "20") == 0;  // no zone is 20 hours ahead
+    text[i] = is_before_digit && !is_before_year && text.find(':') < i ? '+' : ' ';
   }
   return text;
 }

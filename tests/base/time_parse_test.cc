@@ -83,6 +83,61 @@ TEST_CASE("a time can be counted back from now") {
   CHECK(time_meant_by("5s123ms ago") == "2026-12-26T14:03:00.000Z relative");
 }
 
+TEST_CASE("a span can be written in words") {
+  for (const char* text :
+       {"90 minutes ago", "1.5h ago", "1 Hour, 30 mins ago", "an hour and 1800 seconds ago", "-90m", "now-1h30m"}) {
+    CAPTURE(text);
+    CHECK(time_meant_by(text) == "2026-12-26T12:33:05.123Z relative");
+  }
+}
+
+TEST_CASE("what other programs print is a time") {
+  const LocalZone zone(kBerlinRules);
+  for (const char* text : {"Sun Dec 27 08:19:30 UTC 2026",
+                           "Sun Dec 27 09:19:30 AM CET 2026\n",
+                           "Sun 27 Dec 2026 12:19:30 AM PST",
+                           "Sun Dec 27 11:19:30 +03 2026",
+                           "Sun, 27 Dec 2026 09:19:30 +0100",
+                           "Sun, 27 Dec 2026 08:19:30 GMT",
+                           "Sun Dec 27 03:19:30 2026 -0500",
+                           "Sun 2026-12-27 09:19:30 CET",
+                           "2026-12-27T08:19:30,000123456+00:00",
+                           "2026-12-27 09:19:30 +0100 CET",
+                           "2026-12-27T09:19:30+01:00[Europe/Berlin]",
+                           "Sun Dec 27 2026 09:19:30 GMT+0100 (Central European Standard Time)",
+                           "27/Dec/2026:08:19:30 +0000",
+                           "December 27th, 2026 at 5:19:30pm JST",
+                           "@1798359570",
+                           "1798359570.0",
+                           "1798359570000",
+                           "2026/12/27 09:19:30",
+                           "27.12.2026  9:19:30",
+                           "12/27/2026, 9:19:30 AM",
+                           "20261227T081930Z",
+                           "20261227091930",
+                           "20261227-091930",
+                           "2026-12-27_09:19:30"}) {
+    CAPTURE(text);
+    CHECK(time_meant_by(text).substr(0, 24) == "2026-12-27T08:19:30.000Z");
+  }
+  CHECK(time_meant_by("Sun Oct 25 02:30:00 CEST 2026") == "2026-10-25T00:30:00.000Z UTC+02:00");
+  CHECK(time_meant_by("2026-1-2 UTC") == "2026-01-02T00:00:00.000Z UTC");
+}
+
+TEST_CASE("a time without a date is of today in its zone") {
+  const LocalZone zone("NZDT-13");
+  CHECK(time_meant_by("2:30") == "2026-12-26T13:30:00.000Z local NZDT, UTC+13:00");
+  CHECK(time_meant_by("yesterday 12pm UTC") == "2026-12-25T12:00:00.000Z UTC");
+}
+
+TEST_CASE("a time with two meanings is refused") {
+  const LocalZone zone("IST-5:30");
+  CHECK(time_meant_by("01/02/2026").ends_with("write YEAR-MONTH-DAY"));
+  CHECK(time_meant_by("Mon Dec 27 2026").ends_with("wrong weekday for its date"));
+  CHECK(time_meant_by("2026-12-26 14:03 CST").ends_with("write its offset, as +01:00"));
+  CHECK(time_meant_by("2026-12-26 14:03 IST") == "2026-12-26T08:33:00.000Z UTC+05:30");
+}
+
 TEST_CASE("what is no time is refused") {
   for (const char* text : {"",
                            " ago",
@@ -90,22 +145,24 @@ TEST_CASE("what is no time is refused") {
                            "10 ago",
                            "m ago",
                            "-1m ago",
-                           "1.5h ago",
+                           "1M ago",
+                           "1 month ago",
                            "10y ago",
                            "9999999999d ago",
                            "yesterday",
-                           "14:03",
-                           "1798293785",
+                           "@",
+                           "2026122708",
                            "2026-12",
                            "26-12-26",
-                           "2026-1-2",
-                           "2026-12-26 ",
-                           "2026-12-26Z",
+                           "Dec 26 14:03",
+                           "14:03 -1 hour",
+                           "14:03 PM",
+                           "14:03 (CET)",
+                           "2026-12-26 2026-12-27",
                            "2026-12-26 14",
                            "2026-12-26 14:03:",
                            "2026-12-26 14:03:05.",
-                           "2026-12-26 14:03 CET",
-                           "2026-12-26 14:03+1",
+                           "2026-12-26 14:03 CET+1",
                            "2026-12-26 14:03+01:",
                            "2026-12-26 14:03+24:00",
                            "2026-12-26 14:03Zx",
