@@ -27,6 +27,9 @@ Result<bool> WalPause::begin(std::chrono::milliseconds write_max) {
 // A writer leaves its read lock only for microseconds. So all read locks are held shared, which keeps their marks as
 // they are. Those that the node gets for itself are marked one frame ahead: from the next commit on they have the
 // highest mark, and every new transaction wants one of them.
+//
+// Mark 1 is never ahead. A user who may only read cannot set a mark. SQLite lets that user wait for a locked mark
+// within the WAL, but fails with SQLITE_READONLY_CANTINIT if there is none.
 Result<bool> WalPause::gather_read_locks(const WalProgress& before, std::chrono::milliseconds write_max) {
   const Runtime::TimePoint began = runtime_.now();
   Runtime::TimePoint until = began + kGatherMax;
@@ -44,7 +47,7 @@ Result<bool> WalPause::gather_read_locks(const WalProgress& before, std::chrono:
       if (!paused_[i] && info.read_marks[i] != kReadMarkUnused) ahead = std::max(ahead, info.read_marks[i] + 1);
     }
     for (int i = 1; i < kWalReaders; ++i) {
-      if (paused_[i]) index_.set_read_mark(i, ahead);
+      if (paused_[i]) index_.set_read_mark(i, i == 1 ? 0 : ahead);
     }
     paused_[0] = paused_.count() == kWalReaders - 1 && shm_.try_lock(wal_read_lock(0), 1, LockKind::kExclusive).ok();
     if (paused_.all()) return true;

@@ -288,6 +288,22 @@ class WalIndex(UsersCase):
         until(lambda: node.position("app.db") != before)
 
 
+class Checkpoints(UsersCase):
+    def test_a_user_who_may_only_read_waits_for_a_pause(self):
+        node, = self.nodes("serve", start=False)
+        node.configure(serve={"max-wal-size": "1MB"}).start()
+        writer, reader, path = self.user(), self.user(READER), node.mount / "app.db"
+        writer(query, path, WAL, CREATE, insert(1), "PRAGMA synchronous=OFF", "CREATE TABLE filler(n PRIMARY KEY, v)")
+        until(lambda: node.position("app.db"))
+        generations = set()
+        with open(f"{path}-wal", "rb", buffering=0) as wal:
+            while len(generations) < 30:
+                # They take turns: beside a running commit, plain SQLite can fail such a reader too.
+                writer(query, path, "REPLACE INTO filler VALUES(1, randomblob(50000))")
+                self.assertEqual(reader(query, path, *[ROWS] * 10), [(1,)])
+                generations.add(os.pread(wal.fileno(), 8, 16))
+
+
 class NodeWithoutPrivilege(UsersCase):
     """The nodes run as OWNER, and the application as MEMBER, in a directory of their group."""
 
