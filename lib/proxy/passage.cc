@@ -83,15 +83,11 @@ bool Passage::has_waited_for_position() {
 }
 
 void Passage::route_to_primary() {
-  ticket_.reset();
   // Taken before the look at the role, so that no handoff can come between the two.
   RequestGate::Ticket ticket = kind_ == Kind::kWrite ? parts_.writes.enter() : nullptr;
   if (parts_.stage != ProxyStage::kClosed && parts_.positions.is_on_primary()) {
     const bool is_serving = parts_.stage == ProxyStage::kServing;
-    if (is_serving && (ticket || kind_ != Kind::kWrite)) {
-      ticket_ = std::move(ticket);
-      return use(parts_.application);
-    }
+    if (is_serving && (ticket || kind_ != Kind::kWrite)) return use(parts_.application, std::move(ticket));
     // Also another node's request waits here: sent back, it would use up its time for finding a primary.
     release_upstream();
     return wait_for(is_serving ? Awaited::kGate : Awaited::kHandoff);
@@ -110,13 +106,13 @@ void Passage::route_to_primary() {
   wait_for(Awaited::kPrimary);
 }
 
-void Passage::use(const Destination& destination) {
+void Passage::use(const Destination& destination, RequestGate::Ticket ticket) {
   if (!upstream_ || upstream_->destination() != destination) {
     release_upstream();
     upstream_ = is_repeated_ ? std::make_shared<Upstream>(parts_.loop, destination) : parts_.pool.take(destination);
     upstream_->set_user(weak_from_this());
   }
-  if (upstream_->is_ready()) return send();
+  if (upstream_->is_ready()) return send(std::move(ticket));
   waiting_since_ms_.try_emplace(destination.is_node ? Awaited::kPrimary : Awaited::kApplication, parts_.loop.now_ms());
   look_again_and_again();
 }
@@ -170,13 +166,13 @@ void Passage::watch_primary() {
   }
 }
 
-void Passage::send() {
+void Passage::send(RequestGate::Ticket ticket) {
   const bool is_node = upstream_->destination().is_node;
   if (parts_.options.debug) trace(is_node ? "goes to the primary" : "goes to the application");
   phase_ = Phase::kSent;
   watch_.reset();
   sent_ms_ = primary_seen_ms_ = parts_.loop.now_ms();
-  count_in_application(!is_node);
+  if (!is_node) in_application_.emplace(parts_, std::move(ticket));
   is_node ? look_again_and_again() : timer_.reset();
   if (kind_ == Kind::kWrite) move_count_ = parts_.positions.move_count();
   if (client_asks_first_ || (is_node && !keeps_body_)) return send_head_and_ask();
@@ -199,11 +195,6 @@ void Passage::send_head_and_ask() {
   if (is_node) return;
   timer_ = parts_.loop.timer([this] { shared_from_this()->interim_response({.status = 100}); });
   timer_->start(kContinueWaitMs);
-}
-
-void Passage::count_in_application(bool counts) {
-  if (!counts) ticket_.reset();
-  if (std::exchange(is_in_application_, counts) != counts) counts ? ++parts_.in_application : --parts_.in_application;
 }
 
 void Passage::stream_body(bool is_chunked) {
@@ -232,7 +223,7 @@ void Passage::upstream_failed(const Error& error) {
   const std::shared_ptr<Upstream> upstream = release_upstream();
   const bool is_node = upstream->destination().is_node;
   last_failure_ = upstream->destination().address + ": " + error.message();
-  count_in_application(false);
+  in_application_.reset();
   if (!is_node && phase_ == Phase::kSent) timer_.reset();
   if (phase_ == Phase::kUnsent) return wait_for(is_node ? Awaited::kPrimary : Awaited::kApplication);
   const bool is_harmless = kind_ != Kind::kWrite && (request_.method == "GET" || request_.method == "HEAD");
@@ -274,7 +265,7 @@ void Passage::response_began(ResponseHead head, BodyLength body_bytes) {
   remove_hop_headers(head.headers, is_tunnel_ || head.status == 426);
   if (is_tunnel_ || head.headers.get("Content-Type").starts_with("text/event-stream")) {
     exchange_->set_endless();
-    count_in_application(false);
+    in_application_.reset();
   }
   if (is_node || kind_ != Kind::kWrite) return begin_response(std::move(head), body_bytes);
   held_ = Held{std::move(head), body_bytes};
@@ -307,7 +298,7 @@ void Passage::response_part(ByteView part) {
 }
 
 void Passage::response_ended() {
-  ticket_.reset();
+  if (in_application_) in_application_->allow_handoff();
   std::shared_ptr<Upstream> upstream = release_upstream();
   // Some applications send a body for HEAD, a moment later. Some take a body that they do not read for a further
   // request, whose answer would go to the next client.

@@ -34,13 +34,28 @@ struct ProxyParts {
   ProxyStage stage = ProxyStage::kServing;
 };
 
+// A request that the application has got. A stop waits for it, and for a write's ticket a handoff does too.
+class InApplication {
+ public:
+  InApplication(ProxyParts& parts, RequestGate::Ticket ticket)
+      : count_(++parts.in_application), ticket_(std::move(ticket)) {}
+  ~InApplication() { --count_; }
+  InApplication(const InApplication&) = delete;
+  InApplication& operator=(const InApplication&) = delete;
+
+  void allow_handoff() { ticket_.reset(); }
+
+ private:
+  size_t& count_;
+  RequestGate::Ticket ticket_;
+};
+
 class Passage final : public UpstreamUser, public std::enable_shared_from_this<Passage> {
  public:
   enum class Kind { kPassthrough, kRead, kWrite };
   enum class From { kClient, kNode };
 
   Passage(ProxyParts& parts, HttpExchangePtr exchange, Kind kind, From from);
-  ~Passage() override { count_in_application(false); }
   void start();
 
  private:
@@ -70,13 +85,12 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   void route();
   bool has_waited_for_position();
   void route_to_primary();
-  void use(const Destination& destination);
+  void use(const Destination& destination, RequestGate::Ticket ticket = nullptr);
   void wait_for(Awaited awaited, const std::string& database = "");
   void look_again_and_again();
   void watch_primary();
-  void send();
+  void send(RequestGate::Ticket ticket);
   void send_head_and_ask();
-  void count_in_application(bool counts);
   void stream_body(bool is_chunked);
   std::shared_ptr<Upstream> release_upstream();
   void release_held(const WriteCookie& cookie);
@@ -110,13 +124,12 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   int64_t sent_ms_ = 0;
   int64_t primary_seen_ms_ = 0;
   uint64_t move_count_ = 0;
-  RequestGate::Ticket ticket_;  // of a write that the application has, or is about to get
+  std::optional<InApplication> in_application_;
   std::optional<Held> held_;
   bool is_streaming_ = false;  // the request's body, which then cannot be sent again
   bool is_sent_whole_ = false;
   bool is_tunnel_ = false;
   bool is_repeated_ = false;
-  bool is_in_application_ = false;
 };
 
 }  // namespace litefs

@@ -2,6 +2,7 @@
 
 #include "env/process.h"
 #include "http/server.h"
+#include "proxy/application_probe.h"
 #include "proxy/passage.h"
 #include "proxy/rewrite.h"
 
@@ -15,6 +16,9 @@ class LoopProxy final : public Proxy {
 
   Status listen();
   void serve() override;
+  void report_crash_loop(std::chrono::milliseconds duration) override {
+    loop_->post([this, duration] { crash_loop_until_ms_ = loop_->now_ms() + duration.count(); });
+  }
   void wind_down() override { enter(ProxyStage::kWindingDown); }
   void close() override { enter(ProxyStage::kClosed); }
   bool is_drained() const override { return drained_stage_ == asked_stage_; }
@@ -29,7 +33,8 @@ class LoopProxy final : public Proxy {
   static constexpr int64_t kNodeIdleMs = 120'000;
 
   void handle(const HttpExchangePtr& exchange, Passage::From from);
-  void answer_health(HttpExchange& exchange);
+  void answer_health(const HttpExchangePtr& exchange);
+  std::string why_unhealthy(bool application_listens);
   void enter(ProxyStage stage);
   void watch_drain();
 
@@ -43,6 +48,8 @@ class LoopProxy final : public Proxy {
   std::optional<HttpServer> for_nodes_;  // a flood of clients must not close the connections of replicas
   std::unique_ptr<Listener> listener_;
   std::unique_ptr<Timer> stop_timer_;
+  std::optional<ApplicationProbe> probe_;
+  int64_t crash_loop_until_ms_ = 0;
   int64_t drain_until_ms_ = 0;
   bool is_ending_ = false;
   ProxyStage asked_stage_ = ProxyStage::kServing;  // the owner's thread's
@@ -62,6 +69,7 @@ Status LoopProxy::listen() {
 
 void LoopProxy::serve() {
   parts_.emplace(node_, *loop_);
+  probe_.emplace(*loop_, options_.target.text());
   const HttpLimits client_limits{.connections_max = connections_max_,
                                  .head_ms = options_.read_header_ms,
                                  .idle_ms = options_.idle_ms,
@@ -125,6 +133,7 @@ void LoopProxy::watch_drain() {
   // Else the loop would go on for as long as their clients end one after the other.
   for_clients_.reset();
   for_nodes_.reset();
+  probe_.reset();
   loop_->stop();
 }
 
@@ -141,19 +150,30 @@ void LoopProxy::handle(const HttpExchangePtr& exchange, Passage::From from) {
   if (from == Passage::From::kClient && matches_path(options_.passthrough, path)) {
     kind = Passage::Kind::kPassthrough;
   } else if (reads && path == "/litefs/health") {
-    return answer_health(*exchange);
+    return answer_health(exchange);
   } else if (reads && !matches_path(options_.always_forward, path)) {
     kind = Passage::Kind::kRead;
   }
   std::make_shared<Passage>(*parts_, exchange, kind, from)->start();
 }
 
-void LoopProxy::answer_health(HttpExchange& exchange) {
-  exchange.add_header("Date", http_date(node_.environment().clock.wall_ms()));
-  if (parts_->stage != ProxyStage::kServing) return exchange.respond_line(503, "Stopping");
-  if (parts_->positions.has_stopped_database()) return exchange.respond_line(503, "Database stopped");
+void LoopProxy::answer_health(const HttpExchangePtr& exchange) {
+  exchange->allow_half_close();
+  probe_->ask([this, exchange](bool listens) {
+    if (exchange->is_over()) return;
+    exchange->add_header("Date", http_date(node_.environment().clock.wall_ms()));
+    const std::string why = why_unhealthy(listens);
+    why.empty() ? exchange->respond_line(200, "OK") : exchange->respond_line(503, why);
+  });
+}
+
+std::string LoopProxy::why_unhealthy(bool application_listens) {
+  if (parts_->stage != ProxyStage::kServing) return "Stopping";
+  if (parts_->positions.has_stopped_database()) return "Database stopped";
   const bool lags = options_.lag_max_ms > 0 && node_.lag_ms().value_or(INT64_MAX) > options_.lag_max_ms;
-  lags ? exchange.respond_line(503, "Replication lag exceeded") : exchange.respond_line(200, "OK");
+  if (lags) return "Replication lag exceeded";
+  if (loop_->now_ms() < crash_loop_until_ms_) return "Application keeps crashing";
+  return application_listens ? "" : "Application not listening";
 }
 
 }  // namespace

@@ -5,6 +5,7 @@
 // here go on to the next primary, and before the node.
 #pragma once
 
+#include <chrono>
 #include <memory>
 
 #include "node/node.h"
@@ -20,6 +21,8 @@ class Proxy {
 
   // After Node::open_databases().
   virtual void serve() = 0;
+  // The application crashes in a loop, so the health check fails for this long, also while it listens.
+  virtual void report_crash_loop(std::chrono::milliseconds duration) = 0;
 
   // The steps of a stop (docs/develop/proxy.md section 4). Each may be called again.
   // The health check fails, and the application gets no further request: they go to the primary, or wait for the next.

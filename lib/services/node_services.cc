@@ -19,7 +19,8 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
                           environment.log,   environment.metrics, services->security_.get()};
   if (options.backup.is_on()) services->backup_ = TRY(BackupService::create(secured, options));
   secured.backup = services->backup_.get();
-  services->proxied_writes_ = std::make_unique<RequestGate>(environment.runtime);
+  const bool has_proxy = settings.runs_proxy && options.proxy.is_wanted();
+  if (has_proxy) services->proxied_writes_ = std::make_unique<RequestGate>(environment.runtime);
   secured.proxied_writes = services->proxied_writes_.get();
   const BootstrapOutcome found = TRY(bootstrap(secured, options, {settings.predecessor_max, settings.is_cancelled}));
   // For the node the option means that it must not become a primary while it is empty (node/failover/candidacy.cc).
@@ -28,7 +29,7 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
   services->node_ = TRY(Node::create(secured, started, settings.predecessor_max));
   services->security_->announce();
   services->web_ = TRY(WebService::create(services->node(), settings.importer));
-  if (settings.runs_proxy) services->proxy_ = TRY(Proxy::create(services->node()));
+  if (has_proxy) services->proxy_ = TRY(Proxy::create(services->node()));
   return services;
 }
 

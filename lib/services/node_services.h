@@ -44,6 +44,8 @@ class NodeServices {
   NodeServices& operator=(const NodeServices&) = delete;
 
   Node& node() { return *node_; }
+  // Null if there is none.
+  Proxy* proxy() { return proxy_.get(); }
 
   Status serve();
   // Reads the files again. Connections stay, unless their peers are no longer trusted. An error changes nothing.
@@ -65,8 +67,8 @@ class NodeServices {
 
   std::unique_ptr<Security> security_;
   std::unique_ptr<Runtime> runtime_;
-  std::unique_ptr<BackupService> backup_;  // null if there is none
-  std::unique_ptr<RequestGate> proxied_writes_;
+  std::unique_ptr<BackupService> backup_;        // null if there is none
+  std::unique_ptr<RequestGate> proxied_writes_;  // null without a proxy
   std::unique_ptr<Node> node_;
   std::unique_ptr<WebService> web_;  // null after stop()
   Status backup_outcome_;

@@ -144,7 +144,7 @@ class Passing(ProxyCase):
                                   ("read", b"POST / HTTP/1.1\r\nContent-Length: 5\r\n\r\nab", b"^HTTP/1.1 408"),
                                   ("write", b"GET / HTTP/1.1\r\n\r\n", b"^HTTP/1.1 504"),
                                   ("target", b"GET / HTTP/1.0\r\n\r\n", b"^HTTP/1.1 502"),
-                                  ("idle", b"GET /litefs/health HTTP/1.1\r\n\r\n", b"\r\n\r\nOK\n$")):
+                                  ("idle", b"GET /litefs/health HTTP/1.1\r\n\r\n", b" not listening\n$")):
             node, = self.proxied(1, {key + "-timeout": "100ms"}, app=None)
             self.assertRegex(read_to_end(self.connect(node, sent)), answer)
 

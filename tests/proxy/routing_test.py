@@ -1,6 +1,7 @@
 """Which node's application gets a request, and when: writes go to the primary, and reads see the client's writes."""
 
 import json
+import sys
 import time
 
 from proxied import Browser, ProxyCase, ask, later, main, seen, start_all, until, until_logged
@@ -141,7 +142,7 @@ class Routing(ProxyCase):
         self.assertIn("is sent back", old.log.read_text())
 
     def test_without_a_primary_writes_and_the_health_check_fail(self):
-        primary, replica = self.proxied(2, {"primary-redirect-timeout": "100ms", "max-lag": "500ms"}, None, start=False)
+        primary, replica = self.proxied(2, {"primary-redirect-timeout": "100ms", "max-lag": "500ms"}, start=False)
         del primary.config["proxy"]
         start_all([primary, replica])
         until(lambda: ask(replica, "/litefs/health").text == "OK\n")
@@ -149,6 +150,26 @@ class Routing(ProxyCase):
         self.assertEqual((refused.status, refused.text), (503, "Proxy error: no primary available\n"))
         primary.stop()
         until(lambda: ask(replica, "/litefs/health").status == 503)
+
+    def test_a_node_is_healthy_only_while_its_application_listens(self):
+        node, = self.proxied(1, app=None)
+        response = ask(node, "/litefs/health")
+        self.assertEqual((response.status, response.text), (503, "Application not listening\n"))
+        self.start_apps([node])
+        until(lambda: ask(node, "/litefs/health").status == 200)
+        node.app.kill()
+        until(lambda: ask(node, "/litefs/health").status == 503)
+
+    def test_an_application_that_crashes_in_a_loop_is_unhealthy_also_while_it_listens(self):
+        node, = self.proxied(1, app=None, start=False)
+        mended, script = self.top / "mended", self.top / "crash.py"
+        script.write_text(f"import os, socket\nserver = socket.create_server(('127.0.0.1', {node.app_port}))\n"
+                          f"while server.accept() and os.path.exists('{mended}'): pass\nos._exit(1)")
+        node.configure(exec=[{"cmd": f"{sys.executable} {script}", "restart": "always", "restart-delay": "10ms"}])
+        node.start()
+        until(lambda: ask(node, "/litefs/health").text == "Application keeps crashing\n")
+        mended.touch()
+        until(lambda: ask(node, "/litefs/health").status == 200)
 
     def test_a_named_database_that_is_missing_is_logged_and_one_that_is_stopped_is_unhealthy(self):
         node, = self.proxied(1, {"db": ["./app.db", "typo.db"]})

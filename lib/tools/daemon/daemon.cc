@@ -4,6 +4,7 @@
 #include "env/beneath.h"
 #include "env/process.h"
 #include "node/readiness.h"
+#include "proxy/proxy.h"
 #include "services/node_services.h"
 #include "tools/daemon/exec.h"
 #include "tools/daemon/hidden_secrets.h"
@@ -83,7 +84,7 @@ Result<int> run_services(NodeServices& services, DaemonFrontEnd& front_end, Runn
   Node& node = services.node();
   TRY(front_end.start(node, [&signals] { signals.wake(); }));
   TRY(privileges.finish_start(config.log()));
-  if (options.security.is_on()) forbid_core_dumps();
+  if (has_secrets(options)) forbid_core_dumps();
   node.set_ready_callback([&signals] { signals.wake(); });
   // The commands before the last are migrations, mostly.
   node.requests().keep_lease(options.lease.promote && options.exec.size() > 1);
@@ -100,6 +101,9 @@ Result<int> run_services(NodeServices& services, DaemonFrontEnd& front_end, Runn
     });
   };
   supervision.gave_up = [&] { services.end_proxy(); };  // no health check may pass without an application
+  supervision.crash_loop = [&](std::chrono::milliseconds duration) {
+    if (Proxy* proxy = services.proxy()) proxy->report_crash_loop(duration);
+  };
   supervision.wind_down = [&] { services.wind_down(); };
   supervision.is_drained = [&] { return services.is_drained(); };
   Result<int> exit_code = run_application(node, config, signals, supervision);

@@ -27,6 +27,8 @@ constexpr std::chrono::seconds kInterruptedMax{2};
 constexpr std::chrono::milliseconds kExecLookEvery{20};
 // The pause before a restart doubles up to this. A command that has run for as long begins with the first pause again.
 constexpr std::chrono::milliseconds kRestartPauseMax{30'000};
+// A command crashes in a loop if it fails twice in a row before it has run for this long.
+constexpr std::chrono::milliseconds kStableAfter{10'000};
 
 // Published files have commands such as `sh -c "JWT_SECRET=${JWT_SECRET} app"`, and logs travel far.
 std::string without_secrets(std::string word) {
@@ -140,6 +142,7 @@ class Supervisor {
     const std::string line = command_line_of(command);
     const std::chrono::milliseconds first_pause(command.restart_delay_ms);
     stop_max_ = std::chrono::milliseconds(command.stop_timeout_ms);
+    bool has_crashed = false;
     for (auto pause = first_pause;; pause = std::max(first_pause, std::min(2 * pause, kRestartPauseMax))) {
       const auto begun = std::chrono::steady_clock::now();
       child_ = TRY(ChildProcess::start(command.argv, supervision_.descriptors));
@@ -147,6 +150,7 @@ class Supervisor {
       log_.info("exec started").kv("command", line).kv("pid", child_->pid());
       if (is_last && !is_ready_) become_ready();
       const int code = wait_for_child();
+      const auto ended = std::chrono::steady_clock::now();
       log_.info("exec ended").kv("command", line).kv("exit_code", code);
       const bool again =
           command.restart == ExecRestart::kAlways || (command.restart == ExecRestart::kOnFailure && code != 0);
@@ -159,6 +163,8 @@ class Supervisor {
       if (!again || is_ending()) return code;
       const auto now = std::chrono::steady_clock::now();
       if (now - begun >= kRestartPauseMax) pause = first_pause;
+      const bool had_crashed = std::exchange(has_crashed, code != 0 && ended - begun < kStableAfter);
+      if (is_last && had_crashed && has_crashed) supervision_.crash_loop(pause + kStableAfter);
       log_.warning("exec will be started again").kv("command", line).kv("pause_ms", pause.count());
       idle(now + pause);
       if (is_ending()) return code;

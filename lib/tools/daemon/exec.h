@@ -67,6 +67,8 @@ struct Supervision {
   std::function<void()> wind_down = [] {};  // the application is about to end for good; may be called again
   // Asked again and again after wind_down(). The application gets the signal to stop when this is true.
   std::function<bool()> is_drained = [] { return true; };
+  // The last command fails again and again, soon after its start. It has recovered if no call follows in this time.
+  std::function<void(std::chrono::milliseconds)> crash_loop = [](std::chrono::milliseconds) {};
 };
 
 // Runs the commands in order; each but the last must end with 0 before the next one starts. One that ends is started
