@@ -53,9 +53,22 @@ bool add_issuer_key_id(X509* certificate, ByteView id) {
          X509_add1_ext_i2d(certificate, NID_authority_key_identifier, extension.get(), 0, X509V3_ADD_DEFAULT) == 1;
 }
 
+// Firefox reads no further than the first name that it finds malformed, such as "*.nodes" or "0123".
+bool suits_browsers(const std::string& name) {
+  if (is_ip_address(name)) return true;
+  const bool has_wildcard = name.starts_with("*.");
+  const std::string host = name.substr(has_wildcard ? 2 : 0), framed = "." + host + ".";
+  for (const char* fault : {"*", "..", ".-", "-."}) {
+    if (framed.find(fault) != std::string::npos) return false;
+  }
+  const size_t last_label = host.rfind('.') + 1;
+  return host.find_first_not_of("0123456789", last_label) != std::string::npos && (!has_wildcard || last_label != 0);
+}
+
 // In the syntax of OpenSSL's configuration, which is why nothing but host names may pass.
-std::string alternative_names(const std::vector<std::string>& names) {
+std::string alternative_names(std::vector<std::string> names) {
   constexpr const char* kHostChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_*";
+  std::stable_partition(names.begin(), names.end(), suits_browsers);
   std::set<std::string> seen;
   std::string text;
   for (const std::string& name : names) {

@@ -42,6 +42,12 @@ class TlsCase(SecureCase):
 
 
 class Secrets(TlsCase):
+    def test_names_that_a_browser_may_refuse_come_last(self):
+        node = self.node(security={"secret": self.secret, "names": ["*.nodes", "0123", "*.db.example"]}).start()
+        with node.trust().wrap_socket(socket.create_connection(("127.0.0.1", node.port)),
+                                      server_hostname="localhost") as client:
+            self.assertEqual(client.getpeercert()["subjectAltName"][-2:], (("DNS", "*.nodes"), ("DNS", "0123")))
+
     def test_the_variable_alone_secures_an_unchanged_file(self):
         nodes = self.cluster(2, start=False)
         for node in nodes:
