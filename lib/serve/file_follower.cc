@@ -2,6 +2,7 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <utility>
 
@@ -21,6 +22,15 @@ Result<bool> has_database_header(FileSystem& files, const std::string& path) {
   const std::unique_ptr<File> file = TRY(files.open_if_there(path, OpenMode::kReadOnly));
   uint8_t first[kDatabaseHeaderBytes];
   return file && DatabaseHeader::parse(ByteView(first, TRY(file->read_at(0, first)))).ok();
+}
+
+// An encrypted database has whole pages, and its first bytes are no text.
+Result<bool> may_be_encrypted(FileSystem& files, const std::string& path, uint64_t size_bytes) {
+  uint8_t first[512];  // the smallest page
+  const std::unique_ptr<File> file = TRY(files.open_if_there(path, OpenMode::kReadOnly));
+  if (!file || size_bytes % sizeof first != 0) return false;
+  const size_t count = TRY(file->read_at(0, first));
+  return std::any_of(first, first + count, [](uint8_t c) { return c < '\t' || (c > '\r' && c < '\033'); });
 }
 
 }  // namespace
@@ -178,6 +188,7 @@ Result<bool> FileFollower::has_database_file(const std::string& name) {
   if (is_database.ok() ? is_database.value() : is_database.error().code() != ErrorCode::kReadOnly) return is_database;
   if (!env_.files.info(path + "-wal").ok() && !env_.files.info(path + "-journal").ok()) return false;
   if (!is_database.ok()) return is_database;
+  if (!TRY(may_be_encrypted(env_.files, path, info.value().size_bytes))) return false;
   return Error(ErrorCode::kInvalid, "it has no header of SQLite's; encrypted databases are not supported");
 }
 

@@ -143,6 +143,8 @@ class InPlace(ServeCase):
 
     def test_links_and_encrypted_files_are_reported(self):
         primary, _ = self.pair()
+        for name in "travel-journal", "travel":
+            (primary.mount / name).write_text("no data\n" * 512)
         os.symlink(self.plain_file(CREATE), primary.mount / "link.db")
         os.symlink("app.db", primary.mount / "alias.db")
         (primary.mount / "secret.db").write_bytes(bytes(range(256)) * 16)
