@@ -13,7 +13,7 @@ Status give_permissions(FileSystem& files, const std::string& path, const Permis
   // As its owner, this process must be able to open it again.
   const uint32_t mode = wanted.mode | (S_ISDIR(there.value().mode) ? S_IRWXU : S_IRUSR | S_IWUSR);
   for (const uint32_t gid : {wanted.gid, own.gid}) {
-    if (files.set_owner(path, own.uid, gid, mode).ok()) return {};
+    if ((own.gid == gid && own.mode == mode) || files.set_owner(path, own.uid, gid, mode).ok()) return {};
   }
   return (own.mode & ~wanted.mode & (S_IWGRP | S_IWOTH)) == 0 ? Status() : given;
 }

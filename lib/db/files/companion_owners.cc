@@ -7,6 +7,7 @@
 #include "env/beneath.h"
 #include "env/process.h"
 #include "sqlite/file_name.h"
+#include "sqlite/file_owner.h"
 
 namespace litefs {
 namespace {
@@ -71,11 +72,10 @@ void tend_companions(FileSystem& files, const Log& log, const DatabasePaths& pat
   for (const std::string& path : {paths.wal(), paths.shm()}) {
     const Result<FileInfo> there = files.info(path);
     if (!there.ok() || there.value().permissions() == wanted) continue;
-    if (gives_owner && files.set_owner(path, wanted.uid, wanted.gid, wanted.mode).ok()) continue;
     const Permissions own = there.value().permissions();
     // As their owner, a node that is not root must be able to open them again.
-    const uint32_t mode = wanted.mode | S_IRUSR | S_IWUSR;
-    if (own.mode != mode) static_cast<void>(files.set_owner(path, own.uid, own.gid, mode).ok());
+    const Permissions given = gives_owner ? wanted : Permissions{own.uid, own.gid, wanted.mode | S_IRUSR | S_IWUSR};
+    if (given != own) static_cast<void>(give_permissions(files, path, given).ok());
   }
   // The first connection after the node's end would play it back, and until then none could open the database.
   const Result<FileInfo> journal = files.info(paths.journal());
