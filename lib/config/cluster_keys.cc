@@ -107,7 +107,7 @@ Status ClusterKeys::set_peers(const std::string& key, const YamlNode& value) {
     const Result<HostPort> address = parse_http_url(text);
     if (!address.ok()) return wrong(key, address.error().message());
     const std::string url = "http://" + address.value().text();
-    if (std::count(peers.begin(), peers.end(), url) != 0) return wrong(key, url + " is named twice");
+    if (options_.lease.raft.has_peer(url)) return wrong(key, url + " is named twice");
     peers.push_back(url);
   }
   if (peers.size() <= kFirstVotersMax) return {};
@@ -221,8 +221,7 @@ Status ClusterKeys::read_rule(const YamlNode& item) {
 Status ClusterKeys::check_follower(const std::string& key) {
   if (reader_.is_wrong("lease.candidate")) return {};
   if (options_.candidate) return wrong(key, "is for a node with lease.candidate: false");
-  const std::vector<std::string>& peers = options_.lease.raft.peers;
-  const bool votes = std::count(peers.begin(), peers.end(), "http://" + options_.primary.text()) != 0;
+  const bool votes = options_.lease.raft.has_peer("http://" + options_.primary.text());
   if (options_.lease.type != LeaseType::kRaft || !votes) return {};
   return wrong(key, "is not for a node of lease.raft.peers: a voter gets all databases, from the primary");
 }

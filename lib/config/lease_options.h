@@ -1,6 +1,7 @@
 // How the primary is chosen: the keys below `lease` (docs/reference/configuration.md). Thread rule: plain values.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <vector>
@@ -16,6 +17,10 @@ struct RaftOptions {
   std::vector<std::string> peers{};
   // A node that has not heard of the leader for this long, and by chance up to twice as long, stands for election.
   int64_t election_timeout_ms = 500;
+
+  bool has_peer(const std::string& url) const { return std::find(peers.begin(), peers.end(), url) != peers.end(); }
+  // Whether there are first voters, and the node with this URL is none of them.
+  bool leaves_out(const std::string& url) const { return !peers.empty() && !has_peer(url); }
 };
 
 // Of etcd and Consul.

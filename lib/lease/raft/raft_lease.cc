@@ -111,7 +111,7 @@ Result<std::unique_ptr<Lease>> raft_lease(const LeaseEnvironment& environment, c
     return Error(ErrorCode::kInvalid, "the hostname is too long");
   TRY(raft_address_of(environment.self.url));
   for (const std::string& url : options.raft.peers) TRY(raft_address_of(url));
-  if (!options.raft.peers.empty() && std::ranges::count(options.raft.peers, environment.self.url) == 0) {
+  if (options.raft.leaves_out(environment.self.url)) {
     environment.log.info("this node's own URL is not in lease.raft.peers, so it is none of the first voters")
         .kv("url", environment.self.url);
   }

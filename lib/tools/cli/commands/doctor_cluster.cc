@@ -148,10 +148,9 @@ PeerAccess greet_secure_peer(Examination& exam, const std::string& url, const Lo
 }
 
 void note_own_url(Examination& exam, const std::string& url) {
-  const auto is_peer = [&](const std::string& one) {
-    return exam.options && std::ranges::count(exam.options->lease.raft.peers, one) != 0;
-  };
-  if (!is_peer(url) || is_peer(http_url(exam.options->primary))) return exam.ok("peers", url + " is this node");
+  const bool is_misnamed = exam.options && exam.options->lease.raft.has_peer(url) &&
+                           exam.options->lease.raft.leaves_out(http_url(exam.options->primary));
+  if (!is_misnamed) return exam.ok("peers", url + " is this node");
   exam.problem("peers",
                url + " of lease.raft.peers is this node, but it calls itself " + http_url(exam.options->primary) +
                    ", and so does not take that vote",
