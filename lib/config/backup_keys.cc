@@ -50,6 +50,9 @@ Result<std::string> parse_bucket_url(const std::string& text) {
         "the URL must begin with a bucket's name, as s3://BUCKET/PREFIX; a host belongs in backup.endpoint, and "
         "credentials in backup.access-key-id and backup.secret-access-key");
   }
+  if (bucket.ends_with("--x-s3") || bucket.ends_with("--xa-s3")) {
+    return refused_text("a directory bucket (S3 Express) does not list keys in order; use a general purpose bucket");
+  }
   if (has_odd_segment(prefix)) return refused_text("the URL's prefix has '//', '.' or '..' as a part");
   if (prefix.size() > kPrefixBytesMax) return refused_text("the URL's prefix has more than 800 bytes");
   return std::string(kS3UrlStart) + rest;
@@ -58,6 +61,11 @@ Result<std::string> parse_bucket_url(const std::string& text) {
 Result<std::string> parse_printable_word(const std::string& text) {
   if (std::all_of(text.begin(), text.end(), [](char c) { return c > ' ' && c <= '~'; })) return text;
   return refused_text("has blanks, line ends or characters that are not ASCII");
+}
+
+Result<std::string> parse_sse(const std::string& text) {
+  if (text == "AES256" || text == "aws:kms" || text == "aws:kms:dsse") return text;
+  return refused_text("must be AES256, aws:kms or aws:kms:dsse");
 }
 
 Result<std::vector<std::string>> parse_backup_keys(const std::string& text) {
@@ -147,6 +155,7 @@ Status BackupKeys::set_switch(const std::string& key, const YamlNode& value) {
   const bool on = TRY(reader_.parsed(key, value, parse_bool));
   if (key == "backup.path-style") backup_.s3.path_style = on;
   if (key == "backup.instance-role") backup_.s3.uses_instance_role = on;
+  if (key == "backup.hide-credentials") backup_.s3.hides_credentials = on;
   if (key == "backup.restore-if-empty") backup_.restores_if_empty = on;
   return {};
 }
@@ -222,6 +231,9 @@ const std::vector<BackupKeys::Key>& BackupKeys::keys() {
       {"backup.profile", &BackupKeys::set_text<&S3Options::profile, parse_printable_word>},
       {"backup.path-style", &BackupKeys::set_switch},
       {"backup.instance-role", &BackupKeys::set_switch},
+      {"backup.hide-credentials", &BackupKeys::set_switch},
+      {"backup.sse", &BackupKeys::set_text<&S3Options::sse, parse_sse>},
+      {"backup.sse-kms-key-id", &BackupKeys::set_text<&S3Options::sse_kms_key_id, parse_printable_word>},
       {"backup.key", &BackupKeys::set_key},
       {"backup.key-file", &BackupKeys::set_key_file},
       {"backup.interval", &BackupKeys::set_duration},
@@ -282,13 +294,15 @@ void BackupKeys::finish_credentials(const std::map<std::string, std::string>& va
   if (!backup_directory_of(backup_.url).empty()) {
     for (const std::string key :
          {"backup.endpoint", "backup.region", "backup.access-key-id", "backup.secret-access-key", "backup.profile",
-          "backup.path-style", "backup.instance-role"}) {
+          "backup.path-style", "backup.instance-role", "backup.sse", "backup.sse-kms-key-id"}) {
       if (values.contains(key)) reader_.remark(ConfigFinding::Severity::kNote, key, "has no effect on a directory");
     }
     return;
   }
   if (reader_.is_wrong("backup.access-key-id") || reader_.is_wrong("backup.secret-access-key")) return;
   const S3Options& s3 = backup_.s3;
+  if (!s3.sse_kms_key_id.empty() && !s3.sse.starts_with("aws:kms"))
+    wrong("backup.sse-kms-key-id", "needs backup.sse: aws:kms");
   if (s3.access_key_id.empty() != s3.secret_access_key.empty()) {
     wrong(s3.access_key_id.empty() ? "backup.access-key-id" : "backup.secret-access-key",
           "is missing; access-key-id and secret-access-key belong together");

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -17,6 +18,10 @@ struct S3Options {
   std::string profile{};
   std::optional<bool> path_style{};  // nothing: wherever an endpoint is given
   bool uses_instance_role = false;
+  std::string sse{};  // the server-side encryption that uploads ask for
+  std::string sse_kms_key_id{};
+  bool hides_credentials = false;
+  std::map<std::string, std::string> hidden_variables{};  // what that has taken out of the environment
 };
 
 struct BackupOptions {

@@ -202,6 +202,7 @@ class Bucket(AnyStore, S3Case):
         store = self.open()
         for *bucket, url in (("", "eu-west-1", "host", "https://b.s3.eu-west-1.amazonaws.com/k"),
                              ("", "cn-north-1", "path", "https://s3.cn-north-1.amazonaws.com.cn/b/k"),
+                             ("", "eusc-de-east-1", "host", "https://b.s3.eusc-de-east-1.amazonaws.eu/k"),
                              ("https://h:443/s3", "auto", "path", "https://h/s3/b/k"),
                              ("http://h:443", "auto", "host", "http://b.h:443/k")):
             self.assertEqual(store.call("address", "b", *bucket, "k"), url)
@@ -334,6 +335,18 @@ class Settings(S3Case):
         self.refused("invalid", "^AWS_REGION: a region", self.open, {}, {"AWS_REGION": "a b"})
         self.refused("read only", "there is no profile other; .*no-config", self.open, {"profile": "other"})
 
+    def test_uploads_can_ask_for_encryption_by_the_server(self):
+        self.works(self.open())
+        store = self.open({"sse": "aws:kms", "sse-kms-key-id": "ours"})
+        self.assertEqual(len(store.get("a/b")), 20)
+        self.refused("invalid", "KMS", store.put, "a", b"x")  # this MinIO has none
+        headers, name = self.relay.requests[-1].headers, "x-amz-server-side-encryption"
+        self.assertEqual((headers[name], headers[name + "-aws-kms-key-id"]), ("aws:kms", "ours"))
+        self.assertIn(f";{name};", headers["authorization"])
+        for message, advice in ("may not kms:GenerateDataKey", "and kms:Decrypt"), ("an explicit deny", "backup.sse"):
+            self.relay.answer(403, body=f"<Code>AccessDenied</Code><Message>{message}</Message>".encode())
+            self.refused("read only", advice, store.put, "a", b"x")
+
     def test_a_wrong_clock_is_named(self):
         store = self.open()
         store.call("clock", 3_600_000)
@@ -442,6 +455,16 @@ class Credentials(S3Case):
         self.refused("read only", "AWS_EC2_METADATA_DISABLED", forbidden.list)
         self.assertEqual(self.source.asked, [])
         self.renews(self.open({"instance-role": True}, self.instance), ["session"] * 2)
+
+    def test_those_that_an_instance_serves_past_their_date_are_kept_for_a_while(self):
+        self.source.life_s = -60
+        self.works(store := self.open({"instance-role": True}, self.instance))
+        self.assertEqual(len(self.source.issued), 1)
+        self.relay.answer(400, "GET", code="ExpiredToken")
+        self.works(store)
+        store.call("clock", 301_000)
+        self.works(store)
+        self.assertEqual(len(self.source.issued), 3)
 
     def test_a_call_goes_on_with_new_ones_if_the_store_says_that_they_have_expired(self):
         store = self.open({}, {**self.container, "AWS_CONTAINER_AUTHORIZATION_TOKEN": "proof"})

@@ -59,7 +59,10 @@ class AwsCredentialSearch {
   }
 
  private:
-  std::string variable(const char* name) const { return first_variable(env_, {name}); }
+  std::string variable(const char* name) const {
+    const auto hidden = options_.hidden_variables.find(name);
+    return hidden != options_.hidden_variables.end() ? hidden->second : first_variable(env_, {name});
+  }
 
   static Result<AwsCredentials> checked(AwsCredentials found) {
     if (found.access_key_id.empty() || found.secret_access_key.empty()) {
@@ -229,10 +232,12 @@ Result<AwsCredentials> AwsCredentialCache::keep(const Result<AwsCredentials>& fe
   }
   failure_.reset();
   credentials_ = fetched.value();
+  // In an outage EC2 serves credentials past their date, and S3 goes on taking them.
+  if (credentials_->expires_ms <= now_ms) credentials_->expires_ms = now_ms + 2 * kRenewalLeadMs;
   const int64_t life_ms = credentials_->expires_ms - now_ms;
   const bool has_end = credentials_->expires_ms != AwsCredentials().expires_ms;
   renew_at_ms_ = now_ms + (has_end ? std::max(life_ms / 2, life_ms - kRenewalLeadMs) : kRenewalLeadMs);
-  return fetched;
+  return *credentials_;
 }
 
 void AwsCredentialCache::distrust(const AwsCredentials& refused) {

@@ -82,7 +82,8 @@ bool is_loopback_host(const std::string& host) {
 }
 
 std::string aws_domain(const std::string& region) {
-  return region.starts_with("cn-") ? "amazonaws.com.cn" : "amazonaws.com";
+  if (region.starts_with("cn-")) return "amazonaws.com.cn";
+  return region.starts_with("eusc-") ? "amazonaws.eu" : "amazonaws.com";
 }
 
 void choose_proxy(const BackupEnvironment& environment, HttpPool::Request& request) {

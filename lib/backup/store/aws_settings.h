@@ -27,7 +27,7 @@ Result<AwsProfile> read_aws_profile(const BackupEnvironment& environment, const 
 // Of "scheme://host:port/path": the host, with the brackets of an IPv6 address.
 std::string host_of_url(const std::string& url);
 bool is_loopback_host(const std::string& host);
-// "amazonaws.com", or that of China.
+// "amazonaws.com", or that of China or the European Sovereign Cloud.
 std::string aws_domain(const std::string& region);
 
 // Sends the request through the proxy that https_proxy, http_proxy or all_proxy names, unless it is for this machine.

@@ -13,7 +13,12 @@ bool is_among(const std::string& code, std::initializer_list<const char*> codes)
   return std::find(codes.begin(), codes.end(), code) != codes.end();
 }
 
-std::string needed_right(const S3Call& call) {
+std::string needed_right(const S3Exchange& exchange) {
+  const S3Call& call = exchange.call;
+  const auto says = [&](const char* words) { return exchange.answer.text().find(words) != std::string_view::npos; };
+  if (says("kms:")) return "kms:GenerateDataKey and kms:Decrypt on the bucket's KMS key";
+  if (call.method == "PUT" && says("explicit deny"))
+    return "s3:PutObject, and backup.sse if a policy demands encryption";
   if (call.key.empty()) return "s3:ListBucket";
   // Without the right to list, S3 does not tell that an object is missing.
   return call.method == "GET"   ? "s3:GetObject and s3:ListBucket"
@@ -42,7 +47,7 @@ std::optional<Error> wrong_setting(const S3Exchange& exchange, const std::string
     return Error(ErrorCode::kReadOnly, credentials + " are unknown to the store, or have expired");
   }
   if (status == 401 || status == 403) {
-    return Error(ErrorCode::kReadOnly, credentials + " are refused; they need " + needed_right(exchange.call));
+    return Error(ErrorCode::kReadOnly, credentials + " are refused; they need " + needed_right(exchange));
   }
   if (code.empty() && status < 500 && status != 408 && status != 409 && status != 429) {
     return Error(ErrorCode::kInvalid, "the server does not answer as S3 does; check backup.endpoint");

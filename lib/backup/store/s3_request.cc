@@ -81,6 +81,8 @@ HttpPool::Request signed_s3_request(const S3Bucket& bucket, const S3Call& call, 
   if (call.method == "PUT") {
     headers["content-md5"] = content_md5(call.body);
     headers["content-type"] = "application/octet-stream";
+    headers["x-amz-server-side-encryption"] = bucket.sse;
+    headers["x-amz-server-side-encryption-aws-kms-key-id"] = bucket.sse_kms_key_id;
   }
   std::erase_if(headers, [](const auto& header) { return header.second.empty(); });
   HttpPool::Request request{

@@ -13,6 +13,8 @@ struct S3Bucket {
   std::string endpoint{};  // as parse_s3_endpoint() returns it; empty: Amazon's for the region
   std::string region{};
   bool is_in_path = false;  // else its name is the first part of the host's
+  std::string sse{};        // as in S3Options
+  std::string sse_kms_key_id{};
 };
 
 struct S3Call {

@@ -51,6 +51,8 @@ Result<S3Place> find_place(const BackupEnvironment& environment, const BackupOpt
   S3Place place{.prefix = path.substr(path.find('/') + 1)};
   S3Bucket& bucket = place.bucket;
   bucket.name = path.substr(0, path.find('/'));
+  bucket.sse = s3.sse;
+  bucket.sse_kms_key_id = s3.sse_kms_key_id;
   bucket.endpoint = TRY(chosen_setting(environment, s3.endpoint, {"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"},
                                        profile.value("endpoint_url"), parse_s3_endpoint));
   bucket.region = TRY(chosen_setting(environment, s3.region, {"AWS_REGION", "AWS_DEFAULT_REGION"},

@@ -97,6 +97,9 @@ Result<std::unique_ptr<RunningConfig>> RunningConfig::load(ConfigSource source, 
   source.path = report.file_name;  // a reload does not search again
   if (has_secrets(report.options)) forbid_core_dumps();
   source.withdrawn_variables = withdraw_secret_variables(secrets_and_keys(report.options));
+  S3Options& s3 = report.options.backup.s3;
+  s3.hidden_variables = withdraw_store_credentials(s3);
+  source.withdrawn_variables.insert(s3.hidden_variables.begin(), s3.hidden_variables.end());
   return std::unique_ptr<RunningConfig>(new RunningConfig(std::move(source), flags, std::move(report)));
 }
 
