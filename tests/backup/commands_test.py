@@ -216,13 +216,13 @@ class ToFiles(CommandCase):
         self.assertEqual((os.listdir(self.out / "linked"), os.listdir(self.out / "elsewhere")), (["tenants"], []))
 
     def test_an_encrypted_backup_needs_its_key(self):
-        for name in ("key", "other"):
+        for name in ("key", "new/folder/other"):
             self.done("secret", "new", self.top / name)
         node = self.backed_up_node(key_file=str(self.top / "key")).start()
         self.write(node, "app.db", WAL, CREATE, insert(1))
         self.succeeds(node, "restore", "app.db", self.out / "app.db")
         self.failed("encrypted", self.try_restore("app.db")[0])
-        self.failed("key", self.try_restore("app.db", "-key-file", self.top / "other")[0])
+        self.failed("key", self.try_restore("app.db", "-key-file", self.top / "new/folder/other")[0])
         self.failed("missing", self.try_restore("app.db", "-key-file", self.top / "missing")[0])
         self.assertEqual(self.rows_in(self.restore("app.db", "-key-file", "key")), [1])
         self.variables["LITEFS_BACKUP_KEY"] = (self.top / "key").read_text().strip()
@@ -357,6 +357,14 @@ class Looking(CommandCase):
             self.assertRegex(shown.stdout, "state +failing\n(.*\n)*error +new.db is not replicated")
             self.assertIn("\nlitefs_backup_failing 1\n", node.request("/metrics").text)
         until(lambda: node.litefs("backup", "status").returncode == 0)
+
+    def test_verify_does_not_wait_for_a_file_that_is_not_replicated(self):
+        node = self.backed_up_node().start()
+        self.write(node, "app.db", WAL, CREATE)
+        with locked_file(node):
+            until(lambda: "a database is not replicated" in node.log.read_text())
+            shown = node.litefs("backup", "verify", "-timeout", "1h")
+        self.assertRegex(shown.stdout, "app.db: ok.*\nnew.db: failed: not replicated")
 
     def test_a_stop_fails_while_a_file_is_not_replicated(self):
         node = self.backed_up_node(interval="1h").start()

@@ -104,7 +104,8 @@ TEST_CASE("help goes to the output, a wrong command line to the errors with exit
   for (const Wrong& wrong : wrongs) {
     CHECK(shell.litefs(wrong.words) == 2);
     CHECK_MESSAGE(shell.err.rfind(wrong.first_line, 0) == 0, shell.err);
-    CHECK(contains(shell.err, "Usage:"));
+    const bool is_of_value = contains(wrong.first_line, " value") || contains(wrong.first_line, "-wait");
+    CHECK(contains(shell.err, "Usage:") != is_of_value);
     CHECK(shell.out.empty());
   }
   CHECK(shell.litefs({}) == 2);

@@ -56,12 +56,25 @@ class BackupVerification {
     live_ = TRY(live_positions(context_.node, request_.name));
     unreplicated_ = TRY(unreplicated_files(context_.node, request_.name));
     if (live_.empty()) return {};
-    const Result<std::string> synced = sync_backup(
-        context_.node, {.name = request_.name, .time_max = request_.sync_time_max, .check = patience.check});
+    const Status synced = sync_replicated(patience);
     if (!synced.ok() && synced.error().code() == ErrorCode::kCancelled) return synced.error();
     // A replica refuses, and so does a node that this user may only read. The store may then be behind with good right.
     must_have_live_ = synced.ok() || synced.error().code() == ErrorCode::kTimedOut;
     if (!synced.ok() && must_have_live_) why_behind_ = ": " + synced.error().message();
+    return {};
+  }
+
+  Status sync_replicated(const HttpPatience& patience) {
+    BackupSyncRequest sync{.name = request_.name, .time_max = request_.sync_time_max, .check = patience.check};
+    if (unreplicated_.empty()) {
+      TRY(sync_backup(context_.node, sync));
+      return {};
+    }
+    // A sync of all would wait for those files until its time is over.
+    for (const auto& [name, position] : live_) {
+      sync.name = name;
+      if (!unreplicated_.contains(name)) TRY(sync_backup(context_.node, sync));
+    }
     return {};
   }
 

@@ -23,15 +23,7 @@ Result<std::string> sync_backup(NodeClient& node, const BackupSyncRequest& reque
   std::string target = "/backup/sync?timeout=" + std::to_string(request.time_max.count()) + "ms";
   if (!request.name.empty()) target += "&name=" + percent_encode(request.name);
   if (request.txid) target += "&txid=" + hex16(request.txid->value);
-  const HttpPatience patience{.silence_max = request.time_max + kBackupSyncGrace, .check = request.check};
-  // `http.control: none` closes this route on the node's port, but not on its socket.
-  BlockingHttp local(patience);
-  if (node.is_remote() || !local.connect_local(node.data_dir() + "/" + kApiSocketName).ok()) {
-    return node.fetch("POST", target, patience);
-  }
-  TRY(local.begin("POST", target));
-  TRY(local.answer());
-  return local.read_all();
+  return node.fetch("POST", target, {.silence_max = request.time_max + kBackupSyncGrace, .check = request.check});
 }
 
 Result<std::string> primary_url_of(NodeClient& node) {
@@ -59,8 +51,9 @@ Result<std::map<std::string, std::string>> unreplicated_files(NodeClient& node, 
   const Json status = TRY(parse_answer(TRY(node.fetch("GET", "/status"))));
   for (const Json& db : status["databases"].items()) {
     const bool is_chosen = name.empty() || db["name"].text() == name;
-    if (is_chosen && db["detail"].text().starts_with("not replicated"))
-      reasons[db["name"].text()] = db["detail"].text();
+    const std::string state = db["state"].text(), detail = db["detail"].text();
+    if (is_chosen && (state == "fenced" || state == "stopped"))
+      reasons[db["name"].text()] = detail.empty() ? state : detail;
   }
   return reasons;
 }

@@ -36,11 +36,11 @@ int run_command_line(int argc, const char* const* argv, const CliStreams& stream
   const Result<int> code = parsed.ok() ? command.value().run(call) : Result<int>(parsed.error());
   streams.out << std::flush;
   if (code.ok()) return code.value();
-  const bool may_be_verb = parsed.ok() && call.is_wrong() && !call.words().empty();
+  const bool may_be_verb = parsed.ok() && call.needs_help() && !call.words().empty();
   const std::string suggestion = may_be_verb ? command.value().suggest_verb(call.words()[0]) : "";
   streams.err << "litefs: " << code.error().message() << suggestion << std::endl;
   if (!call.is_wrong()) return kExitFailure;
-  streams.err << "\n" << command_help(command.value()) << std::flush;
+  if (call.needs_help()) streams.err << "\n" << command_help(command.value()) << std::flush;
   return kExitUsage;
 }
 

@@ -43,13 +43,13 @@ Status CliCall::parse_flag(const CliCommand& command, const std::vector<std::str
   if (!flag) return wrong("unknown flag '" + arg + "'" + command.suggest_flag(name));
   if (!flag->value().empty()) {
     if (!is_attached && *at + 1 < args.size()) text = args[++*at];
-    if (text.empty()) return wrong("-" + name + " needs a value");
+    if (text.empty()) return wrong_value("-" + name + " needs a value");
   } else if (text == "false") {
     // Scripts for LiteFS give switches as Go reads them: -promote=$IS_FIRST.
     flags_.erase(name);
     return {};
   } else if (is_attached && text != "true") {
-    return wrong("-" + name + " takes no value");
+    return wrong_value("-" + name + " takes no value");
   }
   flags_[name].push_back(text);
   return {};
@@ -62,7 +62,7 @@ std::vector<std::string> CliCall::values(const std::string& flag) const {
 Result<std::chrono::milliseconds> CliCall::duration(const std::string& flag, std::chrono::milliseconds otherwise) {
   if (!has(flag)) return otherwise;
   const Result<int64_t> time_ms = parse_duration_ms(value(flag));
-  if (!time_ms.ok()) return wrong("-" + flag + ": " + time_ms.error().message());
+  if (!time_ms.ok()) return wrong_value("-" + flag + ": " + time_ms.error().message());
   return std::chrono::milliseconds(time_ms.value());
 }
 
@@ -71,10 +71,15 @@ Result<uint64_t> CliCall::count(const std::string& flag, uint64_t otherwise) {
   const std::string text = value(flag);
   const Result<uint64_t> number = parse_count(text);
   if (number.ok() && number.value() > 0) return number;
-  return wrong("-" + flag + ": '" + text + "' is no number from 1 up");
+  return wrong_value("-" + flag + ": '" + text + "' is no number from 1 up");
 }
 
 Error CliCall::wrong(const std::string& what) {
+  needs_help_ = true;
+  return wrong_value(what);
+}
+
+Error CliCall::wrong_value(const std::string& what) {
   is_wrong_ = true;
   return Error(ErrorCode::kInvalid, what);
 }
@@ -91,7 +96,7 @@ Status CliCall::exclude(const std::vector<std::string>& flags) {
 
 Result<TxId> CliCall::txid_of(const std::string& word) {
   const Result<Position> position = parse_txid_or_position(word);
-  if (!position.ok()) return wrong(position.error().message());
+  if (!position.ok()) return wrong_value(position.error().message());
   return position.value().txid;
 }
 
@@ -117,7 +122,7 @@ Result<NodeClient> CliCall::node() {
 Result<NodeClient> CliCall::find_node() {
   if (has("url")) {
     const Result<HostPort> address = parse_http_url(value("url"));
-    if (!address.ok()) return wrong("-url: " + address.error().message());
+    if (!address.ok()) return wrong_value("-url: " + address.error().message());
     return NodeClient("", address.value());
   }
   const Result<LoadedConfig> config = load_config({.path = value("config"), .ignores_security_errors = true});

@@ -38,7 +38,10 @@ class CliCall {
 
   // Makes the error for a command line that is wrong. It is shown with the command's help.
   Error wrong(const std::string& what);
+  // The same if only a value is wrong. That error is shown alone.
+  Error wrong_value(const std::string& what);
   bool is_wrong() const { return is_wrong_; }
+  bool needs_help() const { return needs_help_; }
   // wrong() where more than one of the flags is given.
   Status exclude(const std::vector<std::string>& flags);
 
@@ -76,6 +79,7 @@ class CliCall {
   std::map<std::string, std::vector<std::string>> flags_;
   bool takes_url_ = false;
   bool is_wrong_ = false;
+  bool needs_help_ = false;
 };
 
 }  // namespace litefs

@@ -34,6 +34,7 @@ constexpr CliTerm kWaitFlag{"-wait DURATION", "how long to wait for applications
 constexpr CliTerm kFromFlag{"-from URL", "the store, s3://BUCKET/PREFIX or file:///PATH; else the node's"};
 constexpr CliTerm kEndpointFlag{"-endpoint URL", "of a store that is not AWS's; else AWS_ENDPOINT_URL_S3"};
 constexpr CliTerm kRegionFlag{"-region REGION", "of the bucket; else AWS_REGION"};
+constexpr CliTerm kPathStyleFlag{"-path-style BOOL", "false if the endpoint wants the bucket in its host name"};
 constexpr CliTerm kKeyFileFlag{"-key-file FILE", "the key of an encrypted backup; else LITEFS_BACKUP_KEY"};
 constexpr CliTerm kPatternWord{"NAME", "only this database, or those that a pattern names: 'tenant*'"};
 
@@ -325,6 +326,7 @@ With -from it needs no configuration and no node, and takes credentials as AWS's
                 kFromFlag,
                 kEndpointFlag,
                 kRegionFlag,
+                kPathStyleFlag,
                 kKeyFileFlag,
                 {"-wait DURATION", "for -into-cluster: how long to wait for applications, and for the store (30s)"},
                 kConfigFlag,
@@ -357,6 +359,7 @@ and need no node. 'sync' and 'status' ask the primary.)",
                 kFromFlag,
                 kEndpointFlag,
                 kRegionFlag,
+                kPathStyleFlag,
                 kKeyFileFlag,
                 kConfigFlag,
                 kDataFlag,

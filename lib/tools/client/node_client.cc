@@ -118,7 +118,11 @@ Result<std::optional<HostPort>> NodeClient::find_address() {
 
 Status NodeClient::connect(BlockingHttp& http) {
   const std::optional<HostPort> address = TRY(find_address());
-  if (!address) return http.connect_local(data_dir_ + "/" + kApiSocketName);
+  // The socket comes first, as `http.control` allows more there. Other users, and nodes before 0.2.0, need the port.
+  if (!is_remote()) {
+    Status local = http.connect_local(data_dir_ + "/" + kApiSocketName);
+    if (local.ok() || !address) return local;
+  }
   const Status connected = http.connect(*address, login_sources_ ? TRY(NodeLogin::find(*login_sources_)) : NodeLogin());
   if (connected.ok() || why_guessed_.empty()) return connected;
   return Error(connected.error().code(),

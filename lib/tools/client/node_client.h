@@ -31,7 +31,7 @@ class NodeClient {
       : data_dir_(data_dir), address_(std::move(address)) {}
   // The node at LiteFS's default address. `why` is added to the error where there is none.
   static NodeClient guessed(const std::string& why);
-  // For the node's port. Its own user needs none: a node with TLS is asked through DATA/api.sock.
+  // For the node's port. Its own user needs none, and asks through DATA/api.sock.
   void set_login(LoginSources sources) { login_sources_ = std::move(sources); }
   const std::string& data_dir() const { return data_dir_; }
   bool is_remote() const { return data_dir_.empty(); }
@@ -61,7 +61,7 @@ class NodeClient {
                  const std::function<Status()>& check);
 
  private:
-  // Nothing: the local socket is the way.
+  // Nothing: the local socket is the only way.
   Result<std::optional<HostPort>> find_address();
   std::string socket_path() const;
   Error explained(const Error& error) const;

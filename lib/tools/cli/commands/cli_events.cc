@@ -129,7 +129,7 @@ Result<int> events_command(CliCall& call) {
   EventPositions since;
   for (const std::string& given : call.values("since")) {
     const size_t colon = given.rfind(':');
-    if (colon == std::string::npos) return call.wrong("-since: '" + given + "' is not NAME:POSITION");
+    if (colon == std::string::npos) return call.wrong_value("-since: '" + given + "' is not NAME:POSITION");
     TRY(call.txid_of(given.substr(colon + 1)));
     since[given.substr(0, colon)] = given.substr(colon + 1);
   }

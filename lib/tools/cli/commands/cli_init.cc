@@ -91,20 +91,21 @@ Result<HostPort> parse_init_host(CliCall& call, const std::string& word) {
   Result<HostPort> parsed = parse_http_url("http://" + word + (has_port ? "" : ":1"));
   const std::string what = "'" + printable(word) + "' is not ";
   if (!parsed.ok() || word.ends_with('/'))
-    return call.wrong(what + "HOST or HOST:PORT, as db1, 10.0.0.1:20202 or [fd00::1]");
+    return call.wrong_value(what + "HOST or HOST:PORT, as db1, 10.0.0.1:20202 or [fd00::1]");
   HostPort address{parsed.value().host, has_port ? parsed.value().port : uint16_t{0}};
   for (char& c : address.host) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
   // The name may stand for two addresses, and a node listens on one.
   if (address.host == "localhost") address.host = "127.0.0.1";
   const std::string number = as_ip_address(address.host);
-  if (number.empty() && !is_dns_name(address.host)) return call.wrong(what + "a host's name or address");
-  if (number == "0.0.0.0" || number == "::") return call.wrong(what + "an address at which a node can be reached");
+  if (number.empty() && !is_dns_name(address.host)) return call.wrong_value(what + "a host's name or address");
+  if (number == "0.0.0.0" || number == "::")
+    return call.wrong_value(what + "an address at which a node can be reached");
   if (!number.empty()) address.host = number;
   return address;
 }
 
 Result<InitPlan> plan_init(CliCall& call) {
-  if (call.has("dir") && call.value("dir").empty()) return call.wrong("-dir names a directory");
+  if (call.has("dir") && call.value("dir").empty()) return call.wrong_value("-dir names a directory");
   const std::string top = absolute_path(call.has("dir") ? call.value("dir") : ".");
   const std::vector<std::string>& words = call.words();
   InitPlan plan{.serves = call.has("serve") || !call.mount().exists()};

@@ -50,7 +50,7 @@ Result<int64_t> token_life_ms(CliCall& call) {
     return static_cast<int64_t>(days.value()) * kDayMs;
   }
   const int64_t life_ms = TRY(call.duration("expires", {})).count();
-  if (life_ms == 0) return call.wrong("-expires: is 0; leave it out for a token that does not expire");
+  if (life_ms == 0) return call.wrong_value("-expires: is 0; leave it out for a token that does not expire");
   return life_ms;
 }
 
@@ -83,7 +83,7 @@ Result<Token> make_token(CliCall& call, TokenRequest request, int64_t life_ms) {
 Status print_new_token(CliCall& call) {
   if (!call.has("role")) return call.wrong("token new needs -role metrics, read or admin");
   const Result<AccessRole> role = parse_access_role(call.value("role"));
-  if (!role.ok()) return call.wrong("-role: " + role.error().message());
+  if (!role.ok()) return call.wrong_value("-role: " + role.error().message());
   const Token token = TRY(make_token(call, {role.value(), call.value("name")}, TRY(token_life_ms(call))));
   const std::string expiry = token.expires_ms == 0 ? "" : rfc3339_text(token.expires_ms);
   if (call.has("json")) {
@@ -114,7 +114,8 @@ std::vector<std::string> own_secrets(CliCall& call) {
 
 Status revoke_token(CliCall& call, const std::string& word) {
   const Result<Token> token = Token::parse(word);
-  if (!token.ok() && !Token::is_id(word)) return call.wrong("token revoke takes a token, or its id of 16 hex digits");
+  if (!token.ok() && !Token::is_id(word))
+    return call.wrong_value("token revoke takes a token, or its id of 16 hex digits");
   if (const std::vector<std::string> secrets = own_secrets(call);
       token.ok() && !secrets.empty() && !token.value().is_signed_by(secrets)) {
     return Error(ErrorCode::kInvalid,
@@ -160,6 +161,7 @@ Result<int> secret_command(CliCall& call) {
   } else if (words == std::vector<std::string>{"new"}) {
     call.out() << new_secret(*system_random()) << "\n";
   } else if (words.size() == 2 && words[0] == "new") {
+    TRY(posix_file_system()->make_directories(directory_of(absolute_path(words[1]))));
     TRY(write_secret_file(words[1], new_secret(*system_random())));
   } else {
     return call.wrong("secret takes new or ca");
