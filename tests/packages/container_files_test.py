@@ -26,7 +26,8 @@ VARIABLES = {
     "single": {**SECRETS, "BACKUP_URL": "s3://bucket/notes"},
     "docker": {**SECRETS, "BACKUP_URL": "s3://bucket/notes", "HOSTNAME": "node1"},
     "fly": {**SECRETS, "BUCKET_NAME": "bucket", "FLY_APP_NAME": "notes", "FLY_MACHINE_ID": "e1", "FLY_REGION": "ams",
-            "PRIMARY_REGION": "ams", "FLY_CONSUL_URL": f"https://:token@{ADDRESS}/notes/"}}
+            "PRIMARY_REGION": "ams", "FLY_CONSUL_URL": f"https://:token@{ADDRESS}/notes/",
+            "BACKUP_PATH_STYLE": "true"}}
 
 
 def findings(example, variables):

@@ -1,7 +1,7 @@
 // SIGKILL at random moments under load: nothing reported committed is lost, nobody hangs, the nodes
 // converge.
 //
-// LITEFS_KILLS (default 3) is how often each kind of process is killed; the full bar is 50.
+// LITEFS_KILLS (default 3) is how often each kind of process is killed; a soak test takes 50.
 #include <signal.h>
 #include <unistd.h>
 

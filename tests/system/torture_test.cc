@@ -2,7 +2,7 @@
 // committed state.
 //
 // LITEFS_TORTURE_SECONDS (default 10 or 30) is the time of each test of a profile,
-// LITEFS_HOLD_SECONDS (default 10) how long one holds its snapshot. The full bar: 300 and 60.
+// LITEFS_HOLD_SECONDS (default 10) how long one holds its snapshot. For a soak test: 300 and 60.
 #include <unistd.h>
 
 #include <array>

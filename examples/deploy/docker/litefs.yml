@@ -15,6 +15,7 @@ lease:
 backup:
   url: ${BACKUP_URL}
   key: ${LITEFS_BACKUP_KEY}
+  hide-credentials: true                # the application does not get the bucket's key
   restore-if-empty: true                # if all volumes are lost
 
 proxy:

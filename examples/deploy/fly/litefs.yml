@@ -17,7 +17,9 @@ lease:
 backup:
   url: s3://${BUCKET_NAME}/${FLY_APP_NAME}
   region: ${AWS_REGION:-auto}
+  path-style: ${BACKUP_PATH_STYLE:-false}       # Tigris wants the bucket in its host name
   key: ${LITEFS_BACKUP_KEY}
+  hide-credentials: true                # the application does not get the bucket's key
   restore-if-empty: true                # if all volumes are lost
 
 proxy:

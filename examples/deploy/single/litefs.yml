@@ -9,6 +9,7 @@ security:
 backup:
   url: ${BACKUP_URL}
   key: ${LITEFS_BACKUP_KEY}
+  hide-credentials: true                # the application does not get the bucket's key
   restore-if-empty: true
   interval: 1s                          # about what a kill loses
 
