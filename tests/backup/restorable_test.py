@@ -15,6 +15,9 @@ STALE = "its data.dir is an older copy"
 class RestorableCase(BackupCase):
     node_class = AnyNode
 
+    def node(self, **sections):
+        return super().node(**sections).use("serve")
+
     def with_a_row(self, way="serve", schedule=None, **keys):
         node = self.backed_up_node(schedule, **keys).use(way).start()
         node.write("app.db", WAL, CREATE, insert(1))
