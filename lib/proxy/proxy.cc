@@ -2,6 +2,7 @@
 
 #include "env/process.h"
 #include "http/server.h"
+#include "node/readiness.h"
 #include "proxy/application_probe.h"
 #include "proxy/passage.h"
 #include "proxy/rewrite.h"
@@ -172,6 +173,7 @@ std::string LoopProxy::why_unhealthy(bool application_listens) {
   if (parts_->positions.has_stopped_database()) return "Database stopped";
   const bool lags = options_.lag_max_ms > 0 && node_.lag_ms().value_or(INT64_MAX) > options_.lag_max_ms;
   if (lags) return "Replication lag exceeded";
+  if (!check_ready(node_).ok()) return "Node not ready";
   if (loop_->now_ms() < crash_loop_until_ms_) return "Application keeps crashing";
   return application_listens ? "" : "Application not listening";
 }
