@@ -1,7 +1,6 @@
 """What the tests of the wheel and of the npm package share. All that they run is outside the checkout."""
 
 import os
-import platform
 import re
 import secrets
 import subprocess
@@ -14,8 +13,6 @@ from pathlib import Path
 from vfs.extension_fixture import write_config
 
 TOP = Path(__file__).resolve().parents[2]
-DIST = Path(os.environ.get("LITEFS_DIST", TOP / "build/dist")).resolve()
-MACHINE = platform.machine()
 ENVIRONMENT = {name: value for name, value in os.environ.items()
                if not name.startswith(("LITEFS_", "PYTHON", "NODE_PATH"))}
 ENVIRONMENT["LITEFS_SECRET"] = secrets.token_hex(32)
@@ -57,14 +54,6 @@ class Case(unittest.TestCase):
         self.addCleanup(process.__exit__, None, None, None)
         self.addCleanup(process.terminate)
         return process
-
-
-def package(pattern):
-    found = sorted(DIST.glob(pattern), key=os.path.getmtime)
-    if not found:
-        print(f"skipped: {DIST} has no {pattern}; 'bash .ci/package' makes it")
-        sys.exit(77)
-    return found[-1]
 
 
 def main():

@@ -18,6 +18,7 @@ import tomllib
 import types
 from pathlib import Path
 
+from built_files import image_archive
 from fixture import TOP, Case, main, request, until
 from image_root import Container, Image
 from stand_ins import Network, build, run_by, volume
@@ -47,7 +48,7 @@ def find_consul():
 
 @functools.cache
 def shared():
-    image, minio, network = Image(Path(tempfile.mkdtemp())), Minio(), Network()
+    image, minio, network = Image(Path(tempfile.mkdtemp()), ARCHIVE), Minio(), Network()
     return types.SimpleNamespace(image=image, minio=minio, network=network, store=network.publish(minio.port),
                                  consul=network.publish(leases.COORDINATOR_PORT))
 
@@ -295,7 +296,7 @@ class Fly(Deployment):
         self.addCleanup(consul.wait)
         self.addCleanup(consul.kill)
         self.toml = {**tomllib.loads((DEPLOY / "fly/fly.toml").read_text()), "app": self.prefix.replace("_", "x")}
-        self.secrets.update(AWS_REGION=self.minio.region,
+        self.secrets.update(AWS_REGION=self.minio.region, BACKUP_PATH_STYLE="true",
                             FLY_CONSUL_URL=f"http://:token@{shared().consul}/notes-1/")
 
     def new_volume(self):
@@ -368,6 +369,7 @@ class Fly(Deployment):
         self.until_shown(nodes.values(), "before", "on-a-majority")
 
 
+ARCHIVE = image_archive()
 COMPOSE = find_compose()
 find_consul()
 main()

@@ -11,6 +11,8 @@ import sys
 import unittest
 from pathlib import Path
 
+from built_files import ARCH, built
+
 TOP = Path(__file__).resolve().parents[2]
 sys.path += [str(TOP / "tests/kernels"), str(TOP / "tests/failover")]
 import debian_kernel  # noqa: E402
@@ -19,25 +21,11 @@ from debian_kernel import Unavailable  # noqa: E402
 from guest import find_tool  # noqa: E402
 
 CACHE = Path(os.environ.get("LITEFS_ROOT_CACHE") or TOP / "build/roots").absolute()
-DIST = Path(os.environ.get("LITEFS_DIST") or TOP / "build/dist").absolute()
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin", "HOME": "/root", "LANG": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
 
 
-def architecture():
-    return sandbox.command("dpkg", "--print-architecture").strip()
-
-
-def built(pattern):
-    """The one file of that name that `.ci/package` has made."""
-    found = list(DIST.glob(pattern))
-    if not found:
-        raise Unavailable(f"{DIST} has no {pattern}: run .ci/package")
-    assert len(found) == 1, f"{DIST} has several versions: {found}"
-    return found[0]
-
-
 def package(name):
-    return built(f"{name}_*_{architecture()}.deb")
+    return built(f"{name}_*_{ARCH}.deb")
 
 
 def later_version(deb, directory):

@@ -6,6 +6,7 @@ import unittest
 from pathlib import Path
 
 import debian_root
+from built_files import ARCH, built
 from chroot_cluster import Cluster
 from debian_root import sandbox
 
@@ -13,7 +14,7 @@ USER = 65532
 
 
 def archive():
-    return debian_root.built(f"litefs-*-linux-{debian_root.architecture()}.tar.gz")
+    return built(f"litefs-*-linux-{ARCH}.tar.gz")
 
 
 class EmptyRoot(unittest.TestCase):

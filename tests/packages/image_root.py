@@ -1,6 +1,6 @@
 """Runs the image's root file system as a container engine would, without an engine. It needs root and umoci.
 
-    image = Image(directory / "image")
+    image = Image(directory / "image", built_files.image_archive())
     node = Container(image, directory / "node1", binds={"/var/lib/litefs": data, "/etc/litefs.yml": config},
                      environment={"LITEFS_SECRET": secret}, network="/proc/123/ns/net").start()
     node.exec("litefs", "wait").check_returncode()
@@ -27,23 +27,13 @@ PR_SET_PDEATHSIG, PR_CAPBSET_DROP, PR_SET_NO_NEW_PRIVS = 1, 24, 38
 DEVICES = ("/dev/null", "/dev/zero", "/dev/random", "/dev/urandom")
 
 
-def find_archive(arch=None):
-    """The image in LITEFS_DIST, by default this machine's."""
-    arch = arch or {"x86_64": "amd64", "aarch64": "arm64"}[os.uname().machine]
-    dist = Path(os.environ.get("LITEFS_DIST", Path(__file__).resolve().parents[2] / "build/dist"))
-    found = sorted(dist.glob(f"litefs-*-linux-{arch}.oci.tar"), key=os.path.getmtime)
-    if not found:
-        raise unittest.SkipTest(f"{dist} has no image: run .ci/package")
-    return found[-1]
-
-
 class Image:
     """`root` has the files. `config` has User, Env, Entrypoint, Cmd, WorkingDir and Labels."""
 
-    def __init__(self, directory, archive=None):
+    def __init__(self, directory, archive):
         if not shutil.which("umoci"):
             raise unittest.SkipTest("umoci is not installed")
-        self.archive, self.layout, self.root = archive or find_archive(), directory / "layout", directory / "all/rootfs"
+        self.archive, self.layout, self.root = archive, directory / "layout", directory / "all/rootfs"
         self.layout.mkdir(parents=True)
         subprocess.run(["tar", "-xf", self.archive, "-C", self.layout], check=True)
         [entry] = json.loads((self.layout / "index.json").read_text())["manifests"]

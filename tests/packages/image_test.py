@@ -10,6 +10,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+from built_files import image_archive
 from fixture import Case, main, until
 from image_root import Container, Image
 from stand_ins import VERSION, run_by, volume
@@ -23,7 +24,7 @@ LOOPBACK = "http:\n  addr: 127.0.0.1:20202\n"
 class ImageCase(Case):
     @classmethod
     def setUpClass(cls):
-        cls.image = Image(Path(tempfile.mkdtemp()))
+        cls.image = Image(Path(tempfile.mkdtemp()), ARCHIVE)
 
     def container(self, config, binds=None, **options):
         directory = Path(tempfile.mkdtemp(dir=self.top))
@@ -111,4 +112,5 @@ class FirstProcess(ImageCase):
         self.assertEqual(node.stop(), 0)
 
 
+ARCHIVE = image_archive()
 main()

@@ -25,6 +25,7 @@ from pathlib import Path
 
 import fixture
 from backup.minio import Minio
+from built_files import image_archive
 from fixture import TOP, sandbox, until
 from image_root import Image
 from kubernetes_cluster import DNS_CACHE_S, HOST, Cluster, find_programs, forward, in_thread
@@ -43,7 +44,7 @@ def commands(heading):
 
 class Installation:
     def __init__(self, top, programs):
-        image, minio = Image(top / "image"), Minio(top)
+        image, minio = Image(top / "image", ARCHIVE), Minio(top)
         self.cluster, self.work = Cluster(top, programs, "notes"), top / "manifests"
         self.acknowledged, self._numbers = set(), itertools.count()
         self.cluster.environment["PATH"] = f"{image.root}/usr/local/bin:{self.cluster.environment['PATH']}"
@@ -336,6 +337,7 @@ if __name__ == "__main__":
     for program in ("etcd", "gunicorn"):
         if not shutil.which(program):
             sandbox.skip(f"{program} is not installed")
+    ARCHIVE = image_archive()
     Kubernetes.programs = find_programs() or sandbox.skip(
         "Kubernetes is not installed: install micromamba, or name its directory in LITEFS_KUBERNETES")
     sys.exit(sandbox.run(fixture.run_cases, needs_fuse=False))

@@ -13,10 +13,11 @@ import tarfile
 import unittest
 from pathlib import Path
 
-from packages.bindings import DIST, MACHINE, TOP, Case, copy_manual, main, new_directory, package, run
+from built_files import ARCH, DIST, built
+from packages.bindings import TOP, Case, copy_manual, main, new_directory, run
 from vfs.extension_fixture import address_in
 
-PACKAGE = package(f"litefs-*-linux-{dict(x86_64='amd64', aarch64='arm64')[MACHINE]}.npm.tgz")
+PACKAGE = built(f"litefs-*-linux-{ARCH}.npm.tgz")
 TOOLS = DIST.parent / "npm-tools"
 TYPED = """
 import * as builtin from 'litefs';

@@ -11,15 +11,15 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+from built_files import ARCH, DIST, built
+
 TOP = Path(__file__).resolve().parents[2]
-DIST = Path(os.environ.get("LITEFS_DIST", TOP / "build/dist"))
-ARCH = subprocess.check_output(["dpkg", "--print-architecture"], text=True).strip()
 
 # The fixtures read LITEFS_BIN as they are imported.
 unpacked = tempfile.TemporaryDirectory()
 os.chmod(unpacked.name, 0o755)
 PROGRAM = Path(unpacked.name, "litefs")
-with tarfile.open(max(DIST.glob(f"litefs-*-linux-{ARCH}.tar.gz"), key=os.path.getmtime)) as archive:
+with tarfile.open(built(f"litefs-*-linux-{ARCH}.tar.gz")) as archive:
     archive.extractall(unpacked.name)
 os.environ["LITEFS_BIN"] = str(PROGRAM)
 

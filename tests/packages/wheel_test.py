@@ -11,10 +11,11 @@ import socket
 import sys
 import zipfile
 
-from packages.bindings import MACHINE, TOP, Case, copy_manual, main, new_directory, package, run
+from built_files import MACHINE, built
+from packages.bindings import TOP, Case, copy_manual, main, new_directory, run
 from vfs.extension_fixture import address_in
 
-WHEEL = package(f"litefs-*_{MACHINE}.whl")
+WHEEL = built(f"litefs-*_{MACHINE}.whl")
 
 # MASTER says what the module does with the database while it is imported.
 APPLICATION = """
