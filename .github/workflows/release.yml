@@ -24,7 +24,7 @@ jobs:
     steps:
       # With git the checkout is a repository, and the program knows its commit.
       - run: apt-get update -q && apt-get install -q -y --no-install-recommends git ca-certificates
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -34,7 +34,7 @@ jobs:
       - run: bash .ci/package --arch "$ARCH"
       - name: The library's tests
         run: bash tests/packages/library_tests "$ARCH"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: dist-${{ matrix.arch }}
           path: build/dist/
@@ -47,7 +47,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           path: artifacts
       - name: One folder with one list of checksums
