@@ -6,6 +6,7 @@
 #include "base/text_table.h"
 #include "base/time_text.h"
 #include "config/backup_keys.h"
+#include "config/values.h"
 #include "db/state/paths.h"
 #include "tools/backup/backup_list.h"
 #include "tools/backup/backup_verify.h"
@@ -45,7 +46,7 @@ Status take_store_flag(CliCall& call, const std::string& flag, Result<std::strin
                        std::string* value) {
   if (!call.has(flag)) return {};
   const Result<std::string> parsed = parse(call.value(flag));
-  if (!parsed.ok()) return call.wrong("-" + flag + ": " + parsed.error().message());
+  if (!parsed.ok()) return call.wrong_value("-" + flag + ": " + parsed.error().message());
   *value = parsed.value();
   return {};
 }
@@ -77,6 +78,11 @@ Result<BackupOptions> chosen_store(CliCall& call) {
   TRY(take_store_flag(call, "from", parse_backup_url, &backup.url));
   TRY(take_store_flag(call, "endpoint", parse_s3_endpoint, &backup.s3.endpoint));
   TRY(take_store_flag(call, "region", parse_s3_region, &backup.s3.region));
+  if (call.has("path-style")) {
+    const Result<bool> path_style = parse_bool(call.value("path-style"));
+    if (!path_style.ok()) return call.wrong_value("-path-style: " + path_style.error().message());
+    backup.s3.path_style = path_style.value();
+  }
   if (call.has("key-file")) {
     backup.keys.clear();
     backup.key_file = absolute_path(call.value("key-file"));
@@ -123,7 +129,7 @@ Result<std::optional<ParsedTime>> chosen_time(CliCall& call) {
   if (!call.has("time")) return std::optional<ParsedTime>();
   const int64_t now_ms = system_clock()->wall_ms();
   const Result<ParsedTime> time = parse_time(call.value("time"), now_ms);
-  if (!time.ok()) return call.wrong("-time: " + time.error().message());
+  if (!time.ok()) return call.wrong_value("-time: " + time.error().message());
   if (time.value().wall_ms <= now_ms) return std::optional(time.value());
   return Error(ErrorCode::kInvalid, taken_time_text(call.value("time"), time.value()) +
                                         ", which is in the future: it is " + rfc3339_text(now_ms) +
@@ -135,7 +141,7 @@ Result<RestorePoint> chosen_transaction(CliCall& call) {
   const std::string text = call.value("txid");
   const Result<Position> position = parse_txid_or_position(text);
   if (!position.ok() || position.value().txid.value == 0) {
-    return call.wrong("-txid: '" + text + "' is no transaction: give TXID or TXID/CHECKSUM, in hex");
+    return call.wrong_value("-txid: '" + text + "' is no transaction: give TXID or TXID/CHECKSUM, in hex");
   }
   RestorePoint point{.txid = position.value().txid};
   if (text.find('/') != std::string::npos) point.checksum = position.value().checksum;
@@ -148,10 +154,11 @@ Result<RestoreReport> run_restore(CliCall& call, const RestoreRequest& request) 
       return restore_to_files(files, request, absolute_path(call.words().back()), context);
     });
   }
-  const ClusterRestoreRequest into{.restore = request,
-                                   .wait = TRY(call.duration("wait", kImportWaitDefault)),
-                                   .node_flags = repeated_flags(call, {"config", "data", "url", "ca"}),
-                                   .store_flags = repeated_flags(call, {"from", "endpoint", "region", "key-file"})};
+  const ClusterRestoreRequest into{
+      .restore = request,
+      .wait = TRY(call.duration("wait", kImportWaitDefault)),
+      .node_flags = repeated_flags(call, {"config", "data", "url", "ca"}),
+      .store_flags = repeated_flags(call, {"from", "endpoint", "region", "path-style", "key-file"})};
   return until_signal<RestoreReport>(call, TRY(call.node()), [&](FileSystem& files, CommandContext& context) {
     return restore_into_cluster(files, into, context);
   });
@@ -194,7 +201,8 @@ Result<int> verify_the_backup(CliCall& call, const std::string& name) {
 
 // Only the primary uploads, so a replica is asked for nothing but the way there.
 Result<std::string> ask_uploader(CliCall& call, const std::function<Result<std::string>(NodeClient&)>& ask) {
-  TRY(refuse_flags(call, {"from", "endpoint", "region", "key-file", "full"}, "is not for a command that asks a node"));
+  TRY(refuse_flags(call, {"from", "endpoint", "region", "path-style", "key-file", "full"},
+                   "is not for a command that asks a node"));
   NodeClient node = TRY(call.node());
   if (TRY(parse_answer(TRY(node.fetch("GET", "/backup"))))["state"].text() != "standby") return ask(node);
   const std::string url = TRY(primary_url_of(node));
