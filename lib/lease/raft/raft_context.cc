@@ -9,10 +9,6 @@ bool RaftContext::is_voter() const {
   return member && member->is_voter && !claim;
 }
 
-bool RaftContext::is_configured(const std::string& url) const {
-  return std::find(options.peers.begin(), options.peers.end(), url) != options.peers.end();
-}
-
 int64_t RaftContext::promise() {
   promised_until_ms = std::max(promised_until_ms, now_ms + timeout_ms());
   return std::min(timeout_ms(), durable_promise_ms);
@@ -70,7 +66,7 @@ void RaftContext::send(const std::string& url, RaftMessage message) {
                   .is_candidate = is_candidate && !yields(),
                   .can_write = disk_trouble.empty(),
                   .seeks = !options.peers.empty(),
-                  .wants_vote = is_configured(self.url)};
+                  .wants_vote = options.has_peer(self.url)};
   if (claim && (message.type == RaftType::kHello || message.type == RaftType::kHere)) {
     message.value = core.image().token;
   }

@@ -70,7 +70,6 @@ struct RaftContext {
   uint64_t token() const { return claim ? claim->token : core.image().token; }
   bool is_voter() const;
   bool is_self(const RaftMember& member) const { return member.id == core.image().id; }
-  bool is_configured(const std::string& url) const;
   bool yields() const { return now_ms < yields_until_ms; }
   // Promises to elect nobody from now on. Answers for how many ms that holds even across a restart.
   int64_t promise();

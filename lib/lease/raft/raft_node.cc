@@ -74,7 +74,7 @@ std::string RaftNode::trouble() const {
   for (const auto& [token, contact] : context_.contacts) {
     const std::string& url = contact.said.peer.url;
     if (!context_.is_recent(contact) || !context_.is_foreign(contact.said)) continue;
-    if (!context_.is_configured(url) && !core_.latest().with_url(url)) continue;
+    if (!context_.options.has_peer(url) && !core_.latest().with_url(url)) continue;
     return url +
            " is of another raft cluster. A node leaves its own, as one from before a restore must, if you stop it, "
            "remove data.dir/raft and start it";
@@ -95,7 +95,7 @@ std::string RaftNode::trouble() const {
   }
   if (core_.image().id == 0 || (knows_of_cluster_ && core_.latest().cluster == 0)) {
     std::string waits = "this node waits for a raft leader to admit it";
-    if (context_.options.peers.empty() || context_.is_configured(context_.self.url)) return waits;
+    if (!context_.options.leaves_out(context_.self.url)) return waits;
     return waits + "; its own URL, " + context_.self.url +
            ", is not in lease.raft.peers. If it is to be a voter, set lease.advertise-url to its entry there";
   }
