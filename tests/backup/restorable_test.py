@@ -5,7 +5,7 @@ import secrets
 import shutil
 import signal
 
-from backed_up import CREATE, WAL, BackupCase, backup_of, insert, main, sync, sync_elected, until
+from backed_up import CREATE, WAL, BackupCase, backup_of, insert, main, start_all, sync, sync_elected, until
 from any_node import AnyNode
 from served import make_primary, until_logged, write
 
@@ -262,6 +262,43 @@ class StaleDisks(RestorableCase):
         node.start().write("app.db", insert(3))
         node.stop()
         self.assert_stored(1, 3)
+
+    def test_a_cluster_from_before_a_restore_takes_the_backup_back_only_by_force(self):
+        old, new = (self.back_up(self.cluster(1, "raft", start=False)[0], restore_if_empty=True) for _ in range(2))
+        for node, value in (old, 1), (new, 2):
+            write([node.start()], "app.db", WAL, CREATE, insert(value))
+            node.stop()
+        for value in 3, 4:
+            write([old.start()], "app.db", insert(value))
+            self.assertEqual(old.end(signal.SIGTERM), 1)
+        self.assert_stored(1, 2)
+        old.start()
+        until(lambda: "promote --force" in backup_of(old)["error"])
+        self.succeeds(old, "promote", "--force")
+        sync_elected([old])
+        old.stop()
+        write([old.start()], "app.db", insert(5))
+        old.stop()
+        self.assert_stored(1, 3, 4, 5)
+
+    def test_a_copy_of_a_whole_cluster_is_refused_on_each_of_its_nodes(self):
+        nodes = self.backed_up_cluster(3, "raft")
+        for value in 1, 2:
+            write(nodes, "app.db", WAL, CREATE, insert(value))
+            for node in nodes:
+                node.until_rows([1, 2][:value])
+            sync_elected(nodes)
+            for node in nodes:
+                node.kill()
+            for node in nodes:
+                disks = node.data, self.top / f"{node.name}.copy"
+                self.copy_disk(*(disks if value == 1 else reversed(disks)))
+            start_all(nodes)
+        for node in nodes:
+            self.addCleanup(node.kill)
+            while backup_of(node)["state"] not in ("refused", "running"):
+                make_primary(node)
+        self.assert_stored(1, 2)
 
     def test_a_moved_disk_goes_on(self):
         original, moved = self.with_a_row(), self.backed_up_node()
