@@ -17,7 +17,7 @@ past_env = get_option('b_sanitize') == 'none' ? ['LITEFS_EXTENSION=' + litefs_ex
 test('backup-past', python, args: files('past_test.py'),
   kwargs: web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + past_env})
 if get_option('b_sanitize') == 'none'
-  test('backup-restorable', python, args: files('restorable_test.py'), kwargs: with_extension)
+  test('backup-restorable', python, args: [files('restorable_test.py'), '--medium'], kwargs: with_extension)
 endif
 if has_coordinators and get_option('b_sanitize') == 'none'
   test('backup-bootstrap', with_consul,

@@ -1,9 +1,12 @@
 """A sync, the status and a stop succeed only if a restore would give the commits."""
 
+import contextlib
 import os
 import secrets
 import shutil
 import signal
+import sqlite3
+import time
 
 from backed_up import CREATE, WAL, BackupCase, backup_of, insert, main, start_all, sync, sync_elected, until
 from any_node import AnyNode
@@ -130,6 +133,20 @@ class Stops(RestorableCase):
         self.relay.up()
         primary.stop()
         self.assert_stored(1, 2)
+
+    def test_a_locked_file_fails_a_stop_only_if_the_handoff_leaves_it_out(self):
+        primary, *_ = self.with_a_rest(3, "raft")
+        file = self.plain_file(CREATE, insert(7))
+        with contextlib.closing(sqlite3.connect(file, isolation_level=None)) as locker:
+            locker.execute("BEGIN EXCLUSIVE")
+            file.rename(primary.mount / "new.db")
+            until_logged(primary, "a database is not replicated")
+            primary.process.send_signal(signal.SIGTERM)
+            until(lambda: primary.process.poll() is not None or "read all files" in primary.log.read_text())
+            time.sleep(0.3)  # into the demotion's second, as a rule; the assertion holds at any moment
+        status = primary.end()
+        if "read all files" in primary.log.read_text():
+            self.assertEqual(status, self.try_restore("new.db")[0].returncode)
 
     def test_a_stop_after_many_packs_leaves_a_catalog(self):
         node = self.with_a_row()

@@ -103,6 +103,32 @@ std::string unreplicated_text(FrontEnd* front_end) {
   return files.begin()->first + " is not replicated, and so not backed up" + others + ": " + files.begin()->second;
 }
 
+// The files that the node has not taken in, each with its database's position.
+std::map<std::string, Position> files_left_out(Node& node) {
+  std::map<std::string, Position> positions;
+  if (FrontEnd* front_end = node.front_end()) {
+    for (const auto& [name, reason] : front_end->unreplicated()) positions[name] = {};
+  }
+  // A file that has only just come has no reason yet.
+  for (const std::shared_ptr<Database>& database : node.store().all()) {
+    const std::string& name = database->name();
+    const bool is_new =
+        !database->exists() && node.environment().files.info(node.options().data_dir + "/db/" + name).ok();
+    if (is_new || positions.contains(name)) positions[name] = database->position();
+  }
+  return positions;
+}
+
+// A demotion tries those files once more.
+bool has_taken_in(Node& node, const std::map<std::string, Position>& left_out, Epoch epoch) {
+  for (const auto& [name, before] : left_out) {
+    const std::shared_ptr<Database> database = node.store().find(name);
+    const Position now = database ? last_position_in(*database, epoch) : Position();
+    if (now.epoch != epoch || now.txid <= before.txid) return false;
+  }
+  return !left_out.empty() && node.front_end() && node.front_end()->catch_up_with("").ok();
+}
+
 Error not_in_time(const BackupProgress::Positions& lacking, int64_t timeout_ms, const std::string& reason) {
   const std::string what = lacking.empty() ? "the store has not confirmed that it has the backup"
                                            : "transaction " + hex16(lacking.front().second.txid.value) + " of " +
@@ -208,18 +234,22 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   }
 
   void note_followed(const Status& followed) override {
+    Node* const node = node_;
+    Followed noted{followed, {}};
+    if (node && !followed.ok()) noted.left_out = files_left_out(*node);
     MutexLock lock(mutex_);
-    followed_ = followed;
+    followed_ = std::move(noted);
   }
 
   void finish() override {
     Node* const node = node_;
     if (!node) return;
+    const Status followed = check_followed(*node);
     outcome_ = upload_the_rest(*node);
+    if (outcome_.ok()) outcome_ = followed;
     node->watchers().remove(*this);
     {
       MutexLock lock(mutex_);
-      if (outcome_.ok()) outcome_ = followed_;
       is_finished_ = true;
       end_run();
     }
@@ -478,6 +508,17 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     return true;
   }
 
+  Status check_followed(Node& node) {
+    Followed followed;
+    Epoch epoch;
+    {
+      MutexLock lock(mutex_);
+      followed = followed_;
+      epoch = term_.owner.epoch;
+    }
+    return has_taken_in(node, followed.left_out, epoch) ? Status() : followed.outcome;
+  }
+
   Status upload_the_rest(Node& node) {
     Epoch epoch;
     bool was_primary = false;
@@ -517,6 +558,10 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     return is_maintenance_overdue_ ? halfway : std::min(halfway, now + kWindUpMax);
   }
 
+  struct Followed {
+    Status outcome;
+    std::map<std::string, Position> left_out;
+  };
   // What finish() has left in the backup.
   struct Final {
     Epoch epoch;
@@ -545,7 +590,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     bool is_forced = false;                    // the next run takes the backup over, whatever that has
   };
   Term term_ GUARDED_BY(mutex_);
-  Status followed_ GUARDED_BY(mutex_);
+  Followed followed_ GUARDED_BY(mutex_);
   bool wants_run_ GUARDED_BY(mutex_) = false;      // during a term, and at a stop after one
   bool has_lost_role_ GUARDED_BY(mutex_) = false;  // since wait_for_term()
   bool is_running_ GUARDED_BY(mutex_) = false;
