@@ -20,9 +20,12 @@ namespace litefs {
 
 namespace {
 
-bool has_no_name(const BackingFile& file) {
-  struct stat info;
-  return fstat(file.fd(), &info) == 0 && info.st_nlink == 0;
+// The file of a deleted database may live on under another name.
+bool has_lost_name(const BackingFile& file, int directory, const std::string& name) {
+  struct stat held;
+  struct stat named;
+  if (fstatat(directory, name.c_str(), &named, AT_SYMLINK_NOFOLLOW) != 0) return errno == ENOENT;
+  return fstat(file.fd(), &held) == 0 && (held.st_nlink == 0 || held.st_ino != named.st_ino);
 }
 
 }  // namespace
@@ -141,7 +144,10 @@ int DatabaseFileOps::open_node(const OpenRequest& open, OpenReply* reply) {
   // The kernel may not know yet that this one of a deleted database has gone (remove_left_over).
   if (view->unlinked && name.file.kind != FileKind::kDatabase) return ESTALE;
   // Nor that a replica has replaced a file which is still open. Locks on the old one would keep nobody from the new.
-  if (view->file && parts_.hooks.names().made_behind_mount(name.file) && has_no_name(*view->file)) return ESTALE;
+  if (view->file && parts_.hooks.names().made_behind_mount(name.file) &&
+      has_lost_name(*view->file, parts_.directory, name.text)) {
+    return ESTALE;
+  }
   return open_locked(name, *view, open.flags, reply);
 }
 
@@ -334,7 +340,9 @@ int DatabaseFileOps::unlink(fuse_req* request, NameState& name, uint64_t remakes
     MutexLock lock(name.mutex);
     // Else a copy that has become a database since before_unlink() would stay one on the replicas.
     if (name.remakes != remakes) return EBUSY;
-    if (unlink_beneath(parts_.directory, name.text) != 0) return errno;
+    // The node may have moved a database's file to the deleted states.
+    const bool may_be_gone = name.file.kind == FileKind::kDatabase;
+    if (unlink_beneath(parts_.directory, name.text) != 0 && (errno != ENOENT || !may_be_gone)) return errno;
     parts_.nodes.unlink(name);
   }
   parts_.hooks.names().after_unlink(name.file);

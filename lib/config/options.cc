@@ -32,7 +32,7 @@ class Reader : public ValueReader {
     const char* name;
     Status (Reader::*set)(const std::string& key, const YamlNode& value);
   };
-  static const std::array<Key, 18> kKeys;
+  static const std::array<Key, 20> kKeys;
 
   ConfigReport read(const std::string& text) {
     // As after `litefs config convert FILE > FILE`. The defaults would make a primary of any node.
@@ -206,6 +206,14 @@ class Reader : public ValueReader {
     options_.retention_bytes_given = true;
     return {};
   }
+  Status set_deleted_retention(const std::string& key, const YamlNode& value) {
+    if (key.ends_with("-size")) {
+      options_.deleted_retention_bytes = TRY(parsed(key, value, parse_size_bytes));
+    } else {
+      options_.deleted_retention_ms = TRY(parsed(key, value, parse_duration_ms));
+    }
+    return {};
+  }
   Status set_monitor_interval(const std::string& key, const YamlNode& value) {
     int64_t ms = TRY(parsed(key, value, parse_duration_ms));
     if (ms < 1000) return at(value.line, key, "is under one second");
@@ -284,7 +292,7 @@ class Reader : public ValueReader {
   BackupKeys backup_{*this, options_};
 };
 
-const std::array<Reader::Key, 18> Reader::kKeys = {{
+const std::array<Reader::Key, 20> Reader::kKeys = {{
     {"fuse.dir", &Reader::set_fuse_dir},
     {"fuse.allow-other", &Reader::set_allow_other},
     {"fuse.uid", &Reader::set_uid},
@@ -296,6 +304,8 @@ const std::array<Reader::Key, 18> Reader::kKeys = {{
     {"data.retention", &Reader::set_retention},
     {"data.retention-size", &Reader::set_retention_size},
     {"data.retention-monitor-interval", &Reader::set_monitor_interval},
+    {"data.deleted-retention", &Reader::set_deleted_retention},
+    {"data.deleted-retention-size", &Reader::set_deleted_retention},
     {"data.verify-interval", &Reader::set_verify_interval},
     {"http.addr", &Reader::set_listen},
     {"http.control", &Reader::set_control},

@@ -114,6 +114,8 @@ struct Options {
   uint64_t retention_bytes = uint64_t{1} << 30;  // for each database
   bool retention_bytes_given = false;            // else a log ends where it is of no more use (node/housekeeper.cc)
   int64_t retention_monitor_interval_ms = 60 * 1000;
+  int64_t deleted_retention_ms = 24LL * 3600 * 1000;      // 0: the last state of a deleted database is not kept
+  uint64_t deleted_retention_bytes = uint64_t{10} << 30;  // of all together
   int64_t verify_interval_ms = 24LL * 3600 * 1000;  // 0: pages are not verified in the background
 
   HostPort listen = {"", 20202};  // port 0: any free one

@@ -1,7 +1,9 @@
 #include "env/birth_time.h"
 
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 
 namespace litefs {
 
@@ -9,6 +11,11 @@ int64_t birth_time_ns(const File& file) {
   struct statx found = {};
   if (statx(file.fd(), "", AT_EMPTY_PATH, STATX_BTIME, &found) != 0 || (found.stx_mask & STATX_BTIME) == 0) return 0;
   return found.stx_btime.tv_sec * 1'000'000'000 + found.stx_btime.tv_nsec;
+}
+
+bool is_on_overlay(const File& file) {
+  struct statfs system = {};
+  return fstatfs(file.fd(), &system) == 0 && system.f_type == OVERLAYFS_SUPER_MAGIC;
 }
 
 }  // namespace litefs

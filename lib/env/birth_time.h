@@ -11,5 +11,7 @@ namespace litefs {
 
 // In nanoseconds since 1970; 0 where the file system does not tell.
 int64_t birth_time_ns(const File& file);
+// On overlayfs the first write makes a file of a lower layer anew, with the directories above it.
+bool is_on_overlay(const File& file);
 
 }  // namespace litefs

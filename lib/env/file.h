@@ -86,6 +86,8 @@ class File {
   Result<bool> has_name();
   // What its file system has left for users other than root.
   Result<uint64_t> free_bytes();
+  // The size of its file system.
+  Result<uint64_t> capacity_bytes();
   // Has the kernel begin to write the range to the device, so that a later sync() has less to do. Promises nothing.
   void start_writeback(uint64_t offset_bytes, uint64_t size_bytes);
   // read_at that treats a short read as kCorrupt.

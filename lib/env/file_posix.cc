@@ -428,6 +428,12 @@ Result<uint64_t> File::free_bytes() {
   return uint64_t{system.f_bavail} * system.f_frsize;
 }
 
+Result<uint64_t> File::capacity_bytes() {
+  struct statvfs system;
+  if (fstatvfs(fd(), &system) != 0) return errno_error(errno, "statvfs " + path());
+  return uint64_t{system.f_blocks} * system.f_frsize;
+}
+
 void File::start_writeback(uint64_t offset_bytes, uint64_t size_bytes) {
   // As it does not wait, it takes no error of the device away from the sync.
   sync_file_range(fd(), static_cast<off_t>(offset_bytes), static_cast<off_t>(size_bytes), SYNC_FILE_RANGE_WRITE);

@@ -61,7 +61,10 @@ Status DatabaseCatalog::follow_file(const std::string& name, bool is_patient) {
 
 Status DatabaseCatalog::delete_database(Database& database) {
   const bool stopped = database.info().state == DatabaseState::kStopped;
-  return parts_.reserve.lend([&] { return stopped ? database.removal().drop_stopped() : database.removal().drop(); });
+  // Connections go on writing a file that they have open.
+  const Keep keep = database.lifecycle().is_file_open() ? Keep::kCopy : Keep::kMove;
+  return parts_.reserve.lend(
+      [&] { return stopped ? database.removal().drop_stopped(keep) : database.removal().drop(keep); });
 }
 
 Status DatabaseCatalog::empty_database(Database& database) {

@@ -13,6 +13,7 @@
 #include "node/core/database_relay.h"
 #include "node/database_starter.h"
 #include "node/failover/role_machine.h"
+#include "node/housekeeper.h"
 
 namespace litefs {
 

@@ -15,7 +15,7 @@ constexpr const char* kWaitsForSpace = "it waits for free space";
 
 }  // namespace
 
-void DatabaseStarter::start_all(Housekeeper& housekeeper) {
+void DatabaseStarter::start_all() {
   const std::vector<std::shared_ptr<Database>> all = parts_.store.all();
   // Recoveries follow one after the other, as databases may share a transaction. What fails here fails there again.
   share_out(parts_.env.runtime, parts_.options.fuse_dir.empty() || live_ ? 0 : all.size(), [&](size_t i) {
@@ -30,7 +30,6 @@ void DatabaseStarter::start_all(Housekeeper& housekeeper) {
       static_cast<void>(database->lifecycle().rest());
       continue;
     }
-    if (started.error().code() == ErrorCode::kNotFound && housekeeper.was_removed(*database)) continue;
     if (started.error().code() == ErrorCode::kBusy) {
       if (++waiting > kWaitingNamedMax) continue;
       parts_.env.log.warning("database waits for the processes that have it open, or for free space")

@@ -8,7 +8,6 @@
 #include <string>
 
 #include "node/failover/role_parts.h"
-#include "node/housekeeper.h"
 
 namespace litefs {
 
@@ -20,7 +19,7 @@ class DatabaseStarter {
       : node_(node), parts_(std::move(parts)), dead_mounts_(dead_mounts), live_(live) {}
 
   // At the node's start. A database that cannot start waits or is stopped, and the log says why.
-  void start_all(Housekeeper& housekeeper);
+  void start_all();
   // kBusy: the database waits for processes, descriptors or free space, and the housekeeper tries again.
   Status start(Database& database);
   Status start_fenced(Database& database);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "db/apply/deleted_states.h"
 #include "env/process.h"
 
 namespace litefs {
@@ -11,6 +12,7 @@ constexpr int64_t kHousekeepingMs = 250;
 constexpr int kSecondTicks = 4;
 // Each such checkpoint syncs three files: a database that is written every few seconds has none.
 constexpr int kQuietTicks = 10 * kSecondTicks;
+constexpr int kMountRemovalTicks = 5 * kSecondTicks;
 constexpr size_t kRestLooks = 256;
 
 // How many bytes of log are of use for a database like this. For who was away longer the two nodes compare their pages,
@@ -34,12 +36,13 @@ Housekeeper::Housekeeper(const NodeEnvironment& environment, const Options& opti
       threads_(threads),
       start_database_(std::move(start_database)),
       is_primary_(std::move(is_primary)),
-      removals_(environment.files, environment.clock, options.data_dir),
+      removals_(environment.files, environment.clock),
       repeats_(environment.log) {
   set_retention(options);
 }
 
 void Housekeeper::set_retention(const Options& options) {
+  store_.deleted_states().set_limits({options.deleted_retention_ms, options.deleted_retention_bytes});
   MutexLock lock(mutex_);
   retention_ = {options.retention_ms, options.retention_bytes, options.retention_bytes_given,
                 options.retention_monitor_interval_ms};
@@ -72,8 +75,12 @@ bool Housekeeper::post_once(const std::string& what, std::function<void()> job) 
 void Housekeeper::tick() {
   start_fenced();
   capture_missed_ends();
-  take_removals();
   ++ticks_;
+  // Below a mount a file goes only by accident.
+  if (is_primary_() && ticks_ % (options_.fuse_dir.empty() ? kSecondTicks : kMountRemovalTicks) == 0) {
+    post_once("removals", [this] { take_removals(); });
+  }
+  if (!store_.deleted_states().is_empty()) post_once("deleted states", [this] { store_.deleted_states().trim(); });
   trim_logs();
   trim_grown_logs();
   tell_of_limit();
@@ -187,37 +194,14 @@ Result<bool> Housekeeper::take_removal(Database& database, std::optional<int64_t
   return taken;
 }
 
-bool Housekeeper::was_removed(Database& database) {
-  if (!options_.fuse_dir.empty() || !is_primary_() || !removals_.is_same_directory()) return false;
-  // The root of every volume has the same number, and this may be another, empty one.
-  const Result<FileInfo> data = env_.files.info(options_.data_dir), root = env_.files.info(options_.data_dir + "/db");
-  if (!data.ok() || !root.ok() || data.value().device != root.value().device) return false;
-  Result<bool> taken = database.removal().take_removal_while_stopped();
-  if (taken.ok()) return taken.value();
-  env_.log.error("a removed database cannot be deleted").kv("database", database.name()).error(taken.error());
-  return false;
-}
-
-void Housekeeper::remember_directory() {
-  if (!options_.fuse_dir.empty()) return;
-  // As long as files are missing, another directory may have been the right one.
-  for (const std::shared_ptr<Database>& database : store_.all()) {
-    if (database->state() == DatabaseState::kStopped) return;
-  }
-  Status remembered = removals_.remember_directory();
-  if (!remembered.ok()) env_.log.warning("the databases' directory cannot be noted").error(remembered.error());
-}
-
 void Housekeeper::take_removals() {
-  // Once a second.
-  if (!options_.fuse_dir.empty() || !is_primary_() || threads_.loop.now_ms() % 1000 >= kHousekeepingMs) return;
-  post_once("removals", [this] {
-    removals_.look(store_.all(), [this](Database& database, int64_t seen_ns) {
-      Result<bool> taken = take_removal(database, seen_ns);
-      if (taken.ok()) return taken.value();
-      env_.log.warning("a removed database cannot be deleted").kv("database", database.name()).error(taken.error());
-      return true;  // until the directory changes again
-    });
+  if (!is_primary_()) return;
+  MutexLock lock(removals_mutex_);
+  removals_.look(store_.all(), [this](Database& database, int64_t seen_ns) {
+    Result<bool> taken = take_removal(database, seen_ns);
+    if (taken.ok()) return taken.value();
+    env_.log.warning("a removed database cannot be deleted").kv("database", database.name()).error(taken.error());
+    return true;  // until the directory changes again
   });
 }
 

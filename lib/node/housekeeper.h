@@ -4,12 +4,12 @@
 //   fences        starts databases that other processes had open when the node started, once those have ended
 //   missed ends   captures transactions whose end no front end has seen
 //   removals      records the deletion of databases whose files applications have removed past the node (removals.h)
-//   retention     trims the change logs
+//   retention     trims the change logs and the deleted states
 //   checkpoints   bring what a replica's quiet databases have in their WAL into their files
 //   lost files    makes a replica's files anew where a user has removed them
 //
 // The timer runs on the loop's thread, the work on workers. Thread rule: start() before the loop runs, stop() on its
-// thread; the rest by any thread, but was_removed() and remember_directory(), which are for the node's start.
+// thread; the rest by any thread.
 #pragma once
 
 #include <functional>
@@ -43,11 +43,8 @@ class Housekeeper {
   // Records the deletion of a database whose file is gone; false: there is nothing to record. `seen_ns`: when the file
   // was there for the last time, in ns since 1970.
   Result<bool> take_removal(Database& database, std::optional<int64_t> seen_ns);
-  // Whether a database could not be started because an application had removed its file while the node was stopped. Its
-  // deletion is recorded then.
-  bool was_removed(Database& database);
-  // Notes which directory DATA/db is.
-  void remember_directory();
+  // Does so for all databases now. After the node's stop a removed file would only be missing.
+  void take_removals();
 
  private:
   struct Retention {
@@ -63,7 +60,6 @@ class Housekeeper {
   void tell_of_limit();
   void start_fenced();
   void capture_missed_ends();
-  void take_removals();
   void trim_log(Database& database);
   void trim_logs();
   void trim_grown_logs();
@@ -76,7 +72,8 @@ class Housekeeper {
   const NodeThreads threads_;
   const std::function<Status(Database&)> start_database_;
   const std::function<bool()> is_primary_;
-  Removals removals_;
+  Mutex removals_mutex_;  // before a database's mutexes
+  Removals removals_ GUARDED_BY(removals_mutex_);
   Mutex mutex_;                                       // a leaf
   std::set<std::string> at_work_ GUARDED_BY(mutex_);  // what has been posted, and is not done
   Retention retention_ GUARDED_BY(mutex_);

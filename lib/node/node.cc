@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "db/apply/deleted_states.h"
 #include "env/process.h"
 #include "node/cluster/start_checks.h"
 #include "node/core/backup_control.h"
@@ -75,6 +76,8 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
   environment.dead_mounts = &dead_mounts;
   environment.run_later = [&jobs](std::function<void()> job) { jobs.post(std::move(job)); };
   environment.locked_elsewhere = !options.fuse_dir.empty();
+  environment.shares_directory = options.fuse_dir.empty();
+  environment.deleted = std::make_shared<DeletedStates>(env.files, env.clock, env.log, options.data_dir);
   if (const ServeOptions& serve = options.program.serve; serve.is_on) {
     environment.plain = std::make_shared<PlainFiles>();
     environment.plain->switches_to_wal = serve.switches_to_wal;
@@ -249,8 +252,10 @@ void Node::share_port(ByteView preface, PeerServer::Accept accept) {
 Status Node::open_databases(bool live) {
   live_ = live;
   TRY(store_.open());
-  starter_->start_all(*housekeeper_);
-  housekeeper_->remember_directory();
+  if (const Status found = store_.deleted_states().open(); !found.ok()) {
+    env_.log.warning("cannot read the deleted states").error(found.error());
+  }
+  starter_->start_all();
   roles_->look_for_lost_transactions();
   reserve_.fill();
   return {};
@@ -313,6 +318,7 @@ void Node::stop() {
     if (!is_primary()) followed = {};
     if (!followed.ok()) env_.log.warning("the primary stops without having read all files").error(followed.error());
     if (env_.backup) env_.backup->note_followed(followed);
+    if (options_.fuse_dir.empty()) housekeeper_->take_removals();
     requests_->stop();
     roles_->stop();
     if (role() == NodeRole::kPrimary) send_rest(env_.runtime, store_, access_, *server_);

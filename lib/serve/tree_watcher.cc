@@ -141,6 +141,10 @@ void TreeWatcher::scan_all(bool tells_of_all) {
   const Runtime::TimePoint began = env_.runtime.now();
   const int64_t now_ms = env_.clock.wall_ms();
   const int64_t since_ms = std::min(std::exchange(scanned_wall_ms_, now_ms), now_ms) - kScanOverlapMs;
+  // No event names the databases that have left with DATA/db itself.
+  const Result<FileInfo> found = env_.files.info(root_ + ".");
+  const FileInfo root = found.ok() ? found.value() : FileInfo();
+  if (!std::exchange(scanned_root_, root).is_same_file(root)) tells_of_all = true;
   std::set<std::string> names;
   scan("", tells_of_all ? 0 : since_ms * 1'000'000, 0, names);
   if (tells_of_all) {

@@ -53,6 +53,7 @@ class TreeWatcher {
   const std::unique_ptr<DirectoryWatch> watch_;
   // The thread's own.
   int64_t scanned_wall_ms_ = 0;
+  FileInfo scanned_root_;
   Runtime::TimePoint next_scan_;
   bool has_lost_track_ = true;
   int idle_wakes_ = 0;

@@ -292,7 +292,7 @@ TEST_CASE("a removal that a power cut takes back from the node's own files is in
   }
 }
 
-TEST_CASE("a file whose name a power cut may have taken counts as removed only where it had been synced") {
+TEST_CASE("a file whose name a power cut may have taken is missing, and not deleted") {
   for (const bool synced : {false, true}) {
     CAPTURE(synced);
     TempDir dir;
@@ -312,7 +312,7 @@ TEST_CASE("a file whose name a power cut may have taken counts as removed only w
     db = node.database("app.db");
     REQUIRE(db->lifecycle().fence().ok());
     REQUIRE_FALSE(db->lifecycle().start_primary(Epoch{2}).ok());
-    CHECK(db->removal().take_removal_while_stopped().value() == synced);
+    CHECK(db->info().is_missing);
   }
 }
 

@@ -87,13 +87,6 @@ class OnThePrimary(ServeCase):
         primary.start()
         self.finish(primary, replica, [2])
 
-    def test_a_database_that_was_removed_meanwhile_is_deleted(self):
-        primary, replica = self.pair()
-        primary.stop()
-        (primary.mount / "app.db").unlink()
-        primary.start()
-        until(lambda: not list(replica.mount.glob("app.db*")))
-
     def test_an_elected_cluster_begins_with_the_database_of_one_node(self):
         nodes = self.cluster(3, "raft", start=False)
         nodes[1].mount.mkdir(parents=True)

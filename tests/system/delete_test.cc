@@ -80,6 +80,7 @@ TEST_CASE("the command that the log names for a database that cannot be opened d
   start_pair(cluster);
   const std::string file = cluster.node(0).data() + "/db/db";
   cluster.stop(0);
+  cluster.stop(1);  // or the primary would take a missing file from there
   SUBCASE("its file is gone") { fs::remove(file); }
   SUBCASE("its file is no database") { std::ofstream(file, std::ios::trunc) << std::string(8192, 'x'); }
   cluster.start_primary();
@@ -90,6 +91,7 @@ TEST_CASE("the command that the log names for a database that cannot be opened d
   const std::string program = fs::path(std::getenv("LITEFS_BIN")).parent_path();
   const Outcome deleted = run(cluster, {"/bin/sh", "-c", "PATH=" + program + ":$PATH; " + command});
   CHECK_MESSAGE(deleted.code == 0, deleted.text);
+  cluster.start_replica(1);
   wait_until_gone(cluster, "db");
   check_name_is_free(cluster, "db");
 }

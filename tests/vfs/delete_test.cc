@@ -147,14 +147,9 @@ TEST_CASE("a file that an application unlinks while nobody has it open is a dele
       CHECK(pair.nodes.primary().value("c", "db", "SELECT count(*) FROM t") == "2");
       pair.nodes.primary().command("close c");
     }
-    SUBCASE("also while no node runs") {
-      pair.nodes.primary().stop();
+    SUBCASE("also just before the node stops") {
       fs::remove(pair.path("primary", "db"));
-      pair.nodes.restart_primary();
-    }
-    SUBCASE("also after its process was killed") {
-      pair.nodes.primary().kill9();
-      for (const char* suffix : {"", "-wal", "-shm"}) fs::remove(pair.path("primary", "db") + suffix);
+      pair.nodes.primary().stop();
       pair.nodes.restart_primary();
     }
     pair.check_gone(pair.nodes.primary());
@@ -164,7 +159,7 @@ TEST_CASE("a file that an application unlinks while nobody has it open is a dele
 
 namespace {
 
-// `removed`: the database's file, or a directory above it. `stopped`: while no node runs. `restarts`: the node begins
+// `removed`: the database's file, or a directory above it. `stopped`: just before a stop. `restarts`: the node begins
 // anew with what was left before the name is used again.
 void replace_removed(const std::string& removed, bool stopped, bool restarts) {
   CAPTURE(removed);
@@ -176,8 +171,8 @@ void replace_removed(const std::string& removed, bool stopped, bool restarts) {
   pair.nodes.primary().sql("w", name, std::string("PRAGMA journal_mode=PERSIST; ") + kFill);
   pair.nodes.replica().wait(name, pair.nodes.primary().position(name));
   pair.nodes.primary().command("close w");
-  if (stopped) pair.nodes.primary().stop();
   fs::remove_all(pair.path("primary", removed));
+  if (stopped) pair.nodes.primary().stop();
   if (stopped) pair.nodes.restart_primary();
   wait_until_gone(pair.nodes.replica(), name);
   if (restarts) {
@@ -202,27 +197,6 @@ TEST_CASE("a database in the place of a removed one outlives its process") {
       for (const bool restarts : {false, true}) replace_removed(removed, stopped, restarts);
     }
   }
-}
-
-TEST_CASE("files that are missing as their whole directory is are no deletion") {
-  Pair pair;
-  pair.make();
-  const std::string directory = pair.path("primary", "");
-  for (int i = 0; i < 2; ++i) {
-    pair.nodes.primary().stop();
-    if (i == 0) fs::rename(directory.substr(0, directory.size() - 1), pair.dir.file("away"));
-    pair.nodes.restart_primary();
-    CHECK(pair.nodes.primary().command("databases").at(0) == "db stopped");
-  }
-  pair.nodes.primary().stop();
-  fs::remove(directory.substr(0, directory.size() - 1));
-  fs::rename(pair.dir.file("away"), directory.substr(0, directory.size() - 1));
-  pair.nodes.restart_primary();
-  CHECK(lists(pair.nodes.replica(), "db"));
-  pair.nodes.check_same("db");
-  CHECK(pair.nodes.primary().value("c", "db", "SELECT v FROM t WHERE w = 1") == "old");
-  pair.nodes.primary().command("close c");
-  pair.nodes.stop();
 }
 
 TEST_CASE("a client's deletion is done, though the process that runs the node is killed meanwhile") {

@@ -8,6 +8,8 @@
 #include <algorithm>
 #include <unordered_map>
 
+#include "db/apply/last_state.h"
+
 namespace litefs {
 namespace {
 
@@ -354,6 +356,8 @@ Status Applier::apply_create(RecordReader& reader) {
   copy->set_target(copy->position());
   if (copy->size_pages() != header.size_after) return Error(ErrorCode::kCorrupt, "a creating record lacks pages");
   TRY(copy->complete());
+  // Not by a move: readers would find no file for a moment.
+  if (state_.current().size_pages != 0) LastState(state_, LastState::kReplaced).keep_named(Keep::kCopy);
   return replica_.rename_into_place(*copy);
 }
 

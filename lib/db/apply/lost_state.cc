@@ -154,6 +154,24 @@ Result<LostState> LostState::parse(ByteView manifest) {
   return s;
 }
 
+Status read_manifests(FileSystem& files, const std::string& directory, LostStates& out) {
+  Result<std::vector<std::string>> names = files.list(directory);
+  if (!names.ok() && names.error().code() == ErrorCode::kNotFound) return {};
+  for (const std::string& file : TRY(std::move(names))) {
+    if (!file.ends_with(kManifestSuffix)) continue;
+    const std::string path = directory + "/" + file;
+    Result<Bytes> manifest = files.read_all(path, kManifestBytesMax);
+    Result<LostState> state = manifest.ok() ? LostState::parse(manifest.value()) : Result<LostState>(manifest.error());
+    if (!state.ok()) {
+      out.unreadable.push_back(state.error().with_context(path));
+      continue;
+    }
+    std::string image = path.substr(0, path.size() - std::string_view(kManifestSuffix).size()) + ".db";
+    out.entries.push_back({std::move(state).value(), std::move(image)});
+  }
+  return {};
+}
+
 Result<LostStates> list_lost_states(FileSystem& files, const std::string& data_dir) {
   LostStates out;
   const std::string meta_dir = data_dir + "/meta";
@@ -164,22 +182,7 @@ Result<LostStates> list_lost_states(FileSystem& files, const std::string& data_d
                                            : "there is no data directory " + data_dir);
   }
   for (const std::string& name : TRY(std::move(databases))) {
-    const std::string lost_dir = meta_dir + "/" + name + "/lost";
-    Result<std::vector<std::string>> names = files.list(lost_dir);
-    if (!names.ok() && names.error().code() == ErrorCode::kNotFound) continue;
-    for (const std::string& file : TRY(std::move(names))) {
-      if (!file.ends_with(kManifestSuffix)) continue;
-      const std::string path = lost_dir + "/" + file;
-      Result<Bytes> manifest = files.read_all(path, kManifestBytesMax);
-      Result<LostState> state =
-          manifest.ok() ? LostState::parse(manifest.value()) : Result<LostState>(manifest.error());
-      if (!state.ok()) {
-        out.unreadable.push_back(state.error().with_context(path));
-        continue;
-      }
-      std::string image = path.substr(0, path.size() - std::string_view(kManifestSuffix).size()) + ".db";
-      out.entries.push_back({std::move(state).value(), std::move(image)});
-    }
+    TRY(read_manifests(files, meta_dir + "/" + name + "/lost", out));
   }
   std::stable_sort(out.entries.begin(), out.entries.end(), [](const auto& a, const auto& b) {
     if (a.state.database != b.state.database) return a.state.database < b.state.database;

@@ -71,6 +71,8 @@ struct LostStates {
   std::vector<Error> unreadable;
 };
 Result<LostStates> list_lost_states(FileSystem& files, const std::string& data_dir);
+// Adds the states of one directory, which need not exist.
+Status read_manifests(FileSystem& files, const std::string& directory, LostStates& out);
 
 // Writes the state `id` of a database to a new file, a SQLite database in rollback format, after checking that it has
 // exactly the pages of its position. kNotFound: there is no such state; kExists: the file exists; kCorrupt: the image

@@ -1,7 +1,9 @@
 db_sources += files(
   'applier.cc',
+  'deleted_states.cc',
   'divergence.cc',
   'incoming_records.cc',
+  'last_state.cc',
   'lost_state.cc',
   'replica_files.cc',
   'snapshot_codec.cc',

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "db/apply/last_state.h"
 #include "db/files/companion_owners.h"
 #include "db/state/rejected_files.h"
 
@@ -96,6 +97,7 @@ Status ReplicaFiles::rename_into_place(SnapshotLoad& copy) {
   state_.advance(state.planned);
   // Else a power cut may bring the plan back, and with it the beginning of the next copy would be put in place.
   TRY(state_.sync_control());
+  files_.place.note_found();
   env_.observer.file_created(paths_.name());
   return attach_writer();
 }
@@ -129,6 +131,7 @@ Status ReplicaFiles::put_file_in_place(const FileInfo* like) {
 }
 
 Status ReplicaFiles::try_put_file_in_place(const FileInfo* like) {
+  if (!TRY(env_.files.exists(paths_.root()))) TRY(env_.files.make_directories(paths_.root()));
   const FileInfo above = TRY(env_.files.info(paths_.root()));
   // After a crash the primary has not told yet who may read a new one.
   TRY(files_.permissions.give_to(paths_.load(), like ? like->permissions() : Permissions{above.uid, above.gid, 0600}));
@@ -200,10 +203,16 @@ Status ReplicaFiles::remove_files(const Position& after) {
   state.planned_kind = PlannedKind::kRemove;
   state.planned = ControlPoint{after, 0, WalAnchor()};
   state_.store(state);
+  // A database that the primary does not know is a lost state by now.
+  const Keep keep = after == Position() ? Keep::kNothing : Keep::kMove;
+  LastState last(state_, LastState::kDeleted);
+  if (keep != Keep::kNothing) last.add_companions();
   TRY(remove_companions());
   files_.end_guard();
   files_.file.reset();  // else its blocks stay
+  last.keep_file(keep);
   TRY(files_.remove_file());
+  files_.place.note_found();
   state_.sums().shrink(0);
   state_.advance(state.planned);
   forget_shown();

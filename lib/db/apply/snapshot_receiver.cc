@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "db/apply/deleted_states.h"
 #include "sqlite/schema_tree.h"
 
 namespace litefs {
@@ -23,6 +24,7 @@ Status SnapshotReceiver::begin(const LoadStart& start) {
   if (state.current.size_pages != 0) TRY(replica_.attach_writer());
   const bool is_other_file = state.current.size_pages == 0 || start.page_size != state.page_size;
   if (start.size_pages != 0 && is_other_file) TRY(replica_.check_beginners());
+  if (is_other_file && env_.deleted) env_.deleted->trim(start.total_bytes);
   load_ = TRY(SnapshotLoad::create(
       env_.files, {.path = paths_.load(), .id = start.id, .start = start.start, .total_bytes = start.total_bytes}));
   const bool same_pages = start.page_size == state.page_size && start.size_pages != 0;

@@ -4,6 +4,7 @@ db_sources += files(
   'cut_off.cc',
   'fence.cc',
   'file_permissions.cc',
+  'file_place.cc',
   'frames_ahead.cc',
   'open_files.cc',
   'wal_tail.cc',

@@ -11,6 +11,7 @@ constexpr uint64_t kChangeCounterOffset = 24;
 
 Result<FileInfo> OpenFiles::open() {
   Result<FileInfo> there = env_.files.info(paths_.database());
+  if (file && on_name_lost && (!there.ok() || !file_at_open_.is_same_file(there.value()))) on_name_lost();
   if (!there.ok()) {
     file.reset();
     return there;
@@ -22,10 +23,15 @@ Result<FileInfo> OpenFiles::open() {
   }
   if (file && file_at_open_.is_same_file(there.value())) return there;
   if (replaces_guarded(there.value()) && state_.current().size_pages != 0) return stop_as_replaced();
+  const bool is_captured =
+      env_.shares_directory && state_.started && !state_.is_replica && state_.current().size_pages != 0;
+  // The database is about to be stopped, and nothing of that file may be recorded until then.
+  if (is_captured && place.is_lost()) return Error(ErrorCode::kBusy, paths_.root() + " is another directory now");
   file.reset();
   std::unique_ptr<File> opened = TRY(env_.files.open(paths_.database(), OpenMode::kReadOnly));
   file_at_open_ = TRY(opened->info());
   file = std::move(opened);
+  if (!place.is_noted() || state_.current().size_pages == 0) place.note();
   guard();
   permissions.refresh();
   return file_at_open_;

@@ -9,10 +9,12 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <optional>
 
 #include "db/files/file_permissions.h"
+#include "db/files/file_place.h"
 #include "db/files/wal_tail.h"
 #include "db/state/committed_state.h"
 #include "db/state/directories.h"
@@ -29,13 +31,23 @@ Result<std::unique_ptr<File>> open_shared_index(const CommittedState& state, boo
 class OpenFiles {
  public:
   explicit OpenFiles(CommittedState& state)
-      : tail(state.env, state.paths), permissions(state), state_(state), env_(state.env), paths_(state.paths) {}
+      : tail(state.env, state.paths),
+        permissions(state),
+        place(state.env.files, state.paths),
+        state_(state),
+        env_(state.env),
+        paths_(state.paths) {}
 
   std::shared_ptr<File> file GUARDED_BY(capture_mutex);  // null: not opened yet, or there is none
   WalTail tail GUARDED_BY(capture_mutex);
   std::unique_ptr<WalWriter> writer GUARDED_BY(capture_mutex);
   std::shared_ptr<WalPin> pin GUARDED_BY(capture_mutex);  // a checkpoint that is under way shares it
   FilePermissions permissions;
+  FilePlace place GUARDED_BY(capture_mutex);
+  // Is called before open() lets go of a `file` to which the database's name leads no more. May be null.
+  std::function<void()> on_name_lost;
+  // The running primary has found the name without a file, and has recorded nothing since.
+  bool was_unlinked GUARDED_BY(capture_mutex) = false;
 
   // Opens `file` where the name leads to another one than before. Answers what is there under the name now.
   Result<FileInfo> open() REQUIRES(capture_mutex);

@@ -18,6 +18,7 @@
 #include <sys/stat.h>
 
 #include "db/capture/whole_comparison.h"
+#include "db/lifecycle/unlogged_content.h"
 #include "db/state/rejected_files.h"
 #include "sqlite/file_owner.h"
 #include "sqlite/whole_database.h"
@@ -163,6 +164,7 @@ Status Adoption::record_content(const OnDisk& disk, bool replaces) {
   for (Pgno p = 1; p <= disk.size_pages; ++p) pages.pgnos.push_back(p);
   DiskPages source(disk);
   TRY(keep_changes(state_, pages, source, Compared::kMayBeReplaced));
+  if (is_better_unlogged(state_, pages)) return take_unlogged(state_, recorder_, disk);
   TRY(recorder_.record(pages, source, disk.end));
   return recorder_.flush();
 }
@@ -210,7 +212,7 @@ Status Adoption::empty_file() {
     CaptureLock lock(state_.mutex);
     TRY(check_emptiable());
     std::unique_ptr<File> file = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
-    TRY(removal_.drop_locked());
+    TRY(removal_.drop_locked(Keep::kCopy));
     TRY(file->truncate(0));
     // Else a power cut may bring the old content back, as a database that the log does not know.
     TRY(file->sync());
@@ -243,6 +245,7 @@ Status Adoption::record_copy_of(const std::string& path) {
     return Error(ErrorCode::kExists, paths_.database() + " is no database, and in the way");
   }
   TRY(copy_to_load(path));
+  if (replaces) LastState(state_, LastState::kReplaced).keep_named(Keep::kCopy);
   TRY(env_.files.rename(paths_.load(), paths_.database()));
   files_.end_guard();
   TRY(env_.files.sync_directory(directory_of(paths_.database())));

@@ -55,6 +55,7 @@ Status Lifecycle::ensure_replica() {
     CaptureLock lock(state_.mutex);
     if ((state_.started || state_.resting) && !state_.is_replica) return no_replica_error();
     if (state_.started || state_.resting) return {};
+    if (state_.status.info().is_missing && !state_.captures()) return restart_missing();
     if (env_.plain) return plain_.start_replica();
   }
   if (env_.has_clients && env_.has_clients() && TRY(fence_.is_open_elsewhere())) {
@@ -63,6 +64,20 @@ Status Lifecycle::ensure_replica() {
   }
   TRY(fence(true));
   return start_replica();
+}
+
+// Another node is about to send the database. No fence is needed, as it has refused all work since it was stopped.
+Status Lifecycle::restart_missing() {
+  // A mount goes on showing the directory with which it began.
+  if (env_.locked_elsewhere && files_.place.is_lost()) return state_.status.not_stopped();
+  TRY(state_.open_files());
+  parts_.journal.forget();
+  parts_.recorder.forget_prepared();
+  state_.status.reopen(DatabaseState::kOpening);
+  if (env_.plain) return plain_.start_replica();
+  TRY(Recovery(parts_).start_replica());
+  for (const char* suffix : {"", "-wal", "-journal"}) env_.observer.file_removed(paths_.name() + suffix);
+  return {};
 }
 
 Status Lifecycle::take_over_as_primary(Epoch epoch) {

@@ -86,6 +86,7 @@ class Lifecycle {
  private:
   Promotion promotion();
   Error no_replica_error() const;
+  Status restart_missing() REQUIRES(capture_mutex);
   Status wake_locked() REQUIRES(capture_mutex);
   Status end_rest() REQUIRES(capture_mutex);
   bool exists() { return state_.status.info().size_pages != 0; }

@@ -8,6 +8,7 @@
 
 #include <algorithm>
 
+#include "db/lifecycle/missing_file.h"
 #include "db/state/directories.h"
 
 namespace litefs {
@@ -127,15 +128,16 @@ Status LogRepair::log_meets_files() {
 Status LogRepair::salvage(const std::string& why) {
   const std::string aside = paths_.lost() + "/files-" + hex16(env_.random.nonzero_u64());
   const std::string file = paths_.database().substr(paths_.database().rfind('/') + 1);
+  MissingFile(state_, files_).note();
+  TRY(env_.files.make_directories(paths_.root()));
   TRY(env_.files.make_directories(aside));
   for (const char* suffix : {"", "-wal", "-journal"}) {
     Status moved = move_file(env_.files, paths_.database() + suffix, aside + "/" + file + suffix);
     if (!moved.ok() && moved.error().code() != ErrorCode::kNotFound) return moved;
   }
   TRY(env_.files.rename(paths_.log(), aside + "/log"));
-  for (const std::string& directory : {aside, paths_.lost(), paths_.meta(), directory_of(paths_.database())}) {
-    TRY(env_.files.sync_directory(directory));
-  }
+  for (const std::string& directory : {aside, paths_.lost(), paths_.meta()}) TRY(env_.files.sync_directory(directory));
+  TRY(files_.sync_removal());
   env_.log.error("the database cannot be opened; its files are put aside, and a copy will come from the primary")
       .kv("database", paths_.name())
       .kv("why", why)

@@ -4,6 +4,7 @@ db_sources += files(
   'hot_journal.cc',
   'lifecycle.cc',
   'log_repair.cc',
+  'missing_file.cc',
   'plain_lifecycle.cc',
   'plain_start.cc',
   'promotion.cc',
@@ -11,5 +12,6 @@ db_sources += files(
   'removal.cc',
   'rest.cc',
   'takeover.cc',
+  'unlogged_content.cc',
   'wal_commits.cc',
 )

@@ -28,9 +28,14 @@ Status PlainStart::run() {
   Status started = clear_companions(env_, paths_);
   if (started.ok()) started = wal_mode.run();
   if (started.ok()) started = start_with_file();
-  if (started.ok() || state_.started) return started;
+  if (started.ok() || state_.started || !state_.status.not_stopped().ok()) return started;
   parts_.replica.end_writer();
   write_lock_.reset();
+  // The file was unlinked during this start, so the pin is the last way to its content.
+  const Result<bool> has_name = files_.pin ? files_.pin->database().has_name() : Result<bool>(true);
+  if (has_name.ok() && !has_name.value() && state_.current().size_pages != 0) {
+    static_cast<void>(parts_.checkpointer.let_go().ok());
+  }
   files_.close();
   return start_without_file(started.error());
 }
@@ -69,6 +74,9 @@ Status PlainStart::start_with_file() {
     const HeldLock generation = TRY(pin->lock_generation());
     const OnDisk disk = TRY(look_at_files(state_, files_));
     if (!disk.file_exists) return Error(ErrorCode::kBusy, "its file has just been removed");
+    has_stand_in_ = TRY(missing_.is_stand_in(disk, settings_.is_running && settings_.epoch.value != 0));
+    if (has_stand_in_) return missing_.error();
+    sums_hold_ = sums_hold_ && !state_.control().sums_in_doubt;
     if (state_.control().file_suspect || state_.control().wal_in_file) TRY(check_backfilled_pages(disk));
     if (!sums_hold_) sums_hold_ = is_as_left_before_boot(disk);
     const bool is_new = state_.current().size_pages == 0 && state_.received() == state_.current().position;
@@ -162,10 +170,12 @@ Status PlainStart::capture_missed_commits(const OnDisk& disk) {
     env_.log.info("the file may have changed while the node did not follow it; comparing all pages")
         .kv("database", paths_.name());
     parts_.wal.suspect_file(true);
-    const bool replaces = disk.page_size != state_.control().page_size;
+    // Replicas keep the last state of a database that a record replaces.
+    const bool replaces = files_.was_unlinked || disk.page_size != state_.control().page_size;
     TRY(parts_.recorder.forget_failed(parts_.adoption.record_content(disk, replaces)));
     files_.tail.set_anchor(disk.end);
   }
+  files_.was_unlinked = false;
   parts_.wal.suspect_file(false);
   // What applications have checkpointed, they may overwrite as soon as this start lets go of the generation.
   TRY(parts_.wal.drain_locked(true));
@@ -214,7 +224,8 @@ Status PlainStart::start_without_file(const Error& why) {
   const bool is_gone = code == ErrorCode::kNotFound;
   const bool is_garbage = code == ErrorCode::kInvalid || code == ErrorCode::kCorrupt;
   const bool is_primary = settings_.epoch.value != 0;
-  if (state_.current().size_pages != 0 && !(is_gone && TRY(recovery_.follow_drop()))) {
+  if (is_primary && is_gone && missing_.is_awaited()) return missing_.stop();
+  if (has_stand_in_ || (state_.current().size_pages != 0 && !(is_gone && TRY(recovery_.follow_drop())))) {
     if (!is_gone && !is_garbage) return code == ErrorCode::kUnsupported ? Error(ErrorCode::kBusy, why.message()) : why;
     const Result<FileInfo> there = env_.files.info(paths_.database());
     if (is_primary && is_garbage) return Error(ErrorCode::kBusy, why.message());
@@ -222,18 +233,19 @@ Status PlainStart::start_without_file(const Error& why) {
       was_shown_ = false;
       TRY(repair_.salvage(why.message()));
       state_.behind_log = true;
+    } else if (has_stand_in_ || !settings_.is_running || files_.place.is_lost()) {
+      return missing_.stop();
     } else if (sums_hold_ && !state_.control().applied_last && there.ok() && S_ISREG(there.value().mode)) {
       env_.log.info("an application has emptied the database's file").kv("database", paths_.name());
       parts_.recorder.begin();
       TRY(parts_.recorder.forget_failed(parts_.recorder.record_drop()));
       TRY(parts_.recorder.forget_failed(parts_.recorder.flush()));
-    } else if (!settings_.is_running) {
-      return recovery_.file_is_gone();
     } else if (there.ok() && S_ISREG(there.value().mode)) {
       return Error(ErrorCode::kBusy, why.message());
     }
     // Else the housekeeper records the deletion, if the directory is still the right one. It removes what was followed.
     if (!there.ok()) TRY(files_.tail.refresh());
+    files_.was_unlinked = is_primary && !there.ok();
   }
   // With an elected lease every node starts as a replica, also the one that brings a cluster its first data.
   if (code == ErrorCode::kBusy && !is_primary && !state_.control().applied_last) return why;

@@ -54,6 +54,8 @@ class PlainStart {
   const Settings settings_;
   Recovery recovery_{parts_};
   LogRepair repair_{state_, files_, parts_.applier};
+  MissingFile missing_{state_, files_};
+  bool has_stand_in_ = false;
   bool sums_hold_ = false;  // position and page sums are those of the last run
   bool was_shown_ = false;
   std::unique_ptr<LockClient> write_lock_;  // holds SHARED and WAL_WRITE, for the writer

@@ -10,6 +10,8 @@
 // either role, also while other processes go on using it (Lifecycle::take_over_as_primary).
 #include "db/lifecycle/promotion.h"
 
+#include "db/lifecycle/missing_file.h"
+
 namespace litefs {
 
 Status Promotion::begin_capture(Epoch epoch) {
@@ -18,6 +20,11 @@ Status Promotion::begin_capture(Epoch epoch) {
   TRY(parts_.applier.restore_removed_file());
   TRY(parts_.applier.attach());
   if (state_.current().size_pages == 0) {
+    if (MissingFile missing(state_, files_); missing.is_awaited()) {
+      state_.is_replica = false;
+      state_.start_epoch = epoch;
+      return missing.stop();
+    }
     become_primary(epoch, false);
     return {};
   }

@@ -24,6 +24,7 @@
 #include "db/apply/snapshot_load.h"
 #include "db/capture/whole_comparison.h"
 #include "db/lifecycle/hot_journal.h"
+#include "db/lifecycle/unlogged_content.h"
 #include "db/lifecycle/wal_commits.h"
 
 namespace litefs {
@@ -49,7 +50,10 @@ Status Recovery::start_primary(Epoch epoch) {
   state_.start_epoch = epoch;
   state_.epoch = state_.last_epoch();
   state_.behind_log = state_.control().applied_last;  // until all of the log is in the files
-  TRY(recover_files());
+  const Status recovered = recover_files();
+  const bool is_gone = !recovered.ok() && recovered.error().code() == ErrorCode::kNotFound && missing_.is_gone();
+  if (is_gone || has_stand_in_ || (recovered.ok() && missing_.is_awaited())) return missing_.stop();
+  TRY(recovered);
   state_.set_log_uncommitted(false);
   const bool rollback_mode = files_.in_rollback_mode();
   TRY(repair_.log_meets_files());
@@ -136,13 +140,6 @@ Result<bool> Recovery::follow_drop() {
   return true;
 }
 
-Error Recovery::file_is_gone() {
-  const std::string advice = ": put the file back and start the node again, or 'litefs delete " + paths_.name() + "'";
-  return Error(ErrorCode::kNotFound, paths_.database() + " is gone, but its change log ends with a database of " +
-                                         std::to_string(state_.current().size_pages) + " pages" +
-                                         (state_.captures() ? advice : ""));
-}
-
 Status Recovery::recover_files() {
   TRY(finish_file_changes());
   // Whether position and page sums are what the last run had, and so tell what has become of the files since.
@@ -161,7 +158,10 @@ Status Recovery::recover_files() {
   }
   OnDisk disk = TRY(look_at_files(state_, files_));
   const ControlPoint& current = state.current;
-  if (!disk.file_exists) return current.size_pages == 0 || TRY(follow_drop()) ? Status() : file_is_gone();
+  if (!disk.file_exists) return current.size_pages == 0 || TRY(follow_drop()) ? Status() : missing_.error();
+  has_stand_in_ = TRY(missing_.is_stand_in(disk, false));
+  if (has_stand_in_) return missing_.error();
+  sums_hold = sums_hold && !state.sums_in_doubt;
   // A WAL that this node captured may be one whose removal the power cut has undone: all of it is in the file already.
   // Control stands in that one no more.
   const bool may_be_at_rest = state.applied_last || disk.end.frame == 0 || disk.end.salts == state.current.anchor.salts;
@@ -278,6 +278,7 @@ Status Recovery::recover_captured(const OnDisk& disk, bool trusted) {
   if (!has_frames && (current.anchor == WalAnchor() || state_.control().wal_in_file)) {
     if (!state_.control().file_suspect && files_.at_rest_as_noted()) return {};
     // Rollback modes, or another program while we were away: what differs is a transaction.
+    if (!has_room_in_log(state_, uint64_t{disk.size_pages} * disk.page_size)) return capture_difference(disk);
     recorder_.begin();
     TRY(journal_.capture_whole_file());
     wal_.suspect_file(false);

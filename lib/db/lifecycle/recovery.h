@@ -4,6 +4,7 @@
 
 #include <optional>
 
+#include "db/lifecycle/missing_file.h"
 #include "db/lifecycle/start_parts.h"
 
 namespace litefs {
@@ -22,7 +23,6 @@ class Recovery {
   Status finish_file_changes() REQUIRES(capture_mutex);
   // Where the file is missing: moves to the deletion that the log has beyond control. False: it has none.
   Result<bool> follow_drop() REQUIRES(capture_mutex);
-  Error file_is_gone() REQUIRES(capture_mutex);
   bool at_rest_with_sums() REQUIRES(capture_mutex);
   // Hashes all pages, and moves to their state. kDiverged: a replica's log does not know that state.
   Status find_by_content(const OnDisk& disk) REQUIRES(capture_mutex) {
@@ -64,6 +64,8 @@ class Recovery {
   Divergence& divergence_;
   Adoption& adoption_;
   LogRepair repair_;
+  MissingFile missing_{state_, files_};
+  bool has_stand_in_ = false;
 };
 
 }  // namespace litefs

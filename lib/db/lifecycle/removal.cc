@@ -3,8 +3,8 @@
 //   1. Nobody has the file open, nor can open it by the VFS (env/deferred_close.h).
 //   2. The drop record is in the log, and synced. A crash here: the files are there, and become a new database.
 //   3. The removal is planned in the control file. A crash from here on: the next start removes what is left.
-//   4. The database's file is emptied. What lies beside it goes, and the file last: from then on a file of its name, or
-//      beside that, is the next database's.
+//   4. What lies beside the file goes, and the file last, to the deleted states if it can: from then on a file of its
+//      name, or beside that, is the next database's.
 //   5. The plan is done, which is synced, and the name is free.
 //
 // After an application has unlinked the file there is no step 4: what lay beside it goes first.
@@ -13,19 +13,21 @@
 #include <algorithm>
 #include <utility>
 
+#include "db/lifecycle/missing_file.h"
 #include "env/deferred_close.h"
 
 namespace litefs {
 
-Status Removal::drop() {
+Status Removal::drop(Keep keep) {
   CaptureLock lock(state_.mutex);
-  return drop_locked();
+  return drop_locked(keep);
 }
 
-Status Removal::drop_locked() {
+Status Removal::drop_locked(Keep keep) {
   TRY(state_.writable());
   recorder_.begin();
   if (recorder_.size_pages() != 0) {
+    LastState last(state_, LastState::kDeleted);
     // In a segment of its own, so that all before it can go as soon as no replica needs it (History::trim).
     state_.log().set_segment_bytes(0);
     TRY(recorder_.forget_failed(recorder_.record_drop()));
@@ -35,6 +37,7 @@ Status Removal::drop_locked() {
     state.planned_kind = PlannedKind::kRemove;
     state.planned = state.current;
     state_.store(state);
+    last.keep_named(keep);
     env_.log.info("database deleted").kv("database", paths_.name()).kv("txid", state_.current().position.txid);
   }
   files_.tail.forget();
@@ -46,9 +49,13 @@ Status Removal::drop_locked() {
   return {};
 }
 
-Status Removal::drop_stopped() {
+Status Removal::drop_stopped(Keep keep) {
   CaptureLock lock(state_.mutex);
-  return drop_stopped_locked();
+  LastState last(state_, LastState::kDeleted);
+  if (keep != Keep::kNothing) last.add_companions();
+  TRY(drop_stopped_locked());
+  last.keep_file(keep);
+  return {};
 }
 
 Status Removal::drop_stopped_locked() {
@@ -65,6 +72,8 @@ Status Removal::drop_stopped_locked() {
   state_.resting = false;
   state_.awake = true;
   if (env_.holds_files) env_.holds_files(paths_.name(), true);
+  TRY(env_.files.make_directories(paths_.root()));
+  state_.is_replica = state_.behind_log = false;  // its start may have ended half way
   const Position position = state_.received();
   if (position.txid.value != 0) TRY(recorder_.record_drop_after(position));
   TRY(files_.remove_companions());
@@ -75,6 +84,7 @@ Status Removal::drop_stopped_locked() {
   files_.pin.reset();
   state_.epoch = state_.start_epoch;
   state_.started = true;
+  files_.place.note_found();
   state_.status.reopen();
   env_.log.warning("stopped database deleted").kv("database", paths_.name()).kv("txid", state_.current().position.txid);
   return {};
@@ -96,12 +106,20 @@ Status Removal::remove_closed() {
   }
   // A plain file that is no database any more is not stopped, but tried again and again.
   const bool is_unstarted = env_.plain && !state_.started && !state_.resting && state_.captures();
-  TRY(state_.status.not_stopped().ok() && !is_unstarted ? drop_locked() : drop_stopped_locked());
-  // A connection that has opened it past the VFS finds an empty database, and SQLite refuses every write to a file
-  // without a name. Else it would commit to a WAL that nobody reads.
-  if (file.ok()) static_cast<void>(file.value()->truncate(0).ok());
+  LastState last(state_, LastState::kDeleted);
+  last.add_companions();
+  TRY(state_.status.not_stopped().ok() && !is_unstarted ? drop_locked(Keep::kNothing) : drop_stopped_locked());
   TRY(files_.remove_companions());
-  TRY(env_.files.remove_if_there(paths_.database()));
+  last.keep_file(Keep::kMove);
+  // A connection that has opened it past the VFS must find an empty database, as SQLite refuses every write to one
+  // without a name. Else it would commit to a WAL that nobody reads.
+  if (last.is_moved()) {
+    if (file.ok()) file.value().reset();
+    last.empty_for_writers();
+  } else {
+    if (file.ok()) static_cast<void>(file.value()->truncate(0).ok());
+    TRY(env_.files.remove_if_there(paths_.database()));
+  }
   TRY(files_.sync_removal());
   free_name();
   return {};
@@ -131,8 +149,17 @@ void Removal::end_removal() {
 // start after a crash would remove for as long as the removal is planned.
 Result<bool> Removal::take_removal(std::optional<int64_t> seen_ns) {
   CaptureLock lock(state_.mutex);
-  if (!state_.started || state_.is_replica || !state_.status.not_stopped().ok() || state_.current().size_pages == 0)
+  const bool is_open = state_.started || (state_.resting && !env_.plain);
+  if (!is_open || state_.is_replica || !state_.status.not_stopped().ok() || state_.current().size_pages == 0)
     return false;
+  const bool is_missing = env_.locked_elsewhere ? !TRY(env_.files.exists(paths_.database())) : files_.place.is_lost();
+  if (is_missing && !files_.pin) {
+    if (files_.on_name_lost) keep_unlinked();
+    TRY(state_.open_files());
+    static_cast<void>(MissingFile(state_, files_).stop());
+    return true;
+  }
+  if (env_.locked_elsewhere) return false;
   if (seen_ns && env_.plain) {
     // The node itself has emptied these after the removal. If no file has the name afterwards, they are nobody's.
     for (const std::string& companion : {paths_.wal(), paths_.shm()}) {
@@ -143,11 +170,22 @@ Result<bool> Removal::take_removal(std::optional<int64_t> seen_ns) {
   if (files_.pin || TRY(env_.files.exists(paths_.database()))) return false;
   if (seen_ns && TRY(is_unlinked_and_open())) return false;
   env_.log.info("an application has removed the database's file").kv("database", paths_.name());
+  if (files_.on_name_lost) keep_unlinked();
   TRY(files_.remove_companions(seen_ns));
   TRY(files_.sync_removal());
-  TRY(drop_locked());
+  TRY(drop_locked(Keep::kNothing));
   free_name();
   return true;
+}
+
+// The node's descriptor is the last way to the content.
+void Removal::keep_unlinked() {
+  if (!files_.file || !state_.started || state_.is_replica || state_.current().size_pages == 0) return;
+  if (const Result<bool> is_moved = files_.file->has_name(); !is_moved.ok() || is_moved.value()) return;
+  const bool is_replaced = env_.files.info(paths_.database()).ok();
+  LastState last(state_, is_replaced ? LastState::kReplaced : LastState::kDeleted);
+  if (files_.tail.has_wal()) last.add_wal(*files_.tail.wal(), state_.current().anchor, !is_replaced);
+  last.keep_copy(*files_.file);
 }
 
 // An unlinked file lives on as long as somebody has it open.
@@ -158,21 +196,6 @@ Result<bool> Removal::is_unlinked_and_open() {
   }
   std::unique_ptr<File> shm = TRY(env_.files.open_if_there(paths_.shm(), OpenMode::kReadOnly));
   return shm ? shm->is_locked(kDmsByte, 1) : Result<bool>(false);
-}
-
-Result<bool> Removal::take_removal_while_stopped() {
-  CaptureLock lock(state_.mutex);
-  if (state_.started || !state_.captures() || !state_.is_open()) return false;
-  const ControlState& state = state_.control();
-  // After a power cut the file may be missing because its name had not reached the device.
-  const bool rested_on_device = state.clean_mtime_ns != 0 && !state.clean_unsynced;
-  const bool ended_in_order = rested_on_device || state.boot == state_.boot_hash;
-  if (!ended_in_order || state.current.size_pages == 0 || TRY(env_.files.exists(paths_.database()))) return false;
-  env_.log.info("the database's file was removed while no node ran").kv("database", paths_.name());
-  TRY(files_.sync_removal());
-  TRY(drop_stopped_locked());
-  free_name();
-  return true;
 }
 
 }  // namespace litefs

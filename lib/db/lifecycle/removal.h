@@ -5,6 +5,7 @@
 
 #include <optional>
 
+#include "db/apply/last_state.h"
 #include "db/capture/journal_capture.h"
 #include "db/lifecycle/log_repair.h"
 
@@ -20,14 +21,18 @@ class Removal {
         files_(files),
         recorder_(recorder),
         journal_(journal),
-        applier_(applier) {}
+        applier_(applier) {
+    if (env_.shares_directory && !env_.plain)
+      files_.on_name_lost = [this]() NO_THREAD_SAFETY_ANALYSIS { keep_unlinked(); };
+  }
 
-  // The application deletes the database: a drop record, then the files' own removal is the caller's.
-  Status drop();
-  Status drop_locked() REQUIRES(capture_mutex);
+  // The application deletes the database: a drop record, then the files' own removal is the caller's. After
+  // Keep::kMove the database's own file may be gone already.
+  Status drop(Keep keep = Keep::kNothing);
+  Status drop_locked(Keep keep) REQUIRES(capture_mutex);
   // Deletes a stopped database: whatever its files hold, the drop record follows what its log has. Afterwards the
   // database is ready to be made anew. kIo: not even its log can be opened; the message says what to remove.
-  Status drop_stopped();
+  Status drop_stopped(Keep keep = Keep::kNothing);
   void removed();  // its file is gone
   // Deletes a database that no process has open, and removes its files. For front ends that remove none.
   Status remove_closed();
@@ -36,13 +41,12 @@ class Removal {
   // as soon as nobody has the file open any more, or the name is wanted for another. Answers whether it was so.
   // `seen_ns`: when the file was there for the last time, in ns since 1970; what lies beside it and is younger may have
   // come with the next database, and stays. None: the name is wanted, and nothing has come yet.
+  // If the file has gone past a mount, or with its directory, the database is stopped instead (missing_file.h).
   Result<bool> take_removal(std::optional<int64_t> seen_ns);
-  // After a start that has failed: whether the file was removed since the node stopped, and not by a power
-  // cut.
-  Result<bool> take_removal_while_stopped();
 
  private:
   Status drop_stopped_locked() REQUIRES(capture_mutex);
+  void keep_unlinked() REQUIRES(capture_mutex);
   void end_removal() REQUIRES(capture_mutex);
   void free_name() REQUIRES(capture_mutex);
   Result<bool> is_unlinked_and_open() REQUIRES(capture_mutex);

@@ -2,6 +2,8 @@
 
 #include <sys/stat.h>
 
+#include "db/lifecycle/missing_file.h"
+
 namespace litefs {
 
 bool Rest::begin() {
@@ -86,6 +88,7 @@ bool Rest::is_as_left(bool replica) {
 
 // Whether nothing is under way or in doubt that control would have to tell a start of.
 bool Rest::is_settled() {
+  if (MissingFile(state_, files_).is_awaited()) return false;  // a promotion must stop it
   const ControlState& state = state_.control();
   const std::optional<LogEntryInfo> last = state_.log().last();
   return state.planned_kind == PlannedKind::kNone && !state.sums_in_doubt && !state.file_suspect &&
@@ -180,6 +183,7 @@ Status Rest::end() {
 bool Rest::has_other_role() { return (state_.control().applied_last != 0) != state_.is_replica; }
 
 Error Rest::go_on(const Error& why) {
+  if (state_.status.info().is_missing) return why;
   replica_.end_writer();
   close_files();
   state_.resting = true;
@@ -203,6 +207,7 @@ Result<bool> Rest::needs_recovery() {
 }
 
 Status Rest::open_as_primary() {
+  if (MissingFile missing(state_, files_); state_.current().size_pages != 0 && missing.is_gone()) return missing.stop();
   files_.tail.set_anchor(state_.current().anchor);
   TRY(files_.tail.refresh());
   foreign_.begin();

@@ -14,8 +14,11 @@ constexpr std::chrono::milliseconds kAlonePause{1};
 
 }  // namespace
 
-void OrphanedWal::dispose(const std::function<void()>& release_locks) {
+void OrphanedWal::dispose(const std::function<void()>& release_locks, LastState* last) {
   const Result<bool> orphaned = is_orphaned();
+  if (last && orphaned.ok() && (!progress_ || progress_->frames_left() != 0)) {
+    last->add_wal(files_.wal, orphaned.value() ? progress_->header.anchor() : state_.current().anchor);
+  }
   release_locks();
   Status disposed = orphaned.ok() ? Status() : orphaned.error();
   if (orphaned.ok() && orphaned.value()) disposed = empty_wal();

@@ -10,6 +10,7 @@
 #include <functional>
 #include <optional>
 
+#include "db/apply/last_state.h"
 #include "db/state/committed_state.h"
 #include "sqlite/wal_pin.h"
 
@@ -27,7 +28,8 @@ class OrphanedWal {
       : state_(state), env_(state.env), paths_(state.paths), files_(files) {}
 
   // Calls `release_locks`, which ends the node's locks on these files. A failure is logged.
-  void dispose(const std::function<void()>& release_locks) REQUIRES(capture_mutex);
+  // `last`, unless it is null, first gets the commits that the file lacks.
+  void dispose(const std::function<void()>& release_locks, LastState* last) REQUIRES(capture_mutex);
 
  private:
   Result<bool> is_orphaned() REQUIRES(capture_mutex);

@@ -41,6 +41,11 @@ class Parking::Locks {
     TRY(shm_file->try_lock(kDmsByte, 1, LockKind::kShared));
     TRY(shm_file->try_lock(role_lock, 1, LockKind::kShared));
     database_mapping_ = TRY(database_file->map(0, 1, false));
+    if (role_lock != kWalWriteLock) {
+      // Only address space, of which there may be too little.
+      Result<std::unique_ptr<Mapping>> whole = database_file->map(0, TRY(database_file->info()).size_bytes, false);
+      if (whole.ok()) database_mapping_ = std::move(whole).value();
+    }
     shm_mapping_ = TRY(shm_file->map(0, 1, false));
     database = TRY(database_file->info());
     shm = TRY(shm_file->info());
@@ -49,6 +54,8 @@ class Parking::Locks {
   }
 
   std::string database_path() { return path_of_mapping(database_mapping_->data()); }
+  // The lock on the database's file goes with it.
+  std::unique_ptr<Mapping> take_database() { return std::move(database_mapping_); }
 
   FileInfo database;
   FileInfo wal;
@@ -105,24 +112,32 @@ Status Parking::end() {
   if (!TRY(are_files_changed()) && !state_.control().sums_in_doubt) {
     ended = state_.is_replica ? end_as_replica() : end_as_primary();
   } else if (!state_.is_replica) {
-    TRY(dispose_of_wal());
+    TRY(let_go());
   }
   if (ended.ok() || ended.error().code() == ErrorCode::kDiverged) locks_.reset();
   return ended;
 }
 
-Status Parking::dispose_of_wal() {
+// As Checkpointer::let_go().
+Status Parking::let_go() {
   const std::unique_ptr<File> wal = TRY(env_.files.open_if_there(paths_.wal(), OpenMode::kReadWrite));
   const std::unique_ptr<File> shm = TRY(env_.files.open_if_there(paths_.shm(), OpenMode::kReadWrite));
-  if (!wal || !shm || !TRY(wal->info()).is_same_file(locks_->wal) || !TRY(shm->info()).is_same_file(locks_->shm)) {
-    return {};
-  }
+  const bool has_wal =
+      wal && shm && TRY(wal->info()).is_same_file(locks_->wal) && TRY(shm->info()).is_same_file(locks_->shm);
   const FileInfo as_left = locks_->database;
   const Result<std::unique_ptr<File>> moved = env_.files.open(locks_->database_path(), OpenMode::kReadWrite);
   const bool is_found = moved.ok() && TRY(moved.value()->info()).is_same_file(as_left);
-  OrphanedWal(state_,
-              {.wal = *wal, .shm = *shm, .database = is_found ? moved.value().get() : nullptr, .as_left = as_left})
-      .dispose([this]() NO_THREAD_SAFETY_ANALYSIS { locks_.reset(); });
+  const bool is_unlinked = !is_found && (change_ == FileChange::kRemoved || change_ == FileChange::kReplaced);
+  const std::unique_ptr<Mapping> content = is_unlinked ? locks_->take_database() : nullptr;
+  LastState last(state_, LastState::cause_of_unlink(state_));
+  if (has_wal) {
+    OrphanedWal(state_,
+                {.wal = *wal, .shm = *shm, .database = is_found ? moved.value().get() : nullptr, .as_left = as_left})
+        .dispose([this]() NO_THREAD_SAFETY_ANALYSIS { locks_.reset(); }, content ? &last : nullptr);
+  }
+  if (content && content->size() == as_left.size_bytes) {
+    last.keep_content(ByteView(content->data(), content->size()), as_left.permissions());
+  }
   return {};
 }
 

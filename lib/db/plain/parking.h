@@ -3,6 +3,7 @@
 // An open-file-description lock lasts as long as anything refers to its description, and a mapping does. So an evicted
 // database keeps two mappings that are never touched. On a primary they hold the locks of the pin (sqlite/wal_pin.h),
 // and applications go on committing. On a replica they hold WAL_WRITE, and applications cannot.
+// A primary maps the whole file, so that it can still keep the last state of a file that is unlinked.
 //
 // Thread rule: under the capture mutex.
 #pragma once
@@ -37,7 +38,7 @@ class Parking {
  private:
   class Locks;
   Result<bool> are_files_changed() REQUIRES(capture_mutex);
-  Status dispose_of_wal() REQUIRES(capture_mutex);
+  Status let_go() REQUIRES(capture_mutex);
   Status end_as_primary() REQUIRES(capture_mutex);
   Status end_as_replica() REQUIRES(capture_mutex);
 

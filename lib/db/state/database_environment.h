@@ -23,6 +23,8 @@
 
 namespace litefs {
 
+class DeletedStates;
+
 // A state that a database has come to.
 struct TransactionInfo {
   Position position;
@@ -106,6 +108,10 @@ struct DatabaseEnvironment {
   std::function<void()> make_room{};
   // Applications lock other files than the real ones, as on a mount: the node keeps everybody from these.
   bool locked_elsewhere = false;
+  // Applications can make files in DATA/db themselves, also while no node runs.
+  bool shares_directory = false;
+  // Keeps the last states of deleted databases (db/apply/deleted_states.h). Null: none are kept.
+  std::shared_ptr<DeletedStates> deleted{};
   // The node can open files whatever their mode.
   bool is_root = true;
   // Applications use the real files with their own SQLite, and tell the node nothing (docs/internals/serve.md). Null:

@@ -43,6 +43,8 @@ class DatabasePaths {
   std::string prepared() const { return meta_ + "/prepared"; }
   // There while an application copies a file onto the mount that is to become the database.
   std::string copying() const { return meta_ + "/copying"; }
+  // There while the database's file is missing (missing_file.h).
+  std::string missing() const { return meta_ + "/missing"; }
   // There for a moment, to see whether there is room.
   std::string room() const { return meta_ + "/room"; }
   // A copy that is being loaded, until it is published.

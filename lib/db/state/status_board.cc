@@ -47,10 +47,16 @@ void StatusBoard::set_state(DatabaseState state, const std::string& detail) {
   env_.observer.changed(name_);
 }
 
-void StatusBoard::reopen() {
+void StatusBoard::set_missing() {
+  MutexLock lock(mutex_);
+  info_.is_missing = true;
+}
+
+void StatusBoard::reopen(DatabaseState state) {
   {
     MutexLock lock(mutex_);
-    info_.state = DatabaseState::kReady;
+    info_.state = state;
+    info_.is_missing = false;
     info_.detail = "";
   }
   env_.observer.changed(name_);

@@ -24,6 +24,7 @@ struct DatabaseInfo {
   Position received;  // in its log; perhaps not applied, or not committed yet
   DatabaseState state = DatabaseState::kOpening;
   std::string detail;
+  bool is_missing = false;  // it is stopped for lack of its file (db/lifecycle/missing_file.h)
   uint64_t log_bytes = 0;
   uint64_t commits = 0;                    // made on this node since its start
   std::optional<Permissions> permissions;  // of its file, on a primary; nothing: it has had none
@@ -48,7 +49,8 @@ class StatusBoard {
 
   // A stopped database stays stopped, but for reopen().
   void set_state(DatabaseState state, const std::string& detail);
-  void reopen();
+  void reopen(DatabaseState state = DatabaseState::kReady);
+  void set_missing();  // until reopen()
   // Is shown beside the state, which stays: empty, or until the next change of state.
   void set_detail(const std::string& text);
   // Stays until it is set anew, or the database is deleted or another one. Is logged where it is news.

@@ -63,7 +63,7 @@ void RoleMachine::look_for_lost_transactions() {
     // One that is not started may have more than its log says, and takes nothing now.
     const auto takes = [this](const auto& wanted) {
       const std::shared_ptr<Database> database = parts_.store.find(wanted.first);
-      return !database || database->state() == DatabaseState::kReady;
+      return !database || database->state() == DatabaseState::kReady || database->info().is_missing;
     };
     if (std::any_of(positions.begin(), positions.end(), takes)) ahead.push_back(url);
   }

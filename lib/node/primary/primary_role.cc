@@ -20,12 +20,12 @@ class DatabaseLogHold final : public LogHold {
 };
 
 // Nothing: a database without a transaction, which replicas need not know. One that is not ready is there whatever it
-// says of itself. A stopped one whose own files tell no position gets that of a lost database (survey.h), since
+// says of itself. A stopped one without its file, or without a position, gets that of a lost database (survey.h), since
 // position zero would say that the node has never had it.
 std::optional<PrimaryDatabase> describe(const DatabaseInfo& info) {
   const bool readable = info.state == DatabaseState::kReady;
   if (readable && (info.id.value == 0 || info.received.txid.value == 0)) return std::nullopt;
-  const bool is_unknown = info.state == DatabaseState::kStopped && info.received.txid.value == 0;
+  const bool is_unknown = info.state == DatabaseState::kStopped && (info.is_missing || info.received.txid.value == 0);
   const bool has_commits = info.diverged && info.diverged->has_commits && info.received == info.position;
   return PrimaryDatabase{.name = info.name,
                          .id = info.id,

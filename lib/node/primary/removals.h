@@ -1,9 +1,6 @@
-// Databases whose files applications remove past the node: by unlink() below DATA/db, where there is no mount that sees
-// it. Each is a deletion, which the replicas get.
+// Finds the databases whose files have gone past the running node: a change of a directory shows that names in it may
+// have gone. Removal::take_removal() decides whether that is a deletion.
 //
-// While the node runs, a change of a directory shows that names in it may have gone. At a start a file that is missing
-// was removed, too, unless all of DATA/db is another directory than the last time: then a volume is not mounted, or a
-// copy is not whole, and nothing may be deleted for it.
 // Thread rule: one thread at a time.
 #pragma once
 
@@ -19,12 +16,7 @@ namespace litefs {
 
 class Removals {
  public:
-  Removals(FileSystem& files, Clock& clock, const std::string& data_dir)
-      : files_(files), clock_(clock), root_(data_dir + "/db"), note_(data_dir + "/db-directory") {}
-
-  // Whether DATA/db is the directory that remember_directory() has seen last.
-  bool is_same_directory();
-  Status remember_directory();
+  Removals(FileSystem& files, Clock& clock) : files_(files), clock_(clock) {}
 
   // Records the deletion of each of `databases` whose file has gone, by `take`, which answers whether there is nothing
   // left to do for it. Its second argument: when the file was there for the last time, in ns since 1970.
@@ -36,6 +28,8 @@ class Removals {
     int64_t mtime_ns = 0;
     int64_t complete_ns = 0;  // when no file was missing there, with a margin for the kernel's clock ticks
     bool settled = false;     // a later change shows in mtime_ns
+    uint64_t inode = 0;
+    bool is_other = false;  // than at the look before
     bool look = false;
     bool missing = false;  // a file, at the last look
   };
@@ -43,8 +37,6 @@ class Removals {
 
   FileSystem& files_;
   Clock& clock_;
-  const std::string root_;
-  const std::string note_;
   std::map<std::string, Directory> directories_;  // of the databases, by path
 };
 

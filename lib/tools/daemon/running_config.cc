@@ -18,7 +18,8 @@ namespace {
 using KeyValues = std::map<std::string, std::string>;
 
 bool is_reloaded(const std::string& key) {
-  return key.starts_with("log.") || key.starts_with("data.retention") || key.starts_with("security.");
+  return key.starts_with("log.") || key.starts_with("data.retention") || key.starts_with("data.deleted-retention") ||
+         key.starts_with("security.");
 }
 
 // The keys that differ, with commas: those that a reload takes, or the others.

@@ -1,0 +1,131 @@
+#include "db/apply/deleted_states.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "db/state/directories.h"
+
+namespace litefs {
+namespace {
+
+// Deleted states leave a twentieth of the disk free, or this much if that is less.
+constexpr uint64_t kDiskMarginBytesMax = uint64_t{1} << 30;
+constexpr uint64_t kDiskMarginParts = 20;
+
+}  // namespace
+
+std::string deleted_directory(const std::string& data_dir) { return data_dir + "/deleted"; }
+std::string deleted_key(const LostState& state) { return hex16(state.database_id.value) + "-" + state.id(); }
+
+Result<LostStates> list_deleted_states(FileSystem& files, const std::string& data_dir) {
+  if (!TRY(files.exists(data_dir + "/meta"))) {
+    return Error(ErrorCode::kNotFound, data_dir + " is no node's data directory");
+  }
+  LostStates states;
+  TRY(read_manifests(files, deleted_directory(data_dir), states));
+  std::erase_if(states.entries, [&](const LostStates::Entry& entry) { return !files.info(entry.image_path).ok(); });
+  std::stable_sort(states.entries.begin(), states.entries.end(),
+                   [](const auto& a, const auto& b) { return a.state.kept_wall_ms < b.state.kept_wall_ms; });
+  return states;
+}
+
+Status DeletedStates::open() {
+  if (!TRY(files_.exists(directory_))) return {};
+  for (const std::string& file : TRY(files_.list(directory_))) {
+    const std::string key = file.substr(0, file.find('.'));
+    if (!TRY(files_.exists(lost_image_path(directory_, key)))) remove_files(key);
+  }
+  const LostStates states = TRY(list_deleted_states(files_, data_dir_));
+  for (const LostStates::Entry& entry : states.entries) add(entry.state);
+  trim();
+  return {};
+}
+
+void DeletedStates::set_limits(const Limits& limits) {
+  MutexLock lock(mutex_);
+  limits_ = limits;
+}
+
+bool DeletedStates::is_on() {
+  MutexLock lock(mutex_);
+  return limits_.age_ms != 0 && limits_.size_bytes != 0;
+}
+
+Status DeletedStates::admit(uint64_t size_bytes, uint64_t wanted_bytes) {
+  {
+    MutexLock lock(mutex_);
+    if (size_bytes > limits_.size_bytes) {
+      return Error(ErrorCode::kNoSpace, "it is larger than data.deleted-retention-size");
+    }
+  }
+  if (lacking_bytes(wanted_bytes) <= size_bytes_) trim(wanted_bytes);
+  if (lacking_bytes(wanted_bytes) != 0) return Error(ErrorCode::kNoSpace, "the disk has too little room");
+  if (TRY(files_.exists(directory_))) return {};
+  TRY(make_private_directory(files_, directory_));
+  return files_.sync_directory(data_dir_);
+}
+
+void DeletedStates::add(const LostState& state) {
+  Entry entry{.key = deleted_key(state), .database = state.database, .kept_wall_ms = state.kept_wall_ms};
+  for (const char* suffix : {"", "-wal", "-journal"}) {
+    const Result<FileInfo> file = files_.info(lost_image_path(directory_, entry.key) + suffix);
+    if (file.ok()) entry.size_bytes += file.value().size_bytes;
+  }
+  MutexLock lock(mutex_);
+  size_bytes_ += entry.size_bytes;
+  entries_.push_back(std::move(entry));
+}
+
+// The next start removes what stays.
+void DeletedStates::remove_files(const std::string& key) {
+  for (const char* suffix : {".db", ".db-wal", ".db-shm", ".db-journal", ".db-part", ".manifest"}) {
+    static_cast<void>(files_.remove_if_there(directory_ + "/" + key + suffix).ok());
+  }
+}
+
+void DeletedStates::trim(uint64_t wanted_bytes) {
+  if (is_empty()) return;
+  MutexLock lock(mutex_);
+  // Asked once: some file systems show freed blocks only later.
+  uint64_t lacking = lacking_bytes(wanted_bytes);
+  for (auto entry = entries_.begin(); entry != entries_.end();) {
+    const bool is_old = clock_.wall_ms() - entry->kept_wall_ms >= limits_.age_ms;
+    if (!is_old && lacking == 0 && size_bytes_ <= limits_.size_bytes) return;
+    if (is_being_read()) return;
+    remove_files(entry->key);
+    log_.info("the last state of a deleted database is removed")
+        .kv("database", entry->database)
+        .kv("for", is_old         ? "its age"
+                   : lacking != 0 ? "room on the disk"
+                                  : "the size limit");
+    lacking -= std::min(lacking, entry->size_bytes);
+    size_bytes_ -= entry->size_bytes;
+    entry = entries_.erase(entry);
+  }
+}
+
+uint64_t DeletedStates::lacking_bytes(uint64_t wanted_bytes) {
+  const Result<std::unique_ptr<File>> disk = files_.open(data_dir_ + "/.", OpenMode::kReadOnly);
+  if (!disk.ok()) return 0;
+  const Result<uint64_t> capacity = disk.value()->capacity_bytes();
+  const Result<uint64_t> free_bytes = disk.value()->free_bytes();
+  if (!capacity.ok() || !free_bytes.ok() || capacity.value() == 0) return 0;
+  const uint64_t needed_bytes = wanted_bytes + std::min(kDiskMarginBytesMax, capacity.value() / kDiskMarginParts);
+  return needed_bytes - std::min(needed_bytes, free_bytes.value());
+}
+
+bool DeletedStates::is_being_read() {
+  const Result<std::unique_ptr<File>> directory = files_.open(directory_, OpenMode::kReadOnly);
+  if (!directory.ok()) return false;
+  const Result<bool> is_locked = directory.value()->is_locked(0, 1);
+  return is_locked.ok() && is_locked.value();
+}
+
+Result<std::unique_ptr<File>> hold_deleted_states(FileSystem& files, const std::string& data_dir) {
+  std::unique_ptr<File> directory = TRY(files.open_if_there(deleted_directory(data_dir), OpenMode::kReadOnly));
+  if (directory) TRY(directory->try_lock(0, 1, LockKind::kShared));
+  return directory;
+}
+
+}  // namespace litefs

@@ -1,0 +1,36 @@
+#include "db/files/file_place.h"
+
+#include <memory>
+#include <string>
+
+#include "env/birth_time.h"
+
+namespace litefs {
+
+void FilePlace::note_found() {
+  note();
+  // A note that stays only makes the next start look at the file's content.
+  if (files_.info(paths_.missing()).ok()) static_cast<void>(files_.remove(paths_.missing()).ok());
+}
+
+std::optional<FilePlace::Identity> FilePlace::find() const {
+  // The dot follows a symbolic link.
+  const Result<std::unique_ptr<File>> root = files_.open_if_there(paths_.root() + "/.", OpenMode::kReadOnly);
+  if (!root.ok()) return std::nullopt;
+  if (!root.value()) return Identity();
+  const Result<FileInfo> info = root.value()->info();
+  if (!info.ok()) return std::nullopt;
+  // overlayfs makes a directory anew at the first write below it, and keeps only its number.
+  const int64_t birth_ns = is_on_overlay(*root.value()) ? 0 : birth_time_ns(*root.value());
+  Identity found{info.value().inode, birth_ns, info.value().device};
+  for (std::string path = directory_of(paths_.database()); path.size() > paths_.root().size();
+       path = directory_of(path)) {
+    if (const Result<FileInfo> directory = files_.info(path + "/."); directory.ok()) {
+      found.device = directory.value().device;
+      break;
+    }
+  }
+  return found;
+}
+
+}  // namespace litefs

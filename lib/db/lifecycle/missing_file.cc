@@ -1,0 +1,126 @@
+#include "db/lifecycle/missing_file.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+
+#include "env/birth_time.h"
+
+namespace litefs {
+namespace {
+
+constexpr size_t kChecksumDigits = 16;
+
+// The root of an empty table or index (SQLite's file format, section 1.6). It is the same in every database.
+bool is_empty_leaf(ByteView page) { return (page[0] == 0x0d || page[0] == 0x0a) && page[3] == 0 && page[4] == 0; }
+
+}  // namespace
+
+bool MissingFile::is_gone() const {
+  const Result<FileInfo> there = env_.files.info(paths_.database());
+  if (!there.ok()) return there.error().code() == ErrorCode::kNotFound;
+  return S_ISDIR(there.value().mode) || there.value().size_bytes == 0;
+}
+
+// A deletion has its primary's epoch.
+bool MissingFile::is_awaited() {
+  const Position position = state_.received();
+  return position.epoch.value == 0 && position.txid.value != 0 && position.checksum == Checksum();
+}
+
+Result<bool> MissingFile::is_stand_in(const OnDisk& disk, bool was_watched) {
+  const bool was_missing = TRY(env_.files.exists(paths_.missing()));
+  const bool is_expected = state_.current().size_pages != 0 || (was_missing && is_awaited());
+  if (env_.shares_directory && is_expected) {
+    const bool may_be_other = was_missing || files_.place.is_lost() || (!was_watched && TRY(was_made_anew(disk)));
+    if (may_be_other && !TRY(has_known_content(disk))) return true;
+  }
+  files_.place.note_found();
+  return false;
+}
+
+// Inode numbers do not tell: a new file often gets that of the one that was just removed.
+Result<bool> MissingFile::was_made_anew(const OnDisk& disk) {
+  const ControlState& control = state_.control();
+  // An emptied file keeps its time of birth, but SQLite counts its changes from the beginning.
+  const std::optional<DatabaseHeader> header = TRY(files_.read_header());
+  const bool counts_anew = header && control.clean_mtime_ns != 0 && header->change_counter < control.change_counter;
+  if (counts_anew && disk.size_pages < control.current.size_pages) return true;
+  // A file that the node has made itself was moved out of its own directory.
+  int64_t known_ns = std::max(control.clean_mtime_ns, TRY(env_.files.info(paths_.meta())).mtime_ns);
+  const std::optional<LogEntryInfo> last = state_.log().last();
+  if (last && !control.applied_last) known_ns = std::max(known_ns, (last->wall_ms + 1) * 1'000'000);
+  if (birth_time_ns(*files_.file) <= known_ns) return false;
+  // In a copy of the data directory all files are new.
+  return birth_time_ns(*TRY(env_.files.open(paths_.control(), OpenMode::kReadOnly))) <= known_ns;
+}
+
+// Whether the files hold one of the database's states, or most of its last one.
+Result<bool> MissingFile::has_known_content(const OnDisk& disk) {
+  const ControlPoint& current = state_.current();
+  // SQLite removes the WAL that it finds beside an empty file.
+  if (disk.end.frame != 0 && disk.end.salts == current.anchor.salts) return true;
+  Checksum sum;
+  Pgno same_pages = 0;
+  Bytes page(disk.page_size);
+  const uint64_t pages_max = TRY(files_.file->info()).size_bytes / disk.page_size + disk.end.frame + 1;
+  for (Pgno pgno = 1; pgno <= std::min<uint64_t>(disk.size_pages, pages_max); ++pgno) {
+    if (pgno == lock_page(disk.page_size)) continue;
+    TRY(disk.read(pgno, page));
+    if (pgno == 1) mask_local_bytes(page);
+    const Checksum hash = page_hash(pgno, page);
+    sum ^= hash;
+    if (pgno != 1 && pgno <= current.size_pages && hash == state_.sums().get(pgno) && !is_empty_leaf(page))
+      ++same_pages;
+  }
+  return same_pages > current.size_pages / 2 ? Result<bool>(true) : has_had(sum);
+}
+
+Result<bool> MissingFile::has_had(Checksum checksum) {
+  if (checksum == state_.current().position.checksum) return true;
+  const Result<Bytes> noted = env_.files.read_all(paths_.missing(), kChecksumDigits);
+  if (noted.ok() && std::string(noted.value().begin(), noted.value().end()) == hex16(checksum.value)) return true;
+  const std::optional<Position> oldest = TRY(state_.log().oldest_before());
+  if (!oldest) return false;
+  const std::unique_ptr<LogCursor> cursor = TRY(state_.log().read_after(*oldest));
+  bool is_in_log = oldest->checksum == checksum;
+  while (!is_in_log && TRY(cursor->next())) is_in_log = cursor->info().position.checksum == checksum;
+  // A new file with the application's schema may be one of the database's first states. So the start must go by the
+  // content, and apply the rest of the log.
+  if (is_in_log) state_.doubt_sums();
+  return is_in_log;
+}
+
+Error MissingFile::error() const {
+  const char* what = !is_gone()                                ? " is another file than the node has left"
+                     : env_.files.info(paths_.database()).ok() ? " is empty"
+                                                               : " is gone";
+  return {ErrorCode::kNotFound, paths_.database() + what + ", but the database was not deleted"};
+}
+
+void MissingFile::note() {
+  if (state_.current().size_pages == 0) return;
+  const std::string checksum = hex16(state_.current().position.checksum.value);
+  const Status noted = env_.files.write_atomically(paths_.missing(), as_bytes(checksum));
+  if (!noted.ok()) env_.log.warning("cannot note a missing file").kv("database", paths_.name()).error(noted.error());
+}
+
+Error MissingFile::stop() {
+  note();
+  static_cast<void>(state_.log().sync().ok());  // the node's stop passes over this database
+  files_.close();
+  state_.started = false;
+  state_.resting = false;
+  state_.awake = true;
+  if (env_.holds_files) env_.holds_files(paths_.name(), true);
+  state_.status.set_missing();
+  const std::string& name = paths_.name();
+  return state_.stop_with({ErrorCode::kNotFound,
+                           error().message() + ". Start the node again while a replica has it, or after you have put " +
+                               "the file back; or run 'litefs restore -into-cluster --force " + name +
+                               "', 'litefs import FILE " + name + "' or 'litefs delete " + name + "'"});
+}
+
+}  // namespace litefs
