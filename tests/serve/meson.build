@@ -13,5 +13,6 @@ if get_option('b_sanitize') == 'none'
   with_extension = web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + extension_env}
   test('serve-mixed', python, args: [files('mixed_test.py'), '--medium'], kwargs: with_extension)
   test('recovery', python, args: [files('recovery_test.py'), '--medium'], kwargs: with_extension)
+  test('missing-files', python, args: [files('missing_test.py'), '--medium'], kwargs: with_extension)
   test('other-users', python, args: files('other_users_test.py'), kwargs: with_extension)
 endif

@@ -1,7 +1,6 @@
 #include "tools/backup/restore_cluster.h"
 
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -13,8 +12,8 @@
 #include "node/admin/local_requests.h"
 #include "tools/backup/node_backup.h"
 #include "tools/backup/restore_target.h"
-#include "tools/client/effective_user.h"
 #include "tools/transfer/http_transfer.h"
+#include "tools/transfer/reimport.h"
 #include "web/answers.h"
 
 namespace litefs {
@@ -22,7 +21,6 @@ namespace {
 
 // Of SQLite's header. An import always changes it.
 constexpr uint64_t kSchemaCookieOffset = 40;
-constexpr mode_t kImportedMode = 0644;
 
 struct SchemaAtTransaction {
   Position position;
@@ -89,13 +87,7 @@ class ClusterRestore {
     node_store_ = TRY(backup_url_of(context_.node, until_interrupted(context_)));
     live_ = TRY(live_positions(context_.node, request_.restore.name));
     if (context_.node.is_remote()) return {};
-    const Json status = TRY(parse_answer(TRY(context_.node.status(NodeClient::no_databases())).text));
-    if (const std::string mount = status["mount"].text(); !mount.empty()) {
-      // Where the mount cannot be seen, the import says so.
-      if (TRY(files_.exists(mount + "/.lag"))) databases_dir_.path = mount;
-    } else {
-      databases_dir_.path = context_.node.data_dir() + "/db";
-    }
+    databases_dir_ = TRY(find_databases_directory(files_, context_.node));
     return {};
   }
 
@@ -177,7 +169,6 @@ class ClusterRestore {
     return {};
   }
 
-  // An import makes no folders, and knows nothing of the permissions that the database had.
   Status import_new(const ImportRequest& import, const std::optional<Permissions>& permissions) {
     const mode_t mode = permissions ? permissions->mode : kImportedMode;
     if (databases_dir_.path.empty()) {
@@ -187,26 +178,9 @@ class ClusterRestore {
       }
       return {};
     }
-    const std::unique_ptr<FileSystem> place = posix_file_system(nullptr, databases_dir_);
-    const std::string path = databases_dir_.path + "/" + import.name;
-    TRY(make_folders_as_node(*place, directory_of(path)));
-    const mode_t umask_before = umask(077 & ~mode);
-    const Status imported = import_file(import);
-    umask(umask_before);
-    TRY(imported);
-    if (!permissions) return {};
-    if (const Status set = place->set_owner(path, permissions->uid, permissions->gid, mode); !set.ok()) {
-      report_.warnings.push_back(import.name + " lacks the owner or the mode that it had: " + set.error().message());
-    }
+    std::string warning = TRY(reimport_database(files_, import, databases_dir_, permissions, context_));
+    if (!warning.empty()) report_.warnings.push_back(std::move(warning));
     return {};
-  }
-
-  // The import writes as the node's user.
-  Status make_folders_as_node(FileSystem& place, const std::string& path) {
-    const FileInfo socket = TRY(files_.info(context_.node.data_dir() + "/" + kStatusSocketName));
-    std::unique_ptr<EffectiveUser> node_user;
-    if (geteuid() == 0 && socket.uid != 0) node_user = TRY(EffectiveUser::become(socket.uid, socket.gid));
-    return place.make_directories(path);
   }
 
   // The databases are restored by now, so whatever fails here is only a warning.

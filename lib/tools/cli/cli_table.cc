@@ -384,9 +384,35 @@ CliCommand delete_entry() {
           .summary = "delete a database, here and on the replicas",
           .forms = {"NAME"},
           .about = R"(Deletes the database NAME, on the primary and so on every node. Nobody may have it open:
-who has is named. It works for a database that is stopped, too.)",
+who has is named. It works for a database that is stopped, too. 'litefs undelete' brings it back.)",
           .terms = {kConfigFlag, kDataFlag, kJsonFlag},
           .run = delete_command};
+}
+
+CliCommand deleted_entry() {
+  return {.name = "deleted",
+          .summary = "list the kept states of deleted databases",
+          .forms = {""},
+          .about = R"(Each node keeps the last state of a database that is deleted, or replaced by another file,
+within data.deleted-retention (a day) and data.deleted-retention-size. This lists those states, oldest first.
+The node may run or not.)",
+          .terms = {kConfigFlag, kDataFlag, kJsonFlag},
+          .run = deleted_command};
+}
+
+CliCommand undelete_entry() {
+  return {.name = "undelete",
+          .summary = "bring a deleted database back",
+          .forms = {"NAME [ID]", "--all"},
+          .about = R"(Imports the newest state that 'litefs deleted' lists for the database NAME, or the state ID,
+with the owner and mode that it had. Run it on the primary.)",
+          .terms = {{"--all", "bring back every listed database that does not exist"},
+                    {"--force", "if NAME exists, delete it first; its state is kept like any other"},
+                    kWaitFlag,
+                    kConfigFlag,
+                    kDataFlag,
+                    kJsonFlag},
+          .run = undelete_command};
 }
 
 CliCommand migrate_entry() {
@@ -565,11 +591,11 @@ std::string CliCommand::suggest_verb(const std::string& word) const {
 
 std::vector<CliCommand> cli_commands() {
   std::vector<CliCommand> commands = {
-      init_entry(),     mount_entry(),      serve_entry(),   status_entry(),  run_entry(),    list_entry(),
-      position_entry(), wait_entry(),       events_entry(),  log_entry(),     doctor_entry(), verify_entry(),
-      lost_entry(),     import_entry(),     export_entry(),  restore_entry(), backup_entry(), delete_entry(),
-      migrate_entry(),  promote_entry(),    handoff_entry(), cluster_entry(), secret_entry(), token_entry(),
-      config_entry(),   completion_entry(), version_entry(), help_entry()};
+      init_entry(),     mount_entry(),    serve_entry(),   status_entry(),     run_entry(),     list_entry(),
+      position_entry(), wait_entry(),     events_entry(),  log_entry(),        doctor_entry(),  verify_entry(),
+      lost_entry(),     import_entry(),   export_entry(),  restore_entry(),    backup_entry(),  delete_entry(),
+      deleted_entry(),  undelete_entry(), migrate_entry(), promote_entry(),    handoff_entry(), cluster_entry(),
+      secret_entry(),   token_entry(),    config_entry(),  completion_entry(), version_entry(), help_entry()};
   for (CliCommand& command : commands) {
     const CliTerm* url = command.flag("url");
     if (url)

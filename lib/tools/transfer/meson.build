@@ -7,4 +7,6 @@ tools_sources += files(
   'import_source.cc',
   'migrate.cc',
   'migrate_to_litefs.cc',
+  'reimport.cc',
+  'undelete.cc',
 )

@@ -3,6 +3,8 @@
 #include <ctime>
 
 #include "base/json_writer.h"
+#include "base/text_table.h"
+#include "db/apply/deleted_states.h"
 #include "node/status/status.h"
 
 namespace litefs {
@@ -84,6 +86,26 @@ Result<int> lost_command(CliCall& call) {
   }
   const LostStates states = TRY(list_lost_states(*files, data_dir));
   call.out() << (call.has("json") ? lost_as_json(states) : lost_as_text(states)) << std::flush;
+  for (const Error& error : states.unreadable) call.err() << "litefs: " << error.message() << std::endl;
+  return states.unreadable.empty() ? 0 : kExitFailure;
+}
+
+Result<int> deleted_command(CliCall& call) {
+  if (!call.words().empty()) return call.wrong("unexpected '" + call.words()[0] + "'");
+  const std::string data_dir = TRY(call.data_dir());
+  const LostStates states = TRY(list_deleted_states(*posix_file_system(), data_dir));
+  Table table({"DATABASE", "WAS", "AT", "SIZE", "ID"});
+  JsonWriter json;
+  json.begin_object().key("deleted").begin_array();
+  for (const auto& [state, image_path] : states.entries) {
+    table.row({printable(state.database), printable(state.why), utc(state.kept_wall_ms), size_text(state.size_bytes()),
+               state.id()});
+    json.begin_object().key("database").value(state.database).key("id").value(state.id());
+    json.key("kept_at_ms").value(state.kept_wall_ms).key("why").value(state.why);
+    json.key("bytes").value(state.size_bytes()).key("image").value(image_path).end_object();
+  }
+  const std::string text = states.entries.empty() ? "this node keeps no state of a deleted database\n" : table.text();
+  call.out() << (call.has("json") ? json.end_array().end_object().take() : text) << std::flush;
   for (const Error& error : states.unreadable) call.err() << "litefs: " << error.message() << std::endl;
   return states.unreadable.empty() ? 0 : kExitFailure;
 }

@@ -1,4 +1,5 @@
 // `litefs lost`: the states that a node kept before they were overwritten (db/apply/lost_state.h).
+// `litefs deleted`: those of databases that were deleted (db/apply/deleted_states.h).
 // Thread rule: the main thread.
 #pragma once
 
@@ -17,5 +18,6 @@ std::string lost_as_text(const LostStates& lost);
 std::string lost_as_json(const LostStates& lost);
 
 Result<int> lost_command(CliCall& call);
+Result<int> deleted_command(CliCall& call);
 
 }  // namespace litefs

@@ -6,6 +6,7 @@
 #include "tools/transfer/http_transfer.h"
 #include "tools/transfer/import.h"
 #include "tools/transfer/migrate.h"
+#include "tools/transfer/undelete.h"
 
 namespace litefs {
 
@@ -36,6 +37,21 @@ Result<int> delete_command(CliCall& call) {
   if (call.words().size() != 1) return call.wrong("delete takes a database's name");
   return call.work(call.out(), [&](FileSystem& files, CommandContext& context) {
     return delete_database(files, call.words()[0], context);
+  });
+}
+
+Result<int> undelete_command(CliCall& call) {
+  const std::vector<std::string>& words = call.words();
+  const bool has_name = !words.empty() && !words[0].empty();
+  if (call.has("all") ? !words.empty() : !has_name || words.size() > 2) {
+    return call.wrong("undelete takes a database's name, or --all");
+  }
+  TRY(call.exclude({"all", "force"}));
+  UndeleteRequest request{
+      .name = has_name ? words[0] : "", .id = words.size() == 2 ? words[1] : "", .force = call.has("force")};
+  request.wait = TRY(call.duration("wait", request.wait));
+  return call.work(call.out(), [&](FileSystem& files, CommandContext& context) {
+    return undelete_databases(files, request, context);
   });
 }
 

@@ -8,6 +8,7 @@ namespace litefs {
 Result<int> import_command(CliCall& call);
 Result<int> export_command(CliCall& call);
 Result<int> delete_command(CliCall& call);
+Result<int> undelete_command(CliCall& call);
 Result<int> migrate_command(CliCall& call);
 
 }  // namespace litefs

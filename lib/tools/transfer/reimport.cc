@@ -1,0 +1,47 @@
+#include "tools/transfer/reimport.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <memory>
+
+#include "node/admin/local_requests.h"
+#include "tools/client/effective_user.h"
+
+namespace litefs {
+namespace {
+
+// The import writes as the node's user.
+Status make_folders_as_node(FileSystem& place, const std::string& path, const NodeClient& node) {
+  const FileInfo socket = TRY(place.info(node.data_dir() + "/" + kStatusSocketName));
+  std::unique_ptr<EffectiveUser> node_user;
+  if (geteuid() == 0 && socket.uid != 0) node_user = TRY(EffectiveUser::become(socket.uid, socket.gid));
+  return place.make_directories(path);
+}
+
+}  // namespace
+
+Result<SharedDirectory> find_databases_directory(FileSystem& files, NodeClient& node) {
+  const Json status = TRY(parse_answer(TRY(node.status(NodeClient::no_databases())).text));
+  const std::string mount = status["mount"].text();
+  if (mount.empty()) return SharedDirectory{.path = node.data_dir() + "/db"};
+  return SharedDirectory{.path = TRY(files.exists(mount + "/.lag")) ? mount : ""};
+}
+
+Result<std::string> reimport_database(FileSystem& files, const ImportRequest& request, const SharedDirectory& directory,
+                                      const std::optional<Permissions>& permissions, CommandContext& context) {
+  const mode_t mode = permissions ? permissions->mode : kImportedMode;
+  const std::unique_ptr<FileSystem> place = posix_file_system(nullptr, directory);
+  const std::string path = directory.path + "/" + request.name;
+  // If the mount cannot be seen, the import says so.
+  if (!directory.path.empty()) TRY(make_folders_as_node(*place, directory_of(path), context.node));
+  const mode_t umask_before = umask(077 & ~mode);
+  Result<std::string> imported = import_database(files, request, context);
+  umask(umask_before);
+  if (!imported.ok()) return imported;
+  if (!permissions || directory.path.empty()) return std::string();
+  const Status set = place->set_owner(path, permissions->uid, permissions->gid, mode);
+  return set.ok() ? "" : request.name + " lacks the owner or the mode that it had: " + set.error().message();
+}
+
+}  // namespace litefs

@@ -1,0 +1,223 @@
+"""A file that is missing has not been deleted, and a deletion can be undone, with each front end."""
+
+import json
+import os
+import shutil
+import signal
+
+from any_node import AnyNode
+from served import CREATE, WAL, ServeCase, insert, make_primary, primary_of, sandbox, start_all, state_of, until
+import fixture
+
+MB = 1 << 20
+
+
+def filler(megabytes):
+    return f"CREATE TABLE filler AS SELECT randomblob({megabytes * MB})"
+
+
+def remove_files(directory, pattern="app.db*"):
+    for file in sorted(directory.glob(pattern)):
+        file.unlink(missing_ok=True)
+
+
+def until_stopped(node):
+    until(lambda: state_of(node, "app.db").get("state") == "stopped")
+
+
+class Stories:
+    node_class = AnyNode
+
+    def started(self, count, lease="static", **sections):
+        """The first node is the primary, and all have app.db with the row 1."""
+        nodes = start_all([node.use(self.way) for node in self.cluster(count, lease, start=False, **sections)])
+        if lease != "static":
+            make_primary(nodes[0])
+        nodes[0].write("app.db", WAL, CREATE, insert(1))
+        for node in nodes:
+            node.until_rows([1])
+            until(lambda: node.position("app.db"))
+        return nodes
+
+    def small_disk(self, node, megabytes):
+        node.data.mkdir()
+        sandbox.command("mount", "-t", "tmpfs", "-o", f"size={megabytes}m,mode=755", "none", node.data)
+        return node.use(self.way)
+
+    def deleted(self, node):
+        return json.loads(self.succeeds(node, "deleted", "--json"))["deleted"]
+
+    def make_stand_in(self, node):
+        """As an application does that finds no database."""
+        (node.data / "db").mkdir(exist_ok=True)
+        shutil.copyfile(self.plain_file(CREATE, "CREATE TABLE migrations(x)"), node.data / "db/app.db")
+
+    def test_a_static_primary_takes_a_missing_database_from_its_replica(self):
+        primary, replica = self.started(2)
+        losses = [lambda: None, (primary.data / "db/app.db").touch, lambda: shutil.rmtree(primary.data / "db")]
+        for row, loss in enumerate(losses + [lambda: self.make_stand_in(primary)] * (self.way != "mount"), 2):
+            primary.stop()
+            remove_files(primary.data / "db")
+            loss()
+            # The start does not wait long for a replica's answer.
+            while state_of(primary.start(), "app.db").get("state") == "stopped":
+                primary.stop()
+            primary.write("app.db", insert(row))
+            replica.until_rows(range(1, row + 1))
+        self.assertEqual((replica.lost(), self.deleted(replica)), ([], []))
+
+    def test_an_elected_primary_hands_off_and_gets_the_database_back(self):
+        first, *others = nodes = self.started(3, "raft")
+        if self.way == "mount":
+            remove_files(first.data / "db")
+        else:
+            (first.data / "db").rename(self.top / "gone")
+            self.make_stand_in(first)
+        until(lambda: "are put aside" in first.log.read_text() and state_of(first, "app.db").get("state") == "ready")
+        primary_of(others).write("app.db", insert(2))
+        for node in nodes:
+            node.until_rows([1, 2])
+
+    def test_a_single_node_stops_it_until_the_file_is_back(self):
+        for lease in "static", "raft":
+            store, away = f"file://{self.top}/store-{lease}", self.top / lease
+            node, = self.started(1, lease, backup={"url": store})
+            node.stop()
+            (node.data / "db").rename(away)
+            until_stopped(node.start(wait=False))
+            if self.way != "mount":
+                self.make_stand_in(node)
+            node.end(signal.SIGTERM)
+            until_stopped(node.start(wait=False))
+            node.end(signal.SIGTERM)
+            self.succeeds(node, "restore", "-from", store, "app.db", self.top / f"{lease}.db")
+            self.assertEqual(self.rows_in(self.top / f"{lease}.db"), [1])
+            shutil.rmtree(node.data / "db")
+            shutil.copytree(away, node.data / "db")
+            node.start().write("app.db", insert(2))
+            node.until_rows([1, 2])
+
+    def test_the_commands_that_a_missing_database_advises_work(self):
+        node, = self.started(1, backup={"url": f"file://{self.top}/store"})
+        for words, rows in [(["restore", "-into-cluster", "--force"], [1]),
+                            (["import", self.plain_file(CREATE, insert(7))], [7]), (["delete"], None)]:
+            node.stop()
+            shutil.rmtree(node.data / "db")
+            self.assertIn(f"'litefs {words[0]} ", state_of(node.start(), "app.db")["detail"])
+            self.succeeds(node, *words, "app.db")
+            node.until_rows(rows) if rows else self.assertEqual(node.names(), [])
+
+    def test_rm_of_open_and_evicted_databases_is_undone(self):
+        node, = self.started(1)
+        (node.mount / "deep").mkdir()
+        node.write("deep/idle.db", CREATE, insert(5))
+        (node.mount / "deep/idle.db").chmod(0o600)
+        node.stop()
+        before = node.start().position("app.db")
+        node.write("app.db", insert(2))
+        until(lambda: node.position("app.db") != before)
+        remove_files(node.mount, "**/*.db")
+        until(lambda: node.names() == [])
+        shutil.rmtree(node.mount / "deep")
+        node.stop()
+        self.succeeds(node.start(), "undelete", "--all")
+        node.until_rows([1, 2])
+        node.until_rows([5], "deep/idle.db")
+        self.assertEqual((node.mount / "deep/idle.db").stat().st_mode & 0o777, 0o600)
+
+    def test_each_node_keeps_a_deleted_database_and_reports_no_loss(self):
+        primary, replica = nodes = self.started(2)
+        inode = (replica.data / "db/app.db").stat().st_ino
+        self.succeeds(primary, "delete", "app.db")
+        self.assertEqual([os.stat(state["image"]).st_ino for state in until(lambda: self.deleted(replica))], [inode])
+        self.assertIn("not the primary", replica.litefs("undelete", "app.db").stderr)
+        primary.write("app.db", CREATE, insert(9))
+        replica.until_rows([9])
+        self.assertIn("--force", primary.litefs("undelete", "app.db").stderr)
+        self.succeeds(primary, "undelete", "--force", "app.db")
+        until(lambda: replica.position("app.db") == primary.position("app.db"))
+        replica.until_rows([1])
+        make_primary(replica)
+        self.succeeds(replica, "undelete", "--force", "app.db", self.deleted(replica)[1]["id"])
+        replica.until_rows([9])
+        self.assertEqual([node.lost() for node in nodes], [[], []])
+
+    def test_a_database_that_fills_most_of_the_disk_is_adopted(self):
+        store = f"file://{self.top}/store"
+        primary, replica = self.cluster(2, start=False, backup={"url": store})
+        (self.small_disk(primary, 10).data / "db").mkdir()
+        replica.use(self.way)
+        for row in 1, 2:  # a new database, then one that was rewritten while no node ran
+            shutil.copyfile(self.plain_file(CREATE, insert(row), filler(6)),
+                            primary.data / "db/app.db")
+            start_all([primary, replica])
+            primary.write("app.db", insert(3))
+            replica.until_rows([row, 3])
+            self.succeeds(primary, "backup", "sync")
+            self.succeeds(primary, "restore", "-from", store, "app.db", self.top / f"{row}.db")
+            self.assertEqual((self.rows_in(self.top / f"{row}.db"), replica.lost()), ([row, 3], []))
+            replica.stop()
+            primary.stop()
+
+
+class Mount(Stories, ServeCase):
+    way = "mount"
+
+    def test_a_database_that_is_emptied_or_moved_over_is_kept(self):
+        node = self.node().use("mount").start()
+        for row, name in enumerate(["a.db", "b.db"]):
+            node.write(name, CREATE, insert(row))
+        until(lambda: os.system(f"mv {node.mount}/b.db {node.mount}/a.db") == 0)
+        os.truncate(node.mount / "a.db", 0)
+        self.assertEqual([self.rows_in(state["image"]) for state in self.deleted(node)], [[0], [1]])
+
+
+class Vfs(Stories, ServeCase):
+    way = "vfs"
+
+
+class Serve(Stories, ServeCase):
+    way = "serve"
+
+    def test_a_replaced_file_is_kept_with_the_commits_in_its_wal(self):
+        node, = self.started(1)
+        node.freeze()
+        node.write("app.db", insert(2))
+        self.plain_file(CREATE, insert(7)).rename(node.mount / "app.db")
+        node.process.send_signal(signal.SIGCONT)
+        state, = until(lambda: self.deleted(node))
+        self.assertEqual((state["why"], self.rows_in(state["image"])), ("replaced", [1, 2]))
+
+    def test_evicted_databases_that_leave_with_their_directory(self):
+        primary, replica = nodes = self.started(2)
+        for node in replica, primary:
+            node.stop()
+        start_all(nodes)
+        (replica.data / "db").rename(self.top / "gone")
+        replica.until_rows([1])
+        (primary.data / "db").rename(self.top / "gone too")
+        until_stopped(primary)
+        replica.until_rows([1])
+
+    def test_states_give_way_to_the_size_limit_a_full_disk_and_their_age(self):
+        node = self.small_disk(self.node(data={"deleted-retention-size": "5MB"}), 64).start()
+
+        def delete_and_expect(name, megabytes, kept):
+            self.succeeds(node, "import", self.plain_file(filler(megabytes)), name)
+            self.succeeds(node, "delete", name)
+            until(lambda: [state["database"] for state in self.deleted(node)] == kept)
+
+        delete_and_expect("a", 3, ["a"])
+        delete_and_expect("large", 6, ["a"])
+        delete_and_expect("b", 3, ["b"])
+        (node.data / "ballast").write_bytes(bytes(shutil.disk_usage(node.data).free - MB))
+        until(lambda: self.deleted(node) == [])
+        (node.data / "ballast").unlink()
+        delete_and_expect("c", 1, ["c"])
+        node.configure(data={"deleted-retention": "1ms"}).write_config()
+        node.process.send_signal(signal.SIGHUP)
+        until(lambda: os.listdir(node.data / "deleted") == [])
+
+
+if __name__ == "__main__":
+    fixture.main()
