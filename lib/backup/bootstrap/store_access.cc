@@ -83,7 +83,9 @@ Result<std::optional<BackupSummary>> StoreAccess::summary() {
   return Error(ErrorCode::kCorrupt, "the newest part of the backup is damaged: " + summary.damage);
 }
 
-Status StoreAccess::claim(const BackupOwner& owner) { return claim_backup(env_, options_, *store_, owner); }
+Status StoreAccess::claim(const BackupOwner& owner) {
+  return claim_backup(env_, options_, *store_, owner, reader_->chain().get());
+}
 
 Status StoreAccess::check_cancelled() const {
   return is_cancelled_ ? Error(ErrorCode::kCancelled, "the start is cancelled") : Status();
