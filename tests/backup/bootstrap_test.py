@@ -1,51 +1,18 @@
 """backup.restore-if-empty: nodes without a lasting disk. LITEFS_CONSUL names Consul (tests/lease/with_consul)."""
 
 import contextlib
-import re
 import secrets
 import shutil
 import signal
 import sqlite3
-import tempfile
-from pathlib import Path
 
-from backed_up import CREATE, BackupCase, insert, main, primary_of, start_all, sync, sync_elected, until
-from any_node import AnyNode
+from backed_up import CREATE, insert, main, primary_of, sync, sync_elected, until
+from restored import RESTORED, BootstrapCase, until_all_vote
 from served import ROWS, state_of, until_logged, write
-import leases
 
-RESTORED = "the backup is restored"
 WAITS = "this empty node waits"
 SUPERSEDED = "a later primary has taken this node's backup over"
 NOISE = "CREATE TABLE noise AS SELECT randomblob(100000), zeroblob(5000000)"
-
-
-class BootstrapCase(BackupCase):
-    node_class = AnyNode
-
-    def node(self, way="serve", **sections):
-        node = self.back_up(super().node(lease={"reconnect-delay": "100ms"}), restore_if_empty=True)
-        return node.configure(**sections).use(way)
-
-    def backed_up(self, way="serve", **sections):
-        """A stopped node, whose backup has app.db with the row 1."""
-        node = self.node(way, **sections).configure(backup={"restore-if-empty": False}).start()
-        node.write("app.db", CREATE, insert(1))
-        node.stop()
-        return node
-
-    def wipe(self, *nodes):
-        for node in nodes:
-            if node.process:
-                node.kill()
-        for node in nodes:
-            shutil.rmtree(node.data)
-            node.log.write_text("")
-
-    def assert_refuses(self, node, cause):
-        self.assertEqual(node.start(wait=False).end(), 1)
-        self.assertRegex(node.log.read_text().splitlines()[-1], cause)
-        self.assertEqual(list(node.data.glob("meta/*")), [])
 
 
 class OneNode(BootstrapCase):
@@ -100,10 +67,10 @@ class OneNode(BootstrapCase):
     def test_the_vfs_goes_on_from_the_backup(self):
         self.goes_on_from_the_backup("vfs")
 
-    def test_nothing_is_restored_without_the_key_or_over_a_database(self):
+    def test_nothing_is_restored_without_the_key(self):
         self.backed_up()
         unasked = self.node(backup={"restore-if-empty": False})
-        seeded = self.node()
+        seeded = self.node(backup={"restore-if-empty": False})
         (seeded.data / "db").mkdir(parents=True)
         self.plain_file(CREATE, insert(5)).rename(seeded.data / "db/app.db")
         for node in unasked, seeded:
@@ -168,6 +135,17 @@ class FarStore(BootstrapCase):
         until(new.is_ready)
         new.until_rows([1])
 
+    def test_the_takeover_fetches_no_pack_again(self):
+        old = self.node().start()
+        for row in range(5):
+            old.write("app.db", CREATE, insert(row))
+            sync(old)
+        old.kill()
+        newest = max(self.objects("log"))
+        self.relay.clear()
+        sync(self.node().start())
+        self.assertEqual(self.relay.count("GET", newest), 1)
+
     def test_wrong_credentials_refuse_the_start(self):
         self.variables["AWS_SECRET_ACCESS_KEY"] = "wrong"
         self.assert_refuses(self.node(), "403|Signature")
@@ -204,14 +182,14 @@ class FarStore(BootstrapCase):
 
         old.write("app.db", insert("only on the old node"))
         until_logged(old, SUPERSEDED)
-        for _ in "before and after a restart", "":
+        for status in 1, 0:  # before and after a restart
             until(lambda: old.status().get("role") == "replica")
             self.assertIn(SUPERSEDED, old.litefs("status").stdout)
             self.assertIn(SUPERSEDED, old.litefs("delete", "app.db").stderr)
             with contextlib.closing(old.connect("app.db")) as connection, self.assertRaises(sqlite3.OperationalError):
                 connection.execute("PRAGMA busy_timeout=20")
                 connection.execute(insert(-1))
-            old.stop()
+            self.assertEqual(old.end(signal.SIGTERM), status)
             old.configure(lease={"primary-wait": "10ms"}).start()
         new.write("app.db", insert(4))
         sync(new)
@@ -250,17 +228,18 @@ class StaticCluster(BootstrapCase):
         self.assertEqual(replica.lost(), [])
         self.assertIsNone(sync(primary)["gap_at"])
 
+    def test_without_a_backup_the_replica_is_promoted_as_advised(self):
+        primary, replica = self.pair()
+        self.wipe(primary)
+        shutil.rmtree(self.store)
+        self.assert_refuses(primary.configure(lease={"reconnect-delay": "2s"}), "Run 'litefs promote --force' there")
+        self.succeeds(replica, "promote", "--force")
+        primary.configure(lease={"candidate": False, "advertise-url": replica.url}).start().until_rows([1])
+        sync(replica)
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1])
+
 
 class ElectedCluster(BootstrapCase):
-    def with_coordinator(self, lease, count, way="serve", **sections):
-        if not leases.server_program(lease):
-            self.skipTest(f"{lease} is not installed")
-        server = leases.start_server(lease, Path(tempfile.mkdtemp()))
-        self.addCleanup(server.wait)
-        self.addCleanup(server.kill)
-        keys = {**leases.configuration(lease, 0, 2)[lease], "url": f"http://127.0.0.1:{leases.COORDINATOR_PORT}"}
-        return start_all([self.node(way, lease={"type": lease, lease: keys}, **sections) for _ in range(count)])
-
     def lose_all_disks(self, nodes):
         """The backup has the rows 1 and 2. Returns its epoch."""
         write(nodes, "app.db", CREATE, "DROP TABLE IF EXISTS noise", NOISE, insert(1))
@@ -307,21 +286,6 @@ class ElectedCluster(BootstrapCase):
         keys = {key: nodes[0].config["lease"][key] for key in ("type", "consul")}
         self.assert_goes_on([self.node(lease=keys).start() for _ in range(2)], epoch)
 
-    def test_the_next_election_passes_the_epoch_of_the_store(self):
-        first, copy = (self.cluster(1, "raft", start=False)[0] for _ in range(2))
-        write([first.start()], "app.db", CREATE, insert(1))
-        sync_elected([first])
-        for _ in range(2):
-            sync_elected([copy.start()])
-            epoch = copy.status()["epoch"]
-            copy.stop()
-        write([first], "app.db", insert(2))
-        until(lambda: int(re.search(r"(?m)^epoch (\d+)", (first.data / "node").read_text())[1]) >= epoch)
-        write([first], "app.db", insert(3))
-        first.kill()
-        self.assertGreater(primary_of([first.start()]).status()["epoch"], epoch)
-        self.assertEqual(sync_elected([first])["state"], "running")
-
     def test_empty_nodes_do_not_begin_without_the_peer_that_had_data(self):
         holder, first, second = self.node().start(), self.node(), self.node()
         holder.write("app.db", CREATE, insert(1))
@@ -336,14 +300,6 @@ class ElectedCluster(BootstrapCase):
         first.stop()
         first.start()
         second.until_rows([1])
-
-
-def until_all_vote(nodes):
-    """Waits until the lease names the nodes as they are now."""
-    def has_all():
-        members = primary_of(nodes).status().get("lease", {}).get("members", [])
-        return len(members) == len(nodes) and all(member["voter"] and member["in_sync"] for member in members)
-    until(has_all)
 
 
 if __name__ == "__main__":

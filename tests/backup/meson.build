@@ -20,6 +20,8 @@ if get_option('b_sanitize') == 'none'
   test('backup-restorable', python, args: [files('restorable_test.py'), '--medium'], kwargs: with_extension)
 endif
 if has_coordinators and get_option('b_sanitize') == 'none'
-  test('backup-bootstrap', with_consul,
-    args: with_consul_args + [python.full_path(), files('bootstrap_test.py'), '--medium'], kwargs: with_extension)
+  foreach name : ['bootstrap', 'disaster', 'own_files']
+    test('backup-' + name.replace('_', '-'), with_consul,
+      args: with_consul_args + [python.full_path(), files(name + '_test.py'), '--medium'], kwargs: with_extension)
+  endforeach
 endif

@@ -1,0 +1,205 @@
+"""A node with a backup, whose own files are there before its first start, are missing, or are damaged."""
+
+import os
+import shlex
+import shutil
+import subprocess
+
+from backed_up import CREATE, WAL, insert, main, start_all, sync, sync_elected, txid_of, until
+from restored import WAYS, BootstrapCase
+from served import state_of, write
+
+UNASKED = {"restore-if-empty": False}
+PAGE_BYTES = 4096
+
+
+class FilesCase(BootstrapCase):
+    def assert_goes_on(self, node, rows):
+        node.until_rows(rows)
+        node.write("app.db", insert(9))
+        self.assertIsNone(sync(node)["gap_at"])
+        self.assertEqual(self.rows_in(self.restore("app.db")), [*rows, 9])
+        self.succeeds(node, "verify")
+        node.stop()
+
+    def with_file(self, node, path, name="app.db"):
+        (node.data / "db").mkdir(parents=True)
+        shutil.copy2(path, node.data / "db" / name)
+        return node
+
+
+class FirstStart(FilesCase):
+    def test_a_restored_file_continues_the_backup(self):
+        for way in WAYS:
+            self.new_store()
+            old = self.backed_up(way).start()
+            old.write("other.db", CREATE, insert(2))
+            old.stop()
+            node = self.with_file(self.node(way, backup=UNASKED), self.restore("app.db")).start()
+            node.until_rows([2], "other.db")
+            self.assert_goes_on(node, [1])
+
+    def test_restored_files_continue_the_backup_with_raft(self):
+        self.backed_up()
+        nodes = self.cluster(2, "raft", start=False, backup=UNASKED)
+        start_all([self.with_file(node, self.restore("app.db")) for node in nodes])
+        write(nodes, "app.db", insert(2))
+        sync_elected(nodes)
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2])
+        self.assertEqual([node.lost() for node in nodes], [[], []])
+
+    def test_commits_in_a_wal_count(self):
+        old, new = self.backed_up().start(), self.node()
+        old.write("app.db", insert(2))
+        sync(old)
+        old.kill()
+        shutil.copytree(old.data / "db", new.data / "db")
+        self.assert_goes_on(new.start(), [1, 2])
+
+    def earlier_state(self):
+        """A file with the rows 1 and 2, of a backup that has a third."""
+        old = self.backed_up("mount").start()
+        old.write("app.db", insert(2))
+        txid = txid_of(old)
+        old.write("app.db", insert(3))
+        old.stop()
+        return self.restore("app.db", "-txid", f"{txid:016x}")
+
+    def test_an_earlier_state_is_continued_only_if_it_was_chosen(self):
+        earlier = self.earlier_state()
+        stale = self.with_file(self.node(backup=UNASKED), earlier)
+        os.utime(stale.data / "db/app.db", (1, 1))
+        stale.start()
+        until(lambda: "another cluster" in stale.json("/backup")["error"])
+        stale.kill()
+        self.assert_goes_on(self.with_file(self.node(backup=UNASKED), earlier).start(), [1, 2])
+
+    def test_the_file_of_an_image_never_takes_the_database_back(self):
+        node = self.with_file(self.node(), self.earlier_state()).start()
+        node.until_rows([1, 2, 3])
+        advice = node.log.read_text().split('to_go_back="litefs ')[1].split('"')[0]
+        self.succeeds(node, *shlex.split(advice))
+        self.assert_goes_on(node, [1, 2])
+
+    def test_another_file_refuses_the_start_and_both_ways_out_work(self):
+        self.backed_up()
+        seed = self.plain_file(CREATE, insert(5))
+        first, second = self.with_file(self.node(), seed, "seed.db"), self.with_file(self.node("mount"), seed)
+        for node, cause in (first, "seed.db is not in the backup"), (second, "app.db differs"):
+            self.assert_refuses(node, cause + ".*move that file.*a new prefix")
+        (first.data / "db/seed.db").unlink()
+        self.assert_goes_on(first.start(), [1])
+        self.new_store()
+        self.assert_goes_on(self.back_up(second).start(), [5])
+
+    def test_the_databases_are_on_a_volume_of_their_own(self):
+        self.backed_up()
+        primary, *replicas = nodes = self.cluster(3, start=False)
+        replicas[0].use("mount")
+        for node in nodes:
+            (node.data / "db").mkdir(parents=True)
+            subprocess.run(["mount", "--bind", node.data / "db", node.data / "db"], check=True)
+        start_all(nodes)
+        self.assert_goes_on(primary, [1])
+        for node in replicas:
+            node.until_rows([1, 9])
+            self.assertEqual(list(node.data.glob("db/.litefs*")), [])
+
+
+class MissingFile(FilesCase):
+    def test_it_comes_back_with_what_only_the_change_log_has(self):
+        for way in WAYS:
+            self.new_store()
+            node = self.backed_up(way)
+            shutil.rmtree(node.data / "db")
+            node.configure(backup={"restore-if-empty": True}).start().until_rows([1])
+            node.stop()
+            backup = node.config.pop("backup")
+            node.start().write("app.db", insert(2))
+            node.stop()
+            (node.data / "db/app.db").unlink()
+            self.assert_goes_on(node.configure(backup=backup).start(), [1, 2])
+
+    def test_it_comes_back_on_an_elected_node(self):
+        node, = nodes = self.cluster(1, "raft")
+        write(nodes, "app.db", CREATE, insert(1))
+        sync_elected(nodes)
+        node.kill()
+        (node.data / "db/app.db").unlink()
+        write([node.start()], "app.db", insert(2)).until_rows([1, 2])
+
+    def test_a_running_node_takes_a_restore(self):
+        for way in WAYS:
+            self.new_store()
+            node = self.backed_up(way)
+            shutil.rmtree(node.data / "db")
+            node.start(wait=False)
+            until(lambda: state_of(node, "app.db").get("state") == "stopped" and node.status()["role"] == "primary")
+            self.succeeds(node, "restore", "-into-cluster", "--force", "-wait", "100ms", "app.db")
+            self.assert_goes_on(node, [1])
+
+
+class DamagedFile(FilesCase):
+    DAMAGES = {"a table": lambda file: os.pwrite(file, bytes(PAGE_BYTES), PAGE_BYTES),
+               "the schema": lambda file: os.pwrite(file, bytes(PAGE_BYTES - 100), 100),
+               "the header": lambda file: os.pwrite(file, bytes(PAGE_BYTES), 0),
+               "the end": lambda file: os.ftruncate(file, PAGE_BYTES)}
+
+    def is_restored_after_each_damage(self, way, mode=WAL):
+        """A restored node has no change log to repair from."""
+        old = self.node(way).start()
+        for name in self.DAMAGES:
+            old.write(name, CREATE, insert(1))
+        old.stop()
+        node = self.node(way).start()
+        positions = {name: node.position(name) for name in self.DAMAGES}
+        for name in self.DAMAGES:
+            node.write(name, mode)
+        node.stop()
+        for name, damage in self.DAMAGES.items():
+            path = node.data / "db" / name
+            path.chmod(0o640)
+            before = path.stat()
+            with open(path, "r+b") as file:
+                damage(file.fileno())
+            os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+        node.start(wait=False)
+        until(lambda: node.status().get("role") == "primary")
+        for name, position in positions.items():
+            with self.subTest(name):
+                self.succeeds(node, "restore", "-into-cluster", "--force", "-wait", "1s", "-txid", position, name)
+                node.write(name, insert(2))
+                node.until_rows([1, 2], name)
+                self.assertRegex(node.litefs("verify", name).stdout, "ok|changed past the node")
+                self.assertEqual((node.data / "db" / name).stat().st_mode & 0o777, 0o640)
+        sync(node)
+        for name in self.DAMAGES:
+            self.assertEqual(self.rows_in(self.restore(name)), [1, 2])
+
+    def test_an_upload_replaces_a_file_without_a_header(self):
+        for way in WAYS:
+            self.new_store()
+            node = self.backed_up(way)
+            (node.data / "db/app.db").write_bytes(bytes(PAGE_BYTES))
+            node.start(wait=False)
+            until(lambda: node.status().get("role") == "primary")
+            self.assertNotEqual(node.request("/import?name=app.db", "POST", b"no database").status, 200)
+            self.assertEqual((node.data / "db/app.db").read_bytes(), bytes(PAGE_BYTES))
+            self.succeeds(node, "import", "-url", node.url, self.plain_file(CREATE, insert(5)), "app.db")
+            self.assert_goes_on(node, [5])
+
+    def test_serve(self):
+        self.is_restored_after_each_damage("serve")
+
+    def test_a_mount(self):
+        self.is_restored_after_each_damage("mount")
+
+    def test_a_mount_in_a_rollback_mode(self):
+        self.is_restored_after_each_damage("mount", "PRAGMA journal_mode=DELETE")
+
+    def test_the_vfs(self):
+        self.is_restored_after_each_damage("vfs")
+
+
+if __name__ == "__main__":
+    main()
