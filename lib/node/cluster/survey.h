@@ -4,7 +4,8 @@
 // Each database is taken from the node that has come furthest with it. Positions are ordered by epoch, then TXID. Where
 // commits wait for a quorum, a node that was SYNCED with a later primary comes before that: this primary has shown what
 // it began with, also where it wrote nothing on top (figure 8 of the Raft paper; Zab's currentEpoch). A database
-// with stray writes has the rank of its last real position.
+// with stray writes has the rank of its last real position. With any durability, a state from before a restore
+// of the cluster comes last: the leap of the epochs shows the restore.
 //
 // Thread rule: plain values.
 #pragma once
