@@ -107,7 +107,7 @@ visits() {
     echo "INSERT INTO visit(page) VALUES('page $i of ' || hex(randomblob(20)));"
   done
 }
-visits 4000 > "$work/visits.sql"
+visits 1000 > "$work/visits.sql"
 began=$(milliseconds)
 for i in 1 2 3 4 5; do
   sql $primary < "$work/visits.sql" &
@@ -119,8 +119,8 @@ for i in 1 2 3 4 5; do
     timeout "$patience" fossil wiki create "Demo page $i" -R "$work/$(files 0)/$database" > "$work/fossil.log" 2>&1 ||
     say "fossil: $(tail -1 "$work/fossil.log")"
 done
-say "20,000 transactions and 5 wiki edits in $(($(milliseconds) - began)) ms"
-check "20,000 small transactions were committed" [ "$(sql $primary 'SELECT count(*) FROM visit')" = 20000 ]
+say "5,000 transactions and 5 wiki edits in $(($(milliseconds) - began)) ms"
+check "5,000 small transactions were committed" [ "$(sql $primary 'SELECT count(*) FROM visit')" = 5000 ]
 began=$(milliseconds)
 check "the replicas have applied all of them" until_true equal_positions
 say "$(($(milliseconds) - began)) ms after they were counted"
@@ -151,11 +151,11 @@ shown "kill -9 ${pids[1]}    # node1"
 kill -KILL "${pids[1]}"
 until_true ended "${pids[1]}"
 sql $primary < "$work/visits.sql" || say "the workload failed"
-say "4,000 transactions later:"
+say "1,000 transactions later:"
 say "node0  $(position $primary)"
 say "node1  (dead)"
 say "node2  $(position 2)"
-check "the dead node's plain files can still be read" [ "$(sql 1 'SELECT count(*) FROM visit')" = 20000 ]
+check "the dead node's plain files can still be read" [ "$(sql 1 'SELECT count(*) FROM visit')" = 5000 ]
 began=$(milliseconds)
 start 1
 check "node1 came back and caught up" until_true equal_positions

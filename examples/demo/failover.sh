@@ -1,4 +1,4 @@
-# The demo's last part: a new cluster that elects its primary, and loses it. Sourced by run; not a program.
+# The demo's second part: a new cluster that elects its primary, and loses it. Sourced by run; not a program.
 acknowledged=0
 
 # put_row NODE NUMBER: succeeds if the commit did.
@@ -15,9 +15,10 @@ has_rows() {
   [ "$(database=kv.db sql "$1" "SELECT count(*) FROM pair WHERE value + 0 BETWEEN 1 AND $2" 2> /dev/null)" = "$2" ]
 }
 
+# stop_all SIGNAL
 stop_all() {
   local i
-  for i in $nodes; do kill -TERM "${pids[$i]}"; done
+  for i in $nodes; do kill "-$1" "${pids[$i]}"; done
   for i in $nodes; do
     until_true ended "${pids[$i]}" || die "node$i does not stop"
     pids[$i]=
@@ -26,10 +27,15 @@ stop_all() {
 
 configure_raft() {
   local i ports=()
+  "$litefs" secret new "$work/backup.key" || die "no key can be made"
   for i in $nodes; do ports[$i]=$(free_port "$i"); done
   for i in $nodes; do
     rm -rf "$work/node$i/data"
     configure "$i" "${ports[$i]}" << END
+backup:
+  url: "file://$work/bucket"
+  key-file: "$work/backup.key"
+  restore-if-empty: true
 lease:
   type: "raft"
   hostname: "node$i"
@@ -64,12 +70,12 @@ write_up_to() {
 show_failover() {
   local i former began
   step "$1. Failover: three new nodes elect their primary by raft, and each commit waits for two of them"
-  stop_all
+  stop_all TERM
   say "litefs serve cannot make a commit wait, so the key-value service takes its place."
   ways=("${ways[@]/serve/vfs}")
   configure_raft
-  shown "tail -8 node0/litefs.yml"
-  tail -8 "$work/node0/litefs.yml" | sed 's/^/  /'
+  shown "tail -12 node0/litefs.yml"
+  tail -12 "$work/node0/litefs.yml" | sed 's/^/  /'
   for i in $nodes; do launch "$i"; done
   for i in $nodes; do await "$i"; done
   check "three nodes vote" until_true all_vote

@@ -27,4 +27,5 @@ grep -q 'node1  serve' "$scratch/said" && grep -q 'node2  vfs' "$scratch/said" |
 grep -q -e 'node0  mount' -e 'No mount here, .* The reason: .' "$scratch/said" || fail "it has no mount, and no reason"
 grep -q 'MOVED node0' "$scratch/said" || fail "no refused write was shown"
 grep -q ' ms from the kill to the next successful write' "$scratch/said" || fail "no failover was shown"
+grep -q ' ms from the start on empty disks' "$scratch/said" || fail "no restore was shown"
 rmdir "$scratch/tmp" || fail "it left files"
