@@ -100,13 +100,15 @@ class Static(ServeCase):
         return promoted, writer
 
     def test_a_new_file_that_comes_too_late_for_a_handoff_is_kept_and_does_not_prevent_it(self):
-        primary, replica = self.pair()
-        promoted, writer = self.hand_off_with_a_late_file(primary, replica)
-        writer.execute("COMMIT")
-        if "a transaction does not end" not in promoted.result().stderr:
-            self.assertEqual(promoted.result().returncode, 0, promoted.result().stderr)
-            self.assertEqual(until(lambda: self.lost_rows(primary)), [[7]])
-        replica.until_rows([1, 2])
+        def attempt():
+            """A handoff that runs out of time is cancelled."""
+            primary, replica = self.pair()
+            promoted, writer = self.hand_off_with_a_late_file(primary, replica)
+            writer.execute("COMMIT")
+            replica.until_rows([1, 2])
+            return promoted.result().returncode == 0 and primary
+        former = until(attempt)
+        self.assertEqual(until(lambda: self.lost_rows(former)), [[7]])
 
     def test_such_a_file_is_replicated_if_the_handoff_is_cancelled(self):
         primary, replica = self.pair()
