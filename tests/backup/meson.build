@@ -4,6 +4,7 @@ store_driver = executable('store_driver', files('store_driver.cc'), dependencies
 test('backup-stores', python, args: files('stores_test.py'), timeout: test_seconds, depends: store_driver,
   env: python_env + ['LITEFS_STORE_DRIVER=' + store_driver.full_path()])
 test('backup-commands', python, args: files('commands_test.py'), kwargs: web_settings)
+test('backup-settings', python, args: files('settings_test.py'), kwargs: web_settings)
 test('backup-watch', python, args: files('watch_test.py'), kwargs: web_settings)
 foreach name : ['upload', 'chaos']
   test('backup-' + name, python, args: files(name + '_test.py'), kwargs: web_settings)
