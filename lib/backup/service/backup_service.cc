@@ -126,7 +126,12 @@ bool has_taken_in(Node& node, const std::map<std::string, Position>& left_out, E
     const Position now = database ? last_position_in(*database, epoch) : Position();
     if (now.epoch != epoch || now.txid <= before.txid) return false;
   }
-  return !left_out.empty() && node.front_end() && node.front_end()->catch_up_with("").ok();
+  FrontEnd* const front_end = node.front_end();
+  if (left_out.empty() || !front_end) return false;
+  // The front end keeps its reason for a file until its next look.
+  const std::map<std::string, std::string> files = front_end->unreplicated();
+  if (files.empty()) return front_end->catch_up_with("").ok();
+  return std::all_of(files.begin(), files.end(), [&](const auto& file) { return left_out.contains(file.first); });
 }
 
 Error not_in_time(const BackupProgress::Positions& lacking, int64_t timeout_ms, const std::string& reason) {
@@ -334,7 +339,9 @@ class NodeBackup final : public BackupService, private NodeWatcher {
         if (ended.ok() || ended.error().code() == ErrorCode::kCancelled) break;
         const bool is_refused = !has_begun && is_refusal(ended.error());
         forget_stored(BackupState::kFailing, ended.error().message());
-        if (std::exchange(told, ended.error().message()) != ended.error().message())
+        // A node that stops expects a successor, and its outcome tells if commits are missing.
+        const bool is_expected = node_.load()->is_stopping() && ended.error().code() == ErrorCode::kDiverged;
+        if (!is_expected && std::exchange(told, ended.error().message()) != ended.error().message())
           env_.log.error("the backup cannot go on").error(ended.error());
         if (has_begun) pause = kRunPauseFirst;
         const Runtime::TimePoint until = env_.runtime.now() + pause;
