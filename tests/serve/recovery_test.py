@@ -115,7 +115,7 @@ class Recovery:
     def start_on_a_full_disk(self, which):
         nodes = self.nodes(2, small_disk=which)
         nodes[which].stop()
-        write_past_node(nodes[which], insert(2), "CREATE TABLE filler AS SELECT randomblob(2000000)")
+        write_past_node(nodes[which], insert(2), "CREATE TABLE filler AS SELECT randomblob(800000)")
         fill(nodes[which])
         nodes[which].start(wait=False)
         until(lambda: "waits for free space" in str(nodes[which].status()))
