@@ -195,23 +195,19 @@ class Reader : public ValueReader {
     return {};
   }
   Status set_retention(const std::string& key, const YamlNode& value) {
-    options_.retention_ms = TRY(parsed(key, value, parse_duration_ms));
-    if (options_.retention_ms != 0) return {};
+    const bool is_of_deleted = key == "data.deleted-retention";
+    const int64_t ms = TRY(parsed(key, value, parse_duration_ms));
+    (is_of_deleted ? options_.deleted_retention_ms : options_.retention_ms) = ms;
+    if (is_of_deleted || ms != 0) return {};
     remark(ConfigFinding::Severity::kWarning, key,
            "0 keeps as little as possible, where LiteFS keeps all; for that write 8760h");
     return {};
   }
   Status set_retention_size(const std::string& key, const YamlNode& value) {
-    options_.retention_bytes = TRY(parsed(key, value, parse_size_bytes));
-    options_.retention_bytes_given = true;
-    return {};
-  }
-  Status set_deleted_retention(const std::string& key, const YamlNode& value) {
-    if (key.ends_with("-size")) {
-      options_.deleted_retention_bytes = TRY(parsed(key, value, parse_size_bytes));
-    } else {
-      options_.deleted_retention_ms = TRY(parsed(key, value, parse_duration_ms));
-    }
+    const bool is_of_deleted = key == "data.deleted-retention-size";
+    const uint64_t bytes = TRY(parsed(key, value, parse_size_bytes));
+    (is_of_deleted ? options_.deleted_retention_bytes : options_.retention_bytes) = bytes;
+    if (!is_of_deleted) options_.retention_bytes_given = true;
     return {};
   }
   Status set_monitor_interval(const std::string& key, const YamlNode& value) {
@@ -304,8 +300,8 @@ const std::array<Reader::Key, 20> Reader::kKeys = {{
     {"data.retention", &Reader::set_retention},
     {"data.retention-size", &Reader::set_retention_size},
     {"data.retention-monitor-interval", &Reader::set_monitor_interval},
-    {"data.deleted-retention", &Reader::set_deleted_retention},
-    {"data.deleted-retention-size", &Reader::set_deleted_retention},
+    {"data.deleted-retention", &Reader::set_retention},
+    {"data.deleted-retention-size", &Reader::set_retention_size},
     {"data.verify-interval", &Reader::set_verify_interval},
     {"http.addr", &Reader::set_listen},
     {"http.control", &Reader::set_control},
