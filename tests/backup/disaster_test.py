@@ -2,6 +2,7 @@
 
 import shutil
 import signal
+import time
 
 from backed_up import CREATE, insert, main, primary_of, start_all, sync, sync_elected, until
 from restored import RESTORED, BootstrapCase, until_all_vote
@@ -50,7 +51,10 @@ class DisasterCase(BootstrapCase):
         for node in *nodes, nodes[0]:
             make_primary(node)
         self.write_to_all(nodes, [1, "old"])
+        epoch = max(node.status()["epoch"] for node in nodes)
         self.lose(nodes)
+        # Restores are ordered by the clock, and each promotion by hand puts the epoch up to a second ahead of it.
+        until(lambda: time.time() > epoch / 1e6 + 1)
 
     def assert_restored_wins(self, nodes):
         for node in nodes:
