@@ -137,6 +137,15 @@ class Mounted(Recovery, ServeCase):
         for mode in "readonly", "guarded":
             self.cut_reader_off(*self.nodes(2, fuse={"replica-open": mode}))
 
+    def test_connections_are_cut_off_where_the_databases_have_a_volume_of_their_own(self):
+        node = self.node().use(self.way)
+        (node.data / "db").mkdir(parents=True)
+        sandbox.command("mount", "-t", "tmpfs", "-o", "mode=755", "volume", node.data / "db")
+        self.connection(node.start(), WAL, CREATE, insert(1))
+        node.kill()
+        commit([node.start()], insert(2))
+        node.until_rows([1, 2])
+
     def cut_reader_off(self, primary, replica):
         commit([primary, replica], "CREATE TABLE IF NOT EXISTS u AS SELECT 7", insert(2))
         reader = self.connection(replica, "BEGIN", ROWS)

@@ -68,7 +68,10 @@ Status Divergence::write_lost(const Lost& lost) {
   if (TRY(env_.files.exists(manifest))) return {};
   TRY(env_.files.make_directories(paths_.lost()));
   const int64_t started_ns = env_.clock.monotonic_ns();
-  const Checksum content = TRY(write_lost_image(lost_image_path(paths_.lost(), state.id()), state.size_pages));
+  const std::string image = lost_image_path(paths_.lost(), state.id());
+  const Result<Checksum> written = write_lost_image(image, state.size_pages);
+  if (!written.ok()) static_cast<void>(env_.files.remove_if_there(image).ok());  // it would keep the disk full
+  const Checksum content = TRY(written);
   if (content != state.position.checksum) {
     return Error(ErrorCode::kDiverged, "'" + paths_.name() + "' has the checksum " + hex16(content.value) +
                                            ", not that of its position " + position_text(state.position));
@@ -95,6 +98,11 @@ Result<Checksum> Divergence::write_lost_image(const std::string& path, Pgno size
   TRY(image->truncate(0));
   File& database = files_.writer ? files_.writer->database_file() : *files_.file;
   const bool cloned = image->clone_from(database).ok();
+  // This is tried again and again, and each try would fill the disk for the applications.
+  if (const uint64_t size_bytes = uint64_t{size_pages} * page_size; !cloned && TRY(image->free_bytes()) < size_bytes) {
+    return Error(ErrorCode::kNoSpace,
+                 "keeping '" + paths_.name() + "' aside needs " + std::to_string(size_bytes) + " bytes");
+  }
   Checksum sum;
   Bytes page(page_size);
   Bytes there(page_size);

@@ -180,7 +180,7 @@ Status ReplicaFiles::keep_stray_file() {
   const RejectedName name{env_.data_dir, paths_.name(), env_.clock.wall_ms()};
   const std::string kept = TRY(keep_rejected_file(env_.files, name, paths_.database()));
   for (const char* suffix : {"-wal", "-journal"}) {
-    const Status moved = env_.files.rename(paths_.database() + suffix, kept + suffix);
+    const Status moved = move_file(env_.files, paths_.database() + suffix, kept + suffix);
     if (!moved.ok() && moved.error().code() != ErrorCode::kNotFound) return moved.error();
   }
   env_.log.error("a file of this replica has the name of the primary's database; it is kept aside")

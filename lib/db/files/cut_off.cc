@@ -12,6 +12,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "db/state/directories.h"
 #include "env/new_inode.h"
 #include "sqlite/locks.h"
 #include "sqlite/wal_index.h"
@@ -148,7 +149,13 @@ Result<bool> CutOff::has_first_commit_failed(File& shm, File& wal) {
 
 Status CutOff::move_files() {
   for (const std::string suffix : {"", "-wal"}) {
-    TRY(move_to_new_inode(env_.files, paths_.database() + suffix, paths_.moving()));
+    const std::string path = paths_.database() + suffix;
+    Status moved = move_to_new_inode(env_.files, path, paths_.moving());
+    if (!moved.ok() && moved.error().code() == ErrorCode::kUnsupported) {  // DATA/db is a mount of its own
+      TRY(env_.files.remove_if_there(paths_.moving()));
+      moved = move_to_new_inode(env_.files, path, scratch_beside(path));
+    }
+    TRY(moved);
     env_.observer.file_created(paths_.name() + suffix);
   }
   return {};

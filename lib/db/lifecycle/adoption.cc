@@ -246,7 +246,7 @@ Status Adoption::record_copy_of(const std::string& path) {
   }
   TRY(copy_to_load(path));
   if (replaces) LastState(state_, LastState::kReplaced).keep_named(Keep::kCopy);
-  TRY(env_.files.rename(paths_.load(), paths_.database()));
+  TRY(move_file(env_.files, paths_.load(), paths_.database()));
   files_.end_guard();
   TRY(env_.files.sync_directory(directory_of(paths_.database())));
   files_.file.reset();
@@ -340,12 +340,12 @@ Status Adoption::bring_back_file() {
   TRY(state_.usable());
   TRY(check_alone());
   files_.file.reset();
-  TRY(env_.files.rename(paths_.former(), paths_.database()));
+  TRY(move_file(env_.files, paths_.former(), paths_.database()));
   Status back = env_.files.sync_directory(directory_of(paths_.database()));
   if (back.ok()) back = adopt_file();
   if (!back.ok() && state_.current().size_pages == 0) {
     files_.file.reset();
-    TRY(env_.files.rename(paths_.database(), paths_.former()));
+    TRY(move_file(env_.files, paths_.database(), paths_.former()));
   }
   env_.observer.file_removed(paths_.name());
   return state_.current().size_pages != 0 ? Status() : back;
@@ -382,7 +382,7 @@ Status Adoption::recover_former() {
   } else {
     // Of a transaction in the empty file: it would cut the former content to nothing.
     TRY(env_.files.remove_if_there(paths_.journal()));
-    TRY(env_.files.rename(paths_.former(), paths_.database()));
+    TRY(move_file(env_.files, paths_.former(), paths_.database()));
     TRY(env_.files.sync_directory(directory_of(paths_.database())));
     env_.log.warning("a copy over a database was not finished: it has its former content again")
         .kv("database", paths_.name());

@@ -7,6 +7,11 @@
 
 namespace litefs {
 
+// No database's name has this suffix.
+std::string scratch_beside(const std::string& path) {
+  return directory_of(path) + "/.litefs-" + hex16(page_hash(0, as_bytes(path)).value) + "-shm";
+}
+
 Status move_file(FileSystem& files, const std::string& from, const std::string& to,
                  const std::function<Status(const std::string& path)>& prepare) {
   const auto give_name = [&](const std::string& path) -> Status {
@@ -15,8 +20,7 @@ Status move_file(FileSystem& files, const std::string& from, const std::string& 
   };
   Status moved = give_name(from);
   if (moved.ok() || moved.error().code() != ErrorCode::kUnsupported) return moved;
-  // No database's name has this suffix. The next attempt removes what a crash leaves.
-  const std::string beside = directory_of(to) + "/.litefs-" + hex16(page_hash(0, as_bytes(to)).value) + "-shm";
+  const std::string beside = scratch_beside(to);
   const auto copy = [&]() -> Status {
     const std::unique_ptr<File> source = TRY(files.open(from, OpenMode::kReadOnly));
     TRY(files.remove_if_there(beside));

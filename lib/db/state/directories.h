@@ -25,6 +25,8 @@ Status make_parents(const DatabaseDirectories& directories, const std::string& n
 // Those of `name` that are empty, from below.
 Status remove_empty_parents(const DatabaseDirectories& directories, const std::string& name);
 
+// A name for a copy that is to replace `path`. It is always the same, so the next attempt removes what a crash leaves.
+std::string scratch_beside(const std::string& path);
 // Renames a file into or out of DATA/db, which may be a mount of its own. Between mounts a synced copy gets the name,
 // and then `from` is removed: a crash may leave both. `prepare` is called with each file that is about to get the name.
 Status move_file(FileSystem& files, const std::string& from, const std::string& to,
