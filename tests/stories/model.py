@@ -1,0 +1,48 @@
+"""What the manual promises of each row. It knows rows and disks, and nothing of positions or checksums."""
+
+
+class Violation(AssertionError):
+    def __init__(self, rule, detail):
+        super().__init__(f"{rule}: {detail}")
+        self.rule = rule
+
+
+class Model:
+    def __init__(self, node_count):
+        self.last_row = 0
+        self.disks = [set() for _ in range(node_count)]  # the rows that each node is known to have had
+        self.replicated = set()  # these must stay in the database, as long as a disk has them
+        self.stored = set()  # the last that the backup has confirmed
+
+    def new_row(self):
+        self.last_row += 1
+        return self.last_row
+
+    def on_disks(self):
+        return set().union(*self.disks)
+
+    def lose_disk(self, number):
+        self.disks[number] = set()
+        self.replicated &= self.on_disks() | self.stored
+
+    def lose_store(self):
+        self.stored = set()
+        self.replicated &= self.on_disks()
+
+    def go_on_from(self, rows):
+        """A restore or a forced promotion: other rows may end in lost states."""
+        self.replicated &= rows
+
+    def check_restored(self, confirmed, restored):
+        if restored is None or not confirmed <= restored:
+            raise Violation("what was confirmed can be restored", f"{confirmed} were, and a restore gives {restored}")
+        self.stored = restored
+
+    def check_settled(self, live, set_aside):
+        """All nodes have the rows `live`, and their lost states those of set_aside()."""
+        if gone := self.replicated - live:
+            raise Violation("replicated commits stay", f"{gone} have left the database")
+        if (gone := self.on_disks() - live) and (gone := gone - set_aside()):
+            raise Violation("a recovery destroys nothing", f"{gone} are in no database and in no lost state")
+        self.replicated = set(live)
+        self.disks = [set(live) for _ in self.disks]
