@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "backup/service/node_positions.h"
 #include "backup/service/snapshot_worker.h"
 #include "backup/service/stale_disk.h"
 #include "backup/service/successor_wait.h"
@@ -33,105 +34,6 @@ bool is_refusal(const Error& error) {
   const ErrorCode code = error.code();
   return code == ErrorCode::kDiverged || code == ErrorCode::kInvalid || code == ErrorCode::kUnsupported ||
          code == ErrorCode::kCorrupt;
-}
-
-BackupProgress::Positions positions_of(const std::vector<std::shared_ptr<Database>>& databases) {
-  BackupProgress::Positions positions;
-  positions.reserve(databases.size());
-  for (const std::shared_ptr<Database>& database : databases)
-    positions.emplace_back(database->name(), database->position());
-  return positions;
-}
-
-// The last position of a database that is not of a later epoch. Zero: the log has only later ones.
-Position last_position_in(Database& database, Epoch epoch) {
-  const Position now = database.position();
-  if (now.epoch <= epoch) return now;
-  Position last;
-  for (uint64_t low = 1, end = now.txid.value; low < end;) {
-    const uint64_t middle = low + (end - low) / 2;
-    const std::optional<LogEntryInfo> entry = database.history().find(TxId{middle});
-    if (entry && entry->position.epoch > epoch) {
-      end = middle;
-      continue;
-    }
-    if (entry) last = entry->position;
-    low = middle + 1;
-  }
-  return last;
-}
-
-// What a primary of this epoch has to leave in the backup.
-BackupProgress::Positions positions_owed(Store& databases, Epoch epoch) {
-  BackupProgress::Positions positions;
-  for (const std::shared_ptr<Database>& database : databases.all()) {
-    const Position last = last_position_in(*database, epoch);
-    if (last != Position()) positions.emplace_back(database->name(), last);
-  }
-  return positions;
-}
-
-// An error if the file of a database may have commits beyond its position. An empty name stands for all.
-Status check_captured(Store& databases, const std::string& name) {
-  for (const std::shared_ptr<Database>& database : name.empty() ? databases.all() : std::vector{databases.find(name)}) {
-    const DatabaseState state = database ? database->state() : DatabaseState::kReady;
-    if (state != DatabaseState::kStopped && state != DatabaseState::kFenced) continue;
-    return Error(
-        state == DatabaseState::kStopped ? ErrorCode::kUnavailable : ErrorCode::kBusy,
-        database->name() + " is " + database_state_name(state) + ", and so not backed up: " + database->info().detail);
-  }
-  return {};
-}
-
-// Goes on after an error, and answers the first.
-Status drain_databases(const std::vector<std::shared_ptr<Database>>& databases) {
-  Status outcome;
-  for (const std::shared_ptr<Database>& database : databases) {
-    if (database->state() != DatabaseState::kReady) continue;
-    const Status drained = database->update_position();
-    if (outcome.ok() && !drained.ok()) outcome = drained.error().with_context(database->name());
-  }
-  return outcome;
-}
-
-// Empty: the node replicates all database files.
-std::string unreplicated_text(FrontEnd* front_end) {
-  if (!front_end) return "";
-  const std::map<std::string, std::string> files = front_end->unreplicated();
-  if (files.empty()) return "";
-  const std::string others = files.size() == 1 ? "" : " (" + std::to_string(files.size()) + " files in all)";
-  return files.begin()->first + " is not replicated, and so not backed up" + others + ": " + files.begin()->second;
-}
-
-// The files that the node has not taken in, each with its database's position.
-std::map<std::string, Position> files_left_out(Node& node) {
-  std::map<std::string, Position> positions;
-  if (FrontEnd* front_end = node.front_end()) {
-    for (const auto& [name, reason] : front_end->unreplicated()) positions[name] = {};
-  }
-  // A file that has only just come has no reason yet.
-  for (const std::shared_ptr<Database>& database : node.store().all()) {
-    const std::string& name = database->name();
-    const bool is_new =
-        !database->exists() && node.environment().files.info(node.options().data_dir + "/db/" + name).ok();
-    if (is_new || positions.contains(name)) positions[name] = database->position();
-  }
-  return positions;
-}
-
-// A demotion tries those files once more.
-bool has_taken_in(Node& node, const std::map<std::string, Position>& left_out, Epoch epoch) {
-  for (const auto& [name, before] : left_out) {
-    const std::shared_ptr<Database> database = node.store().find(name);
-    const Position now = database ? last_position_in(*database, epoch) : Position();
-    if (now.epoch != epoch || now.txid <= before.txid) return false;
-  }
-  FrontEnd* const front_end = node.front_end();
-  if (left_out.empty() || !front_end) return false;
-  // The front end keeps its reason for a file until its next look.
-  const std::map<std::string, std::string> files = front_end->unreplicated();
-  if (files.empty()) return front_end->catch_up_with("").ok();
-  return std::all_of(files.begin(), files.end(), [&](const auto& file) { return left_out.contains(file.first); });
 }
 
 Error not_in_time(const BackupProgress::Positions& lacking, int64_t timeout_ms, const std::string& reason) {
@@ -405,7 +307,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     } else {
       term_.successor = later;
     }
-    if (!is_replaced) return refusal;
+    if (!elects || overrules) return refusal;
     return {refusal.code(), refusal.message() +
                                 ". To go on from this cluster's data instead, stop that node's cluster "
                                 "and run 'litefs promote --force' here"};
@@ -437,17 +339,6 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     Status of_packs = until_ended(PackUploader(parts, setup_.options.interval_ms).run());
     worker.reset();
     return of_packs.ok() || of_packs.error().code() == ErrorCode::kCancelled ? of_worker : of_packs;
-  }
-
-  static Result<BackupProgress::Positions> positions_now(Node& node, const Wait& wait) {
-    std::vector<std::shared_ptr<Database>> databases =
-        wait.name.empty() ? node.store().all() : std::vector{node.store().find(wait.name)};
-    if (!wait.name.empty() && !databases.front())
-      return Error(ErrorCode::kNotFound, "there is no database " + wait.name);
-    TRY(drain_databases(databases));
-    BackupProgress::Positions positions = positions_of(databases);
-    if (!wait.name.empty() && wait.txid) positions.front().second.txid = *wait.txid;
-    return positions;
   }
 
   // The one place where an uploader decides that a restore would give these commits: the packs have them, and an audit

@@ -4,6 +4,7 @@ backup_sources += files(
   'database_feed.cc',
   'fork_point.cc',
   'group_cut.cc',
+  'node_positions.cc',
   'pack_uploader.cc',
   'snapshot_copy.cc',
   'snapshot_worker.cc',
