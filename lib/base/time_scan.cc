@@ -210,6 +210,7 @@ class WrittenTimeReader {
   }
 
   bool read_word(std::string_view word) {
+    if (word == "T" && in_.digits_ahead() == 2 && in_.behind_digits().find_first_of("+-Z") == 0) return read_clock();
     if (word == "T" || word == "AT") return !has_clock_ && !in_.is_at_end();
     if (word == "TODAY" || word == "YESTERDAY") {
       time_.days_ago = word == "TODAY" ? 0 : 1;
@@ -280,7 +281,10 @@ std::optional<int64_t> scan_unix_time(std::string_view text) {
   // 2026122708 could be a date with its hour.
   const bool is_seconds = is_marked ? digits <= kSecondsDigits : digits == kSecondsDigits && !normal.starts_with("20");
   int64_t number = 0;
-  if ((!is_seconds && digits != kMillisecondsDigits) || !in.take_digits(digits, &number)) return std::nullopt;
+  const bool is_finer = is_marked && (digits == kMillisecondsDigits + 3 || digits == kMillisecondsDigits + 6);
+  if (!is_seconds && !is_finer && digits != kMillisecondsDigits) return std::nullopt;
+  if (!in.take_digits(std::min(digits, kMillisecondsDigits), &number)) return std::nullopt;
+  if (is_finer) return in.behind_digits().empty() ? std::optional(number) : std::nullopt;
   if (is_seconds) number = number * 1000 + in.take_fraction(".,") * 1000 / kBillion;
   return in.is_at_end() ? std::optional(number) : std::nullopt;
 }

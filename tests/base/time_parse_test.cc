@@ -50,6 +50,10 @@ TEST_CASE("a time with a zone means the same everywhere") {
   CHECK(time_meant_by("2026-12-26 14:03 UTC") == "2026-12-26T14:03:00.000Z UTC");
   CHECK(time_meant_by("2026-12-26T14:03:05.123999999+01:00") == "2026-12-26T13:03:05.123Z UTC+01:00");
   CHECK(time_meant_by("2026-12-26 14:03:05 -0330") == "2026-12-26T17:33:05.000Z UTC-03:30");
+  CHECK(time_meant_by("2026-12-26T14+01:00") == "2026-12-26T13:00:00.000Z UTC+01:00");
+  CHECK(time_meant_by("@1798293785123999") == "2026-12-26T14:03:05.123Z UTC");
+  CHECK(time_meant_by("@1798293785123999999") == "2026-12-26T14:03:05.123Z UTC");
+  CHECK(time_meant_by("2026-12-26 14:03 Europe/Berlin").ends_with("set TZ"));
   CHECK(time_meant_by("2028-02-29T00:00+09") == "2028-02-28T15:00:00.000Z UTC+09:00");
   CHECK(parse_time(rfc3339_text(kParsedAtMs), 0).value().wall_ms == kParsedAtMs);
 }
