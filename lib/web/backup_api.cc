@@ -1,5 +1,7 @@
 #include "web/backup_api.h"
 
+#include <sstream>
+
 #include "node/node.h"
 #include "node/status/backup_status.h"
 #include "web/answers.h"
@@ -73,6 +75,8 @@ Status BackupApi::sync(const HttpExchangePtr& exchange) {
   if (wait.txid && wait.name.empty()) return Error(ErrorCode::kInvalid, "txid: needs the name of a database");
   wait.timeout_ms = TRY(parameter(*exchange, "timeout", parse_duration_ms)).value_or(kSyncMs);
   if (wait.timeout_ms > kSyncMaxMs) return Error(ErrorCode::kInvalid, "timeout: is over an hour");
+  std::istringstream suspects(exchange->request().query("suspects").value_or(""));
+  for (std::string key; std::getline(suspects, key, ',');) wait.suspects.push_back(key);
   if (node_.role() == NodeRole::kStarting) return Error(ErrorCode::kBusy, "the node is starting");
   if (!node_.is_primary()) return node_.read_only();
   if (syncs_ == kSyncsMax) return too_many("waits for the backup");

@@ -55,6 +55,40 @@ class LostObjects(RestorableCase):
             sync(node)
             self.assert_stored(1)
 
+    def overwrite_largest(self, folder, offset, keeps_time):
+        file = max((self.store / key for key in self.objects(folder)), key=lambda each: each.stat().st_size)
+        before, content = file.stat(), bytearray(file.read_bytes())
+        content[offset] ^= 1
+        file.write_bytes(content)
+        os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns if keeps_time else 0))
+
+    def test_a_sync_heals_an_object_that_was_rewritten_or_that_a_verification_has_reported(self):
+        for keeps_time, offset in (False, 20), (True, 20), (True, -20):
+            node = self.with_a_row()
+            node.write("app.db", "CREATE TABLE big AS SELECT randomblob(20000)")
+            sync(node)
+            for folder in "log", "data":
+                self.overwrite_largest(folder, offset, keeps_time)
+                if keeps_time:
+                    done = node.litefs("backup", "verify")
+                    self.assertEqual(done.returncode, 1)
+                    self.assertIn("the node has been told", done.stdout)
+                self.assertIn(f"{self.url}/{folder}/", sync(node)["damage"])
+                self.assert_stored(1)
+            node.stop()
+            shutil.rmtree(self.store)
+
+    def test_sound_objects_are_no_damage_though_they_are_suspect(self):
+        node = self.with_a_row()
+        for value in range(2, 12):
+            node.write("app.db", insert(value))
+            sync(node)
+        for key in self.objects():
+            os.utime(self.store / key, (0, 0))
+        for keys, status in (self.objects("catalog"), 200), (["nonsense"], 400):
+            self.assertEqual(node.request("/backup/sync?suspects=" + ",".join(keys), "POST").status, status)
+        self.assertEqual(sync(node)["damage"], "")
+
     def test_a_disk_that_was_away_gets_what_it_has_missed(self):
         node = self.with_a_row()
         self.store.rename(self.top / "away")

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "backup/format/index_codec.h"
 #include "backup/read/parallel.h"
 #include "backup/store/retrying_store.h"
 
@@ -41,6 +42,17 @@ Status check_object(PieceFetcher& fetcher, ObjectId object, const std::set<Piece
                                                              " does not have its checksum"});
   }
   return {};
+}
+
+Status check_stored_index(PieceFetcher& fetcher, const ObjectBytes& stored) {
+  if (stored.object.kind() == ObjectKind::kData) return {};
+  const IndexPlace place{fetcher.format().id, stored.object};
+  const PieceFetcher::Index index = TRY(fetcher.fetch_index(stored));
+  const auto check = [&](const auto& decoded) {
+    return decoded.ok() ? Status() : Status(fetcher.damaged(stored.object, decoded.error()));
+  };
+  return stored.object.kind() == ObjectKind::kPack ? check(decode_pack_index(place, index.content))
+                                                   : check(decode_catalog(place, index.content));
 }
 
 std::string wrong_size_text(PieceFetcher& fetcher, const ObjectBytes& stored, uint64_t listed_bytes) {
@@ -84,8 +96,8 @@ ObjectSizes newest_objects(const BackupCatalog& catalog) {
   return objects;
 }
 
-Result<std::map<ObjectId, std::string>> find_faults(PieceFetcher& fetcher, const ObjectSizes& objects,
-                                                    ObjectKind kind) {
+Result<std::map<ObjectId, std::string>> find_faults(PieceFetcher& fetcher, const ObjectSizes& objects, ObjectKind kind,
+                                                    ObjectVersions* versions) {
   std::map<ObjectId, std::string> faults;
   ObjectStore::ListRequest request{.prefix = kind == ObjectKind::kPack ? kPackFolder : kDataFolder};
   ObjectStore::ListPage page{.objects = {}, .has_more = true};
@@ -103,9 +115,26 @@ Result<std::map<ObjectId, std::string>> find_faults(PieceFetcher& fetcher, const
       faults[id] = fetcher.url_of(id) + " is missing";
     } else if (listed->size_bytes != size_bytes) {
       faults[id] = wrong_size_text(fetcher, {id, size_bytes}, listed->size_bytes);
+    } else if (versions) {
+      (*versions)[id] = listed->version;
     }
   }
   return faults;
+}
+
+Result<std::map<ObjectId, std::string>> read_for_faults(PieceFetcher& fetcher, const ObjectSizes& objects,
+                                                        const std::vector<Timeline>& timelines) {
+  PiecesByObject pieces;
+  Inventory inventory;
+  for (const Timeline& timeline : timelines) TRY(collect_pieces(fetcher, timeline, pieces, inventory));
+  for (const auto& [id, size_bytes] : objects) {
+    Status checked = check_stored_index(fetcher, {id, size_bytes});
+    if (checked.ok()) checked = check_object(fetcher, id, pieces[id]);
+    if (checked.ok()) continue;
+    if (!is_fault_of_object(checked.error())) return checked.error();
+    inventory.faults[id] = checked.error().message();
+  }
+  return std::move(inventory.faults);
 }
 
 Status check_pieces(PieceFetcher& fetcher, const BackupCatalog& catalog, const RestoreProgress& progress,

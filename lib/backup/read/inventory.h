@@ -19,13 +19,19 @@ struct Inventory {
 Result<Inventory> take_inventory(PieceFetcher& fetcher, const std::map<ObjectId, ObjectInfo>& objects);
 
 using ObjectSizes = std::map<ObjectId, uint64_t>;
+using ObjectVersions = std::map<ObjectId, std::string>;
 
 // What the newest states of the databases need, but for objects that are known to be lost.
 ObjectSizes newest_objects(const BackupCatalog& catalog);
 
 // Answers a sentence for each of the packs, or of the data objects, that is missing or has another size. Lists only
-// the parts of the store in which they are.
-Result<std::map<ObjectId, std::string>> find_faults(PieceFetcher& fetcher, const ObjectSizes& objects, ObjectKind kind);
+// the parts of the store in which they are. `versions` gets those of the other objects.
+Result<std::map<ObjectId, std::string>> find_faults(PieceFetcher& fetcher, const ObjectSizes& objects, ObjectKind kind,
+                                                    ObjectVersions* versions = nullptr);
+
+// Reads the objects, and answers a sentence for each whose index, or whose piece of one of the timelines, is damaged.
+Result<std::map<ObjectId, std::string>> read_for_faults(PieceFetcher& fetcher, const ObjectSizes& objects,
+                                                        const std::vector<Timeline>& timelines);
 
 // Fetches each object that holds a piece of a timeline, and adds those with a damaged piece to the faults.
 Status check_pieces(PieceFetcher& fetcher, const BackupCatalog& catalog, const RestoreProgress& progress,

@@ -100,6 +100,12 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     Node* const node = node_;
     if (!node) return Error(ErrorCode::kReadOnly, "the node is starting or stopping, and uploads nothing");
     if (node->role() != NodeRole::kPrimary) return node->read_only();
+    for (const std::string& key : wait.suspects) {
+      const std::optional<ObjectId> object = ObjectId::parse(key);
+      if (!object) return Error(ErrorCode::kInvalid, "suspects: '" + key + "' is no key of a backup's object");
+      suspects_.add(*object);
+      queue_.ask_audit();
+    }
     const auto is_primary = [&] { return node->role() == NodeRole::kPrimary ? Status() : Status(node->read_only()); };
     const Runtime::TimePoint until = env_.runtime.now() + std::chrono::milliseconds(wait.timeout_ms);
     // A file that the node has not taken in yet has no position to wait for. It does not hold up the others' upload.
@@ -327,7 +333,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       is_maintenance_overdue_ = env_.clock.wall_ms() - maintained_ms > setup_.schedule.daily_ms;
     }
     progress_.reset(BackupState::kRunning, "");
-    const PackUploader::Parts parts{run, node_.load()->store(), queue_, progress_};
+    const PackUploader::Parts parts{run, node_.load()->store(), queue_, progress_, suspects_};
     const auto until_ended = [this](Status ended) {
       MutexLock lock(mutex_);
       end_run();
@@ -472,6 +478,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   StoreTrouble trouble_{env_.log};
   UploadQueue queue_{env_.runtime};
   BackupProgress progress_{env_.runtime};
+  SuspectObjects suspects_;
   Superseded superseded_;
   std::atomic<Node*> node_{nullptr};  // from start() until finish()
   std::unique_ptr<UploadRecord> record_;

@@ -236,7 +236,7 @@ Status PackUploader::store(Draft draft) {
 Status PackUploader::audit_if_asked() {
   const std::optional<uint64_t> request = parts_.queue.take_audit();
   if (!request) return {};
-  const bool has_found_damage = TRY(audit_store(parts_.run));
+  const bool has_found_damage = TRY(audit_store(parts_.run, parts_.suspects));
   last_audit_ = env_.runtime.now();
   const std::string damage = parts_.run.with_catalog([&](const BackupCatalog& catalog) {
     damaged_.clear();
@@ -250,7 +250,11 @@ Status PackUploader::audit_if_asked() {
     parts_.progress.update([&](BackupStatus& status) { status.damage = damage; });
     parts_.queue.note_damage();
   }
-  parts_.progress.has_audited(*request);
+  if (parts_.suspects.all().empty()) {
+    parts_.progress.has_audited(*request);
+  } else {
+    parts_.queue.ask_audit();
+  }
   return {};
 }
 

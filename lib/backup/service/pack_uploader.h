@@ -7,6 +7,7 @@
 #include "backup/service/backup_progress.h"
 #include "backup/service/group_cut.h"
 #include "backup/service/upload_queue.h"
+#include "backup/write/suspects.h"
 
 namespace litefs {
 
@@ -17,6 +18,7 @@ class PackUploader {
     Store& databases;
     UploadQueue& queue;
     BackupProgress& progress;
+    SuspectObjects& suspects;
   };
   PackUploader(const Parts& parts, int64_t interval_ms);
 

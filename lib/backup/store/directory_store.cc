@@ -185,7 +185,8 @@ class DirectoryStore final : public ObjectStore {
         TRY(list_below(key + "/", request, page));
       } else if (key > request.after) {
         page.has_more = page.objects.size() >= request.count_max;
-        if (!page.has_more) page.objects.push_back({key, info.value().size_bytes});
+        if (!page.has_more)
+          page.objects.push_back({key, info.value().size_bytes, std::to_string(info.value().mtime_ns)});
       }
     }
     return {};

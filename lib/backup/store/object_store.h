@@ -37,6 +37,7 @@ class ObjectStore {
   struct Listed {
     std::string key;
     uint64_t size_bytes = 0;
+    std::string version{};  // changes when the object is rewritten, if the store tells
   };
   struct ListRequest {
     std::string prefix{};  // a folder, with its final '/'

@@ -161,7 +161,7 @@ class S3Store final : public ObjectStore {
     ListPage page{.objects = {}, .has_more = xml_text(xml, "IsTruncated") == "true"};
     for (const std::string_view item : xml_elements(xml, "Contents")) {
       const std::string key = xml_text(item, "Key"), size = xml_text(item, "Size");
-      Listed object{.key = key.substr(std::min(prefix_.size(), key.size()))};
+      Listed object{.key = key.substr(std::min(prefix_.size(), key.size())), .version = xml_text(item, "ETag")};
       const auto [end, error] = std::from_chars(size.data(), size.data() + size.size(), object.size_bytes);
       if (!key.starts_with(prefix_ + request.prefix) || error != std::errc() || end != size.data() + size.size()) {
         return not_s3("list", request.prefix, "has a key of another prefix, or one without a size");

@@ -4,6 +4,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/types.h"
 
@@ -60,6 +61,7 @@ class BackupControl {
     std::optional<TxId> txid{};  // of that database; nothing: all that is committed when sync() is called
     int64_t timeout_ms = 0;
     std::function<bool()> is_cancelled{};  // asked several times a second
+    std::vector<std::string> suspects{};   // keys of objects that may be damaged, which the node reads first
   };
   // Uploads without waiting for the interval, and blocks until a restore would give what is asked for. Not for the
   // loop's thread. kReadOnly: this node is not the primary. kNotFound: no such database. kTimedOut, with the last

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <sstream>
 
+#include "backup/format/object_id.h"
 #include "base/json_writer.h"
 #include "base/text_table.h"
 #include "base/time_text.h"
@@ -13,6 +15,19 @@
 
 namespace litefs {
 namespace {
+
+// Keeps the target of a request short.
+constexpr size_t kSuspectsBytesMax = 2000;
+
+// A reader's error has the URL of the object that is at fault.
+void add_named_objects(const std::string& sentence, std::set<std::string>& keys) {
+  for (const char* folder : {kCatalogFolder, kPackFolder, kDataFolder}) {
+    for (size_t at = sentence.find(folder); at != std::string::npos; at = sentence.find(folder, at + 1)) {
+      const std::string key = sentence.substr(at, sentence.find(' ', at) - at);
+      if (ObjectId::parse(key)) keys.insert(key);
+    }
+  }
+}
 
 class BackupVerification {
  public:
@@ -44,6 +59,7 @@ class BackupVerification {
       return {};
     };
     TRY(session_->run_each("verifying " + databases_text(sizes_bytes.size()), sizes_bytes, job));
+    if (!live_.empty()) report_damage();
     return std::move(verdict_);
   }
 
@@ -76,6 +92,24 @@ class BackupVerification {
       if (!unreplicated_.contains(name)) TRY(sync_backup(context_.node, sync));
     }
     return {};
+  }
+
+  void report_damage() {
+    std::set<std::string> keys;
+    for (const std::string& sentence : verdict_.damage) add_named_objects(sentence, keys);
+    for (const VerifiedBackupDatabase& db : verdict_.databases) add_named_objects(db.error, keys);
+    for (auto key = keys.begin(); key != keys.end();) {
+      BackupSyncRequest sync{
+          .name = request_.name, .time_max = {}, .check = until_interrupted(context_).check, .suspects = *key};
+      while (++key != keys.end() && sync.suspects.size() < kSuspectsBytesMax) sync.suspects += "," + *key;
+      // The node goes on with the repair after the timeout.
+      const Result<std::string> told = sync_backup(context_.node, sync);
+      if (!told.ok() && told.error().code() != ErrorCode::kTimedOut) {
+        verdict_.reported = "the node has not confirmed the report of the damage: " + told.error().message();
+        return;
+      }
+      verdict_.reported = "the node has been told of the damage; 'litefs backup sync' waits for any new snapshots";
+    }
   }
 
   // Answers their sizes.
@@ -162,6 +196,7 @@ std::string BackupVerdict::text() const {
   for (const VerifiedBackupDatabase& db : databases) out << printable(verified_backup_line(db)) << "\n";
   if (databases.empty()) out << "there are no databases\n";
   for (const std::string& sentence : damage) out << "damage: " << printable(sentence) << "\n";
+  if (!reported.empty()) out << printable(reported) << "\n";
   if (!not_compared.empty()) out << "not compared with a node: " << printable(not_compared) << "\n";
   return out.str();
 }

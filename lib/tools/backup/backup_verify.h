@@ -31,6 +31,7 @@ struct VerifiedBackupDatabase {
 struct BackupVerdict {
   std::vector<std::string> damage;  // a sentence for each object
   std::vector<VerifiedBackupDatabase> databases;
+  std::string reported;      // what came of telling the node of damage; empty: it was not tried
   std::string not_compared;  // why the node was left out, if there is one
 
   bool is_ok() const;

@@ -23,6 +23,7 @@ Result<std::string> sync_backup(NodeClient& node, const BackupSyncRequest& reque
   std::string target = "/backup/sync?timeout=" + std::to_string(request.time_max.count()) + "ms";
   if (!request.name.empty()) target += "&name=" + percent_encode(request.name);
   if (request.txid) target += "&txid=" + hex16(request.txid->value);
+  if (!request.suspects.empty()) target += "&suspects=" + percent_encode(request.suspects);
   return node.fetch("POST", target, {.silence_max = request.time_max + kBackupSyncGrace, .check = request.check});
 }
 

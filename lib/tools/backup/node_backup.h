@@ -21,6 +21,7 @@ struct BackupSyncRequest {
   std::optional<TxId> txid{};  // nothing: all that is committed
   std::chrono::milliseconds time_max = kBackupSyncTimeDefault;
   std::function<Status()> check{};  // as HttpPatience's
+  std::string suspects{};           // keys of objects that the node is to read first, with commas between them
 };
 // Waits until the primary's store has what is asked for, and returns the primary's answer.
 Result<std::string> sync_backup(NodeClient& node, const BackupSyncRequest& request);
