@@ -22,6 +22,8 @@ PATIENCE_S = int(os.environ.get("LITEFS_STORY_PATIENCE_S", 300))
 MOMENT_S = 3
 # How long the operator watches before following the product's advice.
 ADVICE_S = 10
+RESTART, LEAVE_RAFT = "Start the node again", "remove data.dir/raft"
+ADVICE = [RESTART, LEAVE_RAFT, "cluster recover --force", "promote --force", "restore -into-cluster --force app.db"]
 
 
 def within(seconds, look):
@@ -101,6 +103,7 @@ class Deployment:
         self.top, self.story, self.model = top, story, Model(len(story.nodes))
         self.nodes = [Machine(top, number).use(way) for number, way in enumerate(story.nodes)]
         self.bucket, self.store = top / "bucket", top / "store"
+        self.followed = set()  # (node, advice)
         self.bucket.mkdir()
         self.reach_store(True)
         coordinator = f"http://127.0.0.1:{network.COORDINATOR_PORT}"
@@ -206,15 +209,31 @@ class Deployment:
         return set().union(*(shell(path, ROWS) or () for path in files))
 
     def follow_advice(self):
-        said = {node: json.dumps(node.status()) for node in self.running()}
-        # Where all nodes have their files, nothing excuses a command that may lose commits.
-        if not any(node.has_lost_files for node in said) or "promote --force" not in "".join(said.values()):
+        # Where all nodes have their files, nothing excuses the need for an operator.
+        if not any(node.has_lost_files for node in self.nodes):
             return
-        best = max(said, key=lambda node: (len(self.model.disks[node.number] & self.model.replicated),
-                                           max(self.model.disks[node.number], default=0)))
-        print(f"  (promote --force on {best.name})")
-        self.model.go_on_from(self.model.disks[best.number])
-        best.does("promote", "--force")
+        disks = self.model.disks
+        for node in sorted(self.running(), reverse=True, key=lambda node: (
+                len(disks[node.number] & self.model.replicated), max(disks[node.number], default=0))):
+            said = json.dumps(node.status())
+            advice = next((one for one in ADVICE if one in said and (node, one) not in self.followed), None)
+            if advice and (self.story.backup or not advice.startswith("restore")):
+                print(f"  ({node.name}: {advice})")
+                self.followed.add((node, advice))
+                return self.follow(node, advice)
+        self.followed.clear()
+
+    def follow(self, node, advice):
+        if advice in (RESTART, LEAVE_RAFT):
+            for each in [node] if advice == RESTART else [one for one in self.nodes if not one.has_lost_files]:
+                each.halt()
+                if advice == LEAVE_RAFT:
+                    (each.data / "raft").unlink(missing_ok=True)
+            return
+        self.model.go_on_from(self.model.stored if advice.startswith("restore") else self.model.disks[node.number])
+        if node.does(*advice.split()) and advice.startswith("cluster"):
+            for other in self.nodes:
+                within(ADVICE_S, lambda: other is node or node.does("cluster", "add", other.url))
 
     def has_recovered(self):
         for node in sorted(self.nodes, key=lambda node: node.has_lost_files):
@@ -229,6 +248,7 @@ class Deployment:
     def settle(self):
         """Ends all faults. Writes, replication and the backup must resume by themselves, or as the product advises."""
         self.reach_store(True)
+        self.followed.clear()
         for node in self.nodes:
             (node.data / "ballast").unlink(missing_ok=True)
         live = self.until("the cluster recovers", lambda: within(ADVICE_S, self.has_recovered) or self.follow_advice())

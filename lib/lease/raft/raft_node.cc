@@ -99,15 +99,17 @@ std::string RaftNode::trouble() const {
     return waits + "; its own URL, " + context_.self.url +
            ", is not in lease.raft.peers. If it is to be a voter, set lease.advertise-url to its entry there";
   }
-  std::string silent;
+  std::string silent, advice;
   for (const RaftMember& member : core_.latest().members) {
     const RaftSender* said = member.token == 0 ? context_.recent_at(member.peer.url) : context_.recent(member.token);
     if (!member.is_voter || context_.is_self(member) || (said && context_.shares_log(*said))) continue;
     silent += (silent.empty() ? "; missing: " : ", ") + member.peer.url;
-    if (context_.recent_at(member.peer.url)) silent += " (has other peers, or has lost its data)";
+    if (!context_.recent_at(member.peer.url)) continue;
+    silent += " (has other peers, or has lost its data)";
+    advice = ". If too few voters have their data, run 'litefs cluster recover --force' on the one with the newest";
   }
   return "there is no raft leader, which takes a majority of " + std::to_string(core_.latest().voters()) + " voters" +
-         silent;
+         silent + advice;
 }
 
 Status RaftNode::receive(ByteView bytes) {
