@@ -6,6 +6,7 @@
 #include <bit>
 
 #include "base/stored_format.h"
+#include "changelog/record_hints.h"
 
 namespace litefs {
 
@@ -91,7 +92,8 @@ Result<RecordHeader> decode_header(ByteReader& in) {
   header.origin.value = TRY(in.le64());
   header.group = TRY(in.varint());
   if (header.group != 0) TRY(decode_members(in, header));
-  TRY(in.string(RecordHeader::kExtensionBytesMax));
+  const auto extension = TRY(in.string(RecordHeader::kExtensionBytesMax));
+  if (!extension.empty()) header.flags |= (uint32_t{static_cast<uint8_t>(extension[0])} << kHintShift) & kHintRewrite;
   TRY(check_header(header));
   return header;
 }
@@ -133,7 +135,7 @@ void RecordEncoder::write_header(const RecordHeader& header) {
   ByteWriter out(buffer_);
   out.bytes(as_bytes(std::string_view(kRecordMagic, kRecordMagicBytes)));
   out.u8(kVersion);
-  out.varint(header.flags);
+  out.varint(header.flags & ~kHintRewrite);
   out.le64(header.database.value);
   out.u8(header.page_size == 0 ? 0 : static_cast<uint8_t>(std::countr_zero(header.page_size)));
   out.varint(header.size_after);
@@ -153,7 +155,9 @@ void RecordEncoder::write_header(const RecordHeader& header) {
     out.varint(members.size());
     for (DatabaseId member : members) out.le64(member.value);
   }
-  out.varint(0);  // extension area
+  const bool has_hints = (header.flags & kHintRewrite) != 0;
+  out.varint(has_hints ? 1 : 0);  // extension area
+  if (has_hints) out.u8(static_cast<uint8_t>(kHintRewrite >> kHintShift));
 }
 
 void RecordEncoder::add_page(Pgno pgno, ByteView page, Checksum hash, ByteView previous) {

@@ -1,9 +1,11 @@
 """A file that is missing has not been deleted, and a deletion can be undone, with each front end."""
 
+import contextlib
 import json
 import os
 import shutil
 import signal
+import sqlite3
 
 from any_node import AnyNode
 from served import CREATE, WAL, ServeCase, insert, make_primary, primary_of, sandbox, start_all, state_of, until
@@ -19,6 +21,11 @@ def filler(megabytes):
 def remove_files(directory, pattern="app.db*"):
     for file in sorted(directory.glob(pattern)):
         file.unlink(missing_ok=True)
+
+
+def write_file(node, *statements):
+    with contextlib.closing(sqlite3.connect(node.data / "db/app.db")) as connection:
+        connection.executescript(";".join(statements))
 
 
 def until_stopped(node):
@@ -66,6 +73,44 @@ class Stories:
             replica.until_rows(range(1, row + 1))
         self.assertEqual((replica.lost(), self.deleted(replica)), ([], []))
 
+    def test_a_file_may_shrink_by_vacuum_alone(self):
+        primary, replica = self.started(2)
+        primary.write("app.db", insert("x" * 50000), "DELETE FROM t WHERE typeof(x) = 'text'", insert(2))
+        replica.until_rows([1, 2])
+        for size, statements in (0, [CREATE, insert(9)]), (16384, []):
+            primary.stop()
+            remove_files(primary.data / "db", "app.db-*")
+            os.truncate(primary.data / "db/app.db", size)
+            write_file(primary, *statements)
+            while state_of(primary.start(), "app.db").get("state") == "stopped":
+                primary.stop()
+            primary.until_rows([1, 2])
+            if self.way == "serve":  # it waits for the rest of a file that is not whole
+                break
+        self.assertIn("/lost/files-", self.succeeds(primary, "lost"))
+        primary.stop()
+        write_file(primary, insert(3), "VACUUM")
+        primary.start()
+        replica.until_rows([1, 2, 3])
+
+    def test_a_new_file_on_a_replica_wins_no_election(self):
+        first, emptied, stale = nodes = self.started(3, "raft")
+        stale.stop()
+        primary_of([first, emptied]).write("app.db", filler(1), insert(2))
+        for node in first, emptied:
+            node.until_rows([1, 2])
+        emptied.kill()
+        first.kill()
+        remove_files(emptied.data / "db", "app.db-*")
+        os.truncate(emptied.data / "db/app.db", 0)
+        write_file(emptied, CREATE, insert(9))
+        for node in emptied, stale:
+            node.start(wait=False)
+        until(lambda: stale.status().get("databases") and emptied.status().get("databases"))
+        first.start(wait=False)
+        for node in nodes:
+            node.until_rows([1, 2])
+
     def test_an_elected_primary_hands_off_and_gets_the_database_back(self):
         first, *others = nodes = self.started(3, "raft")
         if self.way == "mount":
@@ -106,6 +151,8 @@ class Stories:
             self.assertIn(f"'litefs {words[0]} ", state_of(node.start(), "app.db")["detail"])
             self.succeeds(node, *words, "app.db")
             node.until_rows(rows) if rows else self.assertEqual(node.names(), [])
+        self.succeeds(node, "restore", "-into-cluster", "--force", "app.db")
+        node.until_rows([7])
 
     def test_rm_of_open_and_evicted_databases_is_undone(self):
         node, = self.started(1)
@@ -163,6 +210,14 @@ class Stories:
 class Mount(Stories, ServeCase):
     way = "mount"
 
+    def test_an_import_deletes_nothing_once_the_directory_is_lost(self):
+        primary, replica = self.started(2)
+        shutil.rmtree(primary.data / "db")
+        until_stopped(primary)
+        self.assertIn("is not deleted", primary.litefs("import", self.plain_file(CREATE), "app.db").stderr)
+        self.assertIn("only after a restart", state_of(primary, "app.db")["detail"])
+        replica.until_rows([1])
+
     def test_a_database_that_is_emptied_or_moved_over_is_kept(self):
         node = self.node().use("mount").start()
         for row, name in enumerate(["a.db", "b.db"]):
@@ -178,6 +233,23 @@ class Vfs(Stories, ServeCase):
 
 class Serve(Stories, ServeCase):
     way = "serve"
+
+    def test_a_replica_keeps_a_rewritten_database_and_its_connections(self):
+        primary, replica = self.started(2)
+        reader = self.connection(replica, "SELECT * FROM t")
+        self.plain_file(CREATE, insert(7)).rename(primary.mount / "app.db")
+        until(lambda: reader.execute("SELECT * FROM t").fetchall() == [(7,)])
+        self.assertEqual([self.rows_in(state["image"]) for state in self.deleted(replica)], [[1]])
+
+    def test_a_file_that_is_removed_after_its_wal_is_kept(self):
+        node, = self.started(1)
+        before = node.position("app.db")
+        node.write("app.db", insert(2))
+        until(lambda: node.position("app.db") != before)
+        remove_files(node.mount, "app.db-*")
+        node.status()
+        remove_files(node.mount)
+        self.assertEqual([self.rows_in(state["image"]) for state in until(lambda: self.deleted(node))], [[1, 2]])
 
     def test_a_replaced_file_is_kept_with_the_commits_in_its_wal(self):
         node, = self.started(1)
@@ -210,8 +282,12 @@ class Serve(Stories, ServeCase):
         delete_and_expect("a", 3, ["a"])
         delete_and_expect("large", 6, ["a"])
         delete_and_expect("b", 3, ["b"])
-        (node.data / "ballast").write_bytes(bytes(shutil.disk_usage(node.data).free - MB))
-        until(lambda: self.deleted(node) == [])
+        with open(node.data / "ballast", "wb", buffering=0) as ballast:
+            def is_freed():
+                ballast.write(bytes(max(0, shutil.disk_usage(node.data).free - MB)))  # retired segments make room
+                return self.deleted(node) == []
+
+            until(is_freed)
         (node.data / "ballast").unlink()
         delete_and_expect("c", 1, ["c"])
         node.configure(data={"deleted-retention": "1ms"}).write_config()

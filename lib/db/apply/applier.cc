@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <unordered_map>
 
+#include "changelog/record_hints.h"
 #include "db/apply/last_state.h"
 
 namespace litefs {
@@ -162,7 +163,7 @@ Status Applier::gather(Change& change) {
     apply_cursor_waits_ = true;
     RecordSource& source = apply_cursor_->record();
     RecordReader reader = TRY(RecordReader::open(source));
-    const bool alone = (reader.header().flags & (RecordHeader::kCreate | RecordHeader::kDrop)) ||
+    const bool alone = (reader.header().flags & (RecordHeader::kCreate | RecordHeader::kDrop | kHintRewrite)) ||
                        source.size_bytes() > kStreamedRecordBytes;
     if (alone && change.records > 0) return {};
     TRY(check_follows(reader, change.after.position));
@@ -173,6 +174,7 @@ Status Applier::gather(Change& change) {
       TRY(apply_create(reader));
       change.after = state_.current();
     } else {
+      if (reader.header().flags & kHintRewrite) LastState(state_, LastState::kReplaced).keep_named(Keep::kCopy);
       TRY(apply_record(reader, change, source.size_bytes() > kStreamedRecordBytes));
     }
     ++change.records;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "db/apply/lost_state.h"
+#include "db/capture/lineage.h"
 #include "db/capture/on_disk.h"
 
 namespace litefs {
@@ -152,6 +153,7 @@ Status Divergence::mark_diverged(const std::string& why, Cause cause) {
   } else {
     OnDisk disk = TRY(look_at_files(state_, files_));
     if (!disk.file_exists) return archive_and_remove_locked(why);
+    if (TRY(find_lineage(state_, disk)) != Lineage::kPlausible) cause = Cause::kUnknown;
     point.position.checksum = TRY(rehash(state_, disk));
     point.size_pages = disk.size_pages;
     point.anchor = disk.end;

@@ -81,7 +81,7 @@ void LastState::empty_for_writers() {
     const Status unused = TRY(env_.files.open(image_path_, OpenMode::kReadOnly))->check_no_writers();
     if (unused.ok() || unused.error().code() != ErrorCode::kBusy) return {};
     const std::unique_ptr<File> theirs = TRY(env_.files.open(image_path_, OpenMode::kReadWrite));
-    const Status copied = move_to_new_inode(env_.files, image_path_, image_path_ + "-part");
+    Status copied = move_to_new_inode(env_.files, image_path_, image_path_ + "-part");
     is_unfinished_ = !copied.ok();
     TRY(theirs->truncate(0));
     return copied;

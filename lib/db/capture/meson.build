@@ -3,6 +3,7 @@ db_sources += files(
   'foreign_writes.cc',
   'group_commit.cc',
   'journal_capture.cc',
+  'lineage.cc',
   'on_disk.cc',
   'page_encoders.cc',
   'page_reader.cc',

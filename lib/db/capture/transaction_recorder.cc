@@ -9,6 +9,7 @@
 
 #include <algorithm>
 
+#include "changelog/record_hints.h"
 #include "db/capture/page_encoders.h"
 
 namespace litefs {
@@ -26,6 +27,14 @@ LocalNote note_of(const WalAnchor& anchor) {
   LocalNote note{};
   anchor.store(note.data());
   return note;
+}
+
+// `pages` are those that differ. Page 1 changes with almost any write, so it does not count.
+bool rewrites_most(const ChangedPages& pages, Pgno size_before) {
+  const Pgno common = std::min(size_before, pages.size_after);
+  const auto changed =
+      std::count_if(pages.pgnos.begin(), pages.pgnos.end(), [&](Pgno pgno) { return pgno != 1 && pgno <= common; });
+  return size_before > 1 && static_cast<Pgno>(changed) + (size_before - common) > (size_before - 1) / 2;
 }
 
 }  // namespace
@@ -51,6 +60,8 @@ void TransactionRecorder::begin() {
 RecordHeader TransactionRecorder::header_of(const ChangedPages& pages) {
   RecordHeader header;
   header.flags = pages.replaces ? RecordHeader::kCreate : pages.size_after == 0 ? RecordHeader::kDrop : 0;
+  const bool is_compared = header.flags == 0 && !state_.started && state_.control().file_suspect;
+  if (is_compared && rewrites_most(pages, batch_.size_pages)) header.flags = kHintRewrite;
   header.database = state_.control().id;
   header.page_size = header.flags == RecordHeader::kDrop ? 0 : pages.page_size;
   header.size_after = pages.size_after;

@@ -1,5 +1,6 @@
 #include "db/lifecycle/lifecycle.h"
 
+#include "db/capture/lineage.h"
 #include "db/lifecycle/demotion.h"
 #include "db/lifecycle/recovery.h"
 #include "db/lifecycle/takeover.h"
@@ -200,6 +201,7 @@ Status Lifecycle::stop() {
   TRY(state_.log().sync());
   const bool unjournaled = foreign_.written_unjournaled();
   files_.note_at_rest(files_.sync());
+  note_lineage(state_, files_);
   ControlState state = state_.control();
   if (unjournaled) {
     state.clean_mtime_ns = 0;  // so that the next start compares

@@ -6,7 +6,9 @@
 #include <memory>
 #include <optional>
 
+#include "db/capture/lineage.h"
 #include "env/birth_time.h"
+#include "sqlite/whole_database.h"
 
 namespace litefs {
 namespace {
@@ -15,6 +17,31 @@ constexpr size_t kChecksumDigits = 16;
 
 // The root of an empty table or index (SQLite's file format, section 1.6). It is the same in every database.
 bool is_empty_leaf(ByteView page) { return (page[0] == 0x0d || page[0] == 0x0a) && page[3] == 0 && page[4] == 0; }
+
+// Whether the database has pages that are neither in its file nor in its WAL. WalSwitch checks a pinned file.
+Result<bool> is_truncated(const ControlState& control, const OnDisk& disk) REQUIRES(capture_mutex) {
+  if (disk.files->pin) return false;
+  const uint64_t size_bytes = TRY(disk.files->file->info()).size_bytes;
+  if (size_bytes >= uint64_t{disk.size_pages} * disk.page_size) return false;
+  if (disk.end.frame == 0) return true;
+  // A free page by which the database has grown need not be in the WAL.
+  const uint64_t had_pages = std::min<uint64_t>(disk.size_pages, control.clean_size_bytes / disk.page_size);
+  for (Pgno pgno = static_cast<Pgno>(had_pages); pgno > size_bytes / disk.page_size; --pgno) {
+    if (pgno != lock_page(disk.page_size) && disk.frames.get(pgno) == 0) return true;
+  }
+  return false;
+}
+
+const char* fate_of_file(FileSystem& files, const std::string& path) {
+  const char* other = " is another file than the node has left";
+  const Result<std::unique_ptr<File>> file = files.open(path, OpenMode::kReadOnly);
+  uint8_t first[kDatabaseHeaderBytes];
+  if (!file.ok() || !file.value()->read_exactly(0, first).ok()) return other;
+  const Result<DatabaseHeader> header = DatabaseHeader::parse(first);
+  const Result<FileInfo> info = file.value()->info();
+  return header.ok() && info.ok() && !check_whole(header.value(), info.value().size_bytes).ok() ? " is not whole"
+                                                                                                : other;
+}
 
 }  // namespace
 
@@ -33,8 +60,10 @@ bool MissingFile::is_awaited() {
 Result<bool> MissingFile::is_stand_in(const OnDisk& disk, bool was_watched) {
   const bool was_missing = TRY(env_.files.exists(paths_.missing()));
   const bool is_expected = state_.current().size_pages != 0 || (was_missing && is_awaited());
-  if (env_.shares_directory && is_expected) {
-    const bool may_be_other = was_missing || files_.place.is_lost() || (!was_watched && TRY(was_made_anew(disk)));
+  if (is_expected) {
+    if (TRY(is_truncated(state_.control(), disk))) return true;
+    const bool was_vacant = env_.shares_directory && (was_missing || files_.place.is_lost());
+    const bool may_be_other = was_vacant || (!was_watched && TRY(was_made_anew(disk)));
     if (may_be_other && !TRY(has_known_content(disk))) return true;
   }
   files_.place.note_found();
@@ -44,10 +73,9 @@ Result<bool> MissingFile::is_stand_in(const OnDisk& disk, bool was_watched) {
 // Inode numbers do not tell: a new file often gets that of the one that was just removed.
 Result<bool> MissingFile::was_made_anew(const OnDisk& disk) {
   const ControlState& control = state_.control();
-  // An emptied file keeps its time of birth, but SQLite counts its changes from the beginning.
-  const std::optional<DatabaseHeader> header = TRY(files_.read_header());
-  const bool counts_anew = header && control.clean_mtime_ns != 0 && header->change_counter < control.change_counter;
-  if (counts_anew && disk.size_pages < control.current.size_pages) return true;
+  if (disk.size_pages < control.current.size_pages && TRY(find_lineage(state_, disk)) == Lineage::kUnrelated)
+    return true;
+  if (!env_.shares_directory) return false;
   // A file that the node has made itself was moved out of its own directory.
   int64_t known_ns = std::max(control.clean_mtime_ns, TRY(env_.files.info(paths_.meta())).mtime_ns);
   const std::optional<LogEntryInfo> last = state_.log().last();
@@ -94,7 +122,7 @@ Result<bool> MissingFile::has_had(Checksum checksum) {
 }
 
 Error MissingFile::error() const {
-  const char* what = !is_gone()                                ? " is another file than the node has left"
+  const char* what = !is_gone()                                ? fate_of_file(env_.files, paths_.database())
                      : env_.files.info(paths_.database()).ok() ? " is empty"
                                                                : " is gone";
   return {ErrorCode::kNotFound, paths_.database() + what + ", but the database was not deleted"};
@@ -117,10 +145,14 @@ Error MissingFile::stop() {
   if (env_.holds_files) env_.holds_files(paths_.name(), true);
   state_.status.set_missing();
   const std::string& name = paths_.name();
-  return state_.stop_with({ErrorCode::kNotFound,
-                           error().message() + ". Start the node again while a replica has it, or after you have put " +
-                               "the file back; or run 'litefs restore -into-cluster --force " + name +
-                               "', 'litefs import FILE " + name + "' or 'litefs delete " + name + "'"});
+  const bool needs_restart = env_.locked_elsewhere && (files_.place.is_lost() || !env_.files.info(paths_.root()).ok());
+  std::string advice =
+      ". Start the node again after you have put the file back, or while a replica has all its transactions (one that "
+      "is behind is not used)";
+  advice += needs_restart ? ". The mount has lost its directory, so only after a restart can you run" : "; or run";
+  advice += " 'litefs restore -into-cluster --force " + name + "', 'litefs undelete --force " + name +
+            "' (if 'litefs deleted' lists it), 'litefs import FILE " + name + "' or 'litefs delete " + name + "'";
+  return state_.stop_with({ErrorCode::kNotFound, error().message() + advice});
 }
 
 }  // namespace litefs

@@ -2,12 +2,32 @@
 
 #include <sys/stat.h>
 
+#include <memory>
+#include <utility>
+
+#include "db/apply/last_state.h"
+#include "db/capture/lineage.h"
+
 namespace litefs {
 namespace {
 
 constexpr int64_t kEmptiedPatienceNs = 2'000'000'000;
 // A file may be locked for good, and writes to all databases wait meanwhile.
 constexpr int64_t kNewFilePatienceNs = 1'000'000'000;
+
+// `rm -r` may take the WAL first, and the file while the node starts the database anew and has no pin. So the file
+// stays open until a start has pinned it again.
+void hold_or_keep(CommittedState& state, OpenFiles& files, const std::shared_ptr<File>& file, File* wal)
+    REQUIRES(capture_mutex) {
+  const Result<bool> has_name = file->has_name();
+  if (!has_name.ok() || has_name.value()) {
+    if (!state.started) files.file = file;
+    return;
+  }
+  LastState last(state, LastState::cause_of_unlink(state));
+  if (wal) last.add_wal(*wal, state.current().anchor);
+  last.keep_copy(*file);
+}
 
 }  // namespace
 
@@ -34,7 +54,15 @@ Status PlainLifecycle::run_start(const PlainStart::Settings& settings) {
   TRY(state_.status.not_stopped());
   Status started = settings.epoch.value != 0 ? check_not_just_emptied() : Status();
   if (started.ok()) started = state_.open_files();
-  if (started.ok()) started = PlainStart(parts_, wal_index_, promotion(), settings).run();
+  if (started.ok()) {
+    const std::shared_ptr<File> former = std::exchange(files_.file, nullptr);
+    Result<std::unique_ptr<File>> wal = std::unique_ptr<File>();
+    if (former) wal = env_.files.open(paths_.wal(), OpenMode::kReadOnly);
+    started = PlainStart(parts_, wal_index_, promotion(), settings).run();
+    if (former && !files_.pin && settings.epoch.value != 0 && exists()) {
+      hold_or_keep(state_, files_, former, wal.ok() ? wal.value().get() : nullptr);
+    }
+  }
   was_started_ = was_started_ || state_.started;
   if (files_.pin) awaited_since_ns_.reset();
   if (state_.started && overwrite_) {
@@ -83,10 +111,13 @@ Result<bool> PlainLifecycle::is_file_changed() {
 
 Status PlainLifecycle::restart(PlainStart::Settings settings, FileChange change) {
   settings.is_running = true;
+  if (files_.pin && !files_.file) static_cast<void>(files_.open().ok());
+  std::shared_ptr<File> former = state_.is_replica ? nullptr : files_.file;
   if (files_.pin) TRY(parts_.checkpointer.let_go());
   snapshot_.abort_locked();
   parts_.replica.end_writer();
   files_.close();
+  files_.file = std::move(former);
   state_.started = false;
   if (exists() && change == FileChange::kWritten && !state_.is_replica) {
     overwrite_ = Overwrite{.after = state_.current().position, .seen_ns = env_.clock.monotonic_ns()};
@@ -142,6 +173,7 @@ Status PlainLifecycle::stop() {
   const Result<bool> drained = state_.is_replica ? Result<bool>(false) : parts_.wal.drain_locked(true);
   const Result<bool> finished = parts_.checkpointer.finish(true);
   if (!finished.ok()) env_.log.debug("no checkpoint at stop").kv("database", paths_.name()).error(finished.error());
+  note_lineage(state_, files_);
   TRY(state_.log().sync());
   ControlState state = state_.control();
   state.log_end = state_.log().end();

@@ -279,6 +279,7 @@ Status Recovery::recover_captured(const OnDisk& disk, bool trusted) {
     if (!state_.control().file_suspect && files_.at_rest_as_noted()) return {};
     // Rollback modes, or another program while we were away: what differs is a transaction.
     if (!has_room_in_log(state_, uint64_t{disk.size_pages} * disk.page_size)) return capture_difference(disk);
+    wal_.suspect_file(true);
     recorder_.begin();
     TRY(journal_.capture_whole_file());
     wal_.suspect_file(false);
@@ -463,6 +464,13 @@ Status Recovery::recover_by_content(const OnDisk& disk) {
     }
     if (found) {
       env_.log.info("the log is ahead of the files").kv("database", paths_.name()).kv("files", *found);
+      if (!state.applied_last && found->before(state.current.position)) {
+        env_.log
+            .warning(
+                "the file holds an earlier state, and gets the later transactions again; to go back to a state, use "
+                "'litefs import'")
+            .kv("database", paths_.name());
+      }
       state_.behind_log = true;
       state_.advance(ControlPoint{*found, disk.size_pages, disk.end});
       return {};

@@ -65,6 +65,11 @@ Status Removal::drop_stopped_locked() {
                      " and " + paths_.database() +
                      ". Where a replica has it, it comes back at the next start, and can be deleted then");
   }
+  // Nothing could take its place, as a mount goes on showing the directory with which it began.
+  if (env_.locked_elsewhere && (files_.place.is_lost() || !TRY(env_.files.exists(paths_.root())))) {
+    return Error(ErrorCode::kUnavailable, "'" + paths_.name() + "' is not deleted, as the mount has lost " +
+                                              paths_.root() + ": start the node again first");
+  }
   // What stopped it may have left the log refusing to write.
   TRY(LogRepair(state_, files_, applier_).open_log(std::nullopt));
   // It may have been stopped while it rested, or before it held any file.

@@ -2,6 +2,7 @@
 
 #include <sys/stat.h>
 
+#include "db/capture/lineage.h"
 #include "db/lifecycle/missing_file.h"
 
 namespace litefs {
@@ -22,6 +23,7 @@ bool Rest::begin_if_idle() {
   if (!state_.is_replica) clear_journal_stamp();
   if (!is_settled()) return false;
   if (!(env_.plain ? park() : state_.is_replica ? replica_is_idle() : primary_is_idle())) return false;
+  note_lineage(state_, files_);
   rest();
   if (env_.plain) env_.observer.changed(paths_.name());  // the front end watches for the next commit
   return true;

@@ -343,12 +343,16 @@ Result<bool> Checkpointer::finish_primary(WalPin& pin) {
 Status Checkpointer::let_go() NO_THREAD_SAFETY_ANALYSIS {
   if (!mutex_.try_lock()) return Error(ErrorCode::kBusy, "a checkpoint is under way");
   WalPin& pin = *files_.pin;
-  const Result<bool> has_name = pin.database().has_name();
-  const bool is_unlinked = has_name.ok() && !has_name.value();
+  const auto is_unlinked = [](File& file) {
+    const Result<bool> has_name = file.has_name();
+    return has_name.ok() && !has_name.value();
+  };
+  // The file may follow the other two at any moment.
+  const bool may_go = is_unlinked(pin.database()) || is_unlinked(pin.wal()) || is_unlinked(pin.shm());
   LastState last(state_, LastState::cause_of_unlink(state_));
   OrphanedWal(state_, {.wal = pin.wal(), .shm = pin.shm(), .database = &pin.database(), .as_left = pin.file_as_left()})
-      .dispose([&pin] { pin.release(); }, is_unlinked ? &last : nullptr);
-  if (is_unlinked) last.keep_copy(pin.database());
+      .dispose([&pin] { pin.release(); }, may_go ? &last : nullptr);
+  if (may_go && is_unlinked(pin.database())) last.keep_copy(pin.database());
   files_.pin.reset();
   mutex_.unlock();
   return {};

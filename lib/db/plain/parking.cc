@@ -127,7 +127,11 @@ Status Parking::let_go() {
   const FileInfo as_left = locks_->database;
   const Result<std::unique_ptr<File>> moved = env_.files.open(locks_->database_path(), OpenMode::kReadWrite);
   const bool is_found = moved.ok() && TRY(moved.value()->info()).is_same_file(as_left);
-  const bool is_unlinked = !is_found && (change_ == FileChange::kRemoved || change_ == FileChange::kReplaced);
+  // For the start that follows, during which the file may be removed too.
+  if (is_found && change_ == FileChange::kNone) static_cast<void>(files_.open().ok());
+  change_ = TRY(find_file_change(env_.files, paths_.database(), as_left));
+  const bool has_name = is_found && TRY(moved.value()->has_name());
+  const bool is_unlinked = !has_name && (change_ == FileChange::kRemoved || change_ == FileChange::kReplaced);
   const std::unique_ptr<Mapping> content = is_unlinked ? locks_->take_database() : nullptr;
   LastState last(state_, LastState::cause_of_unlink(state_));
   if (has_wal) {

@@ -64,7 +64,7 @@ class ClusterRestore {
     session_ = TRY(BackupSession::open(files_, request_.restore.backup, directory_, context_));
     const auto take = [this](size_t number, PastDatabase& state, RestoredDatabase& entry,
                              const RestoreProgress& progress) { return stage(number, state, entry, progress); };
-    FetchedStates fetched = TRY(fetch_states(*session_, request_.restore, take));
+    FetchedStates fetched = TRY(fetch_states(*session_, before_deletion(request_.restore), take));
     report_ = std::move(fetched.report);
     const std::vector<RestoredDatabase> staged = std::exchange(report_.restored, {});
     for (size_t i = 0; i < staged.size(); ++i) {
@@ -89,6 +89,19 @@ class ClusterRestore {
     if (context_.node.is_remote()) return {};
     databases_dir_ = TRY(find_databases_directory(files_, context_.node));
     return {};
+  }
+
+  // An import that has failed may have deleted the database first. With --force its last state comes back.
+  RestoreRequest before_deletion(RestoreRequest restore) const {
+    if (!restore.force || restore.point.time_ms || restore.point.txid) return restore;
+    for (const BackedUpDatabase& db : session_->summary().databases) {
+      if (db.name != restore.name || db.spans.empty() || !db.spans.back().ends_deleted) continue;
+      for (const RestorableSpan& span : db.spans) {
+        const TxId last{span.last.txid.value - (span.ends_deleted ? 1 : 0)};
+        if (last >= span.first.txid) restore.point.txid = last;
+      }
+    }
+    return restore;
   }
 
   Status sync() {

@@ -24,6 +24,21 @@ std::string transactions_text(const LostState& state) {
   return "up to " + std::to_string(*state.transactions) + (*state.transactions == 1 ? " transaction" : " transactions");
 }
 
+// The directories in which the node has put files aside that it could not take for their database.
+Result<std::string> salvaged_as_text(FileSystem& files, const std::string& data_dir) {
+  std::string out;
+  const std::string meta = data_dir + "/meta/";
+  for (const std::string& name : TRY(files.list(data_dir + "/meta"))) {
+    const std::string lost = meta + name + "/lost";
+    const Result<std::vector<std::string>> entries = files.list(lost);
+    if (!entries.ok()) continue;
+    for (const std::string& entry : entries.value()) {
+      if (entry.starts_with("files-")) out.append("  ").append(lost).append("/").append(entry).append("\n");
+    }
+  }
+  return out.empty() ? out : escape_for_terminal("files of missing or unreadable databases were put aside in:\n" + out);
+}
+
 }  // namespace
 
 std::string lost_as_text(const LostStates& lost) {
@@ -85,7 +100,9 @@ Result<int> lost_command(CliCall& call) {
     return 0;
   }
   const LostStates states = TRY(list_lost_states(*files, data_dir));
-  call.out() << (call.has("json") ? lost_as_json(states) : lost_as_text(states)) << std::flush;
+  std::string text = TRY(salvaged_as_text(*files, data_dir));
+  if (text.empty() || !states.entries.empty()) text = lost_as_text(states) + text;
+  call.out() << (call.has("json") ? lost_as_json(states) : text) << std::flush;
   for (const Error& error : states.unreadable) call.err() << "litefs: " << error.message() << std::endl;
   return states.unreadable.empty() ? 0 : kExitFailure;
 }

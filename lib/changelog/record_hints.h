@@ -1,0 +1,13 @@
+// Bits of RecordHeader::flags that a reader may ignore. They are stored in the first byte of a record's extension area
+// (record.h), and not with the other flags, of which a reader refuses unknown ones.
+#pragma once
+
+#include <cstdint>
+
+namespace litefs {
+
+inline constexpr uint32_t kHintShift = 24;
+// The record is the result of a comparison, and changes most of the database's pages.
+inline constexpr uint32_t kHintRewrite = 1U << kHintShift;
+
+}  // namespace litefs
