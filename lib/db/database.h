@@ -20,9 +20,9 @@
 #include <string>
 
 #include "db/apply/incoming_records.h"
+#include "db/apply/page_repair.h"
 #include "db/capture/capture_gate.h"
 #include "db/capture/group_commit.h"
-#include "db/capture/page_repair.h"
 #include "db/capture/prepared_commit.h"
 #include "db/lifecycle/lifecycle.h"
 

@@ -1,4 +1,4 @@
-// Repairs the damaged pages of one database on a primary (db/capture/page_repair.h), a batch at a time: from its change
+// Repairs the damaged pages of one database on a primary (db/apply/page_repair.h), a batch at a time: from its change
 // log, and what that lacks from the other nodes, one after the other (repl/page_exchange.h). It lives for one attempt.
 //
 // Thread rule: the loop's thread. It may be destroyed at any time; a job that is under way then ends by itself.

@@ -5,6 +5,7 @@ db_sources += files(
   'incoming_records.cc',
   'last_state.cc',
   'lost_state.cc',
+  'page_repair.cc',
   'replica_files.cc',
   'snapshot_codec.cc',
   'snapshot_load.cc',

@@ -7,7 +7,6 @@ db_sources += files(
   'on_disk.cc',
   'page_encoders.cc',
   'page_reader.cc',
-  'page_repair.cc',
   'page_sources.cc',
   'prepared_commit.cc',
   'super_journal.cc',

@@ -1,4 +1,4 @@
-#include "db/capture/page_repair.h"
+#include "db/apply/page_repair.h"
 
 #include <algorithm>
 
