@@ -197,10 +197,12 @@ class ThroughTheExtension(PastCase):
         owner, client = Application(self, node), Application(self, node)
         until(lambda: owner.past("now", "SELECT 1 FROM t LIMIT 1") == [[1]])
         before = read_bytes_of(client.process)
-        self.assertEqual(client.past("now", "SELECT length(hex(x)) FROM t WHERE id = 5000"), [[8000]])
+        # The connection stays open, because each open has the primary replace damaged objects.
+        uri = "file:app.db?vfs=litefs&at=now"
+        self.assertEqual(client.run(uri, "SELECT length(hex(x)) FROM t WHERE id = 5000"), [[8000]])
         self.assertLess(read_bytes_of(client.process) - before, 5 << 20)
         self.damage_store()
-        self.assertRegex(client.past("now", "SELECT sum(length(x)) FROM t"), "^SQLITE_(IOERR_READ|CANTOPEN).*data/")
+        self.assertRegex(client.run(uri, "SELECT sum(length(x)) FROM t"), "^SQLITE_IOERR_READ.*data/")
 
 
 class OnTheMount(PastCase):
