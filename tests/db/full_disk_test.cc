@@ -5,6 +5,7 @@
 #include <fstream>
 
 #include "db/state/reserve.h"
+#include "faulty_file_system.h"
 #include "node_fixture.h"
 
 using namespace litefs;
@@ -174,4 +175,31 @@ TEST_CASE("the reserve's room lets one write through, and is taken again when th
   disk.fill_but(0);
   CHECK(reserve.lend(write).ok());
   CHECK(files->info(directory.path() + "/disk/node").value().size_bytes == 5000);
+}
+
+TEST_CASE("a large WAL commit is not shown before the log has all of it, whichever write finds the disk full") {
+  const TempDir directory;
+  const std::unique_ptr<FileSystem> real = posix_file_system();
+  FaultyFileSystem files(*real);
+  TestNode node(directory.path(), &files);
+  const std::shared_ptr<Database> database = node.start_primary("app.db", 1);
+  Shell(node.file("app.db")).run("PRAGMA journal_mode=wal;");
+  REQUIRE(database->gate().finalize_transaction().ok());
+  Shell shell(node.file("app.db"));
+  shell.run("PRAGMA wal_autocheckpoint=0; CREATE TABLE t(b);");
+  REQUIRE(database->wal().wal_opened().ok());
+  REQUIRE(database->wal_index().used().ok());
+  REQUIRE(database->wal().drain(true).ok());
+  const Position before = database->position();
+  CHECK(shell.run("INSERT INTO t VALUES (randomblob(1200000));") == "");
+
+  uint64_t failures = 0;
+  for (;; ++failures) {
+    files.plan({.at = failures + 1, .kinds = kFaultWrite});
+    if (database->wal().drain(true).ok()) break;
+    REQUIRE(database->position() == before);
+  }
+  CHECK(failures >= 3);  // a first piece, the last one, and the envelope
+  CHECK(database->position().txid.value == before.txid.value + 1);
+  CHECK(database->info().received == database->position());
 }

@@ -166,21 +166,20 @@ Status TransactionRecorder::commit_record(RecordEncoder& encoder, const RecordHe
   info.txid_first = header.txid_first;
   info.wall_ms = header.wall_ms;
   info.note = note_of(anchor);
+  // Before the batch moves: after an error a drain still publishes the batch.
+  if (large) TRY(state_.log().append_large(encoder.take()));
+  if (large && group_.id == 0) TRY(state_.log().commit_large(info));
   batch_.steps.push_back(TransactionInfo::of(header, info.position));
   batch_.position = info.position;
   batch_.size_pages = header.size_after;
   if (header.page_size != 0) batch_.page_size = header.page_size;
   batch_.anchor = anchor;
   for (const auto& [pgno, hash] : changed) batch_.sums[pgno] = hash;
-  if (large) {
-    TRY(state_.log().append_large(encoder.take()));
-    if (group_.id != 0) {
-      group_.end = info;
-      return {};
-    }
-    TRY(state_.log().commit_large(info));
-    return publish_batch();
+  if (group_.id != 0) {
+    group_.end = info;
+    return {};
   }
+  if (large) return publish_batch();
   CommitBatch::Record item{info, encoder.take()};
   item.info.record_bytes = item.bytes.size();
   batch_.commits.bytes += item.bytes.size();
@@ -293,7 +292,7 @@ Status TransactionRecorder::forget_failed(Status captured) {
     state_.status.set_detail("the last commit is not captured yet, or was refused: " + captured.error().message());
   }
   state_.log().abort_large();
-  batch_.clear();
+  begin();
   files_.tail.set_anchor(state_.current().anchor);
   return state_.stop_if_log_broke(captured);
 }
