@@ -8,6 +8,7 @@ import unittest
 
 import checker
 from checker import Read, Write
+from support.case import run_unittest
 
 SEED = int(os.environ.get("LITEFS_TEST_SEED", random.randrange(1 << 31)))
 
@@ -114,7 +115,4 @@ class CheckerTest(unittest.TestCase):
 
 if __name__ == "__main__":
     print(f"seed {SEED}")
-    result = unittest.main(exit=False).result
-    failed = len(result.failures) + len(result.errors)
-    print(f"[unittest] test cases: {result.testsRun} | {result.testsRun - failed} passed | {failed} failed | 0 skipped")
-    sys.exit(1 if failed else 0)
+    sys.exit(run_unittest())

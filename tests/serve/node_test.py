@@ -6,7 +6,8 @@ import subprocess
 import sys
 import time
 
-from served import CREATE, ROWS, WAL, ServeCase, insert, main, state_of, until, until_logged
+from support.case import ServeCase, main_without_root
+from support.node import CREATE, ROWS, WAL, insert, state_of, until
 
 MB = 1 << 20
 
@@ -59,7 +60,7 @@ if role == "primary\\n":
             migrate = f"sqlite3 -cmd '.timeout 1000000' {node.mount}/app.db '{CREATE}' '{insert(1)}'"
             node.configure(exec=[{"cmd": migrate, "if-candidate": True},
                                  {"cmd": f"{sys.executable} {self.top}/server.py {node.mount}"}]).start()
-            until_logged(node, f"serving [(1,)] {role}")
+            node.until_logged(f"serving [(1,)] {role}")
         primary.stop()
         replica.until_rows([1, 2])
 
@@ -295,4 +296,4 @@ class Wal(ServeCase):
         self.assert_same([primary, replica])
 
 
-main()
+main_without_root()

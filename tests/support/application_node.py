@@ -1,7 +1,4 @@
-"""Real nodes, each with one Python application (application.py), inside the sandbox. For one thread.
-
-LITEFS_BIN names the program litefs, and LITEFS_EXTENSION the loadable extension.
-"""
+"""Nodes with one Python application each (application.py), inside the sandbox. For one thread."""
 
 import contextlib
 import json
@@ -9,122 +6,77 @@ import os
 import signal
 import subprocess
 import sys
-import time
 
-import sandbox
-from application import status_of
-
-LIMIT_S = int(os.environ.get("LITEFS_TEST_LIMIT_S", 1500))
-POLL_S = 0.05
-PASSTHROUGH = {"passthrough": os.environ["LITEFS_TEST_PASSTHROUGH"]} if "LITEFS_TEST_PASSTHROUGH" in os.environ else {}
+from support import sandbox
+from support.node import EXTENSION, LIMIT_S, Node
 
 
-class Failure(Exception):
-    """The cluster has not done what it must."""
+def limit_time():
+    """Whatever runs LIMIT_S from now gets an AssertionError."""
+    def give_up(*_):
+        raise AssertionError("the time is over")
+
+    signal.signal(signal.SIGALRM, give_up)
+    signal.alarm(LIMIT_S)
 
 
-class Node:
-    """`door` is "mount", "vfs" or "serve". `prefix` comes before the command of the process that runs the node.
+class ApplicationNode(Node):
+    """With "vfs" the application runs the node. With "serve" it outlives the node, and neither has capabilities."""
 
-    With "serve" the node and its application have no capabilities, and the application outlives the node."""
-
-    def __init__(self, top, number, door, program, prefix=()):
-        self.number, self.name, self.door = number, f"node{number}", door
-        self.directory = top / self.name
-        self.data, self.log = self.directory / "data", self.directory / "log"
-        self.process = self.application = None
-        self.ending_signal = None
+    def __init__(self, top, number, way, script):
+        super().__init__(top, f"node{number}", way)
+        self.number, self.application = number, None
         self.pool = []  # connections that stay open across restarts of a mount
-        self._program, self._prefix = program, list(prefix)
-        self._config = self.directory / "litefs.yml"
-        self.data.mkdir(parents=True)
-        if door == "serve":
-            (self.directory / "mount").symlink_to("data/db")
-        else:
-            (self.directory / "mount").mkdir()
-        self.log.touch()
+        self.environment = {"LITEFS_CONFIG": str(self.config_file), "LITEFS_LOG": "stderr"}
+        self._application_words = [sys.executable, "-B", script, self.directory, self.mount]
+        self._ending, self._events_offset = None, 0
+        self.data.mkdir()
         (self.directory / "events").touch()
-        self._events_offset = 0
+        if way == "serve":
+            self.serve_user = sandbox.ordinary_user(self.program)
+            self._application_words[:0] = sandbox.without_capabilities(self.serve_user)
+            top.chmod(0o755)
 
-    def configure(self, address, lease, durability, secret=None):
-        self._config.write_text(json.dumps({
-            "fuse": {"dir": str(self.directory / "mount"), **PASSTHROUGH}, "data": {"dir": str(self.data)},
-            "http": {"addr": address}, **({"security": {"secret": secret}} if secret else {}),
-            "lease": {"hostname": self.name, **lease}, "durability": {"level": durability}}, indent=2))
+    def command(self, flags):
+        return [*self._application_words, EXTENSION] if self.way == "vfs" else super().command(flags)
 
-    def _spawn(self, words):
-        with open(self.log, "ab") as log:
-            return subprocess.Popen(words, stdin=subprocess.PIPE, stdout=log, stderr=log, bufsize=0,
-                                    env={**os.environ, "LITEFS_CONFIG": str(self._config), "LITEFS_LOG": "stderr"})
+    def start(self, wait=False):
+        for path in (self.data, self.directory / "events") if self.way == "serve" else ():
+            os.chown(path, self.serve_user, self.serve_user)
+        pipe = {"stdin": subprocess.PIPE, "bufsize": 0}
+        super().start(wait, **pipe)
+        self.application = self.application or (
+            self.process if self.way == "vfs" else self.spawn(self._application_words, **pipe))
+        return self
 
-    def _give_to_ordinary_user(self):
-        """Returns the words that run a command as that user."""
-        user = sandbox.ordinary_user(os.environ["LITEFS_BIN"])
-        self.directory.parent.chmod(0o755)
-        for path in self.data, self.directory / "events":
-            os.chown(path, user, user)
-        return sandbox.without_capabilities(user)
-
-    def start(self):
-        application = [sys.executable, "-B", self._program, self.directory]
-        self.ending_signal = None
-        if self.door == "vfs":
-            self.process = self.application = self._spawn(self._prefix + application + [os.environ["LITEFS_EXTENSION"]])
-        elif self.door == "serve":
-            as_user = self._give_to_ordinary_user()
-            self.process = self._spawn(
-                self._prefix + as_user + [os.environ["LITEFS_BIN"], "serve", "-config", self._config])
-            self.application = self.application or self._spawn(as_user + application)
-        else:
-            self.process = self._spawn(self._prefix + [os.environ["LITEFS_BIN"], "mount", "-config", self._config])
-            self.application = self._spawn(application)
-
-    def end(self, ending_signal):
+    def begin_end(self, ending):
         """Sends the signal to the node. The application of a mount goes on until join()."""
         self.check_alive()
-        self.ending_signal = ending_signal
-        self.process.send_signal(ending_signal)
+        self._ending = ending
+        self.process.send_signal(ending)
 
     def join(self):
-        status = self.process.wait()
-        if self.door != "serve":
+        status, ending, self._ending = self.end(), self._ending, None
+        if self.way != "serve":
             self.application.kill()
             self.application.wait()
-        if status != (0 if self.ending_signal == signal.SIGTERM else -self.ending_signal):
-            raise Failure(f"{self.name} has ended with {status} after {self.ending_signal.name}")
+            self.application = None
+        expected = 0 if ending == signal.SIGTERM else -ending
+        assert status == expected, f"{self.name} has ended with {status} after {ending.name}"
+        return self
 
     def check_alive(self):
-        for what, process in (("", self.process), ("the application of ", self.application)):
-            if process and not self.ending_signal and process.poll() is not None:
-                raise Failure(f"{what}{self.name} has ended unasked, with {process.returncode}")
-
-    def status(self):
-        return status_of(self.directory)
-
-    def is_ready(self):
-        status = self.status()
-        return status.get("role") in ("primary", "replica") and not status["waits_for"]
+        if self.process and not self._ending:
+            super().check_alive()
+            assert not self.application or self.application.poll() is None, f"the application of {self.name} has ended"
 
     def log_lines(self, offset_bytes=0):
         """Without the refusals that writers on replicas cause all the time."""
         lines = self.log.read_bytes()[offset_bytes:].decode(errors="replace").splitlines()
         return [line for line in lines if "request refused" not in line]
 
-    def litefs(self, *words):
-        """The words of a command for this node."""
-        return [os.environ["LITEFS_BIN"], *words, "-data", self.data]
-
     def begin_handoff(self, successor):
-        return self._spawn(self.litefs("handoff", successor.name))
-
-    def voters(self):
-        """Whether each voter is in sync, by its id, as this node's roster has it (lib/node/cluster/roster.h)."""
-        try:
-            lines = [line.split() for line in (self.data / "roster").read_text().splitlines() if line]
-        except FileNotFoundError:
-            return {}
-        in_sync = {words[1] for words in lines if words[0] == "node" and words[2] == "1"}
-        return {words[1]: words[1] in in_sync for words in lines if words[0] == "voter"}
+        return self.spawn([self.program, "handoff", successor.name, "-data", self.data])
 
     def tell_of_new_disk(self):
         with open(self.directory / "events", "a") as events:
@@ -141,53 +93,3 @@ class Node:
             with contextlib.suppress(ValueError):
                 events.append(json.loads(line))
         return events
-
-
-class Cluster:
-    """Waits have no limits of their own: LIMIT_S after the cluster was made, whatever runs gets a Failure."""
-
-    def __init__(self, nodes):
-        self.nodes = nodes
-        self.guests = []  # further machines, for one round
-        self._awaited = "the start"
-        signal.signal(signal.SIGALRM, self._give_up)
-        signal.alarm(LIMIT_S)
-
-    def _give_up(self, *_):
-        raise Failure(f"the time is over; the last wait was for {self._awaited}")
-
-    def until(self, what, look):
-        """Returns the first true value of look()."""
-        self._awaited = what
-        while True:
-            for node in self.nodes + self.guests:
-                node.check_alive()
-            if found := look():
-                return found
-            time.sleep(POLL_S)
-
-    def start(self):
-        for node in self.nodes:
-            node.start()
-        self.wait_for_voters()
-
-    def wait_for_end(self, node):
-        self.until(f"the end of {node.name}", lambda: node.process.poll() is not None)
-        node.join()
-
-    def restart(self, node):
-        self.wait_for_end(node)
-        node.start()
-
-    def primary(self):
-        machines = self.nodes + self.guests
-        return self.until("a primary", lambda: [n for n in machines if n.status().get("role") == "primary"])[0]
-
-    def has_all_voters(self):
-        """Whether each node knows that the nodes are the only voters, under their present ids, and in sync."""
-        wanted = {node.status().get("node_id"): True for node in self.nodes}
-        return all(node.voters() == wanted for node in self.nodes)
-
-    def wait_for_voters(self):
-        """Waits until any one node may fail."""
-        self.until("all voters to be in sync", self.has_all_voters)

@@ -1,4 +1,4 @@
-"""Nodes with a backup for unittest, on top of tests/web/fixture.py.
+"""Nodes with a backup for unittest.
 
     class Story(BackupCase):
         def test_a_row_is_restored(self):
@@ -10,7 +10,7 @@
     main()
 
 The store is the directory `self.store`, and after use_s3() a prefix of a real MinIO behind `self.relay`. The nodes are
-those of `litefs serve`; a case with `node_class = MountNode` has mounts.
+those of `litefs serve`; a case with `way = "mount"` has mounts.
 """
 
 import contextlib
@@ -18,20 +18,14 @@ import json
 import os
 import sqlite3
 import subprocess
-import sys
 import urllib.parse
 import uuid
-from pathlib import Path
 
-sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("serve", "web")]
-from fixture import Node as MountNode  # noqa: E402
-from fixture import main  # noqa: E402
-from minio import Minio  # noqa: E402
-from relay import Relay  # noqa: E402
-from served import CREATE, LITEFS, WAL, ServeCase, insert, primary_of, start_all, until  # noqa: E402
-
-__all__ = ["CREATE", "LITEFS", "WAL", "BackupCase", "MountNode", "backup_of", "dump", "insert", "main", "primary_of",
-           "start_all", "sync", "sync_elected", "txid_of", "until"]
+from support.case import ServeCase
+from support.cluster import primary_of, start_all
+from support.minio import Minio
+from support.node import LITEFS, until
+from support.relay import Relay
 
 
 def backup_of(node, database=None):

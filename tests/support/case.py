@@ -1,83 +1,87 @@
-"""Nodes of `litefs serve` for unittest, on top of tests/web/fixture.py.
+"""Real nodes for unittest, inside a sandbox: each port is free, and nothing is left behind.
 
-main() gives up root inside the sandbox, so the nodes, the applications and the cases have no capabilities.
+    class Story(Case):
+        way = "serve"
+
+        def test_a_replica_follows(self):
+            primary, replica = self.cluster(2)
+            primary.sql("app.db", "CREATE TABLE t(x)")
+            replica.reach(primary, "app.db")
+
+    main()
+
+LITEFS_TEST_LIMIT_S after its start the program fails, and says where it stood. Arguments are unittest's: `-k WORD` runs
+some cases.
 
 The cases are applications themselves. Closing any descriptor of a file drops the process's locks on it, so a case must
 not read a database's files while it has a connection open.
 """
 
 import contextlib
-import json
 import os
+import resource
+import signal
 import sqlite3
 import sys
-import urllib.parse
+import tempfile
+import time
+import traceback
+import unittest
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-sys.path += [str(HERE.parent / folder) for folder in ("operations", "proxy", "web")]
-import fixture  # noqa: E402
-from fixture import LIMIT_S, LITEFS, sandbox, until  # noqa: E402
-from operated import make_primary, primary_of, start_all, state_of, write  # noqa: E402
-from proxied import FULL, until_logged  # noqa: E402
+from support import leases, sandbox
+from support.cluster import Cluster, start_all
+from support.node import CREATE, LIMIT_S, LITEFS, ROWS, WAL, Node, insert, until, watched
 
-__all__ = ["FULL", "HERE", "LIMIT_S", "LITEFS", "WAL", "CREATE", "ROWS", "Node", "ServeCase", "insert", "main",
-           "make_primary", "primary_of", "sandbox", "start_all", "state_of", "until", "until_logged", "write"]
-
-WAL = "PRAGMA journal_mode=WAL"
-CREATE = "CREATE TABLE IF NOT EXISTS t(x PRIMARY KEY)"
-ROWS = "SELECT x FROM t ORDER BY x"
+FULL = os.environ.get("LITEFS_TEST_FULL") == "1"
 # Set once root is given up: the directory for the cases.
 DIRECTORY_VARIABLE = "LITEFS_TEST_SERVE_DIRECTORY"
 
 
-def insert(value):
-    return f"INSERT OR IGNORE INTO t VALUES({value!r})"
+def show_logs():
+    for node in watched:
+        print(f"---- {node.name}", *node.log.read_text(errors="replace").splitlines()[-60:], sep="\n")
 
 
-class Node(fixture.Node):
-    """`mount` is the directory in which applications open the databases."""
+class Case(unittest.TestCase):
+    """`top` is a directory of the case's own. Nodes that run at its end must stop in order."""
 
-    def __init__(self, top, name):
-        super().__init__(top, name)
-        self.mount_point, self.mount = self.mount, self.data / "db"
-        self.command = [LITEFS, "serve"]
+    maxDiff = None
+    node_class, way, program, serve_user = Node, "mount", LITEFS, None  # of the nodes that are made
 
-    def position(self, database):
-        return state_of(self, database).get("position")
+    def run(self, result=None):
+        self.top = Path(tempfile.mkdtemp())
+        watched.clear()
+        faults = len(result.failures) + len(result.errors)
+        super().run(result)
+        if len(result.failures) + len(result.errors) > faults:
+            show_logs()
 
-    def read(self, database, query):
-        """The query's rows; None while the database or its table is not there. Creates nothing."""
-        uri = f"file:{urllib.parse.quote(str(self.mount / database))}?mode=rw"
-        try:
-            with contextlib.closing(sqlite3.connect(uri, uri=True, timeout=LIMIT_S)) as connection:
-                return connection.execute(query).fetchall()
-        except sqlite3.OperationalError as error:
-            if error.sqlite_errorname != "SQLITE_CANTOPEN" and "no such table" not in str(error):
-                raise
+    def node(self, **sections):
+        """A static primary that is not started yet."""
+        node = self.node_class(self.top, f"node{len(watched)}", self.way).configure(**sections)
+        node.program, node.serve_user = self.program, self.serve_user
+        watched.append(node)
+        self.addCleanup(lambda: node.process and node.stop())
+        return node
 
-    def until_rows(self, values, database="app.db"):
-        until(lambda: self.read(database, ROWS) == [(value,) for value in values])
+    def cluster(self, count, lease="static", start=True, **sections):
+        if lease in ("etcd", "consul"):
+            self.start_coordinator(lease)
+        nodes = Cluster([self.node(**sections) for _ in range(count)], lease)
+        return start_all(nodes) if start else nodes
 
-    def text(self, name):
-        """None if there is no such file."""
-        with contextlib.suppress(FileNotFoundError):
-            return (self.mount / name).read_text()
-
-    def names(self):
-        return sorted(database["name"] for database in self.status().get("databases", []))
-
-    def lost(self):
-        return json.loads(sandbox.command(LITEFS, "lost", "--json", "-data", self.data))["lost"]
-
-
-class ServeCase(fixture.Case):
-    node_class = Node
+    def start_coordinator(self, lease):
+        if not leases.server_program(lease):
+            self.skipTest(f"{lease} is not installed")
+        server = leases.start_server(lease, Path(tempfile.mkdtemp()))
+        self.addCleanup(server.wait)
+        self.addCleanup(server.kill)
 
     def pair(self, **sections):
         """A primary and a replica, which both have app.db in WAL mode with the row 1."""
         primary, replica = self.cluster(2, **sections)
-        primary.sql("app.db", WAL, CREATE, insert(1))
+        primary.write("app.db", WAL, CREATE, insert(1))
         replica.until_rows([1])
         return primary, replica
 
@@ -141,6 +145,53 @@ class ServeCase(fixture.Case):
             self.succeeds(node, "verify", database)
 
 
+class ServeCase(Case):
+    way = "serve"
+
+
+def give_up(_, frame):
+    print("ERROR: the time is over", "".join(traceback.format_stack(frame, 8)), sep="\n")
+    show_logs()
+    os._exit(1)
+
+
+class ShareLoader(unittest.TestLoader):
+    """With the argument --medium it loads one case in LITEFS_TEST_MEDIUM_CASES of each class, chosen by the seed."""
+
+    def __init__(self, is_medium):
+        super().__init__()
+        self.share = max(1, int(os.environ.get("LITEFS_TEST_MEDIUM_CASES", 1))) if is_medium else 1
+        self.seed = int(os.environ.get("LITEFS_TEST_SEED", time.time()))
+
+    def getTestCaseNames(self, case):
+        names = super().getTestCaseNames(case)
+        return names and names[self.seed % min(self.share, len(names))::self.share]
+
+
+def run_unittest(limit_s=LIMIT_S):
+    """Runs the program's cases, prints their counts for tests/sum_results.py, and returns the exit status."""
+    signal.signal(signal.SIGALRM, give_up)
+    signal.alarm(limit_s)
+    words = [word for word in sys.argv if word != "--medium"]
+    result = unittest.main(argv=words, testLoader=ShareLoader(words != sys.argv), exit=False, verbosity=2).result
+    failed, skipped = len(result.failures) + len(result.errors), len(result.skipped)
+    passed = max(result.testsRun - failed - skipped, 0)
+    print(f"[unittest] test cases: {result.testsRun} | {passed} passed | {failed} failed | {skipped} skipped")
+    return 1 if failed else 0
+
+
+def run_cases(directory):
+    tempfile.tempdir = directory
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, 4096), max(hard, 4096)))
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)  # under nohup nodes would inherit that it is ignored
+    return run_unittest()
+
+
+def main():
+    sys.exit(sandbox.run(run_cases))
+
+
 def start_again_without_root(directory):
     user = sandbox.ordinary_user(LITEFS)
     os.chown(directory, user, user)
@@ -149,8 +200,9 @@ def start_again_without_root(directory):
     os.execvpe(words[0], words, {**os.environ, DIRECTORY_VARIABLE: directory, "HOME": directory, "LITEFS_BIN": LITEFS})
 
 
-def main():
+def main_without_root():
+    """Gives up root inside the sandbox, so the nodes, the applications and the cases have no capabilities."""
     if DIRECTORY_VARIABLE not in os.environ:
         sys.exit(sandbox.run(start_again_without_root, needs_fuse=False))
     assert "CapEff:\t0000000000000000" in Path("/proc/self/status").read_text()
-    sys.exit(fixture.run_cases(os.environ[DIRECTORY_VARIABLE]))
+    sys.exit(run_cases(os.environ[DIRECTORY_VARIABLE]))

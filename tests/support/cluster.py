@@ -1,21 +1,64 @@
-"""Helpers for stories in which nodes restart and change their roles."""
+"""Nodes that share a lease. The functions take any list of nodes, also a part of a cluster."""
 
 import contextlib
 import sqlite3
-import sys
-from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "web"))
-from fixture import Case, main, primary_of, sandbox, start_all, until  # noqa: E402
-
-__all__ = ["Case", "main", "primary_of", "sandbox", "start_all", "until", "state_of", "write", "make_primary", "QUORUM"]
+from support import leases
+from support.node import state_of, until, watched
 
 QUORUM = {"level": "quorum"}
 
 
-def state_of(node, name):
-    """The database's entry in the node's status; empty if there is none."""
-    return next((database for database in node.status().get("databases", []) if database["name"] == name), {})
+class Cluster(list):
+    """Gives the nodes one lease and has until() watch them, but does not start them.
+
+    With the static lease the first node is the primary. With "raft", "etcd" or "consul" any may be, and on a busy
+    machine another one at any time. With None the nodes keep the lease that they have."""
+
+    def __init__(self, nodes, lease="static"):
+        super().__init__(nodes)
+        self.guests = []  # further machines, which take part for a while
+        watched.extend(node for node in self if node not in watched)
+        for node in self:
+            if lease == "static":
+                node.configure(lease={"advertise-url": self[0].url, "candidate": node is self[0]})
+            elif lease == "raft":
+                node.configure(lease={"type": lease, lease: {"peers": [peer.url for peer in self]}})
+            elif lease:
+                node.configure(lease={"type": lease, lease: leases.coordinator_keys(lease)})
+
+    def primary(self):
+        return primary_of(self + self.guests)
+
+    def has_all_voters(self):
+        """Whether each node knows that the nodes are the only voters, under their present ids, and in sync."""
+        wanted = {node.status().get("node_id"): True for node in self}
+        return all(voters_of(node) == wanted for node in self)
+
+
+def voters_of(node):
+    """Whether each voter is in sync, by its id, as the node's roster has it (lib/node/cluster/roster.h)."""
+    try:
+        lines = [line.split() for line in (node.data / "roster").read_text().splitlines() if line]
+    except FileNotFoundError:
+        return {}
+    in_sync = {words[1] for words in lines if words[0] == "node" and words[2] == "1"}
+    return {words[1]: words[1] in in_sync for words in lines if words[0] == "voter"}
+
+
+def primary_of(nodes):
+    return until(lambda: [node for node in nodes if node.process and node.status().get("role") == "primary"])[0]
+
+
+def start_all(nodes):
+    """Returns when all follow one primary, and with a lease that is elected when any one may fail."""
+    elects = nodes[0].config["lease"]["type"] != "static"
+    for node in nodes:
+        node.start(wait=not elects)
+    until(lambda: len(primary_of(nodes).status()["peers"]) == len(nodes) - 1 and all(n.is_ready() for n in nodes))
+    for node in nodes if elects else ():
+        until(lambda: sum(m["voter"] and m["in_sync"] for m in node.status()["lease"]["members"]) == len(nodes))
+    return nodes
 
 
 def write(nodes, database, *statements):

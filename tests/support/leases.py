@@ -4,8 +4,9 @@ import os
 import shutil
 import subprocess
 
-from network import COORDINATOR, COORDINATOR_PORT, node_url
+from support.network import COORDINATOR, COORDINATOR_PORT, node_url
 
+URL = f"http://127.0.0.1:{COORDINATOR_PORT}"
 # About how long after its holder's death a lease passes on. Consul doubles the time to live.
 EXPIRY_S = {"raft": 1.0, "etcd": 2.5, "consul": 3.0}
 
@@ -17,9 +18,8 @@ def server_program(lease):
 
 def start_server(lease, top):
     """Does not wait for the server: the nodes have to."""
-    url = f"http://127.0.0.1:{COORDINATOR_PORT}"
     arguments = {
-        "etcd": [f"--data-dir={top}/etcd", f"--listen-client-urls={url}", f"--advertise-client-urls={url}",
+        "etcd": [f"--data-dir={top}/etcd", f"--listen-client-urls={URL}", f"--advertise-client-urls={URL}",
                  "--heartbeat-interval=20", "--election-timeout=100", "--unsafe-no-fsync"],
         "consul": ["agent", "-dev", "-node=test", "-log-level=warn", f"-http-port={COORDINATOR_PORT}",
                    "-hcl=disable_update_check = true\nconnect { enabled = false }"]}
@@ -27,9 +27,13 @@ def start_server(lease, top):
         return subprocess.Popen([server_program(lease), *arguments[lease]], stdout=log, stderr=log)
 
 
+def coordinator_keys(lease, url=URL):
+    times = {"etcd": {"ttl": "2s"}, "consul": {"ttl": "1s", "lock-delay": "1s"}}
+    return {"url": url, "key": "litefs/test", **times[lease]}
+
+
 def configuration(lease, number, node_count):
-    coordinator = {"url": node_url(COORDINATOR), "key": "litefs/test"}
-    own = {"raft": {"peers": [node_url(peer) for peer in range(node_count)]},
-           "etcd": {**coordinator, "ttl": "2s"},
-           "consul": {**coordinator, "ttl": "1s", "lock-delay": "1s"}}
-    return {"type": lease, "advertise-url": node_url(number), "demote-delay": "1s", lease: own[lease]}
+    """The section `lease` of a node in a Network."""
+    keys = ({"peers": [node_url(peer) for peer in range(node_count)]} if lease == "raft"
+            else coordinator_keys(lease, node_url(COORDINATOR)))
+    return {"type": lease, "advertise-url": node_url(number), "demote-delay": "1s", lease: keys}

@@ -26,7 +26,8 @@ from pathlib import Path
 from typing import ClassVar, Optional
 from xml.etree import ElementTree
 
-TOP = Path(__file__).resolve().parents[2]
+from support.node import TOP
+
 START_ATTEMPTS = 5
 MISSING = "MinIO is not installed: put it on PATH or name it in LITEFS_MINIO; with micromamba .ci/setup installs it"
 

@@ -5,7 +5,7 @@ import datetime
 import json
 import time
 
-from backed_up import BackupCase, MountNode, dump, sync
+from support.backed_up import BackupCase, dump, sync
 
 BLOBS = "CREATE TABLE IF NOT EXISTS b(n INTEGER PRIMARY KEY, v)"
 
@@ -29,7 +29,7 @@ def now_text():
 
 
 class MountCase(BackupCase):
-    node_class = MountNode
+    way = "mount"
 
     def spans(self, database="app.db"):
         done = self.command("backup", "list", "-json", "-from", self.url)

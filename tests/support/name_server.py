@@ -5,7 +5,7 @@ import socket
 import struct
 import threading
 
-import sandbox
+from support import sandbox
 
 TYPE_A, NO_SUCH_NAME, SERVER_FAILURE = 1, 3, 2
 

@@ -14,8 +14,8 @@ import subprocess
 import threading
 import time
 
-from name_server import NameServer
-from sandbox import command
+from support.name_server import NameServer
+from support.sandbox import command
 
 PORT = 20202
 # In place of a node's number.

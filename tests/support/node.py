@@ -1,42 +1,57 @@
-"""Real mounted nodes for unittest, inside the sandbox of tests/failover: each port is free, and nothing is left behind.
+"""A real node with any front end, and the wait for a condition.
 
-    class Story(Case):
-        def test_a_replica_follows(self):
-            primary, replica = self.cluster(2)
-            primary.sql("app.db", "CREATE TABLE t(x)")
-            replica.reach(primary, "app.db")
-
-    main()
-
-LITEFS_BIN names the program. Waits have no limits of their own: LITEFS_TEST_LIMIT_S after its start the program fails,
-and says where it stood. Arguments are unittest's: `-k WORD` runs some cases.
+LITEFS_BIN names the program, and LITEFS_EXTENSION the loadable extension. Ports are free only inside a sandbox.
 """
 
 import contextlib
-import http.client
 import itertools
 import json
 import os
-import resource
 import signal
 import sqlite3
+import ssl
 import subprocess
 import sys
-import tempfile
 import time
-import traceback
-import unittest
+import urllib.parse
+from http.client import HTTPConnection, HTTPSConnection
 from pathlib import Path
 
-TOP = Path(__file__).resolve().parents[2]
-sys.path.append(str(TOP / "tests/failover"))
-import sandbox
-from application import status_of
-from nodes import LIMIT_S
+from support import sandbox
+from support.application import status_of
 
+TOP = Path(__file__).resolve().parents[2]
 LITEFS = os.path.abspath(os.environ.get("LITEFS_BIN", TOP / "build/fuse/litefs"))
+EXTENSION = os.path.abspath(os.environ.get("LITEFS_EXTENSION", TOP / "build/vfs/litefs_vfs.so"))
+LIMIT_S = int(os.environ.get("LITEFS_TEST_LIMIT_S", 1500))
+PAUSE_MIN_S, PAUSE_MAX_S = 0.02, 0.1
+
+WAL = "PRAGMA journal_mode=WAL"
+CREATE = "CREATE TABLE IF NOT EXISTS t(x PRIMARY KEY)"
+ROWS = "SELECT x FROM t ORDER BY x"
+
+# Its arguments are EXTENSION -config FILE. It runs the node, or joins the process that does.
+LOAD = """
+import os, signal, sqlite3, sys
+os.environ.update(LITEFS_CONFIG=sys.argv[3], LITEFS_LOG="stderr")
+signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
+loader = sqlite3.connect(":memory:")
+loader.enable_load_extension(True)
+loader.load_extension(sys.argv[1])
+"""
+HOLD = LOAD + "signal.sigwait({signal.SIGTERM})"
+RUN = LOAD + """
+db = sqlite3.connect(f"file:{sys.argv[4]}?vfs=litefs", uri=True, isolation_level=None, timeout=1000)
+print([db.execute(statement).fetchall() for statement in sys.argv[5:]][-1])
+db.close()
+"""
+
+watched = []  # until() fails if one of these nodes ends unasked
 _ports = itertools.count(21000)  # below those that the kernel gives to clients
-_nodes = []  # of the case that runs
+
+
+def insert(value):
+    return f"INSERT OR IGNORE INTO t VALUES({value!r})"
 
 
 def new_port():
@@ -44,17 +59,23 @@ def new_port():
 
 
 def until(look):
-    """Returns the first true value of look(). Fails where a node ends unasked."""
-    while not (found := look()):
-        for node in _nodes:
-            assert not node.process or node.process.poll() is None, f"{node.name} has ended unasked"
-        time.sleep(0.02)
-    return found
+    """Returns the first true value of look(). The program's time limit is the only one."""
+    while True:
+        start = time.monotonic()
+        if found := look():
+            return found
+        for node in watched:
+            node.check_alive()
+        # A costly look must leave the processor to the nodes.
+        time.sleep(min(max(time.monotonic() - start, PAUSE_MIN_S), PAUSE_MAX_S))
 
 
-def request(port, path, method="GET", body=None, headers=None, host="127.0.0.1"):
-    """Returns http.client's response, read whole: its `body` has the bytes, and `text` what they say."""
-    with contextlib.closing(http.client.HTTPConnection(host, port)) as connection:
+def request(port, path, method="GET", body=None, headers=None, host="127.0.0.1", trust=None):
+    """Returns http.client's response, read whole: its `body` has the bytes, and `text` what they say.
+
+    `trust` is a context for TLS."""
+    connection = HTTPSConnection(host, port, context=trust) if trust else HTTPConnection(host, port)
+    with contextlib.closing(connection):
         connection.request(method, path, body, headers or {})
         response = connection.getresponse()
         response.body = response.read()
@@ -63,23 +84,39 @@ def request(port, path, method="GET", body=None, headers=None, host="127.0.0.1")
 
 
 class Node:
-    """`config` is written to `config_file` at each start: a dict, or the file's text."""
+    """A static primary that is not started yet. These may be changed between two starts:
 
-    def __init__(self, top, name):
+    config       written to `config_file` at each start: a dict, the file's text, or None to keep the file
+    program      today's litefs, or a release's
+    prefix       words before the node's command
+    serve_user   if not None, `litefs serve` runs as this user and without capabilities
+    environment  more variables, for the node and its commands
+    """
+
+    def __init__(self, top, name, way="mount"):
         self.name, self.directory, self.port = name, top / name, new_port()
         self.url = f"http://127.0.0.1:{self.port}"
-        self.mount, self.data, self.log, self.config_file = (
+        self.mount_point, self.data, self.log, self.config_file = (
             self.directory / part for part in ("mount", "data", "log", "litefs.yml"))
-        self.config = {"fuse": {"dir": str(self.mount)}, "data": {"dir": str(self.data)},
+        self.config = {"fuse": {"dir": str(self.mount_point)}, "data": {"dir": str(self.data)},
                        "http": {"addr": f"127.0.0.1:{self.port}"},
                        "lease": {"type": "static", "hostname": name, "advertise-url": self.url}}
         if "LITEFS_TEST_PASSTHROUGH" in os.environ:
             self.config["fuse"]["passthrough"] = os.environ["LITEFS_TEST_PASSTHROUGH"]
-        self.command = [LITEFS, "mount"]
-        self.environment = {}
-        self.process = None
-        self.mount.mkdir(parents=True)
+        self.program, self.prefix, self.serve_user, self.environment = LITEFS, [], None, {}
+        self.way, self.process = way, None
+        self.mount_point.mkdir(parents=True, exist_ok=True)
         self.log.touch()
+
+    def use(self, way):
+        """The front end from the next start on: "mount", "serve", or "vfs", a Python program with the extension."""
+        self.way = way
+        return self
+
+    @property
+    def mount(self):
+        """The directory in which applications open the databases."""
+        return self.mount_point if self.way == "mount" else self.data / "db"
 
     def configure(self, **sections):
         """Adds keys to sections."""
@@ -88,18 +125,42 @@ class Node:
         return self
 
     def write_config(self):
+        if self.config is None:
+            return
         new = self.config_file.with_suffix(".new")  # commands may be reading the file
         new.write_text(self.config if isinstance(self.config, str) else json.dumps(self.config, indent=2))
         new.replace(self.config_file)
 
-    def start(self, wait=True):
-        self.write_config()
+    def adopt(self, config_file):
+        """Takes the configuration that `litefs init` has written, and its directories."""
+        self.config, self.config_file = None, config_file
+        self.mount_point, self.data = config_file.with_name("litefs-mount"), config_file.with_name("litefs-data")
+        return self
+
+    def command(self, flags):
+        if self.way == "vfs":
+            return [sys.executable, "-c", HOLD, EXTENSION, *flags]
+        is_confined = self.way == "serve" and self.serve_user is not None
+        return [*(sandbox.without_capabilities(self.serve_user) if is_confined else ()), self.program, self.way, *flags]
+
+    def spawn(self, words, **options):
+        """Starts a process that writes to the node's log. `options` are subprocess's."""
         with open(self.log, "ab") as log:
-            self.process = subprocess.Popen([*self.command, "-config", self.config_file], stdin=subprocess.DEVNULL,
-                                            stdout=log, stderr=log, env={**os.environ, **self.environment})
+            return subprocess.Popen(words, **{"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log,
+                                              "env": os.environ | self.environment, **options})
+
+    def start(self, wait=True, flags=None, **options):
+        """`flags` take the place of -config FILE."""
+        self.write_config()
+        command = self.command(["-config", self.config_file] if flags is None else flags)
+        self.process = self.spawn([*self.prefix, *command], **options)
         if wait:
             until(self.is_ready)
         return self
+
+    def check_alive(self):
+        process = self.process
+        assert not process or process.poll() is None, f"{self.name} has ended unasked, with {process.returncode}"
 
     def end(self, ending=None):
         """Returns the exit status. Without a signal the node has to end by itself."""
@@ -124,21 +185,62 @@ class Node:
         self.process.send_signal(signal.SIGSTOP)
         until(lambda: any(map(has_stopped, Path(f"/proc/{self.process.pid}/task").iterdir())))
 
+    def reload(self, security=None):
+        """Replaces the section `security`, if one is given, and returns whether the node has taken the file."""
+        if security is not None:
+            self.config["security"] = security
+        self.write_config()
+        answers = ("configuration reloaded", "configuration not reloaded")
+        taken, refused = map(self.logged, answers)
+        self.process.send_signal(signal.SIGHUP)
+        until(lambda: sum(map(self.logged, answers)) > taken + refused)
+        return self.logged("configuration reloaded") > taken
+
+    def logged(self, text):
+        return self.log.read_text(errors="replace").count(text)
+
+    def until_logged(self, text):
+        until(lambda: self.logged(text))
+
     def status(self):
         """Empty while the node does not run."""
-        return status_of(self.directory)
+        return status_of(self.data)
 
     def is_ready(self):
         status = self.status()
         return status.get("role") in ("primary", "replica") and not status["waits_for"]
 
+    def names(self):
+        return sorted(database["name"] for database in self.status().get("databases", []))
+
     def litefs(self, *words, **options):
         """Runs a command with this node's configuration, and returns subprocess's result."""
-        return subprocess.run([LITEFS, *words], **{"capture_output": True, "text": True, **options},
-                              env={**os.environ, **self.environment}, cwd=self.directory)
+        return subprocess.run([self.program, *words], **{"capture_output": True, "text": True, **options},
+                              env=os.environ | self.environment, cwd=self.directory)
+
+    def output(self, *words):
+        done = self.litefs(*words)
+        assert done.returncode == 0, f"{words}: {done.stdout}{done.stderr}"
+        return done.stdout.strip()
+
+    def token(self, role, *flags):
+        return self.output("token", "new", "-role", role, *flags)
+
+    def trust(self):
+        """A client's context that verifies this node."""
+        if authority := self.config.get("security", {}).get("ca-file"):
+            return ssl.create_default_context(cafile=authority)
+        return ssl.create_default_context(cadata=self.output("secret", "ca"))
+
+    def lost(self):
+        return json.loads(self.output("lost", "--json", "-data", self.data))["lost"]
 
     def request(self, path, method="GET", body=None, headers=None):
         return request(self.port, path, method, body, headers)
+
+    def https(self, path, token=None, method="GET", body=None, trust=None):
+        headers = {"Authorization": f"Bearer {token}"} if token else {}
+        return request(self.port, path, method, body, headers, trust=trust or self.trust())
 
     def json(self, path):
         response = self.request(path)
@@ -153,8 +255,43 @@ class Node:
         with contextlib.closing(self.connect(database)) as connection:
             return [connection.execute(statement).fetchall() for statement in statements][-1]
 
+    def through_vfs(self, database, statements):
+        words = [sys.executable, "-c", RUN, EXTENSION, "-config", self.config_file, database, *statements]
+        return subprocess.run(words, capture_output=True, text=True)
+
+    def write(self, database, *statements):
+        """As an application of this front end would; sql() and read() bypass the VFS."""
+        if self.way != "vfs":
+            self.sql(database, *statements)
+        else:
+            done = self.through_vfs(database, statements)
+            assert done.returncode == 0, done.stderr
+
+    def read(self, database, query):
+        """The query's rows; None while the database or its table is not there. Creates nothing."""
+        uri = f"file:{urllib.parse.quote(str(self.mount / database))}?mode=rw"
+        try:
+            with contextlib.closing(sqlite3.connect(uri, uri=True, timeout=LIMIT_S)) as connection:
+                return connection.execute(query).fetchall()
+        except sqlite3.OperationalError as error:
+            if error.sqlite_errorname != "SQLITE_CANTOPEN" and "no such table" not in str(error):
+                raise
+
+    def until_rows(self, values, database="app.db"):
+        if self.way != "vfs":
+            until(lambda: self.read(database, ROWS) == [(value,) for value in values])
+        else:
+            until(lambda: self.through_vfs(database, [ROWS]).stdout == f"{[(value,) for value in values]}\n")
+
+    def text(self, name):
+        """None if there is no such file."""
+        with contextlib.suppress(FileNotFoundError):
+            return (self.mount / name).read_text()
+
     def position(self, database):
         """TXID/CHECKSUM; None where there is no such database."""
+        if self.way != "mount":
+            return state_of(self, database).get("position")
         with contextlib.suppress(FileNotFoundError):
             return (self.mount / f"{database}-pos").read_text().strip()
 
@@ -162,90 +299,20 @@ class Node:
         until(lambda: self.position(database) == other.position(database))
 
 
-def primary_of(nodes):
-    return until(lambda: [node for node in nodes if node.process and node.status().get("role") == "primary"])[0]
+def embedded_node(top, name, primary=None, **sections):
+    """The configuration for a program that runs the node itself. It needs no sandbox: the kernel chooses the port."""
+    node = Node(top, name, "vfs")
+    del node.config["fuse"]
+    lease = {"candidate": not primary, "advertise-url": f"http://{address_of(primary) if primary else '127.0.0.1:1'}"}
+    node.configure(http={"addr": "127.0.0.1:0"}, lease=lease).configure(**sections).write_config()
+    return node
 
 
-def start_all(nodes):
-    """Returns when all follow one primary, and with a lease that is elected when any one may fail."""
-    elects = nodes[0].config["lease"]["type"] != "static"
-    for node in nodes:
-        node.start(wait=not elects)
-    until(lambda: len(primary_of(nodes).status()["peers"]) == len(nodes) - 1 and all(n.is_ready() for n in nodes))
-    for node in nodes if elects else ():
-        until(lambda: sum(m["voter"] and m["in_sync"] for m in node.status()["lease"]["members"]) == len(nodes))
-    return nodes
+def address_of(node):
+    """HOST:PORT, once the node listens."""
+    return until(lambda: node.status().get("addr"))
 
 
-def show_logs():
-    for node in _nodes:
-        print(f"---- {node.name}", *node.log.read_text(errors="replace").splitlines()[-60:], sep="\n")
-
-
-class Case(unittest.TestCase):
-    """`top` is a directory of the case's own. Nodes that run at its end must stop in order."""
-
-    maxDiff = None
-    node_class = Node
-
-    def run(self, result=None):
-        self.top = Path(tempfile.mkdtemp())
-        _nodes.clear()
-        faults = len(result.failures) + len(result.errors)
-        super().run(result)
-        if len(result.failures) + len(result.errors) > faults:
-            show_logs()
-
-    def node(self, **sections):
-        """A static primary that is not started yet."""
-        node = self.node_class(self.top, f"node{len(_nodes)}").configure(**sections)
-        _nodes.append(node)
-        self.addCleanup(lambda: node.process and node.stop())
-        return node
-
-    def cluster(self, count, lease="static", start=True, **sections):
-        """With the static lease the first node is the primary. With "raft" any may be, and on a busy machine another
-        one at any time."""
-        nodes = [self.node(**sections) for _ in range(count)]
-        for node in nodes:
-            node.configure(lease={"type": "raft", "raft": {"peers": [peer.url for peer in nodes]}} if lease == "raft"
-                           else {"advertise-url": nodes[0].url, "candidate": node is nodes[0]})
-        return start_all(nodes) if start else nodes
-
-
-def give_up(_, frame):
-    print("ERROR: the time is over", "".join(traceback.format_stack(frame, 8)), sep="\n")
-    show_logs()
-    os._exit(1)
-
-
-class ShareLoader(unittest.TestLoader):
-    """With the argument --medium it loads one case in LITEFS_TEST_MEDIUM_CASES of each class, chosen by the seed."""
-
-    def __init__(self, is_medium):
-        super().__init__()
-        self.share = max(1, int(os.environ.get("LITEFS_TEST_MEDIUM_CASES", 1))) if is_medium else 1
-        self.seed = int(os.environ.get("LITEFS_TEST_SEED", time.time()))
-
-    def getTestCaseNames(self, case):
-        names = super().getTestCaseNames(case)
-        return names and names[self.seed % min(self.share, len(names))::self.share]
-
-
-def run_cases(directory):
-    tempfile.tempdir = directory
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, 4096), max(hard, 4096)))
-    signal.signal(signal.SIGHUP, signal.SIG_DFL)  # under nohup nodes would inherit that it is ignored
-    signal.signal(signal.SIGALRM, give_up)
-    signal.alarm(LIMIT_S)
-    words = [word for word in sys.argv if word != "--medium"]
-    result = unittest.main(argv=words, testLoader=ShareLoader(words != sys.argv), exit=False, verbosity=2).result
-    failed, skipped = len(result.failures) + len(result.errors), len(result.skipped)
-    passed = max(result.testsRun - failed - skipped, 0)
-    print(f"[unittest] test cases: {result.testsRun} | {passed} passed | {failed} failed | {skipped} skipped")
-    return 1 if failed else 0
-
-
-def main():
-    sys.exit(sandbox.run(run_cases))
+def state_of(node, name):
+    """The database's entry in the node's status; empty if there is none."""
+    return next((database for database in node.status().get("databases", []) if database["name"] == name), {})

@@ -4,8 +4,7 @@ import json
 import re
 
 import jsonschema
-
-from fixture import TOP
+from support.node import TOP
 
 TEXT = (TOP / "lib/web/openapi.json").read_text()
 DOCUMENT = json.loads(TEXT)

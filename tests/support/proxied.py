@@ -1,4 +1,4 @@
-"""Nodes with a proxy and an application each (tests/web/fixture.py), and clients for them.
+"""Nodes with a proxy and an application each, and clients for them.
 
 With LITEFS_TEST_FULL=1 the tests have their full sizes: bodies of 1 GiB, and 100,000 pairs of a write and a read.
 """
@@ -7,20 +7,18 @@ import concurrent.futures
 import contextlib
 import http.client
 import json
-import os
 import re
 import socket
-import subprocess
 import sys
 import threading
 import urllib.parse
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "web"))
-from fixture import Case, main, new_port, primary_of, request, start_all, until
+from support.case import Case
+from support.cluster import start_all
+from support.node import TOP, new_port, request, until
 
-FULL = os.environ.get("LITEFS_TEST_FULL") == "1"
+APPS = TOP / "tests/proxy"
 PATIENT = {key + "-timeout": "1h" for key in ("primary-redirect", "position", "target", "read-header", "idle")}
 
 
@@ -40,10 +38,6 @@ def later(function, *arguments):
 
     threading.Thread(target=run, daemon=True).start()
     return future
-
-
-def until_logged(node, text):
-    until(lambda: text in node.log.read_text())
 
 
 def seen(node, what):
@@ -139,9 +133,8 @@ class ProxyCase(Case):
 
     def start_apps(self, nodes, app="app.js"):
         for node in nodes:
-            with open(node.log, "ab") as log:
-                node.app = subprocess.Popen(["node" if app.endswith(".js") else sys.executable, HERE / app,
-                                             str(node.app_port), node.name, node.mount], stdout=log, stderr=log)
+            node.app = node.spawn(["node" if app.endswith(".js") else sys.executable, APPS / app, str(node.app_port),
+                                   node.name, node.mount])
             self.addCleanup(node.app.wait)
             self.addCleanup(node.app.kill)
         for node in nodes:

@@ -21,7 +21,7 @@ import time
 import urllib.parse
 from typing import BinaryIO, Optional
 
-from minio import Minio
+from support.minio import Minio
 
 CODES = {400: "BadRequest", 403: "AccessDenied", 404: "NoSuchKey", 409: "ConditionalRequestConflict",
          412: "PreconditionFailed", 429: "TooManyRequests", 500: "InternalError", 501: "NotImplemented",

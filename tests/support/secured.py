@@ -1,20 +1,9 @@
-"""Nodes with TLS for unittest, on top of tests/web/fixture.py."""
+"""Nodes with TLS for unittest."""
 
-import contextlib
-import http.client
-import signal
-import ssl
 import subprocess
-import sys
-from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-sys.path += [str(HERE.parent / folder) for folder in ("operations", "web")]
-import fixture  # noqa: E402
-from fixture import LITEFS, main, primary_of, start_all, until  # noqa: E402
-
-__all__ = ["HERE", "LITEFS", "Authority", "Node", "SecureCase", "main", "new_secret", "primary_of", "start_all",
-           "until"]
+from support.case import Case
+from support.node import LITEFS
 
 
 def new_secret():
@@ -44,53 +33,8 @@ class Authority:
                 "key-file": str(certificate.with_suffix(".key"))}
 
 
-class Node(fixture.Node):
-    def output(self, *words):
-        done = self.litefs(*words)
-        assert done.returncode == 0, f"{words}: {done.stderr}"
-        return done.stdout.strip()
-
-    def token(self, role, *flags):
-        return self.output("token", "new", "-role", role, *flags)
-
-    def trust(self):
-        """A client's context that verifies this node."""
-        if authority := self.config.get("security", {}).get("ca-file"):
-            return ssl.create_default_context(cafile=authority)
-        return ssl.create_default_context(cadata=self.output("secret", "ca"))
-
-    def https(self, path, token=None, method="GET", body=None, trust=None):
-        """As request(), with TLS."""
-        connection = http.client.HTTPSConnection("127.0.0.1", self.port, context=trust or self.trust())
-        with contextlib.closing(connection):
-            connection.request(method, path, body, {"Authorization": f"Bearer {token}"} if token else {})
-            response = connection.getresponse()
-            response.body = response.read()
-        response.text = response.body.decode(errors="replace")
-        return response
-
-    def logged(self, text):
-        return self.log.read_text(errors="replace").count(text)
-
-    def until_logged(self, text):
-        until(lambda: self.logged(text))
-
-    def reload(self, security=None):
-        """Replaces the section `security`, if one is given, and returns whether the node has taken the file."""
-        if security is not None:
-            self.config["security"] = security
-        self.write_config()
-        answers = ("configuration reloaded", "configuration not reloaded")
-        taken, refused = map(self.logged, answers)
-        self.process.send_signal(signal.SIGHUP)
-        until(lambda: sum(map(self.logged, answers)) > taken + refused)
-        return self.logged("configuration reloaded") > taken
-
-
-class SecureCase(fixture.Case):
+class SecureCase(Case):
     """`secret` is a new one for each case."""
-
-    node_class = Node
 
     def setUp(self):
         self.secret = new_secret()

@@ -3,7 +3,8 @@
 import signal
 import subprocess
 
-from fixture import LITEFS, Case, main, until
+from support.case import Case, main
+from support.node import LITEFS, until
 
 
 class Mount(Case):
@@ -43,11 +44,10 @@ class Mount(Case):
 
     def test_the_flags_outlast_a_reload_and_the_trace_goes_to_the_output_and_its_file(self):
         node, output, trace = self.primary, self.top / "output", self.top / "trace"
-        node.configure(**{"strict-verify": True, "tracing": {"path": str(trace)}}).write_config()
-        with open(output, "wb") as out, open(node.log, "wb") as log:
-            node.process = subprocess.Popen([LITEFS, "mount", "-debug", "-tracing"], cwd=node.directory, stdout=out,
-                                            stderr=log)
-        until(node.is_ready)
+        node.configure(**{"strict-verify": True, "tracing": {"path": str(trace)}})
+        node.log.write_text("")
+        with open(output, "wb") as out:
+            node.start(flags=["-debug", "-tracing"], cwd=node.directory, stdout=out)
         for reloads in 1, 2:
             node.process.send_signal(signal.SIGHUP)
             until(lambda: node.log.read_text().count("configuration reloaded") == reloads)
@@ -57,11 +57,8 @@ class Mount(Case):
 
     def test_a_trace_that_nobody_reads_holds_no_commit(self):
         node = self.primary
-        with open(node.log, "wb") as log:
-            node.process = subprocess.Popen([LITEFS, "mount", "-tracing"], cwd=node.directory, stdout=subprocess.PIPE,
-                                            stderr=log, pipesize=4096)
+        node.start(flags=["-tracing"], cwd=node.directory, stdout=subprocess.PIPE, pipesize=4096)
         with node.process.stdout:
-            until(node.is_ready)
             node.sql("a.db", "PRAGMA synchronous=OFF", "CREATE TABLE t(x)", *["INSERT INTO t VALUES (1)"] * 100)
             node.stop()
 

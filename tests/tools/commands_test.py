@@ -11,7 +11,8 @@ import socket
 import sqlite3
 import subprocess
 
-from fixture import LITEFS, Case, main, new_port, until
+from support.case import Case, main
+from support.node import LITEFS, new_port, until
 
 TABLE, ROW = "CREATE TABLE t(x)", "INSERT INTO t VALUES (randomblob(100))"
 LARGE_ROW = "INSERT INTO t VALUES (randomblob(3000000))"

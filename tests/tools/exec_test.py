@@ -2,11 +2,11 @@
 
 import os
 import signal
-import subprocess
 import sys
 from pathlib import Path
 
-from fixture import LITEFS, Case, main, until
+from support.case import Case, main
+from support.node import until
 
 # Ends a moment after a signal, with a last write. It says which signals it has got.
 SERVER = """
@@ -111,10 +111,9 @@ class WithTerminal(WithoutTerminal):
 
     def begin(self, node):
         self.keyboard, terminal = os.openpty()  # stays open: closing it would hang up on the node
-        node.write_config()
-        with open(node.log, "ab") as log:
-            node.process = subprocess.Popen(["setsid", "--ctty", LITEFS, "mount", "-config", node.config_file],
-                                            stdin=terminal, stdout=log, stderr=log)
+        node.prefix = ["setsid", "--ctty"]
+        node.start(wait=False, stdin=terminal)
+        node.prefix = []
         os.close(terminal)
 
     def test_a_command_reads_the_terminal_and_ctrl_c_stops_it_for_good(self):

@@ -5,7 +5,8 @@ import pty
 import re
 import subprocess
 
-from fixture import LITEFS, TOP, Case, main
+from support.case import Case, main
+from support.node import LITEFS, TOP
 
 BASH = """source <(litefs completion bash); COMP_LINE=$1 COMP_POINT=${#1}
 read -ra COMP_WORDS <<< "$1."; COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); COMP_WORDS[-1]=${COMP_WORDS[-1]%.}

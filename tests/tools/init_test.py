@@ -7,7 +7,9 @@ import shlex
 import sqlite3
 import subprocess
 
-from fixture import LITEFS, TOP, Case, main, primary_of, until
+from support.case import Case, main
+from support.cluster import primary_of
+from support.node import LITEFS, TOP, until
 
 
 class Init(Case):
@@ -21,10 +23,7 @@ class Init(Case):
         nodes = []
         for line in re.findall(r"(?m)^  litefs ((?:mount|serve) .*)", done.stdout):
             command, _, config = shlex.split(line)
-            node = self.node()
-            node.command, node.config_file, node.write_config = [LITEFS, command], self.top / config, lambda: None
-            node.mount = node.config_file.parent / ("litefs-mount" if command == "mount" else "litefs-data/db")
-            node.data.symlink_to(node.config_file.parent / "litefs-data")
+            node = self.node().use(command).adopt(self.top / config)
             secret = node.config_file.with_suffix(".secret")
             self.assertEqual(secret.stat().st_mode & 0o777, 0o600)
             self.assertNotIn(secret.read_text().strip(), done.stdout + node.config_file.read_text())

@@ -10,7 +10,8 @@ import os
 import re
 import subprocess
 
-from fixture import TOP, Case, main, request, until
+from support.case import Case, main
+from support.node import TOP, request, until
 
 FLY = {"FLY_APP_NAME": "shop", "FLY_ALLOC_ID": "a1", "FLY_CONSUL_URL": "http://127.0.0.1:8500"}
 

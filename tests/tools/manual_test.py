@@ -5,7 +5,8 @@ import re
 import shlex
 import subprocess
 
-from fixture import LIMIT_S, LITEFS, TOP, Case, main
+from support.case import Case, main
+from support.node import LIMIT_S, LITEFS, TOP
 
 STEP = re.compile(r"^```sh\n(.*?)^```\n(?:\n```text\n(.*?)^```\n)?", re.M | re.S)
 END_OF_STEP = "step has ended with "

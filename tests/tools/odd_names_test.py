@@ -7,7 +7,8 @@ import pty
 import re
 import subprocess
 
-from fixture import LITEFS, Case, main, until
+from support.case import Case, main
+from support.node import LITEFS, until
 
 CSI = "\x9b".encode()
 # Each name, and how JSON has it.

@@ -10,7 +10,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-from fixture import LITEFS, Case, main, start_all, until
+from support.case import Case, main
+from support.cluster import start_all
+from support.node import LITEFS, until
 
 NOBODY, OTHER = pwd.getpwnam("nobody"), 4711
 SYS_ADMIN, FOR_OTHERS = 1 << 21, sum(1 << number for number in (0, 1, 3, 4, 19, 28))
@@ -111,7 +113,7 @@ class Privileges(Case):
     def test_serve_has_no_capability_and_no_helper_and_binds_a_low_port(self):
         node = self.node(user=f"{OTHER}:{OTHER + 1}", http={"addr": "127.0.0.1:81"},
                          lease={"advertise-url": "http://127.0.0.1:81"})
-        node.command, node.port = [LITEFS, "serve"], 81
+        node.use("serve").port = 81
         (node.data / "lost+found").mkdir(parents=True)
         node.start()
         self.assertEqual(sql_as(OTHER, node.data / "db/app.db", "CREATE TABLE t(x)", OTHER + 1), "")
@@ -192,8 +194,8 @@ class Privileges(Case):
 
     def test_an_ordinary_user_can_only_stay_who_it_is(self):
         node = self.node(user="nobody")
-        node.command = ["setpriv", f"--reuid={OTHER}", f"--regid={OTHER}", "--clear-groups",
-                        shutil.copy(LITEFS, self.top), "serve"]
+        node.use("serve").prefix = ["setpriv", f"--reuid={OTHER}", f"--regid={OTHER}", "--clear-groups"]
+        node.program = shutil.copy(LITEFS, self.top)
         os.chown(node.directory, OTHER, OTHER)
         self.assertEqual(node.start(wait=False).end(), 1)
         self.assertIn("only root can become nobody", node.log.read_text())

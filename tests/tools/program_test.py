@@ -5,7 +5,8 @@ import re
 import signal
 import socket
 
-from fixture import Case, main, new_port, request, until
+from support.case import Case, main
+from support.node import new_port, request, until
 
 
 def logged(node, pattern):

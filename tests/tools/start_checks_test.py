@@ -5,7 +5,8 @@ import resource
 import socket
 import subprocess
 
-from fixture import LITEFS, Case, main, until
+from support.case import Case, main
+from support.node import LITEFS
 
 TABLE = "CREATE TABLE t AS SELECT 7"
 
@@ -141,11 +142,8 @@ class Checks(Case):
 class Doctor(Case):
     def test_it_reports_the_limits_and_capabilities_of_the_running_node(self):
         node = self.node()
-        node.write_config()
-        with open(node.log, "wb") as log:
-            node.process = subprocess.Popen(["prlimit", "--nofile=512", "setpriv", "--bounding-set=-sys_ptrace",
-                                             "--inh-caps=-all", LITEFS, "mount"], cwd=node.directory, stderr=log)
-        until(node.is_ready)
+        node.prefix = ["prlimit", "--nofile=512", "setpriv", "--bounding-set=-sys_ptrace", "--inh-caps=-all"]
+        node.start(flags=[], cwd=node.directory)
         found = doctor(node, preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256)))
         self.assertIn("capabilities warning: without CAP_SYS_PTRACE the node", found)
         for found in found, doctor(node, "-url", node.url):

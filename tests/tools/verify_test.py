@@ -7,8 +7,9 @@ import random
 import socket
 import threading
 
-from fixture import Case, main, until
 from stale_checkpoint import HAS_BUG, Checkpointer
+from support.case import Case, main
+from support.node import until
 
 PAGE = 4096
 FILL = ("CREATE TABLE t(id INTEGER PRIMARY KEY, v)",

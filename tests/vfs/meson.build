@@ -39,7 +39,8 @@ endif
 test('extension-symbols', find_program('extension_symbols_test.sh'), args: litefs_extension,
   timeout: test_seconds)
 if get_option('b_sanitize') == 'none'
-  test('extension', python, args: [files('extension_test.py'), litefs_extension], timeout: test_seconds, env: python_env)
+  test('extension', python, args: files('extension_test.py'), timeout: test_seconds, depends: litefs_extension,
+    env: python_env + ['LITEFS_EXTENSION=' + litefs_extension.full_path()])
   test('vfs-import', python, args: files('import_test.py'), timeout: test_seconds,
     depends: [litefs_program, litefs_extension, liblitefs_shared],
     env: python_env + ['LITEFS_BIN=' + litefs_program.full_path(), 'LITEFS_EXTENSION=' + litefs_extension.full_path(),
