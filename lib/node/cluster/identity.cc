@@ -23,9 +23,7 @@ std::string advertised_url(const Options& options) {
 
 // Empty where it cannot be read. The role machine reports that.
 Roster stored_roster(FileSystem& files, const Options& options) {
-  const Result<Bytes> text = files.read_all(roster_path(options), kLeaseNoteBytesMax);
-  if (!text.ok()) return {};
-  const Result<Roster> roster = Roster::parse(std::string(text.value().begin(), text.value().end()));
+  const Result<Roster> roster = Roster::read(files, roster_path(options));
   return roster.ok() ? roster.value() : Roster();
 }
 
