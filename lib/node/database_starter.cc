@@ -1,7 +1,5 @@
 #include "node/database_starter.h"
 
-#include "node/node.h"
-
 namespace litefs {
 namespace {
 
@@ -19,7 +17,7 @@ void DatabaseStarter::start_all() {
   const std::vector<std::shared_ptr<Database>> all = parts_.store.all();
   // Recoveries follow one after the other, as databases may share a transaction. What fails here fails there again.
   share_out(parts_.env.runtime, parts_.options.fuse_dir.empty() || live_ ? 0 : all.size(), [&](size_t i) {
-    if (all[i]->lifecycle().fence(!node_.is_primary()).ok())
+    if (all[i]->lifecycle().fence(!parts_.databases.is_primary()).ok())
       all[i]->lifecycle().start_at_rest(parts_.databases.epoch());
   });
   size_t waiting = 0;
@@ -79,7 +77,7 @@ Status DatabaseStarter::start_plain(Database& database) {
   const Status started = database.lifecycle().plain().start(epoch);
   if (epoch.value == 0 && database.captures()) {
     // The present primary may lack its last commits, so the node is not ready before the two have compared it.
-    if (!node_.is_ready()) database.replica().set_shown(false);
+    if (!phase_.is_ready) database.replica().set_shown(false);
     // At once, as applications can write until then.
     static_cast<void>(database.lifecycle().become_replica().ok());
   }
@@ -104,13 +102,14 @@ Status DatabaseStarter::try_to_start(Database& database) {
 Status DatabaseStarter::start_fenced(Database& database) {
   Status started = start(database);
   const bool fails = !started.ok() && started.error().code() != ErrorCode::kBusy;
-  if (fails && node_.is_primary() && database.state() != DatabaseState::kStopped) database.stop_for(started.error());
+  if (fails && parts_.databases.is_primary() && database.state() != DatabaseState::kStopped)
+    database.stop_for(started.error());
   return started;
 }
 
 void DatabaseStarter::start_released_now() {
   const int64_t until_ns = parts_.env.clock.monotonic_ns() + kDeadMountFilesMaxNs;
-  for (bool is_closing = true; is_closing && !node_.is_stopping() && parts_.env.clock.monotonic_ns() < until_ns;) {
+  for (bool is_closing = true; is_closing && !phase_.is_stopping && parts_.env.clock.monotonic_ns() < until_ns;) {
     // Until the earlier mounts have expired no connection can be cut off.
     const bool have_expired = dead_mounts_.have_expired();
     is_closing = false;

@@ -170,7 +170,7 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
           [this] {
             FrontEnd* const files = front_end();
             const Status followed = files ? files->catch_up_with("") : Status();
-            if (stopping_ && env_.backup) env_.backup->note_followed(followed);
+            if (phase_.is_stopping && env_.backup) env_.backup->note_followed(followed);
           }) {}
 
 // These live until now, as a front end may still serve requests after stop(). What such a request captures is posted to
@@ -210,16 +210,18 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   const RoleParts parts{env_,    options_,       *node_file_, store_,     reserve_, {*loop_, workers_},
                         access_, *primary_role_, *server_,    followers_, commits_, databases_};
   TRY(make_roles(parts));
-  starter_ = std::make_unique<DatabaseStarter>(*this, parts, *dead_mounts_, live_);
-  reporter_ = std::make_unique<StatusReporter>(*this, parts, *roles_, address_check_);
-  local_server_ = std::make_unique<LocalServer>(*this, env_, threads);
-  TRY(take_within(env_.runtime, predecessor_max, [&] { return local_server_->listen(); }));
+  starter_ = std::make_unique<DatabaseStarter>(phase_, parts, *dead_mounts_, live_);
+  reporter_ = std::make_unique<StatusReporter>(relay_, parts, *roles_, address_check_);
   housekeeper_ = std::make_unique<Housekeeper>(
       env_, options_, store_, reserve_, threads,
       [this](Database& database) { return starter_->start_fenced(database); }, [this] { return is_primary(); });
+  catalog_ = std::make_unique<DatabaseCatalog>(phase_, parts, *roles_, *starter_, *housekeeper_, relay_);
+  const LocalServer::Handlers handlers{store_, *catalog_, *reporter_, *requests_, *node_file_};
+  local_server_ = std::make_unique<LocalServer>(env_, options_, threads, handlers);
+  TRY(take_within(env_.runtime, predecessor_max, [&] { return local_server_->listen(); }));
   housekeeper_->start();
-  catalog_ = std::make_unique<DatabaseCatalog>(*this, parts, *roles_, *starter_, *housekeeper_, relay_);
-  scrubber_ = std::make_unique<Scrubber>(*this, threads, *server_);
+  const PrimaryRepair::Context repairs{threads, env_.log, phase_, *node_file_};
+  scrubber_ = std::make_unique<Scrubber>(repairs, store_, *catalog_, *roles_, *server_, options_.verify_interval_ms);
   loop_thread_ = env_.runtime.start_thread("loop", [this] { loop_->run(); });
   return {};
 }
@@ -291,7 +293,7 @@ void Node::has_caught_up() {
 }
 
 void Node::become_ready() {
-  ready_ = true;
+  phase_.is_ready = true;
   if (ready_callback_) ready_callback_();
   if (FrontEnd* front_end = this->front_end()) front_end->became_ready();
   watchers().tell([](NodeWatcher& watcher) { watcher.role_changed(); });
@@ -302,16 +304,8 @@ void Node::begins_capture(const std::shared_ptr<Database>& database) {
   poller_->follow(database);
 }
 
-Error Node::read_only() {
-  if (is_primary()) return Error(ErrorCode::kReadOnly, "this primary waits for replicas, or for its lease");
-  if (node_file_->is_superseded()) return Error(ErrorCode::kReadOnly, kSupersededText);
-  const std::string hostname = primary_hostname(), url = primary_url();
-  const std::string primary = url.empty() ? "not known" : hostname.empty() ? url : hostname + " (" + url + ")";
-  return Error(ErrorCode::kReadOnly, "this node is a replica; the primary is " + primary);
-}
-
 void Node::stop() {
-  if (stopping_.exchange(true)) return;
+  if (phase_.is_stopping.exchange(true)) return;
   if (loop_thread_) {
     FrontEnd* const files = front_end();
     Status followed = files ? files->catch_up_with("") : Status();

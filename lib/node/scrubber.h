@@ -24,7 +24,8 @@ namespace litefs {
 
 class Scrubber {
  public:
-  Scrubber(Node& node, const NodeThreads& threads, PeerServer& server);
+  Scrubber(const PrimaryRepair::Context& context, Store& store, DatabaseCatalog& catalog, const RoleMachine& roles,
+           PeerServer& server, int64_t interval_ms);
   void stop();
 
  private:
@@ -42,8 +43,11 @@ class Scrubber {
   // Whether the present database is finished with.
   bool step();
 
-  Node& node_;
-  const NodeThreads threads_;
+  const PrimaryRepair::Context context_;
+  Store& store_;
+  DatabaseCatalog& catalog_;
+  const RoleMachine& roles_;
+  const int64_t interval_ms_;  // between passes; 0: there are none
   std::atomic<bool> is_working_{false};
 
   // On the loop's thread.
