@@ -8,7 +8,7 @@ foreach name : ['end_to_end', 'remake', 'replaced', 'resync', 'import_export', '
     'delete', 'migrate', 'replica', 'files_in', 'reset', 'many', 'promote', 'torture', 'kill', 'at_once',
     'cached']
   system_tests += {name: executable('test_' + name, files(name + '_test.cc'), dependencies: system_test_dep,
-    override_options: test_options, cpp_args: test_args)}
+    override_options: test_options, cpp_args: test_args + planted_bugs_args)}
 endforeach
 test_fixture = executable('test_fixture', files('fixture_test.cc'), link_with: [log_counters_lib, workload_lib],
   dependencies: [cluster_dep, changelog_dep, test_doctest_dep],
