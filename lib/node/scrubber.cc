@@ -12,10 +12,6 @@ constexpr uint64_t kScrubDatabaseBytesMin = 64U << 10;
 // A node that is restarted more often than data.verify-interval has its passes, too.
 constexpr int64_t kFirstPassMs = 600'000;
 constexpr int64_t kLookAtAllMs = 60'000;
-constexpr int64_t kRepairPauseMinMs = 60'000;
-constexpr int64_t kPrimaryRepairPauseMinMs = 2000;
-constexpr int64_t kPrimaryRepairPauseMaxMs = 600'000;
-constexpr int64_t kRepairPauseMaxMs = 3'600'000;
 
 }  // namespace
 
@@ -76,15 +72,13 @@ void Scrubber::repair_damaged() {
     }
     if (info.state != DatabaseState::kReady || now_ms < repair.again_ms) continue;
     if (is_replica) {
-      repair.pause_ms = std::clamp(2 * repair.pause_ms, kRepairPauseMinMs, kRepairPauseMaxMs);
       catalog_.compare_with_primary(info.name, Error(ErrorCode::kDiverged, info.damage));
     } else if (!primary_repair_) {
-      repair.pause_ms = std::clamp(2 * repair.pause_ms, kPrimaryRepairPauseMinMs, kPrimaryRepairPauseMaxMs);
       primary_repair_ = std::make_unique<PrimaryRepair>(context_, database);
     } else {
       continue;
     }
-    repair.again_ms = now_ms + repair.pause_ms;
+    repair.again_ms = now_ms + (is_replica ? repair.replica_pause : repair.primary_pause).next().count();
   }
   repairs_ = std::move(repairs);
 }

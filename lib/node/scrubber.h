@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "base/backoff.h"
 #include "env/net/loop.h"
 #include "env/worker_pool.h"
 #include "node/core/node_environment.h"
@@ -31,7 +32,8 @@ class Scrubber {
  private:
   struct Repair {
     int64_t again_ms = 0;  // when it is asked for once more, if the damage is still there
-    int64_t pause_ms = 0;
+    Backoff replica_pause{std::chrono::minutes(1), std::chrono::hours(1)};
+    Backoff primary_pause{std::chrono::seconds(2), std::chrono::minutes(10)};
     std::string damage{};        // as it was then
     uint64_t times_damaged = 0;  // DatabaseInfo's, then
     bool is_replica = false;

@@ -11,6 +11,7 @@
 #include <cstring>
 #include <utility>
 
+#include "base/backoff.h"
 #include "env/descriptor.h"
 #include "env/file.h"
 #include "tools/daemon/service_manager.h"
@@ -143,7 +144,7 @@ class Supervisor {
     const std::chrono::milliseconds first_pause(command.restart_delay_ms);
     stop_max_ = std::chrono::milliseconds(command.stop_timeout_ms);
     bool has_crashed = false;
-    for (auto pause = first_pause;; pause = std::max(first_pause, std::min(2 * pause, kRestartPauseMax))) {
+    for (Backoff pauses(first_pause, std::max(first_pause, kRestartPauseMax));;) {
       const auto begun = std::chrono::steady_clock::now();
       child_ = TRY(ChildProcess::start(command.argv, supervision_.descriptors));
       ending_ = {};
@@ -162,7 +163,8 @@ class Supervisor {
       }
       if (!again || is_ending()) return code;
       const auto now = std::chrono::steady_clock::now();
-      if (now - begun >= kRestartPauseMax) pause = first_pause;
+      if (now - begun >= kRestartPauseMax) pauses.reset();
+      const Backoff::Pause pause = pauses.next();
       const bool had_crashed = std::exchange(has_crashed, code != 0 && ended - begun < kStableAfter);
       if (is_last && had_crashed && has_crashed) supervision_.crash_loop(pause + kStableAfter);
       log_.warning("exec will be started again").kv("command", line).kv("pause_ms", pause.count());
