@@ -16,6 +16,7 @@ enum class ErrorCause : uint8_t {
   kHandoffLater,    // the primary cannot hand off now, but soon
   kUnknownRequest,  // the node is of an earlier release than the request
   kNeedsToken,      // the node asks for a token, and none was given
+  kMissingKey,      // the configuration lacks a key
 };
 
 }  // namespace litefs

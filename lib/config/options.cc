@@ -270,8 +270,8 @@ class Reader : public ValueReader {
     if (options_.hostname.empty()) options_.hostname = context_.hostname;
     if (!options_.primary.host.empty() || is_wrong("lease.type") || is_wrong("replication.source")) return {};
     if (!options_.candidate && !options_.lease.elects() && options_.source_url.empty()) {
-      return at(line_of("lease"), "lease.advertise-url",
-                "is missing; a replica finds the primary by it, as http://host:20202");
+      return as_missing(at(line_of("lease"), "lease.advertise-url",
+                           "is missing; a replica finds the primary by it, as http://host:20202"));
     }
     options_.primary = {options_.hostname, options_.listen.port};
     return {};

@@ -64,7 +64,7 @@ void ValueReader::report(const Status& status) {
   }
   finding.message = text.substr(begin);
   // A key whose value was refused looks missing to later checks.
-  const bool follows = !wrong_keys_.insert(finding.key).second && finding.message.starts_with("is missing");
+  const bool follows = !wrong_keys_.insert(finding.key).second && status.error().cause() == ErrorCause::kMissingKey;
   if (!follows && status.error().code() != ErrorCode::kUnavailable) add(std::move(finding));
 }
 

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error_cause.h"
 #include "config/report.h"
 #include "config/yaml_tree.h"
 
@@ -13,6 +14,9 @@ namespace litefs {
 
 // The one of `known` that `word` is a misspelling of; empty: none.
 std::string probably_meant(std::string word, const std::vector<std::string>& known);
+
+// Marks an error that says that a key is missing. It is not reported for a key whose value was refused.
+inline Error as_missing(const Error& error) { return {error.code(), error.message(), ErrorCause::kMissingKey}; }
 
 class ValueReader {
  public:

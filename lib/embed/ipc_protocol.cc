@@ -1,5 +1,7 @@
 #include "embed/ipc_protocol.h"
 
+#include "base/error_cause.h"
+
 namespace litefs {
 namespace {
 
@@ -144,8 +146,6 @@ Result<IpcMessage> get_message(ByteReader& in, size_t kind) {
 
 }  // namespace
 
-bool is_unknown_request(const Error& error) { return error.message() == corrupt(kUnknownRequest).message(); }
-
 Bytes encode(const IpcRequest& request) {
   Bytes bytes;
   ByteWriter out(bytes);
@@ -187,7 +187,9 @@ Result<Bytes> decode_reply(ByteView message) {
     return Bytes(rest.begin(), rest.end());
   }
   if (code > 1 + kErrorLast) return corrupt("an unknown error");
-  return Error(static_cast<ErrorCode>(code - 1), TRY(in.string(kTextBytesMax)));
+  const std::string text = TRY(in.string(kTextBytesMax));
+  const bool is_unknown = text == std::string(kWhat) + ": " + kUnknownRequest;
+  return Error(static_cast<ErrorCode>(code - 1), text, is_unknown ? ErrorCause::kUnknownRequest : ErrorCause::kNone);
 }
 
 Bytes encode_hello(IpcConnection kind) {

@@ -149,9 +149,9 @@ Status DatabaseCatalog::may_import(const std::string& name) {
   const DatabaseInfo info = database->info();
   // One that does not exist yet, or was deleted, is opened by its creation.
   if (info.state == DatabaseState::kReady || (info.state == DatabaseState::kOpening && info.size_pages == 0)) return {};
-  return Error(ErrorCode::kBusy, "'" + name + "' is " + database_state_name(info.state) +
-                                     (info.detail.empty() ? "" : ": " + info.detail) +
-                                     (is_broken(*database) ? kImportReplacesIt : ""));
+  const Error busy(ErrorCode::kBusy, "'" + name + "' is " + database_state_name(info.state) +
+                                         (info.detail.empty() ? "" : ": " + info.detail));
+  return is_broken(*database) ? as_broken_database(busy) : busy;
 }
 
 Result<std::string> DatabaseCatalog::delete_named(const std::string& name) {

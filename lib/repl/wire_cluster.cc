@@ -1,5 +1,6 @@
 #include "repl/wire_cluster.h"
 
+#include "base/error_cause.h"
 #include "repl/wire_inside.h"
 
 namespace litefs::wire {
@@ -37,6 +38,10 @@ Result<Handoff> Handoff::parse(ByteView payload) {
   Handoff h{.step = static_cast<Step>(step)};
   h.text = TRY(r.string(kTextBytesMax));
   return h;
+}
+
+Error Handoff::refusal() const {
+  return {ErrorCode::kBusy, text, text.ends_with(kLater) ? ErrorCause::kHandoffLater : ErrorCause::kNone};
 }
 
 void Synced::append_to(Bytes& out) const { FrameBuilder(out, FrameType::kSynced).finish(); }

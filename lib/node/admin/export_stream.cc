@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/error_cause.h"
 #include "base/position_codec.h"
 #include "changelog/file_record_source.h"
 #include "sqlite/header.h"
@@ -150,7 +151,8 @@ Status ExportReceiver::take(ByteView bytes) {
 Status ExportReceiver::take_frame(uint8_t type, ByteView payload) {
   if (type == 'X') {
     std::string text(reinterpret_cast<const char*>(payload.data()), payload.size());
-    return Error(ErrorCode::kUnavailable, text);
+    const bool is_damaged = text.find(kPageIsDamaged) != std::string::npos;
+    return Error(ErrorCode::kUnavailable, text, is_damaged ? ErrorCause::kDamagedPage : ErrorCause::kNone);
   }
   if (ended_ || (type == 'H') != (load_ == nullptr)) {
     return Error(ErrorCode::kCorrupt, "export stream: a frame is out of place");

@@ -353,7 +353,7 @@ void RoleMachine::give_way(const std::string& url, Epoch epoch, NodeId node) {
 // ---- handoff ----
 
 void RoleMachine::hand_off(const std::string& name, const LeaseDone& done) {
-  if (state_.is_handing_off()) return done(Error(ErrorCode::kBusy, LeaseHandoff::kLater));
+  if (state_.is_handing_off()) return done(Error(ErrorCode::kBusy, wire::Handoff::kLater));
   if (!state_.holds_lease()) return done(Error(ErrorCode::kReadOnly, "this node is not the primary"));
   if (is_called(lease_.self(), name)) return done(Error(ErrorCode::kInvalid, "'" + name + "' is this node"));
   state_.begin_handoff();
