@@ -1,6 +1,6 @@
 #include "config/proxy_keys.h"
 
-#include <charconv>
+#include "base/text.h"
 
 namespace litefs {
 
@@ -39,9 +39,8 @@ Status ProxyKeys::set_switch(const std::string& key, const YamlNode& value) {
 
 Status ProxyKeys::set_connections(const std::string& key, const YamlNode& value) {
   const std::string text = TRY(reader_.text(key, value));
-  const char* end = text.data() + text.size();
   size_t count = 0;
-  if (std::from_chars(text.data(), end, count).ptr != end || count == 0) return wrong(key, "must be a number above 0");
+  if (!read_number(text, 10, count) || count == 0) return wrong(key, "must be a number above 0");
   options_.proxy.connections_max = count;
   return {};
 }

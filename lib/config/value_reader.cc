@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <numeric>
 
+#include "base/text.h"
 #include "config/variables.h"
 
 namespace litefs {
@@ -31,7 +32,7 @@ size_t edit_distance(const std::string& from, const std::string& to) {
 }  // namespace
 
 std::string probably_meant(std::string word, const std::vector<std::string>& known) {
-  for (char& c : word) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+  word = lower_case(word);
   std::string meant;
   size_t least = 3;
   for (const std::string& each : known) {

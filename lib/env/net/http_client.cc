@@ -308,14 +308,6 @@ Result<HttpUrl> parse_server_url(const std::string& text) {
                  .password = url_part(url, CURLUPART_PASSWORD, CURLU_URLDECODE)};
 }
 
-std::string escape_url_path(const std::string& path) {
-  char* text = curl().easy_escape(nullptr, path.data(), static_cast<int>(path.size()));
-  std::string escaped = text ? text : "";
-  curl().free(text);
-  for (size_t at; (at = escaped.find("%2F")) != std::string::npos;) escaped.replace(at, 3, "/");
-  return escaped;
-}
-
 Result<std::unique_ptr<HttpClient>> curl_http_client(EventLoop& loop, const HttpTlsFiles& tls) {
   TRY(curl().loaded());
   CURLM* multi = curl().multi_init();

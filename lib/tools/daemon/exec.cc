@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "base/backoff.h"
+#include "base/text.h"
 #include "env/descriptor.h"
 #include "env/file.h"
 #include "tools/daemon/service_manager.h"
@@ -57,10 +58,8 @@ std::string without_secrets(std::string word) {
 std::string command_line_of(const ExecCommand& command) {
   std::string line;
   for (const std::string& word : command.argv) {
-    const char* quote = word.empty() || word.find_first_of(" \t\n'\"\\;&|<>$`*?()#") != std::string::npos ? "'" : "";
-    line.append(line.empty() ? "" : " ").append(quote);
-    for (char c : without_secrets(word)) line += c == '\'' ? "'\\''" : std::string(1, c);
-    line += quote;
+    const bool is_quoted = word.empty() || word.find_first_of(" \t\n'\"\\;&|<>$`*?()#") != std::string::npos;
+    line += (line.empty() ? "" : " ") + (is_quoted ? shell_quoted(without_secrets(word)) : without_secrets(word));
   }
   return line;
 }
