@@ -121,7 +121,7 @@ void LocalServer::start_export(Stream* program, const std::string& name) {
   if (!database) return reply_to(*program, Error(ErrorCode::kNotFound, "there is no database '" + name + "'"));
   if (const Status shown = ExportSource::check_shown(*database); !shown.ok()) return reply_to(*program, shown.error());
   // Sessions with replicas count their holds from 1.
-  const auto work = std::make_shared<ExportWork>(database, ~next_export_++);
+  const auto work = std::make_shared<ExportSource>(database, ~next_export_++);
   start_session(program, [work] { return work->next(); });
 }
 

@@ -66,6 +66,17 @@ Status NodeClient::receive(const std::string& request, const std::function<Statu
   return {};
 }
 
+Result<std::string> NodeClient::receive_text(const std::string& request, const std::function<Status()>& check) {
+  std::string text;
+  const auto take = [&](ByteView bytes) {
+    text.append(bytes.begin(), bytes.end());
+    return Status();
+  };
+  TRY(receive(request, take, check));
+  if (text.ends_with('\n')) text.pop_back();
+  return text;
+}
+
 Result<Json> parse_answer(std::string_view text) {
   if (std::optional<Json> json = Json::parse_written(text)) return *std::move(json);
   return Error(ErrorCode::kCorrupt, "the answer is no JSON: is that the port of a node (http.addr)?");
