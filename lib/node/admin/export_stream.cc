@@ -103,6 +103,7 @@ Status ExportSource::add_record_piece(Bytes& out) {
     offset_bytes_ = 0;
   }
   const LogEntryInfo& info = cursor_->info();
+  CHECK_LE(offset_bytes_, info.record_bytes);
   Bytes piece(static_cast<size_t>(std::min<uint64_t>(kPieceBytes, info.record_bytes - offset_bytes_)));
   TRY(cursor_->record().read(offset_bytes_, piece));
   add_frame(out, 'R', piece);
