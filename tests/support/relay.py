@@ -65,7 +65,7 @@ class Fault:
 
 
 class Relay:
-    def __init__(self, minio: Minio, tls: Optional[ssl.SSLContext] = None) -> None:
+    def __init__(self, minio: Minio, tls: Optional[ssl.SSLContext] = None, host: str = "127.0.0.1") -> None:
         self.minio = minio
         self.requests: list[Request] = []
         self.connections = 0
@@ -74,9 +74,9 @@ class Relay:
         self._faults: list[Fault] = []
         self._clients: set[socket.socket] = set()
         self._is_down = False
-        self._listener = socket.create_server(("127.0.0.1", 0), backlog=128)
+        self._listener = socket.create_server((host, 0), backlog=128)
         self.port = self._listener.getsockname()[1]
-        self.endpoint = f"http{'s' if tls else ''}://127.0.0.1:{self.port}"
+        self.endpoint = f"http{'s' if tls else ''}://{host}:{self.port}"
         threading.Thread(target=self._accept, daemon=True).start()
 
     def __enter__(self) -> "Relay":
