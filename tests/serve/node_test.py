@@ -1,5 +1,6 @@
 """A node that serves plain files: its start, its status files, its commands and routes, and what it cannot do."""
 
+import itertools
 import os
 import signal
 import subprocess
@@ -115,12 +116,15 @@ class Commands(ServeCase):
 
     def test_a_position_is_there_as_soon_as_a_new_database_has_a_commit(self):
         node = self.node().start()
-        for number in range(10):
-            node.sql(f"{number}.db", *[WAL] * (number % 2), CREATE)
+        names, judged = (f"{number}.db" for number in itertools.count()), 0
+        while judged < 10:
+            name = next(names)
+            node.sql(name, *[WAL] * (judged % 2), CREATE)
             began = time.monotonic()
-            status = node.request(f"/databases/{number}.db").status
-            if time.monotonic() - began < 2:  # a request waits for so long for the node to take a new file
+            status = node.request(f"/databases/{name}").status
+            if status == 200 or time.monotonic() - began < 2:  # so long a request waits for the node to take a file
                 self.assertEqual(status, 200)
+                judged += 1
 
     def test_the_page_and_the_other_routes_answer(self):
         for node in self.pair():

@@ -176,14 +176,16 @@ class Pauses(ServeCase):
 
     def repeat(self, transaction, generations):
         """No transaction may fail, unless a checkpoint can have taken the two seconds after which the node takes the
-        write lock (docs/internals/serve.md section 2)."""
+        write lock (docs/internals/serve.md section 2). A generation of the WAL with such a failure does not count."""
+        excused = set()
         with open(self.primary.mount / "app.db-wal", "rb", buffering=0) as wal:  # SQLite has no lock on that file
-            while len(self.generations) <= generations:
+            while len(self.generations) - len(excused) <= generations:
                 try:
                     transaction()
                 except sqlite3.OperationalError:
                     if time.monotonic() - [*self.generations.values()][-3:][0] < 2:
                         raise
+                    excused.add(len(self.generations))
                     self.writer.rollback()
                 self.generations.setdefault(os.pread(wal.fileno(), 8, 16), time.monotonic())
         self.assert_same([self.primary, self.replica])
