@@ -38,7 +38,7 @@ def replace(node, snapshot):
     command("find", node.data, "-mindepth", "1", "-delete")
     if snapshot:
         command("cp", "-a", f"{snapshot}/.", node.data)
-    node.tell_of_new_disk()
+    node.tell(kind="new disk")
 
 
 def flip_ballast(node, dice):

@@ -9,6 +9,7 @@ import argparse
 import collections
 import contextlib
 import json
+import math
 import os
 import random
 import shutil
@@ -206,6 +207,9 @@ class Trial:
         except AssertionError as failure:
             self.show_states()
             yield checker.Violation("cluster", time.monotonic(), "".join(traceback.format_exception(failure)))
+        for seconds, number in self.pauses:
+            if seconds > self.options.resume_within:
+                yield checker.Violation("slow", self.rounds[number].start, f"writes resumed after {seconds:.2f} s")
         yield from self.history.damage
         yield from checker.check_one_writer(write for each in self.history.writes.values() for write in each.values())
 
@@ -262,6 +266,7 @@ def main():
     add("--seed", type=int, default=os.environ.get("LITEFS_TEST_SEED", random.randrange(1 << 31)))
     add("--kinds", nargs="+", choices=KINDS, help="all; with async those that lose no disk")
     add("--faults", type=int, help="at most so many at once (3; with async 1)")
+    add("--resume-within", type=float, default=math.inf, metavar="SECONDS", help="a benchmark's goal for each round")
     add("--keep", type=Path, help="a directory for the nodes' logs and the clients' events")
     options = parser.parse_args()
     options.kinds = options.kinds or [kind for kind in KINDS

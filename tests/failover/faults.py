@@ -10,6 +10,7 @@ import os
 import shutil
 import signal
 import sqlite3
+import time
 
 from client import DATABASES
 from support.network import COORDINATOR, host_name, own_host
@@ -84,14 +85,15 @@ class Faults:
     def fence(self, node):
         """The node restarts while a database's file is held past it, which no start can cut off.
 
-        A VFS node takes such a database over. In a rollback mode that shows a commit which was waiting for replicas
-        (docs/operate/cluster.md), so the file is the one in WAL mode there."""
-        database = self._dice.choice(DATABASES if node.way != "vfs" else ["wal.db"])
-        node.begin_end(self._dice.choice([signal.SIGKILL, signal.SIGTERM]))
+        A VFS node takes such a database over; see without_taken_over() in checker.py."""
+        database, ending = self._dice.choice(DATABASES), self._dice.choice([signal.SIGKILL, signal.SIGTERM])
+        node.begin_end(ending)
         node.join()
+        if (node.way, database, ending) == ("vfs", "journal.db", signal.SIGKILL):
+            node.tell(kind="takeover", connection="journal", database=database, time=time.monotonic())
         with open(node.data / "db" / database, "r+b"):
             node.start()
-            yield database
+            yield f"{database} after {ending.name}"
 
     def freeze(self, node):
         node.process.send_signal(signal.SIGSTOP)

@@ -78,9 +78,10 @@ class ApplicationNode(Node):
     def begin_handoff(self, successor):
         return self.spawn([self.program, "handoff", successor.name, "-data", self.data])
 
-    def tell_of_new_disk(self):
+    def tell(self, **event):
+        """Adds an event to those of the application."""
         with open(self.directory / "events", "a") as events:
-            print("", json.dumps({"kind": "new disk"}), sep="\n", file=events)
+            print("", json.dumps(event), sep="\n", file=events)
 
     def new_events(self):
         """What the application has told since the last call."""
