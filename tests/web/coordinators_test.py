@@ -135,7 +135,7 @@ class Etcd(Coordinated):
                                            "heartbeat-interval: 20\nelection-timeout: 100\n")
         server = self.serve("etcd", f"--config-file={self.top}/etcd.yml")
         self.until_served(server, lambda: request(ETCD_PORT, "/version"))
-        self.candidate("etcd".until_logged(f"http://127.0.0.1:{ETCD_PORT}", "app", "2s"), "enable-grpc-gateway: true")
+        self.candidate("etcd", f"http://127.0.0.1:{ETCD_PORT}", "app", "2s").until_logged("enable-grpc-gateway: true")
 
     def test_one_late_answer_of_the_name_server_is_enough(self):
         self.start_etcd()
