@@ -1,7 +1,5 @@
-# Clusters of real nodes with real mounts. `app` is an ordinary SQLite application; the fixture is shared with
-# tests/bench. The suites need the program and root with FUSE, and say so when they are skipped.
-subdir('support')
-
+# Clusters of real nodes with real mounts. `app` is an ordinary SQLite application; the harness is in
+# tests/support/cpp. The suites need the program and root with FUSE, and say so when they are skipped.
 system_tests = {}
 foreach name : ['end_to_end', 'remake', 'replaced', 'resync', 'import_export', 'exclusive', 'names', 'start', 'damage',
     'unjournaled', 'full_disk', 'fossil', 'programs', 'elsewhere', 'unseen', 'link', 'first_day', 'users', 'local',

@@ -9,7 +9,7 @@
 #include <random>
 #include <sstream>
 
-#include "system/support/system_test.h"
+#include "support/cpp/system_test.h"
 
 using namespace litefs::test;
 

@@ -34,11 +34,11 @@
 #include <memory>
 #include <vector>
 
-#include "system/support/content.h"
-#include "system/support/poke.h"
-#include "system/support/remake.h"
-#include "system/support/sql.h"
-#include "system/support/workload.h"
+#include "support/cpp/content.h"
+#include "support/cpp/poke.h"
+#include "support/cpp/remake.h"
+#include "support/cpp/sql.h"
+#include "support/cpp/workload.h"
 
 namespace litefs::test {
 

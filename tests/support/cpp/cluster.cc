@@ -1,4 +1,4 @@
-#include "system/support/cluster.h"
+#include "support/cpp/cluster.h"
 
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -15,10 +15,12 @@
 #include <fstream>
 #include <iostream>
 #include <set>
+#include <sstream>
 #include <stdexcept>
+#include <utility>
 
-#include "system/support/janitor.h"
-#include "system/support/sql.h"
+#include "support/cpp/janitor.h"
+#include "support/cpp/sql.h"
 
 namespace litefs::test {
 
@@ -129,6 +131,40 @@ std::string trimmed(std::string text) {
   return text;
 }
 
+std::string shown_position(const NodeStatus& status, const std::string& database) {
+  const DatabaseStatus* found = status.find(database);
+  return found ? found->position : "none";
+}
+
+std::string hex_of(uint64_t number) {
+  char text[17];
+  snprintf(text, sizeof text, "%016llx", static_cast<unsigned long long>(number));
+  return text;
+}
+
+// TXID/CHECKSUM as LinkedNode::wait() takes it.
+std::string in_decimal(const std::string& position) {
+  return "0 " + std::to_string(std::stoull(position, nullptr, 16)) + " " +
+         std::to_string(std::stoull(position.substr(position.find('/') + 1), nullptr, 16));
+}
+
+// What an application of the node finds: the answer of integrity_check, and content_in_files() the database.
+std::pair<std::string, std::string> inspect(Cluster& cluster, const Node& node, const std::string& database) {
+  if (LinkedNode* linked = node.linked().get()) {
+    const std::string integrity = linked->value("check", database, "PRAGMA integrity_check");
+    linked->command("close check");
+    return {integrity, linked->content(database)};
+  }
+  App app = cluster.open(node.index(), database);
+  const std::string integrity = app.value("PRAGMA integrity_check");
+  app.close();
+  if (integrity != "ok") return {integrity, ""};
+  const std::string rows = cluster.scratch("compare-rows"), pages = cluster.scratch("compare-pages");
+  cluster.run_app({"dump", node.path(database), rows});
+  cluster.run_app({"pages", node.path(database), pages});
+  return {integrity, content_in_files(pages, rows)};
+}
+
 }  // namespace
 
 const DatabaseStatus* NodeStatus::find(const std::string& database) const {
@@ -136,44 +172,6 @@ const DatabaseStatus* NodeStatus::find(const std::string& database) const {
     if (d.name == database) return &d;
   }
   return nullptr;
-}
-
-App::Answer App::try_sql(const std::string& text, Millis timeout) {
-  process_->write_line(text);
-  return read_answer(*process_, text, timeout);
-}
-
-App::Answer App::read_answer(Process& process, const std::string& asked, Millis timeout) {
-  Answer answer;
-  while (std::optional<std::string> line = process.read_line(timeout)) {
-    if (*line == "ok") return answer;
-    if (line->rfind("row ", 0) == 0) {
-      answer.rows.push_back(line->substr(4));
-    } else {
-      size_t space = line->find(' ', 6);
-      answer.error = std::stoi(line->substr(6));
-      answer.message = space == std::string::npos ? "" : line->substr(space + 1);
-      return answer;
-    }
-  }
-  throw std::runtime_error("an application ended during: " + asked);
-}
-
-std::vector<std::string> App::sql(const std::string& text) {
-  Answer answer = try_sql(text);
-  if (answer.error) throw std::runtime_error(text + ": " + answer.message);
-  return answer.rows;
-}
-
-std::string App::value(const std::string& text) {
-  std::vector<std::string> rows = sql(text);
-  if (rows.empty()) throw std::runtime_error(text + ": no row");
-  return rows[0].substr(0, rows[0].find('|'));
-}
-
-void App::close() {
-  process_->close_input();
-  process_->join();
 }
 
 Cluster::Cluster(const ClusterOptions& options) : options_(options) {
@@ -203,6 +201,7 @@ Cluster::~Cluster() {
       std::cerr << "node " << node->index_ << " does not stop: " << node->process_->kernel_state() << "\n";
     }
     node->process_.reset();
+    node->linked_.reset();
   }
   if ((options_.failed && options_.failed()) || getenv("LITEFS_TEST_LOGS")) print_logs(directory_);
   bool unmounted = unmount_below(directory_);
@@ -226,8 +225,8 @@ Node& Cluster::add_node() {
   node->directory_ = directory_ + "/node" + std::to_string(node->index_);
   node->port_ = free_port();
   node->address_ = loopback_text() + ":" + std::to_string(node->port_);
-  node->serves_ = options_.serves;
-  if (!node->serves_) std::filesystem::create_directories(node->mount());
+  node->use(options_.way);
+  std::filesystem::create_directories(node->directory() + "/mount");
   std::filesystem::create_directories(node->data());
   nodes_.push_back(std::move(node));
   write_config(*nodes_.back());
@@ -274,7 +273,7 @@ void Cluster::configure_lease(size_t index, const std::string& lines) {
 
 void Cluster::launch(size_t index, const std::vector<std::string>& environment) {
   SpawnOptions options;
-  options.argv = {options_.litefs, options_.serves ? "serve" : "mount", "-config",
+  options.argv = {options_.litefs, node(index).way_ == Way::kServe ? "serve" : "mount", "-config",
                   node(index).directory() + "/litefs.yml"};
   options.environment = environment;
   options.output_path = node(index).log_path();
@@ -292,7 +291,7 @@ void Cluster::wait_until_up(size_t index, Millis timeout) {
                                target.process_->wait(Millis(0))->text() + ": " + read_text_file(target.log_path()));
     }
     std::vector<std::string> mounts = mounts_below(target.directory());
-    if (options_.serves || !mounts.empty()) {
+    if (target.way_ == Way::kServe || !mounts.empty()) {
       try {
         std::string role = status(index).role;
         if (role == "primary" || role == "replica") return;
@@ -306,12 +305,27 @@ void Cluster::wait_until_up(size_t index, Millis timeout) {
 }
 
 void Cluster::start(size_t index, const std::vector<std::string>& environment) {
+  if (node(index).way_ == Way::kLinked) {
+    node(index).linked_ = std::make_shared<LinkedNode>(node(index).directory(), "", environment);
+    return;
+  }
   launch(index, environment);
   wait_until_up(index);
 }
 
+void Cluster::start_all() {
+  for (size_t i = 0; i < size(); ++i) start(i);
+}
+
+void Cluster::stop_all() {
+  for (size_t i = size(); i-- > 0;) {
+    if (node(i).process()) stop(i);
+  }
+}
+
 void Cluster::stop(size_t index) {
   Node& target = node(index);
+  if (target.linked_) return std::exchange(target.linked_, nullptr)->stop();
   target.process_->signal(SIGTERM);
   ExitStatus status = target.process_->join();
   target.process_.reset();
@@ -322,6 +336,7 @@ void Cluster::stop(size_t index) {
 
 void Cluster::kill9(size_t index) {
   Node& target = node(index);
+  if (target.linked_) return std::exchange(target.linked_, nullptr)->kill9();
   target.process_->signal(SIGKILL);
   target.process_->join();
   target.process_.reset();
@@ -340,7 +355,7 @@ NodeStatus Cluster::status(size_t index) {
 
 void Cluster::wait_for_equal(Millis timeout) {
   // NAME-pos drains, so that the answer holds what applications have committed up to now.
-  if (node(primary_).process_) {
+  if (node(primary_).process()) {
     for (const DatabaseStatus& d : status(primary_).databases) {
       if (d.state == "ready") position(primary_, d.name);
     }
@@ -356,7 +371,7 @@ void Cluster::wait_for_equal_status(Millis timeout) {
     seen.clear();
     try {
       for (auto& node : nodes_) {
-        if (!node->process_) continue;
+        if (!node->process()) continue;
         all.push_back(status(node->index_));
         seen += "\n  " + describe(all.back());
       }
@@ -382,8 +397,25 @@ void Cluster::wait_for_state(size_t index, const std::string& database, const st
   throw std::runtime_error(database + " does not become " + state + ": " + describe(last));
 }
 
+void Cluster::reach(size_t index, const std::string& database) {
+  LinkedNode* from = node(primary_).linked_.get();
+  LinkedNode* to = node(index).linked_.get();
+  if (to) return to->wait(database, from ? from->position(database) : in_decimal(position(primary_, database)));
+  const std::string wanted = position(primary_, database);
+  until("node " + std::to_string(index) + " to have " + database + " at " + wanted, [&] {
+    const NodeStatus now = status(index);
+    const DatabaseStatus* found = now.find(database);
+    return found && found->state == "ready" && found->position == wanted;
+  });
+}
+
 std::string Cluster::position(size_t index, const std::string& database) {
-  if (!options_.serves) return trimmed(run_app({"cat", node(index).path(database) + "-pos"}));
+  if (node(index).linked_) {
+    uint64_t epoch = 0, txid = 0, checksum = 0;
+    std::istringstream(node(index).linked_->position(database)) >> epoch >> txid >> checksum;
+    return hex_of(txid) + "/" + hex_of(checksum);
+  }
+  if (node(index).way_ == Way::kMount) return trimmed(run_app({"cat", node(index).path(database) + "-pos"}));
   // Plain files have no NAME-pos. This request drains, too (node/admin/local_requests.h).
   const std::string answer = ask_socket(node(index).data() + "/status.sock", "position 1 " + database + "\n");
   if (!answer.starts_with("ok\n")) throw std::runtime_error("no position of " + database + ": " + answer);
@@ -414,37 +446,37 @@ App Cluster::open(size_t index, const std::string& database) {
 }
 
 void Cluster::check_same(const std::string& database, Millis timeout) {
-  // A copy becomes a database a moment after `cp` has ended. Until then no node shows it, so that all are equal.
-  if (node(primary_).process_) wait_for_state(primary_, database, "ready", timeout);
-  wait_for_equal(timeout);
-  std::string first_content;
-  std::string first_pages;
-  for (auto& node : nodes_) {
-    if (!node->process_) continue;
-    std::string name = "node " + std::to_string(node->index_) + " " + database;
-    App app = open(node->index_, database);
-    std::string integrity = app.value("PRAGMA integrity_check");
-    app.close();
-    if (integrity != "ok") throw std::runtime_error(name + ": integrity_check: " + integrity);
-
-    std::string out = scratch("compare");
-    run_app({"dump", node->path(database), out});
-    std::string content = run_command({"/usr/bin/sha256sum", out}).substr(0, 64);
-    run_app({"pages", node->path(database), out});
-    char pages[17];
-    snprintf(pages, sizeof pages, "%016llx", static_cast<unsigned long long>(pages_checksum(out)));
-    if (first_content.empty()) {
-      first_content = content;
-      first_pages = pages;
+  if (std::any_of(nodes_.begin(), nodes_.end(), [](const auto& node) { return node->linked_ != nullptr; })) {
+    // The library's own wait must be enough for an application.
+    for (auto& node : nodes_) {
+      if (node->process() && node->index_ != primary_) reach(node->index_, database);
     }
-    if (content != first_content) throw std::runtime_error(name + ": the content differs");
-    if (pages != first_pages) throw std::runtime_error(name + ": the pages differ");
-    const NodeStatus now = status(node->index_);
-    const DatabaseStatus* found = now.find(database);
-    if (!found || found->position.substr(found->position.find('/') + 1) != pages) {
-      throw std::runtime_error(name + ": its pages' checksum is " + pages + ", but " + describe(now));
+  } else {
+    // A copy becomes a database a moment after `cp` has ended. Until then no node shows it, so that all are equal.
+    if (node(primary_).process()) wait_for_state(primary_, database, "ready", timeout);
+    wait_for_equal(timeout);
+  }
+  std::string first_content;
+  for (auto& node : nodes_) {
+    if (!node->process()) continue;
+    std::string name = "node " + std::to_string(node->index_) + " " + database;
+    const auto [integrity, content] = inspect(*this, *node, database);
+    if (integrity != "ok") throw std::runtime_error(name + ": integrity_check: " + integrity);
+    if (first_content.empty()) first_content = content;
+    if (content != first_content)
+      throw std::runtime_error(name + ": its content is " + content + ", not " + first_content);
+    const std::string pages = hex_of(std::stoull(content));
+    const std::string shown =
+        node->linked_ ? position(node->index_, database) : shown_position(status(node->index_), database);
+    if (!shown.ends_with("/" + pages)) {
+      throw std::runtime_error(name + ": its pages' checksum is " + pages + ", but its position is " + shown);
     }
   }
+}
+
+LinkedPair::LinkedPair() : Cluster(ClusterOptions()) {
+  for (size_t i = 0; i < size(); ++i) node(i).use(Way::kLinked);
+  start_all();
 }
 
 std::string why_no_cluster() {

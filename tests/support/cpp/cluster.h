@@ -1,4 +1,4 @@
-// A cluster of real litefs nodes on loopback, with real mounts, for tests and benchmarks.
+// A cluster of real litefs nodes on loopback, with any front ends, for tests and benchmarks.
 //
 //   Cluster cluster(options);
 //   cluster.start_primary();
@@ -19,7 +19,8 @@
 #include <string>
 #include <vector>
 
-#include "system/support/process.h"
+#include "support/cpp/applications.h"
+#include "support/cpp/process.h"
 
 namespace litefs::test {
 
@@ -40,6 +41,13 @@ struct NodeStatus {
   const DatabaseStatus* find(const std::string& database) const;
 };
 
+// A node's front end.
+enum class Way {
+  kMount,
+  kServe,
+  kLinked,  // inside an application: Node::linked()
+};
+
 class Node;
 
 struct ClusterOptions {
@@ -49,7 +57,7 @@ struct ClusterOptions {
   std::string parent;                      // where the directory is made; empty: the system's temporary directory
   std::vector<std::string> data_settings;  // lines for the section `data`, as "retention-size: 1MB"
   std::vector<std::string> fuse_settings;
-  bool serves = false;  // the nodes run `litefs serve`, and Node::mount() is DATA/db
+  Way way = Way::kMount;  // of each node, until Node::use()
   std::vector<std::string> lease_settings;
   std::function<std::string(const Node&)> exec;  // the command; null: none
   // Whether the nodes' logs are to be printed when the cluster is destroyed.
@@ -60,49 +68,30 @@ class Node {
  public:
   size_t index() const { return index_; }
   const std::string& directory() const { return directory_; }
-  std::string mount() const { return serves_ ? data() + "/db" : directory_ + "/mount"; }
+  // While it does not run.
+  void use(Way way) { way_ = way; }
+  // Where applications open the databases.
+  std::string mount() const { return way_ == Way::kMount ? directory_ + "/mount" : data() + "/db"; }
   std::string data() const { return directory_ + "/data"; }
   std::string log_path() const { return directory_ + "/log"; }
   std::string path(const std::string& database) const { return mount() + "/" + database; }
   uint16_t port() const { return port_; }
   const std::string& address() const { return address_; }  // "127.x.y.z:port"
   // nullptr when it was not started or has been stopped.
-  Process* process() const { return process_.get(); }
+  Process* process() const { return linked_ ? &linked_->process() : process_.get(); }
+  // Likewise, and with another front end.
+  const std::shared_ptr<LinkedNode>& linked() const { return linked_; }
 
  private:
   friend class Cluster;
   size_t index_ = 0;
   std::string directory_;
-  bool serves_ = false;
+  Way way_ = Way::kMount;
   uint16_t port_ = 0;
   std::string address_;
   std::string lease_;  // Cluster::configure_lease()
   std::unique_ptr<Process> process_;
-};
-
-// A conversation with an `app sql` process: a connection of an application that stays open.
-class App {
- public:
-  struct Answer {
-    std::vector<std::string> rows;
-    int error = 0;  // SQLite's extended code; 0: success
-    std::string message;
-  };
-
-  explicit App(std::unique_ptr<Process> process) : process_(std::move(process)) {}
-  Answer try_sql(const std::string& text, Millis timeout = wait_max());
-  // The next one of such a process. `asked` is for the message where the process ends.
-  static Answer read_answer(Process& process, const std::string& asked, Millis timeout = wait_max());
-  // Rows; throws on an error.
-  std::vector<std::string> sql(const std::string& text);
-  // The first column of the first row.
-  std::string value(const std::string& text);
-  // Closes the connection and waits for the process.
-  void close();
-  Process& process() { return *process_; }
-
- private:
-  std::unique_ptr<Process> process_;
+  std::shared_ptr<LinkedNode> linked_;
 };
 
 class Cluster {
@@ -132,11 +121,14 @@ class Cluster {
   void start_primary(const std::vector<std::string>& environment = {}) { start(0, environment); }
   void start_replica(size_t index) { start(index); }
   void start(size_t index, const std::vector<std::string>& environment = {});
-  // Starts the process and returns at once.
+  void start_all();
+  // Starts the program litefs and returns at once.
   void launch(size_t index, const std::vector<std::string>& environment = {});
   void wait_until_up(size_t index, Millis timeout = wait_max());
-  // SIGTERM; the process must end with 0 in time.
+  // SIGTERM, or the end of an application's input; the process must end with 0 in time.
   void stop(size_t index);
+  // The running nodes, the last one first.
+  void stop_all();
   // SIGKILL; the mount stays, dead.
   void kill9(size_t index);
   void restart(size_t index) {
@@ -153,7 +145,9 @@ class Cluster {
   void wait_for_equal_status(Millis timeout);
   // Sleeps until a database is in the given state.
   void wait_for_state(size_t index, const std::string& database, const std::string& state, Millis timeout = wait_max());
-  // The line in NAME-pos, read by an application.
+  // Sleeps until the node has all that is committed to this database on the primary.
+  void reach(size_t index, const std::string& database);
+  // TXID/CHECKSUM after all commits so far. On a mount, the line in NAME-pos, read by an application.
   std::string position(size_t index, const std::string& database);
   // Whether the mount of this running node passes files through. LITEFS_TEST_PASSTHROUGH sets fuse.passthrough.
   bool has_passthrough(size_t index) { return status(index).json.find("\"on\": true") != std::string::npos; }
@@ -178,9 +172,18 @@ class Cluster {
   size_t primary_ = 0;
 };
 
-// The checksum of docs/internals/architecture.md section 4 over a file of pages, reckoned without the project's own
-// code.
-uint64_t pages_checksum(const std::string& path);
+// A running primary and its replica, both in applications. It needs no root.
+class LinkedPair : public Cluster {
+ public:
+  LinkedPair();
+
+  LinkedNode& primary() { return *node(0).linked(); }
+  LinkedNode& replica() { return *node(1).linked(); }
+  // A further application on that node's data directory.
+  std::unique_ptr<LinkedNode> client(size_t index, const std::string& tag) {
+    return std::make_unique<LinkedNode>(node(index).directory(), tag);
+  }
+};
 
 // Whether this process can run a cluster here (root, FUSE, the program): the reason why not, or
 // empty.

@@ -1,4 +1,4 @@
-#include "system/support/content.h"
+#include "support/cpp/content.h"
 
 #include <fstream>
 #include <vector>

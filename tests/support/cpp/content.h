@@ -5,7 +5,7 @@
 #include <ostream>
 #include <string>
 
-#include "system/support/sql.h"
+#include "support/cpp/sql.h"
 
 namespace litefs::test {
 

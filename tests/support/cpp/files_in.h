@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "system/support/system_test.h"
+#include "support/cpp/system_test.h"
 
 namespace litefs::test {
 

@@ -7,8 +7,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "system/support/sql.h"
-#include "system/support/system_test.h"
+#include "support/cpp/sql.h"
+#include "support/cpp/system_test.h"
 
 namespace litefs::test {
 

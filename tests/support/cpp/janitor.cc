@@ -1,4 +1,4 @@
-#include "system/support/janitor.h"
+#include "support/cpp/janitor.h"
 
 #include <signal.h>
 #include <sys/mount.h>
@@ -12,7 +12,7 @@
 #include <iostream>
 #include <sstream>
 
-#include "system/support/process.h"
+#include "support/cpp/process.h"
 
 namespace litefs::test {
 

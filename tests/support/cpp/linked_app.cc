@@ -8,7 +8,7 @@
 //   start write DB WRITER SEED SECONDS PROFILE COMMITTED
 //   start read DB SEED SECONDS
 //   start visit DB SEED SECONDS
-//                              begins this part of the workload (system/support/workload.h) in a thread of its own
+//                              begins this part of the workload (support/cpp/workload.h) in a thread of its own
 //   join                       waits for all threads
 //   end                        tells them to end, and waits
 //   position DB                "EPOCH TXID CHECKSUM"
@@ -42,8 +42,8 @@
 #include <vector>
 
 #include "litefs/litefs.hpp"
-#include "system/support/content.h"
-#include "system/support/workload.h"
+#include "support/cpp/content.h"
+#include "support/cpp/workload.h"
 
 namespace litefs::test {
 namespace {

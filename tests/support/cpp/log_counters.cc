@@ -1,4 +1,4 @@
-#include "system/support/log_counters.h"
+#include "support/cpp/log_counters.h"
 
 #include <cstring>
 #include <filesystem>
@@ -6,7 +6,7 @@
 
 #include "changelog/change_log.h"
 #include "changelog/record.h"
-#include "system/support/workload.h"
+#include "support/cpp/workload.h"
 
 namespace litefs::test {
 

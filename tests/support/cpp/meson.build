@@ -10,8 +10,12 @@ workload_lib = static_library('test-workload', files('remake.cc', 'workload.cc',
 system_app = executable('app', files('app.cc', 'poke.cc'), link_with: workload_lib, dependencies: sql_helper_dep,
   override_options: application_options)
 system_folder = executable('folder', files('folder.cc'), override_options: application_options)
+linked_app = executable('linked_app', files('linked_app.cc'), link_with: [workload_lib, liblitefs_shared],
+  dependencies: [sql_helper_dep, threads_dep], include_directories: [tests_inc, public_inc])
+linked_env = ['LITEFS_LINKED_APP=' + linked_app.full_path()]
 
-cluster_lib = static_library('test-cluster', files('cluster.cc', 'janitor.cc', 'pages.cc', 'process.cc'),
+cluster_lib = static_library('test-cluster',
+  files('applications.cc', 'cluster.cc', 'janitor.cc', 'pages.cc', 'process.cc'),
   dependencies: [sql_helper_dep, xxhash_dep], override_options: test_options, cpp_args: test_args)
 cluster_dep = declare_dependency(link_with: cluster_lib, dependencies: [sql_helper_dep, xxhash_dep])
 

@@ -5,7 +5,7 @@
 #include <stdexcept>
 #include <vector>
 
-#include "system/support/cluster.h"
+#include "support/cpp/applications.h"
 
 namespace litefs::test {
 

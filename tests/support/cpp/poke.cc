@@ -1,4 +1,4 @@
-#include "system/support/poke.h"
+#include "support/cpp/poke.h"
 
 #include <fcntl.h>
 #include <sys/mman.h>

@@ -1,4 +1,4 @@
-#include "system/support/process.h"
+#include "support/cpp/process.h"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -236,6 +236,12 @@ Outcome try_command(const std::vector<std::string>& argv, const std::string& out
   options.output_path = output_path;
   const int code = Process::spawn(options)->join().code;
   return {code, read_text_file(output_path)};
+}
+
+void until(const std::string& what, const std::function<bool()>& holds) {
+  for (Deadline deadline(wait_max()); !holds(); usleep(10'000)) {
+    if (deadline.passed()) throw std::runtime_error("waited in vain for " + what);
+  }
 }
 
 std::string read_text_file(const std::string& path) {

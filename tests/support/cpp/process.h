@@ -10,6 +10,7 @@
 #include <sys/types.h>
 
 #include <chrono>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -31,6 +32,9 @@ class Deadline {
  private:
   std::chrono::steady_clock::time_point at_;
 };
+
+// Throws at the program's time limit.
+void until(const std::string& what, const std::function<bool()>& holds);
 
 struct ExitStatus {
   int code = -1;   // of exit(); -1 when a signal ended it

@@ -1,12 +1,12 @@
-#include "system/support/remake.h"
+#include "support/cpp/remake.h"
 
 #include <unistd.h>
 
 #include <cerrno>
 #include <cstring>
 
-#include "system/support/sql.h"
-#include "system/support/workload.h"
+#include "support/cpp/sql.h"
+#include "support/cpp/workload.h"
 
 namespace litefs::test {
 

@@ -1,4 +1,4 @@
-#include "system/support/sql.h"
+#include "support/cpp/sql.h"
 
 namespace litefs::test {
 

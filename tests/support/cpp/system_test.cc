@@ -1,4 +1,4 @@
-#include "system/support/system_test.h"
+#include "support/cpp/system_test.h"
 
 #include <signal.h>
 #include <unistd.h>

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "seed.h"
-#include "system/support/cluster.h"
-#include "system/support/log_counters.h"
+#include "support/cpp/cluster.h"
+#include "support/cpp/log_counters.h"
 #include "test.h"
 
 namespace litefs::test {

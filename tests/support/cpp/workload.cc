@@ -1,4 +1,4 @@
-#include "system/support/workload.h"
+#include "support/cpp/workload.h"
 
 #include <fcntl.h>
 #include <sys/file.h>
@@ -10,7 +10,7 @@
 #include <memory>
 #include <vector>
 
-#include "system/support/workload_rows.h"
+#include "support/cpp/workload_rows.h"
 
 namespace litefs::test {
 

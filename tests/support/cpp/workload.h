@@ -18,7 +18,7 @@
 #include <random>
 #include <string>
 
-#include "system/support/sql.h"
+#include "support/cpp/sql.h"
 
 namespace litefs::test {
 

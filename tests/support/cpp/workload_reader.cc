@@ -9,7 +9,7 @@
 #include <fstream>
 #include <memory>
 
-#include "system/support/workload_rows.h"
+#include "support/cpp/workload_rows.h"
 
 namespace litefs::test {
 namespace {

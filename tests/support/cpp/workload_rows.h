@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-#include "system/support/workload.h"
+#include "support/cpp/workload.h"
 
 namespace litefs::test {
 

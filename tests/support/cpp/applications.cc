@@ -1,11 +1,7 @@
-#include "vfs/linked_node.h"
-
-#include <unistd.h>
+#include "support/cpp/applications.h"
 
 #include <algorithm>
 #include <cstring>
-#include <filesystem>
-#include <fstream>
 #include <stdexcept>
 
 namespace litefs::test {
@@ -19,9 +15,50 @@ std::string program() {
 
 }  // namespace
 
-LinkedNode::LinkedNode(const std::string& directory, const std::string& tag) : directory_(directory), tag_(tag) {
+App::Answer App::try_sql(const std::string& text, Millis timeout) {
+  process_->write_line(text);
+  return read_answer(*process_, text, timeout);
+}
+
+App::Answer App::read_answer(Process& process, const std::string& asked, Millis timeout) {
+  Answer answer;
+  while (std::optional<std::string> line = process.read_line(timeout)) {
+    if (*line == "ok") return answer;
+    if (line->rfind("row ", 0) == 0) {
+      answer.rows.push_back(line->substr(4));
+    } else {
+      size_t space = line->find(' ', 6);
+      answer.error = std::stoi(line->substr(6));
+      answer.message = space == std::string::npos ? "" : line->substr(space + 1);
+      return answer;
+    }
+  }
+  throw std::runtime_error("an application ended during: " + asked);
+}
+
+std::vector<std::string> App::sql(const std::string& text) {
+  Answer answer = try_sql(text);
+  if (answer.error) throw std::runtime_error(text + ": " + answer.message);
+  return answer.rows;
+}
+
+std::string App::value(const std::string& text) {
+  std::vector<std::string> rows = sql(text);
+  if (rows.empty()) throw std::runtime_error(text + ": no row");
+  return rows[0].substr(0, rows[0].find('|'));
+}
+
+void App::close() {
+  process_->close_input();
+  process_->join();
+}
+
+LinkedNode::LinkedNode(const std::string& directory, const std::string& tag,
+                       const std::vector<std::string>& environment)
+    : directory_(directory), tag_(tag) {
   SpawnOptions options;
   options.argv = {program(), directory + "/litefs.yml"};
+  options.environment = environment;
   options.error_path = directory + "/log" + tag;
   std::unique_ptr<Process> process = Process::spawn(options);
   process_ = std::move(process);
@@ -69,7 +106,7 @@ std::string LinkedNode::content(const std::string& database) {
   const std::string rows = directory_ + "/rows" + tag_, pages = directory_ + "/pages" + tag_;
   command("rows " + database + " " + rows);
   command("pages " + database + " " + pages);
-  return std::to_string(pages_checksum(pages)) + " " + run_command({"/usr/bin/sha256sum", rows}).substr(0, 64);
+  return content_in_files(pages, rows);
 }
 
 void LinkedNode::stop() {
@@ -86,50 +123,8 @@ void LinkedNode::kill9() {
   process_->join();
 }
 
-LinkedPair::LinkedPair(const std::string& directory) : directory_(directory) {
-  write_config("primary", "127.0.0.1:0", "127.0.0.1:1");
-  primary_ = std::make_unique<LinkedNode>(directory_ + "/primary");
-  // From here on it must be found where it is, after a restart too.
-  write_config("primary", primary_->address(), primary_->address());
-  write_config("replica", "127.0.0.1:0", primary_->address());
-  replica_ = std::make_unique<LinkedNode>(directory_ + "/replica");
-  write_config("replica", replica_->address(), primary_->address());
-}
-
-void LinkedPair::write_config(const std::string& name, const std::string& listen, const std::string& primary) {
-  std::filesystem::create_directories(directory_ + "/" + name);
-  std::ofstream(directory_ + "/" + name + "/litefs.yml")
-      << "data:\n  dir: \"" << directory_ << "/" << name << "/data\"\n"
-      << "http:\n  addr: \"" << listen << "\"\n"
-      << "lease:\n  type: \"static\"\n  hostname: \"" << name << "\"\n"
-      << "  advertise-url: \"http://" << primary << "\"\n"
-      << "  candidate: " << (name == "primary" ? "true" : "false") << "\n";
-}
-
-void LinkedPair::restart_primary() { primary_ = std::make_unique<LinkedNode>(directory_ + "/primary"); }
-void LinkedPair::restart_replica() { replica_ = std::make_unique<LinkedNode>(directory_ + "/replica"); }
-
-void LinkedPair::check_same(const std::string& database) {
-  const std::string position = primary().position(database);
-  replica().wait(database, position);
-  const std::string content = primary().content(database), other = replica().content(database);
-  const std::string checksum = position.substr(position.rfind(' ') + 1);
-  const std::string states =
-      "; primary at " + position + " " + content + ", replica at " + replica().position(database) + " " + other;
-  if (content != other) throw std::runtime_error(database + " differs" + states);
-  if (content.substr(0, content.find(' ')) != checksum) {
-    throw std::runtime_error(database + " is not what was captured" + states);
-  }
-  for (LinkedNode* node : {&primary(), &replica()}) {
-    const std::string integrity = node->value("check", database, "PRAGMA integrity_check");
-    if (integrity != "ok") throw std::runtime_error(database + ": " + integrity);
-    node->command("close check");
-  }
-}
-
-void LinkedPair::stop() {
-  replica().stop();
-  primary().stop();
+std::string content_in_files(const std::string& pages, const std::string& rows) {
+  return std::to_string(pages_checksum(pages)) + " " + run_command({"/usr/bin/sha256sum", rows}).substr(0, 64);
 }
 
 std::string workload_seconds() {
@@ -150,9 +145,7 @@ int64_t last_committed(const std::vector<std::string>& paths) {
 }
 
 void wait_for_commit(const std::vector<std::string>& paths) {
-  for (Deadline deadline(wait_max()); last_committed(paths) == 0; usleep(1000)) {
-    if (deadline.passed()) throw std::runtime_error("no writer commits anything");
-  }
+  until("a commit", [&] { return last_committed(paths) != 0; });
 }
 
 }  // namespace litefs::test
