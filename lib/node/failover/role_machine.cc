@@ -41,6 +41,7 @@ Status RoleMachine::open() {
   is_promoted_ = TRY(parts_.node.promoted(settings_.configured_role)) == kSelf;
   if (options.candidate) parts_.databases.set_epoch(parts_.node.epoch());
   if (options.candidate) parts_.gate.set_lease_end(kLeaseForEver);
+  was_elected_ = TRY(parts_.env.files.exists(roster_path(options)));
   return lease_.open_static(tracker_.primary().url);
 }
 
@@ -53,7 +54,7 @@ void RoleMachine::look_for_lost_transactions() {
     if (!other.answer) continue;
     // Not one that has been a primary itself since, or has followed another. A restored primary has a derived id.
     const NodeId followed = other.answer->seen_of;
-    if (followed != parts_.node.node() && !is_derived_from(parts_.node.node(), followed)) continue;
+    if (!was_elected_ && followed != parts_.node.node() && !is_derived_from(parts_.node.node(), followed)) continue;
     answers.push_back({other.answer->node, other.url, Epoch(), other.databases});
     seen = std::max(seen, other.answer->seen);
   }
