@@ -46,7 +46,7 @@ class Deployment:
         self.leases_used.add(lease)
         self.start_coordinator()
         keys = (leases.coordinator_keys(lease, self.coordinator_url) if self.coordinator
-                else {"peers": [peer.url for peer in self.nodes]})
+                else {"peers": [peer.url for peer in self.nodes], "election-timeout": "1s"})
         for node in self.nodes:
             node.config["lease"] = {"type": lease, "hostname": node.name, "demote-delay": "1s", **(
                 {"advertise-url": static_primary.url, "candidate": node is static_primary} if lease == "static"

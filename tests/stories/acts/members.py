@@ -43,7 +43,7 @@ def form_raft_by_hand(site):
     stop_all(site, node := site.until("there is a primary", site.primary))
     site.use_lease("raft")
     for each in site.nodes:
-        site.start(each.configure(lease={"raft": {}}))
+        site.start(each.configure(lease={"raft": {"election-timeout": "1s"}}))
     site.until("'cluster init' works", lambda: node.does("cluster", "init"))
     cluster_id = site.until("a cluster has an id", lambda: node.status().get("cluster_id"))
     for each in site.nodes:
