@@ -383,7 +383,7 @@ class SharedDirectory(UsersCase):
             node.stop()
             self.share(node)
             node.sql("app.db", ROWS)  # its close removes -wal and -shm
-            for name in (".status-next", ".role", ".lag", ".primary", *("app.db" + suffix for suffix in COMPANIONS)):
+            for name in (".status-pos", ".role", ".lag", ".primary", *("app.db" + suffix for suffix in COMPANIONS)):
                 (node.mount / name).unlink(missing_ok=True)
                 user(os.symlink, self.victim(), node.mount / name)
         start_all(nodes)
