@@ -55,11 +55,8 @@ Error ClusterKeys::wrong(const std::string& key, const std::string& why) const {
 
 // A list, or one value with commas, as a variable can hold it.
 Result<std::vector<std::string>> ClusterKeys::list(const std::string& key, const YamlNode& value) {
+  if (value.kind == YamlNode::Kind::kList) return reader_.texts(key, value);
   std::vector<std::string> words;
-  if (value.kind == YamlNode::Kind::kList) {
-    for (const YamlNode& item : value.items) words.push_back(TRY(reader_.text(key, item)));
-    return words;
-  }
   std::istringstream in(TRY(reader_.text(key, value)));
   for (std::string word; std::getline(in >> std::ws, word, ',');) words.push_back(word);
   return words;

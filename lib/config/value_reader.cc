@@ -105,6 +105,14 @@ Result<std::string> ValueReader::text(const std::string& key, const YamlNode& va
   });
 }
 
+Result<std::vector<std::string>> ValueReader::texts(const std::string& key, const YamlNode& value) {
+  if (value.kind != YamlNode::Kind::kList) return std::vector{TRY(text(key, value))};
+  std::vector<std::string> items;
+  items.reserve(value.items.size());
+  for (const YamlNode& item : value.items) items.push_back(TRY(text(key, item)));
+  return items;
+}
+
 Result<size_t> ValueReader::one_of(const std::string& key, const YamlNode& value,
                                    const std::vector<std::string>& allowed) {
   std::string plain = TRY(text(key, value));

@@ -32,6 +32,8 @@ class ValueReader {
 
   // A scalar with the variables replaced that were held back (variables.h).
   Result<std::string> text(const std::string& key, const YamlNode& value);
+  // The items of a list, or one scalar.
+  Result<std::vector<std::string>> texts(const std::string& key, const YamlNode& value);
 
   // A scalar read by one of values.h's functions.
   template <class T>
