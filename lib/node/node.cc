@@ -12,24 +12,11 @@ namespace litefs {
 namespace {
 
 constexpr size_t kWorkers = 3;
-constexpr std::chrono::milliseconds kTakePause{20};
 // How long a primary that stops sends to replicas what they do not have yet.
 constexpr std::chrono::milliseconds kSendRestMax{2000};
 constexpr std::chrono::milliseconds kSendRestPause{5};
 // The mount is told of a close a moment after it.
 constexpr std::chrono::milliseconds kClosesMax{200};
-
-// Takes what a predecessor holds until its last thread has ended. Nothing tells when that is, so it is tried again.
-template <class Take>
-auto take_within(Runtime& runtime, std::chrono::milliseconds time_max, Take take) -> decltype(take()) {
-  const auto until = runtime.now() + time_max;
-  for (;;) {
-    auto taken = take();
-    const bool held = !taken.ok() && taken.error().code() == ErrorCode::kBusy;
-    if (!held || runtime.now() >= until) return taken;
-    runtime.sleep_for(kTakePause);
-  }
-}
 
 std::string own_url(const Options& options, PeerServer& server) {
   if (options.lease.elects()) {
@@ -101,7 +88,7 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
 Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, const Options& options,
                                            std::chrono::milliseconds predecessor_max) {
   TRY(check_data_path(environment.files, options.data_dir));
-  std::unique_ptr<NodeFile> node_file = TRY(take_within(environment.runtime, predecessor_max, [&] {
+  std::unique_ptr<NodeFile> node_file = TRY(take_from_predecessor(environment.runtime, predecessor_max, [&] {
     return NodeFile::open(environment.files, options.data_dir, environment.random);
   }));
   // A copy's earlier mounts are its original's, and never had its files. Only a new mount would end the wait for them.
@@ -203,7 +190,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   if (!options_.lease.elects()) primary.primary_url = primary.url;
   const NodeThreads threads{*loop_, workers_};
   primary_role_ = std::make_unique<PrimaryRole>(store_, *node_file_, followers_, threads, env_.log, primary);
-  server_ = TRY(take_within(env_.runtime, predecessor_max, [&] {
+  server_ = TRY(take_from_predecessor(env_.runtime, predecessor_max, [&] {
     return PeerServer::listen(*loop_, *primary_role_, env_.clock, env_.log, PrimarySessionOptions(),
                               options_.listen.text());
   }));
@@ -220,7 +207,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   catalog_ = std::make_unique<DatabaseCatalog>(phase_, parts, *roles_, *starter_, *housekeeper_, relay_);
   const LocalServer::Handlers handlers{store_, *catalog_, *reporter_, *requests_, *node_file_};
   local_server_ = std::make_unique<LocalServer>(env_, options_, threads, handlers);
-  TRY(take_within(env_.runtime, predecessor_max, [&] { return local_server_->listen(); }));
+  TRY(take_from_predecessor(env_.runtime, predecessor_max, [&] { return local_server_->listen(); }));
   housekeeper_->start();
   const PrimaryRepair::Context repairs{threads, env_.log, phase_, *node_file_};
   scrubber_ = std::make_unique<Scrubber>(repairs, store_, *catalog_, *roles_, *server_, options_.verify_interval_ms);
