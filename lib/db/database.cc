@@ -27,7 +27,7 @@ Result<std::shared_ptr<Database>> Database::open(const DatabaseEnvironment& envi
 void Database::checkpoint_if_quiet() {
   if (!applier_.is_quiet()) return;
   CaptureLock lock(state_.mutex);
-  if (state_.started && state_.is_replica && files_.writer && records_.is_idle()) applier_.try_checkpoint();
+  if (state_.life.is(Life::kReplica) && files_.writer && records_.is_idle()) applier_.try_checkpoint();
 }
 
 Status Database::update_position() {

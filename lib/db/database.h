@@ -48,11 +48,11 @@ class Database {
   // Whether the database is a primary's, or a replica's. One that has not been started may be neither.
   bool captures() const { return state_.captures(); }
   Epoch capture_epoch() const { return state_.start_epoch; }
-  bool is_replica() const { return state_.is_replica; }
+  bool is_replica() const { return state_.life.is_replica(); }
   // On a replica, to be called every few seconds: where nothing has come since the last call, brings what is in the WAL
   // alone into the database's file. So a copy of that file by itself has all of it.
   void checkpoint_if_quiet();
-  bool is_resting() const { return state_.resting; }
+  bool is_resting() const { return state_.life.is_evicted(); }
   // Captures what was committed before this call, so that the position is exact. That is no use: it neither ends a
   // rest, nor puts one off.
   Status update_position();
@@ -63,7 +63,7 @@ class Database {
   void set_detail(const std::string& text) { state_.status.set_detail(text); }
 
   // What applications may see (db/apply/replica_files.h).
-  bool attached() const { return replica_.attached() || !state_.awake; }
+  bool attached() const { return replica_.attached() || !state_.life.is_awake(); }
   bool readable() const { return attached() && replica_.shown(); }
   // Lends WAL_WRITE to a replica's applications, where ReplicaFiles::lends_write_lock() says so.
   void lend_write_lock();

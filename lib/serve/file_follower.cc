@@ -172,9 +172,7 @@ Status FileFollower::look(const std::string& name, bool is_patient) {
   TRY(followed);
   const DatabaseInfo info = database->info();
   if (info.state != DatabaseState::kFenced) return {};
-  constexpr std::string_view kSaidByCallers = "not replicated: ";
-  return Error(ErrorCode::kBusy,
-               info.detail.substr(info.detail.starts_with(kSaidByCallers) ? kSaidByCallers.size() : 0));
+  return Error(ErrorCode::kBusy, info.why_unreplicated.empty() ? info.detail : info.why_unreplicated);
 }
 
 // Takes no lock, and opens nothing for writing: most files are the application's own.

@@ -227,7 +227,7 @@ Status ReplicaFiles::show() {
     CaptureLock lock(state_.mutex);
     TRY(state_.readable());
     ControlState state = state_.control();
-    if (shown_ || !state_.is_replica || state.current.size_pages == 0) return {};
+    if (shown_ || !state_.life.is_replica() || state.current.size_pages == 0) return {};
     if (state.applied_last != kAppliedAndShown) {  // else it can go on resting
       TRY(state_.usable());
       state = state_.control();

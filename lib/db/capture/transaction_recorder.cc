@@ -60,7 +60,7 @@ void TransactionRecorder::begin() {
 RecordHeader TransactionRecorder::header_of(const ChangedPages& pages) {
   RecordHeader header;
   header.flags = pages.replaces ? RecordHeader::kCreate : pages.size_after == 0 ? RecordHeader::kDrop : 0;
-  const bool is_compared = header.flags == 0 && !state_.started && state_.control().file_suspect;
+  const bool is_compared = header.flags == 0 && !state_.life.is_open() && state_.control().file_suspect;
   if (is_compared && rewrites_most(pages, batch_.size_pages)) header.flags = kHintRewrite;
   header.database = state_.control().id;
   header.page_size = header.flags == RecordHeader::kDrop ? 0 : pages.page_size;
@@ -287,7 +287,7 @@ Checksum TransactionRecorder::pending_sum(Pgno pgno) {
 Status TransactionRecorder::forget_failed(Status captured) {
   if (captured.ok()) return captured;
   const ErrorCode code = captured.error().code();
-  if (state_.started && code != ErrorCode::kBusy && code != ErrorCode::kTimedOut) {
+  if (state_.life.is_open() && code != ErrorCode::kBusy && code != ErrorCode::kTimedOut) {
     failed_ = true;
     state_.status.set_detail("the last commit is not captured yet, or was refused: " + captured.error().message());
   }

@@ -23,8 +23,7 @@ Result<FileInfo> OpenFiles::open() {
   }
   if (file && file_at_open_.is_same_file(there.value())) return there;
   if (replaces_guarded(there.value()) && state_.current().size_pages != 0) return stop_as_replaced();
-  const bool is_captured =
-      env_.shares_directory && state_.started && !state_.is_replica && state_.current().size_pages != 0;
+  const bool is_captured = env_.shares_directory && state_.life.is(Life::kPrimary) && state_.current().size_pages != 0;
   // The database is about to be stopped, and nothing of that file may be recorded until then.
   if (is_captured && place.is_lost()) return Error(ErrorCode::kBusy, paths_.root() + " is another directory now");
   file.reset();
@@ -43,7 +42,7 @@ Result<FileInfo> OpenFiles::open() {
 // with the node would do: the node holds the file as a writer in a rollback mode does, and such a connection is told
 // "database is locked". It is the file that is locked, whatever the name by which it is opened.
 Status OpenFiles::try_guard() {
-  if (!env_.locked_elsewhere || !state_.started) return {};
+  if (!env_.locked_elsewhere) return {};
   const Result<FileInfo> there = env_.files.info(paths_.database());
   if (!there.ok() || !S_ISREG(there.value().mode)) {
     end_guard();
@@ -60,7 +59,7 @@ Status OpenFiles::try_guard() {
 }
 
 void OpenFiles::guard() {
-  const Status locked = try_guard();
+  const Status locked = state_.life.is_open() ? try_guard() : Status();
   if (locked.ok()) return;
   env_.log
       .warning(
@@ -86,7 +85,7 @@ void OpenFiles::stop_if_replaced() {
 
 Error OpenFiles::stop_as_replaced() {
   ControlState state = state_.control();
-  (state_.is_replica ? state.sums_in_doubt : state.file_suspect) = true;
+  (state_.life.is_replica() ? state.sums_in_doubt : state.file_suspect) = true;
   state_.store(state);
   if (const Status running = state_.status.not_stopped(); !running.ok()) return running.error();
   return state_.stop_with(

@@ -41,7 +41,7 @@ Status Demotion::end_capture() {
   if (mode == Mode::kRollback) {
     TRY(lock_between_transactions([this] { return lock_out_all(); }));
     TRY(leave_rollback_mode());
-    if (state_.is_replica) return {};
+    if (state_.life.is_replica()) return {};
     TRY(state_.env.observer.file_written(state_.paths.name()));
   }
   return become_writer();
@@ -143,7 +143,7 @@ Status Demotion::become_writer() {
 }
 
 void Demotion::become_replica() {
-  state_.is_replica = true;
+  state_.life.on(Life::kDemote);
   state_.start_epoch = Epoch();
   state_.commit_through = TxId();
   parts_.recorder.forget_prepared();

@@ -23,7 +23,7 @@ Lifecycle::Lifecycle(const StartParts& parts, WalIndexUse& wal_index, ForeignWri
 
 Status Lifecycle::start_primary(Epoch epoch) {
   CaptureLock lock(state_.mutex);
-  if (state_.started || state_.resting) return state_.usable();
+  if (state_.life.is_started()) return state_.usable();
   CHECK(fence_.is_closed());
   state_.start_epoch = state_.epoch = epoch;
   if (rest_.begin_at_start(false)) return {};
@@ -35,7 +35,7 @@ Status Lifecycle::start_primary(Epoch epoch) {
 
 Status Lifecycle::start_replica() {
   CaptureLock lock(state_.mutex);
-  if (state_.started || state_.resting) return {};
+  if (state_.life.is_started()) return {};
   if (state_.captures()) return no_replica_error();
   CHECK(fence_.is_closed());
   if (rest_.begin_at_start(true)) return {};
@@ -45,7 +45,7 @@ Status Lifecycle::start_replica() {
 
 void Lifecycle::start_at_rest(Epoch epoch) {
   CaptureLock lock(state_.mutex);
-  if (state_.started || state_.resting) return;
+  if (state_.life.is_started()) return;
   if (epoch.value != 0) state_.start_epoch = state_.epoch = epoch;
   rest_.begin_at_start(epoch.value == 0);
 }
@@ -54,8 +54,8 @@ Status Lifecycle::ensure_replica() {
   if (env_.make_room) env_.make_room();
   {
     CaptureLock lock(state_.mutex);
-    if ((state_.started || state_.resting) && !state_.is_replica) return no_replica_error();
-    if (state_.started || state_.resting) return {};
+    if (state_.life.is_primary()) return no_replica_error();
+    if (state_.life.is_started()) return {};
     if (state_.status.info().is_missing && !state_.captures()) return restart_missing();
     if (env_.plain) return plain_.start_replica();
   }
@@ -74,7 +74,7 @@ Status Lifecycle::restart_missing() {
   TRY(state_.open_files());
   parts_.journal.forget();
   parts_.recorder.forget_prepared();
-  state_.status.reopen(DatabaseState::kOpening);
+  state_.life.on(Life::kRetry);
   if (env_.plain) return plain_.start_replica();
   TRY(Recovery(parts_).start_replica());
   for (const char* suffix : {"", "-wal", "-journal"}) env_.observer.file_removed(paths_.name() + suffix);
@@ -84,19 +84,19 @@ Status Lifecycle::restart_missing() {
 Status Lifecycle::take_over_as_primary(Epoch epoch) {
   CaptureLock lock(state_.mutex);
   TRY(state_.status.not_stopped());
-  if (state_.started && !state_.is_replica) return {};
+  if (state_.life.is(Life::kPrimary)) return {};
   if (state_.control().applied_last == 0) return Takeover(parts_).start_primary(epoch);
   // Its owner was a replica, or has died while it became the primary.
-  if (!state_.started) TRY(Takeover(parts_).start_replica());
+  if (!state_.life.is_open()) TRY(Takeover(parts_).start_replica());
   Status begun = promotion().begin_capture(epoch);
-  if (!begun.ok()) state_.status.set_state(DatabaseState::kFenced, begun.error().message());
+  if (!begun.ok()) state_.life.on(Life::kBlock, begun.error().message());
   return begun;
 }
 
 Status Lifecycle::take_over_as_replica() {
   CaptureLock lock(state_.mutex);
   TRY(state_.status.not_stopped());
-  if (state_.started) return {};
+  if (state_.life.is_open()) return {};
   if (state_.control().applied_last != 0 || state_.current().size_pages == 0) {
     return Takeover(parts_).start_replica();
   }
@@ -107,36 +107,36 @@ Status Lifecycle::take_over_as_replica() {
 
 Status Lifecycle::attach() {
   CaptureLock lock(state_.mutex);
-  if (state_.resting) return {};  // whoever opens it wakes it first
+  if (state_.life.is_evicted()) return {};  // whoever opens it wakes it first
   TRY(state_.usable());
-  if (!state_.is_replica) return no_replica_error();
+  if (!state_.life.is_replica()) return no_replica_error();
   if (!snapshot_.is_loading()) TRY(parts_.applier.restore_removed_file());
   TRY(parts_.applier.attach());
-  if (!snapshot_.is_loading()) state_.status.set_state(DatabaseState::kReady, "");
+  if (!snapshot_.is_loading()) state_.life.on(Life::kServe);
   return {};
 }
 
 void Lifecycle::wait_free(const Error& why) {
   CaptureLock lock(state_.mutex);
-  if (!state_.is_open() || state_.started || state_.resting) return;
+  if (!state_.is_open() || state_.life.is_started()) return;
   files_.close();
   state_.close_files();
-  if (state_.status.state() == DatabaseState::kOpening) state_.status.set_state(DatabaseState::kFenced, why.message());
+  if (state_.status.state() == DatabaseState::kOpening) state_.life.on(Life::kBlock, why.message());
 }
 
 Status Lifecycle::become_primary(Epoch epoch) {
   if (env_.make_room) env_.make_room();
   CaptureLock lock(state_.mutex);
-  if (env_.plain && state_.resting && state_.is_replica) TRY(state_.usable());  // its locks change
-  if (!state_.started && !state_.resting) {
+  if (env_.plain && state_.life.is(Life::kEvictedReplica)) TRY(state_.usable());  // its locks change
+  if (!state_.life.is_started()) {
     state_.start_epoch = epoch;  // so that no start as a replica comes before that as a primary
     return state_.status.not_stopped();
   }
-  if (state_.is_replica && !state_.resting) {
+  if (state_.life.is(Life::kReplica)) {
     TRY(state_.usable());
     return promotion().begin_capture(epoch);
   }
-  state_.is_replica = false;
+  state_.life.on(Life::kPromote);
   state_.start_epoch = state_.epoch = epoch;
   parts_.replica.set_shown(true);
   env_.observer.changed(paths_.name());  // opens may wait for this
@@ -146,7 +146,7 @@ Status Lifecycle::become_primary(Epoch epoch) {
 Status Lifecycle::leave_epoch_zero() {
   if (!exists() || state_.status.info().position.epoch.value != 0) return {};
   CaptureLock lock(state_.mutex);
-  if (!state_.started && !state_.resting) return {};
+  if (!state_.life.is_started()) return {};
   TRY(state_.writable());
   TRY(parts_.wal.drain_locked(true));
   if (!exists() || state_.current().position.epoch.value != 0) return {};
@@ -169,14 +169,14 @@ Status Lifecycle::become_replica() {
   {
     CaptureLock lock(state_.mutex);
     if (!state_.captures()) return {};
-    if (env_.plain && (state_.started || state_.resting) && state_.status.not_stopped().ok()) {
+    if (env_.plain && state_.life.is_started() && state_.status.not_stopped().ok()) {
       TRY(plain_.prepare_demotion());
       if (!state_.captures()) return {};
     }
-    if (!state_.started || state_.status.state() == DatabaseState::kStopped) {
-      state_.is_replica = state_.resting || state_.started;
+    if (!state_.life.is_open() || state_.status.state() == DatabaseState::kStopped) {
+      state_.life.on(state_.life.is_started() ? Life::kDemote : Life::kRecover);
       state_.start_epoch = Epoch();
-      parts_.replica.set_shown(state_.resting && exists());
+      parts_.replica.set_shown(state_.life.is_evicted() && exists());
       return {};
     }
   }
@@ -185,11 +185,11 @@ Status Lifecycle::become_replica() {
 
 Status Lifecycle::stop() {
   CaptureLock lock(state_.mutex);
-  if (!state_.started) return {};
+  if (!state_.life.is_open()) return {};
   snapshot_.abort_locked();
   if (env_.plain) return plain_.stop();
   Status captured;
-  if (!state_.is_replica) {
+  if (!state_.life.is_replica()) {
     Result<bool> drained = parts_.wal.drain_locked(true);
     if (drained.ok() && files_.tail.has_wal() && foreign_.was_written_past_wal()) drained = foreign_.compare_past_wal();
     if (!drained.ok()) captured = drained.error().with_context("the last commits are not captured");
@@ -210,13 +210,13 @@ Status Lifecycle::stop() {
   state.log_end = state_.log().end();
   state_.store(state);
   TRY(state_.sync_all());
-  state_.started = false;
+  state_.life.on(Life::kClose);
   files_.end_guard();
   return captured;
 }
 
 bool Lifecycle::rest() {
-  if (state_.resting) return true;
+  if (state_.life.is_evicted()) return true;
   if (!state_.mutex.try_lock()) return false;
   const bool rests = rest_.begin();
   state_.mutex.unlock();
@@ -225,18 +225,16 @@ bool Lifecycle::rest() {
 
 Status Lifecycle::wake() {
   state_.used = true;
-  if (state_.awake) return {};
+  if (state_.life.is_awake()) return {};
   if (env_.make_room) env_.make_room();
   CaptureLock lock(state_.mutex);
   // Applications get none of the last ones. The node needs them, to delete a database for example.
-  if (state_.resting) TRY(check_descriptors());
+  if (state_.life.is_evicted()) TRY(check_descriptors());
   return state_.usable();
 }
 
 Status Lifecycle::wake_locked() {
-  Status opened = end_rest();
-  state_.awake = !state_.resting;
-  return opened;
+  return state_.life.hold_opens([this]() NO_THREAD_SAFETY_ANALYSIS { return end_rest(); });
 }
 
 Status Lifecycle::end_rest() {
@@ -244,8 +242,8 @@ Status Lifecycle::end_rest() {
   if (opened.ok() || opened.error().code() != ErrorCode::kDiverged) return opened;
   if (env_.plain) return plain_.restart({.epoch = state_.start_epoch, .is_patient = true}, parts_.parking.change());
   // As after a change while the node was stopped.
-  state_.started = false;
-  if (!state_.is_replica) {
+  state_.life.on(Life::kClose);
+  if (!state_.life.is_replica()) {
     Status recovered = rest_.has_other_role() ? files_.permissions.close_index_to_readers() : Status();
     if (recovered.ok()) recovered = Recovery(parts_).start_primary(state_.start_epoch);
     foreign_.begin();
@@ -256,7 +254,7 @@ Status Lifecycle::end_rest() {
   const bool is_demoted = rest_.has_other_role() && parts_.replica.shown();
   const Position before = state_.current().position;
   if (Status recovered = Recovery(parts_).start_replica(); !recovered.ok()) {
-    state_.is_replica = true;
+    state_.life.on(Life::kDemote);
     return recovered;
   }
   parts_.replica.set_shown(parts_.replica.was_shown());
@@ -276,7 +274,7 @@ Promotion Lifecycle::promotion() {
 Status Lifecycle::mark_diverged(const std::string& why) {
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
-  if (!state_.is_replica) return no_replica_error();
+  if (!state_.life.is_replica()) return no_replica_error();
   snapshot_.abort_locked();
   return parts_.divergence.mark_diverged(why, Divergence::Cause::kUnknown);
 }

@@ -75,7 +75,7 @@ class Lifecycle {
   // real file, past the mount; or the node has too many files open.
   Status wake();
   // Whether it can be opened without wake(): it does not rest, and is neither beginning nor ending to.
-  bool is_awake() const { return state_.awake; }
+  bool is_awake() const { return state_.life.is_awake(); }
   // Whether anything was asked of the database since the last call.
   bool take_used() { return state_.used.exchange(false); }
   void note_used() { state_.used = true; }

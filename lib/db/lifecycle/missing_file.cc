@@ -139,9 +139,7 @@ Error MissingFile::stop() {
   note();
   static_cast<void>(state_.log().sync().ok());  // the node's stop passes over this database
   files_.close();
-  state_.started = false;
-  state_.resting = false;
-  state_.awake = true;
+  state_.life.on(Life::kClose);
   if (env_.holds_files) env_.holds_files(paths_.name(), true);
   state_.status.set_missing();
   const std::string& name = paths_.name();

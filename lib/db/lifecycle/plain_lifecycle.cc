@@ -21,7 +21,7 @@ void hold_or_keep(CommittedState& state, OpenFiles& files, const std::shared_ptr
     REQUIRES(capture_mutex) {
   const Result<bool> has_name = file->has_name();
   if (!has_name.ok() || has_name.value()) {
-    if (!state.started) files.file = file;
+    if (!state.life.is_open()) files.file = file;
     return;
   }
   LastState last(state, LastState::cause_of_unlink(state));
@@ -39,14 +39,14 @@ Status PlainLifecycle::start(Epoch epoch) {
   if (has_strangers) TRY(fence_.close(epoch.value == 0));
   CaptureLock lock(state_.mutex);
   TRY(state_.status.not_stopped());
-  if (!state_.started && !state_.resting) {
+  if (!state_.life.is_started()) {
     // A new file that is being written is started empty, and follow_file() comes back to it.
     const bool is_patient = epoch.value != 0 && !exists();
     return run_start({.epoch = epoch, .is_running = was_started_, .is_patient = is_patient});
   }
-  if (state_.resting || state_.status.state() != DatabaseState::kFenced) return {};
-  if (state_.is_replica && epoch.value != 0) return promotion().begin_capture(epoch);
-  state_.status.set_state(DatabaseState::kReady, "");
+  if (state_.life.is_evicted() || state_.status.state() != DatabaseState::kFenced) return {};
+  if (state_.life.is_replica() && epoch.value != 0) return promotion().begin_capture(epoch);
+  state_.life.on(Life::kServe);
   return {};
 }
 
@@ -63,17 +63,15 @@ Status PlainLifecycle::run_start(const PlainStart::Settings& settings) {
       hold_or_keep(state_, files_, former, wal.ok() ? wal.value().get() : nullptr);
     }
   }
-  was_started_ = was_started_ || state_.started;
+  was_started_ = was_started_ || state_.life.is_open();
   if (files_.pin) awaited_since_ns_.reset();
-  if (state_.started && overwrite_) {
-    if (!state_.is_replica) foreign_.note_outside_change(overwrite_->after);
+  if (state_.life.is_open() && overwrite_) {
+    if (!state_.life.is_replica()) foreign_.note_outside_change(overwrite_->after);
     overwrite_.reset();
   }
   if (started.ok() || started.error().code() != ErrorCode::kBusy) return started;
-  if (!state_.started) state_.close_files();
-  if (!state_.started || exists()) {
-    state_.status.set_state(DatabaseState::kFenced, "not replicated: " + started.error().message());
-  }
+  if (!state_.life.is_open()) state_.close_files();
+  if (!state_.life.is_open() || exists()) state_.life.on(Life::kUnfollow, started.error().message());
   return started;
 }
 
@@ -87,13 +85,13 @@ Status PlainLifecycle::check_not_just_emptied() {
 }
 
 Result<bool> PlainLifecycle::follow_file(bool is_patient) {
-  if (state_.resting && env_.make_room) env_.make_room();
+  if (state_.life.is_evicted() && env_.make_room) env_.make_room();
   CaptureLock lock(state_.mutex);
   TRY(state_.status.not_stopped());
   const Position before = state_.status.info().position;
-  if (state_.resting && TRY(parts_.parking.is_touched())) TRY(state_.usable());
+  if (state_.life.is_evicted() && TRY(parts_.parking.is_touched())) TRY(state_.usable());
   // The housekeeper starts those that are not started.
-  if (!state_.started || snapshot_.is_loading() || !TRY(is_file_changed()))
+  if (!state_.life.is_open() || snapshot_.is_loading() || !TRY(is_file_changed()))
     return state_.status.info().position != before;
   const FileChange change = files_.pin ? TRY(files_.pin->check_file()) : FileChange::kReplaced;
   TRY(restart({.epoch = state_.start_epoch, .is_patient = is_patient}, change));
@@ -112,21 +110,21 @@ Result<bool> PlainLifecycle::is_file_changed() {
 Status PlainLifecycle::restart(PlainStart::Settings settings, FileChange change) {
   settings.is_running = true;
   if (files_.pin && !files_.file) static_cast<void>(files_.open().ok());
-  std::shared_ptr<File> former = state_.is_replica ? nullptr : files_.file;
+  std::shared_ptr<File> former = state_.life.is_replica() ? nullptr : files_.file;
   if (files_.pin) TRY(parts_.checkpointer.let_go());
   snapshot_.abort_locked();
   parts_.replica.end_writer();
   files_.close();
   files_.file = std::move(former);
-  state_.started = false;
-  if (exists() && change == FileChange::kWritten && !state_.is_replica) {
+  state_.life.on(Life::kClose);
+  if (exists() && change == FileChange::kWritten && !state_.life.is_replica()) {
     overwrite_ = Overwrite{.after = state_.current().position, .seen_ns = env_.clock.monotonic_ns()};
   }
   if (exists() && TRY(env_.files.exists(paths_.database()))) parts_.wal.suspect_file(true);
   Status started = run_start(settings);
-  const bool is_failed = !started.ok() && started.error().code() != ErrorCode::kBusy && !state_.started;
+  const bool is_failed = !started.ok() && started.error().code() != ErrorCode::kBusy && !state_.life.is_open();
   // Such as a full disk. The housekeeper tries again.
-  if (is_failed) state_.status.set_state(DatabaseState::kFenced, "not replicated: " + started.error().message());
+  if (is_failed) state_.life.on(Life::kUnfollow, started.error().message());
   return started;
 }
 
@@ -141,13 +139,13 @@ Status PlainLifecycle::start_replica() {
 
 Status PlainLifecycle::prepare_demotion() {
   TRY(state_.usable());  // an evicted database has a primary's locks
-  if (state_.started && files_.pin && TRY(is_file_changed())) {
+  if (state_.life.is_open() && files_.pin && TRY(is_file_changed())) {
     const FileChange change = TRY(files_.pin->check_file());
     TRY(restart({.epoch = state_.start_epoch}, change));
   }
-  if (state_.started && !files_.pin && !exists() && TRY(is_file_changed())) TRY(adopt_before_demotion());
+  if (state_.life.is_open() && !files_.pin && !exists() && TRY(is_file_changed())) TRY(adopt_before_demotion());
   // Without a pin there is no file to demote, or one that is not the database's.
-  return state_.started && !files_.pin ? restart({.epoch = Epoch()}, FileChange::kNone) : Status();
+  return state_.life.is_open() && !files_.pin ? restart({.epoch = Epoch()}, FileChange::kNone) : Status();
 }
 
 // On a replica the file would end as a lost state. kBusy: it is worth another try.
@@ -170,7 +168,7 @@ Promotion PlainLifecycle::promotion() {
 
 // The file is noted while the node still has its locks: applications go on the moment that it has not.
 Status PlainLifecycle::stop() {
-  const Result<bool> drained = state_.is_replica ? Result<bool>(false) : parts_.wal.drain_locked(true);
+  const Result<bool> drained = state_.life.is_replica() ? Result<bool>(false) : parts_.wal.drain_locked(true);
   const Result<bool> finished = parts_.checkpointer.finish(true);
   if (!finished.ok()) env_.log.debug("no checkpoint at stop").kv("database", paths_.name()).error(finished.error());
   note_lineage(state_, files_);
@@ -179,7 +177,7 @@ Status PlainLifecycle::stop() {
   state.log_end = state_.log().end();
   state_.store(state);
   TRY(state_.sync_all());
-  state_.started = false;
+  state_.life.on(Life::kClose);
   return drained.ok() ? Status() : drained.error().with_context("the last commits are not captured");
 }
 

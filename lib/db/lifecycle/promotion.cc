@@ -21,7 +21,7 @@ Status Promotion::begin_capture(Epoch epoch) {
   TRY(parts_.applier.attach());
   if (state_.current().size_pages == 0) {
     if (MissingFile missing(state_, files_); missing.is_awaited()) {
-      state_.is_replica = false;
+      state_.life.on(Life::kPromote);
       state_.start_epoch = epoch;
       return missing.stop();
     }
@@ -40,7 +40,7 @@ Status Promotion::begin_capture(Epoch epoch) {
 
 void Promotion::become_primary(Epoch epoch, bool wal_is_open) {
   if (files_.writer) files_.writer->end_lending();
-  state_.is_replica = false;
+  state_.life.on(Life::kPromote);
   state_.start_epoch = state_.epoch = epoch;
   parts_.replica.set_shown(true);
   ControlPoint point = state_.current();
@@ -56,7 +56,7 @@ void Promotion::become_primary(Epoch epoch, bool wal_is_open) {
   parts_.replica.end_writer();
   parts_.applier.forget_cursor();
   parts_.foreign.begin();
-  state_.status.set_state(DatabaseState::kReady, "");
+  state_.life.on(Life::kServe);
   state_.env.observer.changed(state_.paths.name());  // opens may wait for this
 }
 

@@ -45,11 +45,10 @@ Recovery::Recovery(const StartParts& parts)
       repair_(parts.state, parts.files, parts.applier) {}
 
 Status Recovery::start_primary(Epoch epoch) {
-  state_.is_replica = false;
   replica_.set_shown(true);
   state_.start_epoch = epoch;
   state_.epoch = state_.last_epoch();
-  state_.behind_log = state_.control().applied_last;  // until all of the log is in the files
+  state_.life.on(state_.control().applied_last ? Life::kReplay : Life::kRecover);
   const Status recovered = recover_files();
   const bool is_gone = !recovered.ok() && recovered.error().code() == ErrorCode::kNotFound && missing_.is_gone();
   if (is_gone || has_stand_in_ || (recovered.ok() && missing_.is_awaited())) return missing_.stop();
@@ -63,8 +62,8 @@ Status Recovery::start_primary(Epoch epoch) {
     // Until an application sets another mode: in the one that it had set.
     if (rollback_mode && state_.current().size_pages != 0) TRY(make_rollback_mode());
   }
-  if (state_.behind_log) {
-    state_.behind_log = false;
+  if (state_.life.is(Life::kReplaying)) {
+    state_.life.on(Life::kRecover);
     state_.advance(state_.current());
   }
   state_.epoch = epoch;
@@ -72,20 +71,19 @@ Status Recovery::start_primary(Epoch epoch) {
   files_.tail.set_anchor(state_.current().anchor);
   TRY(files_.tail.refresh());
   wal_.set_wal_open(!env_.locked_elsewhere);
-  state_.started = true;
+  state_.life.on(Life::kOpen);
   files_.guard();
   // From here on it is known when somebody has written it.
   const ControlState& state = state_.control();
   if (state.current.size_pages != 0 && state.clean_mtime_ns == 0 && !files_.tail.has_wal()) {
     files_.note_at_rest(files_.sync());
   }
-  state_.status.set_state(DatabaseState::kReady, "");
+  state_.life.on(Life::kServe);
   state_.publish_status();
   return {};
 }
 
 Status Recovery::start_replica() {
-  state_.is_replica = false;  // leftovers of a time as a primary are captured first
   state_.epoch = state_.last_epoch();
   const bool from_primary = state_.control().applied_last == kAppliedAndShown;
   if (state_.control_rebuilt) {
@@ -95,7 +93,8 @@ Status Recovery::start_replica() {
     state_.store(state);
   }
   // Through a death in the midst of it: the files may be behind what the log has.
-  state_.behind_log = state_.control().applied_last;
+  // Otherwise the leftovers of a time as a primary are captured first.
+  state_.life.on(state_.control().applied_last ? Life::kReplay : Life::kRecover);
   Status recovered = recover_files();
   if (!recovered.ok()) {
     const ErrorCode code = recovered.error().code();
@@ -108,14 +107,13 @@ Status Recovery::start_replica() {
     }
   }
   TRY(repair_.log_meets_files());
-  state_.is_replica = true;
-  state_.behind_log = false;
+  state_.life.on(Life::kDemote);
   if (state_.current().size_pages != 0) TRY(files_.make_wal_mode());
   replica_.take_shown(from_primary && recovered.ok());
   state_.advance(state_.current());
   files_.tail.forget();
   files_.file.reset();
-  state_.started = true;
+  state_.life.on(Life::kOpen);
   files_.guard();
   state_.publish_status();
   return {};
@@ -381,7 +379,7 @@ Status Recovery::recover_applied(const OnDisk& disk, bool trusted) {
 Status Recovery::redo_offline() {
   replica_.set_offline(true);
   files_.end_guard();  // it would keep out the writer, which locks the real file itself
-  state_.behind_log = true;
+  state_.life.on(Life::kReplay);
   Status redone = state_.current().size_pages == 0 ? Status() : files_.make_wal_mode();
   if (redone.ok() && state_.current().size_pages != 0) redone = replica_.attach_writer();
   if (redone.ok()) redone = applier_.redo_from_log();
@@ -471,7 +469,7 @@ Status Recovery::recover_by_content(const OnDisk& disk) {
                 "'litefs import'")
             .kv("database", paths_.name());
       }
-      state_.behind_log = true;
+      state_.life.on(Life::kReplay);
       state_.advance(ControlPoint{*found, disk.size_pages, disk.end});
       return {};
     }
@@ -582,7 +580,7 @@ Result<bool> Recovery::leave_lost_records(const OnDisk& disk) {
   std::unique_ptr<File> wal = TRY(env_.files.open(paths_.wal(), OpenMode::kReadWrite));
   TRY(wal->truncate(end_bytes));
   TRY(wal->sync());
-  state_.behind_log = true;
+  state_.life.on(Life::kReplay);
   state_.advance(point);
   return true;
 }

@@ -8,21 +8,18 @@
 namespace litefs {
 
 bool Rest::begin() {
-  if (state_.resting) return true;
+  if (state_.life.is_evicted()) return true;
   // On a replica the node itself has the file open, to lock it.
-  if (!env_.evicts() || !state_.started || (file_open_ && !state_.is_replica)) return false;
+  if (!env_.evicts() || !state_.life.is_open() || (file_open_ && !state_.life.is_replica())) return false;
   // An opener says first that the file is open, and asks then whether the database is awake: either it is seen here, or
   // it waits for the mutex, and ends the rest.
-  state_.awake = false;
-  const bool rests = begin_if_idle();
-  state_.awake = !rests;
-  return rests;
+  return state_.life.hold_opens([this]() NO_THREAD_SAFETY_ANALYSIS { return begin_if_idle(); });
 }
 
 bool Rest::begin_if_idle() {
-  if (!state_.is_replica) clear_journal_stamp();
+  if (!state_.life.is_replica()) clear_journal_stamp();
   if (!is_settled()) return false;
-  if (!(env_.plain ? park() : state_.is_replica ? replica_is_idle() : primary_is_idle())) return false;
+  if (!(env_.plain ? park() : state_.life.is_replica() ? replica_is_idle() : primary_is_idle())) return false;
   note_lineage(state_, files_);
   rest();
   if (env_.plain) env_.observer.changed(paths_.name());  // the front end watches for the next commit
@@ -38,14 +35,10 @@ bool Rest::park() {
 
 void Rest::rest() {
   close_files();
-  state_.resting = true;
-  state_.awake = false;
   if (env_.holds_files) env_.holds_files(paths_.name(), false);
   // A replica's is ready as soon as it can be attached.
   const DatabaseState was = state_.status.state();
-  if (was == DatabaseState::kOpening || was == DatabaseState::kFenced) {
-    state_.status.set_state(DatabaseState::kReady, "");
-  }
+  if (was == DatabaseState::kOpening || was == DatabaseState::kFenced) state_.life.on(Life::kServe);
 }
 
 // A look at a journal whose writes are not seen may have come between its transaction's capture and its end. Then
@@ -58,7 +51,7 @@ void Rest::clear_journal_stamp() {
 
 bool Rest::begin_at_start(bool replica) {
   if (!env_.locked_elsewhere || !is_settled() || !is_as_left(replica)) return false;
-  state_.is_replica = replica;
+  state_.life.on(replica ? Life::kDemote : Life::kRecover);
   if (replica) {
     replica_.take_shown(state_.control().applied_last == kAppliedAndShown);
   } else {
@@ -157,7 +150,7 @@ void Rest::close_files() {
   foreign_.forget_trace();
   applier_.release();
   state_.close_files();
-  state_.started = false;
+  state_.life.on(Life::kEvict);
 }
 
 Status Rest::end() {
@@ -169,26 +162,24 @@ Status Rest::end() {
   if (are_lost) return state_.stop_with(go_on(opened.error()));
   if (opened.ok()) {
     state_.check_sums();
-    state_.started = true;
     // A program that uses the real file and the mount's applications would not see each other's locks.
     opened = files_.try_guard();
   }
   if (opened.ok()) {
-    state_.resting = false;
+    state_.life.on(Life::kReopen);
     if (!env_.plain && has_other_role()) return Error(ErrorCode::kDiverged, "the node has another role now");
-    opened = env_.plain ? parking_.end() : state_.is_replica ? open_as_replica() : open_as_primary();
+    opened = env_.plain ? parking_.end() : state_.life.is_replica() ? open_as_replica() : open_as_primary();
   }
   if (opened.ok() || opened.error().code() == ErrorCode::kDiverged) return opened;
   return go_on(opened.error());
 }
 
-bool Rest::has_other_role() { return (state_.control().applied_last != 0) != state_.is_replica; }
+bool Rest::has_other_role() { return (state_.control().applied_last != 0) != state_.life.is_replica(); }
 
 Error Rest::go_on(const Error& why) {
   if (state_.status.info().is_missing) return why;
   replica_.end_writer();
   close_files();
-  state_.resting = true;
   if (env_.holds_files) env_.holds_files(paths_.name(), false);
   return why.with_context("'" + paths_.name() + "' cannot be opened again now");
 }

@@ -31,14 +31,14 @@ namespace litefs {
 Error Takeover::cannot_take_over(const std::string& why) {
   Error busy(ErrorCode::kBusy, "'" + paths_.name() + "' cannot be taken over while it is in use: " + why +
                                    ". Close it in all processes, then start the node again");
-  state_.status.set_state(DatabaseState::kFenced, busy.message());
+  state_.life.on(Life::kBlock, busy.message());
   return busy;
 }
 
 Error Takeover::cannot_take_over_yet(const Error& why) {
   Error busy(ErrorCode::kBusy,
              "'" + paths_.name() + "' is in use so that it cannot be taken over at once: " + why.message());
-  state_.status.set_state(DatabaseState::kFenced, busy.message());
+  state_.life.on(Life::kBlock, busy.message());
   return busy;
 }
 
@@ -59,9 +59,9 @@ Status Takeover::check_own_files(bool replica) {
 }
 
 Status Takeover::start_primary(Epoch epoch) {
-  state_.is_replica = false;
+  if (state_.life.is(Life::kReplica)) state_.life.on(Life::kClose);  // it has never applied anything
+  state_.life.on(Life::kRecover);
   replica_.set_shown(true);
-  state_.behind_log = false;
   state_.start_epoch = epoch;
   TRY(check_own_files(false));
   state_.epoch = state_.last_epoch();
@@ -72,12 +72,12 @@ Status Takeover::start_primary(Epoch epoch) {
   } else if (!TRY(repair_.sums_follow_log())) {
     return cannot_take_over("its change log does not continue the state of its control file");
   }
-  state_.started = true;
-  state_.status.set_state(DatabaseState::kReady, "");
+  state_.life.on(Life::kOpen);
+  state_.life.on(Life::kServe);
   const Status tail = wal_.take_over();
   const Status journal = journal_.take_over();
   if (Status stopped = state_.status.not_stopped(); !stopped.ok()) {
-    state_.started = false;
+    state_.life.on(Life::kClose);
     return stopped;
   }
   // What could not be captured now is tried again with the next drain, or the next end of a transaction; so is an index
@@ -95,8 +95,7 @@ Status Takeover::start_primary(Epoch epoch) {
 }
 
 Status Takeover::start_replica() {
-  state_.is_replica = true;
-  state_.behind_log = false;
+  state_.life.on(Life::kDemote);
   TRY(check_own_files(true));
   const ControlState& state = state_.control();
   if (state_.log().last() && !(state_.log().last()->position == state.current.position) &&
@@ -118,7 +117,7 @@ Status Takeover::start_replica() {
   }
   files_.tail.forget();
   files_.file.reset();
-  state_.started = true;
+  state_.life.on(Life::kOpen);
   // Others read it, and go on.
   replica_.keep_shown();
   state_.epoch = state.current.position.epoch;
@@ -128,9 +127,9 @@ Status Takeover::start_replica() {
       .kv("position", position_text(state.current.position));
   Status caught_up = applier_.catch_up();
   if (caught_up.ok()) {
-    state_.status.set_state(DatabaseState::kReady, "");
+    state_.life.on(Life::kServe);
   } else {
-    state_.status.set_state(DatabaseState::kOpening, caught_up.error().message());
+    state_.life.on(Life::kPrepare, caught_up.error().message());
   }
   return {};
 }

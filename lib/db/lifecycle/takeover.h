@@ -34,8 +34,8 @@ class Takeover {
   Status start_replica() REQUIRES(capture_mutex);
 
  private:
-  Error cannot_take_over(const std::string& why);
-  Error cannot_take_over_yet(const Error& why);
+  Error cannot_take_over(const std::string& why) REQUIRES(capture_mutex);
+  Error cannot_take_over_yet(const Error& why) REQUIRES(capture_mutex);
   Status check_own_files(bool replica) REQUIRES(capture_mutex);
   Status take_over_writer() REQUIRES(capture_mutex);
   Status finish_file_change() REQUIRES(capture_mutex);

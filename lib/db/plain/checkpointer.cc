@@ -70,7 +70,7 @@ std::shared_ptr<WalPin> Checkpointer::find_pin() {
 }
 
 bool Checkpointer::is_current(const WalPin& pin) {
-  return files_.pin.get() == &pin && state_.started && !state_.is_replica && state_.status.not_stopped().ok();
+  return files_.pin.get() == &pin && state_.life.is(Life::kPrimary) && state_.status.not_stopped().ok();
 }
 
 Result<Checkpointer::Pause> Checkpointer::step_with(WalPin& pin) {
@@ -307,7 +307,7 @@ void Checkpointer::note_complete() {
 
 Result<bool> Checkpointer::finish(bool lets_go) NO_THREAD_SAFETY_ANALYSIS {
   Result<bool> finished = false;
-  if (state_.is_replica) {
+  if (state_.life.is_replica()) {
     finished = finish_replica();
   } else if (files_.pin && mutex_.try_lock()) {
     finished = finish_primary(*files_.pin);

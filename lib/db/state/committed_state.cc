@@ -74,7 +74,7 @@ void CommittedState::advance(const ControlPoint& point, uint32_t page_size, std:
   state.sums_in_doubt = false;
   state.log_end = log().end();
   state.boot = boot_hash;
-  state.applied_last = is_replica || behind_log ? std::max<uint32_t>(state.applied_last, 1) : 0;
+  state.applied_last = life.is_replica() || life.is(Life::kReplaying) ? std::max<uint32_t>(state.applied_last, 1) : 0;
   state.clean_mtime_ns = 0;
   state.wal_in_file = false;
   state.log_uncommitted = state.log_uncommitted && log().last() && log().last()->position != point.position;
@@ -149,18 +149,18 @@ void CommittedState::give_id() {
 Status CommittedState::usable() {
   TRY(status.not_stopped());
   used.store(true, std::memory_order_relaxed);
-  if (resting) TRY(wake());
-  if (!started) return Error(ErrorCode::kBusy, "database " + paths.name() + " is not open yet");
+  if (life.is_evicted()) TRY(wake());
+  if (!life.is_open()) return Error(ErrorCode::kBusy, "database " + paths.name() + " is not open yet");
   return {};
 }
 
 Status CommittedState::writable() {
-  if (is_replica) return Error(ErrorCode::kBusy, "'" + paths.name() + "' cannot be written here now");
+  if (life.is_replica()) return Error(ErrorCode::kBusy, "'" + paths.name() + "' cannot be written here now");
   return usable();
 }
 
 Status CommittedState::readable() {
-  if (!resting) return usable();
+  if (!life.is_evicted()) return usable();
   return status.not_stopped();
 }
 
@@ -179,7 +179,7 @@ Status CommittedState::open_files() {
 
 Error CommittedState::stop_with(Error error) {
   // A deletion reaches every node, so it is no advice for a replica's own files.
-  const bool was_open = started || resting;
+  const bool was_open = life.is_started();
   const bool may_delete = !was_open && captures();
   const char* what =
       was_open ? "database stopped; starting the node again recovers it"
@@ -190,7 +190,7 @@ Error CommittedState::stop_with(Error error) {
   LogLine line = env.log.error(what).kv("database", paths.name()).error(error);
   if (may_delete) std::move(line).kv("command", "litefs delete -data " + env.data_dir + " " + paths.name());
   std::move(line).kv("file", paths.database()).kv("own_files", paths.meta());
-  status.set_state(DatabaseState::kStopped, error.message());
+  life.on(Life::kFail, error.message());
   return error;
 }
 
@@ -206,7 +206,7 @@ Status CommittedState::sync_log() {
 }
 
 Status CommittedState::stop_if_log_broke(Status written) {
-  return written.ok() || !started || !log().is_broken() ? written : Status(stop_with(written.error()));
+  return written.ok() || !life.is_open() || !log().is_broken() ? written : Status(stop_with(written.error()));
 }
 
 Status CommittedState::sync_log_later() {

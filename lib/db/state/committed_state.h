@@ -23,6 +23,7 @@
 #include "db/state/control.h"
 #include "db/state/database_environment.h"
 #include "db/state/known_damage.h"
+#include "db/state/life.h"
 #include "db/state/page_sums.h"
 #include "db/state/paths.h"
 #include "db/state/status_board.h"
@@ -37,23 +38,16 @@ class CommittedState {
   const DatabaseEnvironment env;
   const DatabasePaths paths;
   StatusBoard status;
+  Life life{status};
   CaptureMutex mutex;
   const uint64_t boot_hash;
   KnownDamage known_damage GUARDED_BY(capture_mutex){env.files, paths.damaged()};
   // Keeps the whole database alive, for jobs that outlast a call. Set by its owner.
   std::weak_ptr<CommittedState> self;
 
-  // The database has given back all that it held open (db/lifecycle/rest.h). Written under the capture mutex.
-  std::atomic<bool> resting{false};
-  // Nobody need wait before opening the database: it does not rest, and is neither beginning nor ending to. Written
-  // under the capture mutex.
-  std::atomic<bool> awake{true};
   std::atomic<bool> used{true};                            // since this was last asked
   std::function<Status()> wake GUARDED_BY(capture_mutex);  // by usable(), where it rests. Set by its owner
 
-  std::atomic<bool> is_replica{false};  // written under the capture mutex
-  bool started GUARDED_BY(capture_mutex) = false;
-  bool behind_log GUARDED_BY(capture_mutex) = false;  // the node is starting, and brings the files up to the log
   // The control file is taken from the log, which does not say in which role it was written.
   bool control_rebuilt GUARDED_BY(capture_mutex) = false;
   Epoch epoch GUARDED_BY(capture_mutex);
