@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "db/capture/foreign_writes.h"
-#include "db/lifecycle/start_parts.h"
+#include "db/lifecycle/database_parts.h"
 
 namespace litefs {
 

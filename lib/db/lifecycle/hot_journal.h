@@ -2,7 +2,7 @@
 // again (hot_journal.cc). It lives for one start. Thread rule: under the capture mutex.
 #pragma once
 
-#include "db/lifecycle/start_parts.h"
+#include "db/lifecycle/database_parts.h"
 
 namespace litefs {
 

@@ -7,10 +7,10 @@
 #include <string>
 
 #include "db/files/fence.h"
-#include "db/lifecycle/plain_lifecycle.h"
+#include "db/lifecycle/database_parts.h"
+#include "db/lifecycle/mount_sharing.h"
+#include "db/lifecycle/plain_sharing.h"
 #include "db/lifecycle/promotion.h"
-#include "db/lifecycle/rest.h"
-#include "db/lifecycle/start_parts.h"
 
 namespace litefs {
 

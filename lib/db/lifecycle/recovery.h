@@ -4,8 +4,8 @@
 
 #include <optional>
 
+#include "db/lifecycle/database_parts.h"
 #include "db/lifecycle/missing_file.h"
-#include "db/lifecycle/start_parts.h"
 
 namespace litefs {
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "db/lifecycle/start_parts.h"
+#include "db/lifecycle/database_parts.h"
 
 namespace litefs {
 

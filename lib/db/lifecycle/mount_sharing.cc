@@ -1,4 +1,4 @@
-#include "db/lifecycle/rest.h"
+#include "db/lifecycle/mount_sharing.h"
 
 #include <sys/stat.h>
 

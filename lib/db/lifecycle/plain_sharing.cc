@@ -1,4 +1,4 @@
-#include "db/lifecycle/plain_lifecycle.h"
+#include "db/lifecycle/plain_sharing.h"
 
 #include <sys/stat.h>
 
