@@ -53,7 +53,7 @@ Status DatabaseCatalog::follow_file(const std::string& name, bool is_patient) {
   if (database->state() == DatabaseState::kOpening && parts_.databases.is_primary() && !database->is_replica()) {
     TRY(starter_.start_fenced(*database));
   }
-  const bool has_moved = TRY(database->lifecycle().plain().follow_file(is_patient));
+  const bool has_moved = TRY(database->sharing().follow_file(is_patient));
   if (has_moved && database->is_replica()) {
     parts_.threads.loop.post(
         [this, name] { compare_with_primary(name, Error(ErrorCode::kBusy, "another program has changed its file")); });

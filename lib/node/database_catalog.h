@@ -44,7 +44,7 @@ class DatabaseCatalog {
   // For an application that is about to open a database, where this may take the front end's locks, or compare all of
   // a large file: on a worker, and on one for all who wait for the same database. `done` is called once.
   void wake_database(const std::shared_ptr<Database>& database, std::function<void(const Status&)> done);
-  // PlainLifecycle::follow_file() of a file, which on a primary may be a new database's.
+  // FileSharing::follow_file() of a file, which on a primary may be a new database's.
   Status follow_file(const std::string& name, bool is_patient);
   // Records a database's deletion, before the front end removes its file. Works on a full disk: it is how room is made.
   Status delete_database(Database& database);

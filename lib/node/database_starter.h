@@ -28,7 +28,6 @@ class DatabaseStarter {
  private:
   Status start_now(Database& database);
   Status start_plain(Database& database);
-  Status try_to_start(Database& database);
   void start_released_now();
 
   const NodePhase& phase_;

@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "db/apply/deleted_states.h"
+#include "db/plain/parking.h"
 #include "env/process.h"
 #include "node/cluster/start_checks.h"
 #include "node/core/backup_control.h"

@@ -95,10 +95,9 @@ uint64_t start_and_die(const std::string& directory, Role role, const FaultPlan&
   try {
     TestNode node(directory, &files);
     std::shared_ptr<Database> db = node.database("app.db");
-    if (!db->lifecycle().fence().ok()) return files.operations();
     if (role == Role::kPrimary) {
-      (void)db->lifecycle().start_primary(Epoch{2}).ok();
-    } else if (db->lifecycle().start_replica().ok()) {
+      (void)db->sharing().start(Epoch{2}).ok();
+    } else if (db->sharing().start(Epoch()).ok()) {
       (void)db->lifecycle().attach().ok();
     }
     return files.operations();

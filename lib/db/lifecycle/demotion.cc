@@ -36,7 +36,7 @@ Status lock_between_transactions(const Lock& lock) {
 Status Demotion::end_capture() {
   const Mode mode = TRY(find_mode());
   if (mode == Mode::kNoFile) return {};
-  if (!parts_.recorder.has_prepared()) TRY(foreign_.capture());
+  if (!parts_.recorder.has_prepared()) TRY(parts_.foreign.capture());
   locks_ = TRY(state_.env.lock_provider.open(state_.paths.name()));
   if (mode == Mode::kRollback) {
     TRY(lock_between_transactions([this] { return lock_out_all(); }));
@@ -100,7 +100,7 @@ Status Demotion::end_journal() {
   if (is_hot) TRY(HotJournal(parts_).play_back());
   if (!parts_.recorder.has_prepared()) {
     parts_.recorder.begin();
-    if (foreign_.written_unjournaled()) {
+    if (parts_.foreign.written_unjournaled()) {
       TRY(parts_.recorder.forget_failed(parts_.journal.capture_whole_file()));
     } else if (is_hot || !parts_.journal.is_idle()) {
       TRY(parts_.recorder.forget_failed(parts_.journal.capture()));
@@ -133,7 +133,7 @@ Status Demotion::become_writer() {
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
   TRY(files_.tail.refresh());
-  wal_index_.succeed();
+  parts_.wal_index.succeed();
   TRY(parts_.wal.drain_locked(true));
   files_.writer = std::move(writer);
   become_replica();

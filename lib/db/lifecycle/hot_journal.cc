@@ -10,7 +10,7 @@
 namespace litefs {
 
 Status HotJournal::play_back() {
-  if (TRY(super_.has_committed())) return {};
+  if (TRY(parts_.super.has_committed())) return {};
   std::unique_ptr<File> journal = TRY(env_.files.open_if_there(paths_.journal(), OpenMode::kReadOnly));
   std::unique_ptr<File> database = TRY(env_.files.open_if_there(paths_.database(), OpenMode::kReadWrite));
   if (journal && database && TRY(play_back_journal(*journal, *database))) {
@@ -29,11 +29,11 @@ Result<bool> HotJournal::recover() {
   if (state.journal_stamp != 0 && state.journal_stamp != TRY(UnseenJournal::stamp_of(journal->file()))) return false;
   PageSet pages;
   for (const auto& [pgno, offset] : journal->places()) pages.add(pgno);
-  if (TRY(super_.has_committed())) {
+  if (TRY(parts_.super.has_committed())) {
     std::optional<DatabaseHeader> header = TRY(files_.read_file_header());
     if (!header || header->page_size != state.page_size || journal->header().page_size != state.page_size) return false;
     FileInfo info = TRY(files_.file->info());
-    TRY(journal_.write_set().add_unseen(*journal, header->effective_size(info.size_bytes), pages));
+    TRY(parts_.journal.write_set().add_unseen(*journal, header->effective_size(info.size_bytes), pages));
     TRY(capture_leftover_pages(pages));
     return true;
   }
@@ -174,19 +174,19 @@ Status HotJournal::capture_leftover_pages(PageSet& pages) {
   std::optional<DatabaseHeader> header = TRY(files_.read_file_header());
   if (!header) return Error(ErrorCode::kCorrupt, paths_.database() + " is empty");
   FileInfo info = TRY(files_.file->info());
-  recorder_.begin();
+  parts_.recorder.begin();
   ChangedPages found;
   found.page_size = header->page_size;
   found.size_after = header->effective_size(info.size_bytes);
   auto read = [&](Pgno pgno, MutableByteView page)
                   NO_THREAD_SAFETY_ANALYSIS { return files_.read_file_page(pgno, page); };
   TRY(visit_free_leaves(found.page_size, found.size_after, read, [&](Pgno leaf) { pages.add(leaf); }));
-  for (Pgno pgno = recorder_.size_pages() + 1; pgno <= found.size_after; ++pgno) pages.add(pgno);
+  for (Pgno pgno = parts_.recorder.size_pages() + 1; pgno <= found.size_after; ++pgno) pages.add(pgno);
   pages.for_each([&](Pgno pgno) {
     if (pgno <= found.size_after) found.pgnos.push_back(pgno);
   });
   FilePages source(files_, nullptr, found.page_size);
-  return journal_.record(found, source);
+  return parts_.journal.record(found, source);
 }
 
 }  // namespace litefs

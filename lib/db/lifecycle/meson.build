@@ -1,6 +1,7 @@
 db_sources += files(
   'adoption.cc',
   'demotion.cc',
+  'file_sharing.cc',
   'hot_journal.cc',
   'lifecycle.cc',
   'log_repair.cc',
@@ -13,5 +14,6 @@ db_sources += files(
   'removal.cc',
   'takeover.cc',
   'unlogged_content.cc',
+  'vfs_sharing.cc',
   'wal_commits.cc',
 )

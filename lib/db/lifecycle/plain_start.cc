@@ -68,7 +68,7 @@ Status PlainStart::start_with_file() {
   files_.pin = pin;
   TRY(drop_stale_wal());
   TRY(files_.tail.refresh());
-  wal_index_.succeed();
+  parts_.wal_index.succeed();
   {
     const HeldLock generation = TRY(pin->lock_generation());
     const OnDisk disk = TRY(look_at_files(state_, files_));
@@ -282,7 +282,7 @@ Status PlainStart::begin_applying() {
     state_.advance(state_.current());
   }
   state_.life.on(Life::kOpen);
-  if (settings_.epoch.value != 0) return promotion_.begin_capture(settings_.epoch);
+  if (settings_.epoch.value != 0) return Promotion(parts_).begin_capture(settings_.epoch);
   TRY(parts_.applier.attach());
   state_.life.on(Life::kServe);
   return {};

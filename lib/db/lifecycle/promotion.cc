@@ -7,7 +7,7 @@
 // 4. The node gives back its locks. What applications commit from here on lies behind the end of step 2.
 //
 // A crash before step 3 leaves a replica's database, and one behind it a primary's. The next start takes up either, in
-// either role, also while other processes go on using it (Lifecycle::take_over_as_primary).
+// either role, also while other processes go on using it (VfsSharing::take_over).
 #include "db/lifecycle/promotion.h"
 
 #include "db/lifecycle/missing_file.h"

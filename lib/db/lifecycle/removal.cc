@@ -180,7 +180,6 @@ Result<bool> Removal::take_removal(std::optional<int64_t> seen_ns) {
   return true;
 }
 
-// The node's descriptor is the last way to the content.
 void Removal::keep_unlinked() {
   if (!files_.file || !state_.life.is(Life::kPrimary) || state_.current().size_pages == 0) return;
   if (const Result<bool> is_moved = files_.file->has_name(); !is_moved.ok() || is_moved.value()) return;

@@ -61,21 +61,21 @@ Status Takeover::check_own_files(bool replica) {
 Status Takeover::start_primary(Epoch epoch) {
   if (state_.life.is(Life::kReplica)) state_.life.on(Life::kClose);  // it has never applied anything
   state_.life.on(Life::kRecover);
-  replica_.set_shown(true);
+  parts_.replica.set_shown(true);
   state_.start_epoch = epoch;
   TRY(check_own_files(false));
   state_.epoch = state_.last_epoch();
   // The writer of a commit that waits in the WAL may live, and ask again.
   const bool is_prepared = state_.control().log_uncommitted && state_.received() != state_.current().position;
   if (is_prepared && WalAnchor::load(state_.log().last()->note.data()).frame != 0) {
-    TRY(recorder_.resume_prepared());
+    TRY(parts_.recorder.resume_prepared());
   } else if (!TRY(repair_.sums_follow_log())) {
     return cannot_take_over("its change log does not continue the state of its control file");
   }
   state_.life.on(Life::kOpen);
   state_.life.on(Life::kServe);
-  const Status tail = wal_.take_over();
-  const Status journal = journal_.take_over();
+  const Status tail = parts_.wal.take_over();
+  const Status journal = parts_.journal.take_over();
   if (Status stopped = state_.status.not_stopped(); !stopped.ok()) {
     state_.life.on(Life::kClose);
     return stopped;
@@ -106,7 +106,7 @@ Status Takeover::start_replica() {
   if (taken.ok()) taken = SnapshotLoad::remove_files(env_.files, paths_.load());
   if (taken.ok() && state.current.size_pages != 0) taken = take_over_writer();
   if (!taken.ok()) {
-    replica_.end_writer();
+    parts_.replica.end_writer();
     const ErrorCode code = taken.error().code();
     const bool for_good = code == ErrorCode::kDiverged || code == ErrorCode::kCorrupt || code == ErrorCode::kInvalid;
     return for_good ? cannot_take_over(taken.error().message()) : cannot_take_over_yet(taken.error());
@@ -119,13 +119,13 @@ Status Takeover::start_replica() {
   files_.file.reset();
   state_.life.on(Life::kOpen);
   // Others read it, and go on.
-  replica_.keep_shown();
+  parts_.replica.keep_shown();
   state_.epoch = state.current.position.epoch;
   state_.publish_status();
   env_.log.info("database taken over")
       .kv("database", paths_.name())
       .kv("position", position_text(state.current.position));
-  Status caught_up = applier_.catch_up();
+  Status caught_up = parts_.applier.catch_up();
   if (caught_up.ok()) {
     state_.life.on(Life::kServe);
   } else {
@@ -138,18 +138,18 @@ Status Takeover::start_replica() {
 // old file get an error at their next statement.
 Status Takeover::finish_file_change() {
   const ControlState state = state_.control();
-  if (state.planned_kind == PlannedKind::kRemove) return replica_.remove_files(state.planned.position);
+  if (state.planned_kind == PlannedKind::kRemove) return parts_.replica.remove_files(state.planned.position);
   if (state.planned_kind != PlannedKind::kRename) return {};
   if (TRY(env_.files.exists(paths_.load()))) {
     // It was whole and synced before it was planned.
     Result<FileInfo> like = env_.files.info(paths_.database());
-    TRY(replica_.remove_companions());
-    TRY(replica_.put_file_in_place(like.ok() ? &like.value() : nullptr));
+    TRY(parts_.replica.remove_companions());
+    TRY(parts_.replica.put_file_in_place(like.ok() ? &like.value() : nullptr));
   }
-  files_.writer = TRY(replica_.open_writer(state.planned_page_size));
+  files_.writer = TRY(parts_.replica.open_writer(state.planned_page_size));
   TRY(position_by_content(state.planned_page_size, {state.planned}));
   env_.observer.file_created(paths_.name());
-  replica_.use_writer();
+  parts_.replica.use_writer();
   return {};
 }
 
@@ -157,7 +157,7 @@ Status Takeover::finish_file_change() {
 Status Takeover::take_over_writer() {
   if (files_.writer) return {};
   const ControlState state = state_.control();
-  files_.writer = TRY(replica_.open_writer(state.page_size));
+  files_.writer = TRY(parts_.replica.open_writer(state.page_size));
   const WalAnchor end = files_.writer->end();
   const bool planned = state.planned_kind != PlannedKind::kNone;
   // A generation that has no commit yet leaves the file as the one before it. Another process that may have begun one
@@ -167,7 +167,7 @@ Status Takeover::take_over_writer() {
   const bool known =
       !state.sums_in_doubt && (published ? TRY(repair_.follow_planned()) : end == state.current.anchor || begun);
   if (!known) TRY(position_by_content(state.page_size, {state.current, state.planned}));
-  replica_.use_writer();
+  parts_.replica.use_writer();
   return {};
 }
 
@@ -197,7 +197,7 @@ Status Takeover::position_by_content(uint32_t page_size, const std::vector<Contr
     // What was planned as a copy is in no log, and is another database.
     const bool copied = state.planned_kind == PlannedKind::kLoad || state.planned_kind == PlannedKind::kRename;
     if (copied && found == state.planned) {
-      if (state.planned_kind == PlannedKind::kLoad) TRY(applier_.clear_log());
+      if (state.planned_kind == PlannedKind::kLoad) TRY(parts_.applier.clear_log());
       state.id = state.planned_id;
       state_.store(state);
     }

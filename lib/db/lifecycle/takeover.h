@@ -17,17 +17,7 @@ namespace litefs {
 
 class Takeover {
  public:
-  explicit Takeover(const StartParts& parts)
-      : state_(parts.state),
-        env_(parts.state.env),
-        paths_(parts.state.paths),
-        files_(parts.files),
-        recorder_(parts.recorder),
-        journal_(parts.journal),
-        wal_(parts.wal),
-        replica_(parts.replica),
-        applier_(parts.applier),
-        repair_(parts.state, parts.files, parts.applier) {}
+  explicit Takeover(DatabaseParts& parts) : parts_(parts) {}
 
   Status start_primary(Epoch epoch) REQUIRES(capture_mutex);
   // Attaches, too. What the log has beyond the files may still have to be applied: Applier::attach() says.
@@ -41,16 +31,12 @@ class Takeover {
   Status finish_file_change() REQUIRES(capture_mutex);
   Status position_by_content(uint32_t page_size, const std::vector<ControlPoint>& states) REQUIRES(capture_mutex);
 
-  CommittedState& state_;
-  const DatabaseEnvironment& env_;
-  const DatabasePaths& paths_;
-  OpenFiles& files_;
-  TransactionRecorder& recorder_;
-  JournalCapture& journal_;
-  WalCapture& wal_;
-  ReplicaFiles& replica_;
-  Applier& applier_;
-  LogRepair repair_;
+  DatabaseParts& parts_;
+  CommittedState& state_ = parts_.state;
+  OpenFiles& files_ = parts_.files;
+  const DatabaseEnvironment& env_ = state_.env;
+  const DatabasePaths& paths_ = state_.paths;
+  LogRepair repair_{state_, files_, parts_.applier};
 };
 
 }  // namespace litefs

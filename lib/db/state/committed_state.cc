@@ -159,6 +159,11 @@ Status CommittedState::writable() {
   return usable();
 }
 
+Error CommittedState::no_replica_error() const {
+  return Error(ErrorCode::kBusy,
+               "'" + paths.name() + "' is a primary's database here, until its transactions have ended");
+}
+
 Status CommittedState::readable() {
   if (!life.is_evicted()) return usable();
   return status.not_stopped();

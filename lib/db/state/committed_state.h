@@ -102,6 +102,7 @@ class CommittedState {
   Status writable() REQUIRES(capture_mutex);
   // As usable(), for those who only read the log: they need not wake it.
   Status readable() REQUIRES(capture_mutex);
+  Error no_replica_error() const;
   // For a rest: log, page sums and control hold no file, or do so again.
   void close_files() REQUIRES(capture_mutex);
   Status open_files() REQUIRES(capture_mutex);

@@ -45,6 +45,7 @@ class StatusBoard {
 
   DatabaseInfo info();
   DatabaseState state();
+  bool exists() { return info().size_pages != 0; }
   // kIo, with the reason: the database is stopped.
   Status not_stopped();
 
