@@ -120,9 +120,8 @@ Result<PageRepair::Locks> PageRepair::lock() {
   }
   LockClient& client = *locks.client;
   if (locks.mode != PageReader::Mode::kWal) {
-    constexpr uint64_t kAllBytes = kSharedFirst + kSharedSize - kPendingByte;
     locks.held.push_back(
-        TRY(HeldLock::take(client, LockFile::kDatabase, kPendingByte, kAllBytes, LockKind::kExclusive)));
+        TRY(HeldLock::take(client, LockFile::kDatabase, kPendingByte, kAllLockBytes, LockKind::kExclusive)));
     return locks;
   }
   locks.held.push_back(TRY(take_shared(client)));

@@ -228,10 +228,8 @@ void CaptureGate::wal_unlinked() {
   }
   const bool past_wal = foreign_.was_written_past_wal();
   files_.tail.forget();
-  ControlPoint point = state_.current();
-  point.anchor = WalAnchor();
-  files_.tail.set_anchor(point.anchor);
-  state_.advance(point);
+  files_.tail.set_anchor(WalAnchor());
+  state_.move_anchor(WalAnchor());
   if (past_wal) {
     foreign_.note();
   } else {

@@ -23,6 +23,12 @@ constexpr size_t kLargeRecordBytes = 1u << 20;
 // How large a table of the batch's sums is kept for the next batch.
 constexpr size_t kSumsKeptMax = 1024;
 
+// For a transaction without pages.
+class NoPages final : public PageSource {
+ public:
+  Status read(Pgno, MutableByteView) REQUIRES(capture_mutex) override { return {}; }
+};
+
 LocalNote note_of(const WalAnchor& anchor) {
   LocalNote note{};
   anchor.store(note.data());
@@ -105,8 +111,7 @@ Status TransactionRecorder::record(const ChangedPages& pages, PageSource& source
     if (pgno > pages.size_after || pgno == lock_page(pages.page_size)) continue;
     TRY(source.read(pgno, page_));
     if (large && encoder->buffer().size() >= kBatchBytes) TRY(state_.log().append_large(encoder->take()));
-    if (pgno == 1) mask_local_bytes(page_);
-    Checksum hash = page_hash(pgno, page_);
+    Checksum hash = masked_hash(pgno, page_);
     Checksum old = pending_sum(pgno);
     if (hash == old && !pages.replaces) continue;
     ByteView previous;
@@ -308,25 +313,13 @@ Status TransactionRecorder::record_drop_after(const Position& position) {
   state.current = ControlPoint{position, std::max<Pgno>(1, state.current.size_pages), WalAnchor()};
   state_.store(state);
   begin();
-  RecordHeader header;
-  header.flags = RecordHeader::kDrop;
-  header.database = state.id;
+  RecordHeader header = header_of(ChangedPages());
   header.epoch = state_.start_epoch;
-  header.txid_first = header.txid_last = TxId{position.txid.value + 1};
-  header.wall_ms = env_.clock.wall_ms();
-  header.before = position.checksum;
-  header.origin = env_.node;
   RecordEncoder encoder(codec_, header);
   encoder.finish(Checksum{});
   measure_capture(stopwatch_ns());
   TRY(commit_record(encoder, header, Checksum{}, {}, WalAnchor(), false));
-  TRY(flush());
-  TRY(state_.log().sync());
-  state = state_.control();
-  state.planned_kind = PlannedKind::kRemove;
-  state.planned = state.current;
-  state_.store(state);
-  return {};
+  return flush();
 }
 
 // Whether the captured state and the file are not the same.
@@ -341,11 +334,12 @@ Result<bool> TransactionRecorder::differs(const ChangedPages& pages, PageSource&
   return false;
 }
 
-Status TransactionRecorder::record_drop() {
-  ChangedPages none;
-  none.page_size = state_.control().page_size;
+Status TransactionRecorder::record_no_pages(Pgno size_after, WalAnchor anchor) {
+  begin();
   NoPages source;
-  return record(none, source, WalAnchor());
+  const ChangedPages none{.pgnos = {}, .size_after = size_after, .page_size = batch_.page_size, .is_forced = true};
+  TRY(forget_failed(record(none, source, anchor)));
+  return forget_failed(flush());
 }
 
 void TransactionRecorder::join_group(uint64_t id, const std::vector<DatabaseId>& members) {

@@ -231,8 +231,7 @@ Result<ByteView> WalCapture::previous_image(Pgno pgno, Checksum expected, size_t
   previous_.resize(page_size);
   for (int i = 0; i < kTornReadsMax; ++i) {
     if (!TRY(files_.read_current_page(pgno, previous_))) return ByteView();
-    if (pgno == 1) mask_local_bytes(previous_);
-    Checksum found = page_hash(pgno, previous_);
+    Checksum found = masked_hash(pgno, previous_);
     if (found == expected) return ByteView(previous_);
     // A partial checkpoint may have moved a newer, published frame over it, or be about it (the kernel does not keep
     // a read from seeing half of a write). Anything else means that the file changed without a frame that we saw.
@@ -428,13 +427,9 @@ Status WalCapture::take_over() {
   // What SQLite has synced of the transactions to come it may have synced already.
   application_syncs_ = true;
   TRY(files_.tail.refresh());
-  ControlPoint point = state_.current();
-  if (!(point.anchor == WalAnchor()) && !TRY(env_.files.exists(paths_.wal()))) {
-    // Unlinked, behind a drain.
-    point.anchor = WalAnchor();
-    state_.advance(point);
-  }
-  files_.tail.set_anchor(point.anchor);
+  // Unlinked, behind a drain.
+  if (state_.current().anchor != WalAnchor() && !TRY(env_.files.exists(paths_.wal()))) state_.move_anchor(WalAnchor());
+  files_.tail.set_anchor(state_.current().anchor);
   // The owner may have died before it had compared all pages, for which the file must be open.
   if (state_.control().file_suspect && files_.in_wal_mode() && files_.open().ok()) suspect_ = true;
   TRY(index_.find_user());

@@ -94,8 +94,7 @@ Status WalIndexUse::find_user() {
   if (used || !shm) return {};
   // Its users were killed. A process that has the WAL open without an index, if there is one, goes on from where its
   // recovery ended.
-  if (!files_.open().ok() || TRY(files_.file->is_locked(kPendingByte, kSharedFirst + kSharedSize - kPendingByte)))
-    return {};
+  if (!files_.open().ok() || TRY(files_.file->is_locked(kPendingByte, kAllLockBytes))) return {};
   uint8_t bytes[2 * kWalIndexHeaderBytes];
   if (TRY(shm->read_at(0, bytes)) == sizeof bytes) files_.tail.set_last_index(WalIndexHeader::parse(bytes));
   return {};

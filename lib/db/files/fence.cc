@@ -77,7 +77,7 @@ Status Fence::check_users() {
 Status Fence::check_readers(File* shm) {
   const std::unique_ptr<File> file = TRY(env_.files.open_if_there(paths_.database(), OpenMode::kReadOnly));
   // A program that uses the real file, past the mount.
-  if (file && TRY(file->is_locked(kPendingByte, kSharedFirst + kSharedSize - kPendingByte))) return check_users();
+  if (file && TRY(file->is_locked(kPendingByte, kAllLockBytes))) return check_users();
   const std::vector<ProcessName> readers =
       env_.dead_mounts->lockers(paths_.name() + "-shm", kShmLockBase, kDmsByte - 1);
   if (!readers.empty()) return held_by(readers, "");

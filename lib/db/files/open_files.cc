@@ -51,7 +51,7 @@ Status OpenFiles::try_guard() {
   if (guarded_inode_ == there.value().inode) return {};
   end_guard();
   std::unique_ptr<File> file = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
-  const Status locked = file->try_lock(kPendingByte, kSharedFirst + kSharedSize - kPendingByte, LockKind::kExclusive);
+  const Status locked = file->try_lock(kPendingByte, kAllLockBytes, LockKind::kExclusive);
   if (!locked.ok()) return locked.error().with_context("a program uses the file itself, past the mount");
   guarded_inode_ = TRY(file->info()).inode;  // on overlayfs the open may have made it a copy
   guard_ = std::move(file);
@@ -141,16 +141,16 @@ bool OpenFiles::in_rollback_mode() {
   return !header.value() || !header.value()->is_wal();
 }
 
-Status OpenFiles::make_wal_mode() {
+Status OpenFiles::write_mode(Mode mode) {
   std::unique_ptr<File> database = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
   const uint32_t page_size = state_.control().page_size;
   Bytes page(page_size);
   size_t n = TRY(database->read_at(0, page));
   Result<DatabaseHeader> header = DatabaseHeader::parse(ByteView(page).first(std::min<size_t>(n, 100)));
   if (!header.ok()) return header.error().with_context(paths_.database());
-  if (header.value().is_wal()) return {};
+  if (header.value().is_wal() == (mode == Mode::kWal)) return {};
   mask_local_bytes(page);
-  set_local_bytes(page, true, header.value().change_counter + 1, state_.current().size_pages);
+  set_local_bytes(page, mode == Mode::kWal, header.value().change_counter + 1, state_.current().size_pages);
   TRY(database->write_at(0, page));
   return database->sync();
 }
@@ -188,6 +188,11 @@ bool OpenFiles::at_rest_as_noted() {
   // A clock of some milliseconds gives two writes one time.
   std::optional<uint32_t> counter = read_change_counter();
   return counter == state.change_counter || (!counter && state.change_counter == 0);
+}
+
+Result<DatabaseHeader> read_database_header(File& file) {
+  uint8_t first[kDatabaseHeaderBytes];
+  return DatabaseHeader::parse(ByteView(first, TRY(file.read_at(0, first))));
 }
 
 Result<std::unique_ptr<File>> open_shared_index(const CommittedState& state, bool is_locked) {

@@ -20,7 +20,6 @@ namespace {
 // A writer that commits all the time leaves its lock for microseconds, and nothing tells when.
 constexpr int kLockTries = 100;
 constexpr int64_t kLockPauseUs = 50;
-constexpr uint64_t kAllLockBytes = kSharedFirst + kSharedSize - kPendingByte;
 
 template <class Lock>
 Status lock_between_transactions(const Lock& lock) {
@@ -80,7 +79,7 @@ Status Demotion::leave_rollback_mode() {
   if (files_.in_wal_mode()) return {};
   TRY(end_journal());
   if (state_.current().size_pages != 0) {
-    TRY(files_.make_wal_mode());
+    TRY(files_.write_mode(OpenFiles::Mode::kWal));
     files_.note_at_rest(true);
     return {};
   }

@@ -41,11 +41,7 @@ Result<bool> HotJournal::recover() {
     Result<std::unique_ptr<LogCursor>> last = state_.last_record();
     if (!last.ok()) return false;
     RecordReader reader = TRY(RecordReader::open(last.value()->record()));
-    for (;;) {
-      std::optional<EncodedPage> page = TRY(reader.next());
-      if (!page) break;
-      pages.add(page->pgno);
-    }
+    while (const std::optional<EncodedPage> page = TRY(reader.next())) pages.add(page->pgno);
   }
   if (!TRY(at_last_record(pages))) {
     TRY(play_back());
@@ -97,8 +93,7 @@ Result<bool> HotJournal::has_pages_of(RecordReader& record) {
     std::optional<EncodedPage> recorded = TRY(record.next());
     if (!recorded) return true;
     TRY(files_.read_file_page(recorded->pgno, page));
-    if (recorded->pgno == 1) mask_local_bytes(page);
-    if (page_hash(recorded->pgno, page) != recorded->hash) return false;
+    if (masked_hash(recorded->pgno, page) != recorded->hash) return false;
   }
 }
 
@@ -120,8 +115,7 @@ Result<bool> HotJournal::at_last_record(const PageSet& pages) {
   pages.for_each([&](Pgno pgno) NO_THREAD_SAFETY_ANALYSIS {
     if (!equal || !read.ok() || pgno > state.current.size_pages) return;
     read = files_.read_file_page(pgno, page);
-    if (pgno == 1) mask_local_bytes(page);
-    equal = page_hash(pgno, page) == state_.sums().get(pgno);
+    equal = masked_hash(pgno, page) == state_.sums().get(pgno);
   });
   TRY(read);
   return equal;
@@ -142,12 +136,9 @@ Status HotJournal::redo_last_record() {
   std::unique_ptr<File> file = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
   Bytes previous(header.page_size), image(header.page_size);
   size_t written = 0;
-  for (;;) {
-    std::optional<EncodedPage> page = TRY(reader.next());
-    if (!page) break;
+  while (const std::optional<EncodedPage> page = TRY(reader.next())) {
     TRY(files_.read_file_page(page->pgno, previous));
-    if (page->pgno == 1) mask_local_bytes(previous);
-    if (page_hash(page->pgno, previous) == page->hash && !creates) continue;
+    if (masked_hash(page->pgno, previous) == page->hash && !creates) continue;
     TRY(codec_.decode(page->encoding, page->bytes, previous, image));
     if (page_hash(page->pgno, image) != page->hash) {
       return Error(ErrorCode::kCorrupt, "page " + std::to_string(page->pgno) + " of record " +

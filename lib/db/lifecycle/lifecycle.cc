@@ -71,15 +71,7 @@ Status Lifecycle::leave_epoch_zero() {
   TRY(parts_.wal.drain_locked(true));
   if (!state_.status.exists() || state_.current().position.epoch.value != 0) return {};
   const bool was_at_rest = parts_.files.at_rest_as_noted();
-  parts_.recorder.begin();
-  ChangedPages none;
-  none.page_size = state_.control().page_size;
-  none.size_after = parts_.recorder.size_pages();
-  none.is_forced = true;
-  NoPages source;
-  const WalAnchor anchor = state_.current().anchor;
-  TRY(parts_.recorder.forget_failed(parts_.recorder.record(none, source, anchor)));
-  TRY(parts_.recorder.forget_failed(parts_.recorder.flush()));
+  TRY(parts_.recorder.record_no_pages(state_.current().size_pages, state_.current().anchor));
   if (was_at_rest) parts_.files.note_at_rest(false);
   return {};
 }

@@ -177,11 +177,7 @@ Result<bool> LogRepair::sums_follow_log() {
 Status LogRepair::sums_take(RecordReader& reader) {
   if (reader.header().flags & RecordHeader::kCreate) state_.sums().shrink(0);
   TRY(state_.sums().reserve(reader.header().size_after));
-  for (;;) {
-    std::optional<EncodedPage> page = TRY(reader.next());
-    if (!page) break;
-    state_.sums().set(page->pgno, page->hash);
-  }
+  while (const std::optional<EncodedPage> page = TRY(reader.next())) state_.sums().set(page->pgno, page->hash);
   state_.sums().shrink(reader.header().size_after);
   return {};
 }

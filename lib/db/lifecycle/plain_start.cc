@@ -236,9 +236,7 @@ Status PlainStart::start_without_file(const Error& why) {
       return missing_.stop();
     } else if (sums_hold_ && !state_.control().applied_last && there.ok() && S_ISREG(there.value().mode)) {
       env_.log.info("an application has emptied the database's file").kv("database", paths_.name());
-      parts_.recorder.begin();
-      TRY(parts_.recorder.forget_failed(parts_.recorder.record_drop()));
-      TRY(parts_.recorder.forget_failed(parts_.recorder.flush()));
+      TRY(parts_.recorder.record_no_pages(0, WalAnchor()));
     } else if (there.ok() && S_ISREG(there.value().mode)) {
       return Error(ErrorCode::kBusy, why.message());
     }

@@ -93,7 +93,7 @@ Status Recovery::start_replica() {
   }
   TRY(repair_.log_meets_files());
   state_.life.on(Life::kDemote);
-  if (state_.current().size_pages != 0) TRY(files_.make_wal_mode());
+  if (state_.current().size_pages != 0) TRY(files_.write_mode(OpenFiles::Mode::kWal));
   parts_.replica.take_shown(from_primary && recovered.ok());
   state_.advance(state_.current());
   files_.tail.forget();
@@ -218,11 +218,8 @@ Status Recovery::finish_planned_file_change() {
   Result<FileInfo> there = env_.files.info(paths_.database());
   const bool directory_has_name = there.ok() && !S_ISREG(there.value().mode);
   if (state.planned_kind == PlannedKind::kRename && !directory_has_name) {
-    if (TRY(env_.files.exists(paths_.load()))) {
-      // It was whole and synced before it was planned.
-      TRY(parts_.replica.remove_companions());
-      TRY(parts_.replica.put_file_in_place(there.ok() ? &there.value() : nullptr));
-    }
+    // It was whole and synced before it was planned.
+    if (TRY(env_.files.exists(paths_.load()))) TRY(parts_.replica.put_file_in_place());
     state.id = state.planned_id;
     state.page_size = state.planned_page_size;
     state.current = state.planned;
@@ -366,7 +363,7 @@ Status Recovery::redo_offline() {
   parts_.replica.set_offline(true);
   files_.end_guard();  // it would keep out the writer, which locks the real file itself
   state_.life.on(Life::kReplay);
-  Status redone = state_.current().size_pages == 0 ? Status() : files_.make_wal_mode();
+  Status redone = state_.current().size_pages == 0 ? Status() : files_.write_mode(OpenFiles::Mode::kWal);
   if (redone.ok() && state_.current().size_pages != 0) redone = parts_.replica.attach_writer();
   if (redone.ok()) redone = parts_.applier.redo_from_log();
   if (redone.ok() && files_.writer) {
@@ -382,20 +379,11 @@ Status Recovery::redo_offline() {
 
 // After redo_offline(): the WAL is checkpointed whole. Nobody has the file open.
 Status Recovery::make_rollback_mode() {
-  std::unique_ptr<File> file = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
-  Bytes page(state_.control().page_size);
-  TRY(file->read_exactly(0, page));
-  DatabaseHeader header = TRY(DatabaseHeader::parse(ByteView(page).first(kDatabaseHeaderBytes)));
-  mask_local_bytes(page);
-  set_local_bytes(page, false, header.change_counter + 1, state_.current().size_pages);
-  TRY(file->write_at(0, page));
-  TRY(file->sync());
+  TRY(files_.write_mode(OpenFiles::Mode::kRollback));
   for (const std::string& path : {paths_.wal(), paths_.shm()}) {
     TRY(env_.files.remove_if_there(path));
   }
-  ControlPoint point = state_.current();
-  point.anchor = WalAnchor();
-  state_.advance(point);
+  state_.move_anchor(WalAnchor());
   files_.note_at_rest(true);
   return {};
 }

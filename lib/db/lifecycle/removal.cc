@@ -25,28 +25,35 @@ Status Removal::drop(Keep keep) {
 
 Status Removal::drop_locked(Keep keep) {
   TRY(state_.writable());
-  recorder_.begin();
-  if (recorder_.size_pages() != 0) {
+  if (state_.current().size_pages != 0) {
     LastState last(state_, LastState::kDeleted);
     // In a segment of its own, so that all before it can go as soon as no replica needs it (History::trim).
     state_.log().set_segment_bytes(0);
-    TRY(recorder_.forget_failed(recorder_.record_drop()));
-    TRY(recorder_.forget_failed(recorder_.flush()));
-    TRY(state_.log().sync());
-    ControlState state = state_.control();
-    state.planned_kind = PlannedKind::kRemove;
-    state.planned = state.current;
-    state_.store(state);
+    TRY(recorder_.record_no_pages(0, WalAnchor()));
+    TRY(plan_removal());
     last.keep_named(keep);
     env_.log.info("database deleted").kv("database", paths_.name()).kv("txid", state_.current().position.txid);
   }
+  forget_files();
+  journal_.forget();
+  return {};
+}
+
+Status Removal::plan_removal() {
+  TRY(state_.log().sync());
+  ControlState state = state_.control();
+  state.planned_kind = PlannedKind::kRemove;
+  state.planned = state.current;
+  state_.store(state);
+  return {};
+}
+
+void Removal::forget_files() {
   files_.tail.forget();
   files_.tail.set_anchor(WalAnchor());
   files_.tail.set_index_in_use(false);
   files_.file.reset();
   files_.pin.reset();
-  journal_.forget();
-  return {};
 }
 
 Status Removal::drop_stopped(Keep keep) {
@@ -78,13 +85,12 @@ Status Removal::drop_stopped_locked() {
   if (env_.holds_files) env_.holds_files(paths_.name(), true);
   TRY(env_.files.make_directories(paths_.root()));
   const Position position = state_.received();
-  if (position.txid.value != 0) TRY(recorder_.record_drop_after(position));
+  if (position.txid.value != 0) {
+    TRY(recorder_.record_drop_after(position));
+    TRY(plan_removal());
+  }
   TRY(files_.remove_companions());
-  files_.tail.forget();
-  files_.tail.set_anchor(WalAnchor());
-  files_.tail.set_index_in_use(false);
-  files_.file.reset();
-  files_.pin.reset();
+  forget_files();
   state_.epoch = state_.start_epoch;
   files_.place.note_found();
   state_.life.on(Life::kRecreate);

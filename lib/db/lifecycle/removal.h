@@ -45,6 +45,8 @@ class Removal {
 
  private:
   Status drop_stopped_locked() REQUIRES(capture_mutex);
+  Status plan_removal() REQUIRES(capture_mutex);
+  void forget_files() REQUIRES(capture_mutex);
   void end_removal() REQUIRES(capture_mutex);
   void free_name() REQUIRES(capture_mutex);
   Result<bool> is_unlinked_and_open() REQUIRES(capture_mutex);

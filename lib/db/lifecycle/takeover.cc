@@ -48,7 +48,7 @@ Status Takeover::check_own_files(bool replica) {
   if (TRY(env_.files.exists(paths_.copying()))) return cannot_take_over("a copy was on its way into it");
   const bool planned = state.planned_kind != PlannedKind::kNone;
   if (planned && !replica) return cannot_take_over("its files were just being replaced");
-  const bool log_ahead = state_.log().last() && !(state_.log().last()->position == state.current.position);
+  const bool log_ahead = state_.received() != state.current.position;
   if (state.current.size_pages == 0 && !log_ahead && !planned) return {};
   if (!state_.control_existed()) return cannot_take_over("its control file " + paths_.control() + " was lost");
   if (state.boot != state_.boot_hash) return cannot_take_over("it was last used before this start of the machine");
@@ -98,8 +98,7 @@ Status Takeover::start_replica() {
   state_.life.on(Life::kDemote);
   TRY(check_own_files(true));
   const ControlState& state = state_.control();
-  if (state_.log().last() && !(state_.log().last()->position == state.current.position) &&
-      !state_.log().read_after(state.current.position).ok()) {
+  if (state_.received() != state.current.position && !state_.log().read_after(state.current.position).ok()) {
     return cannot_take_over("its change log does not continue the state of its control file");
   }
   Status taken = finish_file_change();
@@ -140,12 +139,8 @@ Status Takeover::finish_file_change() {
   const ControlState state = state_.control();
   if (state.planned_kind == PlannedKind::kRemove) return parts_.replica.remove_files(state.planned.position);
   if (state.planned_kind != PlannedKind::kRename) return {};
-  if (TRY(env_.files.exists(paths_.load()))) {
-    // It was whole and synced before it was planned.
-    Result<FileInfo> like = env_.files.info(paths_.database());
-    TRY(parts_.replica.remove_companions());
-    TRY(parts_.replica.put_file_in_place(like.ok() ? &like.value() : nullptr));
-  }
+  // It was whole and synced before it was planned.
+  if (TRY(env_.files.exists(paths_.load()))) TRY(parts_.replica.put_file_in_place());
   files_.writer = TRY(parts_.replica.open_writer(state.planned_page_size));
   TRY(position_by_content(state.planned_page_size, {state.planned}));
   env_.observer.file_created(paths_.name());
@@ -174,19 +169,13 @@ Status Takeover::take_over_writer() {
 // Hashes what the database holds, whose only writer we are: it is one of the states that it may be in.
 Status Takeover::position_by_content(uint32_t page_size, const std::vector<ControlPoint>& states) {
   const Pgno size_pages = files_.writer->size_pages();
-  std::vector<Checksum> hashes;
-  Checksum sum;
-  Bytes page(page_size);
-  for (Pgno pgno = 1; pgno <= size_pages; ++pgno) {
-    Checksum hash;
-    if (pgno != lock_page(page_size)) {
-      TRY(files_.writer->read_page(pgno, page));
-      if (pgno == 1) mask_local_bytes(page);
-      hash = page_hash(pgno, page);
-    }
-    sum ^= hash;
-    hashes.push_back(hash);
-  }
+  std::vector<Checksum> hashes(size_pages);
+  const auto keep = [&](Pgno pgno, ByteView, Checksum hash) {
+    hashes[pgno - 1] = hash;
+    return Status();
+  };
+  const auto read = std::bind_front(&WalWriter::read_page, files_.writer.get());
+  const Checksum sum = TRY(hash_pages(page_size, size_pages, read, keep));
   for (const ControlPoint& found : states) {
     if (found.position.checksum != sum || found.size_pages != size_pages) continue;
     TRY(state_.sums().reserve(size_pages));

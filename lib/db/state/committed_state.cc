@@ -101,10 +101,7 @@ void CommittedState::check_sums() {
   doubt_sums();
 }
 
-bool CommittedState::agrees(Pgno pgno, MutableByteView page) {
-  if (pgno == 1) mask_local_bytes(page);
-  return page_hash(pgno, page) == sums_->get(pgno);
-}
+bool CommittedState::agrees(Pgno pgno, MutableByteView page) { return masked_hash(pgno, page) == sums_->get(pgno); }
 
 void CommittedState::publish_status() {
   const ControlState& state = control();

@@ -24,6 +24,7 @@
 #include "db/state/database_environment.h"
 #include "db/state/known_damage.h"
 #include "db/state/life.h"
+#include "db/state/page_hashes.h"
 #include "db/state/page_sums.h"
 #include "db/state/paths.h"
 #include "db/state/status_board.h"
@@ -86,6 +87,10 @@ class CommittedState {
   // known.
   void advance(const ControlPoint& point, uint32_t page_size = 0, std::span<const TransactionInfo> steps = {})
       REQUIRES(capture_mutex);
+  // The same position, at another place in the WAL.
+  void move_anchor(const WalAnchor& anchor) REQUIRES(capture_mutex) {
+    advance({current().position, current().size_pages, anchor});
+  }
   // Before page sums are overwritten that no record of the log brings back. It ends with advance().
   void doubt_sums() REQUIRES(capture_mutex);
   // Doubts the page sums where they should give the position's checksum, and do not: their file was damaged. Reads
