@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/check.h"
 #include "changelog/log_cursor.h"
 #include "changelog/log_recovery.h"
 #include "changelog/log_state.h"
@@ -44,6 +45,7 @@ class SegmentedChangeLog final : public ChangeLog {
     buffer_.clear();
     for (const Entry& entry : entries) before = TRY(encode(entry, before, place));
     const SegmentEntry last = *before;
+    CHECK_EQ(last.end_bytes(), place.offset_bytes + buffer_.size());
     if (place.is_new) {
       SegmentName name{entries.front().info.position.epoch, entries.front().info.txid_first};
       std::unique_ptr<File> file = TRY(create_segment(name));
@@ -184,6 +186,7 @@ class SegmentedChangeLog final : public ChangeLog {
       if (retention.retiring) TRY(retention.retiring(TRY(positions_in(*oldest))));
       TRY(files_.remove(state_->path(*oldest)));
       MutexLock lock(state_->mutex);
+      CHECK(state_->segments.size() > 1 && state_->segments.front().name == *oldest);  // the newest always stays
       state_->segments.erase(state_->segments.begin());
       ++removed;
     }
@@ -287,6 +290,7 @@ class SegmentedChangeLog final : public ChangeLog {
     // Before the next segment begins: only the last one can be torn.
     if (was_full) TRY(sync_active());
     place.is_new = was_full || !place.before;
+    CHECK(place.is_new || active_);
     if (place.is_new) place.offset_bytes = 0;
     return place;
   }
@@ -349,6 +353,7 @@ class SegmentedChangeLog final : public ChangeLog {
     unsynced_ = true;
     directory_unsynced_ = true;
     MutexLock lock(state_->mutex);
+    if (!state_->segments.empty()) CHECK_EQ(name.txid.value, state_->last->position.txid.value + 1);
     state_->segments.push_back({name, last.end_bytes()});
     state_->last = last.envelope.info;
   }

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <unordered_map>
 
+#include "base/check.h"
 #include "changelog/record_hints.h"
 #include "db/apply/last_state.h"
 
@@ -202,6 +203,8 @@ Status Applier::check_follows(const RecordReader& reader, const Position& positi
 Status Applier::apply_record(RecordReader& reader, Change& change, bool streamed) {
   const uint32_t page_size = state_.control().page_size;
   const RecordHeader& header = reader.header();
+  CHECK_EQ(header.txid_first.value, change.after.position.txid.value + 1);
+  CHECK(header.before == change.after.position.checksum);
   if (header.page_size != page_size) return Error(ErrorCode::kDiverged, "a record of another page size");
   if (change.after.size_pages == 0) return Error(ErrorCode::kDiverged, "a record changes a database that is not here");
   if (streamed) {
@@ -274,6 +277,9 @@ Status Applier::add_page(Pgno pgno, MutableByteView page, Pgno size_after) {
 
 Status Applier::publish_change(Change& change) {
   const ControlPoint before = state_.current();
+  CHECK(files_.writer != nullptr);
+  CHECK_EQ(change.steps.size(), change.records);
+  CHECK(!change.streamed || change.pages.empty());
   if (!change.streamed) {
     TRY(files_.writer->begin());
     for (auto& [pgno, page] : change.pages) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/check.h"
 #include "db/apply/deleted_states.h"
 #include "sqlite/schema_tree.h"
 
@@ -127,6 +128,8 @@ Status SnapshotReceiver::publish_when_complete() {
     TRY(applier_.clear_log());
     TRY(replica_.rename_into_place(*load_));
   }
+  CHECK(state_.current().position == load_->position());
+  CHECK(!state_.log().last());  // no record of the former history follows a copy
   env_.log.info("copy from the primary complete")
       .kv("database", paths_.name())
       .kv("bytes", load_->loaded_bytes())

@@ -9,6 +9,7 @@
 
 #include <algorithm>
 
+#include "base/check.h"
 #include "changelog/record_hints.h"
 #include "db/capture/page_encoders.h"
 
@@ -164,6 +165,7 @@ Status TransactionRecorder::commit_record(RecordEncoder& encoder, const RecordHe
   if (check_prepared_) TRY(check_prepared_());
   // Before the log has the record: on a full disk it is not to have what the page sums cannot follow.
   TRY(state_.sums().reserve(std::max(header.size_after, state_.current().size_pages)));
+  CHECK(large || group_.id == 0);  // the records of a group get their ends together
   LogEntryInfo info;
   info.position = Position{header.epoch, header.txid_last, after};
   info.before = header.before;
@@ -210,6 +212,8 @@ Status TransactionRecorder::flush() {
 Status TransactionRecorder::publish_batch() {
   const ControlPoint& current = state_.current();
   if (batch_.position == current.position && batch_.anchor == current.anchor) return {};
+  // Nothing is visible before it is logged.
+  if (batch_.position != current.position) CHECK_LE(batch_.position.txid.value, state_.received().txid.value);
   if (is_preparing_) {
     if (batch_.position == current.position) return {};
     std::swap(batch_, prepared_);
@@ -276,6 +280,7 @@ std::vector<Pgno> TransactionRecorder::prepared_pages() const {
 }
 
 Status TransactionRecorder::commit_prepared() {
+  CHECK(has_prepared_);
   std::swap(batch_, prepared_);
   has_prepared_ = false;
   batch_.commits.before = state_.current().position;

@@ -1,5 +1,6 @@
 #include "db/lifecycle/file_sharing.h"
 
+#include "base/check.h"
 #include "db/capture/lineage.h"
 #include "db/lifecycle/recovery.h"
 
@@ -99,6 +100,7 @@ bool FileSharing::evict_if(const std::function<bool()>& is_idle) {
 }
 
 void FileSharing::become_evicted() {
+  CHECK(state_.control().planned_kind == PlannedKind::kNone);
   close_files();
   // A replica's is ready as soon as it can be attached.
   const DatabaseState was = state_.status.state();

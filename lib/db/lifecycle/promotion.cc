@@ -10,6 +10,7 @@
 // either role, also while other processes go on using it (VfsSharing::take_over).
 #include "db/lifecycle/promotion.h"
 
+#include "base/check.h"
 #include "db/lifecycle/missing_file.h"
 
 namespace litefs {
@@ -39,6 +40,9 @@ Status Promotion::begin_capture(Epoch epoch) {
 }
 
 void Promotion::become_primary(Epoch epoch, bool wal_is_open) {
+  CHECK_NE(epoch.value, 0u);
+  CHECK(!parts_.snapshot.is_loading());
+  CHECK(!state_.control().log_uncommitted);
   if (files_.writer) files_.writer->end_lending();
   state_.life.on(Life::kPromote);
   state_.start_epoch = state_.epoch = epoch;

@@ -21,6 +21,7 @@
 #include <algorithm>
 #include <unordered_map>
 
+#include "base/check.h"
 #include "db/apply/snapshot_load.h"
 #include "db/capture/whole_comparison.h"
 #include "db/lifecycle/hot_journal.h"
@@ -105,6 +106,7 @@ Status Recovery::start_replica() {
 }
 
 Status Recovery::finish_file_changes() {
+  CHECK(!state_.life.is_started());
   state_.check_sums();
   TRY(parts_.adoption.reject_unfinished_copy());
   TRY(finish_planned_file_change());

@@ -13,6 +13,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
 #include "db/lifecycle/missing_file.h"
 #include "env/deferred_close.h"
 
@@ -40,6 +41,7 @@ Status Removal::drop_locked(Keep keep) {
 }
 
 Status Removal::plan_removal() {
+  CHECK_EQ(state_.current().size_pages, 0u);  // files go only after their deletion is recorded
   TRY(state_.log().sync());
   ControlState state = state_.control();
   state.planned_kind = PlannedKind::kRemove;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
 #include "changelog/page_codec.h"
 #include "sqlite/header.h"
 
@@ -69,6 +70,8 @@ void CommittedState::advance(const ControlPoint& point, uint32_t page_size, std:
     step = {point.position, state.page_size, point.size_pages, env.clock.wall_ms(), !is_next};
     steps = {&step, 1};
   }
+  CHECK(steps.empty() || steps.back().position == point.position);
+  CHECK(!life.is_evicted());
   state.current = point;
   state.planned_kind = PlannedKind::kNone;
   state.sums_in_doubt = false;
