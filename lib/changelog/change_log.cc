@@ -207,10 +207,10 @@ class SegmentedChangeLog final : public ChangeLog {
 
   Status open_files() override {
     if (active_) return {};
+    if (!last()) return files_.make_directories(state_->directory);
     std::string path;
     {
       MutexLock lock(state_->mutex);
-      if (state_->segments.empty()) return {};
       path = state_->path(state_->segments.back().name);
     }
     active_ = TRY(files_.open(path, OpenMode::kReadWrite));
@@ -477,9 +477,11 @@ Status LogSync::finish() {
 Result<std::unique_ptr<ChangeLog>> ChangeLog::open(FileSystem& files, const std::string& directory,
                                                    const ChangeLogOptions& options, std::optional<LogEnd> known_end,
                                                    const Log& log) {
-  TRY(files.make_directories(directory));
+  // On a full disk the log is empty, and open_files() makes its directory.
+  const Status made = files.make_directories(directory);
+  if (!made.ok() && (made.error().code() != ErrorCode::kNoSpace || TRY(files.exists(directory)))) return made.error();
   auto change_log = std::make_unique<SegmentedChangeLog>(files, directory, options);
-  change_log->start(TRY(recover_log(files, directory, known_end, log)));
+  if (made.ok()) change_log->start(TRY(recover_log(files, directory, known_end, log)));
   return std::unique_ptr<ChangeLog>(std::move(change_log));
 }
 

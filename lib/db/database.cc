@@ -28,9 +28,14 @@ Result<std::shared_ptr<Database>> Database::open(const DatabaseEnvironment& envi
   // The front end comes back to a plain file that the node does not know, as when the disk has room again.
   const bool is_unknown = environment.plain && !TRY(environment.files.exists(database->paths().meta()));
   Status opened = LogRepair(database->state_, database->parts_.files, database->parts_.applier).open_own_files();
-  if (opened.ok() && how != How::kClosed) opened = database->state_.open_files();
+  const bool is_new = how == How::kNew || is_unknown;
+  if (opened.ok() && (how != How::kClosed || is_new)) {
+    opened = database->state_.open_files();
+    // The start opens them again, and waits for free space.
+    if (!opened.ok() && !is_new && opened.error().code() == ErrorCode::kNoSpace) opened = {};
+  }
   if (how == How::kClosed && database->state_.is_open()) database->state_.close_files();
-  if (!opened.ok() && (how == How::kNew || is_unknown)) {
+  if (!opened.ok() && is_new) {
     database->state_.remove_files();
     return opened.error();
   }

@@ -123,6 +123,20 @@ class Recovery:
         commit(nodes, insert(3))
         return nodes[1]
 
+    def test_a_node_without_room_for_its_lost_checksums_goes_on_when_there_is_room(self):
+        for which in (0, 1):
+            nodes = self.nodes(2, small_disk=which)
+            nodes[which].stop()
+            (nodes[which].data / "meta/app.db/sums").unlink()
+            (nodes[which].data / "db/app.db-shm").unlink(missing_ok=True)  # or the start would free its room
+            (nodes[which].data / "reserve").write_bytes(bytes(4096))  # enough for the next epoch alone
+            fill(nodes[which])
+            nodes[which].start(wait=False)
+            until(lambda node=nodes[which]: "waits for free space" in str(node.status()))
+            (nodes[which].data / "ballast").unlink()
+            commit(nodes, insert(2))
+            nodes[1].until_rows([1, 2])
+
     def test_a_primary_that_starts_on_a_full_disk_goes_on_when_there_is_room(self):
         self.start_on_a_full_disk(0).until_rows([1, 2, 3])
 

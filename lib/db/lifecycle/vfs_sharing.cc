@@ -19,6 +19,7 @@ Status VfsSharing::start(Epoch epoch) {
 Status VfsSharing::take_over(Epoch epoch) {
   CaptureLock lock(state_.mutex);
   TRY(state_.status.not_stopped());
+  TRY(state_.open_files());
   if (epoch.value == 0) return take_over_as_replica();
   if (state_.life.is(Life::kPrimary)) return {};
   if (state_.control().applied_last == 0) return Takeover(parts_).start_primary(epoch);

@@ -10,6 +10,12 @@
 namespace litefs {
 namespace {
 constexpr uint64_t kSegmentBytesMin = 2u << 20;
+
+ControlState with_sums_in_doubt(ControlState state) {
+  state.sums_in_doubt = true;
+  state.file_suspect = false;  // all of it is read
+  return state;
+}
 }  // namespace
 
 CommittedState::CommittedState(const DatabaseEnvironment& environment, const std::string& name)
@@ -19,15 +25,13 @@ CommittedState::CommittedState(const DatabaseEnvironment& environment, const std
       boot_hash(page_hash(0, as_bytes(env.clock.boot_id())).value) {}
 
 Status CommittedState::open() {
-  TRY(env.files.make_directories(paths.meta()));
   control_ = TRY(Control::open_closed(env.files, paths.control()));
   const Result<FileInfo> sums = env.files.info(paths.sums());
   const uint64_t sums_bytes = sums.ok() ? sums.value().size_bytes : 0;
   if (sums_bytes < uint64_t{current().size_pages} * 8) {  // they were lost
-    TRY(control_->reopen());
-    doubt_sums();
+    amend(with_sums_in_doubt(control()));
   }
-  sums_ = TRY(PageSums::open_closed(env.files, paths.sums(), sums_bytes));
+  sums_ = std::make_unique<PageSums>(env.files, paths.sums(), sums_bytes);
   if (current().position.epoch.value == 0 && current().size_pages != 0) {
     status.set_diverged(DivergenceNote::read(env.files, paths.diverged()));
   }
@@ -86,12 +90,7 @@ void CommittedState::advance(const ControlPoint& point, uint32_t page_size, std:
   env.observer.moved(paths.name(), steps);
 }
 
-void CommittedState::doubt_sums() {
-  ControlState state = control();
-  state.sums_in_doubt = true;
-  state.file_suspect = false;  // all of it is read
-  store(state);
-}
+void CommittedState::doubt_sums() { store(with_sums_in_doubt(control())); }
 
 void CommittedState::check_sums() {
   if (std::exchange(sums_checked_, true)) return;
@@ -177,7 +176,7 @@ void CommittedState::close_files() {
 }
 
 Status CommittedState::open_files() {
-  TRY(control_->reopen());
+  TRY(control_->reopen());  // first: it must doubt lost page sums before they are made anew
   TRY(sums_->reopen());
   return log_->open_files();
 }

@@ -58,7 +58,7 @@ class CommittedState {
   // On a replica whose control says log_uncommitted: the log's records through this one may be applied.
   TxId commit_through GUARDED_BY(capture_mutex);
 
-  // Reads (or makes) control file and page sums. The log follows by take_log(), and open_files() before any change.
+  // Reads the control file, and needs no room. The log follows by take_log(), and open_files() before any change.
   Status open() REQUIRES(capture_mutex);
   bool is_open() REQUIRES(capture_mutex) { return control_ && sums_ && log_; }
   // Of a database that could not be made, as far as they have come. What stays is found at the next start.
@@ -69,6 +69,7 @@ class CommittedState {
   const ControlPoint& current() REQUIRES(capture_mutex) { return control_->state().current; }
   bool control_existed() REQUIRES(capture_mutex) { return control_->existed(); }
   void store(const ControlState& state) REQUIRES(capture_mutex) { control_->store(state); }
+  void amend(const ControlState& state) REQUIRES(capture_mutex) { control_->amend(state); }  // before open_files()
   PageSums& sums() REQUIRES(capture_mutex) { return *sums_; }
   bool has_log() REQUIRES(capture_mutex) { return log_ != nullptr; }
   ChangeLog& log() REQUIRES(capture_mutex) { return *log_; }
