@@ -94,6 +94,27 @@ Status Takeover::start_primary(Epoch epoch) {
   return {};
 }
 
+Status Takeover::cut_waiting_commit() {
+  if (!state_.control().log_uncommitted || state_.received() == state_.current().position) return {};
+  TRY(check_own_files(false));
+  const WalAnchor waiting = WalAnchor::load(state_.log().last()->note.data());
+  const std::unique_ptr<File> shm = TRY(env_.files.open_if_there(paths_.shm(), OpenMode::kReadOnly));
+  if (waiting.frame == 0 || !shm) return {};
+  // Whoever keeps one of these locks from us may be the writer.
+  const std::unique_ptr<LockClient> locks = TRY(env_.lock_provider.open(paths_.name()));
+  const Result<HeldLock> shared = take_shared(*locks);
+  if (!shared.ok()) return {};
+  const Result<WalWriteLocks> alone = lock_out_wal_writers(*locks);
+  if (!alone.ok()) return {};
+  // A commit that was published has had its acknowledgements.
+  const std::optional<WalProgress> index = TRY(read_wal_progress(*shm));
+  if (!index || index->header.max_frame >= waiting.frame) return {};
+  const OnDisk disk = TRY(look_at_files(state_, files_));
+  if (disk.end != waiting) return {};
+  return TRY(env_.files.open(paths_.wal(), OpenMode::kReadWrite))
+      ->truncate(disk.wal_header->frame_offset(waiting.frame));
+}
+
 Status Takeover::start_replica() {
   state_.life.on(Life::kDemote);
   TRY(check_own_files(true));

@@ -20,6 +20,9 @@ class Takeover {
   explicit Takeover(DatabaseParts& parts) : parts_(parts) {}
 
   Status start_primary(Epoch epoch) REQUIRES(capture_mutex);
+  // Before that, on a node that is not the primary: a commit whose writer has died while it waited for replicas leaves
+  // the WAL, and stays in the log. Otherwise the next connection would recover the wal-index, and read that commit.
+  Status cut_waiting_commit() REQUIRES(capture_mutex);
   // Attaches, too. What the log has beyond the files may still have to be applied: Applier::attach() says.
   Status start_replica() REQUIRES(capture_mutex);
 

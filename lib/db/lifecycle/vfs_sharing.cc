@@ -35,6 +35,7 @@ Status VfsSharing::take_over_as_replica() {
   if (state_.control().applied_last != 0 || state_.current().size_pages == 0) {
     return Takeover(parts_).start_replica();
   }
+  TRY(Takeover(parts_).cut_waiting_commit());
   Status taken = Takeover(parts_).start_primary(std::max(state_.last_epoch(), Epoch{1}));
   if (!taken.ok()) state_.start_epoch = Epoch();
   return taken;
