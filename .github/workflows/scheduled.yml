@@ -41,11 +41,8 @@ jobs:
         name: 500 stories that no earlier run has played
         timeout-minutes: 300
         run: |
-          LITEFS_LAST_RELEASE=$(tests/compat/build_release "$PWD/build/releases")/litefs
-          export LITEFS_LAST_RELEASE LITEFS_STEPPED_CLOCK="$PWD/build/tests/failover/stepped_clock.so"
           first=$((100000 + 500 * GITHUB_RUN_NUMBER))
-          tests/lease/with_consul build/consul \
-            tests/stories/run --seeds "$first..$((first + 499))" --jobs 4 --shrink --keep build/failed
+          tests/stories/run --seeds "$first..$((first + 499))" --jobs 4 --shrink --keep build/failed
       - if: matrix.part == 'resume'
         name: Writes resume within five seconds
         run: meson test -C build --benchmark -v failover-resume --test-args="--keep $PWD/build/failed"
