@@ -13,7 +13,6 @@
 #include <string>
 #include <vector>
 
-#include "base/backoff.h"
 #include "env/net/loop.h"
 #include "env/worker_pool.h"
 #include "node/core/node_environment.h"
@@ -25,15 +24,13 @@ namespace litefs {
 
 class Scrubber {
  public:
-  Scrubber(const PrimaryRepair::Context& context, Store& store, DatabaseCatalog& catalog, const RoleMachine& roles,
-           PeerServer& server, int64_t interval_ms);
+  Scrubber(Node& node, const NodeThreads& threads, PeerServer& server);
   void stop();
 
  private:
   struct Repair {
     int64_t again_ms = 0;  // when it is asked for once more, if the damage is still there
-    Backoff replica_pause{std::chrono::minutes(1), std::chrono::hours(1)};
-    Backoff primary_pause{std::chrono::seconds(2), std::chrono::minutes(10)};
+    int64_t pause_ms = 0;
     std::string damage{};        // as it was then
     uint64_t times_damaged = 0;  // DatabaseInfo's, then
     bool is_replica = false;
@@ -45,11 +42,8 @@ class Scrubber {
   // Whether the present database is finished with.
   bool step();
 
-  const PrimaryRepair::Context context_;
-  Store& store_;
-  DatabaseCatalog& catalog_;
-  const RoleMachine& roles_;
-  const int64_t interval_ms_;  // between passes; 0: there are none
+  Node& node_;
+  const NodeThreads threads_;
   std::atomic<bool> is_working_{false};
 
   // On the loop's thread.

@@ -39,9 +39,11 @@ uint64_t first_version_with(FrameType type) {
 }  // namespace
 
 void Software::append_to(Bytes& out) const {
-  FrameWriter w(out, FrameType::kSoftware);
+  FrameBuilder frame(out, FrameType::kSoftware);
+  ByteWriter w(out);
   w.string(std::string_view(version).substr(0, kSoftwareTextBytesMax));
   w.string(std::string_view(commit).substr(0, kSoftwareTextBytesMax));
+  frame.finish();
 }
 
 Result<Software> Software::parse(ByteView payload) {

@@ -2,9 +2,7 @@
 
 import shlex
 
-from support.backed_up import BackupCase, sync
-from support.case import main
-from support.node import CREATE, LITEFS, WAL, insert, until
+from backed_up import CREATE, LITEFS, WAL, BackupCase, insert, main, sync, until
 
 
 class Settings(BackupCase):

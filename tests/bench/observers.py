@@ -16,8 +16,9 @@ import sys
 import time
 from pathlib import Path
 
-from support import sandbox
-from support.node import Node
+sys.dont_write_bytecode = True
+sys.path.append(str(Path(__file__).resolve().parents[1] / "web"))
+from fixture import Node, sandbox
 
 CLIENTS, SLICE_S = 100, 1
 WORKLOADS = {"point_read": ("WAL", "SELECT v FROM t WHERE rowid = 1"),

@@ -16,7 +16,7 @@
 #include <sstream>
 #include <string>
 
-#include "support/cpp/process.h"
+#include "system/support/process.h"
 
 namespace litefs::bench {
 

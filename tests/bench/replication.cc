@@ -8,7 +8,7 @@
 #include "bench/bench.h"
 #include "bench/columns.h"
 #include "bench/proc.h"
-#include "support/cpp/sql.h"
+#include "system/support/sql.h"
 
 namespace litefs::bench {
 

@@ -14,7 +14,7 @@
 #include <stdexcept>
 
 #include "bench/report.h"
-#include "support/cpp/sql.h"
+#include "system/support/sql.h"
 
 namespace litefs::bench {
 

@@ -35,7 +35,7 @@
 #include <string>
 #include <vector>
 
-#include "support/cpp/process.h"
+#include "system/support/process.h"
 
 namespace litefs::bench {
 

@@ -4,7 +4,7 @@ import json
 import re
 import signal
 
-from support.node import until
+from any_release import until
 
 NONSENSE = "zzzzzzzz"
 # Keys whose value is a list of sections.

@@ -4,14 +4,11 @@ import contextlib
 import json
 import sqlite3
 
-from any_release import ReleaseCase
+from any_release import Case, main, primary_of, until
 from stored_data import boot_of_the_recording, rows_of, stored_clusters
-from support.case import main
-from support.cluster import primary_of
-from support.node import until
 
 
-class Stored(ReleaseCase):
+class Stored(Case):
     """The cases are added below, for each stored cluster."""
 
     def check_content(self, node, record):

@@ -5,7 +5,6 @@
 #include <memory>
 #include <string>
 
-#include "db/lifecycle/vfs_sharing.h"
 #include "db/state/control.h"
 #include "db/store.h"
 #include "shell.h"
@@ -42,11 +41,6 @@ struct Outside {
   bool mounted = false;
 };
 
-// Whether or not another process has the database open.
-inline Status try_take_over(Database& database, Epoch epoch) {
-  return dynamic_cast<VfsSharing&>(database.sharing()).take_over(epoch);
-}
-
 class TestNode : private DatabaseObserver, private LockProvider {
  public:
   // `files`: in place of the operating system's, for faults. `has_clients`: others go on using the databases.
@@ -65,7 +59,8 @@ class TestNode : private DatabaseObserver, private LockProvider {
   std::shared_ptr<Database> database(const std::string& name) { return store_->find_or_create(name).value(); }
   std::shared_ptr<Database> start_primary(const std::string& name, uint64_t epoch) {
     auto db = database(name);
-    Status started = db->sharing().start(Epoch{epoch});
+    REQUIRE(db->lifecycle().fence().ok());
+    Status started = db->lifecycle().start_primary(Epoch{epoch});
     INFO((started.ok() ? "" : started.error().message()));
     REQUIRE(started.ok());
     return db;
@@ -73,21 +68,22 @@ class TestNode : private DatabaseObserver, private LockProvider {
   // While others go on using the files.
   std::shared_ptr<Database> take_over(const std::string& name, uint64_t epoch) {
     auto db = database(name);
-    Status started = try_take_over(*db, Epoch{epoch});
+    Status started = db->lifecycle().take_over_as_primary(Epoch{epoch});
     INFO((started.ok() ? "" : started.error().message()));
     REQUIRE(started.ok());
     return db;
   }
   std::shared_ptr<Database> take_over_replica(const std::string& name) {
     auto db = database(name);
-    Status started = try_take_over(*db, Epoch());
+    Status started = db->lifecycle().take_over_as_replica();
     INFO((started.ok() ? "" : started.error().message()));
     REQUIRE(started.ok());
     return db;
   }
   std::shared_ptr<Database> start_replica(const std::string& name) {
     auto db = database(name);
-    Status started = db->sharing().start(Epoch());
+    REQUIRE(db->lifecycle().fence().ok());
+    Status started = db->lifecycle().start_replica();
     INFO((started.ok() ? "" : started.error().message()));
     REQUIRE(started.ok());
     Status attached = db->lifecycle().attach();

@@ -95,9 +95,10 @@ uint64_t start_and_die(const std::string& directory, Role role, const FaultPlan&
   try {
     TestNode node(directory, &files);
     std::shared_ptr<Database> db = node.database("app.db");
+    if (!db->lifecycle().fence().ok()) return files.operations();
     if (role == Role::kPrimary) {
-      (void)db->sharing().start(Epoch{2}).ok();
-    } else if (db->sharing().start(Epoch()).ok()) {
+      (void)db->lifecycle().start_primary(Epoch{2}).ok();
+    } else if (db->lifecycle().start_replica().ok()) {
       (void)db->lifecycle().attach().ok();
     }
     return files.operations();
@@ -166,13 +167,13 @@ TEST_CASE("a primary whose starts die at any step finds log, page sums and file 
 
 namespace {
 
-struct PastRun {
+struct Life {
   std::vector<Bytes> records;
   std::vector<Position> positions;  // after each
 };
 
 // Of a primary whose application does whatever comes.
-PastRun history_of_a_life(std::mt19937_64& random) {
+Life history_of_a_life(std::mt19937_64& random) {
   TempDir dir;
   TestNode node(dir.path());
   std::shared_ptr<Database> db = node.start_primary("app.db", 1);
@@ -186,7 +187,7 @@ PastRun history_of_a_life(std::mt19937_64& random) {
     }
   }
   vfs.set_databases(nullptr);
-  PastRun history;
+  Life history;
   auto cursor = db->history().read_after(Position()).value();
   while (cursor->next().value()) {
     history.records.emplace_back(cursor->record().size_bytes());
@@ -221,7 +222,7 @@ void apply_and_die(const std::string& directory, const std::vector<Bytes>& recor
 }
 
 // In either role it goes on from where its primary was.
-void start_and_apply(const Remains& remains, const PastRun& history, Role role) {
+void start_and_apply(const Remains& remains, const Life& history, Role role) {
   LogReplay replay;
   const std::string path = remains.now() + "/db/app.db";
   {
@@ -255,7 +256,7 @@ TEST_CASE("a replica whose starts die at any step goes on from where its primary
     std::mt19937_64 random(test_seed() * 1000 + life);
     CAPTURE(test_seed());
     CAPTURE(life);
-    const PastRun history = history_of_a_life(random);
+    const Life history = history_of_a_life(random);
     Remains remains;
     apply_and_die(remains.left(), history.records, random);
     const std::string control = remains.left() + "/meta/app.db/control";

@@ -8,7 +8,7 @@
 #include <fstream>
 #include <stdexcept>
 
-#include "support/cpp/process.h"
+#include "system/support/process.h"
 #include "test.h"
 
 namespace litefs::test {

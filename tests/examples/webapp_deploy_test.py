@@ -10,11 +10,9 @@ import signal
 import subprocess
 import threading
 
-from support import sandbox
-from support.case import main_without_root
-from support.cluster import primary_of
-from support.node import LITEFS, new_port, request, until
 from webapp import APPLIED, MIGRATIONS, Visitor, WebappCase
+from fixture import new_port, request
+from served import LITEFS, main, primary_of, sandbox, until
 
 # Applied twice, it would fail.
 PINNED = {"0100_pinned.sql": "ALTER TABLE notes ADD COLUMN pinned INTEGER NOT NULL DEFAULT 0;"}
@@ -53,7 +51,7 @@ class ClusterCase(WebappCase):
 class Exec(ClusterCase):
     def launch(self, node, version):
         node.config = (version / "litefs.yml").read_text()
-        node.prefix = ["env", "-C", version]
+        node.command = ["env", "-C", version, LITEFS, "serve"]
         node.start(wait=False)
 
     def start(self, version, *nodes):
@@ -216,4 +214,4 @@ class BesideNode(ClusterCase):
         self.assert_migrated(nodes, PINNED)
 
 
-main_without_root()
+main()

@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 import suite
-from support.guest import Guest
+from guest import Guest
 
 USERS = ("root", "ordinary", "namespace")
 

@@ -3,8 +3,7 @@
 import contextlib
 import threading
 
-from support.case import Case, main
-from support.node import until
+from operated import Case, main, until
 
 
 class BusyNeighbour(Case):

@@ -6,9 +6,7 @@ import signal
 import sqlite3
 from pathlib import Path
 
-from support.case import Case, main
-from support.cluster import write
-from support.node import until
+from operated import Case, main, until, write
 
 
 class CommitOutcome(Case):

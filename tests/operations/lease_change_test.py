@@ -2,9 +2,7 @@
 
 import shutil
 
-from support.case import Case, main
-from support.cluster import QUORUM, primary_of, write
-from support.node import until
+from operated import QUORUM, Case, main, primary_of, until, write
 
 
 class StaticToRaft(Case):

@@ -12,10 +12,7 @@ import subprocess
 import sys
 import unittest
 
-from support import sandbox
-from support.case import Case, main
-from support.cluster import QUORUM, write
-from support.node import state_of, until
+from operated import QUORUM, Case, main, sandbox, state_of, until, write
 
 ROWS = "SELECT x FROM t ORDER BY x"
 CREATE = "CREATE TABLE IF NOT EXISTS t(x PRIMARY KEY)"

@@ -1,6 +1,6 @@
 """What a container engine would provide for the deployment guides: builds, volumes and a network.
 
-All of it is for use inside the sandbox of tests/support.
+All of it is for use inside the sandbox of tests/web/fixture.py.
 """
 
 import contextlib
@@ -13,8 +13,9 @@ import socket
 import subprocess
 import threading
 
-from support.node import TOP, watched
-from support.sandbox import command
+import fixture
+from fixture import TOP
+from sandbox import command
 
 VERSION = re.search(r"^ *version: '(.*)'", (TOP / "meson.build").read_text(), re.MULTILINE)[1]
 
@@ -28,7 +29,7 @@ def volume(path, owner=65532):
 
 def run_by(case, container):
     """Starts it. The fixture's waits fail if it ends unasked, and a failed case shows its log."""
-    watched.append(container)
+    fixture._nodes.append(container)
     case.addCleanup(container.kill)
     return container.start()
 

@@ -14,8 +14,10 @@ import tempfile
 import time
 from pathlib import Path
 
-from debian_root import CACHE, Root, cached
-from support import guest, initramfs, sandbox
+from debian_root import CACHE, Root, cached, sandbox
+
+import guest  # debian_root has found these
+import initramfs
 
 HOST = "10.0.2.2"
 MODULES = ["virtio_pci", "virtio_blk", "virtio_console", "virtio_net", "crc32c_generic", "ext4", "fuse"]

@@ -4,9 +4,10 @@
 #include <sqlite3.h>
 
 #include <csignal>
+#include <map>
 
-#include "support/cpp/cluster.h"
-#include "support/cpp/system_test.h"
+#include "system/support/system_test.h"
+#include "vfs/linked_node.h"
 
 namespace litefs::test {
 
@@ -16,6 +17,8 @@ enum class Door {
   kClient,  // each is in a process of its own beside that
 };
 inline constexpr Door kDoors[] = {Door::kMount, Door::kLinked, Door::kClient};
+
+void until(const std::string& what, const std::function<bool()>& holds);
 
 // A connection that stays open.
 class Session {
@@ -44,7 +47,7 @@ class Session {
 class Nodes {
  public:
   // With the static lease, which node 0 has. None is started.
-  explicit Nodes(size_t count, Door door = Door::kMount);
+  explicit Nodes(size_t count, Door door = Door::kMount) : cluster(cluster_options(count)), door_(door) {}
 
   std::string url(size_t node) { return "http://" + cluster.node(node).address(); }
   // `more`: lines of the configuration that follow those of `lease`.
@@ -53,10 +56,10 @@ class Nodes {
   void configure_all_static(const std::string& more);
   void configure_all_elected(const std::string& more);
 
-  void start(size_t node) { cluster.start(node); }
-  void start_all() { cluster.start_all(); }
-  void stop(size_t node) { cluster.stop(node); }
-  void kill9(size_t node) { cluster.kill9(node); }
+  void start(size_t node);
+  void start_all();
+  void stop(size_t node);
+  void kill9(size_t node);
   // Returns when none of its threads runs any more.
   void freeze(size_t node);
   void thaw(size_t node) { process(node)->signal(SIGCONT); }
@@ -82,9 +85,10 @@ class Nodes {
   Cluster cluster;
 
  private:
-  Process* process(size_t node) { return cluster.node(node).process(); }
+  Process* process(size_t node);
 
   const Door door_;
+  std::map<size_t, std::shared_ptr<LinkedNode>> linked_;
 };
 
 }  // namespace litefs::test

@@ -7,10 +7,7 @@ import ssl
 import subprocess
 from pathlib import Path
 
-from support.case import main
-from support.cluster import start_all
-from support.node import LITEFS, until
-from support.secured import Authority, SecureCase, new_secret
+from secured import LITEFS, Authority, SecureCase, main, new_secret, start_all, until
 
 RISK = "anyone who reaches"
 # Root, but held to the files' modes, and unable to look into a process that cannot be dumped.
@@ -170,7 +167,7 @@ class Cluster(SecureCase):
         found = []
         for security in ({}, {"secret": self.secret}):
             node = self.node(security=security, fuse={"passthrough": "off"})
-            node.prefix = ["setpriv", "--bounding-set=-sys_ptrace", "--inh-caps=-all"]
+            node.command = ["setpriv", "--bounding-set=-sys_ptrace", "--inh-caps=-all", LITEFS, "mount"]
             lines = doctor(node.start(), checks=("capabilities", "containers", "fuse", "limits", "mount point", "node"),
                            before=["setpriv", "--bounding-set=-sys_ptrace", "--inh-caps=-all"])
             found.append(lines.replace(node.name, "node"))

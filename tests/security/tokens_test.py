@@ -7,10 +7,7 @@ import json
 import os
 import subprocess
 
-from support.case import main
-from support.cluster import start_all
-from support.node import LITEFS, until
-from support.secured import Authority, SecureCase, new_secret
+from secured import LITEFS, Authority, SecureCase, main, new_secret, start_all, until
 
 
 def id_of(token):

@@ -3,9 +3,7 @@
 import subprocess
 import sys
 
-from support.case import ServeCase, main_without_root
-from support.cluster import start_all
-from support.node import CREATE, ROWS, WAL, insert, until
+from served import CREATE, ROWS, WAL, ServeCase, insert, main, start_all, until
 
 ENDINGS = ("stop", "kill")
 
@@ -161,4 +159,4 @@ class OnAReplica(ServeCase):
         until(lambda: not list(replica.mount.glob("app.db*")))
 
 
-main_without_root()
+main()

@@ -7,8 +7,7 @@ import sqlite3
 import struct
 import time
 
-from support.case import Case, main
-from support.node import until
+from fixture import Case, main, until
 
 HALT_BYTE = 72
 

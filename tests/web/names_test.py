@@ -3,11 +3,8 @@
 import socket
 from pathlib import Path
 
-from support import sandbox
-from support.case import Case, main
-from support.cluster import primary_of, start_all
-from support.name_server import SERVER_FAILURE, NameServer
-from support.node import request, until
+from fixture import Case, main, primary_of, request, sandbox, start_all, until
+from name_server import SERVER_FAILURE, NameServer
 
 
 def is_connected(replica):

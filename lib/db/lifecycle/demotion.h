@@ -6,13 +6,15 @@
 
 #include <memory>
 
-#include "db/lifecycle/database_parts.h"
+#include "db/capture/foreign_writes.h"
+#include "db/lifecycle/start_parts.h"
 
 namespace litefs {
 
 class Demotion {
  public:
-  explicit Demotion(DatabaseParts& parts) : parts_(parts) {}
+  Demotion(const StartParts& parts, WalIndexUse& wal_index, ForeignWrites& foreign)
+      : parts_(parts), state_(parts.state), files_(parts.files), wal_index_(wal_index), foreign_(foreign) {}
 
   // kBusy: an application is within a transaction. The database is a primary's still, and captures what that commits.
   Status end_capture();
@@ -26,9 +28,11 @@ class Demotion {
   Status become_writer();
   void become_replica() REQUIRES(capture_mutex);
 
-  DatabaseParts& parts_;
-  CommittedState& state_ = parts_.state;
-  OpenFiles& files_ = parts_.files;
+  const StartParts parts_;
+  CommittedState& state_;
+  OpenFiles& files_;
+  WalIndexUse& wal_index_;
+  ForeignWrites& foreign_;
   std::unique_ptr<LockClient> locks_;
 };
 

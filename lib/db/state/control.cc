@@ -1,7 +1,5 @@
 #include "db/state/control.h"
 
-#include <utility>
-
 #include "base/stored_format.h"
 #include "changelog/page_codec.h"
 
@@ -118,11 +116,14 @@ Result<std::unique_ptr<Control>> Control::open(FileSystem& files, const std::str
 
 Result<std::unique_ptr<Control>> Control::open_closed(FileSystem& files, const std::string& path) {
   auto control = std::unique_ptr<Control>(new Control(files, path));
-  std::unique_ptr<File> file = TRY(files.open_if_there(path, OpenMode::kReadWrite));
+  std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kCreate));
   uint8_t page[kControlBytes] = {};
-  const size_t size_bytes = file ? TRY(file->read_at(0, page)) : 0;
+  const size_t size_bytes = TRY(file->read_at(0, page));
   for (size_t at : {size_t{0}, kSlotBytes}) TRY(check_not_later(ByteView(page).subspan(at), "lflctrl3", path));
-  control->is_made_ = size_bytes == kControlBytes;
+  if (size_bytes < kControlBytes) {
+    TRY(file->allocate(0, kControlBytes));
+    control->is_allocated_ = true;
+  }
   for (size_t i = 0; i < 2; ++i) {
     Result<Slot> slot = decode(ByteView(page + i * kSlotBytes, kSlotBytes));
     if (!slot.ok() || slot.value().sequence < control->sequence_) continue;
@@ -135,11 +136,6 @@ Result<std::unique_ptr<Control>> Control::open_closed(FileSystem& files, const s
 
 Status Control::reopen() {
   if (mapping_) return {};
-  if (!is_made_) {
-    TRY(files_.make_directories(directory_of(path_)));
-    TRY(TRY(files_.open(path_, OpenMode::kCreate))->allocate(0, kControlBytes));
-    is_made_ = is_allocated_ = true;
-  }
   std::unique_ptr<File> file = TRY(files_.open(path_, OpenMode::kReadWrite));
   const FileInfo info = TRY(file->info());
   if (info.size_bytes < kControlBytes) return Error(ErrorCode::kCorrupt, path_ + " has become shorter");
@@ -148,7 +144,6 @@ Status Control::reopen() {
   is_allocated_ = true;
   mapping_ = TRY(file->map(0, kControlBytes, true));
   existed_ = sequence_ != 0;  // what was stored since open() counts, too
-  if (std::exchange(is_amended_, false)) store(state_);
   return {};
 }
 

@@ -8,8 +8,6 @@
 // Names of databases come from `litefs list -names`, with the -config, -data or -url that is on the line.
 #include "tools/cli/cli_completion.h"
 
-#include "base/text.h"
-
 namespace litefs {
 namespace {
 
@@ -129,7 +127,9 @@ class CompletionScript {
   // A word of a list, with its help where the shell shows that.
   std::string choice(const std::string& word, std::string_view help) const {
     if (is_bash_) return " " + word;
-    return " \\\n        " + shell_quoted(word + ":" + std::string(help));
+    std::string out = " \\\n        '" + word + ":";
+    for (const char c : help) out += c == '\'' ? "'\\''" : std::string(1, c);
+    return out + "'";
   }
 
   std::string set_text(const std::string& name, const std::string& text) const {

@@ -9,7 +9,6 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "base/error_cause.h"
 #include "base/text_table.h"
 #include "env/clock.h"
 #include "env/file.h"
@@ -175,8 +174,7 @@ Status BlockingHttp::answer() {
   const std::string body = TRY(read_all());
   if (status == 401 && token_.empty()) {
     return Error(ErrorCode::kInvalid,
-                 shown_ + " needs a token: give -token or set " + kTokenVariable + "; 'litefs token new' makes one",
-                 ErrorCause::kNeedsToken);
+                 shown_ + " needs a token: give -token or set " + kTokenVariable + "; 'litefs token new' makes one");
   }
   const ErrorCode code = status == 404   ? ErrorCode::kNotFound
                          : status == 503 ? ErrorCode::kBusy
