@@ -5,6 +5,7 @@ cold_args = get_option('cold_optimization') == 'same' ? [] : ['-O' + get_option(
 cold_room_args = room_args + cold_args
 
 subdir('base')
+subdir('preload')
 subdir('env')
 subdir('tls')
 subdir('auth')

@@ -71,7 +71,7 @@ Result<int> path_of_uri(const UriVfs& self, std::string_view uri, int size, char
   for (const std::string_view parameter : uri_parameters(uri)) {
     if (parameter.starts_with(kUriPast)) {
       at = TRY(uri_decoded(parameter.substr(kUriPast.size())));
-    } else if (parameter != kUriOurs) {
+    } else if (parameter != kUriOurs && parameter != "uri=true") {
       return Error(ErrorCode::kInvalid, "this SQLite takes no URIs, so only the parameters 'vfs' and 'at' work");
     }
   }

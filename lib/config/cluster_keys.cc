@@ -44,6 +44,7 @@ const std::vector<ClusterKeys::Key>& ClusterKeys::keys() {
       {"durability.durable", &ClusterKeys::set_durability},
       {"durability.timeout", &ClusterKeys::set_durability},
       {"durability.on-timeout", &ClusterKeys::set_durability},
+      {"durability.at", &ClusterKeys::set_waiting_point},
       {"durability.databases", &ClusterKeys::keep_rules},
   };
   return kKeys;
@@ -192,6 +193,28 @@ Status ClusterKeys::set_durability(const std::string& key, const YamlNode& value
   return set_one(options_.durability.otherwise, key, value);
 }
 
+Status ClusterKeys::set_waiting_point(const std::string& key, const YamlNode& value) {
+  options_.durability.at_response = TRY(reader_.one_of(key, value, {"commit", "response"})) == 1;
+  return {};
+}
+
+// An election knows nothing of the backup, so there a majority must have each commit, too.
+Status ClusterKeys::finish_backup_level() {
+  DurabilityOptions& durability = options_.durability;
+  if (!durability.has_backup_level()) return {};
+  if (reader_.line_of("backup.url") == 0) return wrong("durability", "the level backup needs backup.url");
+  if (reader_.line_of("durability.at") != 0 && !durability.at_response)
+    return wrong("durability.at", "a commit cannot wait for the backup; write 'response'");
+  durability.at_response = true;
+  std::vector<Durability*> all{&durability.otherwise};
+  for (DurabilityOptions::Rule& rule : durability.rules) all.push_back(&rule.durability);
+  for (Durability* one : all) {
+    if (one->in_backup && one->falls_back) return wrong("durability", "the level backup takes no 'on-timeout: async'");
+    if (one->in_backup && options_.lease.elects()) one->level = Durability::Level::kQuorum;
+  }
+  return {};
+}
+
 Status ClusterKeys::keep_rules(const std::string& key, const YamlNode& value) {
   if (value.kind != YamlNode::Kind::kList) return wrong(key, "is a list, whose items begin with '- match: PATTERN'");
   rules_ = &value;
@@ -231,6 +254,7 @@ void ClusterKeys::finish() {
   if (!lease.elects() && !reader_.is_wrong("lease.type") && options_.durability.has_level(Durability::Level::kQuorum)) {
     reader_.report(wrong("durability", kQuorumNeedsVoters));
   }
+  reader_.report(finish_backup_level());
   if (lease.type == LeaseType::kEtcd) read_coordinator("lease.etcd");
   if (lease.type == LeaseType::kConsul) read_coordinator("lease.consul");
   // Else each node would be a primary by itself.

@@ -31,6 +31,8 @@ class ClusterKeys {
   Status set_election_timeout(const std::string& key, const YamlNode& value);
   Status keep_coordinator_key(const std::string& key, const YamlNode& value);
   Status set_durability(const std::string& key, const YamlNode& value);
+  Status set_waiting_point(const std::string& key, const YamlNode& value);
+  Status finish_backup_level();
   Status keep_rules(const std::string& key, const YamlNode& value);
 
   Result<std::vector<std::string>> list(const std::string& key, const YamlNode& value);

@@ -33,13 +33,16 @@ Durability Durability::and_also(const Durability& other) const {
 Status Durability::set(const std::string& key, const std::string& value) {
   if (key == "level") {
     if (value.starts_with("replicas:")) return set("replicas", without_spaces(value.substr(value.find(':') + 1)));
-    if (value != "async" && value != "quorum") return is_not(value, "async, quorum or 'replicas: N'");
-    level = value == "async" ? Level::kAsync : Level::kQuorum;
+    if (value != "async" && value != "quorum" && value != "backup")
+      return is_not(value, "async, quorum, backup or 'replicas: N'");
+    level = value == "quorum" ? Level::kQuorum : Level::kAsync;
+    in_backup = value == "backup";
     replicas = 0;
   } else if (key == "replicas") {
     const bool is_number = !value.empty() && value.find_first_not_of("0123456789") == std::string::npos;
     if (!is_number || value.size() > 2) return is_not(value, "a number of replicas, 0 to 99");
     level = Level::kReplicas;
+    in_backup = false;
     replicas = static_cast<uint32_t>(std::stoul(value));
   } else if (key == "durable") {
     durable = TRY(parse_bool(value));
@@ -68,10 +71,12 @@ Status Durability::set_words(const std::string& words) {
       TRY(word == "durable" ? set(word, "true") : set("level", word));
     }
   }
+  if (in_backup) return Error(ErrorCode::kInvalid, "a commit cannot wait for the backup; call litefs_backup_sync()");
   return {};
 }
 
 std::string Durability::words() const {
+  if (in_backup) return "backup, timeout=" + std::to_string(timeout_ms) + "ms";
   if (level == Level::kAsync) return "async";
   const std::string count = std::to_string(replicas);
   return (level == Level::kReplicas ? "replicas=" + count
@@ -81,11 +86,16 @@ std::string Durability::words() const {
          "ms, on-timeout=" + (falls_back ? "async" : "refuse");
 }
 
-const Durability& DurabilityOptions::of(const std::string& name) const {
+const Durability& DurabilityOptions::wanted_of(const std::string& name) const {
   for (const Rule& rule : rules) {
     if (matches_glob(rule.glob, name)) return rule.durability;
   }
   return otherwise;
+}
+
+bool DurabilityOptions::has_backup_level() const {
+  return otherwise.in_backup ||
+         std::any_of(rules.begin(), rules.end(), [](const Rule& rule) { return rule.durability.in_backup; });
 }
 
 bool DurabilityOptions::has_level(Durability::Level level) const {

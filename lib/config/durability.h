@@ -20,6 +20,7 @@ struct Durability {
   bool durable = false;  // a node counts when it has synced the record
   int64_t timeout_ms = 5000;
   bool falls_back = false;  // behind the timeout the commit succeeds as an asynchronous one
+  bool in_backup = false;   // the backup must have it, too. Only responses wait for that
 
   bool waits() const { return level == Level::kQuorum || (level == Level::kReplicas && replicas > 0); }
   // What is at least this and `other`.
@@ -39,12 +40,20 @@ struct DurabilityOptions {
   };
   Durability otherwise{};
   std::vector<Rule> rules{};  // the first that matches a database's name counts
+  bool at_response = false;   // responses wait (node/output_gate.h), and commits do not
 
-  const Durability& of(const std::string& name) const;
+  // What the database's commits have reached when they are confirmed.
+  const Durability& wanted_of(const std::string& name) const;
+  // What its commits themselves wait for.
+  Durability of(const std::string& name) const { return at_response ? Durability() : wanted_of(name); }
   bool has_level(Durability::Level level) const;
-  bool is_all_async() const {
-    return !has_level(Durability::Level::kReplicas) && !has_level(Durability::Level::kQuorum);
+  bool has_backup_level() const;
+  // Whether a confirmation needs more than this node, for any database.
+  bool wants_copies() const {
+    return has_level(Durability::Level::kReplicas) || has_level(Durability::Level::kQuorum) || has_backup_level();
   }
+  // Whether no commit waits.
+  bool is_all_async() const { return at_response || !wants_copies(); }
 };
 
 // Why a node with the static lease refuses kQuorum.

@@ -54,11 +54,20 @@ enum class HttpControl {
 };
 
 // When a command that has ended is started again.
-enum class ExecRestart { kNever, kOnFailure, kAlways };
+enum class ExecRestart {
+  kNever,
+  kOnFailure,
+  kAlways,
+  kIfKilled,  // only after SIGKILL; no key sets it
+};
+
+// The default stop-timeout of a command that runs on the primary alone. A handoff waits for so long.
+inline constexpr int64_t kPrimaryStopTimeoutMs = 10'000;
 
 struct ExecCommand {
   std::vector<std::string> argv;  // at least one
   bool if_candidate = false;      // skipped on a node with lease.candidate false
+  bool if_primary = false;        // runs while the node is the primary. Such commands are the last ones
   ExecRestart restart = ExecRestart::kNever;
   int64_t restart_delay_ms = 1000;    // the first pause; it doubles while the command keeps ending soon
   int64_t stop_timeout_ms = 300'000;  // from the signal to stop until the command is killed
@@ -68,6 +77,7 @@ struct ExecCommand {
 struct ServeOptions {
   bool is_on = false;                           // set by the command, not by a key
   bool switches_to_wal = true;                  // else a database in a rollback mode is not replicated
+  bool preloads = false;                        // applications get the preloaded library, even if no commit waits
   uint64_t wal_bytes_max = uint64_t{64} << 20;  // from here on writers wait for a checkpoint
 };
 
@@ -160,6 +170,11 @@ Result<Options> parse_options(const std::string& text, const std::string& file_n
 // With the static lease any replica can be promoted that gets everything from the primary.
 inline bool may_be_primary(const Options& options) {
   return options.lease.elects() ? options.candidate : options.filter.takes_all() && options.source_url.empty();
+}
+
+// Whether applications of `litefs serve` need the preloaded library.
+inline bool needs_preload(const Options& options) {
+  return options.program.serve.preloads || !options.durability.is_all_async();
 }
 
 // A static replica's lease.advertise-url is its primary's.

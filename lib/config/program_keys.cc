@@ -24,6 +24,7 @@ const std::vector<ProgramKeys::Key>& ProgramKeys::keys() {
       {"fuse.debug", &ProgramKeys::set_switch},
       {"fuse.passthrough", &ProgramKeys::set_passthrough},
       {"serve.switch-to-wal", &ProgramKeys::set_switch},
+      {"serve.preload", &ProgramKeys::set_switch},
       {"serve.max-wal-size", &ProgramKeys::set_wal_limit},
       {"kubernetes.primary-service", &ProgramKeys::set_primary_service},
       {"kubernetes.account-dir", &ProgramKeys::set_account_dir},
@@ -52,6 +53,7 @@ Status ProgramKeys::set_switch(const std::string& key, const YamlNode& value) {
   if (key == "skip-sync") options_.program.skip_sync = on;
   if (key == "fuse.debug") options_.program.fuse_debug = on;
   if (key == "serve.switch-to-wal") options_.program.serve.switches_to_wal = on;
+  if (key == "serve.preload") options_.program.serve.preloads = on;
   if (key == "log.timestamp") options_.log_timestamps = on;
   if (key == "log.debug") debug_ = on;
   if (key == "tracing.enabled") traces_ = on;
@@ -183,6 +185,11 @@ Status ProgramKeys::add_command(const YamlNode& item, bool is_last) {
   if (command.restart == ExecRestart::kAlways && !is_last) {
     return reader_.at(item.line, "exec.restart", "with 'always' the next command would never start; write on-failure");
   }
+  if (!command.if_primary && !options_.exec.empty() && options_.exec.back().if_primary) {
+    return reader_.at(item.line, "exec.if-primary", "items that have it must be the last ones");
+  }
+  if (command.if_primary && !seen.contains("restart")) command.restart = ExecRestart::kOnFailure;
+  if (command.if_primary && !seen.contains("stop-timeout")) command.stop_timeout_ms = kPrimaryStopTimeoutMs;
   options_.exec.push_back(std::move(command));
   return {};
 }
@@ -194,8 +201,9 @@ Status ProgramKeys::set_in_command(ExecCommand& command, const YamlNode::Entry& 
   if (entry.key == "cmd") {
     if (is_given) command.argv = TRY(reader_.parsed(key, value, split_words));
     if (command.argv.empty()) return reader_.at(entry.line, key, "is empty");
-  } else if (entry.key == "if-candidate") {
-    if (is_given) command.if_candidate = TRY(reader_.parsed(key, value, parse_bool));
+  } else if (entry.key == "if-candidate" || entry.key == "if-primary") {
+    bool& is_on = entry.key == "if-primary" ? command.if_primary : command.if_candidate;
+    if (is_given) is_on = TRY(reader_.parsed(key, value, parse_bool));
   } else if (entry.key == "restart") {
     if (!is_given) return {};
     command.restart = static_cast<ExecRestart>(TRY(reader_.one_of(key, value, {"no", "on-failure", "always"})));
@@ -205,7 +213,7 @@ Status ProgramKeys::set_in_command(ExecCommand& command, const YamlNode::Entry& 
     if (ms < 10) return reader_.at(entry.line, key, "is under 10ms");
   } else {
     return reader_.at(entry.line, key,
-                      "no such key; an item has cmd, if-candidate, restart, restart-delay and stop-timeout");
+                      "no such key; an item has cmd, if-candidate, if-primary, restart, restart-delay and stop-timeout");
   }
   return {};
 }

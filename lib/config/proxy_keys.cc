@@ -53,6 +53,7 @@ const std::vector<ProxyKeys::Key>& ProxyKeys::keys() {
       {"proxy.passthrough", &ProxyKeys::set_list<&ProxyOptions::passthrough>},
       {"proxy.always-forward", &ProxyKeys::set_list<&ProxyOptions::always_forward>},
       {"proxy.fly-replay", &ProxyKeys::set_switch<&ProxyOptions::fly_replay>},
+      {"proxy.standby", &ProxyKeys::set_switch<&ProxyOptions::standby>},
       {"proxy.debug", &ProxyKeys::set_switch<&ProxyOptions::debug>},
       {"proxy.max-connections", &ProxyKeys::set_connections},
       {"proxy.max-lag", &ProxyKeys::set_time<&ProxyOptions::lag_max_ms>},
@@ -89,7 +90,8 @@ Status ProxyKeys::finish() {
       (proxy.target.port == proxy.listen.port && is_here(proxy.target.host) && is_here(proxy.listen.host))) {
     return wrong("proxy.target", "is the proxy itself; the application needs a port of its own");
   }
-  if (proxy.databases.empty()) {
+  if (reader_.line_of("proxy.standby") == 0) proxy.standby = !options_.exec.empty() && options_.exec.back().if_primary;
+  if (proxy.databases.empty() && !proxy.standby) {
     return as_missing(wrong("proxy.db", "is missing; it names the databases for which reads wait, as app.db or \"*\""));
   }
   for (std::string& name : proxy.databases) {

@@ -16,6 +16,7 @@ struct ProxyOptions {
   std::vector<std::string> passthrough{};
   std::vector<std::string> always_forward{};
   size_t connections_max = 4096;
+  bool standby = false;  // the application runs on the primary alone
   bool fly_replay = false;
   bool debug = false;
 

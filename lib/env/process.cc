@@ -243,6 +243,14 @@ Result<bool> has_exclusive_lock_in(int descriptor, pid_t process, off_t start, o
 
 }  // namespace
 
+bool has_mapped(int pid, const std::string& name) {
+  std::ifstream maps("/proc/" + std::to_string(pid) + "/maps");
+  for (std::string line; std::getline(maps, line);) {
+    if (line.find("/" + name) != std::string::npos) return true;
+  }
+  return false;
+}
+
 Result<bool> has_exclusive_lock(int descriptor, pid_t process) {
   return has_exclusive_lock_in(descriptor, process, 0, kFileEnd);
 }

@@ -72,6 +72,9 @@ bool has_locked(const OpenFile& file, uint64_t first, uint64_t last);
 // left out.
 std::vector<ProcessName> processes_with_open(const std::vector<std::string>& paths);
 
+// Whether that process has mapped a file of this name.
+bool has_mapped(int pid, const std::string& name);
+
 // Whether that process keeps others from reading some of the file by a POSIX lock, whoever else does so elsewhere in
 // it.
 Result<bool> has_exclusive_lock(int descriptor, pid_t process);

@@ -11,6 +11,7 @@ node_sources = files(
   'housekeeper.cc',
   'local_server.cc',
   'node.cc',
+  'output_gate.cc',
   'primary_repair.cc',
   'readiness.cc',
   'scrubber.cc',

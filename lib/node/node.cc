@@ -110,7 +110,7 @@ Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, c
     TRY(environment.files.remove_if_there(options.data_dir + "/" + kIpcSocketName));
   }
   // Only `litefs serve` keeps these up to date.
-  for (const char* name : {"/db/.primary", "/db/.role", "/db/.lag"}) {
+  for (const char* name : {"/db/.primary", "/db/.role", "/db/.lag", "/db/.commit.sock"}) {
     if (!options.program.serve.is_on)
       static_cast<void>(environment.files.remove_if_there(options.data_dir + name).ok());
   }
@@ -156,7 +156,10 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
                     }}),
       databases_(
           env_, options_.lease.elects(), store_, commits_,
-          [this](const std::shared_ptr<Database>& database) { begins_capture(database); },
+          [this](const std::shared_ptr<Database>& database) {
+            if (FrontEnd* files = front_end(); files && database->exists()) files->begins_capture(database);
+            poller_->follow(database);
+          },
           [this] {
             FrontEnd* const files = front_end();
             const Status followed = files ? files->catch_up_with("") : Status();
@@ -200,6 +203,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   const RoleParts parts{env_,    options_,       *node_file_, store_,     reserve_, {*loop_, workers_},
                         access_, *primary_role_, *server_,    followers_, commits_, databases_};
   TRY(make_roles(parts));
+  outputs_ = std::make_unique<OutputGate>(parts, relay_);
   starter_ = std::make_unique<DatabaseStarter>(phase_, parts, *dead_mounts_, live_);
   reporter_ = std::make_unique<StatusReporter>(relay_, parts, *roles_, address_check_);
   housekeeper_ = std::make_unique<Housekeeper>(
@@ -289,11 +293,6 @@ void Node::become_ready() {
   watchers().tell([](NodeWatcher& watcher) { watcher.role_changed(); });
 }
 
-void Node::begins_capture(const std::shared_ptr<Database>& database) {
-  if (FrontEnd* front_end = this->front_end(); front_end && database->exists()) front_end->begins_capture(database);
-  poller_->follow(database);
-}
-
 void Node::stop() {
   if (phase_.is_stopping.exchange(true)) return;
   if (loop_thread_) {
@@ -305,6 +304,7 @@ void Node::stop() {
     if (options_.fuse_dir.empty()) housekeeper_->take_removals();
     requests_->stop();
     roles_->stop();
+    outputs_->stop();
     if (role() == NodeRole::kPrimary) send_rest(env_.runtime, store_, access_, *server_);
     if (env_.backup) env_.backup->finish();
     access_.run([this] { housekeeper_->stop(); });

@@ -42,6 +42,7 @@
 #include "node/failover/role_requests.h"
 #include "node/housekeeper.h"
 #include "node/local_server.h"
+#include "node/output_gate.h"
 #include "node/primary/tail_poller.h"
 #include "node/scrubber.h"
 #include "node/status_reporter.h"
@@ -100,6 +101,7 @@ class Node {
   bool may_capture() const { return databases_.may_capture(); }
   bool was_primary() const { return was_primary_; }
   CommitGate& commits() { return commits_; }
+  OutputGate& outputs() { return *outputs_; }
   RoleRequests& requests() { return *requests_; }
   bool is_stopping() const { return phase_.is_stopping; }
   // What lease.candidate says, whatever a promotion has made of the node since.
@@ -147,7 +149,6 @@ class Node {
   Status note_mount(bool writable) {
     return reserve_.lend([&] { return dead_mounts_->add(mounted_device_, !writable); });
   }
-  void begins_capture(const std::shared_ptr<Database>& database);
 
   const NodeEnvironment env_;
   const Options options_;
@@ -186,6 +187,7 @@ class Node {
   std::unique_ptr<DatabaseStarter> starter_;
   std::unique_ptr<DatabaseCatalog> catalog_;
   std::unique_ptr<StatusReporter> reporter_;
+  std::unique_ptr<OutputGate> outputs_;
 };
 
 }  // namespace litefs

@@ -3,6 +3,7 @@
 #include "litefs/litefs.h"
 #include "node/core/backup_control.h"
 #include "node/core/version.h"
+#include "node/status/loss.h"
 
 namespace litefs {
 namespace {
@@ -139,12 +140,16 @@ NodeStatus StatusReporter::status_on_loop() {
 }
 
 LeaseStatus StatusReporter::lease_status() {
+  const DurabilityOptions& durability = parts_.options.durability;
+  FrontEnd* const front_end = relay_.front_end();
   return {.type = parts_.options.lease.type,
           .holder = roles_.lease_state().holder.value_or(LeasePeer()),
-          .durability = parts_.options.durability.otherwise.words(),
+          .durability = durability.otherwise.words() + (durability.at_response ? ", at=response" : ""),
           .members = roles_.members(),
-          .unknown_outcomes = parts_.gate.unknown_outcomes(),
-          .fallbacks = parts_.gate.fallbacks()};
+          .unknown_outcomes = parts_.gate.counts().unknown_outcomes,
+          .fallbacks = parts_.gate.counts().fallbacks,
+          .can_lose = what_can_be_lost(parts_.options),
+          .unguarded_writers = front_end ? front_end->unguarded_writers() : std::vector<std::string>()};
 }
 
 void StatusReporter::add_databases(NodeStatus& status, const std::vector<std::shared_ptr<Database>>& databases,

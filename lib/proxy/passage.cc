@@ -4,7 +4,8 @@
 // 3. The request is sent. A node that is not the primary says so, which leads back to 2; a long body waits for that
 //    node's "100 Continue", and a body that the client holds back for the application's. After any other failure only
 //    a read goes back to 2, once.
-// 4. The response to a write is held until its cookie is made, on the node whose application has answered.
+// 4. On the node whose application has answered, the response to a write is held until its cookie is made. With
+//    durability.at: response, each part of any response is held until it has passed the output gate.
 // 5. The response is passed on. A failure from here on cuts the client's connection.
 #include "proxy/passage.h"
 
@@ -36,6 +37,19 @@ ResponseHead not_primary_response() {
   return {.status = 421, .headers = {{{kNotPrimaryHeader, "1"}, {"Content-Length", "0"}}}};
 }
 
+ProxyParts::~ProxyParts() {
+  MutexLock lock(door->mutex);
+  door->is_open = false;
+}
+
+void ProxyParts::wait_for_output(OutputGate::Stamp since, OutputGate::Done done) {
+  const auto on_loop = [door = door, &loop = loop, done = std::move(done)](const Status& waited) {
+    MutexLock lock(door->mutex);
+    if (door->is_open) loop.post([done, waited] { done(waited); });
+  };
+  node.outputs().wait(since, on_loop, {});
+}
+
 Passage::Passage(ProxyParts& parts, HttpExchangePtr exchange, Kind kind, From from)
     : parts_(parts),
       exchange_(std::move(exchange)),
@@ -62,7 +76,7 @@ void Passage::start() {
 
 void Passage::route() {
   if (kind_ == Kind::kPassthrough) return use(parts_.application);
-  if (kind_ == Kind::kWrite || parts_.stage != ProxyStage::kServing) return route_to_primary();
+  if (kind_ == Kind::kWrite || parts_.options.standby || parts_.stage != ProxyStage::kServing) return route_to_primary();
   const ReadPlace place = parts_.positions.place_of_read(cookie_);
   if (place.kind == ReadPlace::Kind::kHere) return use(parts_.application);
   if (place.kind == ReadPlace::Kind::kPrimary || has_waited_for_position()) return route_to_primary();
@@ -84,10 +98,11 @@ bool Passage::has_waited_for_position() {
 
 void Passage::route_to_primary() {
   // Taken before the look at the role, so that no handoff can come between the two.
-  RequestGate::Ticket ticket = kind_ == Kind::kWrite ? parts_.writes.enter() : nullptr;
+  const bool needs_ticket = kind_ == Kind::kWrite || parts_.options.standby;
+  RequestGate::Ticket ticket = needs_ticket ? parts_.writes.enter() : nullptr;
   if (parts_.stage != ProxyStage::kClosed && parts_.positions.is_on_primary()) {
     const bool is_serving = parts_.stage == ProxyStage::kServing;
-    if (is_serving && (ticket || kind_ != Kind::kWrite)) return use(parts_.application, std::move(ticket));
+    if (is_serving && (ticket || !needs_ticket)) return use(parts_.application, std::move(ticket));
     // Also another node's request waits here: sent back, it would use up its time for finding a primary.
     release_upstream();
     return wait_for(is_serving ? Awaited::kGate : Awaited::kHandoff);
@@ -160,8 +175,8 @@ void Passage::look_again_and_again() {
 void Passage::watch_primary() {
   if (parts_.stage == ProxyStage::kClosed) return;  // the node follows nobody any more
   if (primary_of(parts_.node) == upstream_->destination() && !parts_.node.primary_hostname().empty()) {
-    primary_seen_ms_ = parts_.loop.now_ms();
-  } else if (parts_.loop.now_ms() - primary_seen_ms_ > parts_.options.primary_wait_ms) {
+    sent_.primary_seen_ms = parts_.loop.now_ms();
+  } else if (parts_.loop.now_ms() - sent_.primary_seen_ms > parts_.options.primary_wait_ms) {
     upstream_failed(Error(ErrorCode::kTimedOut, "that node is not the primary any more, and has not answered"));
   }
 }
@@ -171,10 +186,11 @@ void Passage::send(RequestGate::Ticket ticket) {
   if (parts_.options.debug) trace(is_node ? "goes to the primary" : "goes to the application");
   phase_ = Phase::kSent;
   watch_.reset();
-  sent_ms_ = primary_seen_ms_ = parts_.loop.now_ms();
+  sent_ = {.at_ms = parts_.loop.now_ms(), .primary_seen_ms = parts_.loop.now_ms()};
+  if (!is_node) sent_.stamp = parts_.node.outputs().stamp();
   if (!is_node) in_application_.emplace(parts_, std::move(ticket));
   is_node ? look_again_and_again() : timer_.reset();
-  if (kind_ == Kind::kWrite) move_count_ = parts_.positions.move_count();
+  if (kind_ == Kind::kWrite) sent_.move_count = parts_.positions.move_count();
   if (client_asks_first_ || (is_node && !keeps_body_)) return send_head_and_ask();
   // See response_ended(). Not with a long body: the close would come in its midst, and destroy an early answer.
   const bool is_last = !is_node && !kept_body_.empty() && !request_.wants_upgrade;
@@ -224,10 +240,11 @@ void Passage::upstream_failed(const Error& error) {
   const bool is_node = upstream->destination().is_node;
   last_failure_ = upstream->destination().address + ": " + error.message();
   in_application_.reset();
+  held_.clear();
   if (!is_node && phase_ == Phase::kSent) timer_.reset();
   if (phase_ == Phase::kUnsent) return wait_for(is_node ? Awaited::kPrimary : Awaited::kApplication);
   const bool is_harmless = kind_ != Kind::kWrite && (request_.method == "GET" || request_.method == "HEAD");
-  if (phase_ == Phase::kSent && is_harmless && !is_streaming_ && (is_node || upstream->may_have_been_stale()) &&
+  if (phase_ == Phase::kSent && is_harmless && !is_streaming_ && (is_node || parts_.options.standby || upstream->may_have_been_stale()) &&
       !std::exchange(is_repeated_, true)) {
     phase_ = Phase::kUnsent;
     return route();
@@ -253,7 +270,7 @@ void Passage::response_began(ResponseHead head, BodyLength body_bytes) {
     phase_ = Phase::kUnsent;
     // A primary that stops keeps a request until it has handed off. That time does not count.
     const auto since = waiting_since_ms_.find(Awaited::kPrimary);
-    if (since != waiting_since_ms_.end()) since->second += parts_.loop.now_ms() - sent_ms_;
+    if (since != waiting_since_ms_.end()) since->second += parts_.loop.now_ms() - sent_.at_ms;
     return upstream_failed(Error(ErrorCode::kReadOnly, "that node is not the primary"));
   }
   phase_ = Phase::kAnswered;
@@ -267,38 +284,74 @@ void Passage::response_began(ResponseHead head, BodyLength body_bytes) {
     exchange_->set_endless();
     in_application_.reset();
   }
-  if (is_node || kind_ != Kind::kWrite) return begin_response(std::move(head), body_bytes);
-  held_ = Held{std::move(head), body_bytes};
-  upstream_->stream().pause_reading();
-  parts_.positions.cookie_after(move_count_, cookie_, [weak = weak_from_this()](const WriteCookie& cookie) {
-    if (const auto self = weak.lock()) self->release_held(cookie);
+  sent_.awaits_cookie = !is_node && kind_ == Kind::kWrite && !parts_.options.standby;
+  pass_on({.head = std::move(head), .body_bytes = body_bytes});
+  if (!sent_.awaits_cookie) return;
+  parts_.positions.cookie_after(sent_.move_count, cookie_, [weak = weak_from_this()](const WriteCookie& cookie) {
+    const auto self = weak.lock();
+    if (!self || !self->held_.head()) return;
+    cookie.set_in_response(self->held_.head()->headers);
+    self->sent_.awaits_cookie = false;
+    self->release_held();
   });
-}
-
-void Passage::release_held(const WriteCookie& cookie) {
-  Held held = *std::exchange(held_, std::nullopt);
-  cookie.set_in_response(held.head.headers);
-  begin_response(std::move(held.head), held.body_bytes);
-  exchange_->write(held.body);
-  if (held.has_ended) exchange_->end();
-}
-
-void Passage::begin_response(ResponseHead head, BodyLength body_bytes) {
-  exchange_->begin(std::move(head), body_bytes);
-  exchange_->on_drained([this] {
-    if (upstream_) upstream_->stream().resume_reading();
-  });
-  if (is_tunnel_) stream_body(false);
 }
 
 void Passage::response_part(ByteView part) {
-  if (held_) return ByteWriter(held_->body).bytes(part);
+  if (!held_.is_empty() || (sent_.stamp && parts_.gates(*sent_.stamp))) {
+    return pass_on({.body = Bytes(part.begin(), part.end())});
+  }
   exchange_->write(part);
   if (exchange_->queued_bytes() > kQueuedBytesMax) upstream_->stream().pause_reading();
 }
 
+// A part may tell of any commit before it, so each one waits by itself.
+void Passage::pass_on(HeldResponse::Part part) {
+  const uint64_t number = held_.add(std::move(part));
+  if (upstream_ && held_.size_bytes() > kHeldBytesMax) upstream_->stream().pause_reading();
+  if (!sent_.stamp || !parts_.gates(*sent_.stamp)) return output_waited(number, {});
+  parts_.wait_for_output(*sent_.stamp, [weak = weak_from_this(), number](const Status& waited) {
+    if (const auto self = weak.lock()) self->output_waited(number, waited);
+  });
+}
+
+void Passage::output_waited(uint64_t number, const Status& waited) {
+  if (!held_.holds(number) || exchange_->is_over()) return;
+  if (waited.ok()) {
+    held_.allow(number);
+    return release_held();
+  }
+  held_.clear();
+  release_upstream();
+  in_application_.reset();
+  const bool is_harmless = kind_ != Kind::kWrite && (request_.method == "GET" || request_.method == "HEAD");
+  if (is_harmless && waited.error().code() == ErrorCode::kReadOnly && !exchange_->has_begun() && !is_streaming_ &&
+      !std::exchange(is_repeated_, true)) {
+    phase_ = Phase::kUnsent;
+    is_tunnel_ = false;
+    return route();
+  }
+  fail(502, "Proxy error: the response is not confirmed; the request may have been carried out",
+       waited.error().message());
+}
+
+void Passage::release_held() {
+  while (std::optional<HeldResponse::Part> part = sent_.awaits_cookie ? std::nullopt : held_.take()) {
+    if (part->head) {
+      exchange_->begin(std::move(*part->head), part->body_bytes);
+      exchange_->on_drained([this] { release_held(); });
+      if (is_tunnel_) stream_body(false);
+    }
+    if (!part->body.empty()) exchange_->write(part->body);
+    if (!part->is_end) continue;
+    if (in_application_) in_application_->allow_handoff();
+    return exchange_->end();
+  }
+  if (!upstream_) return;
+  const bool has_room = held_.size_bytes() <= kHeldBytesMax && exchange_->queued_bytes() <= kQueuedBytesMax;
+  has_room ? upstream_->stream().resume_reading() : upstream_->stream().pause_reading();
+}
+
 void Passage::response_ended() {
-  if (in_application_) in_application_->allow_handoff();
   std::shared_ptr<Upstream> upstream = release_upstream();
   // Some applications send a body for HEAD, a moment later. Some take a body that they do not read for a further
   // request, whose answer would go to the next client.
@@ -306,8 +359,7 @@ void Passage::response_ended() {
                                   (request_.body_bytes != 0u && !upstream->destination().is_node);
   const bool is_wanted = parts_.stage == ProxyStage::kServing || upstream->destination().is_node;
   if (is_sent_whole_ && !may_be_out_of_step && is_wanted) parts_.pool.give_back(std::move(upstream));
-  if (!held_) return exchange_->end();
-  held_->has_ended = true;
+  pass_on({.is_end = true});
 }
 
 // The client is not told the detail, which has the cluster's addresses and names.

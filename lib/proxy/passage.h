@@ -5,6 +5,7 @@
 #include "base/repeat_log.h"
 #include "http/exchange.h"
 #include "node/core/request_gate.h"
+#include "proxy/held_response.h"
 #include "proxy/positions.h"
 #include "proxy/upstream.h"
 
@@ -19,11 +20,25 @@ ResponseHead not_primary_response();
 // What all requests share.
 struct ProxyParts {
   ProxyParts(Node& its_node, EventLoop& its_loop) : node(its_node), loop(its_loop) {}
+  ~ProxyParts();
+
+  // Whether what the application answers now has to wait, to a request that it got at the stamp.
+  bool gates(OutputGate::Stamp since) { return waits_at_response && !node.outputs().stayed_replica(since); }
+  // OutputGate::wait(). `done` is called in a later turn of the loop.
+  void wait_for_output(OutputGate::Stamp since, OutputGate::Done done);
+
+  // Lets the gate's threads answer after the proxy has ended.
+  struct Door {
+    Mutex mutex;
+    bool is_open GUARDED_BY(mutex) = true;
+  };
 
   Node& node;
   EventLoop& loop;
   const ProxyOptions& options = node.options().proxy;
   const Log& log = node.environment().log;
+  const bool waits_at_response = node.options().durability.at_response && node.options().durability.wants_copies();
+  const std::shared_ptr<Door> door = std::make_shared<Door>();
   RequestGate& writes = *node.environment().proxied_writes;
   const Destination application{options.target.text()};
   RepeatLog repeats{log};
@@ -65,18 +80,13 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
     std::string database;  // empty: only the node's role
     DatabaseWaits::Wait wait;
   };
-  // What has come of a response while its cookie is being made: at most one read from the socket.
-  struct Held {
-    ResponseHead head;
-    BodyLength body_bytes;
-    Bytes body{};
-    bool has_ended = false;
-  };
 
   // A body up to this length is read before the request is sent, and kept, so that it can be sent to another primary.
   static constexpr size_t kKeptBodyBytesMax = 64u << 10;
   // With so much queued for one side, the other side is not read.
   static constexpr size_t kQueuedBytesMax = 64u << 10;
+  // Likewise with so much of a response that waits. It passes in one round trip to the replicas.
+  static constexpr size_t kHeldBytesMax = 1u << 20;
   // Nothing tells of a port that begins to listen.
   static constexpr int64_t kLookEveryMs = 50;
   // Not every application answers "Expect: 100-continue".
@@ -93,8 +103,9 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   void send_head_and_ask();
   void stream_body(bool is_chunked);
   std::shared_ptr<Upstream> release_upstream();
-  void release_held(const WriteCookie& cookie);
-  void begin_response(ResponseHead head, BodyLength body_bytes);
+  void pass_on(HeldResponse::Part part);
+  void output_waited(uint64_t number, const Status& waited);
+  void release_held();
   void fail(int status, const std::string& line, const std::string& detail);
   void trace(const std::string& step);
 
@@ -121,11 +132,17 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   std::optional<Watch> watch_;
   std::map<Awaited, int64_t> waiting_since_ms_;
   std::string last_failure_;
-  int64_t sent_ms_ = 0;
-  int64_t primary_seen_ms_ = 0;
-  uint64_t move_count_ = 0;
+  // Of the last time that the request was sent.
+  struct Sent {
+    int64_t at_ms = 0;
+    int64_t primary_seen_ms = 0;
+    uint64_t move_count = 0;
+    std::optional<OutputGate::Stamp> stamp{};  // nothing: it went to another node
+    bool awaits_cookie = false;
+  };
+  Sent sent_;
   std::optional<InApplication> in_application_;
-  std::optional<Held> held_;
+  HeldResponse held_;
   bool is_streaming_ = false;  // the request's body, which then cannot be sent again
   bool is_sent_whole_ = false;
   bool is_tunnel_ = false;

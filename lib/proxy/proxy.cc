@@ -148,7 +148,7 @@ void LoopProxy::handle(const HttpExchangePtr& exchange, Passage::From from) {
   const std::string path = request.path();
   const bool reads = request.method == "GET" || request.method == "HEAD";
   Passage::Kind kind = Passage::Kind::kWrite;
-  if (from == Passage::From::kClient && matches_path(options_.passthrough, path)) {
+  if (from == Passage::From::kClient && !options_.standby && matches_path(options_.passthrough, path)) {
     kind = Passage::Kind::kPassthrough;
   } else if (reads && path == "/litefs/health") {
     return answer_health(exchange);
@@ -174,6 +174,7 @@ std::string LoopProxy::why_unhealthy(bool application_listens) {
   const bool lags = options_.lag_max_ms > 0 && node_.lag_ms().value_or(INT64_MAX) > options_.lag_max_ms;
   if (lags) return "Replication lag exceeded";
   if (!check_ready(node_).ok()) return "Node not ready";
+  if (options_.standby && node_.role() != NodeRole::kPrimary) return "";
   if (loop_->now_ms() < crash_loop_until_ms_) return "Application keeps crashing";
   return application_listens ? "" : "Application not listening";
 }

@@ -64,6 +64,32 @@ void FileFollower::look_at(const std::string& name) {
   if (entry->second.is_running) entry->second.is_asked_again = true;
 }
 
+void FileFollower::look_at_blank_files() {
+  std::set<std::string> blank;
+  {
+    MutexLock lock(mutex_);
+    blank = blank_;
+  }
+  for (const std::string& name : blank) {
+    const Result<FileInfo> now = env_.files.info(node_.options().data_dir + "/db/" + name);
+    if (!now.ok() || now.value().size_bytes != 0) look_at(name);
+  }
+}
+
+// SQLite may write a new database's first page last.
+void FileFollower::note_if_blank(const std::string& name) {
+  const std::string path = node_.options().data_dir + "/db/" + name;
+  const Result<FileInfo> info = env_.files.info(path);
+  uint8_t first[16] = {};
+  bool is_blank = info.ok() && S_ISREG(info.value().mode);
+  if (is_blank && info.value().size_bytes != 0) {
+    const Result<std::unique_ptr<File>> file = env_.files.open(path, OpenMode::kReadOnly);
+    is_blank = file.ok() && file.value()->read_at(0, first).ok() && std::ranges::count(first, 0) == std::ssize(first);
+  }
+  MutexLock lock(mutex_);
+  is_blank ? void(blank_.insert(name)) : void(blank_.erase(name));
+}
+
 void FileFollower::set_due(const std::string& name, Pending& pending, Runtime::TimePoint due) {
   queue_.erase({pending.due, name});
   pending.due = due;
@@ -162,8 +188,12 @@ void FileFollower::finish(const std::string& name, const Status& looked, bool wa
 Status FileFollower::look(const std::string& name, bool is_patient) {
   std::shared_ptr<Database> database = node_.store().find(name);
   if (!database || (database->state() == DatabaseState::kReady && !database->exists())) {
+    note_if_blank(name);
     if (!TRY(has_database_file(name))) return {};
     TRY(check_database_name(name));
+  } else {
+    MutexLock lock(mutex_);
+    blank_.erase(name);
   }
   if (database && database->state() == DatabaseState::kStopped) {
     followed_(database);

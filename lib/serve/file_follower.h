@@ -29,6 +29,8 @@ class FileFollower {
   void stop();
   // Only notes and wakes.
   void look_at(const std::string& name);
+  // Notes the files that had no content at the last look, and have been written since. That raises no event.
+  void look_at_blank_files();
   // Looks at once at all that is noted, and waits for that until the deadline. A file that is reported as not
   // replicated is left out, but for a primary's last chance: then each file is tried again and again for a moment.
   void flush(Runtime::TimePoint deadline, bool is_last_chance);
@@ -52,6 +54,7 @@ class FileFollower {
   Status look(const std::string& name, bool is_patient);
   // An error: it is a database, or seems to be one, and cannot be replicated.
   Result<bool> has_database_file(const std::string& name);
+  void note_if_blank(const std::string& name);
   Result<bool> refuse_link(const std::string& path);
 
   Node& node_;
@@ -62,6 +65,7 @@ class FileFollower {
   CondVar looked_;
   std::map<std::string, Pending> pending_ GUARDED_BY(mutex_);
   std::set<std::pair<Runtime::TimePoint, std::string>> queue_ GUARDED_BY(mutex_);  // those that are not running
+  std::set<std::string> blank_ GUARDED_BY(mutex_);                                 // at their last look
   size_t awaited_ GUARDED_BY(mutex_) = 0;
   std::optional<Runtime::TimePoint> retries_until_ GUARDED_BY(mutex_);  // set by the first flush of a last chance
   bool is_stopping_ GUARDED_BY(mutex_) = false;

@@ -36,6 +36,7 @@ Result<std::unique_ptr<PlainFrontEnd>> PlainFrontEnd::start(Node& node) {
   follower.start();
   self->watcher_->start();
   self->is_following_ = true;
+  TRY(self->commits_.start());
   node.environment().log.info("serving plain files").kv("directory", node.options().data_dir + "/db");
   return self;
 }
@@ -47,6 +48,7 @@ PlainFrontEnd::~PlainFrontEnd() {  // NOLINT(bugprone-exception-escape): only fo
 }
 
 void PlainFrontEnd::stop() {
+  commits_.stop();
   if (watcher_) watcher_->stop();
   follower_.stop();
   checkpoints_.stop();
@@ -83,6 +85,7 @@ Status PlainFrontEnd::catch_up_with(const std::string& name) {
   const Runtime::TimePoint deadline =
       node_.environment().runtime.now() + (node_.is_stopping() ? kCatchUpAtStopMax : kCatchUpMax);
   const bool has_all_events = watcher_->flush(deadline);
+  follower_.look_at_blank_files();
   follower_.flush(deadline, node_.is_stopping() && node_.is_primary());
   if (!has_all_events) return Error(ErrorCode::kBusy, "the node is still looking through its directory");
   return follower_.check_followed(name);

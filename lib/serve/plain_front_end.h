@@ -1,7 +1,7 @@
 // The front end of a node whose applications open the real files in DATA/db with their own SQLite.
 //
-// Applications neither ask nor tell the node anything. It finds their databases by watching the directory, and shares
-// the files with them by SQLite's own locks (docs/internals/serve.md).
+// Without the preloaded library, applications tell the node nothing. It finds their databases by watching the
+// directory, and shares the files with them by SQLite's own locks (docs/internals/serve.md).
 //
 // Thread rule: start() and stop() by the thread that made the node; the node calls the rest from any thread.
 #pragma once
@@ -11,6 +11,7 @@
 #include <string>
 
 #include "serve/checkpoint_scheduler.h"
+#include "serve/commit_server.h"
 #include "serve/file_follower.h"
 #include "serve/status_files.h"
 #include "serve/tree_watcher.h"
@@ -43,6 +44,7 @@ class PlainFrontEnd final : private FrontEnd {
   void catch_up() override { (void)catch_up_with(""); }
   Status catch_up_with(const std::string& name) override;
   std::map<std::string, std::string> unreplicated() override { return follower_.unreplicated(); }
+  std::vector<std::string> unguarded_writers() override { return commits_.unguarded_writers(); }
 
   Node& node_;
   const std::string root_;
@@ -51,6 +53,7 @@ class PlainFrontEnd final : private FrontEnd {
   FileFollower follower_;
   std::unique_ptr<TreeWatcher> watcher_;
   std::atomic<bool> is_following_{false};  // the threads of these two run
+  CommitServer commits_{node_, *this};
 };
 
 }  // namespace litefs

@@ -87,18 +87,22 @@ void TreeWatcher::run() {
   for (;;) {
     if (has_lost_track_ || env_.runtime.now() >= next_scan_) scan_all(std::exchange(has_lost_track_, false));
     uint64_t ticket = 0;
+    bool lacks_watches = false;
     auto pause = std::chrono::ceil<std::chrono::milliseconds>(next_scan_ - env_.runtime.now());
     {
       MutexLock lock(mutex_);
       if (is_stopping_) return;
       ticket = flushes_asked_;
       if (ticket != flushes_done_) pause = {};
+      lacks_watches = told_of_limit_ && ticket != flushes_done_;
     }
+    if (lacks_watches) scan_all(false);
     std::set<std::string> names;
     const std::vector<DirectoryWatch::Event> events =
         watch_->wait(static_cast<int>(std::max<int64_t>(0, pause.count())));
     for (const DirectoryWatch::Event& event : events) take(event, names);
     for (const std::string& name : names) changed_(name);
+    if (has_lost_track_) continue;  // a flush waits for the scan
     {
       MutexLock lock(mutex_);
       if (std::exchange(flushes_done_, ticket) != ticket) flushed_.notify_all();

@@ -27,6 +27,13 @@ class CommitFrameWatch {
   std::atomic<uint64_t> header_offset_{0};  // 0: the last write was no commit frame's header
 };
 
+// The header of a commit frame that its writer keeps in memory until the commit is accepted. So no crash leaves a
+// commit in the WAL that the node has not taken.
+struct WithheldHeader {
+  uint64_t offset_bytes = 0;  // 0: there is none
+  std::array<uint8_t, kWalFrameHeaderBytes> bytes{};
+};
+
 // Written over the header of a commit frame that is refused, while its writer has the lock. Else the next recovery of
 // the WAL would find the transaction.
 inline constexpr std::array<uint8_t, kWalFrameHeaderBytes> kSpoiledFrameHeader{};

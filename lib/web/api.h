@@ -32,12 +32,14 @@ class Api {
   };
   static const Route kRoutes[];
   static constexpr size_t kRoleRequestsMax = 8;
+  static constexpr size_t kSyncsMax = 1024;
 
   void dispatch(const HttpExchangePtr& exchange, const Route& route, const Caller& caller);
   Status check_may_control(HttpExchange& exchange, const Route& route) const;
   Status info(HttpExchange& exchange);
   Status readiness(HttpExchange& exchange);
   Status status(const HttpExchangePtr& exchange);
+  Status sync(const HttpExchangePtr& exchange);
   Status promote(const HttpExchangePtr& exchange);
   Status hand_off(const HttpExchangePtr& exchange);
   Result<std::function<void(Result<std::string>)>> begin_role_request(const HttpExchangePtr& exchange,
@@ -53,6 +55,7 @@ class Api {
   Transfers transfers_;
   BackupApi backup_;
   size_t role_requests_ = 0;  // that are under way
+  size_t syncs_ = 0;          // likewise
   std::atomic<bool> is_winding_down_{false};
 };
 

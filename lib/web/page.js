@@ -137,7 +137,7 @@ function showCluster() {
   const {lease, epoch, security} = overview;
   // Nodes name each other with http://, whether they have TLS or not.
   const link = url => security.tls === "off" ? url : url.replace("http://", "https://");
-  set($("lease"), facts(`${lease.type} lease`, `epoch ${epoch}`, `durability ${lease.durability}`));
+  set($("lease"), facts(`${lease.type} lease`, `epoch ${epoch}`, `durability ${lease.durability}`, lease.can_lose));
   setList($("nodes"), "node", [...nodes.values()].sort((a, b) => a.name.localeCompare(b.name)).map(node => ({
     name: {text: node.name, href: !node.isSelf && /^https?:\/\//.test(node.url) ? link(node.url) : null},
     role: badge(node.role),

@@ -26,7 +26,7 @@ from support.minio import Minio
 from support.node import TOP, request, until
 
 DEPLOY = TOP / "examples/deploy"
-FOR_A_MOUNT = "user: 65532:65532\ndurability: {level: quorum}\n"
+FOR_A_MOUNT = "user: 65532:65532\n"
 
 
 def find_compose():
@@ -240,11 +240,12 @@ class Single(Deployment):
         for words in commands_of("docs/deploy/single-container.md", "docker exec notes (.*?)"):
             self.succeed(node, *(word.replace("10m ago", "now") for word in words))
         self.assert_encrypted(node)
+        self.write(node, "just-confirmed")
         node.kill()
 
         node = self.run_new(PORT="9000")
         node.port = 9000
-        self.assertRegex(self.page(node), "(?s)before-the-kill.*before-the-stop")
+        self.assertRegex(self.page(node), "(?s)just-confirmed.*before-the-kill.*before-the-stop")
 
     def test_with_a_wrong_key_the_application_does_not_start(self):
         node = self.run_new()
@@ -260,8 +261,7 @@ class Single(Deployment):
         self.sync_backup(old)
         new = self.run_new(22)
         self.assertIn("before-the-deploy", self.page(new))
-        until(lambda: self.post(old, "too-late") == 503)
-        self.assertIn("before-the-deploy", self.page(old))
+        self.assertIn(until(lambda: self.post(old, "too-late")), (502, 503))
         self.write(new, "after-the-deploy")
         old.stop()
         self.assertEqual(new.stop(), 0)
@@ -275,7 +275,7 @@ class Single(Deployment):
         self.sync_backup(old)
         (self.application.root / "app/migrations/9999_bad.sql").write_text("NO SQL")
         self.assertEqual(self.run_new(22).wait(), 1)
-        until(lambda: self.post(old, "too-late") == 503)
+        until(lambda: self.post(old, "too-late") in (502, 503))
         self.succeed(old, "litefs", "promote", "--force")
         self.write(old, "afterwards")
         self.assertEqual(old.stop(), 0)
@@ -307,7 +307,7 @@ class Fly(Deployment):
         data = data or self.new_volume()
         os.chown(data, user, user)  # at each start, Fly.io gives the volume's top to the image's user
         return self.start(
-            number, {f"e{other}.vm.{app}.internal": f"fdaa::{other}" for other in range(31, 36)},
+            number, {f"e{other}.vm.{app}.internal": f"fdaa::{other}" for other in range(31, 37)},
             self.toml["http_service"]["internal_port"], hostname=f"e{number}", capabilities=() if user else range(64),
             binds={self.toml["mounts"]["destination"]: data, "/dev/fuse": "/dev/fuse"},
             environment={**self.secrets, "FLY_APP_NAME": app, "FLY_MACHINE_ID": f"e{number}", "FLY_REGION": region,
@@ -321,9 +321,9 @@ class Fly(Deployment):
 
     def test_machines_replicate_fail_over_and_come_back_from_the_backup(self):
         self.build(DEPLOY / "fly")
-        first, = self.until_healthy(self.machine(31))
+        first, second, third = self.until_healthy(*map(self.machine, (31, 32, 34)))
         self.write(first, "on-the-first")
-        second, far = self.until_healthy(self.machine(32), self.machine(33, "syd"))
+        far, = self.until_healthy(self.machine(33, "syd"))
         self.write(far, "from-afar")
         self.until_shown([first, second, far], "on-the-first", "from-afar")
         self.assert_needs_token(far)
@@ -334,24 +334,26 @@ class Fly(Deployment):
             self.write(far, f"without-{node.name}")
             self.until_healthy(node.start())
         self.until_shown([first, second, far], "without-e31", "without-e32")
-        self.primary_of([first, second]).kill()
+        self.primary_of([first, second, third]).kill()
         self.write(far, "after-the-kill")
-        survivor = first if first.process else second
+        survivor, other = (node for node in (first, second, third) if node.process)
         self.sync_backup(survivor)
         self.assert_encrypted(survivor)
         for words in commands_of("docs/deploy/fly.md", 'fly ssh console -C "(.*?)"'):
             self.succeed(survivor, *(word.replace("10m ago", "now") for word in words))
 
-        for node in survivor, far:
+        for node in survivor, other, far:
             node.kill()
-        new, = self.until_healthy(self.machine(34))
+        self.secrets["FLY_CONSUL_URL"] += "anew/"  # the path is a prefix of the key, which the guide has changed
+        new, _ = self.until_healthy(self.machine(35), self.machine(36))
         self.write(new, "after-the-restore")
         self.until_shown([new], "on-the-first", "after-the-kill", "after-the-restore")
 
-    def test_a_running_cluster_changes_to_a_mount_with_synchronous_commits(self):
+    def test_a_running_cluster_changes_to_a_mount(self):
         self.build(DEPLOY / "fly")
         data = {number: self.new_volume() for number in (31, 32, 33)}
-        nodes = {number: self.until_healthy(self.machine(number, data=data[number]))[0] for number in data}
+        nodes = {number: self.machine(number, data=data[number]) for number in data}
+        self.until_healthy(*nodes.values())
         self.write(nodes[31], "before")
 
         context = shutil.copytree(DEPLOY / "fly", self.top / "fly")

@@ -239,7 +239,6 @@ class Kubernetes(unittest.TestCase):
             until(lambda: self.site.primary().name == name)
         self.site.run("kubectl apply -k .")
         self.assertTrue(self.cluster.api("GET", "services/notes-primary")["spec"]["selector"])
-        self.site.notes()  # commits are asynchronous
         lost = self.site.primary()
         lost.loses_power = True
         self.site.run(f"kubectl -n notes delete pod {lost.name}")

@@ -19,7 +19,8 @@ GUIDE = (TOP / "docs/deploy/systemd.md").read_text()
 # The guide's reader, with an editor and a way to the other machines. Emulated machines stall for seconds.
 EDITOR = """#!/bin/sh
 sed -i -e s,MY-BUCKET,{0.bucket}, -e s,https://MY-S3-SERVER,http://{1}:{0.port}, -e s,MY-ACCESS-KEY,{0.access_key}, \\
-  -e s,MY-SECRET-KEY,{0.secret_key}, -e 's,^  raft:,&\\n    election-timeout: 10s,' "$1"
+  -e s,MY-SECRET-KEY,{0.secret_key}, -e 's,^  raft:,&\\n    election-timeout: 10s,' \\
+  -e 's,^durability:,&\\n  timeout: 10m,' "$1"
 """
 SCP = """#!/bin/bash
 echo "for ${@: -1} $(tar -c -C /etc $(basename -a "${@:2:$#-2}") | gzip | base64 -w 0)"

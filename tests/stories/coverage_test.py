@@ -38,7 +38,7 @@ class Coverage(unittest.TestCase):
     def test_each_command_that_changes_state_has_an_act(self):
         known = set(commands())
         self.assertLess(CHANGE_NOTHING, known)
-        self.assertEqual(known - CHANGE_NOTHING - set(commands_in_acts()) - set(story.front_ends("async")), set())
+        self.assertEqual(known - CHANGE_NOTHING - set(commands_in_acts()) - set(story.FRONT_ENDS), set())
 
     def test_each_act_is_drawn_and_each_story_can_be_read_back(self):
         drawn = [story.draw(seed) for seed in range(1000)]

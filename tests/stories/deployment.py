@@ -7,7 +7,7 @@ from pathlib import Path
 
 from advice import WATCH_S, Operator
 from machine import MOMENT_S, PATIENCE_S, Machine, shell, within
-from model import Model, Violation
+from model import DURABILITIES, Model, Violation
 from stores import open_store
 from support import leases, network
 from support.node import CREATE, ROWS, WAL, insert
@@ -32,7 +32,7 @@ class Deployment:
         self.store = open_store(story.store, top, host)
         self.use_lease(story.lease, static_primary=self.nodes[0])
         for node in self.nodes:
-            node.configure(durability={"level": story.durability, "timeout": "2s"})
+            node.configure(durability={**DURABILITIES[story.durability], "timeout": "2s"})
             if "step_clock" in acts:
                 node.environment["LD_PRELOAD"] = os.environ["LITEFS_STEPPED_CLOCK"]
             if self.store:
@@ -142,6 +142,7 @@ class Deployment:
             return []
         if any(node.has_lost_files for node in self.nodes) and self.may_lack_disks():
             self.model.go_on_from(rows | self.model.stored if self.lease != "static" else rows)
+        is_acknowledged = self.confirms(primary, rows)
         seen = {primary}
         within(MOMENT_S, lambda: seen.update(node for node in set(self.running()) - seen if row in node.rows())
                or seen >= set(self.running()))
@@ -151,9 +152,18 @@ class Deployment:
             self.model.disks[node.number] |= rows
         # With etcd and async commits, a node that was in sync a few seconds ago may go on alone.
         is_enough = 2 * len(holders) > len(self.nodes) if self.lease == "raft" else holders == self.nodes
-        if is_enough or self.durability == "quorum":
+        if is_enough or is_acknowledged:
             self.model.replicated.add(row)
         return holders
+
+    def confirms(self, primary, rows):
+        """Whether a majority is promised to have the last commit."""
+        if self.durability in ("async", "quorum") or not primary.does("sync"):
+            return self.durability == "quorum"
+        # A store that has lost objects since the last 'backup sync' is the one loss that the level allows.
+        if self.durability == "backup" and self.model.stored:
+            self.check_restored(rows)
+        return self.lease != "static"
 
     def may_lack_disks(self):
         """Whether nodes that have lost files are enough to go on by themselves, from a backup or an old copy."""

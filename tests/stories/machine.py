@@ -104,9 +104,14 @@ class Machine(Node):
     def is_primary(self):
         return self.says_ready("?role=primary")
 
+    def preload(self):
+        """What `litefs run` adds to an application's environment."""
+        waits = self.config.get("durability", {}).get("level") == "quorum" and "at" not in self.config["durability"]
+        return {"LD_PRELOAD": os.environ["LITEFS_PRELOAD"]} if waits and self.way == "serve" else {}
+
     def query(self, *statements, mode="rw", name="app.db"):
         if self.way != "vfs":
-            return shell(f"file:{self.mount}/{name}?mode={mode}", ".timeout 500", *statements)
+            return shell(f"file:{self.mount}/{name}?mode={mode}", ".timeout 500", *statements, **self.preload())
         return shell(":memory:", f".load {EXTENSION}", f".open file:{name}?vfs=litefs&mode={mode}",
                      ".timeout 500", *statements, LITEFS_CONFIG=str(self.config_file))
 

@@ -12,11 +12,13 @@ import random
 from typing import NamedTuple
 
 from acts import ACTS
+from model import DURABILITIES
 
 EVERYDAY = ["write", "write", "write", "stop", "start", "start", "sync"]
 # A kind of server that takes seconds to start is drawn less often.
 LEASES = {"static": 8, "raft": 9, "etcd": 2, "consul": 1}
 STORES = {"none": 6, "directory": 7, "encrypted": 5, "s3": 1, "s3-unconditional": 1}
+FRONT_ENDS = ["serve", "mount", "vfs"]
 NODE_COUNTS = {"static": [1, 1, 1, 2, 2, 3], "raft": [1, 2, 3, 3, 3, 3, 3, 3, 4, 5], "etcd": [2, 3], "consul": [2, 3]}
 
 
@@ -39,8 +41,7 @@ def parse(text):
     story = Story(keys.get("lease"), keys.get("durability"), keys.get("store"), tuple(keys.get("nodes", "").split(",")),
                   tuple(lines[1:]))
     for key, values, known in (("lease", [story.lease], LEASES), ("store", [story.store], STORES),
-                               ("durability", [story.durability], ["async", "quorum"]),
-                               ("nodes", story.nodes, front_ends(story.durability))):
+                               ("durability", [story.durability], DURABILITIES), ("nodes", story.nodes, FRONT_ENDS)):
         if not set(values) <= set(known):
             raise ValueError(f"the first line needs {key}= with one of: {', '.join(known)}")
     for name, *words in story.steps:
@@ -52,16 +53,13 @@ def parse(text):
     return story
 
 
-def front_ends(durability):
-    return ["mount", "vfs"] if durability == "quorum" else ["serve", "mount", "vfs"]
-
-
 def draw(seed):
     """Each story has only a few kinds of act beside the everyday ones, so that rare acts meet."""
     dice = random.Random(seed)
     lease, store = (dice.choices(list(kinds), kinds.values())[0] for kinds in (LEASES, STORES))
-    durability = dice.choice(["async", "async", "quorum"]) if lease != "static" else "async"
-    kinds = ["serve"] if durability == "async" and dice.random() < 0.5 else front_ends(durability)
+    levels = ["async"] * 2 + (["quorum", "response"] if lease != "static" else ["async"])
+    durability = dice.choice(levels * 2 + ["backup"] * (store != "none"))
+    kinds = ["serve"] if dice.random() < 0.5 else FRONT_ENDS
     story = Story(lease, durability, store, tuple(dice.choices(kinds, k=dice.choice(NODE_COUNTS[lease]))))
     possible = [name for name in sorted(ACTS) if ACTS[name].fits(story)]
     rare = [name for name in possible if name not in EVERYDAY]

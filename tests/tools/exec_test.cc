@@ -148,7 +148,7 @@ TEST_CASE("a command has the limit of open files that litefs was started with") 
   rlimit before = open_files_limit().value();
   rlimit lower{77, before.rlim_max};
   test::TempDir dir;
-  auto child = ChildProcess::start({"sh", "-c", "ulimit -n > " + dir.file("limit")}, lower).value();
+  auto child = ChildProcess::start({"sh", "-c", "ulimit -n > " + dir.file("limit")}, {.descriptors = lower}).value();
   CHECK(waitpid(child->pid(), nullptr, 0) == child->pid());
   std::ifstream in(dir.file("limit"));
   std::string limit;

@@ -1,5 +1,6 @@
 """The Python package, from vfs/python, with the extension that LITEFS_EXTENSION names. Arguments are unittest's."""
 
+import importlib.util
 import os
 import subprocess
 import sys
@@ -87,6 +88,27 @@ class ApiTest(unittest.TestCase):
             db.execute("ATTACH ? AS other", (litefs.uri(names[0]),))
             equal(db.execute("SELECT count(*) FROM other.t").fetchone(), (0,))
             """)
+
+    @unittest.skipUnless(importlib.util.find_spec("sqlalchemy"), "SQLAlchemy is not installed")
+    def test_sqlalchemy_opens_a_uri_through_the_node(self):
+        self.program("""
+            import sqlalchemy
+
+            def run(address, statement):
+                with sqlalchemy.create_engine("sqlite:///" + address).begin() as connection:
+                    connection.execute(sqlalchemy.text(statement))
+
+            with raises(sqlalchemy.exc.OperationalError, "no such vfs"):
+                run(litefs.uri("app.db"), "CREATE TABLE t(x)")
+            litefs.start()
+            # The second form is that of programs which have added the parameter themselves.
+            for name, more in (("app.db", ""), ("a b?c.db", "&uri=true")):
+                run(litefs.uri(name) + more, "CREATE TABLE t(x)")
+                equal(litefs.position(name)[:16], "%016x" % 1)
+            with raises(sqlalchemy.exc.OperationalError, "readonly"):
+                run(litefs.uri("app.db", read_only=True), "INSERT INTO t VALUES(1)")
+            equal([name for name in os.listdir() if name.startswith("file:")], [])
+            """, LITEFS_CONFIG="litefs.yml")
 
     def test_errors_name_their_cause(self):
         self.program("""

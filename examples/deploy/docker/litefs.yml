@@ -12,6 +12,10 @@ lease:
     election-timeout: 2s                # so that a busy machine keeps its role
   promote: true                         # a starting node becomes the primary, and stays it while it migrates
 
+durability:
+  level: quorum                         # a failover loses no write that a client saw confirmed
+  at: response
+
 backup:
   url: ${BACKUP_URL}
   key: ${LITEFS_BACKUP_KEY}

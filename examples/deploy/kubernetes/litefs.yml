@@ -20,6 +20,10 @@ lease:
 kubernetes:
   primary-service: notes-primary
 
+durability:
+  level: quorum                         # a failover loses no write that a client saw confirmed
+  at: response
+
 backup:
   url: ${BACKUP_URL}
   key-file: /etc/litefs/backup.key

@@ -11,9 +11,16 @@ backup:
   key: ${LITEFS_BACKUP_KEY}
   hide-credentials: true                # the application does not get the bucket's key
   restore-if-empty: true
-  interval: 1s                          # about what a kill loses
+
+durability:
+  level: backup                         # the proxy holds each response until the bucket has the commits before it
+
+proxy:
+  addr: ":${PORT:-8080}"
+  target: 127.0.0.1:8081
+  db: notes.db
 
 exec:
   - cmd: python3 migrate.py
-  - cmd: gunicorn --bind 0.0.0.0:${PORT:-8080} --threads 8 app:app
+  - cmd: gunicorn --bind 127.0.0.1:8081 --threads 8 --keep-alive 0 app:app
     stop-timeout: 5s                    # leaves time for the last upload, if the platform kills after 10 seconds

@@ -24,6 +24,6 @@ backup:
   secret-access-key: MY-SECRET-KEY
   key-file: /etc/litefs-backup.key
 
-# Only with litefs-mount.service: a commit waits for a majority, so a failover loses nothing.
-# durability:
-#   level: quorum
+# A commit waits for a majority, so a failover loses nothing. Under litefs-serve, start each writer by `litefs run`.
+durability:
+  level: quorum

@@ -131,6 +131,15 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     }
   }
 
+  Status upload(const BackupProgress::Positions& positions, const Wait& wait) override {
+    const auto is_primary = [this]() -> Status {
+      MutexLock lock(mutex_);
+      return wants_run_ && !is_finished_ ? Status() : Error(ErrorCode::kReadOnly, "this node is not the primary");
+    };
+    const Runtime::TimePoint until = env_.runtime.now() + std::chrono::milliseconds(wait.timeout_ms);
+    return wait_restorable(positions, wait, until, is_primary, Audit::kNo);
+  }
+
   Status audit(const Wait& wait) override {
     const auto is_running = [this]() -> Status {
       const BackupStatus now = status();
@@ -182,6 +191,8 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   }
 
  private:
+  enum class Audit { kNo, kYes };
+
   void position_moved(const std::string& name, std::span<const TransactionInfo> steps) override {
     queue_.note_commit(name, steps.front().wall_ms);
   }
@@ -289,7 +300,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     std::optional<RunInfo> later;
     Result<std::unique_ptr<BackupRun>> run = BackupRun::begin(env_, *store, setup_.keys, start, later);
     has_begun = run.ok();
-    Status ended = has_begun ? upload(*run.value()) : run.error();
+    Status ended = has_begun ? keep_uploading(*run.value()) : run.error();
     if (later) ended = meet_later_run(*later, start.owner, is_forced, ended.error());
     MutexLock lock(mutex_);
     end_run();
@@ -320,7 +331,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
                                 "and run 'litefs promote --force' here"};
   }
 
-  Status upload(BackupRun& run) {
+  Status keep_uploading(BackupRun& run) {
     env_.log.info("backing up").kv("url", setup_.url).kv("encrypted", setup_.keys.empty() ? "no" : "yes");
     if (!run.has_conditional_writes())
       env_.log.warning("the backup's store has no conditional writes").kv("url", setup_.url);
@@ -351,13 +362,13 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   // The one place where an uploader decides that a restore would give these commits: the packs have them, and an audit
   // that began after that has found nothing missing.
   Status wait_restorable(const BackupProgress::Positions& positions, const Wait& wait, Runtime::TimePoint until,
-                         const std::function<Status()>& may_go_on) {
+                         const std::function<Status()>& may_go_on, Audit audits = Audit::kYes) {
     if (!positions.empty()) queue_.hurry(true);
     Status outcome;
     uint64_t audit = 0;
     for (uint64_t seen = 0;; progress_.wait(seen, std::min(until, env_.runtime.now() + kSyncLookEvery))) {
       // In this order: an audit takes back what it finds lost before it counts as done.
-      const bool is_audited = audit != 0 && progress_.is_audited(audit);
+      const bool is_audited = audits == Audit::kNo || (audit != 0 && progress_.is_audited(audit));
       BackupProgress::Positions lacking = positions;
       progress_.keep_lacking(lacking);
       if (lacking.empty() && is_audited) break;

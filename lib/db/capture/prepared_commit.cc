@@ -7,14 +7,18 @@ Result<bool> PreparedCommit::begin(const CommitPoint& point) {
   if (state_.life.is_replica())
     return Error(ErrorCode::kReadOnly, "'" + state_.paths.name() + "' takes no writes here now");
   TRY(state_.usable());
-  if (point.frame_offset) return begin_in_wal(*point.frame_offset);
+  if (point.frame_offset) return begin_in_wal(point);
   if (files_.in_wal_mode() || TRY(journal_.transaction_decided())) return false;
   TRY(recorder_.check_none_prepared());
   return true;
 }
 
-Result<bool> PreparedCommit::begin_in_wal(uint64_t frame_offset) {
-  const WalAnchor end = TRY(files_.tail.commit_at(frame_offset));
+Result<bool> PreparedCommit::begin_in_wal(const CommitPoint& point) {
+  if (point.wal && (!files_.pin || !point.wal->is_same_file(TRY(files_.pin->wal().info())) ||
+                    TRY(files_.pin->check_file()) != FileChange::kNone)) {
+    return Error(ErrorCode::kUnavailable, "the node does not follow these files of '" + state_.paths.name() + "'");
+  }
+  const WalAnchor end = TRY(files_.tail.commit_at(*point.frame_offset, point.withheld));
   wal_.withhold(end);
   // What the writer has built on.
   TRY(wal_.drain_locked(true));

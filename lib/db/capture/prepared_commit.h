@@ -25,6 +25,9 @@ struct CommitPoint {
   std::optional<uint64_t> frame_offset{};  // of the commit frame in the WAL; nothing: the journal is about to be final
   // Whether the writer still has its lock, where it can die without the caller. Null: it has.
   std::function<Status()> check_writer{};
+  // Of a writer of a plain file: the header at `frame_offset`, and the WAL that it has open.
+  WithheldHeader withheld{};
+  std::optional<FileInfo> wal{};
 };
 
 class PreparedCommit {
@@ -47,7 +50,7 @@ class PreparedCommit {
   bool is_open() const { return wal_.is_withholding() || recorder_.has_prepared(); }
 
  private:
-  Result<bool> begin_in_wal(uint64_t frame_offset) REQUIRES(capture_mutex);
+  Result<bool> begin_in_wal(const CommitPoint& point) REQUIRES(capture_mutex);
 
   CommittedState& state_;
   OpenFiles& files_;

@@ -107,6 +107,11 @@ Result<bool> WalCapture::drain_with(WalTail::DrainOptions options) {
   Result<WalTail::Outcome> outcome = files_.tail.drain(
       [&](const WalTail::Transaction& transaction) NO_THREAD_SAFETY_ANALYSIS -> Status {
         if (!std::exchange(is_checked, true)) TRY(check_pinned_file());
+        if (asked_ > 0) {
+          --asked_;
+        } else if (unasked_since_ns == 0 && state_.life.is(Life::kPrimary)) {
+          unasked_since_ns = env_.clock.monotonic_ns();
+        }
         return capture_transaction(transaction);
       },
       options);

@@ -4,6 +4,7 @@
 // Thread rule: any thread; the capture mutex is taken where REQUIRES does not ask for it.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <optional>
 
@@ -76,7 +77,10 @@ class WalCapture {
   void withhold(const WalAnchor& end) REQUIRES(capture_mutex) {
     withheld_ = end;
     is_withholding_ = true;
+    asked_ = std::min(asked_ + 1, 2);  // this one, and the one before if that is not captured yet
   }
+  // Clock::monotonic_ns() of the first commit in the WAL that has not asked, since this was last set to 0.
+  std::atomic<int64_t> unasked_since_ns{0};
   bool is_withholding() const { return is_withholding_; }
   // Makes its record.
   Status capture_withheld() REQUIRES(capture_mutex);
@@ -114,6 +118,7 @@ class WalCapture {
   JournalCapture& journal_;
   BackfillCheck backfill_;
 
+  int asked_ GUARDED_BY(capture_mutex) = 0;  // commits that have asked, and are not published yet
   bool warned_of_frames_ GUARDED_BY(capture_mutex) = false;
   bool suspect_ GUARDED_BY(capture_mutex) = false;  // a page changed that no frame explains; control knows, too
   uint64_t written_behind_bytes_ GUARDED_BY(capture_mutex) = 0;  // of the WAL

@@ -488,13 +488,20 @@ void WalTail::moved_to_file(Pgno pgno) {
 // Its writer waits, with the lock, so its frames stay as they are. They may have no checksums yet
 // (sqlite/commit_frame.h).
 
-Result<WalAnchor> WalTail::commit_at(uint64_t offset_bytes) {
+Status WalTail::read_frame_header(uint64_t offset_bytes, MutableByteView out) {
+  if (offset_bytes != withheld_.offset_bytes) return wal_->read_exactly(offset_bytes, out);
+  std::memcpy(out.data(), withheld_.bytes.data(), out.size());
+  return {};
+}
+
+Result<WalAnchor> WalTail::commit_at(uint64_t offset_bytes, const WithheldHeader& withheld) {
+  withheld_ = withheld;
   const std::optional<WalHeader> header = TRY(read_wal_header());
   if (!header || offset_bytes < kWalHeaderBytes || (offset_bytes - kWalHeaderBytes) % header->frame_bytes() != 0) {
     return Error(ErrorCode::kInvalid, paths_.wal() + " has no frame at byte " + std::to_string(offset_bytes));
   }
   uint8_t bytes[kWalFrameHeaderBytes];
-  TRY(wal_->read_exactly(offset_bytes, bytes));
+  TRY(read_frame_header(offset_bytes, bytes));
   const auto frame = static_cast<uint32_t>((offset_bytes - kWalHeaderBytes) / header->frame_bytes() + 1);
   return WalAnchor{header->salts, frame, WalChecksum{load_be32(bytes + 16), load_be32(bytes + 20)}};
 }
@@ -505,7 +512,7 @@ Result<bool> WalTail::is_padding(const WalAnchor& commit, const WalAnchor& end) 
   uint8_t first[8], other[8];  // page number and commit size
   TRY(wal_->read_exactly(header->frame_offset(commit.frame), first));
   for (uint32_t frame = commit.frame + 1; frame <= end.frame; ++frame) {
-    TRY(wal_->read_exactly(header->frame_offset(frame), other));
+    TRY(read_frame_header(header->frame_offset(frame), other));
     if (std::memcmp(first, other, sizeof first) != 0) return false;
   }
   return true;
@@ -524,9 +531,11 @@ Status WalTail::peek(const WalAnchor& end, const Deliver& deliver) {
   Pgno size_after = 0;
   for (uint32_t at = first; at <= end.frame; ++at) {
     const std::optional<ByteView> bytes = TRY(frames.get(at, end.frame, first));
-    if (!bytes || load_be32(bytes->data()) == 0) return gone();
-    pages.push_back({load_be32(bytes->data()), at});
-    size_after = load_be32(bytes->data() + 4);
+    if (!bytes) return gone();
+    const uint8_t* head = header->frame_offset(at) == withheld_.offset_bytes ? withheld_.bytes.data() : bytes->data();
+    if (load_be32(head) == 0) return gone();
+    pages.push_back({load_be32(head), at});
+    size_after = load_be32(head + 4);
   }
   if (size_after == 0) return gone();
   return deliver(transaction_of(frames, std::move(pages), size_after, end));

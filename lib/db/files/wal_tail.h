@@ -25,6 +25,7 @@
 #include "env/clock.h"
 #include "env/file.h"
 #include "env/runtime.h"
+#include "sqlite/commit_frame.h"
 #include "sqlite/tail.h"
 
 namespace litefs {
@@ -100,8 +101,9 @@ class WalTail {
   // Whether the last drain left a commit at the chain's end that will count in a moment, or did not look for one.
   bool holds_commit() const { return holds_commit_; }
 
-  // The end of the transaction whose commit frame lies at this offset.
-  Result<WalAnchor> commit_at(uint64_t offset_bytes);
+  // The end of the transaction whose commit frame lies at this offset. Until the next call, the three functions here
+  // take `withheld` for a part of the WAL.
+  Result<WalAnchor> commit_at(uint64_t offset_bytes, const WithheldHeader& withheld);
   // Whether the frames behind `commit`, through `end`, only repeat its commit frame.
   Result<bool> is_padding(const WalAnchor& commit, const WalAnchor& end);
   // Delivers the frames behind the anchor, through `end`, though they are not published. The anchor stays.
@@ -168,6 +170,7 @@ class WalTail {
                                     const WalAnchor& end);
   Status deliver_one(Frames& frames, std::vector<Transaction::Page>& pages, Pgno size_after, const WalAnchor& end,
                      const Deliver& deliver);
+  Status read_frame_header(uint64_t offset_bytes, MutableByteView out);
   Status build_map();
   Result<std::optional<WalHeader>> read_wal_header();
   Result<std::optional<WalIndexHeader>> read_index_header();
@@ -187,6 +190,7 @@ class WalTail {
   WalMap map_;              // delivered pages of the anchor's generation
   bool map_valid_ = false;  // false: build it from the WAL when first needed
   FramesAhead ahead_;       // of this drain, or since it
+  WithheldHeader withheld_;
   ChainTrust trust_;
   bool holds_commit_ = false;
   int64_t chain_not_before_ns_ = 0;  // impatient drains leave a long unfinished chain alone until then

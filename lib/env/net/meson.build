@@ -5,6 +5,7 @@ env_sources += files(
   'local_channel.cc',
   'loop_uv.cc',
   'name_resolver.cc',
+  'packet_server.cc',
   'runtime_uv.cc',
   'stream_uv.cc',
   'unix_client.cc',

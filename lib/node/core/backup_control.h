@@ -67,6 +67,9 @@ class BackupControl {
   // loop's thread. kReadOnly: this node is not the primary. kNotFound: no such database. kTimedOut, with the last
   // error. kUnavailable: the backup is refused, or a database is stopped.
   virtual Status sync(const Wait& wait) = 0;
+  // Uploads at once, and blocks until the store has taken these positions. Unlike sync() it does not ask the store what
+  // else it still has. Errors as there.
+  virtual Status upload(const std::vector<std::pair<std::string, Position>>& positions, const Wait& wait) = 0;
   // Blocks until the store has been asked for what it is taken to have, so that status() tells of what it has lost.
   // Uses only the wait's timeout and cancellation.
   virtual Status audit(const Wait& wait) = 0;

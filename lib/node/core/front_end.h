@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/result.h"
 #include "sqlite/locks.h"
@@ -48,6 +49,8 @@ class FrontEnd {
   virtual Status catch_up_with(const std::string&) { return {}; }
   // Database files that the node does not replicate, each with the reason.
   virtual std::map<std::string, std::string> unreplicated() { return {}; }
+  // Programs whose commits should have waited for replicas, and could not be held.
+  virtual std::vector<std::string> unguarded_writers() { return {}; }
   // Node::is_ready() answers true now.
   virtual void became_ready() {}
   // The commands of `exec` are about to start, and must find the node's present role. May wait for the disk.

@@ -22,6 +22,16 @@ void LeaseFitness::look(bool has_primary, int64_t now_ms) {
   next_handoff_ms_ = now_ms + kUnfitMinMs;
 }
 
+std::string LeaseFitness::next_candidate() {
+  const uint64_t own = parts_.node.node().value;
+  uint64_t next = own;
+  for (const Followers::Follower& one : parts_.followers.all()) {
+    const uint64_t id = one.peer.node.value;
+    if (one.is_candidate && one.is_synced && (next == own || id - own < next - own)) next = id;  // modulo 2^64
+  }
+  return next == own ? "" : hex16(next);
+}
+
 bool LeaseFitness::take_handoff(int64_t now_ms) {
   if (unserved_.empty() || has_handed_off_ || now_ms < next_handoff_ms_) return false;
   const Positions positions = parts_.positions();

@@ -32,6 +32,8 @@ class LeaseFitness {
   bool yields(int64_t now_ms) const { return !unserved_.empty() && now_ms - had_primary_ms_ < kYieldMs; }
   // For a primary. After true, the caller tries a handoff, and calls handed_off() if that has succeeded.
   bool take_handoff(int64_t now_ms);
+  // The id of the candidate that follows this node, in the order of ids, so that all get their turn. Empty: none.
+  std::string next_candidate();
   void handed_off() { has_handed_off_ = true; }
 
  private:

@@ -1,4 +1,5 @@
-// 1. A successor catches up while writes go on. Then the proxy's writes end, and new ones wait.
+// 1. A successor catches up while writes go on. Then the proxy's writes end, and new ones wait. An application that
+//    runs on the primary alone ends.
 // 2. Each database becomes a replica's (db/lifecycle/demotion.h), while commits under way still pass.
 // 3. The successor gets the rest.
 // 4. The lease passes.
@@ -40,6 +41,7 @@ class ProxiedWritesPause {
 Status LeaseHandoff::run(const std::string& name, int64_t max_ms) {
   TRY(find_successor(name, max_ms));
   const ProxiedWritesPause proxied_writes(parts_.env);
+  TRY(calls_.stop_application());
   parts_.databases.catch_up();
   bool stops = false;
   const auto pause = [&] {

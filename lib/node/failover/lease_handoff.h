@@ -23,6 +23,8 @@ class LeaseHandoff {
     // These two are called on the loop's thread, within the term.
     std::function<void()> pause_writes;
     std::function<void(const LeasePeer& successor)> pass_lease;  // ends the term
+    // Waits for the end of what runs on the primary alone. Called by the job.
+    std::function<Status()> stop_application;
     // Undoes pause_writes(). Called by the job.
     std::function<Status()> resume_writes;
   };

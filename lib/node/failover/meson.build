@@ -15,4 +15,5 @@ node_sources += files(
   'role_requests.cc',
   'role_state.cc',
   'roster_keeper.cc',
+  'standby_server.cc',
 )

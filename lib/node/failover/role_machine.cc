@@ -35,6 +35,9 @@ RoleMachine::RoleMachine(const RoleParts& parts, Settings settings)
 }
 
 Status RoleMachine::open() {
+  if (const Status listens = parts_.reserve.lend([this] { return standby_.listen(); }); !listens.ok()) {
+    parts_.env.log.warning("no application can be run on the primary alone").error(listens.error());
+  }
   if (parts_.elects()) return lease_.open_elected();
   const Options& options = parts_.options;
   if (!options.candidate) tracker_.start_with("http://" + options.primary.text());
@@ -95,10 +98,12 @@ void RoleMachine::serve(int64_t primary_wait_ms) {
 void RoleMachine::stop() {
   const Error stops(ErrorCode::kReadOnly, "the node stops");
   const auto is_released = std::make_shared<bool>(true);
+  bool has_application_ended = true;
   const auto release = [&] {
     if (!state_.holds_lease() || (!parts_.elects() && role() != NodeRole::kCatchingUp)) return;
     end_term(stops);
     set_role(NodeRole::kSteppingDown);
+    if (!has_application_ended) return;  // its guard ends it before the lease runs out
     *is_released = false;
     lease_.backend().release(std::nullopt, [this, is_released](const Status&) {
       *is_released = true;
@@ -112,7 +117,8 @@ void RoleMachine::stop() {
     state_.begin_stop();
     election_.update();
     if (role() == NodeRole::kCatchingUp) release();
-    jobs_.post([this, left, term = state_.term()] {
+    jobs_.post([this, left, &has_application_ended, term = state_.term()] {
+      has_application_ended = standby_.stop().ok();
       left->set_value(parts_.elects() && term && handoff(term).run_at_stop());
     });
   });
@@ -206,6 +212,10 @@ void RoleMachine::check_majority() {
 void RoleMachine::check_fitness() {
   fitness_.look(role() == NodeRole::kPrimary || replica()->connected(), loop_.now_ms());
   if (role() != NodeRole::kPrimary || state_.is_handing_off() || state_.keeps_lease()) return;
+  if (const std::string next = standby_.take_failing() ? fitness_.next_candidate() : ""; !next.empty()) {
+    parts_.env.log.warning("the application keeps failing, so this primary hands off");
+    return hand_off(next, [](const Status&) {});
+  }
   if (!fitness_.take_handoff(loop_.now_ms())) return;
   hand_off("", [this](const Status& passed) {
     if (passed.ok()) loop_.post([this] { fitness_.handed_off(); });
@@ -233,6 +243,7 @@ void RoleMachine::lease_acquired(const LeaseState& state, int64_t until_ms) {
 void RoleMachine::lease_renewed(int64_t until_ms) {
   if (!state_.holds_lease()) return;
   state_.term()->set_until_ms(until_ms);
+  standby_.set_deadline(until_ms == kLeaseForEver ? until_ms : until_ms - kStepDownEarlyMs);
   if (until_ms == kLeaseForEver) return;
   parts_.gate.extend_lease(until_ms);
   expiry_->start(std::max<int64_t>(0, until_ms - kStepDownEarlyMs - parts_.env.clock.boottime_ms()));
@@ -296,6 +307,7 @@ void RoleMachine::announce() {
   term->serve_replicas();
   if (term->is_over()) return;  // one of them has seen a higher epoch
   set_role(NodeRole::kPrimary);
+  if (!state_.is_stopping()) standby_.start();
   settings_.ready();
   term->tell_others(others, settings_.url, [this](const wire::Welcome& there, const std::string& url) {
     // In a later turn, as it ends the succession.
@@ -309,6 +321,7 @@ void RoleMachine::announce() {
 
 void RoleMachine::end_term(const Error& why) {
   expiry_->stop();
+  standby_.end_term();
   state_.end_term(why);
   lease_.forget_holder();
   ahead_.clear();
@@ -336,9 +349,10 @@ void RoleMachine::step_down(const Error& why, int64_t pause_ms) {
       parts_.env.log.warning("a database follows the new primary when its transaction has ended")
           .error(aligned.error());
     }
+    const bool has_application_ended = standby_.stop().ok();
     parts_.access.run([&] {
       if (generation != state_.generation()) return;
-      if (std::exchange(must_release_, false)) lease_.backend().release(std::nullopt, [](const Status&) {});
+      if (std::exchange(must_release_, false) && has_application_ended) lease_.backend().release(std::nullopt, [](const Status&) {});
       set_role(NodeRole::kReplica);
       tracker_.follow_known();
     });
@@ -360,13 +374,17 @@ void RoleMachine::hand_off(const std::string& name, const LeaseDone& done) {
   state_.begin_handoff();
   jobs_.post([=, this, term = state_.term()] {
     const Status passed = handoff(term).run(name, LeaseHandoff::kMaxMs);
-    parts_.access.run([this] { state_.end_handoff(); });
+    parts_.access.run([this] {
+      state_.end_handoff();
+      if (role() == NodeRole::kPrimary && !state_.is_stopping()) standby_.start();
+    });
     done(passed);
   });
 }
 
 LeaseHandoff RoleMachine::handoff(const std::shared_ptr<PrimaryTerm>& term) {
   LeaseHandoff::Calls calls;
+  calls.stop_application = [this] { return standby_.stop(); };
   calls.pause_writes = [this] {
     parts_.databases.set_epoch(Epoch());
     set_role(NodeRole::kSteppingDown);

@@ -15,6 +15,7 @@
 //   Election           when this node competes
 //   PrimaryTracker     whom this node follows
 //   PeerEvents         what other nodes say
+//   StandbyServer      the applications that run on the primary alone
 //   RoleJobs           the thread, which runs a PrimaryActivation or a LeaseHandoff
 //
 // Thread rule: the loop's thread, where a function does not say otherwise.
@@ -26,6 +27,7 @@
 #include "node/failover/lease_handoff.h"
 #include "node/failover/peer_events.h"
 #include "node/failover/primary_activation.h"
+#include "node/failover/standby_server.h"
 
 namespace litefs {
 
@@ -105,6 +107,7 @@ class RoleMachine final : private LeaseListener {
   EventLoop& loop_;
   RepeatLog repeats_;
   LeaseFitness fitness_{parts_};
+  StandbyServer standby_{parts_};
   LeaseClient lease_{parts_, settings_};
   RoleState state_{parts_};
   PrimaryTracker tracker_{parts_, settings_, state_, lease_};

@@ -8,6 +8,8 @@ namespace {
 // A writer that has not published its accepted commit after this long is taken for dead. If it lives, it is waited for.
 constexpr int64_t kPublishMaxMs = 1000;
 
+int64_t monotonic_ms(Clock& clock) { return clock.monotonic_ns() / 1'000'000; }
+
 Error no_lease() { return Error(ErrorCode::kReadOnly, "the commit is refused: this node does not hold the lease"); }
 
 }  // namespace
@@ -34,7 +36,7 @@ bool CommitGate::must_ask(Database& database) {
 CommitGate::Commit CommitGate::commit_of(const std::shared_ptr<Database>& database, const Request& request) {
   const Durability durability = request.durability.value_or(options_.durability.of(database->name()));
   return {
-      database, request.point, {.name = database->name(), .durability = durability}, now_ms() + durability.timeout_ms};
+      database, request.point, {.name = database->name(), .durability = durability}, monotonic_ms(env_.clock) + durability.timeout_ms};
 }
 
 Status CommitGate::commit(const std::shared_ptr<Database>& database, const Request& request) {
@@ -112,6 +114,18 @@ Status CommitGate::wait_replicated(const std::shared_ptr<Database>& database) {
   return falls_back(commit, waited) ? Status() : waited;
 }
 
+void CommitGate::replicate_later(const std::shared_ptr<Database>& database, TxId txid, const Durability& durability,
+                                 Followers::Done done) {
+  Commit commit = commit_of(database, {.durability = durability});
+  commit.need.txid = txid;
+  const Result<bool> waits = admit(commit);
+  if (!waits.ok() || !waits.value()) return done(waits.ok() ? Status() : waits.error());
+  if (const Status synced = sync(commit); !synced.ok()) return done(synced);
+  followers_.wait(commit.need, commit.until_ms, [this, commit, done = std::move(done)](const Status& waited) {
+    done(falls_back(commit, waited) ? Status() : waited);
+  });
+}
+
 Result<bool> CommitGate::begin(Commit& commit) {
   const Result<bool> commits = commit.database->commit().begin(commit.point);
   if (!commits.ok() && commits.error().code() == ErrorCode::kBusy) {
@@ -160,11 +174,11 @@ Result<bool> CommitGate::send(Commit& commit, const Status& connected) {
     TRY(commit.database->commit().accept(commit.point));
     return false;
   }
-  const int64_t began_ms = now_ms();
+  const int64_t began_ms = monotonic_ms(env_.clock);
   commit.need.txid = TRY(commit.database->commit().prepare(commit.point));
   const Status synced = sync(commit);
   if (!synced.ok()) return finish(commit, synced).error();
-  commit.until_ms += now_ms() - began_ms;  // the timeout is for the replicas
+  commit.until_ms += monotonic_ms(env_.clock) - began_ms;  // the timeout is for the replicas
   return true;
 }
 
@@ -256,7 +270,7 @@ void CommitGate::watch(const std::shared_ptr<Database>& database) {
 }
 
 void CommitGate::tick() {
-  const int64_t now = now_ms();
+  const int64_t now = monotonic_ms(env_.clock);
   followers_.expire(now);
   std::vector<std::shared_ptr<Database>> unpublished;
   {

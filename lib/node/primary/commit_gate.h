@@ -42,13 +42,17 @@ class CommitGate {
     if (lease_end_ms_ != 0) lease_end_ms_ = until_ms;
   }
   bool has_lease();
+  int64_t lease_end_ms() const { return lease_end_ms_; }
   // Whether a commit has asked for a quorum since the node's start.
   bool wants_quorum() const { return wants_quorum_; }
   // Whether any has waited for replicas. From then on a writer may find an earlier commit in doubt.
   bool has_waited() const { return has_waited_; }
   // How many commits have ended with kOutcomeUnknown, and how many have succeeded for `on-timeout: async` alone.
-  uint64_t unknown_outcomes() const { return unknown_outcomes_; }
-  uint64_t fallbacks() const { return fallbacks_; }
+  struct Counts {
+    uint64_t unknown_outcomes = 0;
+    uint64_t fallbacks = 0;
+  };
+  Counts counts() const { return {unknown_outcomes_, fallbacks_}; }
 
   // False: a commit with the configured durability would pass at once. Does no I/O.
   bool must_ask(Database& database);
@@ -60,6 +64,9 @@ class CommitGate {
   void commit_later(const std::shared_ptr<Database>& database, const Request& request, Followers::Done done);
   // Waits, as a commit would, until replicas have what the database shows already. kTimedOut.
   Status wait_replicated(const std::shared_ptr<Database>& database);
+  // The same without waiting, for a transaction that is published. `done` is called once, on any thread.
+  void replicate_later(const std::shared_ptr<Database>& database, TxId txid, const Durability& durability,
+                       Followers::Done done);
 
   enum class Doubt {
     kNone,
@@ -86,7 +93,6 @@ class CommitGate {
     int64_t since_ms = 0;
   };
 
-  int64_t now_ms() { return env_.clock.monotonic_ns() / 1'000'000; }
   Commit commit_of(const std::shared_ptr<Database>& database, const Request& request);
   // The steps. Where one answers false the commit has passed.
   Result<bool> begin(Commit& commit);

@@ -95,7 +95,7 @@ class Followers {
   Mutex mutex_;
   std::map<NodeId, Replica> replicas_ GUARDED_BY(mutex_);
   std::vector<Voters> voters_ GUARDED_BY(mutex_);
-  std::list<Waiting> waiting_ GUARDED_BY(mutex_);  // one for each database that is being written
+  std::list<Waiting> waiting_ GUARDED_BY(mutex_);  // commits, and rounds of the output gate
   Status is_open_ GUARDED_BY(mutex_);
 };
 

@@ -14,7 +14,9 @@ void write_lease(JsonWriter& json, const LeaseStatus& lease) {
     json.key("in_sync").value(member.is_in_sync).end_object();
   }
   json.end_array().key("unknown_outcomes").value(lease.unknown_outcomes).key("fallbacks").value(lease.fallbacks);
-  json.end_object();
+  json.key("can_lose").value(lease.can_lose).key("unguarded_writers").begin_array();
+  for (const std::string& program : lease.unguarded_writers) json.value(program);
+  json.end_array().end_object();
 }
 
 std::string lease_text(const LeaseStatus& lease) {
@@ -22,6 +24,10 @@ std::string lease_text(const LeaseStatus& lease) {
   if (lease.type != LeaseType::kStatic || lease.durability != "async") {
     out = std::string("  lease ") + kLeaseTypeNames[static_cast<int>(lease.type)] + "   durability " +
           lease.durability + "\n";
+  }
+  if (!lease.can_lose.empty()) out += "  " + printable(lease.can_lose) + "\n";
+  for (const std::string& program : lease.unguarded_writers) {
+    out += "  commits without the preloaded library: " + printable(program) + "\n";
   }
   if (lease.unknown_outcomes + lease.fallbacks != 0) {
     out += "  commits with an unknown outcome: " + std::to_string(lease.unknown_outcomes) +

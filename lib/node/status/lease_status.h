@@ -1,9 +1,11 @@
 // What a node tells about its lease, as a part of its status (status.h). The JSON:
 //
 //   {"type": "static" | "raft" | "etcd" | "consul", "holder": host name or "", "durability": as the PRAGMA has it,
-//    "members": [{"node_id", "hostname", "url", "voter", "in_sync"}], "unknown_outcomes", "fallbacks"}
+//    "members": [{"node_id", "hostname", "url", "voter", "in_sync"}], "unknown_outcomes", "fallbacks",
+//    "can_lose": a sentence, "unguarded_writers": [names of programs]}
 //
-// The last two count commits since the node's start (commit_gate.h). Thread rule: plain values, any thread.
+// "unknown_outcomes" and "fallbacks" count commits since the node's start (commit_gate.h).
+// Thread rule: plain values, any thread.
 #pragma once
 
 #include <string>
@@ -29,10 +31,11 @@ struct LeaseStatus {
   std::vector<LeaseMemberStatus> members{};
   uint64_t unknown_outcomes = 0;
   uint64_t fallbacks = 0;
+  std::string can_lose{};                        // loss.h
+  std::vector<std::string> unguarded_writers{};  // FrontEnd::unguarded_writers()
 };
 
 void write_lease(JsonWriter& json, const LeaseStatus& lease);
-// Empty where there is nothing but a static lease, and commits do not wait.
 std::string lease_text(const LeaseStatus& lease);
 
 }  // namespace litefs

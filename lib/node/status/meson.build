@@ -2,6 +2,7 @@ node_sources += files(
   'backup_status.cc',
   'lease_status.cc',
   'local_files_status.cc',
+  'loss.cc',
   'status.cc',
   'status_view.cc',
 )

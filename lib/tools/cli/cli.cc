@@ -9,9 +9,17 @@
 #include "tools/cli/cli_call.h"
 #include "tools/cli/cli_help.h"
 #include "tools/client/terminal.h"
+#include "tools/daemon/guard.h"
 
 namespace litefs {
 namespace {
+
+int run_guard_of_node(const std::vector<std::string>& words, std::ostream& err) {
+  const Result<GuardSettings> settings = read_guard_words(words);
+  const Result<int> code = settings.ok() ? run_guard(settings.value()) : settings.error();
+  if (!code.ok()) err << "litefs: " << code.error().message() << std::endl;
+  return code.ok() ? code.value() : kExitFailure;
+}
 
 int run_command_line(int argc, const char* const* argv, const CliStreams& streams, const MountSupport& mount) {
   if (argc < 2) {
@@ -19,6 +27,7 @@ int run_command_line(int argc, const char* const* argv, const CliStreams& stream
     return kExitUsage;
   }
   std::string name = argv[1];
+  if (name == kGuardWord) return run_guard_of_node({argv + 2, argv + argc}, streams.err);
   // The usual ways to ask, which are flags elsewhere.
   if (name == "-h" || name == "-help" || name == "--help") name = "help";
   if (name == "-version" || name == "--version") name = "version";

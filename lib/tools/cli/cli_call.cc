@@ -15,6 +15,7 @@ Status CliCall::parse(const CliCommand& command, const std::vector<std::string>&
     const std::string& arg = args[i];
     if (arg == "--" && command.takes != Takes::kNothing) {
       words_.insert(words_.end(), args.begin() + static_cast<ptrdiff_t>(i) + 1, args.end());
+      words_behind_dashes_ = args.size() - i - 1;
       if (command.takes == Takes::kProgram && words_.empty()) return wrong("no command after '--'");
       break;
     }

@@ -25,6 +25,8 @@ class CliCall {
   Status parse(const CliCommand& command, const std::vector<std::string>& args);
 
   const std::vector<std::string>& words() const { return words_; }
+  // How many of them stand behind "--".
+  size_t words_behind_dashes() const { return words_behind_dashes_; }
   // Flags are named without their dashes.
   bool has(const std::string& flag) const { return flags_.contains(flag); }
   // The last one that is given; empty where there is none.
@@ -77,6 +79,7 @@ class CliCall {
   const MountSupport& mount_;
   std::vector<std::string> words_;
   std::map<std::string, std::vector<std::string>> flags_;
+  size_t words_behind_dashes_ = 0;
   bool takes_url_ = false;
   bool is_wrong_ = false;
   bool needs_help_ = false;

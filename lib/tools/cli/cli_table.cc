@@ -41,13 +41,18 @@ constexpr CliTerm kPatternWord{"NAME", "only this database, or those that a patt
 CliCommand init_entry() {
   return {.name = "init",
           .summary = "write a secure configuration for one node or a cluster",
-          .forms = {"[HOST HOST HOST...]"},
+          .forms = {"[HOST HOST HOST...] [-- COMMAND [ARG...]]"},
           .about = R"(Writes litefs.yml and a new secret, litefs.secret, and says how to start. Without hosts
 they are for one node. With three or more, each host gets a directory with the files of its node, and the nodes elect
-their primary. No file is ever replaced.)",
+their primary. A cluster loses no confirmed write, and neither does one node with -backup. No file is ever
+replaced.)",
           .terms = {{"HOST", "a machine's name or address, with :PORT if that is not 20202"},
                     {"-dir DIR", "write there, in place of the working directory"},
-                    {"-serve", "for 'litefs serve': no mount, and commits do not wait for replicas"},
+                    {"-serve", "for 'litefs serve', which needs no mount"},
+                    {"COMMAND ...", "an application that 'litefs serve' is to run on the primary, behind the proxy"},
+                    {"-listen ADDRESS", "with COMMAND: where clients connect (:8080)"},
+                    {"-target ADDRESS", "with COMMAND: where it listens (localhost:3000)"},
+                    {"-backup URL", "back up there: s3://BUCKET/PREFIX or file:///PATH"},
                     kJsonFlag},
           .notes = R"(For a trial of a cluster on this machine:
 
@@ -144,12 +149,16 @@ Of more than 40 databases it shows a summary, and those that need a look.)",
 
 CliCommand run_entry() {
   return {.name = "run",
-          .summary = "run a command, on a candidate only or as the primary",
+          .summary = "run a command: on a candidate, as the primary, or while the node is that",
           .forms = {"-- COMMAND [ARG...]"},
           .about = R"(Runs COMMAND, such as a migration, once the node is as the flags ask, and ends with its
-exit code.)",
+exit code. If commits under 'litefs serve' are to wait for replicas, COMMAND gets the preloaded library.)",
           .terms = {{"-if-candidate", "where lease.candidate is false, skip COMMAND and end with 0"},
                     {"-promote", "make the node the primary first, by a handoff"},
+                    {"-if-primary",
+                     "run COMMAND whenever the node is the primary, and end it before another node can be. After a "
+                     "failure it is started again"},
+                    {"-stop-timeout DURATION", "with -if-primary: from SIGTERM until COMMAND is killed (10s)"},
                     {"-with-halt-lock-on FILE",
                      "LiteFS's way to write the database FILE on a replica, which is refused (501). On the primary "
                      "COMMAND runs"},
@@ -203,6 +212,23 @@ when the time is over.)",
 
   litefs wait app.db $(litefs position -url http://db1:20202 app.db))",
           .run = wait_command};
+}
+
+CliCommand sync_entry() {
+  return {.name = "sync",
+          .summary = "wait until all commits have reached the durability level",
+          .forms = {""},
+          .about = R"(Waits until everything that is committed on this primary has reached durability.level. It
+is for programs whose results do not pass the proxy. Ends with 1 if that fails: the commits may then be lost.)",
+          .terms = {{"-timeout DURATION", "how long to wait (durability.timeout)"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kUrlFlag,
+                    kJsonFlag},
+          .notes = R"(For example:
+
+  ./import-orders && litefs sync && ./send-receipts)",
+          .run = sync_command};
 }
 
 CliCommand events_entry() {
@@ -592,7 +618,7 @@ std::string CliCommand::suggest_verb(const std::string& word) const {
 std::vector<CliCommand> cli_commands() {
   std::vector<CliCommand> commands = {
       init_entry(),     mount_entry(),    serve_entry(),   status_entry(),     run_entry(),     list_entry(),
-      position_entry(), wait_entry(),     events_entry(),  log_entry(),        doctor_entry(),  verify_entry(),
+      position_entry(), wait_entry(), sync_entry(), events_entry(),  log_entry(),        doctor_entry(),  verify_entry(),
       lost_entry(),     import_entry(),   export_entry(),  restore_entry(),    backup_entry(),  delete_entry(),
       deleted_entry(),  undelete_entry(), migrate_entry(), promote_entry(),    handoff_entry(), cluster_entry(),
       secret_entry(),   token_entry(),    config_entry(),  completion_entry(), version_entry(), help_entry()};

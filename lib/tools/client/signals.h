@@ -45,6 +45,9 @@ class Signals {
   // The next signal, or a wake(), or the deadline. Without a deadline it waits until one of the others comes.
   Event wait(std::optional<std::chrono::steady_clock::time_point> deadline);
 
+  // Is readable while wait() has a signal to return.
+  int descriptor() const { return signal_fd_; }
+
   // Makes wait() return kWoken, once for any number of calls.
   void wake();
 

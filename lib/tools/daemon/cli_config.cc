@@ -93,10 +93,6 @@ void adapt_to_plain_files(ConfigReport& report) {
   options.program.serve.is_on = true;
   options.fuse_dir.clear();
   options.fuse_other_files = OtherFiles::kRefuse;
-  if (options.durability.is_all_async()) return;
-  report.findings.push_back({.key = "durability",
-                             .message = "'litefs serve' cannot make a commit wait for replicas; set the level to async "
-                                        "and use 'litefs wait', or run 'litefs mount'"});
 }
 
 }  // namespace

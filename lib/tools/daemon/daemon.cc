@@ -7,7 +7,9 @@
 #include "proxy/proxy.h"
 #include "services/node_services.h"
 #include "tools/daemon/exec.h"
+#include "tools/daemon/guard.h"
 #include "tools/daemon/hidden_secrets.h"
+#include "tools/daemon/preload.h"
 #include "tools/daemon/primary_service.h"
 #include "tools/daemon/privileges.h"
 #include "tools/daemon/trace_file.h"
@@ -82,6 +84,12 @@ Result<int> run_services(NodeServices& services, DaemonFrontEnd& front_end, Runn
                          const rlimit& descriptors, const Privileges& privileges) {
   const Options& options = config.options();
   Node& node = services.node();
+  std::string preload;
+  if (options.program.serve.is_on && (needs_preload(options) || wants_preload(options.data_dir))) {
+    Status installed = install_preload(options.data_dir);
+    if (!installed.ok()) config.log().warning("cannot write the preloaded library").error(installed.error());
+    if (!options.exec.empty() && needs_preload(options)) preload = TRY(preload_list(options.data_dir));
+  }
   TRY(front_end.start(node, [&signals] { signals.wake(); }));
   TRY(privileges.finish_start(config.log()));
   if (has_secrets(options)) forbid_core_dumps();
@@ -90,9 +98,10 @@ Result<int> run_services(NodeServices& services, DaemonFrontEnd& front_end, Runn
   node.requests().keep_lease(options.lease.promote && options.exec.size() > 1);
   TRY(services.serve());
 
-  Supervision supervision{.commands = options.exec,
+  const std::vector<ExecCommand> commands = with_guard(options, options.candidate || may_be_primary(options));
+  Supervision supervision{.commands = commands,
                           .node_failed = [&] { return front_end.failure() != nullptr; },
-                          .descriptors = descriptors};
+                          .child = {.descriptors = descriptors, .preload = preload}};
   supervision.reload = [&] {
     config.reload([&](const Options& now) -> Status {
       TRY(services.reload_security(now.security));

@@ -8,7 +8,9 @@
 #include <algorithm>
 #include <cerrno>
 #include <csignal>
+#include <cstdlib>
 #include <cstring>
+#include <sstream>
 #include <utility>
 
 #include "base/backoff.h"
@@ -70,6 +72,7 @@ struct ChildStart {
   const ProcessGroup& group;
   int report_fd;  // gets the errno of a failure; closed by exec
   char* const* argv;
+  char* const* envp;
   const rlimit* descriptors;
 
   int run() const {
@@ -86,7 +89,7 @@ struct ChildStart {
     // open would keep a dead mount from ever answering.
     if (close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_CLOEXEC) != 0) return errno;
     if (descriptors && setrlimit(RLIMIT_NOFILE, descriptors) != 0) return errno;
-    execvp(argv[0], argv);
+    execvpe(argv[0], argv, envp);
     return errno;
   }
 };
@@ -145,27 +148,32 @@ class Supervisor {
     bool has_crashed = false;
     for (Backoff pauses(first_pause, std::max(first_pause, kRestartPauseMax));;) {
       const auto begun = std::chrono::steady_clock::now();
-      child_ = TRY(ChildProcess::start(command.argv, supervision_.descriptors));
+      child_ = TRY(ChildProcess::start(command.argv, supervision_.child));
       ending_ = {};
       log_.info("exec started").kv("command", line).kv("pid", child_->pid());
       if (is_last && !is_ready_) become_ready();
       const int code = wait_for_child();
       const auto ended = std::chrono::steady_clock::now();
       log_.info("exec ended").kv("command", line).kv("exit_code", code);
-      const bool again =
-          command.restart == ExecRestart::kAlways || (command.restart == ExecRestart::kOnFailure && code != 0);
+      const bool again = command.restart == ExecRestart::kAlways ||
+                         (command.restart == ExecRestart::kOnFailure && code != 0) ||
+                         (command.restart == ExecRestart::kIfKilled && code == 128 + SIGKILL);
       if (is_last && !again) supervision_.wind_down();
       if (is_last || again || code != 0 || is_ending()) {
         end_group();
+      } else if (child_->group().is_empty()) {
+        child_.reset();
       } else {
         earlier_.push_back(std::move(child_));
       }
       if (!again || is_ending()) return code;
+      if (supervision_.child.is_guarded && earlier_.empty()) end_daemons();
       const auto now = std::chrono::steady_clock::now();
       if (now - begun >= kRestartPauseMax) pauses.reset();
       const Backoff::Pause pause = pauses.next();
       const bool had_crashed = std::exchange(has_crashed, code != 0 && ended - begun < kStableAfter);
-      if (is_last && had_crashed && has_crashed) supervision_.crash_loop(pause + kStableAfter);
+      const bool is_told = is_last || supervision_.child.is_guarded;
+      if (is_told && had_crashed && has_crashed) supervision_.crash_loop(pause + kStableAfter);
       log_.warning("exec will be started again").kv("command", line).kv("pause_ms", pause.count());
       idle(now + pause);
       if (is_ending()) return code;
@@ -236,6 +244,15 @@ class Supervisor {
     child_.reset();
   }
 
+  // Kills the processes that have left the group, which would run beside the next copy.
+  void end_daemons() {
+    const Instant until = std::chrono::steady_clock::now() + kKilledMax;
+    for (auto left = descendants(); !left.empty() && std::chrono::steady_clock::now() < until; left = descendants()) {
+      for (const pid_t pid : left) kill(pid, SIGKILL);
+      handle(signals_.wait(std::chrono::steady_clock::now() + kExecLookEvery));
+    }
+  }
+
   void wait_once(std::optional<Instant> until) {
     handle(signals_.wait(until));
     if (ending_.kill_at && std::chrono::steady_clock::now() >= *ending_.kill_at) {
@@ -259,6 +276,7 @@ class Supervisor {
 
   void on_signal(const Signals::Event& event) {
     if (event.signal == SIGCHLD) return bury_inherited();
+    if (event.from_terminal && supervision_.child.is_guarded) return;  // the guard has got it, too
     if (event.reloads()) return reload();
     if (!event.stops()) {
       if (child_ && !event.from_terminal) child_->signal(event.signal);
@@ -324,17 +342,35 @@ class Supervisor {
 
 }  // namespace
 
+bool names_program(const std::string& word) {
+  if (word.find('/') != std::string::npos) return access(word.c_str(), F_OK) == 0;
+  const char* path = std::getenv("PATH");
+  std::istringstream directories(path ? path : "");
+  for (std::string directory; std::getline(directories, directory, ':');) {
+    if (access(((directory.empty() ? "." : directory) + "/" + word).c_str(), F_OK) == 0) return true;
+  }
+  return false;
+}
+
 Result<std::unique_ptr<ChildProcess>> ChildProcess::start(const std::vector<std::string>& argv,
-                                                          const std::optional<rlimit>& descriptors) {
+                                                          const ChildSettings& settings) {
   CHECK(!argv.empty());
   std::vector<char*> pointers;
   for (const std::string& word : argv) pointers.push_back(const_cast<char*>(word.c_str()));
   pointers.push_back(nullptr);
+  std::string preload = "LD_PRELOAD=" + settings.preload;
+  std::vector<char*> envp;
+  if (!settings.preload.empty()) envp.push_back(preload.data());
+  for (char** entry = environ; *entry; ++entry) {
+    if (settings.preload.empty() || !std::string_view(*entry).starts_with("LD_PRELOAD=")) envp.push_back(*entry);
+  }
+  envp.push_back(nullptr);
   int report[2];
   if (pipe2(report, O_CLOEXEC) != 0) return errno_error(errno, "exec: run '" + argv[0] + "'");
   Descriptor from(report[0]), to(report[1]);
-  std::unique_ptr<ProcessGroup> group = TRY(ProcessGroup::create());
-  const ChildStart start{*group, to.get(), pointers.data(), descriptors ? &*descriptors : nullptr};
+  std::unique_ptr<ProcessGroup> group = TRY(ProcessGroup::create(settings.is_guarded));
+  const ChildStart start{*group, to.get(), pointers.data(), envp.data(),
+                         settings.descriptors ? &*settings.descriptors : nullptr};
   const pid_t pid = fork();
   if (pid < 0) return errno_error(errno, "exec: run '" + argv[0] + "'");
   if (pid == 0) {

@@ -25,12 +25,20 @@
 
 namespace litefs {
 
+// Whether execvp() would find a file by this word.
+bool names_program(const std::string& word);
+
+struct ChildSettings {
+  std::optional<rlimit> descriptors{};  // its limit of open files, where that is not to be ours
+  std::string preload{};                // its LD_PRELOAD, likewise
+  bool is_guarded = false;              // see ProcessGroup::create()
+};
+
 class ChildProcess {
  public:
-  // Searches PATH for argv[0]. kNotFound, kReadOnly (no permission) or kIo when it cannot be run. `descriptors`: its
-  // limit of open files, where that is not to be ours.
+  // Searches PATH for argv[0]. kNotFound, kReadOnly (no permission) or kIo when it cannot be run.
   static Result<std::unique_ptr<ChildProcess>> start(const std::vector<std::string>& argv,
-                                                     const std::optional<rlimit>& descriptors = {});
+                                                     const ChildSettings& settings = {});
   // A child that has not ended goes on by itself.
   ~ChildProcess() = default;
   ChildProcess(const ChildProcess&) = delete;
@@ -58,16 +66,17 @@ struct Supervision {
   bool candidate = false;  // of this node: commands with if_candidate run only then
   // Asked after each Signals::wake(): whether the node has failed, so that the application must stop.
   std::function<bool()> node_failed;
-  std::optional<rlimit> descriptors = std::nullopt;  // of the application
-  std::function<void()> before_last = [] {};         // all other commands have ended, or one has failed
-  std::function<void()> reload = [] {};              // SIGHUP has come
+  ChildSettings child{};
+  std::function<void()> before_last = [] {};  // all other commands have ended, or one has failed
+  std::function<void()> reload = [] {};       // SIGHUP has come
   // Else a command that cannot be started, or one before the last that fails, leaves litefs waiting for a signal.
   bool exit_on_error = true;
   std::function<void()> gave_up = [] {};    // that wait begins
   std::function<void()> wind_down = [] {};  // the application is about to end for good; may be called again
   // Asked again and again after wind_down(). The application gets the signal to stop when this is true.
   std::function<bool()> is_drained = [] { return true; };
-  // The last command fails again and again, soon after its start. It has recovered if no call follows in this time.
+  // The last command, or any under a guard, fails again and again, soon after its start. It has recovered if no call
+  // follows in this time.
   std::function<void(std::chrono::milliseconds)> crash_loop = [](std::chrono::milliseconds) {};
 };
 

@@ -48,10 +48,11 @@ std::multimap<pid_t, ListedProcess> processes_by_parent() {
 
 }  // namespace
 
-Result<std::unique_ptr<ProcessGroup>> ProcessGroup::create() {
+Result<std::unique_ptr<ProcessGroup>> ProcessGroup::create(bool is_guarded) {
   std::unique_ptr<ProcessGroup> group(new ProcessGroup());
   group->parent_ = getpid();
-  group->is_shared_ = Descriptor(open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC)).valid();
+  group->is_guarded_ = is_guarded;
+  group->is_shared_ = !is_guarded && Descriptor(open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC)).valid();
   if (group->is_shared_) {
     for (const auto& [parent, process] : processes_by_parent()) {
       if (parent == group->parent_) group->earlier_children_.insert(process.pid);
@@ -79,8 +80,8 @@ int ProcessGroup::enter() const {
   if (setpgid(0, 0) != 0) return errno;
   // Both ends, as the order in which a dying process's files close is the kernel's.
   for (const Descriptor& end : lifeline_) {
-    if (fcntl(end.get(), F_SETOWN, -getpid()) != 0 || fcntl(end.get(), F_SETSIG, SIGTERM) != 0 ||
-        fcntl(end.get(), F_SETFL, O_ASYNC) != 0) {
+    if (fcntl(end.get(), F_SETOWN, -getpid()) != 0 ||
+        fcntl(end.get(), F_SETSIG, is_guarded_ ? SIGKILL : SIGTERM) != 0 || fcntl(end.get(), F_SETFL, O_ASYNC) != 0) {
       return errno;
     }
   }
@@ -116,6 +117,15 @@ void ProcessGroup::signal(int signal) const {
   } else if (!is_empty()) {
     kill(-leader_, signal);
   }
+}
+
+std::vector<pid_t> descendants() {
+  const std::multimap<pid_t, ListedProcess> processes = processes_by_parent();
+  std::vector<pid_t> found{getpid()};
+  for (size_t i = 0; i < found.size() && i <= processes.size(); ++i) {
+    for (auto [child, end] = processes.equal_range(found[i]); child != end; ++child) found.push_back(child->second.pid);
+  }
+  return {found.begin() + 1, found.end()};
 }
 
 bool is_shell(pid_t process) {

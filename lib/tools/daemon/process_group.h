@@ -21,8 +21,8 @@ namespace litefs {
 
 class ProcessGroup {
  public:
-  // Before the command's fork().
-  static Result<std::unique_ptr<ProcessGroup>> create();
+  // Before the command's fork(). `is_guarded`: the group is never shared, and gets SIGKILL when litefs dies.
+  static Result<std::unique_ptr<ProcessGroup>> create(bool is_guarded);
   // Members that are left go on until litefs ends.
   ~ProcessGroup();
   ProcessGroup(const ProcessGroup&) = delete;
@@ -44,10 +44,14 @@ class ProcessGroup {
   pid_t parent_ = 0;
   pid_t leader_ = 0;
   bool is_shared_ = false;
+  bool is_guarded_ = false;
   std::set<pid_t> earlier_children_;  // where it is shared
   // The ends of a pipe that only litefs has open. When one closes, the kernel signals the other's owner: the group.
   Descriptor lifeline_[2];
 };
+
+// Of this process, as far as /proc shows them.
+std::vector<pid_t> descendants();
 
 // Whether the process runs a Unix shell. A shell passes no signal on to the command that it waits for.
 bool is_shell(pid_t process);

@@ -58,8 +58,13 @@ class PlainDestination final : public ImportDestination {
     return SqliteConnection::open(path(), SqliteConnection::Mode::kCreate);
   }
 
-  // The node may have to read all of a new database first.
-  Result<std::string> position() override { return node_.receive_text(position_request(name_)); }
+  // The node may have to read all of a new database first. This process's commit has waited for no replica.
+  Result<std::string> position() override {
+    std::string position = TRY(node_.receive_text(position_request(name_)));
+    const Result<std::string> synced = node_.fetch("POST", "/sync?timeout=10m", {.silence_max = HttpPatience::kLong});
+    if (synced.ok() || synced.error().code() == ErrorCode::kNotFound) return position;  // earlier releases lack it
+    return synced.error().with_context("the import is committed, but not confirmed");
+  }
 
  private:
   NodeClient& node_;

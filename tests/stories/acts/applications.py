@@ -25,8 +25,10 @@ def stray_write(site, node):
     """An application commits while its node is down."""
     if node.way == "serve" and not node.has_lost_files:
         stop(site, node)
-        if shell(f"file:{node.file}?mode=rw", insert(row := site.model.new_row())) is not None:
+        if shell(f"file:{node.file}?mode=rw", insert(row := site.model.new_row()), **node.preload()) is not None:
             site.model.disks[node.number].add(row)
+            if node.preload():
+                raise Violation("a write that could be lost is refused", f"{node.name} is down, and has taken {row}")
 
 
 @act(with_serve, weight=2)

@@ -22,15 +22,14 @@ def restart_each(site, **sections):
 
 @act(words=("serve", "mount", "vfs"), weight=3)
 def change_front_end(site, node, front_end):
-    if front_end != "serve" or site.durability == "async":
-        node.close_pool()
-        stop(site, node)
-        site.start(node.use(front_end))
+    node.close_pool()
+    stop(site, node)
+    site.start(node.use(front_end))
 
 
 @act(with_peers, with_lease("raft", "etcd", "consul"))
 def change_durability(site):
-    if site.lease != "static" and all(node.way != "serve" for node in site.nodes):
+    if site.lease != "static" and site.durability in ("async", "quorum"):
         site.settle()
         site.durability = "async" if site.durability == "quorum" else "quorum"
         restart_each(site, durability={"level": site.durability})
@@ -98,7 +97,7 @@ def revoke_token(site, node):
 @act(words=("stop", "kill"), weight=2)
 def run_last_release(site, node, ending):
     """The node goes back a release, takes a write as the primary, and is upgraded again."""
-    if node.way == "vfs":
+    if node.way == "vfs" or node.preload() or site.durability not in ("async", "quorum"):  # the release refuses those
         return
     site.settle()
     stop(site, node)

@@ -21,7 +21,7 @@ def remove_and_add_member(site, node):
 @act(words=("static", "raft", "etcd"), weight=2)
 def change_lease(site, node, lease):
     """All nodes get another lease.type. This one stops first and misses a write; it is the static primary."""
-    if lease == site.lease or (site.durability == "quorum" and (lease == "static" or len(site.nodes) == 1)):
+    if lease == site.lease or (site.durability in ("quorum", "response") and (lease == "static" or len(site.nodes) == 1)):
         return
     site.settle()
     stop(site, node)

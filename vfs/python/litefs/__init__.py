@@ -89,7 +89,15 @@ def start(config: _Path | None = None) -> None:
 
 
 def uri(name: _Path, *, at: _Point | None = None, read_only: bool = False) -> str:
-    """The URI of a database, for ATTACH or for a library that opens its own connections. It starts no node."""
+    """The URI of a database, for ATTACH or for a library that opens its own connections. It starts no node.
+
+    SQLAlchemy takes it behind "sqlite:///".
+    """
+    # Without uri=true SQLAlchemy drops the parameters, and opens a plain file named "file:NAME". SQLite ignores it.
+    return _sqlite_uri(name, at, read_only) + "&uri=true"
+
+
+def _sqlite_uri(name: _Path, at: _Point | None, read_only: bool) -> str:
     text = "file:" + urllib.parse.quote(os.fsencode(_name(name)), safe="") + "?vfs=litefs"
     if isinstance(at, datetime.datetime):
         at = at.astimezone(datetime.timezone.utc).isoformat(timespec="milliseconds")
@@ -119,7 +127,7 @@ def connect(name: _Path, *, config: _Path | None = None, at: _Point | None = Non
     """
     if "uri" in options:
         raise TypeError("litefs: connect() takes a database's name, and no argument 'uri'")
-    address = uri(name, at=at, read_only=read_only)
+    address = _sqlite_uri(name, at, read_only)
     start(config)
     try:
         connection: sqlite3.Connection = sqlite3.connect(address, uri=True, **options)

@@ -18,8 +18,10 @@
 #include "env/clock.h"
 #include "env/descriptor.h"
 #include "env/process.h"
+#include "node/status/loss.h"
 #include "tls/secret.h"
 #include "tools/daemon/cli_config.h"
+#include "tools/daemon/exec.h"
 
 namespace litefs {
 namespace {
@@ -50,6 +52,10 @@ struct InitPlan {
   InitLayout layout = InitLayout::kOneNode;
   bool serves = false;
   std::vector<InitNode> nodes{};
+  std::vector<std::string> command{};  // of an application that is to run on the primary, behind the proxy
+  HostPort listen{"", 8080};           // the proxy; on one machine, the first node's
+  HostPort target{"localhost", 3000};
+  std::string backup_url{};
 
   bool is_local() const { return layout != InitLayout::kMachines; }
   std::string data_dir(const InitNode& node) const {
@@ -105,11 +111,46 @@ Result<HostPort> parse_init_host(CliCall& call, const std::string& word) {
   return address;
 }
 
+// Hosts may stand behind "--", too, unless the first is also a program.
+std::vector<std::string> init_application(CliCall& call) {
+  const std::vector<std::string>& words = call.words();
+  const auto is_host = [](const std::string& word) {
+    return parse_http_url("http://" + word + ":1").ok() || parse_http_url("http://" + word).ok();
+  };
+  const auto first = words.end() - static_cast<ptrdiff_t>(call.words_behind_dashes());
+  const size_t before = words.size() - call.words_behind_dashes();
+  const bool may_be_hosts = before < kInitHostsMin && words.size() >= kInitHostsMin && !call.has("target");
+  const auto is_plain_host = [&](const std::string& word) {
+    return word[0] != '-' && word.find('/') == std::string::npos && is_host(word);
+  };
+  if (first == words.end() ||
+      (may_be_hosts && !names_program(*first) && std::all_of(first, words.end(), is_plain_host)))
+    return {};
+  return {first, words.end()};
+}
+
+Status plan_application(CliCall& call, InitPlan& plan) {
+  plan.command = init_application(call);
+  plan.serves = plan.serves || !plan.command.empty();
+  plan.backup_url = call.value("backup");
+  for (const auto& [flag, address] : {std::pair("listen", &plan.listen), std::pair("target", &plan.target)}) {
+    if (!call.has(flag)) continue;
+    if (plan.command.empty()) return call.wrong(std::string("-") + flag + " is for an application behind '--'");
+    const std::string text = call.value(flag);
+    const Result<HostPort> parsed =
+        parse_listen_address(text.find(':') == text.npos ? address->host + ":" + text : text);
+    if (!parsed.ok()) return call.wrong_value(std::string("-") + flag + ": " + parsed.error().message());
+    *address = parsed.value();
+  }
+  return {};
+}
+
 Result<InitPlan> plan_init(CliCall& call) {
   if (call.has("dir") && call.value("dir").empty()) return call.wrong_value("-dir names a directory");
   const std::string top = absolute_path(call.has("dir") ? call.value("dir") : ".");
-  const std::vector<std::string>& words = call.words();
   InitPlan plan{.serves = call.has("serve") || !call.mount().exists()};
+  TRY(plan_application(call, plan));
+  const std::vector<std::string> words(call.words().begin(), call.words().end() - std::ssize(plan.command));
   if (words.empty()) {
     plan.nodes.push_back({.directory = top, .address = {"", kInitPort}});
     return plan;
@@ -149,6 +190,33 @@ std::string init_yaml_string(const std::string& text) {
   return quoted + "\"";
 }
 
+HostPort init_proxy_address(const InitPlan& plan, const InitNode& node) {
+  const ptrdiff_t step = plan.layout == InitLayout::kOneMachine ? &node - plan.nodes.data() : 0;
+  return {plan.listen.host, static_cast<uint16_t>(plan.listen.port + step)};
+}
+
+std::string init_application_text(const InitPlan& plan, const InitNode& node) {
+  if (plan.command.empty()) return "";
+  std::string line;
+  for (const std::string& word : plan.command) line += (line.empty() ? "" : " ") + shell_word(word);
+  return "\n# The application runs on the primary alone, and moves with it.\nexec:\n  - cmd: " +
+         init_yaml_string(line) +
+         "\n    if-primary: true\n\n# Clients connect to addr, on any node. The application listens at target.\n" +
+         "proxy:\n  addr: " + init_yaml_string(init_proxy_address(plan, node).text()) +
+         "\n  target: " + init_yaml_string(plan.target.text()) + "\n  primary-redirect-timeout: 30s\n";
+}
+
+std::string init_durability_text(const InitPlan& plan) {
+  if (plan.layout == InitLayout::kOneNode) {
+    return plan.backup_url.empty()
+               ? ""
+               : "\n# Responses and 'litefs sync' wait for the backup.\ndurability:\n  level: backup\n";
+  }
+  const std::string waits = plan.command.empty() ? "A commit" : "A response";
+  return "\n# " + waits + " waits for a majority, so a failover loses nothing.\ndurability:\n  level: quorum\n" +
+         (plan.command.empty() ? "" : "  at: response\n");
+}
+
 std::string init_config_text(const InitPlan& plan, const InitNode& node) {
   const auto url_of = [](const InitNode& one) { return init_yaml_string("http://" + one.address.text()); };
   const HostPort listen{plan.layout == InitLayout::kOneMachine ? node.address.host : "", node.address.port};
@@ -163,23 +231,26 @@ std::string init_config_text(const InitPlan& plan, const InitNode& node) {
        << "# The port speaks only TLS. Whoever has this secret can read and replace every database.\n"
        << "security:\n  secret-file: "
        << init_yaml_string((plan.is_local() ? node.directory : "/etc") + "/" + kInitSecretName) << "\n\n"
-       << kInitBackupSection;
-  if (plan.layout == InitLayout::kOneNode) return text.str() + "lease:\n  type: static\n  candidate: true\n";
+       << (plan.backup_url.empty()
+               ? kInitBackupSection
+               : "backup:\n  url: " + init_yaml_string(plan.backup_url) + "\n  restore-if-empty: true\n\n");
+  const std::string last = init_durability_text(plan) + init_application_text(plan, node);
+  if (plan.layout == InitLayout::kOneNode) return text.str() + "lease:\n  type: static\n  candidate: true\n" + last;
   text << "lease:\n  type: raft\n  hostname: " << init_yaml_string(node.name) << "\n  advertise-url: " << url_of(node)
        << "\n  raft:\n    peers:\n";
   for (const InitNode& peer : plan.nodes) text << "      - " << url_of(peer) << "\n";
-  if (!plan.serves)
-    text << "\n# A commit waits for a majority, so a failover loses nothing.\ndurability:\n  level: quorum\n";
-  return text.str();
+  return text.str() + last;
 }
 
 // A directory's name may have bytes that YAML refuses, or reads as something else.
-Status check_init_config(const InitPlan& plan, const InitNode& node, const std::string& text) {
+Result<Options> check_init_config(const InitPlan& plan, const InitNode& node, const std::string& text) {
   const OptionsContext context{.variable = [](const std::string&) { return std::optional<std::string>(); },
                                .hostname = machine_hostname(),
                                .working_directory = node.directory};
-  const Result<Options> read = parse_options(text, kInitConfigName, context);
-  if (read.ok() && read.value().data_dir == plan.data_dir(node)) return {};
+  Result<Options> read = parse_options(text, kInitConfigName, context);
+  if (read.ok()) read.value().program.serve.is_on = plan.serves;
+  if (read.ok() ? read.value().data_dir == plan.data_dir(node) : !plan.command.empty() || !plan.backup_url.empty())
+    return read;
   return Error(ErrorCode::kInvalid,
                "a configuration cannot name " + printable(node.directory) + "; choose another with -dir");
 }
@@ -225,7 +296,7 @@ class NewFiles {
   std::vector<std::string> made_;
 };
 
-std::string init_next_steps(const InitPlan& plan) {
+std::string init_next_steps(const InitPlan& plan, const std::string& can_lose) {
   const std::string start = plan.serves ? "litefs serve" : "litefs mount";
   const auto config_of = [](const InitNode& node) {
     return " -config " + shell_word(node.directory + "/" + kInitConfigName);
@@ -253,7 +324,15 @@ std::string init_next_steps(const InitPlan& plan) {
        << "Applications open their databases in "
        << (plan.serves ? plan.data_dir(first) + "/db" : plan.mount_dir(first))
        << (plan.layout == InitLayout::kOneMachine ? ", and likewise on the other nodes" : "") << ".\n"
-       << "Only the primary takes writes; 'litefs status' names it.\n"
+       << "Only the primary takes writes; 'litefs status' names it.\n";
+  if (!plan.command.empty()) {
+    text << "The node starts the application, which must listen at " << plan.target.text() << ". Clients connect to "
+         << init_proxy_address(plan, first).text() << ".\n";
+  } else if (plan.serves && plan.layout != InitLayout::kOneNode) {
+    text << "Start applications by 'litefs run -- COMMAND', so that their commits wait for replicas.\n";
+  }
+  text << can_lose
+       << (plan.layout == InitLayout::kOneNode && plan.backup_url.empty() ? " -backup URL mends that.\n" : "\n")
        << "Keep " << kInitSecretName << " private, and out of version control.\n";
   return text.str();
 }
@@ -274,16 +353,17 @@ Result<int> init_command(CliCall& call) {
   const InitPlan plan = TRY(plan_init(call));
   const std::string secret = new_secret(*system_random()) + "\n";
   NewFiles files;
+  std::string can_lose;
   for (const InitNode& node : plan.nodes) {
     const std::string config = init_config_text(plan, node);
     TRY(files.make_directories(node.directory));
     TRY(files.write(node.directory + "/" + kInitConfigName, config, 0644));
     TRY(files.write(node.directory + "/" + kInitSecretName, secret, 0600));
-    TRY(check_init_config(plan, node, config));
+    can_lose = what_can_be_lost(TRY(check_init_config(plan, node, config)));
     TRY(posix_file_system()->sync_directory(node.directory));
   }
   files.keep();
-  call.out() << (call.has("json") ? init_json(plan) : init_next_steps(plan)) << std::flush;
+  call.out() << (call.has("json") ? init_json(plan) : init_next_steps(plan, can_lose)) << std::flush;
   return 0;
 }
 

@@ -1,27 +1,12 @@
 #include "tools/cli/commands/cli_mount.h"
 
-#include <unistd.h>
-
-#include <cstdlib>
-#include <sstream>
-
 #include "config/values.h"
+#include "tools/daemon/exec.h"
 #include "tools/daemon/running_config.h"
 #include "tools/daemon/serve_front_end.h"
 
 namespace litefs {
 namespace {
-
-// Whether execvp() would find a file by this word.
-bool names_program(const std::string& word) {
-  if (word.find('/') != std::string::npos) return access(word.c_str(), F_OK) == 0;
-  const char* path = std::getenv("PATH");
-  std::istringstream directories(path ? path : "");
-  for (std::string directory; std::getline(directories, directory, ':');) {
-    if (access(((directory.empty() ? "." : directory) + "/" + word).c_str(), F_OK) == 0) return true;
-  }
-  return false;
-}
 
 // LiteFS joins the words behind "--" and splits them anew, so its users may give a whole command line as one word.
 // Only the first word is split here: arguments keep their spaces, and so does the name of a program that exists.

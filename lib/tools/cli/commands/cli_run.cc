@@ -2,7 +2,12 @@
 
 #include <unistd.h>
 
+#include <cstdlib>
+
 #include "json/json.h"
+#include "tools/daemon/cli_config.h"
+#include "tools/daemon/guard.h"
+#include "tools/daemon/preload.h"
 
 namespace litefs {
 namespace {
@@ -45,15 +50,46 @@ Result<bool> prepare_node(CliCall& call) {
   return true;
 }
 
+Status set_preload(CliCall& call) {
+  const Result<std::string> data_dir = call.data_dir();
+  if (!data_dir.ok() || data_dir.value().empty()) return {};  // the command may need no node
+  if (wants_preload(data_dir.value())) {
+    setenv("LD_PRELOAD", TRY(preload_list(data_dir.value())).c_str(), 1);  // NOLINT(concurrency-mt-unsafe): one thread
+    tell_step(call, "commits wait through the preloaded library");
+    return {};
+  }
+  const Result<LoadedConfig> config = load_config({.path = call.value("config"), .ignores_security_errors = true});
+  if (!call.has("data") && config.ok() && config.value().options.fuse_dir.empty() &&
+      needs_preload(config.value().options)) {
+    call.err() << "litefs: warning: 'litefs serve' has not run in " << data_dir.value()
+               << ", so commits to plain files will not wait for replicas" << std::endl;
+  }
+  return {};
+}
+
+Result<int> run_while_primary(CliCall& call) {
+  TRY(call.exclude({"if-primary", "url"}));
+  TRY(call.exclude({"if-primary", "with-halt-lock-on"}));
+  const auto stop_timeout = TRY(call.duration("stop-timeout", std::chrono::milliseconds(kPrimaryStopTimeoutMs)));
+  const ExecCommand command{
+      .argv = call.words(), .restart = ExecRestart::kOnFailure, .stop_timeout_ms = stop_timeout.count()};
+  const std::string data_dir = TRY(call.data_dir());
+  if (data_dir.empty()) return call.wrong("-if-primary needs the node's configuration, or -data");
+  return run_guard({data_dir, {command}});
+}
+
 }  // namespace
 
 Result<int> run_command(CliCall& call) {
   if (call.words().empty()) return call.wrong("run takes a command behind '--'");
   TRY(call.exclude({"promote", "with-halt-lock-on"}));
+  if (call.has("stop-timeout") && !call.has("if-primary")) return call.wrong("-stop-timeout is for -if-primary");
   if (!TRY(prepare_node(call))) {
     call.err() << "litefs: this node is not a candidate, so the command is skipped" << std::endl;
     return 0;
   }
+  if (call.has("if-primary")) return run_while_primary(call);
+  TRY(set_preload(call));
   std::vector<std::string> words = call.words();
   std::vector<char*> argv;
   for (std::string& word : words) argv.push_back(word.data());

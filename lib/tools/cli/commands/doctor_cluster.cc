@@ -5,6 +5,7 @@
 #include "base/error_cause.h"
 #include "db/apply/lost_state.h"
 #include "litefs/litefs.h"
+#include "node/status/loss.h"
 #include "tools/cli/commands/doctor.h"
 
 namespace litefs {
@@ -231,6 +232,17 @@ void examine_coordinator(Examination& exam, const std::string& url) {
   exam.problem("lease", reached.error().message(), "start that server, or correct its URL below 'lease'");
 }
 
+void examine_durability(Examination& exam) {
+  const Json lease = exam.status ? (*exam.status)["lease"] : Json();
+  std::string can_lose = lease["can_lose"].text();
+  if (can_lose.empty() && exam.options) can_lose = what_can_be_lost(*exam.options);
+  if (!can_lose.empty()) exam.ok("durability", can_lose);
+  for (const Json& program : lease["unguarded_writers"].items()) {
+    exam.problem("durability", "commits without the preloaded library, which wait for no replica: " + program.text(),
+                 "start it by 'litefs run'; if it is static or written in Go, set 'durability.at: response'");
+  }
+}
+
 }  // namespace
 
 Status examine_cluster(Examination& exam) {
@@ -238,6 +250,7 @@ Status examine_cluster(Examination& exam) {
     examine_role(exam);
     examine_databases(exam);
   }
+  examine_durability(exam);
   if (!exam.data_dir.empty()) examine_lost_states(exam);
   examine_voters(exam);
   for (const std::string& url : urls_to_examine(exam)) examine_peer(exam, url);

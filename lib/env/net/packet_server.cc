@@ -1,0 +1,119 @@
+#include "env/net/packet_server.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+
+#include <cerrno>
+#include <cstring>
+
+#include "env/write_watch.h"
+
+namespace litefs {
+namespace {
+
+constexpr int64_t kNoDescriptorPauseUs = 10'000;
+
+bool watch_once(int events, int operation, int fd) {
+  epoll_event wanted{.events = EPOLLIN | EPOLLONESHOT, .data = {.fd = fd}};
+  return epoll_ctl(events, operation, fd, &wanted) == 0;
+}
+
+// False: nothing has come yet.
+bool receive_packet(PacketCall& call) {
+  call.packet.resize(PacketServer::kPacketBytesMax);
+  iovec part{call.packet.data(), call.packet.size()};
+  alignas(cmsghdr) char control[CMSG_SPACE(sizeof(int))] = {};
+  msghdr message{};
+  message.msg_iov = &part;
+  message.msg_iovlen = 1;
+  message.msg_control = control;
+  message.msg_controllen = CMSG_LEN(sizeof(int));  // the kernel closes further descriptors
+  const ssize_t size = recvmsg(call.connection.get(), &message, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+  if (size < 0 && errno == EAGAIN) return false;
+  call.packet.resize(size < 0 ? 0 : static_cast<size_t>(size));
+  const cmsghdr* const rights = size < 0 ? nullptr : CMSG_FIRSTHDR(&message);
+  if (!rights || rights->cmsg_type != SCM_RIGHTS || rights->cmsg_len != CMSG_LEN(sizeof(int))) return true;
+  int fd = -1;
+  std::memcpy(&fd, CMSG_DATA(rights), sizeof fd);
+  const Descriptor passed(fd);
+  struct stat file {};
+  if ((fcntl(fd, F_GETFL) & O_ACCMODE) == O_RDWR && fstat(fd, &file) == 0) {
+    call.file = FileInfo{.inode = file.st_ino, .device = file.st_dev};
+  }
+  return true;
+}
+
+}  // namespace
+
+bool PacketCall::is_abandoned() const {
+  pollfd end{.fd = connection.get(), .events = POLLRDHUP, .revents = 0};
+  return poll(&end, 1, 0) > 0;
+}
+
+void PacketCall::answer(ByteView bytes) const {
+  send(connection.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+}
+
+// Others may write the directory. So the socket is made under another name, and gets its mode before it has one.
+Result<std::unique_ptr<PacketServer>> PacketServer::listen(const std::string& directory, const std::string& name) {
+  const auto failure = [&] { return errno_error(errno, "listen on " + directory + "/" + name); };
+  std::unique_ptr<PacketServer> self(new PacketServer());
+  const Descriptor place(open(directory.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+  if (!place.valid()) return failure();
+  self->listener_ = Descriptor(socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  self->events_ = Descriptor(epoll_create1(EPOLL_CLOEXEC));
+  const std::string next = name + "-pos";  // no database's name
+  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
+  ("/proc/self/fd/" + std::to_string(place.get()) + "/" + next).copy(address.sun_path, sizeof address.sun_path - 1);
+  unlinkat(place.get(), next.c_str(), 0);
+  if (!self->listener_.valid() || !self->events_.valid() ||
+      bind(self->listener_.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
+    return failure();
+  }
+  const Descriptor made(openat(place.get(), next.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
+  struct stat file {};
+  errno = ENOTSOCK;
+  if (fstat(made.get(), &file) != 0 || !S_ISSOCK(file.st_mode) ||
+      chmod(("/proc/self/fd/" + std::to_string(made.get())).c_str(), 0666) != 0 ||
+      ::listen(self->listener_.get(), SOMAXCONN) != 0 ||
+      !watch_once(self->events_.get(), EPOLL_CTL_ADD, self->listener_.get()) ||
+      renameat(place.get(), next.c_str(), place.get(), name.c_str()) != 0) {
+    return failure();
+  }
+  return self;
+}
+
+Descriptor PacketServer::take_connection(int timeout_ms) {
+  epoll_event event{};
+  if (epoll_wait(events_.get(), &event, 1, timeout_ms) != 1) return {};
+  if (event.data.fd == listener_.get()) {
+    Descriptor connection(accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC));
+    if (!connection.valid() && (errno == EMFILE || errno == ENFILE)) sleep_us(kNoDescriptorPauseUs);
+    watch_once(events_.get(), EPOLL_CTL_MOD, listener_.get());
+    return connection;
+  }
+  MutexLock lock(mutex_);
+  auto found = silent_.extract(event.data.fd);
+  if (found.empty()) return {};
+  epoll_ctl(events_.get(), EPOLL_CTL_DEL, event.data.fd, nullptr);
+  return std::move(found.mapped());
+}
+
+std::shared_ptr<PacketCall> PacketServer::next(int timeout_ms) {
+  auto call = std::make_shared<PacketCall>(PacketCall{take_connection(timeout_ms)});
+  if (!call->connection.valid()) return nullptr;
+  if (receive_packet(*call)) return call;
+  const int fd = call->connection.get();
+  MutexLock lock(mutex_);
+  if (silent_.size() == kSilentMax) silent_.erase(silent_.begin());
+  if (watch_once(events_.get(), EPOLL_CTL_ADD, fd)) silent_.emplace(fd, std::move(call->connection));
+  return nullptr;
+}
+
+void PacketServer::stop() { shutdown(listener_.get(), SHUT_RDWR); }
+
+}  // namespace litefs

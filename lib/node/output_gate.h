@@ -1,0 +1,90 @@
+// Holds what leaves the node until everything that was committed before it has reached its durability level.
+//
+// Commits run at full speed. The waits that have come while one *round* looks at the databases share the next one:
+//
+// 1. The node takes in all files, and captures all that is committed.
+// 2. The databases that have moved since they were last confirmed go to the replicas, and to the backup.
+// 3. When these have them, and the node still holds the lease of that term, the round's waits succeed.
+//
+// Steps 2 and 3 of several rounds overlap, so a wait takes one round trip. After an error the commits may last or not.
+//
+// Thread rule: any thread. Callbacks come on any thread, perhaps during the call.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "node/core/database_relay.h"
+#include "node/failover/role_parts.h"
+
+namespace litefs {
+
+class OutputGate final : private NodeWatcher {
+ public:
+  using Done = std::function<void(const Status&)>;
+  // The node's role at some moment.
+  struct Stamp {
+    uint64_t terms = 0;  // how often it has become the primary
+    bool is_primary = false;
+  };
+
+  struct Scope {
+    bool operator==(const Scope&) const = default;
+
+    std::string name{};      // the one database that the node must have taken in; empty: all
+    int64_t timeout_ms = 0;  // 0: as configured
+  };
+
+  OutputGate(RoleParts parts, DatabaseRelay& relay);
+  ~OutputGate() override;
+  // From here on each wait fails.
+  void stop();
+
+  // To be taken before an application gets a request.
+  Stamp stamp();
+  // Whether the node has been a replica since then, so that no output has to wait.
+  bool stayed_replica(Stamp since);
+  // kReadOnly: the node has lost its role since the stamp. kTimedOut.
+  void wait(Stamp since, Done done, Scope scope);
+
+ private:
+  using Positions = std::vector<std::pair<std::string, Position>>;
+  struct Wait {
+    Stamp since;
+    Done done;
+    Scope scope;
+  };
+  struct Round;
+
+  void position_moved(const std::string& name, std::span<const TransactionInfo> steps) override;
+  void role_changed() override;
+
+  Stamp stamp_locked() REQUIRES(mutex_);
+  void run_round();
+  void begin(const std::shared_ptr<Round>& round);
+  Result<Positions> capture(const Scope& scope);
+  Status capture_once(const std::string& name);
+  void upload(const std::shared_ptr<Round>& round, const Positions& positions, int64_t timeout_ms);
+  void step_ended(const std::shared_ptr<Round>& round, const Status& status);
+
+  const RoleParts parts_;
+  const DurabilityOptions& durability_ = parts_.options.durability;
+  DatabaseRelay& relay_;
+  std::atomic<bool> is_stopping_{false};
+
+  Mutex mutex_;                     // a leaf
+  Epoch epoch_ GUARDED_BY(mutex_);  // of the last term
+  uint64_t terms_ GUARDED_BY(mutex_) = 0;
+  uint64_t listed_term_ GUARDED_BY(mutex_) = 0;  // whose first round has taken all databases for unconfirmed
+  std::map<std::string, TxId> unconfirmed_ GUARDED_BY(mutex_);
+  std::vector<Wait> waits_ GUARDED_BY(mutex_);  // for the next round
+
+  // These get their threads with the first wait.
+  WorkerPool rounds_{parts_.env.runtime, "output-gate", 0};
+  WorkerPool uploads_{parts_.env.runtime, "output-backup", 0};
+};
+
+}  // namespace litefs

@@ -1,0 +1,49 @@
+#include "node/status/loss.h"
+
+namespace litefs {
+namespace {
+
+bool is_safe(const Durability& durability) {
+  return durability.in_backup || (durability.waits() && !durability.falls_back);
+}
+
+std::string loss_without_waiting(const Options& options) {
+  if (options.lease.elects()) return "can lose the last writes before a failover, as they do not wait for replicas";
+  return options.backup.is_on()
+             ? "can lose the last writes with the primary's disk, as they do not wait for the backup"
+             : "can lose every write that no replica has with the primary's disk, as it has no backup";
+}
+
+// What has to fail at once.
+std::string copies_of(const Durability& durability) {
+  if (durability.in_backup) return "the backup is lost, too";
+  const std::string nodes = durability.level == Durability::Level::kQuorum
+                                ? "a majority of the voters"
+                                : "the primary and the replicas that have it";
+  return nodes + (durability.level == Durability::Level::kQuorum ? " loses its " : " lose their ") +
+         (durability.durable ? "disks" : "disks or power at once");
+}
+
+}  // namespace
+
+std::string what_can_be_lost(const Options& options) {
+  const DurabilityOptions& all = options.durability;
+  const Durability* weakest = &all.otherwise;
+  std::string scope;
+  for (const DurabilityOptions::Rule& rule : all.rules) {
+    if (!is_safe(*weakest) || is_safe(rule.durability)) continue;
+    weakest = &rule.durability;
+    scope = " (databases that match '" + rule.glob + "')";
+  }
+  if (weakest->waits() && weakest->falls_back)
+    return "This set-up can lose writes that stopped waiting after a timeout" + scope + ".";
+  if (!is_safe(*weakest)) return "This set-up " + loss_without_waiting(options) + scope + ".";
+  std::string confirmed = "no commit";
+  if (options.program.serve.is_on) confirmed = "no commit of a program that has the preloaded library";
+  if (all.at_response) confirmed = "no write that the proxy or 'litefs sync' has confirmed";
+  const bool may_pass_over = options.lease.elects() && weakest->level == Durability::Level::kReplicas;
+  return "This set-up loses " + confirmed + ", unless " + copies_of(*weakest) +
+         (may_pass_over ? ", or they are all away at a failover." : ".");
+}
+
+}  // namespace litefs

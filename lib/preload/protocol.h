@@ -1,0 +1,39 @@
+// What the preloaded library and `litefs serve` say to each other (docs/internals/serve.md section 6).
+//
+// The library connects to kCommitSocketName in DATA/db, sends one packet and reads one. The request carries the
+// descriptor of the file that it is about, which shows that the process may write it. Applications outlive upgrades of
+// their node, so this version never changes. Numbers are in the machine's byte order.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+namespace litefs {
+
+inline constexpr char kCommitSocketName[] = ".commit.sock";
+// In the data directory itself, which applications cannot write.
+inline constexpr char kPreloadName[] = "litefs-preload.so";
+
+// The database's name in DATA/db follows it, up to the packet's end.
+struct CommitRequest {
+  static constexpr uint32_t kVersion = 1;
+  static constexpr size_t kNameBytesMax = 1024;
+  enum class Kind : uint32_t {
+    kFrame = 1,    // with -wal: all pages are written, and `header` is withheld from `offset_bytes`
+    kLocked = 2,   // with the database: the process has its EXCLUSIVE lock, and is about to write it
+    kWritten = 3,  // with the database: a transaction without a WAL has ended, and the process has no lock
+  };
+
+  uint32_t version = kVersion;
+  Kind kind = Kind::kFrame;
+  uint64_t offset_bytes = 0;
+  uint8_t header[24] = {};
+};
+
+struct CommitAnswer {
+  uint64_t is_accepted = 0;
+  // Until this time of CLOCK_BOOTTIME the database's commits need not ask, as they wait for nothing. 0: they do.
+  int64_t free_until_ms = 0;
+};
+
+}  // namespace litefs

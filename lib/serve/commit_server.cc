@@ -1,0 +1,140 @@
+#include "serve/commit_server.h"
+
+#include <algorithm>
+#include <cstring>
+
+#include "env/process.h"
+
+namespace litefs {
+namespace {
+
+// None waits for a replica, but one may be logging a large transaction.
+constexpr int kCommitThreads = 3;
+constexpr std::chrono::milliseconds kUnguardedLookEvery{250};
+// A program that confirms its commits by `litefs sync` has so long to do that.
+constexpr int64_t kUnguardedAfterNs = 1'000'000'000;
+constexpr size_t kUnguardedMax = 16;
+// For at most so long the commits of a database that waits for nothing go on without asking.
+constexpr int64_t kFreeMaxMs = 1000;
+
+}  // namespace
+
+Status CommitServer::start() {
+  if (!needs_preload(node_.options()) && !TRY(env_.files.exists(root_ + "/" + kCommitSocketName))) return {};
+  server_ = TRY(PacketServer::listen(root_, kCommitSocketName));
+  const bool may_wait = !node_.options().durability.is_all_async();
+  for (int i = 0; i < kCommitThreads; ++i) {
+    threads_.push_back(
+        env_.runtime.start_thread("commits-" + std::to_string(i), [this, looks = may_wait && i == 0] { run(looks); }));
+  }
+  return {};
+}
+
+void CommitServer::stop() {
+  is_stopping_ = true;
+  if (server_) server_->stop();
+  threads_.clear();
+  server_.reset();
+}
+
+void CommitServer::run(bool looks_for_unguarded) {
+  for (Runtime::TimePoint next_look; !is_stopping_;) {
+    if (const Call call = server_->next(looks_for_unguarded ? static_cast<int>(kUnguardedLookEvery.count()) : -1))
+      take(call);
+    if (!looks_for_unguarded || env_.runtime.now() < next_look) continue;
+    look_for_unguarded();
+    next_look = env_.runtime.now() + kUnguardedLookEvery;
+  }
+}
+
+void CommitServer::take(const Call& call) {
+  CommitRequest request;
+  const Bytes& packet = call->packet;
+  if (packet.size() <= sizeof request || !call->file) return;
+  std::memcpy(&request, packet.data(), sizeof request);
+  const std::string name(packet.begin() + sizeof request, packet.end());
+  if (const Status begun = decide(call, request, name); !begun.ok()) answer(call, name, begun);
+}
+
+// Without an error, the call is answered now or later.
+Status CommitServer::decide(const Call& call, const CommitRequest& request, const std::string& name) {
+  using Kind = CommitRequest::Kind;
+  if (request.version != CommitRequest::kVersion || request.kind < Kind::kFrame || request.kind > Kind::kWritten)
+    return Error(ErrorCode::kUnsupported, "the application's library is of a later release");
+  TRY(check_database_name(name));
+  const bool is_frame = request.kind == Kind::kFrame;
+  if (!call->file->is_same_file(TRY(env_.files.info(root_ + "/" + name + (is_frame ? "-wal" : "")))))
+    return Error(ErrorCode::kNotFound, "the application's file has been removed or replaced");
+  CommitGate& commits = node_.commits();
+  std::shared_ptr<Database> database = node_.store().find(name);
+  // During a handoff, a transaction that has its lock may still end.
+  if (!commits.has_lease() || (!node_.is_primary() && !(is_frame && database && database->captures())))
+    return node_.read_only();
+  const bool waits = node_.options().durability.of(name).waits();
+  if (!waits || request.kind == Kind::kLocked) {
+    answer(call, name, {}, waits ? 0 : std::min(commits.lease_end_ms(), env_.clock.boottime_ms() + kFreeMaxMs));
+    return {};
+  }
+  const auto done = [this, call, name](const Status& outcome) { answer(call, name, outcome); };
+  if (!is_frame) {
+    node_.outputs().wait(node_.outputs().stamp(), done, {.name = name});
+    return {};
+  }
+  if (!database || !database->exists() || database->state() != DatabaseState::kReady) {
+    TRY(front_end_.catch_up_with(name));
+    database = node_.store().find(name);
+  }
+  if (!database) return Error(ErrorCode::kNotFound, "the node does not know the database yet");
+  CommitPoint point{.frame_offset = request.offset_bytes, .wal = call->file};
+  point.withheld.offset_bytes = request.offset_bytes;
+  std::memcpy(point.withheld.bytes.data(), request.header, sizeof request.header);
+  point.check_writer = [call] {
+    return call->is_abandoned() ? Status(Error(ErrorCode::kCancelled, "the writer has ended")) : Status();
+  };
+  commits.commit_later(database, {.point = point}, done);
+  return {};
+}
+
+void CommitServer::answer(const Call& call, const std::string& name, const Status& outcome, int64_t free_until_ms) {
+  const CommitAnswer reply{.is_accepted = outcome.ok() ? 1u : 0u, .free_until_ms = free_until_ms};
+  call->answer(ByteView(reinterpret_cast<const uint8_t*>(&reply), sizeof reply));
+  if (outcome.ok()) return;
+  MutexLock lock(mutex_);
+  repeats_
+      .line(LogLevel::kWarning, "a commit has failed", "commit", error_code_name(outcome.error().code()),
+            env_.clock.monotonic_ns() / 1'000'000)
+      .kv("database", name)
+      .error(outcome.error());
+}
+
+void CommitServer::look_for_unguarded() {
+  const int64_t now_ns = env_.clock.monotonic_ns();
+  for (const std::shared_ptr<Database>& database : node_.store().open_ones()) {
+    const int64_t since_ns = database->wal().unasked_since_ns;
+    if (since_ns == 0 || now_ns - since_ns < kUnguardedAfterNs) continue;
+    database->wal().unasked_since_ns = 0;
+    if (!node_.options().durability.of(database->name()).waits()) continue;
+    std::vector<std::string> programs;
+    for (const ProcessName& process : processes_with_open({database->paths().wal()})) {
+      if (!has_mapped(process.pid, kPreloadName)) programs.push_back(process.command);
+    }
+    if (programs.empty()) programs.emplace_back("a program that has ended, or is another user's");
+    MutexLock lock(mutex_);
+    for (const std::string& program : programs) {
+      if (unguarded_.size() == kUnguardedMax || !unguarded_.insert(program).second) continue;
+      env_.log
+          .warning(
+              "a program commits without the preloaded library, so a failover can lose its writes: start it by "
+              "'litefs run', or set 'durability.at: response' if it is static or written in Go")
+          .kv("program", program)
+          .kv("database", database->name());
+    }
+  }
+}
+
+std::vector<std::string> CommitServer::unguarded_writers() {
+  MutexLock lock(mutex_);
+  return {unguarded_.begin(), unguarded_.end()};
+}
+
+}  // namespace litefs

@@ -1,0 +1,53 @@
+// Answers the preloaded library (preload/protocol.h), and so lets commits to plain files wait for replicas.
+//
+// A commit of a process without the library cannot be held. The server finds it afterwards, and names the programs.
+// Thread rule: start() and stop() by the thread that made the node; unguarded_writers() by any thread.
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "env/net/packet_server.h"
+#include "node/node.h"
+#include "preload/protocol.h"
+
+namespace litefs {
+
+class CommitServer {
+ public:
+  CommitServer(Node& node, FrontEnd& front_end) : node_(node), env_(node.environment()), front_end_(front_end) {}
+  ~CommitServer() { stop(); }
+  CommitServer(const CommitServer&) = delete;
+  CommitServer& operator=(const CommitServer&) = delete;
+
+  // Listens if the configuration needs the library, or if applications may have it from an earlier run.
+  Status start();
+  void stop();
+  // The programs that have committed without waiting since the node's start.
+  std::vector<std::string> unguarded_writers();
+
+ private:
+  using Call = std::shared_ptr<PacketCall>;
+
+  void run(bool looks_for_unguarded);
+  void take(const Call& call);
+  Status decide(const Call& call, const CommitRequest& request, const std::string& name);
+  void answer(const Call& call, const std::string& name, const Status& outcome, int64_t free_until_ms = 0);
+  void look_for_unguarded();
+
+  Node& node_;
+  const NodeEnvironment& env_;
+  FrontEnd& front_end_;
+  const std::string root_ = node_.options().data_dir + "/db";
+  std::unique_ptr<PacketServer> server_;
+  std::atomic<bool> is_stopping_{false};
+  Mutex mutex_;  // a leaf
+  RepeatLog repeats_ GUARDED_BY(mutex_){env_.log};
+  std::set<std::string> unguarded_ GUARDED_BY(mutex_);
+  std::vector<std::unique_ptr<Thread>> threads_;
+};
+
+}  // namespace litefs

@@ -1,0 +1,19 @@
+// Gives applications the preloaded library (docs/operate/durability.md), whose bytes are a part of this program.
+// Thread rule: the main thread.
+#pragma once
+
+#include <string>
+
+#include "base/result.h"
+
+namespace litefs {
+
+// Writes the library into the data directory, unless it is there already. Processes keep a file that is replaced.
+Status install_preload(const std::string& data_dir);
+// Whether the node of this data directory has said that its applications need the library.
+bool wants_preload(const std::string& data_dir);
+// A value for LD_PRELOAD: what this process has, and the library in the data directory. An error says why programs
+// could not load that.
+Result<std::string> preload_list(const std::string& data_dir);
+
+}  // namespace litefs

@@ -1,0 +1,26 @@
+"""A section of docs/develop/recipes.md, carried out in a directory.
+
+A code block behind a line that ends with "write `NAME`:" is that file, and one behind "add to `NAME`:" is its end. Any
+other fenced block has commands.
+"""
+
+import re
+
+from support.node import TOP
+
+PAGE = TOP / "docs/develop/recipes.md"
+BLOCK = re.compile(r"(?:([Ww]rite|add to) `([^`]+)`:\n\n)?^```\w+\n(.*?)^```$", re.DOTALL | re.MULTILINE)
+
+
+def write_files(title, directory):
+    """Writes the section's files, and returns its commands."""
+    section = PAGE.read_text().split(f"\n## {title}\n")[1].split("\n## ")[0]
+    commands = ""
+    for verb, name, text in BLOCK.findall(section):
+        if not name:
+            commands += text
+            continue
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        with open(directory / name, "a" if verb == "add to" else "w") as file:
+            file.write(text)
+    return commands

@@ -1,0 +1,104 @@
+"""Responses that wait until the commits before them have reached the durability level, and `litefs sync`."""
+
+import select
+import shutil
+import signal
+
+from support.backed_up import BackupCase
+from support.case import main
+from support.node import CREATE, WAL, insert, until
+from support.proxied import ProxyCase, ask, later, response_of
+
+PATIENT = {"replicas": 1, "at": "response", "timeout": "1h"}
+IMPATIENT = {**PATIENT, "timeout": "50ms"}
+
+
+class Responses(ProxyCase):
+    way = "serve"
+
+    def pair_with(self, durability):
+        primary, replica = self.proxied(2, app="rows_app.py", durability=durability)
+        primary.write("app.db", WAL, CREATE, insert(1))
+        replica.until_rows([1])
+        return primary, replica
+
+    def test_a_write_a_read_and_a_stream_wait_for_the_replica(self):
+        primary, replica = self.pair_with(PATIENT)
+        streaming = self.connect(primary, b"GET /stream HTTP/1.0\r\n\r\n")
+        stream = response_of(streaming)
+        self.assertEqual(stream.readline(), b"[1]\n")
+        replica.freeze()
+        write = later(ask, primary, "/2", "POST")
+        primary.until_logged("answered POST /2")
+        read = later(ask, primary, "/")
+        primary.until_logged("answered GET /\n")
+        primary.until_logged("streamed [1, 2]")
+        self.assertEqual(ask(primary, "/litefs/health").status, 200)  # the proxy has had its turn
+        self.assertFalse(write.done() or read.done() or select.select([streaming], [], [], 0)[0])
+        replica.process.send_signal(signal.SIGCONT)
+        self.assertEqual([write.result().text, read.result().text], ["[1, 2]\n"] * 2)
+        self.assertIn("__litefs=", str(write.result().headers))
+        self.assertEqual(stream.readline(), b"[1, 2]\n")
+
+    def test_a_wait_that_fails_gives_no_success(self):
+        primary, replica = self.pair_with(IMPATIENT)
+        until(lambda: ask(primary, "/").status == 200)
+        replica.stop()
+        until(lambda: not primary.status()["peers"])
+        self.assertEqual(ask(primary, "/").text, "[1]\n")  # all is confirmed
+        for path, method in ("/2", "POST"), ("/", "GET"), ("/add/3", "GET"):
+            response = ask(primary, path, method)
+            self.assertEqual(response.status, 502)
+            self.assertIn("not confirmed", response.text)
+        self.assertIn("too few replicas", primary.litefs("sync").stderr)
+        self.assertEqual(primary.request("/sync?timeout=1ms", "POST").status, 504)
+        replica.start()
+        self.assertIn("have reached", self.succeeds(primary, "sync", "-timeout", "1h"))
+        self.assertIn("replica", replica.litefs("sync").stderr)
+
+    def test_a_confirmed_write_is_on_the_replica_when_the_primary_dies(self):
+        primary, replica = self.pair_with(PATIENT)
+        writes = [later(ask, [primary, replica][row % 2], f"/{row}", "POST") for row in range(2, 6)]
+        self.assertEqual([write.result().status for write in writes], [200] * 4)
+        primary.kill()
+        replica.until_rows([1, 2, 3, 4, 5])
+
+
+class OnMount(Responses):
+    way = "mount"
+
+
+class Sync(BackupCase):
+    def test_it_finds_a_database_that_was_written_through_an_open_file(self):
+        primary, replica = self.cluster(2, durability=PATIENT)
+        connection = self.connection(primary, "PRAGMA journal_mode=OFF", database="new.db")
+        self.succeeds(primary, "sync")
+        connection.executescript(f"BEGIN; {CREATE}; {insert(1)}; COMMIT")
+        self.succeeds(primary, "sync")
+        primary.kill()
+        replica.until_rows([1], "new.db")
+
+    def test_the_level_backup_leaves_each_confirmed_write_in_the_store(self):
+        node = self.backed_up_node(interval="1h").configure(durability={"level": "backup", "timeout": "1h"}).start()
+        self.assertIn("unless the backup is lost", node.status()["lease"]["can_lose"])
+        for row in range(3):
+            node.sql("app.db", WAL, CREATE, insert(row))
+            self.succeeds(node, "sync")
+        node.kill()
+        shutil.rmtree(node.data)
+        self.assertEqual(self.rows_in(self.restore("app.db")), [0, 1, 2])
+
+    def test_it_says_when_nothing_is_waited_for(self):
+        node = self.node().start()
+        self.assertIn("nothing was waited for", self.succeeds(node, "sync"))
+        self.assertIn("This set-up can lose", self.succeeds(node, "status"))
+
+    def test_a_level_that_cannot_be_kept_is_refused(self):
+        for node, keys, why in ((self.node(), {}, "needs backup.url"),
+                                (self.backed_up_node(), {"at": "commit"}, "cannot wait for the backup"),
+                                (self.backed_up_node(), {"on-timeout": "async"}, "takes no 'on-timeout")):
+            self.assertEqual(node.configure(durability={"level": "backup", **keys}).start(wait=False).end(), 1)
+            self.assertEqual(node.logged(why), 1)
+
+
+main()

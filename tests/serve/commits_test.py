@@ -1,0 +1,197 @@
+"""Commits to plain files that wait for replicas, through the preloaded library."""
+
+import contextlib
+import json
+import signal
+import subprocess
+import sys
+
+from support.case import ServeCase, main
+from support.cluster import QUORUM, primary_of
+from support.node import CREATE, ROWS, WAL, insert, state_of, until
+
+PATIENT, IMPATIENT = ({"replicas": 1, "timeout": timeout} for timeout in ("1h", "50ms"))
+# Answers each line with the statement's rows, or with the name of its error.
+WRITER = """
+import json, sqlite3, sys
+db = sqlite3.connect(sys.argv[1], isolation_level=None, timeout=float(sys.argv[2]), uri=True)
+for line in sys.stdin:
+    try:
+        print(json.dumps(db.execute(line).fetchall()), flush=True)
+    except sqlite3.Error as error:
+        print(json.dumps(error.sqlite_errorname), flush=True)
+"""
+
+
+class Writer:
+    """An application that `litefs run` has started, and that outlives its node."""
+
+    def __init__(self, case, node, database="app.db", busy_s=3600):
+        words = [node.program, "run", "--", sys.executable, "-c", WRITER, f"file:{node.mount}/{database}", str(busy_s)]
+        self.process = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1,
+                                        cwd=node.directory)
+        case.addCleanup(self.kill)
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+        with contextlib.suppress(BrokenPipeError):
+            self.process.stdin.close()
+        self.process.stdout.close()
+
+    def begin(self, statement):
+        print(statement, file=self.process.stdin)
+
+    def answer(self):
+        return json.loads(self.process.stdout.readline())
+
+    def run(self, *statements):
+        return [self.begin(statement) or self.answer() for statement in statements][-1]
+
+
+def received(node, database="app.db"):
+    return state_of(node, database)["log_bytes"]
+
+
+class Commits(ServeCase):
+    def waiting_pair(self, durability=None):
+        primary, replica = self.cluster(2, durability=PATIENT)
+        self.assertEqual(Writer(self, primary).run(WAL, CREATE, insert(1)), [])
+        replica.until_rows([1])
+        if durability:
+            primary.stop()
+            primary.configure(durability=durability).start()
+            until(lambda: primary.status()["peers"])
+        return primary, replica
+
+    def begin_waiting(self, primary, replica, statement):
+        """Returns the writer, whose commit is logged, and waits for the frozen replica."""
+        writer, before = Writer(self, primary), received(primary)
+        replica.freeze()
+        writer.begin(statement)
+        until(lambda: received(primary) > before)
+        return writer
+
+    def test_a_commit_is_hidden_until_a_replica_has_it(self):
+        primary, replica = self.waiting_pair()
+        writer = self.begin_waiting(primary, replica, insert(2))
+        self.assertEqual(primary.sql("app.db", ROWS), [(1,)])
+        replica.process.send_signal(signal.SIGCONT)
+        self.assertEqual(writer.answer(), [])
+        self.assertEqual(primary.sql("app.db", ROWS), [(1,), (2,)])
+        self.assert_same([primary, replica])
+        self.assertEqual(primary.status()["lease"]["unguarded_writers"], [])
+
+    def test_without_a_replica_a_commit_is_refused_and_has_not_happened(self):
+        primary, replica = self.waiting_pair(IMPATIENT)
+        replica.stop()
+        until(lambda: not primary.status()["peers"])
+        writer = Writer(self, primary)
+        self.assertEqual(writer.run(insert(2)), "SQLITE_IOERR_WRITE")
+        self.assertEqual(Writer(self, primary, "new.db").run(CREATE), "SQLITE_IOERR_RDLOCK")
+        replica.start()
+        until(lambda: writer.run(insert(3)) == [])
+        replica.until_rows([1, 3])
+
+    def test_a_write_is_refused_while_its_node_is_down_and_works_when_it_is_back(self):
+        primary, replica = self.waiting_pair()
+        for row, node in enumerate([replica, primary], 2):
+            writer = Writer(self, node, busy_s=0)
+            until(lambda: writer.run(ROWS) == [[1]])
+            node.kill()
+            self.assertEqual(writer.run(insert(-row)), "SQLITE_IOERR_WRITE")
+            self.assertEqual(Writer(self, node, "new.db", busy_s=0).run(CREATE), "SQLITE_BUSY")
+            self.assertEqual(writer.run(ROWS), [[1]])
+            node.start()
+        until(lambda: writer.run(insert(4)) == [])
+        replica.until_rows([1, 4])
+        self.assertEqual(primary.lost() + replica.lost(), [])
+
+    def test_the_commit_of_a_killed_writer_is_settled(self):
+        primary, replica = self.waiting_pair()
+        self.begin_waiting(primary, replica, insert(2)).kill()
+        replica.process.send_signal(signal.SIGCONT)
+        writer = Writer(self, primary)
+        until(lambda: writer.run(insert(3)) == [])
+        replica.until_rows([1, 2, 3])
+        self.assert_same([primary, replica])
+
+    def test_the_death_of_node_and_writer_leaves_no_commit_in_the_wal(self):
+        primary, replica = self.waiting_pair()
+        writer = self.begin_waiting(primary, replica, insert(2))
+        primary.kill()
+        self.assertEqual(writer.answer(), "SQLITE_IOERR_WRITE")
+        writer.kill()
+        self.assertEqual(primary.sql("app.db", ROWS), [(1,)])
+        replica.process.send_signal(signal.SIGCONT)
+        writer = Writer(self, primary.start())
+        until(lambda: writer.run(insert(3)) == [])
+        self.assert_same([primary, replica])
+
+    def test_spills_savepoints_and_padding_commit_once(self):
+        primary, replica = self.waiting_pair()
+        for number, uri in enumerate(["app.db", "app.db?psow=0"]):
+            writer, fill = Writer(self, primary, uri), "UPDATE big SET x = randomblob(3000)"
+            writer.run("PRAGMA cache_size=5", "PRAGMA synchronous=FULL", "CREATE TABLE IF NOT EXISTS big AS WITH "
+                       "RECURSIVE n(x) AS (SELECT 1 UNION SELECT x + 1 FROM n WHERE x < 200) SELECT x FROM n")
+            before = int(primary.output("position", "app.db").split("/")[0], 16)
+            self.assertEqual(writer.run("BEGIN", fill, fill, insert(2 + number), "COMMIT"), [])
+            self.assertEqual(int(primary.output("position", "app.db").split("/")[0], 16), before + 1)
+            self.assertEqual(writer.run("BEGIN", fill, "SAVEPOINT s", fill, "ROLLBACK TO s", "COMMIT"), [])
+            self.assert_same([primary, replica])
+        self.assertEqual(primary.status()["lease"]["unknown_outcomes"], 0)
+
+    def test_the_first_transaction_of_a_new_database_waits_too(self):
+        primary, replica = self.waiting_pair()
+        (primary.mount / "deep").mkdir()
+        writer = Writer(self, primary, "deep/new.db")
+        self.assertEqual(writer.run("PRAGMA page_size=8192", "BEGIN", CREATE, insert(1), "COMMIT"), [])
+        primary.kill()
+        replica.until_rows([1], "deep/new.db")
+        self.assertEqual(replica.read("deep/new.db", "PRAGMA page_size"), [(8192,)])
+
+    def test_a_failover_loses_no_commit(self):
+        nodes = self.cluster(3, "raft", durability=QUORUM)
+        writers = {node: Writer(self, node, busy_s=0) for node in nodes}
+
+        def commit(statement):
+            return until(lambda: writers[node := primary_of(nodes)].run(statement) == [] and node)
+
+        commit(CREATE)
+        for row in range(3):
+            (killed := commit(insert(row))).kill()
+            until(lambda: primary_of(nodes).read("app.db", ROWS) is not None)
+            self.assertEqual(primary_of(nodes).read("app.db", ROWS), [(each,) for each in range(row + 1)])
+            killed.start()
+        self.assert_same(nodes)
+
+    def test_a_program_without_the_library_is_named(self):
+        primary, _ = self.waiting_pair()
+        self.connection(primary, insert(2))
+        primary.until_logged("a program commits without the preloaded library")
+        program, = primary.status()["lease"]["unguarded_writers"]
+        self.assertIn("python", program)
+        self.assertRegex(primary.litefs("doctor", "-serve").stdout, rf"(?s){program}.*durability.at: response")
+
+    def test_exec_gets_the_library_only_where_the_configuration_needs_it(self):
+        for sections, is_loaded in ({}, False), ({"serve": {"preload": True}}, True), ({"durability": PATIENT}, True):
+            node = self.node(exec="grep -c litefs-preload.so /proc/self/maps", **sections).start(wait=False)
+            self.assertEqual(node.end(), 0 if is_loaded else 1)
+            self.assertEqual((node.mount / ".commit.sock").exists(), is_loaded)
+
+    def test_asynchronous_commits_and_other_databases_go_on(self):
+        node = self.node(serve={"preload": True}).start()
+        writer, outsider = Writer(self, node), Writer(self, node, "../../outside.db")
+        self.assertEqual(writer.run(WAL, CREATE, insert(1), ROWS), [[1]])
+        node.stop()
+        self.assertEqual(outsider.run(CREATE, WAL, insert(1), ROWS), [[1]])
+        until(lambda: writer.run("UPDATE t SET x = x + 1") == "SQLITE_IOERR_WRITE")
+
+    def test_an_import_waits_for_the_replica(self):
+        primary, replica = self.waiting_pair()
+        self.succeeds(primary, "import", self.plain_file(CREATE, insert(7)), "app.db")
+        primary.kill()
+        replica.until_rows([7])
+
+
+main()
