@@ -3,6 +3,8 @@
 #include <filesystem>
 
 #include "db/state/paths.h"
+#include "embed/guest_gate.h"
+#include "embed/retrying_gate.h"
 
 namespace litefs {
 
@@ -34,13 +36,17 @@ Result<Binding::DatabasePath> Binding::database_path(const std::string& name) co
   return DatabasePath{path, asked.lexically_normal() != path};
 }
 
-std::shared_ptr<RetryingGate> Binding::gate(const std::string& database) {
+std::shared_ptr<FileGate> Binding::gate(const std::string& database) {
   MutexLock lock(mutex_);
   auto it = gates_.find(database);
-  std::shared_ptr<RetryingGate> gate = it == gates_.end() ? nullptr : it->second.lock();
+  std::shared_ptr<FileGate> gate = it == gates_.end() ? nullptr : it->second.lock();
   if (gate) return gate;
   std::erase_if(gates_, [](const auto& entry) { return entry.second.expired(); });
-  gate = std::make_shared<RetryingGate>(access_, database);
+  if (is_guest()) {
+    gate = std::make_shared<GuestGate>(access_, database);
+  } else {
+    gate = std::make_shared<RetryingGate>(access_, database);
+  }
   gates_[database] = gate;
   return gate;
 }

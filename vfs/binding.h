@@ -9,7 +9,7 @@
 
 #include "base/mutex.h"
 #include "embed/c_api.h"
-#include "embed/retrying_gate.h"
+#include "embed/file_gate.h"
 #include "sql/sqlite_api.h"
 
 namespace litefs {
@@ -23,6 +23,7 @@ class Binding {
   DeferredCloseFileSystem& files() const { return access_.files(); }
   const std::string& root() const { return access_.root(); }
   bool forked() const { return handle_.forked(); }
+  bool is_guest() const { return access_.is_guest(); }
   const Options& options() const { return access_.options(); }
   const Log& log() const { return access_.log(); }
   PastStates& past() const { return access_.past(); }
@@ -37,7 +38,7 @@ class Binding {
   Result<DatabasePath> database_path(const std::string& name) const;
 
   // The one that its open files have, or a new one.
-  std::shared_ptr<RetryingGate> gate(const std::string& database);
+  std::shared_ptr<FileGate> gate(const std::string& database);
 
   // The real files of databases that connections have open, by the names that SQLite gave for them: it gives the same
   // pointer with a journal and a WAL (sqlite3_filename_database()).
@@ -50,7 +51,7 @@ class Binding {
   litefs_node& handle_;
   NodeAccess& access_;
   Mutex mutex_;
-  std::map<std::string, std::weak_ptr<RetryingGate>> gates_ GUARDED_BY(mutex_);
+  std::map<std::string, std::weak_ptr<FileGate>> gates_ GUARDED_BY(mutex_);
   std::map<const char*, sqlite3_file*> connections_ GUARDED_BY(mutex_);
 };
 

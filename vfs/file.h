@@ -29,7 +29,7 @@ struct VfsFile {
 
 struct VfsFile::State {
   std::shared_ptr<Binding> binding;
-  std::shared_ptr<RetryingGate> gate;
+  std::shared_ptr<FileGate> gate;
   FileName name;
   const char* given_name = nullptr;  // a database's: as SQLite gave it, which lives as long as the connection
   std::shared_ptr<DeferredCloseFileSystem::OpenDatabase> database{};  // null: it is another kind of file

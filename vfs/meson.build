@@ -1,6 +1,7 @@
 # The SQLite VFS: a part of liblitefs, and once more as a loadable extension, which calls the SQLite that loads it.
 vfs_sources = files(
-  'answers.cc', 'binding.cc', 'elsewhere.cc', 'file.cc', 'functions.cc', 'past_file.cc', 'tables.cc', 'vfs.cc')
+  'answers.cc', 'binding.cc', 'elsewhere.cc', 'file.cc', 'functions.cc', 'guest_hooks.cc', 'past_file.cc',
+  'tables.cc', 'vfs.cc')
 vfs_lib = static_library('litefs-vfs', vfs_sources,
   dependencies: [sql_dep, sqlite_library_dep], include_directories: [lib_inc, top_inc], cpp_args: room_args, pic: true)
 vfs_dep = declare_dependency(link_with: vfs_lib, dependencies: [sql_dep, sqlite_dep],

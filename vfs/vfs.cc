@@ -13,6 +13,7 @@
 #include "vfs/answers.h"
 #include "vfs/elsewhere.h"
 #include "vfs/file.h"
+#include "vfs/guest_hooks.h"
 #include "vfs/past_file.h"
 #include "vfs/registration.h"
 
@@ -240,7 +241,7 @@ int delete_ours(Binding& binding, const FileName& name, const char* path, int sy
     if (asked != SQLITE_OK) return refuse(SQLITE_IOERR_DELETE, name.text(), "whether it is there cannot be told");
     if (!there) return real_vfs()->xDelete(real_vfs(), path, sync);
   }
-  std::shared_ptr<RetryingGate> gate = binding.gate(name.database);
+  std::shared_ptr<FileGate> gate = binding.gate(name.database);
   const bool commits = name.kind == FileKind::kJournal || name.kind == FileKind::kSuperJournal;
   const Status passed = commits ? before_journal_commit(*gate, name) : Status();
   const Result<bool> done = passed.ok() ? gate->before_unlink(name, sync != 0) : passed.error();
@@ -357,6 +358,11 @@ int bind(Registration& one, litefs_node& node) REQUIRES(one.mutex) {
   if (one.binding) return &one.binding->handle() == &node ? SQLITE_OK : SQLITE_BUSY;
   // Inherited ones: SQLite would take the locks that the parent has by them for this process's.
   if (open_files() > 0) return SQLITE_BUSY;
+  if (node.access()->is_guest()) {
+    sqlite3_vfs* const unix_vfs = sqlite3_vfs_find("unix");
+    if (!unix_vfs || unix_vfs->iVersion < 3) return SQLITE_ERROR;
+    if (!install_hooks(*unix_vfs)) return SQLITE_NOMEM;
+  }
   one.binding = std::make_shared<Binding>(node);
   set_databases_root(one.binding->root());
   NodeAccess& access = *node.access();

@@ -1,19 +1,10 @@
 #include "embed/embedded_node.h"
 
 #include "env/process.h"
-#include "node/core/backup_control.h"
 #include "sqlite/locks.h"
 
 namespace litefs {
 namespace {
-
-Error stopped(const DatabaseInfo& info) {
-  return Error(ErrorCode::kIo, "'" + info.name + "' is stopped: " + info.detail);
-}
-
-Error no_database(const std::string& name) {
-  return Error(ErrorCode::kNotFound, "this node has no database '" + name + "'");
-}
 
 // Clients that have databases open may commit before they send a request.
 void follow_all(EmbeddedNode& owner) {
@@ -67,36 +58,9 @@ EmbeddedNode::~EmbeddedNode() {
 
 void EmbeddedNode::stop() { services_->stop(); }
 
-void EmbeddedNode::cancel_waits() {
-  MutexLock lock(mutex_);
-  cancelled_ = true;
-  ++changes_;
-  changed_.notify_all();
-}
-
 Result<bool> EmbeddedNode::index_in_use(const std::string& name) {
   std::unique_ptr<File> index = TRY(files_.open_if_there(root_ + "/" + name + "-shm", OpenMode::kReadOnly));
   return index ? index->is_locked(kDmsByte, 1) : Result<bool>(false);
-}
-
-Result<uint64_t> EmbeddedNode::changes() {
-  MutexLock lock(mutex_);
-  if (cancelled_) return Error(ErrorCode::kCancelled, "the node stops");
-  return changes_;
-}
-
-bool EmbeddedNode::wait_change(uint64_t seen, std::chrono::steady_clock::time_point until) {
-  MutexLock lock(mutex_);
-  while (changes_ == seen) {
-    if (!changed_.wait_until(mutex_, until)) return changes_ != seen;
-  }
-  return true;
-}
-
-void EmbeddedNode::note_change() {
-  MutexLock lock(mutex_);
-  ++changes_;
-  changed_.notify_all();
 }
 
 void EmbeddedNode::position_moved(const std::string& name) {
@@ -108,23 +72,9 @@ Result<std::unique_ptr<LockClient>> EmbeddedNode::lock_client(const std::string&
   return direct_lock_client(files_, root_ + "/" + name);
 }
 
-Status EmbeddedNode::wait_readable(const std::string& name, std::chrono::milliseconds timeout) {
-  const auto until = std::chrono::steady_clock::now() + timeout;
-  for (;;) {
-    const uint64_t seen = TRY(changes());
-    std::shared_ptr<Database> database = node_->store().find(name);
-    if (database && (database->readable() || (database->captures() && database->exists()))) return {};
-    const DatabaseInfo info = database ? database->info() : DatabaseInfo();
-    if (info.state == DatabaseState::kStopped) return stopped(info);
-    const bool missing = !database || (info.size_pages == 0 && info.state == DatabaseState::kReady);
-    if (missing && node_->is_ready()) return no_database(name);
-    if (wait_change(seen, until)) continue;
-    if (missing) {
-      return Error(ErrorCode::kBusy, "'" + name + "' is not here yet: this replica waits for " + node_->waits_for());
-    }
-    return Error(ErrorCode::kBusy, "'" + name + "' cannot be read yet: it is " + database_state_name(info.state) +
-                                       (info.detail.empty() ? "" : ", " + info.detail));
-  }
+Status EmbeddedNode::capture(const std::string& name) {
+  if (const std::shared_ptr<Database> database = node_->store().find(name)) TRY(database->wal().drain(false));
+  return {};
 }
 
 Status EmbeddedNode::delete_database(const std::string& name) {
@@ -151,57 +101,6 @@ Status EmbeddedNode::check_closed(const Database& database) {
   if (users.empty() && !TRY(index_in_use(database.name()))) return {};
   const std::string who = users.empty() ? "another process" : process_list_text(users);
   return Error(ErrorCode::kBusy, "'" + database.name() + "' is open in " + who + ": close it there, then delete it");
-}
-
-Result<Position> EmbeddedNode::position(const std::string& name, bool drains) {
-  std::shared_ptr<Database> database = node_->store().find(name);
-  if (!database) return no_database(name);
-  if (drains && node_->is_primary()) TRY(database->wal().drain(false));
-  const DatabaseInfo info = database->info();
-  if (info.state == DatabaseState::kStopped) return stopped(info);
-  return info.position;
-}
-
-Status EmbeddedNode::wait_position(const std::string& name, const Position& wanted, std::chrono::milliseconds timeout) {
-  const auto until = std::chrono::steady_clock::now() + timeout;
-  TRY(check_database_name(name));
-  // Capture what was committed before this call.
-  std::shared_ptr<Database> here = node_->store().find(name);
-  if (here && node_->is_primary()) TRY(here->wal().drain(false));
-  std::optional<Position> elsewhere;  // where the database has been found by another history
-  for (;;) {
-    const uint64_t seen = TRY(changes());
-    Position now;
-    std::shared_ptr<Database> database = node_->store().find(name);
-    if (database) {
-      const DatabaseInfo info = database->info();
-      if (info.state == DatabaseState::kStopped) return stopped(info);
-      now = info.position;
-    }
-    Position target = wanted;
-    if (target.epoch.value == 0) target.epoch = now.epoch;
-    const bool passed = database && !now.before(target);
-    if (passed && elsewhere != now && !database->history().went_elsewhere(now, target)) return {};
-    if (passed) elsewhere = now;
-    // A replica with another history is put right by its primary, so it is waited for.
-    if ((passed && node_->is_primary()) || !wait_change(seen, until)) {
-      if (passed) {
-        return Error(ErrorCode::kDiverged, "'" + name + "' is at " + position_text(now) + " and has not been at " +
-                                               position_text(wanted) + ": its history is another one");
-      }
-      return Error(ErrorCode::kTimedOut,
-                   "'" + name + "' is at " + position_text(now) + ", not at " + position_text(wanted) + " yet");
-    }
-  }
-}
-
-Status EmbeddedNode::sync_backup(const std::string& name, std::chrono::milliseconds timeout) {
-  BackupControl* const backup = node_->environment().backup;
-  if (!backup) return Error(ErrorCode::kUnsupported, "this node has no backup: backup.url is not set");
-  if (!name.empty()) TRY(check_database_name(name));
-  if (!node_->is_primary()) return node_->read_only();
-  return backup->sync(
-      {.name = name, .timeout_ms = timeout.count(), .is_cancelled = [this] { return !changes().ok(); }});
 }
 
 }  // namespace litefs

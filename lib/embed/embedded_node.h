@@ -2,8 +2,7 @@
 //
 // Connections of this process use those files by SQLite's own descriptors, of which the VFS tells
 // DeferredCloseFileSystem. The node's locks are open-file-description locks, which conflict with SQLite's even within
-// one process. Threads that wait for a database or a position sleep here: those of this process, and those that answer
-// clients (ipc_server.h). Thread rule: made and destroyed by one thread; the rest by any thread.
+// one process. Thread rule: made and destroyed by one thread; the rest by any thread.
 #pragma once
 
 #include <chrono>
@@ -11,14 +10,14 @@
 #include <memory>
 #include <string>
 
-#include "base/mutex.h"
+#include "embed/node_calls.h"
 #include "embed/node_listener.h"
 #include "env/deferred_close.h"
 #include "services/node_services.h"
 
 namespace litefs {
 
-class EmbeddedNode final : private FrontEnd {
+class EmbeddedNode final : public NodeCalls, private FrontEnd {
  public:
   // Processes that may have databases open at the start, and keep them open.
   struct OtherProcesses {
@@ -40,38 +39,24 @@ class EmbeddedNode final : private FrontEnd {
                                                     const StartContext& context);
   ~EmbeddedNode() override;
 
-  Node& node() { return *node_; }
+  EmbeddedNode* embedded() override { return this; }
   FileSystem& files() { return files_; }
   // DATA/db.
   const std::string& root() const { return root_; }
 
-  // From here on every wait ends with kCancelled.
-  void cancel_waits();
   // Node::stop(), and what has to end before.
   void stop();
   // Whether any process has this database's -shm mapped.
   Result<bool> index_in_use(const std::string& name);
 
-  // Waits until a replica's database is shown (first_sync.h). kNotFound: the node is ready and has no database of this
-  // name; kBusy: the database was not shown in time; kIo: it is stopped.
-  Status wait_readable(const std::string& name, std::chrono::milliseconds timeout);
   // Records the deletion and removes the files. kNotFound; kReadOnly: on a replica; kBusy: processes have the database
   // open, and the message names them.
   Status delete_database(const std::string& name) override;
-  // `drains`: a primary first captures what has been committed.
-  Result<Position> position(const std::string& name, bool drains);
-  // Waits until the database has been at `wanted`. Epoch 0: the TXID alone counts; checksum 0: it is not compared.
-  // kTimedOut, kDiverged; kIo: the database is stopped.
-  Status wait_position(const std::string& name, const Position& wanted, std::chrono::milliseconds timeout);
-  // As BackupControl::sync(); an empty name means all databases. kUnsupported: no backup is configured.
-  Status sync_backup(const std::string& name, std::chrono::milliseconds timeout);
 
  private:
   EmbeddedNode(NodeListener& listener, DeferredCloseFileSystem& files, std::string root)
       : listener_(listener), files_(files), root_(std::move(root)) {}
-  Result<uint64_t> changes();
-  bool wait_change(uint64_t seen, std::chrono::steady_clock::time_point until);
-  void note_change();
+  Status capture(const std::string& name) override;
   Status check_closed(const Database& database);
 
   // FrontEnd
@@ -98,12 +83,6 @@ class EmbeddedNode final : private FrontEnd {
   const std::unique_ptr<Clock> clock_ = system_clock();
   const std::unique_ptr<Random> random_ = system_random();
   std::unique_ptr<NodeServices> services_;
-  Node* node_ = nullptr;  // that of services_
-
-  Mutex mutex_;
-  CondVar changed_ GUARDED_BY(mutex_);
-  uint64_t changes_ GUARDED_BY(mutex_) = 0;
-  bool cancelled_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace litefs

@@ -41,12 +41,12 @@ Error ended() { return Error(ErrorCode::kCancelled, "the process that runs the n
 
 }  // namespace
 
-IpcClient::IpcClient(const std::string& data_dir) : path_(data_dir + "/" + kIpcSocketName) {}
+IpcClient::IpcClient(std::string path) : path_(std::move(path)) {}
 
 IpcClient::~IpcClient() = default;
 
-Result<std::shared_ptr<IpcClient>> IpcClient::connect(const std::string& data_dir) {
-  auto client = std::shared_ptr<IpcClient>(new IpcClient(data_dir));
+Result<std::shared_ptr<IpcClient>> IpcClient::connect(const std::string& data_dir, bool as_guest) {
+  auto client = std::shared_ptr<IpcClient>(new IpcClient(data_dir + "/" + (as_guest ? kGuestSocketName : kIpcSocketName)));
   client->events_ = TRY(client->open_channel(IpcConnection::kEvents));
   TRY(client->take_state());
   return client;

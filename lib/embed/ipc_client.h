@@ -18,7 +18,7 @@ class IpcClient {
  public:
   // Waits until the node serves. kNotFound: no process listens; kUnavailable: the owner ended meanwhile; kTimedOut: the
   // owner does not answer.
-  static Result<std::shared_ptr<IpcClient>> connect(const std::string& data_dir);
+  static Result<std::shared_ptr<IpcClient>> connect(const std::string& data_dir, bool as_guest = false);
   ~IpcClient();
 
   const std::string& address() const { return address_; }
@@ -43,7 +43,7 @@ class IpcClient {
   void shut();
 
  private:
-  explicit IpcClient(const std::string& data_dir);
+  explicit IpcClient(std::string path);
   Result<std::unique_ptr<LocalChannel>> open_channel(IpcConnection kind);
   Result<std::unique_ptr<LocalChannel>> take_channel();
   void give_back(std::unique_ptr<LocalChannel> channel);

@@ -22,7 +22,7 @@ Bytes encoded(const Position& position) {
   return bytes;
 }
 
-Bytes state_of(EmbeddedNode& node) {
+Bytes state_of(NodeCalls& node) {
   IpcState state;
   state.role = node.node().role();
   state.candidate = node.node().is_configured_candidate();
@@ -39,7 +39,7 @@ Bytes state_of(EmbeddedNode& node) {
   return encode(state);
 }
 
-Bytes positions_of(EmbeddedNode& node) {
+Bytes positions_of(NodeCalls& node) {
   const std::vector<std::shared_ptr<Database>> all = node.node().store().all();
   Bytes bytes;
   ByteWriter out(bytes);
@@ -248,37 +248,51 @@ class FileCall {
 };
 
 // What a client asks of the node itself.
-Result<Bytes> answer(EmbeddedNode& node, const ipc::GetState&) { return state_of(node); }
-Result<Bytes> answer(EmbeddedNode& node, const ipc::GetStatus&) { return encode(node.node().reporter().status()); }
-Result<Bytes> answer(EmbeddedNode& node, const ipc::GetPosition& message) {
+Result<Bytes> answer(NodeCalls& node, const ipc::GetState&) { return state_of(node); }
+Result<Bytes> answer(NodeCalls& node, const ipc::GetStatus&) { return encode(node.node().reporter().status()); }
+Result<Bytes> answer(NodeCalls& node, const ipc::GetPosition& message) {
   return encoded(TRY(node.position(message.database, message.drains)));
 }
-Result<Bytes> answer(EmbeddedNode& node, const ipc::GetPositions&) { return positions_of(node); }
-Result<Bytes> answer(EmbeddedNode& node, const ipc::WaitPosition& message) {
+Result<Bytes> answer(NodeCalls& node, const ipc::GetPositions&) { return positions_of(node); }
+Result<Bytes> answer(NodeCalls& node, const ipc::WaitPosition& message) {
   TRY(node.wait_position(message.database, message.wanted, std::chrono::milliseconds(message.timeout_ms)));
   return Bytes();
 }
-Result<Bytes> answer(EmbeddedNode& node, const ipc::DeleteDatabase& message) {
+Result<Bytes> answer(NodeCalls& node, const ipc::DeleteDatabase& message) {
   TRY(node.delete_database(message.database));
   return Bytes();
 }
-Result<Bytes> answer(EmbeddedNode& node, const ipc::SyncBackup& message) {
+Result<Bytes> answer(NodeCalls& node, const ipc::SyncBackup& message) {
   const uint64_t timeout_ms = std::min<uint64_t>(message.timeout_ms, UINT32_MAX);
   TRY(node.sync_backup(message.database, std::chrono::milliseconds(timeout_ms)));
   return Bytes();
 }
 // The server does it.
-Result<Bytes> answer(EmbeddedNode&, const ipc::FollowPositions&) { return Bytes(); }
+Result<Bytes> answer(NodeCalls&, const ipc::FollowPositions&) { return Bytes(); }
+
+// A guest (guest_server.h) asks before it opens a replica's database, and about no other call on a file.
+template <class Message>
+Result<Bytes> answer_guest(NodeCalls&, const Message&) {
+  return Error(ErrorCode::kUnsupported, "'litefs serve' is not told of calls on files");
+}
+Result<Bytes> answer_guest(NodeCalls& node, const ipc::OpenDatabase& message) {
+  if (node.node().is_primary()) return Bytes();
+  const Status readable = node.wait_readable(message.file, NodeCalls::kReadableMax);
+  if (readable.ok() || node.node().is_primary()) return Bytes();
+  const bool makes = message.create && readable.error().code() == ErrorCode::kNotFound;
+  return makes ? readable.error().with_context(node.node().read_only().message()) : readable.error();
+}
 
 }  // namespace
 
-Result<Bytes> handle_request(EmbeddedNode& node, const IpcRequest& request, pid_t client) {
+Result<Bytes> handle_request(NodeCalls& node, const IpcRequest& request, pid_t client) {
   return std::visit(
       [&](const auto& message) -> Result<Bytes> {
         if constexpr (requires { message.file; }) {
           const FileName name = FileName::parse(message.file);
           TRY(check_database_name(name.database));
-          FileCall call(node, name, client);
+          if (!node.embedded()) return answer_guest(node, message);
+          FileCall call(*node.embedded(), name, client);
           if (!call.is_captured()) return call.run_on_replica(message);
           if (request.synced) call.note_sync();
           return call.run(message);

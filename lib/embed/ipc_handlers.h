@@ -4,13 +4,13 @@
 
 #include <sys/types.h>
 
-#include "embed/embedded_node.h"
 #include "embed/ipc_protocol.h"
+#include "embed/node_calls.h"
 
 namespace litefs {
 
 // `client`: the process that asks. It may have died since: its requests stay in the socket, its locks are gone.
 // kInvalid: the request names no file of a database.
-Result<Bytes> handle_request(EmbeddedNode& node, const IpcRequest& request, pid_t client);
+Result<Bytes> handle_request(NodeCalls& node, const IpcRequest& request, pid_t client);
 
 }  // namespace litefs

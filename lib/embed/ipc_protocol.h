@@ -31,6 +31,8 @@
 namespace litefs {
 
 inline constexpr const char* kIpcHello = "litefs-client 8";
+// Where `litefs serve` speaks it, in the data directory (guest_server.h).
+inline constexpr const char* kGuestSocketName = "guests.sock";
 inline constexpr size_t kIpcRequestBytesMax = 1u << 20;
 inline constexpr size_t kIpcReplyBytesMax = 64u << 20;
 

@@ -5,7 +5,6 @@
 #include "embed/ipc_handlers.h"
 #include "env/held_blocks.h"
 #include "env/worker_pool.h"
-#include "node/core/node_file.h"
 
 namespace litefs {
 namespace {
@@ -17,15 +16,15 @@ constexpr std::chrono::milliseconds kFullPause{50};
 
 }  // namespace
 
-Result<std::unique_ptr<IpcServer>> IpcServer::start(const std::string& data_dir, const Log& log) {
-  std::unique_ptr<LocalListener> listener = TRY(LocalListener::listen(data_dir + "/" + kIpcSocketName));
+Result<std::unique_ptr<IpcServer>> IpcServer::start(const std::string& socket_path, const Log& log) {
+  std::unique_ptr<LocalListener> listener = TRY(LocalListener::listen(socket_path));
   auto server = std::unique_ptr<IpcServer>(new IpcServer(std::move(listener), log));
   server->acceptor_ = std::thread([self = server.get()] { self->accept_connections(); });
   server->teller_ = std::thread([self = server.get()] { self->tell_events(); });
   return server;
 }
 
-void IpcServer::serve(EmbeddedNode& node) {
+void IpcServer::serve(NodeCalls& node) {
   MutexLock lock(mutex_);
   node_ = &node;
   changed_.notify_all();
@@ -97,7 +96,7 @@ void IpcServer::run(Connection& connection) {
   connection.ended = true;
 }
 
-EmbeddedNode* IpcServer::wait_node() {
+NodeCalls* IpcServer::wait_node() {
   MutexLock lock(mutex_);
   while (!node_ && !stopping_) changed_.wait(mutex_);
   return stopping_ ? nullptr : node_;
@@ -107,7 +106,7 @@ Status IpcServer::greet(Connection& connection) {
   const Bytes hello = TRY(connection.channel->receive(kIpcRequestBytesMax));
   Result<IpcConnection> kind = decode_hello(hello);
   if (!kind.ok()) return connection.channel->send(encode_reply(kind.error()));
-  EmbeddedNode* node = wait_node();
+  NodeCalls* node = wait_node();
   if (!node) return {};
   Bytes address;
   ByteWriter(address).string(node->node().address());
@@ -128,21 +127,22 @@ Status IpcServer::greet(Connection& connection) {
   return {};
 }
 
-void IpcServer::answer_calls(Connection& connection, EmbeddedNode& node) {
+void IpcServer::answer_calls(Connection& connection, NodeCalls& node) {
   const pid_t client = connection.channel->peer_process();
   for (;;) {
     Result<Bytes> message = connection.channel->receive(kIpcRequestBytesMax);
     if (!message.ok()) return;
     Result<IpcRequest> request = decode_ipc_request(message.value());
     const ipc::Unlink* unlink = request.ok() ? std::get_if<ipc::Unlink>(&request.value().message) : nullptr;
-    const OwnedDescriptor blocks = unlink ? hold_blocks(node.root() + "/" + unlink->file) : OwnedDescriptor();
+    const OwnedDescriptor blocks =
+        unlink ? hold_blocks(node.node().options().data_dir + "/db/" + unlink->file) : OwnedDescriptor();
     const Result<Bytes> answered =
         request.ok() ? answer(node, request.value(), client) : Result<Bytes>(request.error());
     if (!connection.channel->send(encode_reply(answered)).ok()) return;
   }
 }
 
-Result<Bytes> IpcServer::answer(EmbeddedNode& node, const IpcRequest& request, pid_t client) {
+Result<Bytes> IpcServer::answer(NodeCalls& node, const IpcRequest& request, pid_t client) {
   if (std::holds_alternative<ipc::FollowPositions>(request.message)) {
     MutexLock lock(mutex_);
     follow_positions_ = true;

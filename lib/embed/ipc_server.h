@@ -13,8 +13,8 @@
 
 #include "base/log.h"
 #include "base/mutex.h"
-#include "embed/embedded_node.h"
 #include "embed/ipc_protocol.h"
+#include "embed/node_calls.h"
 #include "env/net/local_channel.h"
 
 namespace litefs {
@@ -22,8 +22,8 @@ namespace litefs {
 class IpcServer {
  public:
   // Begins to listen. Clients wait until serve().
-  static Result<std::unique_ptr<IpcServer>> start(const std::string& data_dir, const Log& log);
-  void serve(EmbeddedNode& node);
+  static Result<std::unique_ptr<IpcServer>> start(const std::string& socket_path, const Log& log);
+  void serve(NodeCalls& node);
   // Ends each connection when its present request is done. Idempotent; the destructor does it, too.
   void stop();
   ~IpcServer() { stop(); }
@@ -44,10 +44,10 @@ class IpcServer {
   void accept_connections();
   void run(Connection& connection);
   Status greet(Connection& connection);
-  EmbeddedNode* wait_node();
-  void answer_calls(Connection& connection, EmbeddedNode& node);
+  NodeCalls* wait_node();
+  void answer_calls(Connection& connection, NodeCalls& node);
   void note(IpcEvent event);
-  Result<Bytes> answer(EmbeddedNode& node, const IpcRequest& request, pid_t client);
+  Result<Bytes> answer(NodeCalls& node, const IpcRequest& request, pid_t client);
   void tell_events();
   void reap();
 
@@ -55,7 +55,7 @@ class IpcServer {
   Log log_;
   Mutex mutex_;
   CondVar changed_ GUARDED_BY(mutex_);
-  EmbeddedNode* node_ GUARDED_BY(mutex_) = nullptr;
+  NodeCalls* node_ GUARDED_BY(mutex_) = nullptr;
   bool stopping_ GUARDED_BY(mutex_) = false;
   bool follow_positions_ GUARDED_BY(mutex_) = false;  // any client has asked for it
   uint8_t news_ GUARDED_BY(mutex_) = 0;

@@ -4,12 +4,6 @@
 #include "sqlite/locks.h"
 
 namespace litefs {
-namespace {
-
-// How long an open waits for a replica's database that is still on its way.
-constexpr std::chrono::milliseconds kReadableMax{10'000};
-
-}  // namespace
 
 Result<std::shared_ptr<Database>> LocalGate::database() {
   {
@@ -63,7 +57,7 @@ Error LocalGate::read_only() {
 Status LocalGate::open(bool create) {
   const auto on_primary = [&] { return create ? node_.node().is_primary() : is_primary(); };
   if (!on_primary()) {
-    const Status readable = node_.wait_readable(name_, kReadableMax);
+    const Status readable = node_.wait_readable(name_, NodeCalls::kReadableMax);
     if (!readable.ok() && !on_primary()) {
       const bool makes = create && readable.error().code() == ErrorCode::kNotFound;
       return makes ? readable.error().with_context(read_only().message()) : readable.error();

@@ -61,6 +61,15 @@ Result<std::unique_ptr<NodeAccess>> NodeAccess::open(const Options& options, con
 Status NodeAccess::join() {
   auto until = SteadyClock::now() + kJoinMax;
   for (;;) {
+    is_guest_ = mode_ == Mode::kOwnerOrClient;
+    if (is_guest_) {
+      Status joined = become_client();
+      const bool is_absent = !joined.ok() && (joined.error().code() == ErrorCode::kNotFound ||
+                                              joined.error().code() == ErrorCode::kUnavailable ||
+                                              joined.error().code() == ErrorCode::kCancelled);
+      if (!is_absent) return joined;
+      is_guest_ = false;
+    }
     Status owns = become_owner();
     if (owns.ok() || owns.error().code() != ErrorCode::kBusy) return owns;
     Status joined = become_client();
@@ -110,7 +119,7 @@ NodeAccess::~NodeAccess() {
 
 Status NodeAccess::become_owner() {
   // kBusy makes the callers try to become a client.
-  if (mode_ == Mode::kClientOnly)
+  if (mode_ == Mode::kClientOnly || is_guest_)
     return Error(ErrorCode::kBusy, "no application runs the node of " + options_.data_dir);
   std::shared_ptr<IpcServer> server;
   EmbeddedNode::StartContext context{files_, metrics_, [this](const ImportJob& job) { return importer_.run(job); }};
@@ -119,7 +128,7 @@ Status NodeAccess::become_owner() {
     // there was left by an owner that was killed.
     const EmbeddedNode::OtherProcesses others{TRY(directory_->lock()),
                                               TRY(files_.exists(options_.data_dir + "/" + kIpcSocketName))};
-    server = TRY(IpcServer::start(options_.data_dir, log_));
+    server = TRY(IpcServer::start(options_.data_dir + "/" + kIpcSocketName, log_));
     MutexLock lock(mutex_);
     server_ = server;
     return others;
@@ -140,15 +149,15 @@ Status NodeAccess::become_owner() {
 
 Status NodeAccess::become_client() {
   NodeOwner owner;
-  owner.client = TRY(IpcClient::connect(options_.data_dir));
-  const bool may_own = mode_ == Mode::kOwnerOrClient;
+  owner.client = TRY(IpcClient::connect(options_.data_dir, is_guest_));
+  const bool may_own = mode_ == Mode::kOwnerOrClient && !is_guest_;
   if (may_own && owner.client->role() != NodeRole::kStarting && owner.client->is_candidate() != options_.candidate) {
     return Error(ErrorCode::kInvalid, "the node of " + options_.data_dir + ", which another process runs, is " +
                                           (options_.candidate ? "a replica" : "the primary") +
                                           "; all processes need the same options");
   }
   // Not before: a starting owner would take this process for one that has databases open.
-  TRY(directory_->lock());
+  if (!is_guest_) TRY(directory_->lock());
   if (follows_) static_cast<void>(owner.client->call({ipc::FollowPositions()}).ok());
   owner_.set(std::move(owner));
   return {};

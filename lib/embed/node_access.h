@@ -6,6 +6,8 @@
 // SQLite's connections stay open meanwhile. What they ask for waits, up to kOwnerMax; then it fails as a full disk
 // would, so that SQLite takes the transaction back. Commits in the WAL do not wait: the next owner captures them.
 //
+// A process that finds `litefs serve` running is its guest (guest_server.h), and stays one when that node ends.
+//
 // DATA/lock has two locks (node_file.h). The owner holds the first. The owner and all clients share the second, so that
 // a new owner learns whether other processes have the databases open.
 //
@@ -56,6 +58,7 @@ class NodeAccess final : private NodeListener {
   const std::string& root() const { return directory_->root(); }
   // This process's node; null while another process owns the node. It stays until the access is destroyed.
   std::shared_ptr<EmbeddedNode> own_node() { return owner_.get().node; }
+  bool is_guest() const { return is_guest_; }
   NodeRole role();
   std::string primary_hostname();
 
@@ -99,6 +102,7 @@ class NodeAccess final : private NodeListener {
   const Log log_;
   NodeListener& listener_;
   const Mode mode_;
+  bool is_guest_ = false;  // constant once it is open
   ImporterSlot importer_;
   NodeMetrics metrics_;
   SharedDirectory databases_;

@@ -1,29 +1,11 @@
-// The preloaded library: makes the commits of an unmodified SQLite wait for `litefs serve`. It replaces write(),
-// pwrite(), fcntl() and close(), and knows SQLite's calls by their sizes and offsets.
-//
-// In WAL mode:
-// 1. The header of a commit frame stays in memory. A crash from here on leaves no commit in the WAL.
-// 2. The frame's page is written, and the node is asked. It logs the transaction, and waits for the replicas.
-// 3. The header is written, and SQLite publishes the commit. After a refusal the write fails instead.
-//
-// A new database has no WAL until the node has taken it in:
-// 1. The node is asked before the process keeps the database's EXCLUSIVE lock.
-// 2. When SQLite gives that lock back, the process lets go of the file until the node has replicated it.
-//
-// The library needs nothing of the C++ runtime, and of the C library only what glibc and musl both have.
-// Thread rule: any thread. SQLite's locks let one thread at a time write through a descriptor.
-#include <dlfcn.h>
+#include "preload/hooks.h"
 
-#include <atomic>
 #include <cerrno>
 #include <cstdarg>
 #include <cstring>
 
 #include "preload/node_link.h"
 #include "preload/system.h"
-
-// Before glibc 2.34 a program has it only if it links libdl.
-#pragma weak dlsym
 
 namespace litefs {
 namespace {
@@ -35,62 +17,10 @@ constexpr off_t kSharedFirst = kPendingByte + 2;
 constexpr off_t kSharedSize = 510;
 // For so long a file in no node's directory is left alone.
 constexpr int64_t kUnservedMs = 1000;
-// The kernel's default for fs.nr_open.
-constexpr int kDescriptorsMax = 1 << 20;
 
-// What is known of a descriptor. All zero: nothing.
-struct OpenFile {
-  uint64_t inode;  // tells of a descriptor that was closed past close()
-  int64_t free_until_ms;
-  bool is_served;
-  bool is_withholding;   // `header`, whose page comes next
-  bool awaits_checksum;  // `header` was accepted without one, and SQLite will write it again
-  bool is_exclusive;     // a database, whose transaction has to be replicated at its end
-  bool is_written;       // since then
-  off_t header_offset;
-  uint8_t header[kHeaderBytes];
-};
-
-// One for each descriptor of the process. Only the pages that are used take memory.
-OpenFile files[kDescriptorsMax];
-
-OpenFile* known(int fd) { return fd >= 0 && fd < kDescriptorsMax && files[fd].inode != 0 ? &files[fd] : nullptr; }
-
-// The C library's function, or that of the next preloaded library. It is looked up at its first use.
-template <class Function>
-class Next {
- public:
-  constexpr Next(const char* name, long number) : name_(name), number_(number) {}
-
-  template <class... Arguments>
-  long operator()(Arguments... arguments) {
-    Function* function = function_.load(std::memory_order_relaxed);
-    if (!function && &dlsym != nullptr) {
-      function = reinterpret_cast<Function*>(dlsym(RTLD_NEXT, name_));
-      function_.store(function, std::memory_order_relaxed);
-    }
-    return function ? function(arguments...) : syscall(number_, arguments...);
-  }
-
- private:
-  const char* const name_;
-  const long number_;
-  std::atomic<Function*> function_{nullptr};
-};
-
-constinit Next<ssize_t(int, const void*, size_t)> next_write("write", SYS_write);
-constinit Next<ssize_t(int, const void*, size_t, off_t)> next_pwrite("pwrite", SYS_pwrite64);
-constinit Next<int(int, int, ...)> next_fcntl("fcntl", SYS_fcntl);
-constinit Next<int(int)> next_close("close", SYS_close);
-
-// dlsym() must not be called in a signal handler or after fork(), where these are.
-__attribute__((constructor)) void find_next_functions() {
-  const int before = errno;
-  next_write(-1, "", 0);
-  next_pwrite(-1, "", 0, 0);
-  next_fcntl(-1, F_GETFD);
-  next_close(-1);
-  errno = before;
+HookedFile* known(int fd) {
+  HookedFile* const file = fd >= 0 && fd < kHookedFilesMax ? &hooked_files()[fd] : nullptr;
+  return file && file->inode != 0 ? file : nullptr;
 }
 
 int fail(int error) {
@@ -104,12 +34,12 @@ bool is_zero(const uint8_t* bytes, size_t size) {
 }
 
 // Null: the file's commits need not ask now.
-OpenFile* must_ask(int fd, const char* suffix) {
+HookedFile* must_ask(int fd, const char* suffix) {
   const int64_t now_ms = boottime_ms();
-  if (const OpenFile* file = known(fd); file && now_ms < file->free_until_ms) return nullptr;
+  if (const HookedFile* file = known(fd); file && now_ms < file->free_until_ms) return nullptr;
   const uint64_t inode = inode_of(fd);
-  if (inode == 0 || fd >= kDescriptorsMax) return nullptr;
-  OpenFile& file = files[fd];
+  if (inode == 0 || fd >= kHookedFilesMax) return nullptr;
+  HookedFile& file = hooked_files()[fd];
   if (file.inode != inode) file = {};
   // A file that was served stays so, also if its directory is removed.
   const Served served = file.is_served ? Served::kYes : find_node(fd, suffix);
@@ -122,7 +52,7 @@ OpenFile* must_ask(int fd, const char* suffix) {
 
 bool is_accepted(int fd, const char* suffix, const CommitRequest& request) {
   const CommitAnswer answer = ask_node(fd, suffix, request);
-  files[fd].free_until_ms = answer.free_until_ms;
+  hooked_files()[fd].free_until_ms = answer.free_until_ms;
   return answer.is_accepted != 0;
 }
 
@@ -134,7 +64,7 @@ bool may_be_commit_header(const void* data, size_t size) {
 
 // False: the header is to be written as usual.
 bool withhold(int fd, const void* header, off_t offset) {
-  OpenFile* const file = must_ask(fd, "-wal");
+  HookedFile* const file = must_ask(fd, "-wal");
   if (!file) return false;
   const bool is_rewrite = file->awaits_checksum && offset == file->header_offset &&
                           memcmp(header, file->header, kSaltsAt) == 0 &&
@@ -148,7 +78,7 @@ bool withhold(int fd, const void* header, off_t offset) {
 }
 
 // After the write that has followed a withheld header.
-ssize_t commit(int fd, OpenFile& file, off_t offset, size_t size, ssize_t written) {
+ssize_t commit(int fd, HookedFile& file, off_t offset, size_t size, ssize_t written) {
   if (written < 0 && errno == EINTR) return written;
   file.is_withholding = false;
   if (written < 0) return written;
@@ -167,7 +97,7 @@ ssize_t commit(int fd, OpenFile& file, off_t offset, size_t size, ssize_t writte
 
 // The process has just got the EXCLUSIVE lock.
 int keep_exclusive(int fd) {
-  OpenFile* const file = must_ask(fd, "");
+  HookedFile* const file = must_ask(fd, "");
   if (!file) return 0;
   CommitRequest request;
   request.kind = CommitRequest::Kind::kLocked;
@@ -180,7 +110,7 @@ int keep_exclusive(int fd) {
 }
 
 // SQLite has just exchanged EXCLUSIVE for SHARED. It reports an error of that as the commit's.
-int replicate_file(int fd, OpenFile& file) {
+int replicate_file(int fd, HookedFile& file) {
   file.is_exclusive = false;
   if (!file.is_written) return 0;
   file.is_written = false;
@@ -197,7 +127,7 @@ int replicate_file(int fd, OpenFile& file) {
 int after_lock(int fd, const struct flock& lock) {
   const bool is_shared_range = lock.l_start == kSharedFirst && lock.l_len == kSharedSize;
   if (is_shared_range && lock.l_type == F_WRLCK) return keep_exclusive(fd);
-  OpenFile* const file = known(fd);
+  HookedFile* const file = known(fd);
   if (!file || !file->is_exclusive) return 0;
   if (is_shared_range && lock.l_type == F_RDLCK) return replicate_file(fd, *file);
   if (lock.l_type == F_UNLCK && lock.l_len == 0) file->is_exclusive = file->is_written = false;
@@ -205,39 +135,23 @@ int after_lock(int fd, const struct flock& lock) {
 }
 
 // Notes a write. Answers the file if the write ends a commit.
-OpenFile* note_write(int fd) {
-  OpenFile* const file = known(fd);
+HookedFile* note_write(int fd) {
+  HookedFile* const file = known(fd);
   if (file && file->is_exclusive) file->is_written = true;
   return file && file->is_withholding ? file : nullptr;
 }
 
 }  // namespace
-}  // namespace litefs
 
-// The headers declare these under other names, so the assembler names them.
-#pragma GCC visibility push(default)
-extern "C" {
-ssize_t litefs_write(int fd, const void* data, size_t size) __asm__("write");
-ssize_t litefs_pwrite(int fd, const void* data, size_t size, off_t offset) __asm__("pwrite");
-ssize_t litefs_pwrite64(int fd, const void* data, size_t size, off_t offset) __asm__("pwrite64")
-    __attribute__((alias("pwrite")));
-int litefs_fcntl(int fd, int command, ...) __asm__("fcntl");
-int litefs_fcntl64(int fd, int command, ...) __asm__("fcntl64") __attribute__((alias("fcntl")));
-int litefs_close(int fd) __asm__("close");
-}
-#pragma GCC visibility pop
-
-ssize_t litefs_pwrite(int fd, const void* data, size_t size, off_t offset) {
-  using namespace litefs;
-  if (OpenFile* file = note_write(fd)) return commit(fd, *file, offset, size, next_pwrite(fd, data, size, offset));
+ssize_t hooked_pwrite(int fd, const void* data, size_t size, off_t offset) {
+  if (HookedFile* file = note_write(fd)) return commit(fd, *file, offset, size, next_pwrite(fd, data, size, offset));
   if (may_be_commit_header(data, size) && withhold(fd, data, offset)) return kHeaderBytes;
   return next_pwrite(fd, data, size, offset);
 }
 
 // Some builds of SQLite seek before each write.
-ssize_t litefs_write(int fd, const void* data, size_t size) {
-  using namespace litefs;
-  OpenFile* const file = note_write(fd);
+ssize_t hooked_write(int fd, const void* data, size_t size) {
+  HookedFile* const file = note_write(fd);
   if (!file && !may_be_commit_header(data, size)) return next_write(fd, data, size);
   const int before = errno;
   const off_t offset = syscall(SYS_lseek, fd, 0L, SEEK_CUR);
@@ -249,8 +163,7 @@ ssize_t litefs_write(int fd, const void* data, size_t size) {
   return kHeaderBytes;
 }
 
-int litefs_fcntl(int fd, int command, ...) {  // NOLINT(cert-dcl50-cpp): the C library's signature
-  using namespace litefs;
+int hooked_fcntl(int fd, int command, ...) {  // NOLINT(cert-dcl50-cpp): the C library's signature
   va_list arguments;
   va_start(arguments, command);
   auto* const lock = va_arg(arguments, struct flock*);  // or a number, or nothing
@@ -259,8 +172,9 @@ int litefs_fcntl(int fd, int command, ...) {  // NOLINT(cert-dcl50-cpp): the C l
   return result == 0 && (command == F_SETLK || command == F_SETLKW) ? after_lock(fd, *lock) : result;
 }
 
-int litefs_close(int fd) {
-  using namespace litefs;
-  if (OpenFile* file = known(fd)) *file = {};
+int hooked_close(int fd) {
+  if (HookedFile* file = known(fd)) *file = {};
   return static_cast<int>(next_close(fd));
 }
+
+}  // namespace litefs

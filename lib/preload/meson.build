@@ -2,13 +2,15 @@
 preload_args = ['-O2', '-g0', '-fno-exceptions', '-fno-rtti', '-fno-stack-protector', '-U_FORTIFY_SOURCE']
 preload_args += cpp.get_supported_arguments('-mno-outline-atomics')
 preload_library = custom_target('litefs-preload', output: 'litefs-preload.so',
-  input: ['hooks.cc', 'node_link.cc'], depend_files: ['node_link.h', 'protocol.h', 'system.h'],
+  input: ['exports.cc', 'hooks.cc', 'node_link.cc'], depend_files: ['hooks.h', 'node_link.h', 'protocol.h', 'system.h'],
   command: [cpp.cmd_array(), '-std=c++20', '-D_GNU_SOURCE', '-Wall', '-Wextra', room_args, preload_args,
             '-I' + meson.current_source_dir() / '..', '-fPIC', '-shared', '-nostdlib', '-s', '@INPUT@', '-o', '@OUTPUT@'])
 # `#include <litefs-preload.so.h>` is the file's bytes.
 preload_bytes = custom_target('litefs-preload-bytes', input: preload_library, output: 'litefs-preload.so.h',
   command: [find_program('python3'), files('../web/embed.py'), '@INPUT@', '@OUTPUT@'])
 preload_dep = declare_dependency(sources: preload_bytes, include_directories: include_directories('.'))
-# Tells the linters how to read the sources.
-static_library('litefs-preload-sources', files('hooks.cc', 'node_link.cc'), include_directories: lib_inc,
-  cpp_args: preload_args, build_by_default: false)
+hooks_lib = static_library('litefs-hooks', files('hooks.cc', 'node_link.cc'), include_directories: lib_inc,
+  cpp_args: room_args, pic: true)
+# Tells the linters how to read the source.
+static_library('litefs-preload-exports', files('exports.cc'), include_directories: lib_inc, cpp_args: preload_args,
+  build_by_default: false)

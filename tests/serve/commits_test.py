@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import signal
 import subprocess
 import sys
@@ -186,6 +187,12 @@ class Commits(ServeCase):
         node.stop()
         self.assertEqual(outsider.run(CREATE, WAL, insert(1), ROWS), [[1]])
         until(lambda: writer.run("UPDATE t SET x = x + 1") == "SQLITE_IOERR_WRITE")
+
+    def test_root_does_not_load_a_library_that_another_user_could_replace(self):
+        node = self.node(serve={"preload": True}).start()
+        self.succeeds(node, "run", "--", "true")
+        os.chown(node.data / "litefs-preload.so", 1, 1)
+        self.assertIn("another user could replace it", node.litefs("run", "--", "true").stderr)
 
     def test_an_import_waits_for_the_replica(self):
         primary, replica = self.waiting_pair()

@@ -1,5 +1,6 @@
 #include "tools/daemon/serve_front_end.h"
 
+#include "embed/guest_server.h"
 #include "serve/plain_front_end.h"
 
 namespace litefs {
@@ -14,13 +15,18 @@ class ServeFrontEnd final : public DaemonFrontEnd {
   Result<std::chrono::milliseconds> prepare(FileSystem& /*files*/) override { return kServePredecessorMax; }
   Status start(Node& node, const std::function<void()>& /*failed*/) override {
     front_end_ = TRY(PlainFrontEnd::start(node));
+    guests_ = TRY(GuestServer::start(node));
     return {};
   }
   const char* failure() const override { return nullptr; }
-  void stop() override { front_end_->stop(); }
+  void stop() override {
+    guests_.reset();
+    front_end_->stop();
+  }
 
  private:
   std::unique_ptr<PlainFrontEnd> front_end_;
+  std::unique_ptr<GuestServer> guests_;
 };
 
 }  // namespace

@@ -1,0 +1,24 @@
+#include "embed/guest_gate.h"
+
+namespace litefs {
+
+Status GuestGate::may_write() {
+  const NodeOwner owner = access_.owner().get();
+  if (!owner.client || owner.client->role() != NodeRole::kReplica) return {};
+  // The event of a promotion may still be on its way.
+  const Result<Bytes> now = owner.client->call({ipc::GetState()});
+  if (!now.ok()) return {};
+  const IpcState state = TRY(decode_ipc_state(now.value()));
+  if (state.role != NodeRole::kReplica) return {};
+  const std::string& primary = state.primary_hostname;
+  return Error(ErrorCode::kReadOnly, "this node is a replica" + (primary.empty() ? "" : "; the primary is " + primary));
+}
+
+Status GuestGate::open(bool create) {
+  const NodeOwner owner = access_.owner().get();
+  if (!owner.client || owner.client->role() == NodeRole::kPrimary) return {};
+  const Result<Bytes> shown = owner.client->call({ipc::OpenDatabase{.file = name_, .create = create}});
+  return shown.ok() || shown.error().code() == ErrorCode::kCancelled ? Status() : shown.error();
+}
+
+}  // namespace litefs

@@ -1,0 +1,113 @@
+#include "embed/node_calls.h"
+
+#include "node/core/backup_control.h"
+
+namespace litefs {
+namespace {
+
+Error stopped(const DatabaseInfo& info) {
+  return Error(ErrorCode::kIo, "'" + info.name + "' is stopped: " + info.detail);
+}
+
+}  // namespace
+
+Error NodeCalls::no_database(const std::string& name) {
+  return Error(ErrorCode::kNotFound, "this node has no database '" + name + "'");
+}
+
+void NodeCalls::cancel_waits() {
+  MutexLock lock(mutex_);
+  cancelled_ = true;
+  ++changes_;
+  changed_.notify_all();
+}
+
+Result<uint64_t> NodeCalls::changes() {
+  MutexLock lock(mutex_);
+  if (cancelled_) return Error(ErrorCode::kCancelled, "the node stops");
+  return changes_;
+}
+
+bool NodeCalls::wait_change(uint64_t seen, std::chrono::steady_clock::time_point until) {
+  MutexLock lock(mutex_);
+  while (changes_ == seen) {
+    if (!changed_.wait_until(mutex_, until)) return changes_ != seen;
+  }
+  return true;
+}
+
+void NodeCalls::note_change() {
+  MutexLock lock(mutex_);
+  ++changes_;
+  changed_.notify_all();
+}
+
+Status NodeCalls::wait_readable(const std::string& name, std::chrono::milliseconds timeout) {
+  const auto until = std::chrono::steady_clock::now() + timeout;
+  for (;;) {
+    const uint64_t seen = TRY(changes());
+    std::shared_ptr<Database> database = node_->store().find(name);
+    if (database && (database->readable() || (database->captures() && database->exists()))) return {};
+    const DatabaseInfo info = database ? database->info() : DatabaseInfo();
+    if (info.state == DatabaseState::kStopped) return stopped(info);
+    const bool missing = !database || (info.size_pages == 0 && info.state == DatabaseState::kReady);
+    if (missing && node_->is_ready()) return no_database(name);
+    if (wait_change(seen, until)) continue;
+    if (missing) {
+      return Error(ErrorCode::kBusy, "'" + name + "' is not here yet: this replica waits for " + node_->waits_for());
+    }
+    return Error(ErrorCode::kBusy, "'" + name + "' cannot be read yet: it is " + database_state_name(info.state) +
+                                       (info.detail.empty() ? "" : ", " + info.detail));
+  }
+}
+
+Result<Position> NodeCalls::position(const std::string& name, bool drains) {
+  if (drains && node_->is_primary()) TRY(capture(name));
+  std::shared_ptr<Database> database = node_->store().find(name);
+  if (!database) return no_database(name);
+  const DatabaseInfo info = database->info();
+  if (info.state == DatabaseState::kStopped) return stopped(info);
+  return info.position;
+}
+
+Status NodeCalls::wait_position(const std::string& name, const Position& wanted, std::chrono::milliseconds timeout) {
+  const auto until = std::chrono::steady_clock::now() + timeout;
+  TRY(check_database_name(name));
+  if (node_->is_primary()) TRY(capture(name));
+  std::optional<Position> elsewhere;  // where the database has been found by another history
+  for (;;) {
+    const uint64_t seen = TRY(changes());
+    Position now;
+    std::shared_ptr<Database> database = node_->store().find(name);
+    if (database) {
+      const DatabaseInfo info = database->info();
+      if (info.state == DatabaseState::kStopped) return stopped(info);
+      now = info.position;
+    }
+    Position target = wanted;
+    if (target.epoch.value == 0) target.epoch = now.epoch;
+    const bool passed = database && !now.before(target);
+    if (passed && elsewhere != now && !database->history().went_elsewhere(now, target)) return {};
+    if (passed) elsewhere = now;
+    // A replica with another history is put right by its primary, so it is waited for.
+    if ((passed && node_->is_primary()) || !wait_change(seen, until)) {
+      if (passed) {
+        return Error(ErrorCode::kDiverged, "'" + name + "' is at " + position_text(now) + " and has not been at " +
+                                               position_text(wanted) + ": its history is another one");
+      }
+      return Error(ErrorCode::kTimedOut,
+                   "'" + name + "' is at " + position_text(now) + ", not at " + position_text(wanted) + " yet");
+    }
+  }
+}
+
+Status NodeCalls::sync_backup(const std::string& name, std::chrono::milliseconds timeout) {
+  BackupControl* const backup = node_->environment().backup;
+  if (!backup) return Error(ErrorCode::kUnsupported, "this node has no backup: backup.url is not set");
+  if (!name.empty()) TRY(check_database_name(name));
+  if (!node_->is_primary()) return node_->read_only();
+  return backup->sync(
+      {.name = name, .timeout_ms = timeout.count(), .is_cancelled = [this] { return !changes().ok(); }});
+}
+
+}  // namespace litefs

@@ -1,0 +1,58 @@
+// Makes the commits of an unmodified SQLite wait for `litefs serve`. The hooks replace write(), pwrite(), fcntl() and
+// close(), and know SQLite's calls by their sizes and offsets. The preloaded library (exports.cc) and the VFS
+// (vfs/guest_hooks.cc) put them in place.
+//
+// In WAL mode:
+// 1. The header of a commit frame stays in memory. A crash from here on leaves no commit in the WAL.
+// 2. The frame's page is written, and the node is asked. It logs the transaction, and waits for the replicas.
+// 3. The header is written, and SQLite publishes the commit. After a refusal the write fails instead.
+//
+// A new database has no WAL until the node has taken it in:
+// 1. The node is asked before the process keeps the database's EXCLUSIVE lock.
+// 2. When SQLite gives that lock back, the process lets go of the file until the node has replicated it.
+//
+// They need nothing of the C++ runtime, and of the C library only what glibc and musl both have.
+// Thread rule: any thread. SQLite's locks let one thread at a time write through a descriptor.
+#pragma once
+
+#include <sys/types.h>
+
+#include <cstddef>
+#include <cstdint>
+
+#include "preload/protocol.h"
+
+namespace litefs {
+
+// The kernel's default for fs.nr_open.
+inline constexpr int kHookedFilesMax = 1 << 20;
+
+// What is known of a descriptor. All zero: nothing.
+struct HookedFile {
+  uint64_t inode;  // tells of a descriptor that was closed past close()
+  int64_t free_until_ms;
+  bool is_served;
+  bool is_withholding;   // `header`, whose page comes next
+  bool awaits_checksum;  // `header` was accepted without one, and SQLite will write it again
+  bool is_exclusive;     // a database, whose transaction has to be replicated at its end
+  bool is_written;       // since then
+  off_t header_offset;
+  uint8_t header[sizeof CommitRequest::header];
+};
+
+ssize_t hooked_write(int fd, const void* data, size_t size);
+ssize_t hooked_pwrite(int fd, const void* data, size_t size, off_t offset);
+int hooked_fcntl(int fd, int command, ...);  // NOLINT(cert-dcl50-cpp): the C library's signature
+int hooked_close(int fd);
+
+// Whoever puts the hooks in place defines the rest.
+
+// kHookedFilesMax entries, by descriptor, all zero at first. Only the pages that are used take memory.
+HookedFile* hooked_files();
+// The functions that the hooks stand before.
+long next_write(int fd, const void* data, size_t size);
+long next_pwrite(int fd, const void* data, size_t size, off_t offset);
+long next_fcntl(int fd, int command, void* argument);
+long next_close(int fd);
+
+}  // namespace litefs
