@@ -158,6 +158,10 @@ class PackageTest(Case):
         self.assertRegex((self.top / "node_modules/litefs/LICENSES.txt").read_text(), "(?i)libuv")
         self.assertNotIn("scripts", json.loads((self.top / "node_modules/litefs/package.json").read_text()))
 
+    def test_it_brings_the_command(self):
+        install(self.top)
+        self.assertIn("litefs.yml", run(self.top / "node_modules/.bin/litefs", "init", cwd=self.top))
+
     def test_another_platform_is_named(self):
         with tarfile.open(PACKAGE) as archive:
             archive.extractall(self.top)

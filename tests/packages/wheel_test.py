@@ -79,6 +79,9 @@ class WheelTest(Case):
         self.replicates(self.python, LITEFS_LOG=str(self.top / "log"))
         self.assertEqual((self.top / "log").read_text().count("TLS is on"), 2)
 
+    def test_it_brings_the_command(self):
+        self.assertIn("litefs.yml", run(self.venv / "bin/litefs", "init", cwd=self.top))
+
     def test_the_manuals_program_runs(self):
         copy_manual("docs/develop/python.md", self.top / "manual.py")
         self.assertRegex(run(self.python, "manual.py", cwd=self.top), "^primary [0-9a-f/]{33}")
