@@ -174,9 +174,13 @@ void Passage::look_again_and_again() {
 // A primary that hangs closes no connection. One that has handed off gets some time to answer what it has begun.
 void Passage::watch_primary() {
   if (parts_.stage == ProxyStage::kClosed) return;  // the node follows nobody any more
-  if (primary_of(parts_.node) == upstream_->destination() && !parts_.node.primary_hostname().empty()) {
+  const bool knows_primary = !parts_.node.primary_hostname().empty();
+  int64_t wait_ms = parts_.options.primary_wait_ms;
+  if (parts_.options.standby && (knows_primary || parts_.node.is_primary()))
+    wait_ms = std::min(wait_ms, kFormerActiveWaitMs);
+  if (primary_of(parts_.node) == upstream_->destination() && knows_primary) {
     sent_.primary_seen_ms = parts_.loop.now_ms();
-  } else if (parts_.loop.now_ms() - sent_.primary_seen_ms > parts_.options.primary_wait_ms) {
+  } else if (parts_.loop.now_ms() - sent_.primary_seen_ms > wait_ms) {
     upstream_failed(Error(ErrorCode::kTimedOut, "that node is not the primary any more, and has not answered"));
   }
 }
@@ -187,7 +191,9 @@ void Passage::send(RequestGate::Ticket ticket) {
   phase_ = Phase::kSent;
   watch_.reset();
   sent_ = {.at_ms = parts_.loop.now_ms(), .primary_seen_ms = parts_.loop.now_ms()};
-  if (!is_node) sent_.stamp = parts_.node.outputs().stamp();
+  // A health check on a passthrough path must not fail because the replicas or the bucket are away.
+  const bool is_exempt = kind_ == Kind::kPassthrough && (request_.method == "GET" || request_.method == "HEAD");
+  if (!is_node && !is_exempt) sent_.stamp = parts_.node.outputs().stamp();
   if (!is_node) in_application_.emplace(parts_, std::move(ticket));
   is_node ? look_again_and_again() : timer_.reset();
   if (kind_ == Kind::kWrite) sent_.move_count = parts_.positions.move_count();

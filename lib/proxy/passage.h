@@ -89,6 +89,8 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   static constexpr size_t kHeldBytesMax = 1u << 20;
   // Nothing tells of a port that begins to listen.
   static constexpr int64_t kLookEveryMs = 50;
+  // A former primary has ended its application before another node became the primary. Only its last words may come.
+  static constexpr int64_t kFormerActiveWaitMs = 3000;
   // Not every application answers "Expect: 100-continue".
   static constexpr int64_t kContinueWaitMs = 500;
 
@@ -137,7 +139,7 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
     int64_t at_ms = 0;
     int64_t primary_seen_ms = 0;
     uint64_t move_count = 0;
-    std::optional<OutputGate::Stamp> stamp{};  // nothing: it went to another node
+    std::optional<OutputGate::Stamp> stamp{};  // nothing: its response does not wait here
     bool awaits_cookie = false;
   };
   Sent sent_;

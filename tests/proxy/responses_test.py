@@ -17,7 +17,7 @@ class Responses(ProxyCase):
     way = "serve"
 
     def pair_with(self, durability):
-        primary, replica = self.proxied(2, app="rows_app.py", durability=durability)
+        primary, replica = self.proxied(2, {"passthrough": ["/static/*"]}, app="rows_app.py", durability=durability)
         primary.write("app.db", WAL, CREATE, insert(1))
         replica.until_rows([1])
         return primary, replica
@@ -50,6 +50,8 @@ class Responses(ProxyCase):
             response = ask(primary, path, method)
             self.assertEqual(response.status, 502)
             self.assertIn("not confirmed", response.text)
+        self.assertEqual(ask(primary, "/static/logo").status, 200)
+        self.assertEqual(ask(primary, "/static/4", "POST").status, 502)
         self.assertIn("too few replicas", primary.litefs("sync").stderr)
         self.assertEqual(primary.request("/sync?timeout=1ms", "POST").status, 504)
         replica.start()

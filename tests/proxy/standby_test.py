@@ -10,7 +10,7 @@ from pathlib import Path
 from support.case import main
 from support.cluster import make_primary, primary_of, start_all, write
 from support.node import CREATE, WAL, until
-from support.proxied import APPS, ProxyCase, ask
+from support.proxied import APPS, ProxyCase, ask, later
 
 # A copy takes a lock, which it and its daemon keep until they are dead. One that finds it taken leaves `overlap`.
 ALONE = """exec 9>> "$0/lock"; flock -n 9 || touch "$0/overlap"; setsid sleep 1h & exec "$@" """
@@ -66,6 +66,14 @@ class Standby(ProxyCase):
             self.assertEqual(self.add(primary_of(others), 2 * row + 1).text, f"{list(range(2 * row + 2))}\n")
             primary.start() if is_killed else primary.process.send_signal(signal.SIGCONT)
             until(lambda: len(primary_of(nodes).status()["peers"]) == 2)
+
+    def test_a_write_that_went_to_a_frozen_primary_ends_when_another_one_is_elected(self):
+        nodes = self.standbys()
+        primary = primary_of(nodes)
+        standby = nodes[nodes.index(primary) - 1]
+        self.add(standby, 1)
+        primary.freeze()
+        self.assertIn(later(ask, standby, "/2", "POST").result().status, (200, 502))  # the proxy's own limit is an hour
 
     def test_the_kernel_ends_the_application_of_a_frozen_guard(self):
         nodes = self.standbys(items=lambda node, own: [{**own[0], "cmd": shlex.join(self.application(node)[4:])}])
