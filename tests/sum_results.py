@@ -6,7 +6,7 @@ program as one test. The slowest programs are named, as their time is everybody'
 with ", N skipped" when some were. Exit status 1 when a test failed or a log is missing.
 
 --passed NAME and --failed NAME count a check that has no log. With --must-mount a program has failed that was skipped
-as it could not mount, not boot a guest, or not find MinIO.
+as it could not mount, not boot a guest, or not find MinIO or Temporal.
 """
 
 import argparse
@@ -25,7 +25,7 @@ SLOWEST = 10
 # The lines in which doctest, a sanitizer or SQLite's suite say what went wrong.
 REASON = re.compile(r"^TEST CASE:|ERROR: |^  values: |^SUMMARY: |runtime error: |^FAILED")
 REASONS_MAX = 4
-CANNOT_MOUNT = re.compile(r"skipped: .*(mount|fuse|root|CAP_SYS_ADMIN|Linux 6|boot a guest|MinIO)", re.IGNORECASE)
+CANNOT_MOUNT = re.compile(r"skipped: .*(mount|fuse|root|CAP_SYS_ADMIN|Linux 6|boot a guest|MinIO|temporal)", re.IGNORECASE)
 
 
 def count(test):

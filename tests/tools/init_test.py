@@ -6,10 +6,12 @@ import re
 import shlex
 import sqlite3
 import subprocess
+import sys
 
 from support.case import Case, main
 from support.cluster import primary_of
-from support.node import LITEFS, TOP, until
+from support.node import LITEFS, TOP, request, until
+from support.proxied import listens
 
 
 class Init(Case):
@@ -60,7 +62,23 @@ class Init(Case):
         self.assertIn("level: quorum", self.check_trial("localhost", "localhost", "localhost"))
 
     def test_three_nodes_on_plain_files_form_a_cluster(self):
-        self.assertNotIn("quorum", self.check_trial("-serve", "localhost:20301", "127.0.0.1:20302", "LOCALHOST:20303"))
+        self.assertIn("quorum", self.check_trial("-serve", "localhost:20301", "127.0.0.1:20302", "LOCALHOST:20303"))
+
+    def test_a_command_runs_behind_the_proxy_with_its_words_unchanged(self):
+        (self.top / "a $b").mkdir()
+        (self.top / "a $b/page").write_text("hello")
+        nodes = self.start_as_told("localhost", "localhost", "localhost", "-listen", "8100", "-target", "8200", "--",
+                                   sys.executable, "-m", "http.server", "-d", self.top / "a $b", "8200")
+        for port in 8100, 8101, 8102:
+            until(lambda: listens(port) and request(port, "/page").text == "hello")
+        self.assertIn("loses no write", nodes[0].status()["lease"]["can_lose"])
+
+    def test_the_readmes_first_cluster_shows_a_write_on_a_replica(self):
+        script = re.search(r"(?m)^    litefs init -serve .*\n(?:    .*\n)+", (TOP / "README.md").read_text())[0]
+        (self.top / "litefs").symlink_to(LITEFS)
+        script = f"PATH={self.top}:$PATH; trap 'kill $(jobs -p); wait' EXIT\n{script}"
+        done = subprocess.run(["bash", "-ec", script], cwd=self.top, capture_output=True, text=True)
+        self.assertEqual(done.stdout.splitlines()[-1], "hello", done.stderr)
 
     def test_machines_get_their_own_address_and_the_same_secret(self):
         nodes = json.loads(self.init("--json", "db1.example", "192.0.2.2:7000", "[2001:db8:0::3]").stdout)["nodes"]

@@ -224,6 +224,7 @@ class ApiTest(unittest.TestCase):
             equal((library.sqlite3_shutdown(), library.sqlite3_config(SQLITE_CONFIG_URI, 0)), (0, 0))
             insert(1).execute("SELECT litefs_accept_uris()")
             equal(values(sqlite3.connect("file:app%2Edb?vfs=litefs")), [1])
+            equal(values(sqlite3.connect(litefs.uri("app.db"))), [1])
             for uri, why in (("file:app.db?vfs=litefs&mode=ro", "only the parameters"), ("file:a%00?vfs=litefs", "%00"),
                              ("file:app.db?vfs=litefs&at=now", "backup"), ("file:?vfs=litefs", "does not lie in")):
                 check.assertRaises(sqlite3.OperationalError, sqlite3.connect, uri)

@@ -17,6 +17,7 @@
 #include "base/text.h"
 #include "env/descriptor.h"
 #include "env/file.h"
+#include "tools/daemon/guard.h"
 #include "tools/daemon/service_manager.h"
 
 namespace litefs {
@@ -150,11 +151,13 @@ class Supervisor {
       const auto begun = std::chrono::steady_clock::now();
       child_ = TRY(ChildProcess::start(command.argv, supervision_.child));
       ending_ = {};
-      log_.info("exec started").kv("command", line).kv("pid", child_->pid());
+      const bool is_guard = command.argv.size() > 1 && command.argv[1] == kGuardWord;
+      if (is_guard) log_.info("the application runs whenever this node is the primary").kv("guard_pid", child_->pid());
+      if (!is_guard) log_.info("exec started").kv("command", line).kv("pid", child_->pid());
       if (is_last && !is_ready_) become_ready();
       const int code = wait_for_child();
       const auto ended = std::chrono::steady_clock::now();
-      log_.info("exec ended").kv("command", line).kv("exit_code", code);
+      if (!is_guard || code != 0) log_.info("exec ended").kv("command", line).kv("exit_code", code);
       const bool again = command.restart == ExecRestart::kAlways ||
                          (command.restart == ExecRestart::kOnFailure && code != 0) ||
                          (command.restart == ExecRestart::kIfKilled && code == 128 + SIGKILL);
