@@ -3,7 +3,7 @@
 #include <filesystem>
 
 #include "db/state/paths.h"
-#include "embed/guest_gate.h"
+#include "embed/guests/guest_gate.h"
 #include "embed/retrying_gate.h"
 
 namespace litefs {

@@ -14,12 +14,6 @@ MB = 1 << 20
 
 
 class Start(ServeCase):
-    def test_commits_that_wait_are_refused_in_one_sentence(self):
-        for durability in {"level": "quorum"}, {"replicas": 1}:
-            node = self.cluster(3, "raft", start=False, durability=durability)[0].start(wait=False)
-            self.assertEqual(node.end(), 1)
-            self.assertRegex(node.log.read_text().splitlines()[-1], "^litefs: .*durability.*async")
-
     def test_the_keys_of_the_mount_are_ignored(self):
         node = self.node(fuse={"dir": str(self.top / "absent/mount"), "allow-other": True, "passthrough": "on"}).start()
         self.assertFalse((self.top / "absent").exists())

@@ -27,6 +27,7 @@ const std::map<std::string, std::vector<std::string>> kFolders = {
     {"lease", {"", "raft", "coordinator"}},
     {"node", {"core", "status", "cluster", "primary", "replica", "failover", "admin", ""}},
     {"backup", {"store", "format", "read", "write", "service", "bootstrap"}},
+    {"embed", {"", "guests"}},
     {"web", {"peers", ""}},
     {"tools", {"client", "ltx", "transfer", "backup", "daemon", "cli", ""}},
     {"fuse", {"kernel", "helper", "past", "fs", "databases", ""}}};

@@ -49,7 +49,7 @@ class Help(Case):
         node = self.node().start()
         node.sql("app.db", "CREATE TABLE t(x)")
         (self.top / "other.yml").touch()
-        for typed, word in (("doc", "doctor"), ("help pos", "position"), ("run -if", "-if-candidate"),
+        for typed, word in (("doc", "doctor"), ("help pos", "position"), ("run -if-c", "-if-candidate"),
                             ("list --j", "--json"), ("cluster -data x rec", "recover"), ("list -config o", "other.yml"),
                             (f"position -url {node.url} ", "app.db"), (f"log show -data {node.data} a", "app.db")):
             line = "litefs " + typed

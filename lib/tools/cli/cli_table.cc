@@ -105,7 +105,7 @@ DATA/db/NAME with their own SQLite, where DATA is data.dir. They need a busy tim
                     {"-debug", "as in 'litefs mount'"},
                     {"-tracing", "as in 'litefs mount'"}},
           .notes = R"(It takes the same litefs.yml as 'litefs mount', and ignores the keys below 'fuse'.
-Databases are switched to WAL mode, and commits cannot wait for replicas.)",
+Databases are switched to WAL mode. Commits wait for replicas in programs that 'exec' or 'litefs run' starts.)",
           .takes = CliCommand::Takes::kProgram,
           .run = serve_command};
 }

@@ -1,6 +1,6 @@
 #include "tools/daemon/serve_front_end.h"
 
-#include "embed/guest_server.h"
+#include "embed/guests/guest_server.h"
 #include "serve/plain_front_end.h"
 
 namespace litefs {

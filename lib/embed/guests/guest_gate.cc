@@ -1,4 +1,4 @@
-#include "embed/guest_gate.h"
+#include "embed/guests/guest_gate.h"
 
 namespace litefs {
 

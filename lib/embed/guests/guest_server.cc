@@ -1,4 +1,4 @@
-#include "embed/guest_server.h"
+#include "embed/guests/guest_server.h"
 
 #include <utility>
 
