@@ -20,7 +20,7 @@ from pathlib import Path
 
 import recipe
 from support import sandbox
-from support.case import FULL, ServeCase, run_cases
+from support.case import ServeCase, run_cases
 from support.cluster import primary_of
 from support.network import Network, own_host
 from support.node import LITEFS, TOP, until
@@ -30,6 +30,7 @@ HOSTS = ("db1", "db2", "db3")
 PROXY_PORT = 8080
 DATA = "/var/lib/litefs"
 OWN_LINES_MAX = 10
+FAULTS = int(os.environ.get("LITEFS_APPLICATION_FAULTS", "20"))
 SAMPLES = Path(__file__).resolve().parent / "samples"
 
 
@@ -73,7 +74,7 @@ class Trial(ServeCase):
     title = None  # of the recipe
     keys = "SELECT name FROM notes"  # finds what write() has written
     place = None  # the directory in which the application must lie, if any
-    faults = 20 if FULL else 4
+    faults = FAULTS
     environment = {}
 
     def before_recipe(self):
@@ -211,7 +212,7 @@ class Trial(ServeCase):
 class FrameworkTrial(Trial):
     """A program of `samples`, which stores NAME for POST /notes/NAME."""
 
-    faults = 4 if FULL else 1
+    faults = max(1, FAULTS // 5)
 
 
 def main():
