@@ -17,6 +17,7 @@ struct S3Options {
   std::string secret_access_key{};
   std::string profile{};
   std::optional<bool> path_style{};  // nothing: wherever an endpoint is given
+  bool has_bare_etags = false;       // If-Match takes them without quotes. The lease finds that out
   bool uses_instance_role = false;
   std::string sse{};  // the server-side encryption that uploads ask for
   std::string sse_kms_key_id{};

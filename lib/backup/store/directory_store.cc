@@ -1,5 +1,7 @@
 #include "backup/store/directory_store.h"
 
+#include <xxhash.h>
+
 #include <algorithm>
 #include <atomic>
 #include <set>
@@ -20,18 +22,17 @@ class DirectoryStore final : public ObjectStore {
       : env_(environment), root_(path + "/"), url_("file://" + path) {}
 
   Status put(const std::string& key, ByteView bytes, Put how) override {
-    TRY(check_running());
-    const std::string path = root_ + key, directory = directory_of(path);
-    TRY(make_directory(directory));
-    TRY(make_directory(root_ + ".new"));
-    if (is_sweep_due()) remove_leftovers();
-    const std::string temporary = root_ + ".new/" + hex16(env_.random.u64());
-    Status stored = write_file(temporary, bytes);
-    if (stored.ok()) stored = publish(temporary, path, how);
-    if (!stored.ok()) static_cast<void>(env_.files.remove_if_there(temporary).ok());
-    // Also where it exists: an earlier attempt may have ended before this step.
-    if (stored.ok() || stored.error().code() == ErrorCode::kExists) TRY(env_.files.sync_directory(directory));
-    return stored;
+    return store(key, bytes, how == Put::kReplace ? std::nullopt : std::optional<std::string>(""));
+  }
+
+  Status replace(const std::string& key, ByteView bytes, const std::string& version) override {
+    return store(key, bytes, version);
+  }
+
+  Result<Versioned> get_versioned(const std::string& key) override {
+    Bytes bytes = TRY(get(key));
+    std::string version = hex16(XXH3_64bits(bytes.data(), bytes.size()));
+    return Versioned{std::move(bytes), std::move(version)};
   }
 
   Result<Bytes> get(const std::string& key) override {
@@ -69,6 +70,24 @@ class DirectoryStore final : public ObjectStore {
   const std::string& url() const override { return url_; }
 
  private:
+  // The version that an object must have. Empty: it must not exist. Nothing: any will do.
+  using Condition = std::optional<std::string>;
+
+  Status store(const std::string& key, ByteView bytes, const Condition& condition) {
+    TRY(check_running());
+    const std::string directory = directory_of(root_ + key);
+    TRY(make_directory(directory));
+    TRY(make_directory(root_ + ".new"));
+    if (is_sweep_due()) remove_leftovers();
+    const std::string temporary = root_ + ".new/" + hex16(env_.random.u64());
+    Status stored = write_file(temporary, bytes);
+    if (stored.ok()) stored = publish(temporary, key, condition);
+    if (!stored.ok()) static_cast<void>(env_.files.remove_if_there(temporary).ok());
+    // Also where it exists: an earlier attempt may have ended before this step.
+    if (stored.ok() || stored.error().code() == ErrorCode::kExists) TRY(env_.files.sync_directory(directory));
+    return stored;
+  }
+
   Status check_running() const {
     return is_cancelled_ ? Error(ErrorCode::kCancelled, "the request to " + url_ + " is cancelled") : Status();
   }
@@ -141,8 +160,9 @@ class DirectoryStore final : public ObjectStore {
     return file->sync();
   }
 
-  Status publish(const std::string& temporary, const std::string& path, Put how) {
-    if (how == Put::kReplace) return env_.files.rename(temporary, path);
+  Status publish(const std::string& temporary, const std::string& key, const Condition& condition) {
+    const std::string path = root_ + key;
+    if (!condition) return env_.files.rename(temporary, path);
     const std::unique_ptr<File> lock = TRY(env_.files.open(root_ + ".lock", OpenMode::kCreate));
     keep_private(lock->path(), 0600);  // whoever can read the file can hold a lock on it
     for (const auto until = env_.runtime.now() + kDirectoryLockMax;; env_.runtime.sleep_for(kDirectoryLockPause)) {
@@ -152,7 +172,10 @@ class DirectoryStore final : public ObjectStore {
       TRY(check_running());
       if (env_.runtime.now() >= until) return Error(ErrorCode::kTimedOut, lock->path() + " stays locked");
     }
-    if (TRY(env_.files.exists(path))) return Error(ErrorCode::kExists, path + " exists");
+    const bool exists = TRY(env_.files.exists(path));
+    if (condition->empty() && exists) return Error(ErrorCode::kExists, path + " exists");
+    if (!condition->empty() && (!exists || TRY(get_versioned(key)).version != *condition))
+      return Error(ErrorCode::kExists, path + " has changed");
     return env_.files.rename(temporary, path);
   }
 

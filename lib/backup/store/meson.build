@@ -1,4 +1,4 @@
-backup_store_deps = [config_dep, curl_client_dep, json_dep, tls_dep]
+backup_store_deps = [config_dep, curl_client_dep, json_dep, tls_dep, xxhash_dep]
 backup_store_lib = static_library('litefs-backup-store',
   files('aws_credentials.cc', 'aws_settings.cc', 'aws_text.cc', 'directory_store.cc', 'open_store.cc',
     'retrying_store.cc', 's3_errors.cc', 's3_request.cc', 's3_store.cc'),

@@ -6,8 +6,8 @@
 //
 // Errors:
 //   kNotFound                the object is not there. A missing bucket is kInvalid
-//   kExists                  put() with kIfAbsent: the object is there
-//   kUnsupported             put() with kIfAbsent: the store refuses the condition. Other stores ignore it silently
+//   kExists                  put() with kIfAbsent, or replace(): the condition does not hold
+//   kUnsupported             likewise: the store refuses the condition. Other stores ignore it silently
 //   kUnavailable, kTimedOut  trying again may help: no connection, no answer, 409, 429, 5xx. The store may have acted
 //   kReadOnly                the credentials are missing, wrong, or lack the right
 //   kCancelled               cancel() was called
@@ -48,6 +48,11 @@ class ObjectStore {
     std::vector<Listed> objects;  // ascending; never empty if has_more
     bool has_more = false;
   };
+  struct Versioned {
+    Bytes bytes;
+    std::string version;  // never empty; another one after a write of other bytes
+    int64_t age_ms = 0;   // it was written at least so long ago, by the store's own clock; 0: not known
+  };
 
   virtual ~ObjectStore() = default;
 
@@ -58,6 +63,11 @@ class ObjectStore {
   virtual Result<ListPage> list(const ListRequest& request) = 0;
   // That there is no such object is success.
   virtual Status remove(const std::string& key) = 0;
+
+  // For small objects that change. replace() succeeds only if the object has that version; if it is missing, some
+  // stores make it.
+  virtual Result<Versioned> get_versioned(const std::string& key) = 0;
+  virtual Status replace(const std::string& key, ByteView bytes, const std::string& version) = 0;
 
   // Ends the calls under way within a moment, and all later ones at once.
   virtual void cancel() = 0;

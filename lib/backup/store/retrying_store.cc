@@ -36,6 +36,12 @@ class RetryingStore final : public ObjectStore {
   Status remove(const std::string& key) override {
     return repeat(counters_.deletes, [&] { return store_->remove(key); });
   }
+  Result<Versioned> get_versioned(const std::string& key) override {
+    return repeat(counters_.gets, [&] { return store_->get_versioned(key); });
+  }
+  Status replace(const std::string& key, ByteView bytes, const std::string& version) override {
+    return repeat(counters_.puts, [&] { return store_->replace(key, bytes, version); });
+  }
 
   void cancel() override {
     store_->cancel();

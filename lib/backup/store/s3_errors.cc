@@ -77,9 +77,13 @@ Error s3_refusal(const S3Exchange& exchange) {
   if (answer.status == 404 && code == "NoSuchKey" && !call.key.empty() && call.method != "PUT") {
     return Error(ErrorCode::kNotFound, "there is no such object");
   }
-  if (std::find(call.headers.begin(), call.headers.end(), kIfAbsentHeader) != call.headers.end()) {
-    if (answer.status == 412 || answer.status == 304) return Error(ErrorCode::kExists, "the object exists");
-    const bool names_condition = answer.status == 400 && answer.text().find("If-None-Match") != std::string_view::npos;
+  if (call.method == "PUT" && !call.headers.empty()) {
+    const bool is_if_absent = call.headers.front() == kIfAbsentHeader;
+    if (answer.status == 412 || answer.status == 304 || (!is_if_absent && code == "NoSuchKey"))
+      return Error(ErrorCode::kExists, is_if_absent ? "the object exists" : "the object has changed");
+    const bool names_condition =
+        answer.status == 400 &&
+        answer.text().find(is_if_absent ? "If-None-Match" : "If-Match") != std::string_view::npos;
     if (answer.status == 501 || code == "NotImplemented" || names_condition) {
       return Error(ErrorCode::kUnsupported, "there is no conditional PUT (" + said + ")");
     }

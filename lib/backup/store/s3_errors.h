@@ -6,6 +6,7 @@
 namespace litefs {
 
 inline constexpr const char* kIfAbsentHeader = "If-None-Match: *";
+inline constexpr const char* kIfMatchHeader = "If-Match: ";
 
 struct S3Exchange {
   const S3Bucket& bucket;

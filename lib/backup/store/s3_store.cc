@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "backup/store/aws_text.h"
+#include "backup/store/object_age.h"
 #include "backup/store/s3_errors.h"
 #include "base/text.h"
 #include "config/backup_keys.h"
@@ -84,6 +85,7 @@ class S3Store final : public ObjectStore {
         url_(options.url),
         prefix_(place.prefix),
         is_region_guessed_(place.is_region_guessed),
+        has_bare_etags_(options.s3.has_bare_etags),
         limits_(limits),
         http_(std::move(http)),
         credentials_(env_, *http_, options.s3, place.bucket.region == "auto" ? kUsualRegion : place.bucket.region),
@@ -145,6 +147,22 @@ class S3Store final : public ObjectStore {
   Status remove(const std::string& key) override {
     const Result<HttpPool::Answer> answer = send("delete", key, {.method = "DELETE", .key = prefix_ + key});
     return answer.ok() || answer.error().code() == ErrorCode::kNotFound ? Status() : answer.error();
+  }
+
+  Result<Versioned> get_versioned(const std::string& key) override {
+    HttpPool::Answer answer = TRY(send("read", key, {.key = prefix_ + key, .answer_bytes_max = kListingBytesMax}));
+    std::string version = answer.header("etag");
+    if (version.starts_with("W/")) version.erase(0, 2);
+    if (has_bare_etags_) std::erase(version, '"');
+    if (version.empty()) return not_s3("read", key, "has no ETag");
+    const int64_t age_ms = object_age_ms(answer);
+    return Versioned{std::move(answer.body), version, age_ms};
+  }
+
+  Status replace(const std::string& key, ByteView bytes, const std::string& version) override {
+    TRY(send("write", key,
+             {.method = "PUT", .key = prefix_ + key, .headers = {kIfMatchHeader + version}, .body = bytes}));
+    return {};
   }
 
   void cancel() override { http_->cancel(); }
@@ -219,6 +237,7 @@ class S3Store final : public ObjectStore {
   const std::string url_;
   const std::string prefix_;
   const bool is_region_guessed_;
+  const bool has_bare_etags_;
   const HttpPool::Limits limits_;
   const std::unique_ptr<HttpPool> http_;
   AwsCredentialCache credentials_;
