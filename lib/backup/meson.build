@@ -4,6 +4,7 @@ backup_sources = []
 subdir('format')
 subdir('read')
 subdir('write')
+subdir('lease')
 subdir('service')
 
 backup_lib = static_library('litefs-backup', backup_sources,

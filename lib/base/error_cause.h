@@ -19,6 +19,7 @@ enum class ErrorCause : uint8_t {
   kMissingKey,      // the configuration lacks a key
   kSqlError,        // SQLITE_ERROR: the statement or the schema is at fault
   kBadImport,       // an import's file or name is at fault, so trying again is of no use
+  kNoBackup,        // the store has answered, and has no backup
 };
 
 inline Error bad_import(ErrorCode code, std::string message) {

@@ -27,6 +27,8 @@ struct S3Options {
 
 struct BackupOptions {
   std::string url{};  // "s3://BUCKET/PREFIX" or "file:///PATH"; empty: there is no backup
+  // Of the same server. A node does not begin empty if one of these has a backup.
+  std::vector<std::string> former_urls{};
   S3Options s3{};
 
   // At most one of these two is set. With neither, objects are not encrypted.

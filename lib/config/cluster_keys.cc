@@ -12,6 +12,8 @@ constexpr int64_t kElectionTimeoutMaxMs = 10'000;
 // The servers' own limits.
 constexpr int64_t kEtcdTtlMinMs = 2000;
 constexpr int64_t kConsulTtlMinMs = 1000;
+constexpr int64_t kBucketTtlMs = 15'000;
+constexpr int64_t kBucketPollMaxMs = 60'000;
 constexpr int64_t kTtlMaxMs = 86'400'000;
 
 }  // namespace
@@ -38,6 +40,9 @@ const std::vector<ClusterKeys::Key>& ClusterKeys::keys() {
       {"lease.consul.ca-file", &ClusterKeys::keep_coordinator_key},
       {"lease.consul.cert-file", &ClusterKeys::keep_coordinator_key},
       {"lease.consul.key-file", &ClusterKeys::keep_coordinator_key},
+      {"lease.bucket.ttl", &ClusterKeys::keep_coordinator_key},
+      {"lease.bucket.poll-interval", &ClusterKeys::set_bucket_key},
+      {"lease.bucket.required", &ClusterKeys::set_bucket_key},
       {"replication.source", &ClusterKeys::set_source},
       {"durability.level", &ClusterKeys::set_durability},
       {"durability.replicas", &ClusterKeys::set_durability},
@@ -70,8 +75,48 @@ Status ClusterKeys::set_type(const std::string& key, const YamlNode& value) {
 }
 
 Status ClusterKeys::set_promote(const std::string& key, const YamlNode& value) {
-  options_.lease.promote = TRY(reader_.parsed(key, value, parse_bool));
+  const std::string word = TRY(reader_.text(key, value));
+  options_.lease.promotes_on_write = word == "on-write";
+  if (options_.lease.promotes_on_write) return {};
+  const Result<bool> is_on = parse_bool(word);
+  if (!is_on.ok()) return wrong(key, is_on.error().message() + ", or on-write");
+  options_.lease.promote = is_on.value();
   return {};
+}
+
+Status ClusterKeys::set_bucket_key(const std::string& key, const YamlNode& value) {
+  BucketLeaseOptions& bucket = options_.lease.bucket;
+  if (key == "lease.bucket.required") {
+    bucket.is_required = TRY(reader_.parsed(key, value, parse_bool));
+    return {};
+  }
+  bucket.poll_ms = TRY(reader_.parsed(key, value, parse_duration_ms));
+  return bucket.poll_ms >= 10 && bucket.poll_ms <= kBucketPollMaxMs ? Status() : wrong(key, "is not between 10ms and 1m");
+}
+
+void ClusterKeys::finish_bucket() {
+  LeaseOptions& lease = options_.lease;
+  if (!lease.is_in_bucket()) {
+    if (reader_.is_wrong("lease.type")) return;
+    if (lease.promotes_on_write) reader_.report(wrong("lease.promote", "on-write needs lease.type: bucket"));
+    if (lease.elects() && !options_.takes_peers) {
+      reader_.report(wrong(options_.listens ? "http.peers" : "http.addr",
+                           "with this lease the nodes must reach each other; lease.type: bucket needs no port"));
+    }
+    return;
+  }
+  lease.coordinator = {.ttl_ms = kBucketTtlMs, .lock_delay_ms = 0};
+  if (const auto ttl = coordinator_.find("lease.bucket.ttl"); ttl != coordinator_.end())
+    reader_.report(set_coordinator_key(ttl->first, *ttl->second));
+  if (reader_.line_of("backup.url") == 0 && reader_.line_of("backup.path") == 0)
+    reader_.report(wrong("lease.type", "the lease lies beside the backup, so it needs backup.url"));
+  if (reader_.line_of("backup.restore-if-empty") != 0 && !options_.backup.restores_if_empty)
+    reader_.report(wrong("backup.restore-if-empty", "is always true with lease.type: bucket"));
+  options_.backup.restores_if_empty = true;
+  if (!lease.bucket.is_required && (!options_.candidate || options_.durability.waits_for_replicas()))
+    reader_.report(wrong("lease.bucket.required", "false is for a candidate that runs alone"));
+  if (!options_.takes_peers && options_.durability.waits_for_replicas())
+    reader_.report(wrong("durability", "no replica can reach this node; the level backup needs none"));
 }
 
 Status ClusterKeys::set_delay(const std::string& key, const YamlNode& value) {
@@ -198,7 +243,7 @@ Status ClusterKeys::set_waiting_point(const std::string& key, const YamlNode& va
   return {};
 }
 
-// An election knows nothing of the backup, so there a majority must have each commit, too.
+// Only the bucket's lease makes a candidate read the backup. With the others a majority must have each commit, too.
 Status ClusterKeys::finish_backup_level() {
   DurabilityOptions& durability = options_.durability;
   if (!durability.has_backup_level()) return {};
@@ -210,7 +255,7 @@ Status ClusterKeys::finish_backup_level() {
   for (DurabilityOptions::Rule& rule : durability.rules) all.push_back(&rule.durability);
   for (Durability* one : all) {
     if (one->in_backup && one->falls_back) return wrong("durability", "the level backup takes no 'on-timeout: async'");
-    if (one->in_backup && options_.lease.elects()) one->level = Durability::Level::kQuorum;
+    if (one->in_backup && options_.lease.elects() && !options_.lease.is_in_bucket()) one->level = Durability::Level::kQuorum;
   }
   return {};
 }
@@ -255,12 +300,13 @@ void ClusterKeys::finish() {
     reader_.report(wrong("durability", kQuorumNeedsVoters));
   }
   reader_.report(finish_backup_level());
+  finish_bucket();
   if (lease.type == LeaseType::kEtcd) read_coordinator("lease.etcd");
   if (lease.type == LeaseType::kConsul) read_coordinator("lease.consul");
   // Else each node would be a primary by itself.
   if (reader_.line_of("lease.type") == 0 && (!coordinator_.empty() || !lease.raft.peers.empty())) {
     reader_.report(
-        as_missing(wrong("lease.type", "is missing; it says which lease counts: raft, etcd, consul or static")));
+        as_missing(wrong("lease.type", "is missing; it says which lease counts: raft, etcd, consul, bucket or static")));
   }
   if (!options_.filter.takes_all()) reader_.report(check_follower("lease.databases"));
   if (!options_.source_url.empty()) reader_.report(check_follower("replication.source"));

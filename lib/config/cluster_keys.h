@@ -30,6 +30,8 @@ class ClusterKeys {
   Status set_peers(const std::string& key, const YamlNode& value);
   Status set_election_timeout(const std::string& key, const YamlNode& value);
   Status keep_coordinator_key(const std::string& key, const YamlNode& value);
+  Status set_bucket_key(const std::string& key, const YamlNode& value);
+  void finish_bucket();
   Status set_durability(const std::string& key, const YamlNode& value);
   Status set_waiting_point(const std::string& key, const YamlNode& value);
   Status finish_backup_level();

@@ -23,19 +23,6 @@ std::optional<YamlNode::Entry> take_key(YamlNode& map, std::string_view key) {
   return taken;
 }
 
-// Adds a key and its sections. What is in its way stays, so that the check names both.
-void put_key(YamlNode& map, std::string_view key, const YamlNode& value) {
-  map.kind = YamlNode::Kind::kMap;
-  const size_t dot = key.find('.');
-  const std::string name(key.substr(0, dot));
-  if (dot == key.npos) return map.entries.push_back({name, value.line, value});
-  auto entry = entry_named(map, name);
-  if (entry == map.entries.end() || entry->value.kind == YamlNode::Kind::kScalar || !entry->value.items.empty()) {
-    entry = map.entries.insert(map.entries.end(), {name, value.line, YamlNode()});
-  }
-  put_key(entry->value, key.substr(dot + 1), value);
-}
-
 class Conversion {
  public:
   using Severity = ConfigFinding::Severity;
@@ -106,6 +93,18 @@ void note_differences(const YamlNode& root, ConfigReport& report) {
 }
 
 }  // namespace
+
+void put_key(YamlNode& map, std::string_view key, const YamlNode& value) {
+  map.kind = YamlNode::Kind::kMap;
+  const size_t dot = key.find('.');
+  const std::string name(key.substr(0, dot));
+  if (dot == key.npos) return map.entries.push_back({name, value.line, value});
+  auto entry = entry_named(map, name);
+  if (entry == map.entries.end() || entry->value.kind == YamlNode::Kind::kScalar || !entry->value.items.empty()) {
+    entry = map.entries.insert(map.entries.end(), {name, value.line, YamlNode()});
+  }
+  put_key(entry->value, key.substr(dot + 1), value);
+}
 
 Result<ConvertedConfig> convert_config(const std::string& text, const std::string& file_name,
                                        const OptionsContext& context) {

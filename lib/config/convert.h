@@ -19,4 +19,7 @@ struct ConvertedConfig {
 Result<ConvertedConfig> convert_config(const std::string& text, const std::string& file_name,
                                        const OptionsContext& context);
 
+// Adds a key such as "a.b", and its sections. What is in its way stays, so that the check names both.
+void put_key(YamlNode& map, std::string_view key, const YamlNode& value);
+
 }  // namespace litefs

@@ -98,6 +98,11 @@ bool DurabilityOptions::has_backup_level() const {
          std::any_of(rules.begin(), rules.end(), [](const Rule& rule) { return rule.durability.in_backup; });
 }
 
+bool DurabilityOptions::waits_for_replicas() const {
+  return otherwise.waits() ||
+         std::any_of(rules.begin(), rules.end(), [](const Rule& rule) { return rule.durability.waits(); });
+}
+
 bool DurabilityOptions::has_level(Durability::Level level) const {
   return otherwise.level == level ||
          std::any_of(rules.begin(), rules.end(), [&](const Rule& rule) { return rule.durability.level == level; });

@@ -48,6 +48,7 @@ struct DurabilityOptions {
   Durability of(const std::string& name) const { return at_response ? Durability() : wanted_of(name); }
   bool has_level(Durability::Level level) const;
   bool has_backup_level() const;
+  bool waits_for_replicas() const;
   // Whether a confirmation needs more than this node, for any database.
   bool wants_copies() const {
     return has_level(Durability::Level::kReplicas) || has_level(Durability::Level::kQuorum) || has_backup_level();

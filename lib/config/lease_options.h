@@ -8,8 +8,8 @@
 
 namespace litefs {
 
-enum class LeaseType { kStatic, kRaft, kEtcd, kConsul };
-inline constexpr const char* kLeaseTypeNames[] = {"static", "raft", "etcd", "consul"};
+enum class LeaseType { kStatic, kRaft, kEtcd, kConsul, kBucket };
+inline constexpr const char* kLeaseTypeNames[] = {"static", "raft", "etcd", "consul", "bucket"};
 
 struct RaftOptions {
   // The first voters' URLs, as "http://host:port". A node that is not among them follows without a vote. Empty: the
@@ -23,7 +23,7 @@ struct RaftOptions {
   bool leaves_out(const std::string& url) const { return !peers.empty() && !has_peer(url); }
 };
 
-// Of etcd and Consul.
+// Of etcd and Consul. A bucket has only the TTL.
 struct CoordinatorOptions {
   // "http://…" or "https://…", with a user and a password where the server wants them. Each is tried in turn.
   std::vector<std::string> urls{};
@@ -36,18 +36,27 @@ struct CoordinatorOptions {
   std::string key_file{};
 };
 
+struct BucketLeaseOptions {
+  int64_t poll_ms = 1000;
+  bool is_required = true;  // else a store without conditional writes gets the static lease
+};
+
 struct LeaseOptions {
   LeaseType type = LeaseType::kStatic;
   RaftOptions raft{};
   CoordinatorOptions coordinator{};
+  BucketLeaseOptions bucket{};
   // A candidate asks for a handoff as soon as it has what the primary has.
   bool promote = false;
+  // It asks when an application wants to write.
+  bool promotes_on_write = false;
   // The longest pause between two attempts to reach the primary, or the coordinator.
   int64_t reconnect_delay_ms = 1000;
   // How long a primary that has given up its lease leaves it to others.
   int64_t demote_delay_ms = 10'000;
 
   bool elects() const { return type != LeaseType::kStatic; }
+  bool is_in_bucket() const { return type == LeaseType::kBucket; }
 };
 
 }  // namespace litefs

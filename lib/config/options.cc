@@ -21,7 +21,8 @@ constexpr const char* kDefaultDataDir = "/var/lib/litefs";
 // Keys whose default does harm where a variable is empty by mistake: a second primary, no data, a promise not kept.
 bool needs_value(const std::string& key) {
   return key == "lease.candidate" || key == "lease.type" || key == "data.dir" || key == "fuse.dir" ||
-         key == "http.control" || key == "user" || key.starts_with("durability.");
+         key == "http.control" || key == "user" || key.starts_with("durability.") || key == "serve.databases" ||
+         key == "serve.dir";
 }
 
 class Reader : public ValueReader {
@@ -32,7 +33,7 @@ class Reader : public ValueReader {
     const char* name;
     Status (Reader::*set)(const std::string& key, const YamlNode& value);
   };
-  static const std::array<Key, 20> kKeys;
+  static const std::array<Key, 21> kKeys;
 
   ConfigReport read(const std::string& text) {
     // As after `litefs config convert FILE > FILE`. The defaults would make a primary of any node.
@@ -54,13 +55,14 @@ class Reader : public ValueReader {
     return read_tree(root);
   }
 
- private:
   ConfigReport read_tree(const YamlNode& root) {
     CHECK(!context_.hostname.empty());
     if (root.kind != YamlNode::Kind::kNull && root.kind != YamlNode::Kind::kMap) {
       report(at(root.line, "", "the file must hold keys, as in 'fuse:'"));
     }
     section("", root);
+    options_.takes_peers = options_.takes_peers && options_.listens;
+    program_.finish_choice();
     report(finish_directories());
     report(finish_primary());
     program_.finish();
@@ -71,6 +73,7 @@ class Reader : public ValueReader {
     return result();
   }
 
+ private:
   ConfigReport result() {
     ConfigReport done{file_name_, std::move(options_), std::move(findings_), std::move(values_)};
     done.sort_findings();
@@ -204,6 +207,11 @@ class Reader : public ValueReader {
     options_.verify_interval_ms = ms;
     return {};
   }
+  Status set_address(const std::string& key, const YamlNode& value) {
+    options_.listens = TRY(text(key, value)) != "none";
+    options_.listen = options_.listens ? TRY(parsed(key, value, parse_listen_address)) : HostPort{"localhost", 0};
+    return {};
+  }
   Status set_control(const std::string& key, const YamlNode& value) {
     options_.http_control = static_cast<HttpControl>(TRY(one_of(key, value, {"all", "local", "none"})));
     return {};
@@ -258,7 +266,7 @@ class Reader : public ValueReader {
   BackupKeys backup_{*this, options_};
 };
 
-const std::array<Reader::Key, 20> Reader::kKeys = {{
+const std::array<Reader::Key, 21> Reader::kKeys = {{
     {"fuse.dir", &Reader::set_directory<&Options::fuse_dir>},
     {"fuse.allow-other", &Reader::set<&Options::fuse_allow_other, parse_bool>},
     {"fuse.uid", &Reader::set<&Options::fuse_uid, parse_owner_id>},
@@ -273,7 +281,8 @@ const std::array<Reader::Key, 20> Reader::kKeys = {{
     {"data.deleted-retention", &Reader::set_retention},
     {"data.deleted-retention-size", &Reader::set_retention_size},
     {"data.verify-interval", &Reader::set_verify_interval},
-    {"http.addr", &Reader::set<&Options::listen, parse_listen_address>},
+    {"http.addr", &Reader::set_address},
+    {"http.peers", &Reader::set<&Options::takes_peers, parse_bool>},
     {"http.control", &Reader::set_control},
     {"lease.hostname", &Reader::set_hostname},
     {"lease.advertise-url", &Reader::set_advertise_url},
@@ -304,6 +313,10 @@ std::vector<std::string> configuration_keys() {
 
 ConfigReport check_options(const std::string& text, const std::string& file_name, const OptionsContext& context) {
   return Reader(file_name, context).read(text);
+}
+
+ConfigReport check_tree(const YamlNode& root, const std::string& file_name, const OptionsContext& context) {
+  return Reader(file_name, context).read_tree(root);
 }
 
 ConfigReport check_without_variables(const YamlNode& root, const std::string& file_name,

@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "base/file_choice.h"
 #include "base/glob.h"
 #include "base/log.h"
 #include "base/result.h"
@@ -79,6 +80,10 @@ struct ServeOptions {
   bool switches_to_wal = true;                  // else a database in a rollback mode is not replicated
   bool preloads = false;                        // applications get the preloaded library, even if no commit waits
   uint64_t wal_bytes_max = uint64_t{64} << 20;  // from here on writers wait for a checkpoint
+  // The application's own directory, to which DATA/db is a link. Empty: the databases are in DATA/db itself.
+  std::string dir{};
+  FileChoice choice{};
+  bool waits_for_predecessor = false;  // `exec` runs while another node still has the databases
 };
 
 // Whom the program becomes (tools/daemon/privileges.h). Each part is a name or a number.
@@ -129,6 +134,8 @@ struct Options {
   int64_t verify_interval_ms = 24LL * 3600 * 1000;  // 0: pages are not verified in the background
 
   HostPort listen = {"", 20202};  // port 0: any free one
+  bool listens = true;            // else the node opens no port
+  bool takes_peers = true;        // else the port is for HTTP alone, and other nodes are not told of it
   HttpControl http_control = HttpControl::kAll;
   SecurityOptions security;
 
@@ -177,10 +184,21 @@ inline bool needs_preload(const Options& options) {
   return options.program.serve.preloads || !options.durability.is_all_async();
 }
 
+// Where `litefs serve` keeps its status files and the socket for that library.
+inline std::string serve_files_dir(const Options& options) {
+  return options.program.serve.dir.empty() ? options.data_dir + "/db" : options.data_dir;
+}
+
+// The address at which a client may get at the databases.
+inline HostPort exposed_address(const Options& options) {
+  const bool is_closed = !options.takes_peers && options.http_control != HttpControl::kAll;
+  return is_closed ? HostPort{"localhost", options.listen.port} : options.listen;
+}
+
 // A static replica's lease.advertise-url is its primary's.
 inline NodePlace place_of(const Options& options) {
   const bool is_advertised = options.lease.elects() || options.candidate;
-  return {options.listen, is_advertised ? options.primary.host : "", options.hostname};
+  return {exposed_address(options), is_advertised ? options.primary.host : "", options.hostname};
 }
 
 // Whether `path` is `directory` or lies in it; both absolute and without "." and "..".

@@ -11,6 +11,22 @@ constexpr uint32_t kTraceMegabytesMax = 1'000'000;
 constexpr uint32_t kTraceFilesMax = 1000;
 constexpr uint64_t kWalLimitMin = uint64_t{1} << 20;
 constexpr size_t kServiceNameCharsMax = 63;
+constexpr size_t kPatternsMax = 256;
+
+// "/" has no name, and so is the empty text here.
+std::string parent_of(const std::string& path) { return path.substr(0, path.rfind('/')); }
+
+// Of an absolute pattern.
+std::string fixed_directory_of(const std::string& pattern) {
+  return has_wildcard(pattern) ? fixed_path_of(pattern) : parent_of(fixed_path_of(pattern));
+}
+
+// Beside the databases, so that it lasts as long as they do.
+std::string data_dir_beside(const std::string& pattern) {
+  const std::string directory = fixed_directory_of(pattern);
+  if (has_wildcard(pattern)) return directory + "/.litefs";
+  return directory + "/." + fixed_path_of(pattern).substr(directory.size() + 1) + "-litefs";
+}
 
 }  // namespace
 
@@ -25,6 +41,10 @@ const std::vector<ProgramKeys::Key>& ProgramKeys::keys() {
       {"fuse.passthrough", &ProgramKeys::set_passthrough},
       {"serve.switch-to-wal", &ProgramKeys::set_switch},
       {"serve.preload", &ProgramKeys::set_switch},
+      {"serve.dir", &ProgramKeys::set_serve_dir},
+      {"serve.databases", &ProgramKeys::set_patterns},
+      {"serve.exclude", &ProgramKeys::set_patterns},
+      {"serve.wait-for-predecessor", &ProgramKeys::set_switch},
       {"serve.max-wal-size", &ProgramKeys::set_wal_limit},
       {"kubernetes.primary-service", &ProgramKeys::set_primary_service},
       {"kubernetes.account-dir", &ProgramKeys::set_account_dir},
@@ -54,6 +74,7 @@ Status ProgramKeys::set_switch(const std::string& key, const YamlNode& value) {
   if (key == "fuse.debug") options_.program.fuse_debug = on;
   if (key == "serve.switch-to-wal") options_.program.serve.switches_to_wal = on;
   if (key == "serve.preload") options_.program.serve.preloads = on;
+  if (key == "serve.wait-for-predecessor") options_.program.serve.waits_for_predecessor = on;
   if (key == "log.timestamp") options_.log_timestamps = on;
   if (key == "log.debug") debug_ = on;
   if (key == "tracing.enabled") traces_ = on;
@@ -97,6 +118,75 @@ Status ProgramKeys::set_wal_limit(const std::string& key, const YamlNode& value)
   if (bytes < kWalLimitMin) return reader_.at(value.line, key, "is under 1MB");
   options_.program.serve.wal_bytes_max = bytes;
   return {};
+}
+
+Status ProgramKeys::set_serve_dir(const std::string& key, const YamlNode& value) {
+  const std::string path = TRY(reader_.text(key, value));
+  if (path.empty()) return reader_.at(value.line, key, "is empty; it names a directory");
+  options_.program.serve.dir = reader_.absolute(path);
+  return {};
+}
+
+Status ProgramKeys::set_patterns(const std::string& key, const YamlNode& value) {
+  const std::vector<std::string> patterns = TRY(reader_.texts(key, value));
+  const bool excludes = key == "serve.exclude";
+  if (patterns.empty() && !excludes) return reader_.at(value.line, key, "is empty; it names at least one file");
+  if (patterns.size() > kPatternsMax)
+    return reader_.at(value.line, key, "has over " + std::to_string(kPatternsMax) + " items; use a pattern with '*'");
+  for (const std::string& pattern : patterns) {
+    if (pattern.empty()) return reader_.at(value.line, key, "has an empty item, or one whose variable is empty");
+    if (pattern.ends_with('/') && !excludes)
+      return reader_.at(value.line, key, "'" + pattern + "' is a directory; its files are '" + pattern + "*'");
+    const size_t first = pattern.find("**");
+    if (first != std::string::npos && pattern.find("**", first + 2) != std::string::npos)
+      return reader_.at(value.line, key, "'" + pattern + "' has '**' twice");
+  }
+  FileChoice& choice = options_.program.serve.choice;
+  (excludes ? choice.excluded : choice.patterns) = patterns;
+  return {};
+}
+
+Status ProgramKeys::make_relative(const std::string& key, std::vector<std::string>& patterns) {
+  const std::string& directory = options_.program.serve.dir;
+  const std::string start = directory == "/" ? "/" : literal_pattern(directory) + "/";
+  for (std::string& pattern : patterns) {
+    const std::string whole = reader_.absolute(pattern.starts_with('/') ? pattern : start + pattern);
+    if (!whole.starts_with(start) || whole == start)
+      return reader_.at(reader_.line_of(key), key, "'" + pattern + "' does not lie in " + directory);
+    pattern = whole.substr(start.size());
+  }
+  return {};
+}
+
+void ProgramKeys::finish_choice() {
+  ServeOptions& serve = options_.program.serve;
+  std::vector<std::string>& patterns = serve.choice.patterns;
+  if (serve.dir.empty() && patterns.empty()) {
+    const auto is_absolute = [](const std::string& pattern) { return pattern.starts_with('/'); };
+    if (reader_.is_wrong("serve.databases") || std::ranges::none_of(serve.choice.excluded, is_absolute)) return;
+    return reader_.report(reader_.at(reader_.line_of("serve.exclude"), "serve.exclude", "is relative to DATA/db"));
+  }
+  if (serve.dir.empty()) {
+    const std::string here = literal_pattern(reader_.absolute(".")) + "/";
+    for (std::string& pattern : patterns) pattern = reader_.absolute(pattern.starts_with('/') ? pattern : here + pattern);
+    serve.dir = fixed_directory_of(patterns[0]);
+    for (const std::string& pattern : patterns) {
+      while (!is_inside(fixed_directory_of(pattern), serve.dir)) serve.dir = parent_of(serve.dir);
+    }
+    if (serve.dir.empty()) serve.dir = "/";
+  }
+  reader_.report(make_relative("serve.databases", patterns));
+  reader_.report(make_relative("serve.exclude", serve.choice.excluded));
+  const std::string root = serve.dir == "/" ? "" : serve.dir;
+  std::string& data_dir = options_.data_dir;
+  if (data_dir.empty()) data_dir = data_dir_beside(literal_pattern(root) + "/" + (patterns.empty() ? "*" : patterns[0]));
+  if (serve.dir == data_dir + "/db") return serve.dir.clear();
+  if (is_inside(serve.dir, data_dir)) {
+    return reader_.report(reader_.at(reader_.line_of("data.dir"), "data.dir",
+                                     "holds the node's own files, and the databases are in " + serve.dir +
+                                         "; name a directory beside or below them, or leave the key out"));
+  }
+  if (is_inside(data_dir, root)) serve.choice.excluded.push_back(literal_pattern(data_dir.substr(root.size() + 1)));
 }
 
 Status ProgramKeys::set_primary_service(const std::string& key, const YamlNode& value) {

@@ -18,6 +18,8 @@ class ProgramKeys {
   static const std::vector<Key>& keys();
 
   ProgramKeys(ValueReader& reader, Options& options) : reader_(reader), options_(options) {}
+  // Finds the directory and the patterns of serve.databases, and the default of data.dir that follows from them.
+  void finish_choice();
   // Reports keys that do not fit each other, when all have been read.
   void finish();
 
@@ -27,6 +29,8 @@ class ProgramKeys {
   Status set_switch(const std::string& key, const YamlNode& value);
   Status set_passthrough(const std::string& key, const YamlNode& value);
   Status set_wal_limit(const std::string& key, const YamlNode& value);
+  Status set_serve_dir(const std::string& key, const YamlNode& value);
+  Status set_patterns(const std::string& key, const YamlNode& value);
   Status set_primary_service(const std::string& key, const YamlNode& value);
   Status set_account_dir(const std::string& key, const YamlNode& value);
   Status set_log_level(const std::string& key, const YamlNode& value);
@@ -37,6 +41,7 @@ class ProgramKeys {
 
   Status add_command(const YamlNode& item, bool is_last);
   Status set_in_command(ExecCommand& command, const YamlNode::Entry& entry);
+  Status make_relative(const std::string& key, std::vector<std::string>& patterns);
   void note(const std::string& key, const std::string& message);
 
   ValueReader& reader_;

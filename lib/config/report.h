@@ -41,6 +41,8 @@ struct ConfigReport {
 ConfigReport check_options(const std::string& text, const std::string& file_name, const OptionsContext& context);
 
 struct YamlNode;
+// For a file that has been read already, with its variables replaced or held back (variables.h).
+ConfigReport check_tree(const YamlNode& root, const std::string& file_name, const OptionsContext& context);
 // Checks a file for any environment: `root` has all variables held back (variables.h), and values with one pass.
 ConfigReport check_without_variables(const YamlNode& root, const std::string& file_name, const OptionsContext& context);
 

@@ -40,7 +40,9 @@ Status Store::open() {
   std::set<std::string> names;
   for (const std::string& escaped : TRY(env_.files.list(meta_dir))) {
     std::optional<std::string> name = unescape_database_name(escaped);
-    if (name && !has_control_characters(*name)) {
+    if (name && !choice().takes(*name)) {
+      if (!choice().excludes(*name)) env_.log.warning("a former database is not chosen any more").kv("database", *name);
+    } else if (name && !has_control_characters(*name)) {
       names.insert(*name);
     } else {
       env_.log.warning("no database's name; left alone").kv("directory", meta_dir + "/" + escaped);
@@ -64,9 +66,10 @@ void Store::enter_all(const std::vector<std::string>& names) {
 Status Store::find_files(const std::string& directory, std::set<std::string>& names) {
   const std::string root = env_.data_dir + "/db/";
   std::vector<std::string> entries = TRY(env_.files.list(root + directory));
+  for (std::string& entry : entries) entry.insert(0, directory.empty() ? "" : directory + "/");
+  std::erase_if(entries, [this](const auto& name) { return !choice().takes(name) && !choice().may_contain(name); });
   std::vector<uint32_t> modes(entries.size());
   share_out(*env_.runtime, entries.size(), [&](size_t i) {
-    if (!directory.empty()) entries[i].insert(0, directory + "/");
     if (!check_database_name(entries[i]).ok()) return;
     if (const Result<FileInfo> info = env_.files.info(root + entries[i]); info.ok()) modes[i] = info.value().mode;
   });
@@ -78,8 +81,10 @@ Status Store::find_files(const std::string& directory, std::set<std::string>& na
     }
     if (!check_database_name(name).ok()) continue;
     if (S_ISDIR(modes[i])) {
-      TRY(find_files(name, names));
-    } else if (names.contains(name)) {
+      Status found = choice().may_contain(name) ? find_files(name, names) : Status();
+      // Such as a volume's lost+found.
+      if (!found.ok() && !(env_.plain && found.error().code() == ErrorCode::kReadOnly)) return found;
+    } else if (names.contains(name) || !choice().takes(name)) {
       continue;
     } else if (is_database_file(root + name)) {
       names.insert(name);
@@ -88,6 +93,11 @@ Status Store::find_files(const std::string& directory, std::set<std::string>& na
     }
   }
   return {};
+}
+
+const FileChoice& Store::choice() const {
+  static const FileChoice kAll;
+  return env_.plain ? env_.plain->choice : kAll;
 }
 
 void Store::leave_alone(const std::string& name, const char* why) {
@@ -125,6 +135,8 @@ Result<std::shared_ptr<Database>> Store::find_or_create(const std::string& name)
 Result<std::shared_ptr<Database>> Store::enter(const std::string& name, bool closed) {
   if (std::shared_ptr<Database> database = find(name)) return database;
   TRY(check_database_name(name));
+  if (!choice().takes(name))
+    return Error(ErrorCode::kInvalid, "'" + name + "' is left out by this node's serve.databases or serve.exclude");
   const DatabasePaths paths(env_.data_dir, name);
   const bool is_new = !TRY(env_.files.exists(paths.meta())) && !TRY(env_.files.exists(paths.database()));
   if (is_new) TRY(check_descriptors());

@@ -49,6 +49,7 @@ class Store {
   void resolve_groups();
   Result<bool> has_whole_group(const OpenGroup& group);
   void leave_alone(const std::string& name, const char* why);
+  const FileChoice& choice() const;
   bool is_database_file(const std::string& path);
   Status find_files(const std::string& directory, std::set<std::string>& names);
 

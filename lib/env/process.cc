@@ -192,6 +192,37 @@ bool has_locked(const OpenFile& file, uint64_t first, uint64_t last) {
   return false;
 }
 
+std::vector<ProcessName> unhooked_writers(const std::set<std::string>& databases) {
+  struct Use {
+    bool has_index = false;
+    bool may_write = false;
+    bool is_hooked = false;
+  };
+  std::map<std::pair<std::string, std::string>, Use> uses;  // by process and database
+  const std::string own = std::to_string(getpid());
+  for_each_open_file([&](const std::string& pid, const std::string& link, const std::string& path) {
+    const bool is_index = path.ends_with("-shm");
+    const std::string database = path.substr(0, path.size() - (is_index ? 4 : 0));
+    if (pid == own || !databases.contains(database)) return;
+    Use& use = uses[{pid, database}];
+    use.has_index = use.has_index || is_index;
+    if (is_index) return;
+    std::ifstream info("/proc/" + pid + "/fdinfo" + link.substr(link.rfind('/')));
+    std::string word;
+    while (info >> word && word != "flags:") continue;
+    int flags = 0;
+    info >> std::oct >> flags;
+    use.may_write = use.may_write || (flags & O_ACCMODE) == O_RDWR;
+    use.is_hooked = use.is_hooked || (flags & O_NONBLOCK) != 0;
+  });
+  std::vector<ProcessName> found;
+  for (const auto& [user, use] : uses) {
+    if (use.has_index && use.may_write && !use.is_hooked) found.push_back(name_process(user.first));
+  }
+  std::erase_if(found, [own = this_process()](const ProcessName& one) { return one.command == own.command; });
+  return found;
+}
+
 std::vector<ProcessName> processes_with_open(const std::vector<std::string>& paths) {
   struct FileId {
     dev_t device;

@@ -72,6 +72,10 @@ bool has_locked(const OpenFile& file, uint64_t first, uint64_t last);
 // left out.
 std::vector<ProcessName> processes_with_open(const std::vector<std::string>& paths);
 
+// Other processes that use one of these databases in WAL mode, and may write it, but whose locks the preloaded library
+// does not see. That library sets O_NONBLOCK on a database's descriptor. The paths have no symbolic links.
+std::vector<ProcessName> unhooked_writers(const std::set<std::string>& databases);
+
 // Whether that process has mapped a file of this name.
 bool has_mapped(int pid, const std::string& name);
 

@@ -76,6 +76,8 @@ class LeaseListener {
   virtual void lease_lost(const Error& why) = 0;
   // While this node does not hold the lease: its holder, epoch or note is another one.
   virtual void lease_observed(const LeaseState& state) = 0;
+  // Another node asks this holder to hand off (Lease::request). False: it is to be told again in a moment.
+  virtual bool lease_requested(const LeasePeer& /*by*/) { return true; }
 };
 
 using LeaseDone = std::function<void(const Status&)>;
@@ -124,6 +126,10 @@ class Lease {
   // or any candidate where there is none, or it does not answer. `done` is called once, within a few seconds, when this
   // process may end without delaying that.
   virtual void release(const std::optional<LeasePeer>& successor, LeaseDone done) = 0;
+  // Whether this node asks each holder to hand off. Only a bucket carries that; else nodes ask each other.
+  virtual void request(bool /*asks*/) {}
+  // The lease may be about to change hands. A backend that polls does so more often for a while.
+  virtual void hurry() {}
 
   // Why the lease cannot be had or seen now, for people. Empty: nothing is wrong.
   virtual std::string trouble() = 0;

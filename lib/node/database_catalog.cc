@@ -141,6 +141,8 @@ bool DatabaseCatalog::is_broken(Database& database) const {
 Status DatabaseCatalog::may_import(const std::string& name) {
   TRY(check_database_name(name));
   if (!parts_.databases.is_primary()) return not_the_primary("import");
+  if (!parts_.options.program.serve.choice.takes(name))
+    return Error(ErrorCode::kInvalid, "'" + name + "' is left out by serve.databases or serve.exclude");
   if (parts_.store.is_foreign(name)) {
     return Error(ErrorCode::kExists, parts_.options.data_dir + "/db/" + name + " is no SQLite database and in the way");
   }

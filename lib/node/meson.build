@@ -6,6 +6,7 @@ build_commit_lib = static_library('litefs-commit',
   cpp_args: room_args, pic: true)
 
 node_sources = files(
+  'bucket_follower.cc',
   'database_catalog.cc',
   'database_starter.cc',
   'housekeeper.cc',

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <future>
 
 #include "db/apply/deleted_states.h"
 #include "db/plain/parking.h"
@@ -20,6 +21,7 @@ constexpr std::chrono::milliseconds kSendRestPause{5};
 constexpr std::chrono::milliseconds kClosesMax{200};
 
 std::string own_url(const Options& options, PeerServer& server) {
+  if (!options.takes_peers) return "";
   if (options.lease.elects()) {
     const HostPort& given = options.primary;
     return "http://" + HostPort{given.host, given.port != 0 ? given.port : server.port()}.text();
@@ -70,6 +72,8 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
     environment.plain = std::make_shared<PlainFiles>();
     environment.plain->switches_to_wal = serve.switches_to_wal;
     environment.plain->wal_bytes_max = serve.wal_bytes_max;
+    environment.plain->choice = serve.choice;
+    environment.plain->is_foreign_directory = !serve.dir.empty();
     environment.plain->parking_places = parked_databases_max(env.files);
   }
   environment.has_backup = env.backup != nullptr;
@@ -88,7 +92,7 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
 
 Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, const Options& options,
                                            std::chrono::milliseconds predecessor_max) {
-  TRY(check_data_path(environment.files, options.data_dir));
+  TRY(check_data_path(environment.files, options));
   std::unique_ptr<NodeFile> node_file = TRY(take_from_predecessor(environment.runtime, predecessor_max, [&] {
     return NodeFile::open(environment.files, options.data_dir, environment.random);
   }));
@@ -173,6 +177,7 @@ Node::~Node() {
   housekeeper_.reset();
   scrubber_.reset();
   requests_.reset();
+  bucket_follower_.reset();
   roles_.reset();
   relay_.end();
   server_.reset();
@@ -196,8 +201,9 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   primary_role_ = std::make_unique<PrimaryRole>(store_, *node_file_, followers_, threads, env_.log, primary);
   server_ = TRY(take_from_predecessor(env_.runtime, predecessor_max, [&] {
     return PeerServer::listen(*loop_, *primary_role_, env_.clock, env_.log, PrimarySessionOptions(),
-                              options_.listen.text());
+                              options_.listens ? options_.listen.text() : "");
   }));
+  if (!options_.takes_peers) server_->take_only_http();
   relay_.set_peers(*loop_, *server_, env_.metrics.send);
   address_ = server_->address();
   const RoleParts parts{env_,    options_,       *node_file_, store_,     reserve_, {*loop_, workers_},
@@ -205,7 +211,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   TRY(make_roles(parts));
   outputs_ = std::make_unique<OutputGate>(parts, relay_);
   starter_ = std::make_unique<DatabaseStarter>(phase_, parts, *dead_mounts_, live_);
-  reporter_ = std::make_unique<StatusReporter>(relay_, parts, *roles_, address_check_);
+  reporter_ = std::make_unique<StatusReporter>(relay_, parts, *roles_, address_check_, bucket_follower_.get());
   housekeeper_ = std::make_unique<Housekeeper>(
       env_, options_, store_, reserve_, threads,
       [this](Database& database) { return starter_->start_fenced(database); }, [this] { return is_primary(); });
@@ -238,6 +244,7 @@ Status Node::make_roles(const RoleParts& parts) {
   };
   roles_ = std::make_unique<RoleMachine>(parts, std::move(settings));
   requests_ = std::make_unique<RoleRequests>(parts, *roles_);
+  if (env_.bucket) bucket_follower_ = std::make_unique<BucketFollower>(parts, *roles_, *requests_);
   return roles_->open();
 }
 
@@ -260,7 +267,8 @@ Status Node::open_databases(bool live) {
 Status Node::serve() {
   // The process that ran the node until a moment ago has shown the databases.
   roles_->serve(live_ ? 0 : options_.primary_wait_ms);
-  if (options_.lease.elects() || !options_.candidate || options_.primary.port == 0) return {};
+  if (bucket_follower_) access_.run([this] { bucket_follower_->start(); });
+  if (options_.lease.elects() || !options_.candidate || options_.primary.port == 0 || !options_.takes_peers) return {};
   access_.run([this] {
     address_check_ =
         std::make_unique<AddressCheck>(*loop_, env_.log, node_file_->node(), "http://" + options_.primary.text());
@@ -293,17 +301,30 @@ void Node::become_ready() {
   watchers().tell([](NodeWatcher& watcher) { watcher.role_changed(); });
 }
 
+// An error: commits may stay on this node alone.
+Status Node::take_in_last_files() {
+  FrontEnd* const files = front_end();
+  if (!files) return {};
+  Status followed = files->catch_up_with("");
+  if (is_primary()) return followed;
+  const bool may_ask = options_.lease.promotes_on_write && options_.candidate && is_ready();
+  if (!may_ask || (followed.ok() && !bucket_follower_->has_own_commits())) return {};
+  const auto promoted = std::make_shared<std::promise<Status>>();
+  requests_->promote_for_write([promoted](const Status& outcome) { promoted->set_value(outcome); });
+  TRY(promoted->get_future().get());
+  return files->catch_up_with("");
+}
+
 void Node::stop() {
   if (phase_.is_stopping.exchange(true)) return;
   if (loop_thread_) {
-    FrontEnd* const files = front_end();
-    Status followed = files ? files->catch_up_with("") : Status();
-    if (!is_primary()) followed = {};
+    const Status followed = take_in_last_files();
     if (!followed.ok()) env_.log.warning("the primary stops without having read all files").error(followed.error());
     if (env_.backup) env_.backup->note_followed(followed);
     if (options_.fuse_dir.empty()) housekeeper_->take_removals();
     requests_->stop();
-    roles_->stop();
+    if (bucket_follower_) access_.run([this] { bucket_follower_->stop(); });
+    roles_->stop(env_.bucket && front_end() && front_end()->has_users());
     outputs_->stop();
     if (role() == NodeRole::kPrimary) send_rest(env_.runtime, store_, access_, *server_);
     if (env_.backup) env_.backup->finish();

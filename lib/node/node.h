@@ -31,6 +31,7 @@
 #include "env/file.h"
 #include "env/net/loop.h"
 #include "env/worker_pool.h"
+#include "node/bucket_follower.h"
 #include "node/cluster/address_check.h"
 #include "node/cluster/start_role.h"
 #include "node/core/database_relay.h"
@@ -146,6 +147,7 @@ class Node {
   Status make_roles(const RoleParts& parts);
   void has_caught_up();
   void become_ready();
+  Status take_in_last_files();
   Status note_mount(bool writable) {
     return reserve_.lend([&] { return dead_mounts_->add(mounted_device_, !writable); });
   }
@@ -181,6 +183,7 @@ class Node {
   std::unique_ptr<AddressCheck> address_check_;  // a static primary's
   std::unique_ptr<RoleMachine> roles_;
   std::unique_ptr<RoleRequests> requests_;
+  std::unique_ptr<BucketFollower> bucket_follower_;  // null unless the lease is in the bucket
   std::unique_ptr<LocalServer> local_server_;
   std::unique_ptr<Housekeeper> housekeeper_;
   std::unique_ptr<Scrubber> scrubber_;

@@ -1,6 +1,7 @@
 #include "node/status_reporter.h"
 
 #include "litefs/litefs.h"
+#include "node/bucket_follower.h"
 #include "node/core/backup_control.h"
 #include "node/core/version.h"
 #include "node/status/loss.h"
@@ -114,7 +115,8 @@ NodeStatus StatusReporter::status_on_loop() {
   status.epoch = parts_.databases.is_primary() ? parts_.databases.epoch() : parts_.node.epoch();
   status.mount = parts_.options.fuse_dir;
   if (FrontEnd* front_end = relay_.front_end()) status.passthrough = front_end->passthrough();
-  if (parts_.options.program.serve.is_on) status.plain_dir = parts_.options.data_dir + "/db";
+  if (const ServeOptions& serve = parts_.options.program.serve; serve.is_on)
+    status.plain_dir = serve.dir.empty() ? parts_.options.data_dir + "/db" : serve.dir;
   status.addr = address_;
   if (parts_.env.security) status.security = parts_.env.security->status();
   status.lease = lease_status();
@@ -132,6 +134,7 @@ NodeStatus StatusReporter::status_on_loop() {
     if (address_check_) status.detail = address_check_->trouble();
   }
   if (status.detail.empty()) status.detail = roles_.trouble();
+  if (status.detail.empty() && bucket_follower_) status.detail = bucket_follower_->trouble();
   add_databases(status, parts_.store.all(), replica);
   if (FrontEnd* front_end = relay_.front_end()) add_unreplicated(status, front_end->unreplicated());
   for (const ReplicaStatus& peer : parts_.server.status()) status.peers.push_back(peer_of(peer));

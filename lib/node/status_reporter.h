@@ -14,11 +14,13 @@
 
 namespace litefs {
 
+class BucketFollower;
+
 class StatusReporter {
  public:
   StatusReporter(const DatabaseRelay& relay, RoleParts parts, RoleMachine& roles,
-                 const std::unique_ptr<AddressCheck>& address_check)
-      : relay_(relay), parts_(std::move(parts)), roles_(roles), address_check_(address_check) {}
+                 const std::unique_ptr<AddressCheck>& address_check, const BucketFollower* bucket_follower)
+      : relay_(relay), parts_(std::move(parts)), roles_(roles), address_check_(address_check), bucket_follower_(bucket_follower) {}
 
   // For any thread but the loop's.
   NodeStatus status();
@@ -38,6 +40,7 @@ class StatusReporter {
   const std::string address_ = parts_.server.address();
   RoleMachine& roles_;
   const std::unique_ptr<AddressCheck>& address_check_;  // null except on a static primary
+  const BucketFollower* const bucket_follower_;         // null unless the lease is in the bucket
 };
 
 }  // namespace litefs

@@ -6,6 +6,7 @@
 #include <cstdarg>
 
 #include "preload/hooks.h"
+#include "preload/node_link.h"
 #include "preload/system.h"
 
 // Before glibc 2.34 a program has it only if it links libdl.
@@ -50,6 +51,7 @@ __attribute__((constructor)) void find_next_functions() {
   real_pwrite(-1, "", 0, 0);
   real_fcntl(-1, F_GETFD);
   real_close(-1);
+  note_data_dir();
   errno = before;
 }
 

@@ -15,6 +15,9 @@ constexpr size_t kSaltsAt = 8;  // after the page's number and the database's si
 constexpr off_t kPendingByte = 0x40000000;
 constexpr off_t kSharedFirst = kPendingByte + 2;
 constexpr off_t kSharedSize = 510;
+constexpr off_t kWriteLockByte = 120;
+constexpr off_t kFirstReadLockByte = 123;
+constexpr off_t kReadLocks = 5;
 // For so long a file in no node's directory is left alone.
 constexpr int64_t kUnservedMs = 1000;
 
@@ -40,7 +43,7 @@ HookedFile* must_ask(int fd, const char* suffix) {
   const uint64_t inode = inode_of(fd);
   if (inode == 0 || fd >= kHookedFilesMax) return nullptr;
   HookedFile& file = hooked_files()[fd];
-  if (file.inode != inode) file = {};
+  if (file.inode != inode && file.inode != 0) file = {};
   // A file that was served stays so, also if its directory is removed.
   const Served served = file.is_served ? Served::kYes : find_node(fd, suffix);
   if (served == Served::kOtherFile) return nullptr;
@@ -134,6 +137,54 @@ int after_lock(int fd, const struct flock& lock) {
   return 0;
 }
 
+// ---- the beginning of a transaction ----
+
+// The node's locks belong to an open file description, and so to no process.
+bool has_node_write_lock(int fd) {
+  struct flock holder {};
+  holder.l_type = F_WRLCK;
+  holder.l_start = kWriteLockByte;
+  holder.l_len = 1;
+  return syscall(SYS_fcntl, fd, F_GETLK, &holder) == 0 && holder.l_type != F_UNLCK && holder.l_pid == -1;
+}
+
+bool asks_to_begin(int fd) {
+  if (!must_ask(fd, "-shm")) return false;
+  CommitRequest request;
+  request.kind = CommitRequest::Kind::kBegin;
+  is_accepted(fd, "-shm", request);
+  return true;
+}
+
+// Without a node nobody keeps the lock, so a writer that is to wait for one asks before it tries.
+long take_write_lock(int fd, struct flock* lock) {
+  const bool has_asked = has_data_dir() && asks_to_begin(fd);
+  const long result = next_fcntl(fd, F_SETLK, lock);
+  if (result == 0 || has_asked) return result;
+  const int error = errno;
+  if (!has_node_write_lock(fd)) return fail(error);
+  if (hooked_files()[fd].is_served) hooked_files()[fd].free_until_ms = 0;
+  return asks_to_begin(fd) ? next_fcntl(fd, F_SETLK, lock) : fail(error);
+}
+
+long set_hooked_lock(int fd, struct flock* lock) {
+  HookedFile& file = hooked_files()[fd];
+  if (lock->l_start == kPendingByte && !file.is_marked) {
+    file.is_marked = true;
+    syscall(SYS_fcntl, fd, F_SETFL, syscall(SYS_fcntl, fd, F_GETFL) | O_NONBLOCK);
+  }
+  // A reader takes WAL_WRITE too, to mend a torn header. It has no read lock then.
+  if (lock->l_start == kWriteLockByte && lock->l_len == 1 && lock->l_type == F_WRLCK && file.read_locks != 0)
+    return take_write_lock(fd, lock);
+  const long result = next_fcntl(fd, F_SETLK, lock);
+  const off_t slot = lock->l_start - kFirstReadLockByte;
+  if (result == 0 && lock->l_len == 1 && slot >= 0 && slot < kReadLocks) {
+    const unsigned bit = 1u << slot;
+    file.read_locks = static_cast<uint8_t>(lock->l_type == F_RDLCK ? file.read_locks | bit : file.read_locks & ~bit);
+  }
+  return result;
+}
+
 // Notes a write. Answers the file if the write ends a commit.
 HookedFile* note_write(int fd) {
   HookedFile* const file = known(fd);
@@ -168,12 +219,14 @@ int hooked_fcntl(int fd, int command, ...) {  // NOLINT(cert-dcl50-cpp): the C l
   va_start(arguments, command);
   auto* const lock = va_arg(arguments, struct flock*);  // or a number, or nothing
   va_end(arguments);
-  const auto result = static_cast<int>(next_fcntl(fd, command, lock));
+  const bool is_hooked = command == F_SETLK && lock && fd >= 0 && fd < kHookedFilesMax;
+  const auto result = static_cast<int>(is_hooked ? set_hooked_lock(fd, lock) : next_fcntl(fd, command, lock));
   return result == 0 && (command == F_SETLK || command == F_SETLKW) ? after_lock(fd, *lock) : result;
 }
 
 int hooked_close(int fd) {
-  if (HookedFile* file = known(fd)) *file = {};
+  HookedFile* const file = fd >= 0 && fd < kHookedFilesMax ? &hooked_files()[fd] : nullptr;
+  if (file && (file->inode != 0 || file->is_marked || file->read_locks != 0)) *file = {};
   return static_cast<int>(next_close(fd));
 }
 

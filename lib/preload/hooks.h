@@ -11,6 +11,9 @@
 // 1. The node is asked before the process keeps the database's EXCLUSIVE lock.
 // 2. When SQLite gives that lock back, the process lets go of the file until the node has replicated it.
 //
+// A writer that finds WAL_WRITE taken by the node tells it so. With lease.promote: on-write the node then gets the lease
+// before it answers.
+//
 // They need nothing of the C++ runtime, and of the C library only what glibc and musl both have.
 // Thread rule: any thread. SQLite's locks let one thread at a time write through a descriptor.
 #pragma once
@@ -36,6 +39,8 @@ struct HookedFile {
   bool awaits_checksum;  // `header` was accepted without one, and SQLite will write it again
   bool is_exclusive;     // a database, whose transaction has to be replicated at its end
   bool is_written;       // since then
+  bool is_marked;        // a database, which has O_NONBLOCK to show the node that its locks are hooked
+  uint8_t read_locks;    // of a wal-index, a bit each
   off_t header_offset;
   uint8_t header[sizeof CommitRequest::header];
 };

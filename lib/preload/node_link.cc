@@ -4,6 +4,7 @@
 #include <sys/un.h>
 
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
 
 #include "preload/system.h"
@@ -11,11 +12,45 @@
 namespace litefs {
 namespace {
 
-// A database, and the directory above it that has the socket.
+// For so long a writer waits for a node that is away, or that tells it to ask again.
+constexpr int64_t kPatienceMs = 30'000;
+constexpr long kAskAgainNs = 5'000'000;
+
+// One for the process, as its environment is. A longer one would leave no room for the node's sockets.
+char data_dir[sizeof sockaddr_un::sun_path];
+
+// A database, and the directory that has its node's socket.
 struct Place {
-  char path[PATH_MAX] = {};  // the directory, a zero byte, and the name
+  char path[PATH_MAX] = {};
+  const char* directory = nullptr;
   const char* name = nullptr;
 };
+
+bool is_there(const char* path) { return syscall(SYS_faccessat, AT_FDCWD, path, F_OK) == 0; }
+
+Served find_by_variable(Place& place) {
+  char link[sizeof data_dir + sizeof kCommitSocketName];
+  char root[PATH_MAX];
+  static_cast<void>(snprintf(link, sizeof link, "%s/db", data_dir));
+  long size = has_data_dir() ? syscall(SYS_readlinkat, AT_FDCWD, link, root, sizeof root - 1) : -1;
+  if (size == 1) size = 0;  // "/"
+  if (size < 0 || memcmp(place.path, root, static_cast<size_t>(size)) != 0 || place.path[size] != '/') return Served::kNo;
+  static_cast<void>(snprintf(link, sizeof link, "%s/%s", data_dir, kCommitSocketName));
+  place.directory = data_dir;
+  place.name = place.path + size + 1;
+  return is_there(link) ? Served::kYes : Served::kNo;
+}
+
+// Whether no node has ever taken in a database of this name (db/state/paths.h).
+bool is_unknown(const char* name) {
+  char meta[sizeof data_dir + sizeof "/meta/" + NAME_MAX + 3];
+  auto size = static_cast<size_t>(snprintf(meta, sizeof meta, "%s/meta/", data_dir));
+  for (; *name != '\0' && size + 4 < sizeof meta; ++name) {
+    const char own[] = {*name, '\0'};
+    size += static_cast<size_t>(snprintf(meta + size, 4, "%s", *name == '/' ? "%2F" : *name == '%' ? "%25" : own));
+  }
+  return !is_there(meta) && errno != EACCES;
+}
 
 bool cut_suffix(char* path, size_t& size, const char* suffix) {
   const size_t length = strlen(suffix);
@@ -43,15 +78,16 @@ Served find_place(int fd, const char* suffix, Place& place) {
     if (syscall(SYS_newfstatat, AT_FDCWD, socket, &directory, 0) != 0) continue;
     if ((directory.st_mode & S_IWOTH) != 0 && there.st_uid != directory.st_uid && there.st_uid != 0) continue;
     place.path[size] = '\0';
+    place.directory = place.path;
     place.name = place.path + size + 1;
     return Served::kYes;
   }
-  return Served::kNo;
+  return find_by_variable(place);
 }
 
 // By a descriptor of the directory, whose path may be too long for an address.
 bool connect_to(int socket, const Place& place) {
-  const long directory = syscall(SYS_openat, AT_FDCWD, place.path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+  const long directory = syscall(SYS_openat, AT_FDCWD, place.directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
   if (directory < 0) return false;
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
@@ -83,7 +119,31 @@ bool send_request(int socket, int fd, CommitRequest request, const char* name) {
   return sent > 0;
 }
 
+// False: the node is away.
+bool ask_once(int fd, const Place& place, const CommitRequest& request, CommitAnswer& answer) {
+  const auto socket = static_cast<int>(syscall(SYS_socket, AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0));
+  answer = {};
+  if (socket < 0) return true;
+  long received = 0;
+  const bool is_sent = connect_to(socket, place) && send_request(socket, fd, request, place.name);
+  if (is_sent) {
+    do received = syscall(SYS_recvfrom, socket, &answer, sizeof answer, 0, nullptr, nullptr);
+    while (received < 0 && errno == EINTR);
+  }
+  syscall(SYS_close, socket);
+  if (received != sizeof answer) answer = {};
+  // A commit that the node has got may be in its log, so it is not sent twice.
+  return received == sizeof answer || (is_sent && request.kind == CommitRequest::Kind::kFrame);
+}
+
 }  // namespace
+
+void note_data_dir() {
+  const char* const value = getenv(kDataDirVariable);  // NOLINT(concurrency-mt-unsafe): see the thread rule
+  if (value && value[0] == '/' && strlen(value) < sizeof data_dir) memcpy(data_dir, value, strlen(value) + 1);
+}
+
+bool has_data_dir() { return data_dir[0] != '\0'; }
 
 Served find_node(int fd, const char* suffix) {
   Place place;
@@ -93,16 +153,19 @@ Served find_node(int fd, const char* suffix) {
 CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request) {
   Place place;
   if (find_place(fd, suffix, place) != Served::kYes) return {};
-  const auto socket = static_cast<int>(syscall(SYS_socket, AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0));
-  if (socket < 0) return {};
-  CommitAnswer answer;
-  long received = 0;
-  if (connect_to(socket, place) && send_request(socket, fd, request, place.name)) {
-    do received = syscall(SYS_recvfrom, socket, &answer, sizeof answer, 0, nullptr, nullptr);
-    while (received < 0 && errno == EINTR);
+  for (const int64_t until_ms = boottime_ms() + kPatienceMs; boottime_ms() < until_ms;) {
+    CommitAnswer answer;
+    if (ask_once(fd, place, request, answer)) {
+      if (answer.free_until_ms != CommitAnswer::kAskAgain) return answer;
+    } else if (place.directory != data_dir) {
+      return {};
+    } else if (is_unknown(place.name)) {
+      return {.is_accepted = 1, .free_until_ms = boottime_ms()};
+    }
+    const timespec pause{.tv_sec = 0, .tv_nsec = kAskAgainNs};
+    syscall(SYS_nanosleep, &pause, nullptr);
   }
-  syscall(SYS_close, socket);
-  return received == sizeof answer ? answer : CommitAnswer();
+  return {};
 }
 
 }  // namespace litefs

@@ -1,8 +1,9 @@
 // What the preloaded library and `litefs serve` say to each other (docs/internals/serve.md section 6).
 //
-// The library connects to kCommitSocketName in DATA/db, sends one packet and reads one. The request carries the
-// descriptor of the file that it is about, which shows that the process may write it. Applications outlive upgrades of
-// their node, so this version never changes. Numbers are in the machine's byte order.
+// The library connects to kCommitSocketName, sends one packet and reads one. The socket is in DATA/db, or in DATA if
+// DATA/db is a link to the application's own directory. The request carries the descriptor of the file that it is
+// about, which shows that the process may write it. Applications outlive upgrades of their node, so this version never
+// changes. Numbers are in the machine's byte order.
 #pragma once
 
 #include <cstddef>
@@ -13,6 +14,8 @@ namespace litefs {
 inline constexpr char kCommitSocketName[] = ".commit.sock";
 // In the data directory itself, which applications cannot write.
 inline constexpr char kPreloadName[] = "litefs-preload.so";
+// The variable that names DATA, if the socket is there.
+inline constexpr char kDataDirVariable[] = "LITEFS_DATA_DIR";
 
 // The database's name in DATA/db follows it, up to the packet's end.
 struct CommitRequest {
@@ -22,6 +25,7 @@ struct CommitRequest {
     kFrame = 1,    // with -wal: all pages are written, and `header` is withheld from `offset_bytes`
     kLocked = 2,   // with the database: the process has its EXCLUSIVE lock, and is about to write it
     kWritten = 3,  // with the database: a transaction without a WAL has ended, and the process has no lock
+    kBegin = 4,    // with -shm: the process wants WAL_WRITE, to begin a transaction
   };
 
   uint32_t version = kVersion;
@@ -31,6 +35,9 @@ struct CommitRequest {
 };
 
 struct CommitAnswer {
+  // In free_until_ms of a refusal: this node, or the next one, may accept in a moment.
+  static constexpr int64_t kAskAgain = -1;
+
   uint64_t is_accepted = 0;
   // Until this time of CLOCK_BOOTTIME the database's commits need not ask, as they wait for nothing. 0: they do.
   int64_t free_until_ms = 0;

@@ -111,7 +111,11 @@ void Passage::route_to_primary() {
     trace("is sent back");
     return exchange_->respond(not_primary_response(), "");
   }
-  if (!parts_.options.fly_replay) {
+  const Options& options = parts_.node.options();
+  const bool promotes = options.lease.promotes_on_write && options.candidate && parts_.stage == ProxyStage::kServing;
+  if (promotes && (kind_ == Kind::kWrite || parts_.options.standby)) {
+    if (!std::exchange(has_asked_for_lease_, true)) parts_.node.requests().promote_for_write([](const Status&) {});
+  } else if (!parts_.options.fly_replay) {
     if (const Destination primary = primary_of(parts_.node); !primary.address.empty()) return use(primary);
   } else if (const std::string host = parts_.node.primary_hostname(); !host.empty()) {
     trace("is to be replayed on " + host);

@@ -149,6 +149,7 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   bool is_sent_whole_ = false;
   bool is_tunnel_ = false;
   bool is_repeated_ = false;
+  bool has_asked_for_lease_ = false;
 };
 
 }  // namespace litefs

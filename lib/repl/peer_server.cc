@@ -49,6 +49,7 @@ Result<std::unique_ptr<PeerServer>> PeerServer::listen(EventLoop& loop, PrimaryS
                                                        const Log& log, const PrimarySessionOptions& options,
                                                        const std::string& address) {
   std::unique_ptr<PeerServer> server(new PeerServer(loop, source, clock, log, options));
+  if (address.empty()) return server;
   PeerServer* s = server.get();
   s->listener_ =
       TRY(loop.listen_as_node(address, [s](std::unique_ptr<Stream> stream) { s->accepted(std::move(stream)); }));
@@ -79,6 +80,11 @@ void PeerServer::first_bytes(UnknownPeers::iterator peer, ByteView data) {
   peer->first.insert(peer->first.end(), data.begin(), data.end());
   constexpr size_t kBytes = sizeof wire::kPreface;
   size_t n = std::min(peer->first.size(), kBytes);
+  if (!takes_nodes_ && !looks_like_http(peer->first)) {
+    say_closed("connection closed: http.peers is false, and this is no HTTP", *peer->stream);
+    unknown_.erase(peer);
+    return;
+  }
   if (!looks_like_http(peer->first) && !peer->stream->identity().is_node) {
     if (n == kBytes) refuse_stranger(peer);
     return;

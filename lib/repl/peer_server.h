@@ -32,7 +32,7 @@ AcceptConnection accept_on(EventLoop& loop, AcceptConnection accept);
 
 class PeerServer final : private PrimarySession::Owner {
  public:
-  // kBusy when the port is taken (env/net/loop.h).
+  // kBusy when the port is taken (env/net/loop.h). An empty address: no port is opened.
   static Result<std::unique_ptr<PeerServer>> listen(EventLoop& loop, PrimarySource& source, Clock& clock,
                                                     const Log& log, const PrimarySessionOptions& options,
                                                     const std::string& address);
@@ -40,8 +40,10 @@ class PeerServer final : private PrimarySession::Owner {
   PeerServer(const PeerServer&) = delete;
   PeerServer& operator=(const PeerServer&) = delete;
 
-  uint16_t port() const { return listener_->port(); }
-  const std::string& address() const { return listener_->address(); }
+  uint16_t port() const { return listener_ ? listener_->port() : 0; }
+  std::string address() const { return listener_ ? listener_->address() : ""; }
+  // Closes the connections of other nodes from here on.
+  void take_only_http() { takes_nodes_ = false; }
 
   // Whether anybody is to be told of commits: false only where a peer that comes later asks the source for its
   // databases after this call. Any thread.
@@ -104,6 +106,7 @@ class PeerServer final : private PrimarySession::Owner {
   Lingering lingering_;
   std::list<std::unique_ptr<PrimarySession>> sessions_;  // ended ones too, until reaped
   std::atomic<bool> has_peers_{false};                   // true before a session is made, false when the last is reaped
+  bool takes_nodes_ = true;
   std::unique_ptr<Timer> ticker_;
   std::unique_ptr<Timer> reaper_;
   std::unique_ptr<Listener> listener_;

@@ -20,8 +20,10 @@ constexpr int64_t kFreeMaxMs = 1000;
 }  // namespace
 
 Status CommitServer::start() {
-  if (!needs_preload(node_.options()) && !TRY(env_.files.exists(root_ + "/" + kCommitSocketName))) return {};
-  server_ = TRY(PacketServer::listen(root_, kCommitSocketName));
+  const std::string directory = serve_files_dir(node_.options());
+  const bool is_wanted = needs_preload(node_.options()) || node_.options().lease.promotes_on_write;
+  if (!is_wanted && !TRY(env_.files.exists(directory + "/" + kCommitSocketName))) return {};
+  server_ = TRY(PacketServer::listen(directory, kCommitSocketName));
   const bool may_wait = !node_.options().durability.is_all_async();
   for (int i = 0; i < kCommitThreads; ++i) {
     threads_.push_back(
@@ -59,18 +61,22 @@ void CommitServer::take(const Call& call) {
 // Without an error, the call is answered now or later.
 Status CommitServer::decide(const Call& call, const CommitRequest& request, const std::string& name) {
   using Kind = CommitRequest::Kind;
-  if (request.version != CommitRequest::kVersion || request.kind < Kind::kFrame || request.kind > Kind::kWritten)
+  if (request.version != CommitRequest::kVersion || request.kind < Kind::kFrame || request.kind > Kind::kBegin)
     return Error(ErrorCode::kUnsupported, "the application's library is of a later release");
+  if (!node_.options().program.serve.choice.takes(name)) {
+    answer(call, name, {}, INT64_MAX);
+    return {};
+  }
   TRY(check_database_name(name));
-  const bool is_frame = request.kind == Kind::kFrame;
-  if (!call->file->is_same_file(TRY(env_.files.info(root_ + "/" + name + (is_frame ? "-wal" : "")))))
+  const bool is_frame = request.kind == Kind::kFrame, begins = request.kind == Kind::kBegin;
+  if (!call->file->is_same_file(TRY(env_.files.info(root_ + "/" + name + (is_frame ? "-wal" : begins ? "-shm" : "")))))
     return Error(ErrorCode::kNotFound, "the application's file has been removed or replaced");
   CommitGate& commits = node_.commits();
   std::shared_ptr<Database> database = node_.store().find(name);
   // During a handoff, a transaction that has its lock may still end.
   if (!commits.has_lease() || (!node_.is_primary() && !(is_frame && database && database->captures())))
-    return node_.read_only();
-  const bool waits = node_.options().durability.of(name).waits();
+    return defers(call, request, name) ? Status() : node_.read_only();
+  const bool waits = !begins && node_.options().durability.of(name).waits();
   if (!waits || request.kind == Kind::kLocked) {
     answer(call, name, {}, waits ? 0 : std::min(commits.lease_end_ms(), env_.clock.boottime_ms() + kFreeMaxMs));
     return {};
@@ -93,6 +99,27 @@ Status CommitServer::decide(const Call& call, const CommitRequest& request, cons
   };
   commits.commit_later(database, {.point = point}, done);
   return {};
+}
+
+// On a node that takes no writes. True: the call is not refused, and is answered now or later.
+bool CommitServer::defers(const Call& call, const CommitRequest& request, const std::string& name) {
+  using Kind = CommitRequest::Kind;
+  const auto answer_quietly = [call](int64_t free_until_ms) {
+    const CommitAnswer reply{.free_until_ms = free_until_ms};
+    call->answer(ByteView(reinterpret_cast<const uint8_t*>(&reply), sizeof reply));
+    return true;
+  };
+  if (!node_.options().lease.promotes_on_write || !node_.options().candidate)
+    return request.kind == Kind::kBegin && answer_quietly(0);  // SQLite reports the lock, and tries again
+  if (node_.is_stopping() || node_.role() == NodeRole::kStarting) return answer_quietly(CommitAnswer::kAskAgain);
+  // This transaction has read what may be old by now, and its lock would keep the node from catching up.
+  if (request.kind == Kind::kFrame || request.kind == Kind::kWritten)
+    return !node_.is_ready() && answer_quietly(CommitAnswer::kAskAgain);
+  node_.requests().promote_for_write([this, call, name, answer_quietly](const Status& promoted) {
+    if (!promoted.ok() && !node_.is_stopping()) return answer(call, name, promoted);
+    answer_quietly(CommitAnswer::kAskAgain);
+  });
+  return true;
 }
 
 void CommitServer::answer(const Call& call, const std::string& name, const Status& outcome, int64_t free_until_ms) {

@@ -35,6 +35,7 @@ class CommitServer {
   void run(bool looks_for_unguarded);
   void take(const Call& call);
   Status decide(const Call& call, const CommitRequest& request, const std::string& name);
+  bool defers(const Call& call, const CommitRequest& request, const std::string& name);
   void answer(const Call& call, const std::string& name, const Status& outcome, int64_t free_until_ms = 0);
   void look_for_unguarded();
 

@@ -229,10 +229,13 @@ Result<bool> FileFollower::refuse_link(const std::string& path) {
   const std::string root = std::filesystem::canonical(node_.options().data_dir + "/db", error);
   const std::string target = std::filesystem::canonical(path, error);
   const Result<FileInfo> info = env_.files.info(target);
-  if (error || is_inside(target, root) || !info.ok() || !S_ISREG(info.value().mode)) return false;
+  const size_t root_bytes = root == "/" ? 0 : root.size();
+  const bool is_chosen = is_inside(target, root.substr(0, root_bytes)) && target.size() > root_bytes &&
+                         node_.options().program.serve.choice.takes(target.substr(root_bytes + 1));
+  if (error || is_chosen || !info.ok() || !S_ISREG(info.value().mode)) return false;
   const Result<bool> is_database = has_database_header(env_.files, target);
   if (!is_database.ok() || !is_database.value()) return false;
-  return Error(ErrorCode::kInvalid, "it is a symbolic link to a file outside of the directory");
+  return Error(ErrorCode::kInvalid, "it is a symbolic link to a file outside of the directory, or not chosen");
 }
 
 }  // namespace litefs

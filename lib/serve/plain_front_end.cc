@@ -21,12 +21,14 @@ PlainFrontEnd::PlainFrontEnd(Node& node)
       follower_(node, [this](const std::shared_ptr<Database>& database) { follow(database); }) {}
 
 Result<std::unique_ptr<PlainFrontEnd>> PlainFrontEnd::start(Node& node) {
+  const std::string& chosen = node.options().program.serve.dir;
+  const std::string shown = chosen.empty() ? node.options().data_dir + "/db" : chosen;
   TRY(node.environment().files.make_directories(node.options().data_dir + "/db"));
   const FileInfo directory = TRY(node.environment().files.info(node.options().data_dir + "/db/."));
   if ((directory.mode & S_IWOTH) && !(directory.mode & S_ISVTX)) {
     node.environment()
         .log.warning("every user can remove or replace every database: give the directory to a group, or run chmod +t")
-        .kv("directory", node.options().data_dir + "/db");
+        .kv("directory", shown);
   }
   std::unique_ptr<PlainFrontEnd> self(new PlainFrontEnd(node));
   FileFollower& follower = self->follower_;
@@ -37,7 +39,8 @@ Result<std::unique_ptr<PlainFrontEnd>> PlainFrontEnd::start(Node& node) {
   self->watcher_->start();
   self->is_following_ = true;
   TRY(self->commits_.start());
-  node.environment().log.info("serving plain files").kv("directory", node.options().data_dir + "/db");
+  self->writers_.start();
+  node.environment().log.info("serving plain files").kv("directory", shown);
   return self;
 }
 
@@ -49,6 +52,7 @@ PlainFrontEnd::~PlainFrontEnd() {  // NOLINT(bugprone-exception-escape): only fo
 
 void PlainFrontEnd::stop() {
   commits_.stop();
+  writers_.stop();
   if (watcher_) watcher_->stop();
   follower_.stop();
   checkpoints_.stop();

@@ -15,6 +15,7 @@
 #include "serve/file_follower.h"
 #include "serve/status_files.h"
 #include "serve/tree_watcher.h"
+#include "serve/writer_watch.h"
 
 namespace litefs {
 
@@ -54,6 +55,7 @@ class PlainFrontEnd final : private FrontEnd {
   std::unique_ptr<TreeWatcher> watcher_;
   std::atomic<bool> is_following_{false};  // the threads of these two run
   CommitServer commits_{node_, *this};
+  WriterWatch writers_{node_, *this};
 };
 
 }  // namespace litefs

@@ -13,7 +13,7 @@ constexpr std::chrono::milliseconds kStatusFilesEvery{250};
 }  // namespace
 
 StatusFiles::StatusFiles(Node& node)
-    : node_(node), env_(node.environment()), root_(node.options().data_dir + "/db/"), repeats_(env_.log) {
+    : node_(node), env_(node.environment()), root_(serve_files_dir(node.options()) + "/"), repeats_(env_.log) {
   thread_ = env_.runtime.start_thread("status files", [this] { run(); });
 }
 

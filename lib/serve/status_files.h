@@ -1,4 +1,4 @@
-// Keeps .role, .primary and .lag up to date in DATA/db, with the content that they have on a mount.
+// Keeps .role, .primary and .lag up to date in serve_files_dir(), with the content that they have on a mount.
 //
 // Each is replaced by a rename, so a reader never sees half of one. They stay when the node stops: an application that
 // finds no .primary takes its node for the primary. Thread rule: any thread.

@@ -21,9 +21,9 @@ constexpr std::chrono::milliseconds kPauseInNoise{1};
 // A bind mount may form a loop.
 constexpr int kScanDepthMax = 32;
 
-void add_database_of(const std::string& file, std::set<std::string>& names) {
+void add_database_of(const FileChoice& choice, const std::string& file, std::set<std::string>& names) {
   const FileName parsed = FileName::parse(file);
-  if (parsed.kind == FileKind::kSuperJournal) return;
+  if (parsed.kind == FileKind::kSuperJournal || !choice.takes(parsed.database)) return;
   const std::string& name = parsed.database;
   if (name != ".role" && name != ".lag" && name != ".primary" && name != ".status-pos") names.insert(name);
 }
@@ -129,8 +129,8 @@ void TreeWatcher::take(const DirectoryWatch::Event& event, std::set<std::string>
   } else if (event.name.empty() || is_chown_of_companion(event)) {
     return;
   } else if (!event.is_directory) {
-    add_database_of(watched.name + event.name, names);
-  } else {
+    add_database_of(choice_, watched.name + event.name, names);
+  } else if (choice_.may_contain(watched.name + event.name)) {
     // It has come with files, or has taken databases along.
     const std::string directory = watched.name + event.name + "/";
     scan(directory, 0, 0, names);
@@ -170,10 +170,12 @@ void TreeWatcher::scan(const std::string& directory, int64_t since_ns, int depth
   for (const std::string& entry : entries.value()) {
     if (entry.ends_with("-shm")) continue;
     const std::string name = directory + entry;
+    const bool may_enter = depth < kScanDepthMax && choice_.may_contain(name);
+    if (!may_enter && !choice_.takes(FileName::parse(name).database)) continue;
     const Result<FileInfo> file = env_.files.info(root_ + name);
     if (!file.ok()) continue;
-    if (S_ISDIR(file.value().mode) && depth < kScanDepthMax) scan(name + "/", since_ns, depth + 1, names);
-    if (!S_ISDIR(file.value().mode) && file.value().ctime_ns >= since_ns) add_database_of(name, names);
+    if (S_ISDIR(file.value().mode) && may_enter) scan(name + "/", since_ns, depth + 1, names);
+    if (!S_ISDIR(file.value().mode) && file.value().ctime_ns >= since_ns) add_database_of(choice_, name, names);
   }
 }
 

@@ -49,6 +49,7 @@ class TreeWatcher {
   Node& node_;
   const NodeEnvironment& env_;
   const std::string root_;
+  const FileChoice& choice_ = node_.options().program.serve.choice;
   const Changed changed_;
   const std::unique_ptr<DirectoryWatch> watch_;
   // The thread's own.

@@ -1,6 +1,7 @@
 #include "services/node_services.h"
 
 #include "backup/bootstrap/bootstrap.h"
+#include "backup/lease/bucket.h"
 #include "backup/service/backup_service.h"
 #include "node/core/request_gate.h"
 #include "proxy/proxy.h"
@@ -9,20 +10,28 @@
 
 namespace litefs {
 
-Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment& environment, const Options& options,
+Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment& environment, const Options& given,
                                                            const Settings& settings) {
   std::unique_ptr<NodeServices> services(new NodeServices());
   services->security_ =
-      TRY(Security::create(environment.files, environment.clock, environment.log, options.security, place_of(options)));
+      TRY(Security::create(environment.files, environment.clock, environment.log, given.security, place_of(given)));
   services->runtime_ = secure_runtime(environment.runtime, *services->security_);
   NodeEnvironment secured{environment.files, environment.clock,   environment.random,       *services->runtime_,
                           environment.log,   environment.metrics, services->security_.get()};
-  if (options.backup.is_on()) services->backup_ = TRY(BackupService::create(secured, options));
+  BootstrapSettings start{settings.predecessor_max, settings.is_cancelled};
+  const Options options = TRY(with_possible_lease(secured, given, start));
+  if (options.lease.is_in_bucket()) {
+    services->bucket_ = TRY(Bucket::create(
+        {secured.files, secured.clock, secured.random, secured.runtime, secured.log, options.data_dir}, options));
+    secured.bucket = services->bucket_.get();
+    start.fetched = std::bind_front(&Bucket::start_from, services->bucket_.get());
+  }
+  if (options.backup.is_on()) services->backup_ = TRY(BackupService::create(secured, options, services->bucket_.get()));
   secured.backup = services->backup_.get();
   const bool has_proxy = settings.runs_proxy && options.proxy.is_wanted();
   if (has_proxy) services->proxied_writes_ = std::make_unique<RequestGate>(environment.runtime);
   secured.proxied_writes = services->proxied_writes_.get();
-  const BootstrapOutcome found = TRY(bootstrap(secured, options, {settings.predecessor_max, settings.is_cancelled}));
+  const BootstrapOutcome found = TRY(bootstrap(secured, options, start));
   // For the node the option means that it must not become a primary while it is empty (node/failover/candidacy.cc).
   Options started = options;
   started.backup.restores_if_empty = found == BootstrapOutcome::kLeftToPeers;

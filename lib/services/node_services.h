@@ -23,6 +23,7 @@
 namespace litefs {
 
 class BackupService;
+class Bucket;
 class Proxy;
 class WebService;
 
@@ -67,6 +68,7 @@ class NodeServices {
 
   std::unique_ptr<Security> security_;
   std::unique_ptr<Runtime> runtime_;
+  std::unique_ptr<Bucket> bucket_;               // null unless the lease is there
   std::unique_ptr<BackupService> backup_;        // null if there is none
   std::unique_ptr<RequestGate> proxied_writes_;  // null without a proxy
   std::unique_ptr<Node> node_;

@@ -23,10 +23,11 @@ const std::vector<std::string> kRooms = {
 // The folders within a room, bottom up. A folder may include itself and those before it; "" is the room's own files.
 const std::map<std::string, std::vector<std::string>> kFolders = {
     {"env", {"", "net"}},
+    {"config", {"", "litestream"}},
     {"db", {"state", "files", "capture", "apply", "plain", "lifecycle", ""}},
     {"lease", {"", "raft", "coordinator"}},
     {"node", {"core", "status", "cluster", "primary", "replica", "failover", "admin", ""}},
-    {"backup", {"store", "format", "read", "write", "service", "bootstrap"}},
+    {"backup", {"store", "format", "read", "write", "lease", "service", "bootstrap"}},
     {"embed", {"", "guests"}},
     {"web", {"peers", ""}},
     {"tools", {"client", "ltx", "transfer", "backup", "daemon", "cli", ""}},

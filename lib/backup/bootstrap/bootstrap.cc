@@ -8,6 +8,7 @@
 #include "backup/bootstrap/missing_files.h"
 #include "backup/bootstrap/new_node.h"
 #include "backup/store/retrying_store.h"
+#include "node/cluster/identity.h"
 #include "node/cluster/start_checks.h"
 #include "node/cluster/start_role.h"
 
@@ -57,8 +58,9 @@ Status start_known_node(const BootstrapParts& parts) {
         "the content of " + options.data_dir + (options.lease.elects() ? " on all nodes" : ""));
   }
   // The other nodes may need this one's vote, and have the database.
-  if (options.lease.elects() && stored == 0) return {};
-  const std::vector<std::string> missing = TRY(find_missing_files(parts.env.files, options.data_dir));
+  if (options.lease.elects() && !options.lease.is_in_bucket() && stored == 0) return {};
+  std::vector<std::string> missing = TRY(find_missing_files(parts.env.files, options.data_dir));
+  std::erase_if(missing, [&](const std::string& name) { return !options.program.serve.choice.takes(name); });
   Status restored = missing.empty() ? Status() : restore_missing_files(parts, missing);
   if (restored.ok() || restored.error().code() == ErrorCode::kCancelled) return restored;
   parts.env.log.error("missing database files are not restored").error(restored.error());
@@ -76,7 +78,7 @@ Result<BootstrapOutcome> start_from_backup(const BootstrapParts& parts) {
     return BootstrapOutcome::kSettled;
   }
   if (!options.candidate) return BootstrapOutcome::kSettled;
-  const std::vector<std::string> files = TRY(find_sqlite_files(parts.env.files, options.data_dir));
+  const std::vector<std::string> files = TRY(find_sqlite_files(parts.env.files, options));
   if (!options.backup.restores_if_empty && (files.empty() || TRY(glance_at_store(parts)) == 0)) {
     return BootstrapOutcome::kSettled;
   }
@@ -90,7 +92,7 @@ Result<BootstrapOutcome> bootstrap(const NodeEnvironment& environment, const Opt
                                    const BootstrapSettings& settings) {
   FileSystem& files = environment.files;
   if (!options.backup.is_on() && !is_restoring(files, options.data_dir)) return BootstrapOutcome::kSettled;
-  TRY(check_data_path(files, options.data_dir));
+  TRY(check_data_path(files, options));
   const std::unique_ptr<NodeFile> node = TRY(take_from_predecessor(environment.runtime, settings.predecessor_max, [&] {
     return NodeFile::open(files, options.data_dir, environment.random);
   }));
@@ -103,7 +105,27 @@ Result<BootstrapOutcome> bootstrap(const NodeEnvironment& environment, const Opt
   Result<BootstrapOutcome> outcome = start_from_backup({environment, options, settings, *node, staging});
   static_cast<void>(staging.discard().ok());  // the next start tries again
   if (outcome.ok()) return outcome;
-  return outcome.error().with_context(options.backup.restores_if_empty ? "backup.restore-if-empty" : "backup");
+  const bool is_by_key = options.backup.restores_if_empty && !options.lease.is_in_bucket();
+  return outcome.error().with_context(is_by_key ? "backup.restore-if-empty" : "backup");
+}
+
+Result<Options> with_possible_lease(const NodeEnvironment& environment, const Options& options,
+                                    const BootstrapSettings& settings) {
+  // A node that has had the lease starts while the store is away, and serves what it has.
+  if (!options.lease.is_in_bucket() || !options.candidate || environment.files.info(roster_path(options)).ok())
+    return options;
+  const std::unique_ptr<StoreAccess> store = TRY(StoreAccess::open(environment, options.backup, ""));
+  const Status probed =
+      store->run({settings.is_cancelled}, "this node waits for its bucket", [&] { return store->probe_for_lease(); });
+  if (probed.ok()) return options;
+  if (probed.error().code() != ErrorCode::kUnsupported || options.lease.bucket.is_required)
+    return probed.error().with_context("lease.type: bucket");
+  environment.log.warning("this node goes on without a lease, so it must stop before the next one starts")
+      .error(probed.error());
+  Options alone = options;
+  alone.lease.type = LeaseType::kStatic;
+  alone.lease.promotes_on_write = false;
+  return alone;
 }
 
 bool is_restoring(FileSystem& files, const std::string& data_dir) { return Staging::is_there(files, data_dir); }

@@ -15,6 +15,7 @@
 
 #include <chrono>
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "config/options.h"
@@ -22,11 +23,15 @@
 
 namespace litefs {
 
+struct BackupChain;
+
 struct BootstrapSettings {
   // How long a predecessor that was killed may keep the data directory and the port.
   std::chrono::milliseconds predecessor_max{0};
   // Asked many times a second, on the caller's thread, until it says true. Null: nothing cancels.
   std::function<bool()> is_cancelled{};
+  // Is given what a restore has read of the backup. Null: nobody wants it.
+  std::function<void(std::shared_ptr<const BackupChain>)> fetched{};
 };
 
 enum class BootstrapOutcome {
@@ -39,6 +44,11 @@ enum class BootstrapOutcome {
 // kCancelled. After any error the node must not start.
 Result<BootstrapOutcome> bootstrap(const NodeEnvironment& environment, const Options& options,
                                    const BootstrapSettings& settings);
+
+// Answers the options to go on with: those given, or with the static lease if lease.bucket.required allows that and the
+// store cannot hold a lease. Before bootstrap(). Errors as there.
+Result<Options> with_possible_lease(const NodeEnvironment& environment, const Options& options,
+                                    const BootstrapSettings& settings);
 
 // Whether a process that has the data directory's lock is still in bootstrap(). Any thread.
 bool is_restoring(FileSystem& files, const std::string& data_dir);

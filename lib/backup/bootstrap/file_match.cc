@@ -4,6 +4,8 @@
 #include <memory>
 
 #include "backup/bootstrap/local_data.h"
+#include "backup/bootstrap/restore_note.h"
+#include "backup/read/chain.h"
 
 namespace litefs {
 namespace {
@@ -41,14 +43,26 @@ Result<std::shared_ptr<PastDatabase>> find_equal_state(StoreAccess& store, const
 Result<FileMatch> match_file(const NodeEnvironment& env, const Options& options, StoreAccess& store,
                              const BackedUpDatabase& database) {
   const std::string path = DatabasePaths(options.data_dir, database.name).database();
+  const RestorableSpan& newest = database.spans.back();
+  const std::optional<RestoreNote> note = RestoreNote::read(env.files, path);
+  // The application may be writing the file already.
+  if (note && note->newest == newest.last) {
+    const Timeline& timeline = *store.reader().chain()->catalog.last_timeline(database.name);
+    return FileMatch{newest.last, database.id, timeline.page_size, timeline.size_pages, newest.last, true, true};
+  }
   const Result<FileContent> content = read_file_content(env.files, path);
   if (!content.ok()) return Error(ErrorCode::kDiverged, path + " cannot be compared: " + content.error().message());
   const std::shared_ptr<PastDatabase> state = TRY(find_equal_state(store, database, content.value()));
+  if (note && (!state || note->is_earlier)) {
+    return Error(ErrorCode::kDiverged, path +
+                                           " was restored and then changed, and another node has backed up more since "
+                                           "(run migrations after 'litefs replicate' has started)");
+  }
   if (!state) return Error(ErrorCode::kDiverged, path + " differs from what the backup has");
   const PastDatabase::Info& info = state->info();
-  const RestorableSpan& newest = database.spans.back();
   FileMatch match{info.position, info.id, info.page_size, info.size_pages, newest.last, true};
-  if (info.position == newest.last) return match;
+  // With the lease in the bucket the node catches up by itself, also while the file is in use.
+  if (info.position == newest.last || options.lease.is_in_bucket()) return match;
   // An image brings the same file to each new container, and must not take the database back each time.
   match.stays = !options.backup.restores_if_empty;
   // Who has restored the file after the backup's last commit has chosen to go back. A seed or an old copy has not.
@@ -68,7 +82,9 @@ Result<FileMatches> match_files(const NodeEnvironment& environment, const Option
     TRY(store.check_cancelled());
     const auto database =
         std::partition_point(all.begin(), all.end(), [&](const auto& one) { return one.name < name; });
-    if (database == all.end() || database->name != name || database->spans.empty() || database->size_bytes == 0) {
+    const bool is_absent = database == all.end() || database->name != name;
+    if (is_absent && options.lease.is_in_bucket()) continue;  // a new database
+    if (is_absent || database->spans.empty() || database->size_bytes == 0) {
       return Error(ErrorCode::kDiverged, DatabasePaths(options.data_dir, name).database() + " is not in the backup");
     }
     matches[name] = TRY(match_file(environment, options, store, *database));

@@ -1,7 +1,7 @@
 // Compares the SQLite files that a new node finds in DATA/db with the states that a backup has.
 //
 // A file is recognized as the newest state, as the first or last of a span, or as any state that `litefs restore` has
-// written: that leaves the TXID in the change counter.
+// written: that leaves the TXID in the change counter. With a restore's note (restore_note.h) it may have any content.
 //
 // Thread rule: a work of StoreAccess.
 #pragma once
@@ -21,6 +21,7 @@ struct FileMatch {
   Pgno size_pages = 0;
   Position newest;     // of the backup, when they were compared
   bool stays = false;  // the database goes on from this file. Otherwise the newest state replaces it
+  bool is_changed = false;  // the file is a commit on top of `position`
 };
 using FileMatches = std::map<std::string, FileMatch>;
 

@@ -20,20 +20,23 @@ Result<DatabaseHeader> header_of(File& file) {
   return DatabaseHeader::parse(ByteView(first, TRY(file.read_at(0, first))));
 }
 
-// `directory` is relative to `root`, and empty or with a slash at its end. What cannot be read, as a volume's
+// `directory` is relative to DATA/db, and empty or with a slash at its end. What cannot be read, as a volume's
 // lost+found, is no database for the node either, and Staging::check_place() keeps it.
-Status add_sqlite_files(FileSystem& files, const std::string& root, const std::string& directory,
+Status add_sqlite_files(FileSystem& files, const Options& options, const std::string& directory,
                         std::vector<std::string>& names) {
+  const std::string root = options.data_dir + "/db/";
+  const FileChoice& choice = options.program.serve.choice;
   const Result<std::vector<std::string>> entries = entries_of(files, root + directory);
   if (!entries.ok()) {
     return !directory.empty() && entries.error().code() == ErrorCode::kReadOnly ? Status() : entries.error();
   }
   for (const std::string& entry : entries.value()) {
     const std::string name = directory + entry;
-    if (!check_database_name(name).ok()) continue;
+    const bool may_enter = choice.may_contain(name), is_chosen = choice.takes(name);
+    if (!check_database_name(name).ok() || !(may_enter || is_chosen)) continue;
     const Result<FileInfo> info = files.info(root + name);
-    if (info.ok() && S_ISDIR(info.value().mode)) TRY(add_sqlite_files(files, root, name + "/", names));
-    if (!info.ok() || !S_ISREG(info.value().mode)) continue;
+    if (info.ok() && S_ISDIR(info.value().mode) && may_enter) TRY(add_sqlite_files(files, options, name + "/", names));
+    if (!info.ok() || !S_ISREG(info.value().mode) || !is_chosen) continue;
     const Result<std::unique_ptr<File>> file = files.open(root + name, OpenMode::kReadOnly);
     if (file.ok() && header_of(*file.value()).ok()) names.push_back(name);
   }
@@ -98,9 +101,9 @@ Result<bool> has_any_history(FileSystem& files, const std::string& data_dir) {
   return false;
 }
 
-Result<std::vector<std::string>> find_sqlite_files(FileSystem& files, const std::string& data_dir) {
+Result<std::vector<std::string>> find_sqlite_files(FileSystem& files, const Options& options) {
   std::vector<std::string> names;
-  TRY(add_sqlite_files(files, data_dir + "/db/", "", names));
+  TRY(add_sqlite_files(files, options, "", names));
   return names;
 }
 

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "config/options.h"
 #include "db/state/paths.h"
 #include "env/file.h"
 
@@ -18,8 +19,8 @@ Result<std::vector<std::string>> entries_of(FileSystem& files, const std::string
 Result<bool> has_history(FileSystem& files, const DatabasePaths& paths);
 // Whether a node has had a database here, even one that is deleted by now.
 Result<bool> has_any_history(FileSystem& files, const std::string& data_dir);
-// The names of the SQLite files below DATA/db.
-Result<std::vector<std::string>> find_sqlite_files(FileSystem& files, const std::string& data_dir);
+// The names of the SQLite files below DATA/db that the options choose.
+Result<std::vector<std::string>> find_sqlite_files(FileSystem& files, const Options& options);
 
 // What SQLite would read from a file and its WAL.
 struct FileContent {

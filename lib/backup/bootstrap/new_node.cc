@@ -1,5 +1,6 @@
 // 1. With an elected lease the other nodes are asked (peer_search.h). If one has data, nothing is restored. A static
-//    primary knows no other node, so it listens for its replicas during the next steps (callers.h).
+//    primary knows no other node, so it listens for its replicas during the next steps (callers.h). With the lease in
+//    the bucket nobody is asked: no node writes before it has all that the backup has.
 // 2. The files that are there already are compared with the backup (file_match.h).
 // 3. The newest state of each other database is fetched into a directory aside (staging.h).
 // 4. A static primary takes the backup over, so that the store accepts nothing more from its predecessor, which may
@@ -17,6 +18,7 @@
 
 #include "backup/bootstrap/callers.h"
 #include "backup/bootstrap/peer_search.h"
+#include "backup/bootstrap/restore_note.h"
 #include "backup/bootstrap/staged_restore.h"
 #include "backup/bootstrap/store_access.h"
 #include "node/cluster/identity.h"
@@ -47,6 +49,9 @@ class NewNode {
   Result<BootstrapOutcome> run(const BootstrapSettings& settings);
 
  private:
+  Result<std::optional<BackupSummary>> chosen_summary();
+  Status check_nothing_to_bring_in();
+  Result<BootstrapOutcome> attempt_bucket();
   Result<BootstrapOutcome> attempt_elected();
   Result<Staging::Identity> elected_identity(const PeerSearch& peers, const BackupSummary& summary);
   Result<BootstrapOutcome> attempt_static();
@@ -55,6 +60,7 @@ class NewNode {
   Result<BootstrapOutcome> begin_without_backup();
   Status take_over(const BackupSummary& summary);
   Status commit(const Staging::Identity& identity);
+  std::vector<Callers::Replica> replicas() { return callers_ ? callers_->replicas() : std::vector<Callers::Replica>(); }
 
   const NodeEnvironment& env_;
   const Options& options_;
@@ -63,14 +69,14 @@ class NewNode {
   StoreAccess& store_;
   const std::vector<std::string>& files_;
   StagedRestore restore_;
-  std::unique_ptr<Callers> callers_;  // null with an elected lease
+  std::unique_ptr<Callers> callers_;  // null with an elected lease, or without a port for other nodes
   Runtime::TimePoint listens_until_;
   NodeId id_;  // of a static primary, once it has tried to take the backup over
   int claims_lost_ = 0;
 };
 
 Result<BootstrapOutcome> NewNode::run(const BootstrapSettings& settings) {
-  if (!options_.lease.elects()) {
+  if (!options_.lease.elects() && options_.takes_peers) {
     // So a start that cannot have the port fails before it ends its predecessor's writes.
     callers_ = TRY(
         take_from_predecessor(env_.runtime, settings.predecessor_max, [&] { return Callers::listen(env_, options_); }));
@@ -83,12 +89,52 @@ Result<BootstrapOutcome> NewNode::run(const BootstrapSettings& settings) {
   const char* waits = files_.empty() ? "this empty node waits until it can tell what to start with"
                                      : "this new node waits until it can tell what to start with";
   const Status decided = store_.run({settings.is_cancelled}, waits, [&]() -> Status {
-    outcome = TRY(options_.lease.elects() ? attempt_elected() : attempt_static());
+    outcome = TRY(options_.lease.is_in_bucket() ? attempt_bucket()
+                  : options_.lease.elects()     ? attempt_elected()
+                                                : attempt_static());
     return {};
   });
+  if (decided.ok() && settings.fetched) settings.fetched(store_.reader().chain());
   if (decided.ok()) return outcome;
   if (options_.backup.restores_if_empty || restore_.has_begun() || store_.is_cancelled()) return decided.error();
   env_.log.warning("this new node does not continue the backup").error(decided.error());
+  return BootstrapOutcome::kSettled;
+}
+
+// Without the databases that serve.exclude names.
+Result<std::optional<BackupSummary>> NewNode::chosen_summary() {
+  std::optional<BackupSummary> summary = TRY(store_.summary());
+  if (!summary || summary->databases.empty()) TRY(check_nothing_to_bring_in());
+  if (!summary) return summary;
+  const FileChoice& choice = options_.program.serve.choice;
+  for (const BackedUpDatabase& database : summary->databases) {
+    if (choice.takes(database.name) || choice.excludes(database.name) || database.size_bytes == 0) continue;
+    // Its file may have got another name, and the application would begin with an empty one.
+    return Error(ErrorCode::kInvalid,
+                 "the backup has the database '" + database.name +
+                     "', which is not among this node's. Name its file too, or put it in serve.exclude, or give "
+                     "this node a backup of its own");
+  }
+  std::erase_if(summary->databases, [&](const BackedUpDatabase& database) { return !choice.takes(database.name); });
+  return summary;
+}
+
+// Whoever has brought the files in has them all.
+Status NewNode::check_nothing_to_bring_in() {
+  const FileChoice& choice = options_.program.serve.choice;
+  const auto is_here = [this](const std::string& pattern) {
+    return has_wildcard(pattern) || std::ranges::find(files_, fixed_path_of(pattern)) != files_.end();
+  };
+  if (!files_.empty() && std::ranges::all_of(choice.patterns, is_here)) return {};
+  return store_.check_no_litestream(choice);
+}
+
+Result<BootstrapOutcome> NewNode::attempt_bucket() {
+  const std::optional<BackupSummary> summary = TRY(chosen_summary());
+  if (!summary) return begin_without_backup();
+  TRY(stage(*summary));
+  const Epoch own = node_.cluster() == summary->cluster ? node_.epoch() : Epoch();
+  TRY(commit({.node = node_.node(), .cluster = summary->cluster, .epoch = std::max(summary->epoch, own)}));
   return BootstrapOutcome::kSettled;
 }
 
@@ -101,7 +147,7 @@ Result<BootstrapOutcome> NewNode::attempt_elected() {
   for (const PeerSearch::Holder& holder : peers.holders) {
     if (holder.has_been_live) return leave_to(holder.url);
   }
-  const std::optional<BackupSummary> summary = TRY(store_.summary());
+  const std::optional<BackupSummary> summary = TRY(chosen_summary());
   // The others may have restored this backup too, but when it had less. The election takes the newest.
   for (const PeerSearch::Holder& holder : peers.holders) {
     if (!summary || holder.cluster != summary->cluster) return leave_to(holder.url);
@@ -141,16 +187,17 @@ Result<Staging::Identity> NewNode::elected_identity(const PeerSearch& peers, con
 }
 
 Result<BootstrapOutcome> NewNode::attempt_static() {
-  if (const std::string url = callers_->promoted_url(); !url.empty()) return follow(url);
-  const std::optional<BackupSummary> summary = TRY(store_.summary());
+  const auto promoted_url = [this] { return callers_ ? callers_->promoted_url() : ""; };
+  if (const std::string url = promoted_url(); !url.empty()) return follow(url);
+  const std::optional<BackupSummary> summary = TRY(chosen_summary());
   if (summary) TRY(stage(*summary));
   TRY(store_.pause_until(listens_until_));
-  if (const std::string url = callers_->promoted_url(); !url.empty()) return follow(url);
+  if (const std::string url = promoted_url(); !url.empty()) return follow(url);
   if (summary) {
     TRY(take_over(*summary));
     return BootstrapOutcome::kSettled;
   }
-  const std::vector<Callers::Replica> replicas = callers_->replicas();
+  const std::vector<Callers::Replica> replicas = this->replicas();
   if (replicas.empty()) return begin_without_backup();
   return Error(
       ErrorCode::kInvalid,
@@ -193,11 +240,11 @@ Status NewNode::take_over(const BackupSummary& summary) {
     return Error(ErrorCode::kUnavailable, claimed.error().message());
   }
   TRY(claimed);
-  const std::optional<BackupSummary> sealed = TRY(store_.summary());
+  const std::optional<BackupSummary> sealed = TRY(chosen_summary());
   TRY(restore_.bring_to(sealed.value_or(summary)));
   // The start of a static primary begins the next epoch.
   Staging::Identity identity{.node = id_, .cluster = summary.cluster, .epoch = Epoch{epoch.value - 1}};
-  for (const Callers::Replica& replica : callers_->replicas()) {
+  for (const Callers::Replica& replica : replicas()) {
     if (replica.cluster == summary.cluster) identity.replicas.push_back(replica.url);
   }
   return commit(identity);
@@ -205,6 +252,7 @@ Status NewNode::take_over(const BackupSummary& summary) {
 
 Status NewNode::commit(const Staging::Identity& identity) {
   TRY(staging_.commit(identity));
+  for (const std::string& name : files_) RestoreNote::remove(env_.files, options_.data_dir + "/db/" + name);
   restore_.tell_done();
   return {};
 }

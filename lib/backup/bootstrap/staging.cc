@@ -133,7 +133,7 @@ Status Staging::put_present(const std::string& name, const FileMatch& file) {
   state.page_size = file.page_size;
   state.current = ControlPoint{file.position, file.size_pages, WalAnchor()};
   state.sums_in_doubt = true;
-  return write_control(paths, state);
+  return write_control(paths, state, !file.is_changed);
 }
 
 Status Staging::put_deleted(const std::string& name, DatabaseId id, const Position& deletion) {
@@ -173,7 +173,7 @@ Status Staging::write_sums(const DatabasePaths& paths, File& file, const PastDat
 Status Staging::give_permissions(const DatabasePaths& paths, const std::optional<Permissions>& stored) {
   constexpr uint32_t kOwnersRights = S_IRUSR | S_IWUSR;
   const FileInfo here = TRY(files_.info(paths.load()));
-  const FileInfo above = TRY(files_.info(options_.data_dir + "/db"));
+  const FileInfo above = TRY(files_.info(options_.data_dir + "/db/."));
   Permissions given{above.uid, above.gid, stored ? stored->mode | kOwnersRights : kOwnersRights};
   if (!options_.fuse_dir.empty()) {
     if (stored) given = {stored->uid, stored->gid, runs_as_root() ? stored->mode : given.mode};
@@ -186,9 +186,10 @@ Status Staging::give_permissions(const DatabasePaths& paths, const std::optional
   return files_.set_owner(paths.load(), here.uid, here.gid, given.mode);
 }
 
-// As a replica's, from which a start goes on in either role without recording anything.
-Status Staging::write_control(const DatabasePaths& paths, ControlState state) {
-  state.applied_last = 1;
+// As a replica's, from which a start goes on in either role without recording anything. What a primary's file has
+// beyond the position becomes a transaction.
+Status Staging::write_control(const DatabasePaths& paths, ControlState state, bool is_replicas) {
+  state.applied_last = is_replicas ? 1 : 0;
   state.boot = page_hash(0, as_bytes(env_.clock.boot_id())).value;
   const std::unique_ptr<Control> control = TRY(Control::open(files_, paths.control()));
   control->store(state);

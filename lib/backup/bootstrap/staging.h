@@ -62,7 +62,7 @@ class Staging {
  private:
   Status write_sums(const DatabasePaths& paths, File& file, const PastDatabase::Info& info);
   Status give_permissions(const DatabasePaths& paths, const std::optional<Permissions>& stored);
-  Status write_control(const DatabasePaths& paths, ControlState state);
+  Status write_control(const DatabasePaths& paths, ControlState state, bool is_replicas = true);
   Status move_databases(const std::vector<std::string>& entries);
   Status clear_place(const DatabasePaths& staged);
   Status move_to_place(const DatabasePaths& staged);

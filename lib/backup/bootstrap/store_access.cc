@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "backup/lease/condition_probe.h"
 #include "backup/read/chain.h"
+#include "backup/read/litestream_backup.h"
 #include "backup/store/retrying_store.h"
 #include "base/backoff.h"
 #include "base/repeat_log.h"
@@ -45,6 +47,10 @@ Status StoreAccess::run(const Patience& patience, const char* waits, const std::
   }
   reader_->cancel();
   store_->cancel();
+  {
+    MutexLock lock(mutex_);
+    if (other_store_) other_store_->cancel();
+  }
   thread.reset();
   if (is_late) return Error(ErrorCode::kTimedOut, store_->url() + " does not answer");
   TRY(check_cancelled());
@@ -82,6 +88,34 @@ Result<std::optional<BackupSummary>> StoreAccess::summary() {
   BackupSummary summary = reader_->summary();
   if (summary.damage.empty()) return std::optional(std::move(summary));
   return Error(ErrorCode::kCorrupt, "the newest part of the backup is damaged: " + summary.damage);
+}
+
+Result<std::shared_ptr<ObjectStore>> StoreAccess::open_other(const BackupOptions& options) {
+  MutexLock lock(mutex_);
+  TRY(check_cancelled());
+  other_store_ = TRY(open_object_store(env_, options));
+  return other_store_;
+}
+
+Status StoreAccess::probe_for_lease() {
+  const Result<Bytes> lease = store_->get(kLeaseKey);
+  if (lease.ok() || lease.error().code() != ErrorCode::kNotFound) return lease.ok() ? Status() : lease.error();
+  TRY(probe_conditions(options_, [this](const BackupOptions& options) { return open_other(options); }));
+  return {};
+}
+
+Status StoreAccess::check_no_litestream(const FileChoice& choice) {
+  TRY(check_not_litestreams(env_.runtime, *store_, choice));
+  BackupOptions former = options_;
+  for (const std::string& url : options_.former_urls) {
+    former.url = url;
+    const std::shared_ptr<ObjectStore> store = TRY(open_other(former));
+    TRY(check_not_litestreams(env_.runtime, *store, choice));
+    if (TRY(list_catalogs(*store, 1)).empty()) continue;
+    return Error(ErrorCode::kInvalid, "there is no backup at " + store_->url() + ", but one at " + store->url() +
+                                          ": name that one first, or in backup.url");
+  }
+  return {};
 }
 
 Status StoreAccess::claim(const BackupOwner& owner) {

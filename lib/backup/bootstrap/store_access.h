@@ -36,6 +36,10 @@ class StoreAccess {
   Result<uint64_t> cluster();
   // What the store has now. Nothing: it has answered, and has no backup.
   Result<std::optional<BackupSummary>> summary();
+  // kUnsupported: it cannot hold a lease. A store that has one passes.
+  Status probe_for_lease();
+  // kExists: the store has a backup of Litestream's, for these files.
+  Status check_no_litestream(const FileChoice& choice);
   // As claim_backup(). It fetches only what has come since summary().
   Status claim(const BackupOwner& owner);
   BackupReader& reader() { return *reader_; }
@@ -47,12 +51,16 @@ class StoreAccess {
  private:
   StoreAccess(const NodeEnvironment& env, const BackupOptions& options, const std::string& scratch_directory)
       : env_{env.files, env.clock, env.random, env.runtime, env.log, scratch_directory}, options_(options) {}
+  // One that run() can cancel, until the next call.
+  Result<std::shared_ptr<ObjectStore>> open_other(const BackupOptions& options);
   Status repeat(const char* waits, const std::function<Status()>& work);
 
   const BackupEnvironment env_;
   const BackupOptions& options_;
   std::shared_ptr<BackupReader> reader_;
   std::unique_ptr<ObjectStore> store_;
+  Mutex mutex_;  // before the stores'
+  std::shared_ptr<ObjectStore> other_store_ GUARDED_BY(mutex_);
   bool has_seen_backup_ = false;
   std::atomic<bool> is_cancelled_{false};
 };

@@ -2,6 +2,7 @@
 
 #include "backup/read/chain.h"
 #include "backup/read/inventory.h"
+#include "backup/read/litestream_backup.h"
 #include "backup/read/past_database.h"
 #include "backup/store/retrying_store.h"
 #include "base/time_text.h"
@@ -45,6 +46,8 @@ class StoreReader final : public BackupReader, public std::enable_shared_from_th
     view_ = std::move(next);
     return {};
   }
+
+  Status check_no_litestream() override { return check_not_litestreams(env_.runtime, *store_, {}); }
 
   std::shared_ptr<const BackupChain> chain() override { return view().chain; }
 

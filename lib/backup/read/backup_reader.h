@@ -108,6 +108,9 @@ class BackupReader {
   // is no backup at the URL. kInvalid: a key is missing, wrong or needless. kUnsupported: it is of a later release.
   virtual Status refresh() = 0;
 
+  // kExists: the store has a backup of Litestream's, which is no empty one.
+  virtual Status check_no_litestream() = 0;
+
   // These answer by the last refresh() that succeeded.
   virtual BackupSummary summary() = 0;
   // Null: no refresh() has succeeded.

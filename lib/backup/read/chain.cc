@@ -5,6 +5,7 @@
 #include "backup/format/index_codec.h"
 #include "backup/read/parallel.h"
 #include "backup/store/retrying_store.h"
+#include "base/error_cause.h"
 
 namespace litefs {
 namespace {
@@ -136,7 +137,7 @@ Result<BackupFormat> fetch_format(ObjectStore& store, const std::vector<std::str
   Result<BackupFormat> format = fetch_either_format(store, keys);
   if (format.ok() || format.error().code() != ErrorCode::kNotFound) return format;
   if (!TRY(has_any_object(store, kCatalogFolder, "")) && !TRY(has_any_pack(store))) {
-    return Error(ErrorCode::kNotFound, "there is no backup at " + store.url());
+    return Error(ErrorCode::kNotFound, "there is no backup at " + store.url(), ErrorCause::kNoBackup);
   }
   format = fetch_either_format(store, keys);  // the backup may have begun between the requests
   if (format.ok() || format.error().code() != ErrorCode::kNotFound) return format;

@@ -2,6 +2,7 @@ backup_sources += files(
   'backup_reader.cc',
   'chain.cc',
   'inventory.cc',
+  'litestream_backup.cc',
   'parallel.cc',
   'past_database.cc',
   'piece_fetcher.cc',

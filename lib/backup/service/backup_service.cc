@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "backup/lease/bucket.h"
 #include "backup/service/node_positions.h"
 #include "backup/service/snapshot_worker.h"
 #include "backup/service/stale_disk.h"
@@ -28,6 +29,8 @@ constexpr std::chrono::milliseconds kSyncLookEvery{100};
 constexpr std::chrono::seconds kAuditWaitMin{2};
 constexpr const char* kSyncCancelled = "the wait for the backup is cancelled";
 constexpr int kLastUploadsMax = 5;
+// With the lease in the bucket, each deploy begins with a restore.
+constexpr uint64_t kBucketPacksMax = 128;
 // How long a stop waits for snapshots and maintenance, unless the maintenance is overdue.
 constexpr std::chrono::seconds kWindUpMax{3};
 
@@ -53,6 +56,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     std::vector<std::string> keys;
     BackupSchedule schedule;
     std::string url;
+    Bucket* bucket = nullptr;
   };
 
   explicit NodeBackup(Setup setup) : setup_(std::move(setup)), env_(setup_.environment) {}
@@ -207,8 +211,10 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       term_ = {.owner = {node.node_file().cluster(), epochs.seen, node.node_file().node()}};
       wants_run_ = true;
     }
-    // A node that stops may have to upload what it has after it has given up the lease.
-    if (!is_primary && wants_run_ && !node.is_stopping()) {
+    // A node that stops may have to upload what it has after it has given up the lease. With the lease in the
+    // bucket, a handoff does so before.
+    const bool may_hand_off = setup_.bucket && node.role() == NodeRole::kSteppingDown;
+    if (!is_primary && wants_run_ && !node.is_stopping() && !may_hand_off) {
       term_.stored = progress_.all_stored();
       wants_run_ = term_.is_forced = false;
       has_lost_role_ = true;
@@ -283,7 +289,8 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   Status run_once(bool& has_begun) {
     Result<std::unique_ptr<ObjectStore>> opened = open_store();
     std::shared_ptr<ObjectStore> store;
-    BackupRun::Start start{.owner = {}, .record = record_.get()};
+    std::shared_ptr<const BackupChain> known = setup_.bucket ? setup_.bucket->take_chain() : nullptr;
+    BackupRun::Start start{.owner = {}, .known = known.get(), .record = record_.get()};
     bool is_forced = false;
     {
       MutexLock lock(mutex_);
@@ -295,10 +302,12 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       queue_.open();
     }
     start.admit = [&](uint64_t backup, const BackupCatalog& catalog) {
+      if (setup_.bucket) return Status();  // the node has caught up with it
       return is_forced ? Status() : check_not_stale(*node_, start.owner, catalog, record_->next_pack(backup));
     };
     std::optional<RunInfo> later;
     Result<std::unique_ptr<BackupRun>> run = BackupRun::begin(env_, *store, setup_.keys, start, later);
+    known.reset();
     has_begun = run.ok();
     Status ended = has_begun ? keep_uploading(*run.value()) : run.error();
     if (later) ended = meet_later_run(*later, start.owner, is_forced, ended.error());
@@ -521,13 +530,15 @@ class NodeBackup final : public BackupService, private NodeWatcher {
 }  // namespace
 
 Result<std::unique_ptr<BackupService>> BackupService::create(const NodeEnvironment& environment,
-                                                             const Options& options) {
+                                                             const Options& options, Bucket* bucket) {
   NodeBackup::Setup setup{{environment.files, environment.clock, environment.random, environment.runtime,
                            environment.log, options.data_dir},
                           options.backup,
                           TRY(load_backup_keys(environment.files, options.backup)),
                           {.retention_ms = options.backup.retention_ms},
-                          ""};
+                          "",
+                          bucket};
+  if (bucket) setup.schedule.packs_max = kBucketPacksMax;
   setup.url = TRY(open_object_store(setup.environment, setup.options))->url();
   // NOLINTNEXTLINE(concurrency-mt-unsafe): the program changes its environment only before it has threads
   if (const char* schedule = std::getenv("LITEFS_TEST_BACKUP_SCHEDULE"); schedule && *schedule != '\0') {

@@ -11,13 +11,16 @@
 
 namespace litefs {
 
+class Bucket;
 class Node;
 struct Options;
 
 class BackupService : public BackupControl {
  public:
   // Sends no request. An error: the URL or the key cannot be used, and the node must not start.
-  static Result<std::unique_ptr<BackupService>> create(const NodeEnvironment& environment, const Options& options);
+  // `bucket` is null unless the lease is there, and outlives the service.
+  static Result<std::unique_ptr<BackupService>> create(const NodeEnvironment& environment, const Options& options,
+                                                       Bucket* bucket = nullptr);
 
   // Called on a thread of the service when the store shows that `node` is this cluster's primary in a later epoch.
   using Superseded = std::function<void(Epoch epoch, NodeId node)>;

@@ -34,7 +34,8 @@ bool has_passed(int64_t now_ms, int64_t since_ms, int64_t period_ms) {
 
 bool Maintenance::is_due() {
   const int64_t since_ms = run_.with_catalog([](const BackupCatalog& catalog) { return catalog.upkeep.regrouped_ms; });
-  return run_.has_many_packs() || has_passed(env_.clock.wall_ms(), since_ms, schedule_.hourly_ms);
+  return run_.has_many_packs() || run_.new_packs() >= schedule_.packs_max ||
+         has_passed(env_.clock.wall_ms(), since_ms, schedule_.hourly_ms);
 }
 
 std::chrono::milliseconds Maintenance::idle_period() {
@@ -56,7 +57,7 @@ Status Maintenance::run() {
   const int64_t boottime_ms = env_.clock.boottime_ms();
   const int64_t step_ms =
       kCatchUpRate * (boottime_ms - std::exchange(last_boottime_ms_, boottime_ms)) + std::exchange(downtime_ms_, 0);
-  has_changed_ = has_changed_ || run_.has_many_packs();
+  has_changed_ = has_changed_ || run_.has_many_packs() || run_.new_packs() >= schedule_.packs_max;
   const bool is_daily = run_.with_catalog([&](BackupCatalog& catalog) {
     catalog.upkeep.regrouped_ms = now_ms;
     int64_t& trusted_ms = catalog.upkeep.trusted_ms;

@@ -16,6 +16,8 @@ constexpr uint64_t kNewEditsMax = 100'000;
 // Each audit lists the packs since the last catalog. This bounds the product of the two counts.
 constexpr uint64_t kAuditedPacksMax = 100'000;
 constexpr size_t kMarkersRemovedMax = 2;
+// A reader needs two requests for each run since the newest catalog.
+constexpr uint64_t kRunsWithoutCatalogMax = 4;
 
 Error taken_over_by(const RunInfo& run, const BackupOwner& owner, const ObjectStore& store) {
   return {ErrorCode::kDiverged, "node " + hex16(run.node.value) + " has taken over the backup at " + store.url() +
@@ -47,17 +49,18 @@ Result<std::unique_ptr<BackupRun>> BackupRun::begin(const BackupEnvironment& env
   format.add_keys(keys, environment.random);
   std::unique_ptr<BackupRun> run(new BackupRun(environment, store, format, keys, start.record));
   run->has_conditional_writes_ = TRY(probe_store(environment.runtime, store));
-  const Result<bool> has_fallback = run->seal_last_run(start, later);
-  if (!has_fallback.ok()) {
+  const Result<BackupChain> found = run->seal_last_run(start, later);
+  if (!found.ok()) {
     if (!run->has_conditional_writes_ && run->id_ != 0)
       remove_run_marker(store, {run->id_, start.owner.epoch, start.owner.node});
-    return has_fallback.error();
+    return found.error();
   }
   if (start.record) start.record->set_next_pack(format.id, run->next_pack_id());
   // The last run may still overwrite the seal, so nothing relies on it.
   if (!run->has_conditional_writes_) run->with_catalog([](BackupCatalog& catalog) { catalog.seals.clear(); });
   TRY(run->store_catalog());
-  if (!has_fallback.value()) TRY(run->store_spare_catalog());
+  // No earlier catalog leads to this run then.
+  if (!run->has_conditional_writes_ || !found.value().damage.empty()) TRY(run->store_spare_catalog());
   TRY(run->format_.renew());
   if (run->has_conditional_writes_) return run;
   std::vector<RunInfo> markers = TRY(list_run_markers(store));
@@ -67,7 +70,19 @@ Result<std::unique_ptr<BackupRun>> BackupRun::begin(const BackupEnvironment& env
   return run;
 }
 
-Result<bool> BackupRun::seal_last_run(const Start& start, std::optional<RunInfo>& later) {
+Result<BackupRun::Sealed> BackupRun::seal(const BackupEnvironment& environment, ObjectStore& store,
+                                          const std::vector<std::string>& keys, const Start& start,
+                                          std::optional<RunInfo>& later) {
+  const BackupFormat format = TRY(establish_format(environment, store, keys, start.owner.cluster));
+  BackupRun run(environment, store, format, keys, nullptr);
+  BackupChain chain = TRY(run.seal_last_run(start, later));
+  if ((run.id_ >> 32) - (chain.newest_catalog.value_or(ObjectId()).run >> 32) > kRunsWithoutCatalogMax)
+    TRY(run.store_spare_catalog());
+  run.with_catalog([&](BackupCatalog& catalog) { chain.catalog = std::move(catalog); });
+  return Sealed{format, std::move(chain)};
+}
+
+Result<BackupChain> BackupRun::seal_last_run(const Start& start, std::optional<RunInfo>& later) {
   const BackupOwner& owner = start.owner;
   PieceCodec codec(fetcher_.format());
   std::optional<BackupChain> chain;
@@ -79,6 +94,8 @@ Result<bool> BackupRun::seal_last_run(const Start& start, std::optional<RunInfo>
       return taken_over_by(last, owner, fetcher_.store());
     }
     if (start.admit) TRY(start.admit(fetcher_.format().id, chain->catalog));
+    if (!chain->damage.empty() && start.refuses_damage)
+      return Error(ErrorCode::kCorrupt, "its newest part is damaged: " + chain->damage);
     if (!chain->damage.empty()) TRY(pass_over_damage(*chain));
     const RunId counted = std::max(chain->catalog.run.id, chain->newest_catalog.value_or(ObjectId()).run);
     if (!TRY(choose_id(owner, counted, later))) continue;
@@ -91,7 +108,8 @@ Result<bool> BackupRun::seal_last_run(const Start& start, std::optional<RunInfo>
     PackIndex seal;
     seal.seal = RunInfo{id_, owner.epoch, owner.node};
     const Status sealed = store_pack({}, std::move(seal), codec);
-    if (sealed.ok()) return has_conditional_writes_ && chain->damage.empty();
+    if (sealed.ok()) chain->catalog = {};
+    if (sealed.ok()) return *std::move(chain);
     if (sealed.error().code() != ErrorCode::kDiverged) return sealed.error();
   }
   return Error(ErrorCode::kUnavailable, "another node keeps writing to " + fetcher_.store().url());

@@ -33,11 +33,20 @@ class BackupRun {
     UploadRecord* record = nullptr;      // outlives the run
     // Is asked before the last run is sealed. An error leaves the backup to that run.
     std::function<Status(uint64_t backup, const BackupCatalog&)> admit{};
+    bool refuses_damage = false;  // else the run goes on from the last sound state
   };
   // The environment and the store outlive the run. `later` is set if the error is that a later primary has the backup.
   static Result<std::unique_ptr<BackupRun>> begin(const BackupEnvironment& environment, ObjectStore& store,
                                                   const std::vector<std::string>& keys, const Start& start,
                                                   std::optional<RunInfo>& later);
+
+  // Only steps 1 to 3, in a store with conditional writes, for an owner who is not ready to upload yet.
+  struct Sealed {
+    BackupFormat format;
+    BackupChain chain;  // with the seal
+  };
+  static Result<Sealed> seal(const BackupEnvironment& environment, ObjectStore& store,
+                             const std::vector<std::string>& keys, const Start& start, std::optional<RunInfo>& later);
 
   const BackupEnvironment& environment() const { return fetcher_.environment(); }
   PieceFetcher& fetcher() { return fetcher_; }
@@ -82,8 +91,8 @@ class BackupRun {
             const std::vector<std::string>& keys, UploadRecord* record)
       : fetcher_(environment, store, format), format_(environment.log, store, format, keys), record_(record) {}
 
-  // Answers whether an earlier catalog leads to this run.
-  Result<bool> seal_last_run(const Start& start, std::optional<RunInfo>& later);
+  // Answers the chain that it has found, without its catalog.
+  Result<BackupChain> seal_last_run(const Start& start, std::optional<RunInfo>& later);
   Result<bool> choose_id(const BackupOwner& owner, RunId counted, std::optional<RunInfo>& later);
   Status pass_over_damage(BackupChain& chain);
   Status put_pack(ObjectId id, ByteView pack, bool is_seal);

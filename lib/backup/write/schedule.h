@@ -10,6 +10,8 @@ struct BackupSchedule {
   static constexpr int64_t kDayMs = 24 * kHourMs;
 
   int64_t retention_ms = 30 * kDayMs;
+  // So many packs are regrouped before their hour is over. A node that starts empty fetches each one that is not.
+  uint64_t packs_max = UINT64_MAX;
   int64_t hourly_ms = kHourMs;
   int64_t daily_ms = kDayMs;
   int64_t delete_ms = kDayMs;  // so long a reader may go by a catalog that is no longer the newest

@@ -130,7 +130,7 @@ Status ReplicaFiles::put_file_in_place() {
 
 Status ReplicaFiles::try_put_file_in_place(const FileInfo* like) {
   if (!TRY(env_.files.exists(paths_.root()))) TRY(env_.files.make_directories(paths_.root()));
-  const FileInfo above = TRY(env_.files.info(paths_.root()));
+  const FileInfo above = TRY(env_.files.info(paths_.root() + "/."));
   // After a crash the primary has not told yet who may read a new one.
   TRY(files_.permissions.give_to(paths_.load(), like ? like->permissions() : Permissions{above.uid, above.gid, 0600}));
   TRY(make_parents(files_.directories(), paths_.name(), TRY(env_.files.info(paths_.load())).uid));

@@ -260,7 +260,8 @@ Status OpenFiles::remove_companions(std::optional<int64_t> until_ns) {
 }
 
 DatabaseDirectories OpenFiles::directories() {
-  return {env_.files, paths_.root(), [this](const std::string& name) { env_.observer.file_created(name); }};
+  return {env_.files, paths_.root(), [this](const std::string& name) { env_.observer.file_created(name); },
+          env_.plain && env_.plain->is_foreign_directory};
 }
 
 }  // namespace litefs

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "base/file_choice.h"
 #include "base/log.h"
 #include "base/metrics.h"
 #include "changelog/change_log.h"
@@ -79,6 +80,8 @@ class LockProvider {
 struct PlainFiles {
   bool switches_to_wal = true;
   uint64_t wal_bytes_max = 0;
+  FileChoice choice;
+  bool is_foreign_directory = false;       // DATA/db leads to the application's own
   std::atomic<int64_t> parking_places{0};  // for so many more evicted databases (db/plain/parking.h)
 };
 

@@ -54,7 +54,7 @@ Status make_parents(const DatabaseDirectories& directories, const std::string& n
     if (there.ok() && S_ISDIR(there.value().mode)) continue;
     if (there.ok()) return Error(ErrorCode::kBusy, path + " is in the way of a directory of that name");
     if (there.error().code() != ErrorCode::kNotFound) return there.error();
-    FileInfo above = TRY(directories.files.info(directory_of(path)));
+    FileInfo above = TRY(directories.files.info(directory_of(path) + "/."));
     TRY(directories.files.make_directories(path));
     TRY(give_permissions(directories.files, path, {uid, above.gid, above.mode}));
     TRY(directories.files.sync_directory(directory_of(path)));
@@ -64,6 +64,7 @@ Status make_parents(const DatabaseDirectories& directories, const std::string& n
 }
 
 Status remove_empty_parents(const DatabaseDirectories& directories, const std::string& name) {
+  if (directories.are_kept) return {};
   for (size_t end = name.rfind('/'); end != std::string::npos && end > 0; end = name.rfind('/', end - 1)) {
     const std::string part = name.substr(0, end);
     const std::string path = directories.root + "/" + part;

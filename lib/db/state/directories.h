@@ -16,6 +16,7 @@ struct DatabaseDirectories {
   FileSystem& files;
   std::string root;                                      // DATA/db
   std::function<void(const std::string& name)> changed;  // one has been made or removed; relative to the root
+  bool are_kept = false;                                 // they are the application's, also when they are empty
 };
 
 // Those of the database `name` that are missing, with the group and mode of the one above. `uid` is the database's

@@ -3,6 +3,7 @@
 namespace litefs {
 
 Status GuestGate::may_write() {
+  if (access_.options().lease.promotes_on_write) return {};  // the hooks ask for the lease
   const NodeOwner owner = access_.owner().get();
   if (!owner.client || owner.client->role() != NodeRole::kReplica) return {};
   // The event of a promotion may still be on its way.

@@ -1,5 +1,5 @@
-// What the lease of lease/coordinator/coordinator_lease.h needs of etcd and of Consul: three keys, a session and a
-// watch.
+// What the lease of lease/coordinator/coordinator_lease.h needs of etcd, of Consul and of a bucket: three keys, a
+// session and a watch.
 //
 // Thread rule: the loop's thread. Callbacks come in a later turn, and not after the destruction.
 #pragma once
@@ -23,6 +23,7 @@ struct CoordinatorEntries {
   CoordinatorEntry lock{};  // without a value where no session has it; may be newer than the others
   CoordinatorEntry record{};
   CoordinatorEntry note{};
+  int64_t record_age_ms = 0;  // it has stood still for at least so long
 };
 
 struct CoordinatorChange {
@@ -53,6 +54,12 @@ class Coordinator {
   virtual void commit(const CoordinatorChange& change, LeaseDone done) = 0;
   // Replaces the watch. `on_hint` comes when the watch stands, and when the record may have changed.
   virtual void watch(std::function<void()> on_hint, std::function<void()> on_end) = 0;
+
+  // These are for nodes that need not reach each other. They may be called at any time, and 0 ends each.
+  using OnRequest = std::function<bool(const LeasePeer& by)>;
+  virtual void ask_holder(Epoch /*epoch*/) {}
+  virtual void watch_requests(Epoch /*epoch*/, OnRequest /*on_request*/) {}  // NOLINT(performance-unnecessary-value-param)
+  virtual void hurry() {}
 };
 
 std::unique_ptr<Lease> coordinator_lease(const LeaseEnvironment& environment, const LeaseOptions& options,

@@ -55,6 +55,14 @@ class CoordinatorLease final : public Lease {
     wake();
   }
 
+  void request(bool asks) override {
+    is_requesting_ = asks;
+    if (asks) coordinator_->hurry();
+    wake();
+  }
+
+  void hurry() override { coordinator_->hurry(); }
+
   bool has_been_read() override { return view_.was_read(); }
 
   std::string trouble() override {
@@ -105,6 +113,8 @@ class CoordinatorLease final : public Lease {
       return end_tenure(why.with_context(holds() ? "the lease was not renewed in time" : "the lease was not released"));
     }
     if (is_view_current_ && is_due(watch_at_ms_)) watch();
+    const bool asks = is_requesting_ && !tenure_ && view_.state().holder && now_ms() < free_at_ms();
+    coordinator_->ask_holder(asks ? view_.state().epoch : Epoch());
     if (!is_busy_ && is_due(retry_at_ms_)) send_next();
     timer_->start(step_at_ms_ - now_ms());
   }
@@ -167,6 +177,7 @@ class CoordinatorLease final : public Lease {
     if (now_ms() >= until_ms || epoch <= listener_->highest_epoch()) return;
     tenure_ = Tenure{.epoch = epoch, .until_ms = until_ms};
     if (!wants_lease()) return begin_release(NodeId{});
+    coordinator_->watch_requests(epoch, [this](const LeasePeer& by) { return listener_->lease_requested(by); });
     told_ = {environment_.self, epoch, view_.state().note};
     listener_->lease_acquired(told_, until_ms);
   }
@@ -213,6 +224,7 @@ class CoordinatorLease final : public Lease {
   void end_tenure(const Status& outcome) {
     const Tenure ended = std::move(*tenure_);
     tenure_.reset();
+    coordinator_->watch_requests(Epoch(), nullptr);
     is_view_current_ = false;
     wake();
     finish(ended.on_stored, Error(ErrorCode::kUnavailable, "the lease has ended before the note was stored"));
@@ -263,6 +275,7 @@ class CoordinatorLease final : public Lease {
   LeaseState told_;
   std::optional<Tenure> tenure_;
   bool is_candidate_ = false;
+  bool is_requesting_ = false;
   bool is_busy_ = false;
   bool is_view_current_ = false;  // read since the last write or failure
   int64_t step_at_ms_ = 0;

@@ -40,7 +40,7 @@ Status CoordinatorView::update(const CoordinatorEntries& entries, int64_t now_ms
   }
   if (entries.record != record_entry_) {
     ++records_seen_;
-    record_since_ms_ = now_ms;
+    record_since_ms_ = now_ms - entries.record_age_ms;
   }
   record_ = record.value();
   record_entry_ = entries.record;

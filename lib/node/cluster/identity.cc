@@ -16,7 +16,7 @@ constexpr uint64_t kDerivedBits = 0xffff'ffff'0000'0000;
 uint64_t derived_bits_of(NodeId original) { return original.value * 0x9e37'79b9'7f4a'7c15 & kDerivedBits; }
 
 std::string advertised_url(const Options& options) {
-  if (!options.lease.elects()) return "";
+  if (!options.lease.elects() || !options.takes_peers) return "";
   const HostPort& given = options.primary;
   return "http://" + HostPort{given.host, given.port != 0 ? given.port : options.listen.port}.text();
 }

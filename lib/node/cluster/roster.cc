@@ -51,6 +51,7 @@ Result<Roster> Roster::parse(const std::string& text) {
     if (key == "node") {
       Node& node = roster.nodes.emplace_back();
       in >> std::hex >> node.peer.node.value >> node.is_in_sync >> node.peer.url >> node.peer.hostname;
+      if (node.peer.url == "-") node.peer.url.clear();
     }
     if (!in) return Error(ErrorCode::kCorrupt, "the lease's list of nodes has the line '" + roster_word(line) + "'");
   }

@@ -7,7 +7,7 @@
 //   epoch   decimal: of the primary that wrote it, then that node's id
 //   quorum  1: commits may have waited for a majority of the voters, and rely on that
 //   voter   16 hex digits: a node's id; 0 stands for a voter that has not been seen yet
-//   node    id, then 1 where it had everything a few seconds ago (else 0), URL, host name
+//   node    id, then 1 where it had everything a few seconds ago (else 0), URL ("-": none), host name
 //
 // Thread rule: plain values.
 #pragma once

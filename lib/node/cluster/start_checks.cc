@@ -62,8 +62,27 @@ Status check_data_path(FileSystem& files, const std::string& data_dir) {
     return Error(ErrorCode::kInvalid, "the path " + data_dir + " is too long for the node's socket: data.dir has " +
                                           std::to_string(path_bytes_max) + " bytes at most");
   }
-  for (const char* below : {"/db", "/meta"}) TRY(check_may_be_directory(files, data_dir + below));
+  for (const char* below : {"/db", "/meta"}) {
+    const Result<FileInfo> info = files.info(data_dir + below);
+    const bool is_link = info.ok() && S_ISLNK(info.value().mode) && std::string_view(below) == "/db";
+    if (!is_link) TRY(check_may_be_directory(files, data_dir + below));
+  }
   return check_no_litefs(files, data_dir);
+}
+
+Status check_data_path(FileSystem& files, const Options& options) {
+  const ServeOptions& serve = options.program.serve;
+  if (!serve.is_on && (!serve.dir.empty() || !serve.choice.takes_all()))
+    return Error(ErrorCode::kInvalid, "serve.databases, serve.dir and serve.exclude need 'litefs serve'");
+  if (!serve.is_on && options.lease.promotes_on_write)
+    return Error(ErrorCode::kInvalid, "lease.promote: on-write needs 'litefs serve'");
+  const Result<FileInfo> info = files.info(options.data_dir + "/db");
+  if (serve.dir.empty() && info.ok() && S_ISLNK(info.value().mode)) {
+    return Error(ErrorCode::kInvalid, options.data_dir +
+                                          "/db is a symbolic link: for databases in another directory, name them in "
+                                          "serve.databases and run 'litefs serve'");
+  }
+  return check_data_path(files, options.data_dir);
 }
 
 Status check_data_directory(FileSystem& files, Clock& clock, const std::string& data_dir) {
@@ -76,7 +95,7 @@ Status check_data_directory(FileSystem& files, Clock& clock, const std::string& 
 
 Status check_lease(const NodeEnvironment& environment, const Options& options) {
   if (!options.lease.elects()) return {};
-  Status made = try_making_lease(environment, options);
+  Status made = options.lease.is_in_bucket() ? Status() : try_making_lease(environment, options);
   for (int reads = 1; reads < kLeaseReadsMax && !made.ok(); ++reads) made = try_making_lease(environment, options);
   TRY(made);
   if (TRY(environment.files.exists(roster_path(options)))) TRY(Roster::read(environment.files, roster_path(options)));

@@ -17,6 +17,8 @@ namespace litefs {
 // Checks that a node can keep its files at this path. It need not exist. kInvalid: it is no directory, or too long.
 // kExists: it is a data directory of LiteFS.
 Status check_data_path(FileSystem& files, const std::string& data_dir);
+// Makes that check, and one that the front end and the directory fit the keys that only `litefs serve` can honour.
+Status check_data_path(FileSystem& files, const Options& options);
 
 // Makes that check, and reads the files that a start reads before its databases. kUnsupported: they are of a later
 // release. kCorrupt: one is damaged. kReadOnly: this user may not read them.

@@ -14,6 +14,7 @@
 namespace litefs {
 
 class BackupControl;
+class BucketControl;
 class RequestGate;
 class Security;
 
@@ -27,6 +28,7 @@ struct NodeEnvironment {
   Security* security = nullptr;  // set by NodeServices, along with a runtime whose loops use it
   BackupControl* backup = nullptr;  // set by NodeServices if backup.url is
   RequestGate* proxied_writes = nullptr;  // set by NodeServices
+  BucketControl* bucket = nullptr;        // set by NodeServices if the lease is there
 };
 
 // How far the node's run has come. The node sets each flag once, and any thread reads it.

@@ -1,4 +1,5 @@
-// 1. The node leaves its primary, and stores the epoch.
+// 1. The node leaves its primary, and stores the epoch. If the lease is in the bucket, it seals the backup and takes
+//    what that has.
 // 2. It asks the other nodes for their positions. Each promises the epoch first (repl/wire_cluster.h), so that the
 //    former primary gets no more acknowledgements from it.
 // 3. When enough have answered (survey.h), it fetches what one of them has beyond this node.
@@ -8,6 +9,7 @@
 #include "node/failover/candidacy.h"
 
 #include "node/cluster/identity.h"
+#include "node/core/bucket_control.h"
 
 namespace litefs {
 namespace {
@@ -39,6 +41,7 @@ Result<Roster> Candidacy::run() {
   if (own.seen != terms_.epoch || own.seen_of != parts_.node.node()) {
     return Error(ErrorCode::kBusy, "this node has promised a higher epoch");
   }
+  if (parts_.env.bucket) TRY(catch_up_with_bucket());
   Status asked = ask_until_enough();
   if (!asked.ok() && asked.error().code() == ErrorCode::kUnavailable && take_stand_ins()) asked = Status();
   const bool is_empty = std::ranges::all_of(answers_, [](const SurveyAnswer& one) { return one.databases.empty(); });
@@ -70,7 +73,10 @@ Result<Roster> Candidacy::run() {
 // The first primary of a lease goes on with the data that there is, as after a change from the static lease.
 Result<uint64_t> Candidacy::find_cluster() {
   const uint64_t own = parts_.node.cluster();
-  const bool is_settled = own != 0 && (!parts_.options.lease.elects() || !parts_.primary.databases().empty());
+  if (const uint64_t stored = parts_.env.bucket ? TRY(parts_.env.bucket->refresh()).cluster : 0; stored != 0)
+    return stored;
+  const bool is_settled = !parts_.options.takes_peers ||
+                          (own != 0 && (!parts_.options.lease.elects() || !parts_.primary.databases().empty()));
   // A coordinator names no other node: they are known when they dial this one.
   const bool may_know_all = parts_.options.lease.type == LeaseType::kRaft;
   for (const int64_t until_ms = now_ms() + kPatienceMs; !is_settled && now_ms() < until_ms;) {
@@ -92,13 +98,44 @@ Result<uint64_t> Candidacy::find_cluster() {
   return own != 0 ? own : parts_.env.random.nonzero_u64();
 }
 
+// The former primary may be frozen, and not dead. After the seal the store takes nothing from it.
+Status Candidacy::catch_up_with_bucket() {
+  BucketControl& bucket = *parts_.env.bucket;
+  const NodeId self = parts_.node.node();
+  // This very disk has been the last primary's, so it needs nothing of a backup that is damaged.
+  const bool has_all = terms_.roster.primary == self && parts_.node.epochs().synced >= terms_.roster.epoch;
+  const auto explained = [](const Error& error) {
+    if (error.code() == ErrorCode::kCancelled || error.code() == ErrorCode::kBusy) return error;
+    const char* advice = error.code() == ErrorCode::kCorrupt ? ". 'litefs promote --force' goes on from what is here" : "";
+    return Error(ErrorCode::kUnavailable, "cannot catch up with the backup: " + error.message() + advice);
+  };
+  const Result<BucketControl::Uploader> uploader =
+      bucket.seal({terms_.cluster_id, terms_.epoch, self}, has_all || terms_.is_forced);
+  if (!uploader.ok()) return explained(uploader.error());
+  if (uploader.value().epoch != terms_.epoch || uploader.value().node != self) {
+    TRY(parts_.join(terms_.cluster_id, uploader.value().epoch, uploader.value().node));
+    return Error(ErrorCode::kBusy, "the backup has seen epoch " + std::to_string(uploader.value().epoch.value));
+  }
+  const Result<std::optional<Epoch>> caught_up = bucket.catch_up(parts_.store, {});
+  if (caught_up.ok()) return {};
+  const ErrorCode code = caught_up.error().code();
+  if (code == ErrorCode::kCancelled || !(terms_.is_forced || (has_all && code == ErrorCode::kCorrupt)))
+    return explained(caught_up.error());
+  parts_.env.log.warning("this node goes on without what the backup may have").error(caught_up.error());
+  return {};
+}
+
 Status Candidacy::ask_until_enough() {
+  // No commit relies on the other nodes. Those that answer at once may still have later ones than the backup.
+  const bool has_enough =
+      parts_.env.bucket && !terms_.roster.has_quorum_commits && !parts_.options.durability.waits_for_replicas();
   wire::Hello hello = question_of(parts_.node, wire::kKindSurvey);
   hello.epoch = terms_.epoch;
   hello.hostname = parts_.options.hostname;
   hello.url = terms_.url;
   for (const int64_t until_ms = now_ms() + kPatienceMs;; ++round_) {
     TRY(take_answers(TRY(ask(hello))));
+    if (has_enough) return {};
     const Status enough = Survey(terms_.roster, answers_).check_enough(parts_.options.lease.type == LeaseType::kRaft);
     if (enough.ok() || (round_ > 0 && (terms_.is_forced || now_ms() >= until_ms))) return enough;
     parts_.access.wait(kRoundPauseMs, terms_.is_over);
@@ -133,7 +170,8 @@ Result<std::vector<OtherNode>> Candidacy::ask(const wire::Hello& hello) {
     };
     return node.is_waited_for && (round_ > 0 || known.empty() || std::any_of(known.begin(), known.end(), is_it));
   };
-  if (!access.wait(kOtherAnswerMs, [&] { return terms_.is_over() || inquiry->is_complete(); })) {
+  const bool is_brief = parts_.env.bucket && round_ == 0 && !parts_.options.durability.waits_for_replicas();
+  if (!access.wait(kOtherAnswerMs, [&] { return terms_.is_over() || inquiry->is_complete(); }) && !is_brief) {
     access.wait(round_ > 0 || terms_.is_forced ? kPatienceMs : kInSyncAnswerMs, [&] {
       return terms_.is_over() || std::none_of(inquiry->nodes().begin(), inquiry->nodes().end(), is_awaited);
     });

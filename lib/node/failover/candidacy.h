@@ -33,6 +33,7 @@ class Candidacy {
 
  private:
   Result<uint64_t> find_cluster();
+  Status catch_up_with_bucket();
   Status ask_until_enough();
   bool take_stand_ins();
   Result<std::vector<OtherNode>> ask(const wire::Hello& hello);

@@ -3,6 +3,7 @@
 #include "lease/coordinator/coordinator_lease.h"
 #include "lease/raft/raft_lease.h"
 #include "node/cluster/identity.h"
+#include "node/core/bucket_control.h"
 #include "node/failover/candidacy.h"
 
 namespace litefs {
@@ -30,7 +31,7 @@ Status LeaseClient::open_elected() {
   const NodeEnvironment& env = parts_.env;
   const LeaseType type = options.lease.type;
   const auto make = type == LeaseType::kRaft ? raft_lease : type == LeaseType::kEtcd ? etcd_lease : consul_lease;
-  backend_ = TRY(make(environment(), options.lease));
+  backend_ = TRY(env.bucket ? env.bucket->make_lease(environment()) : make(environment(), options.lease));
   if (!TRY(env.files.exists(roster_path(options)))) {
     // The lease was static. The first candidate overwrites what DATA/node says of its last primary.
     const NodeId last = parts_.node.epochs().seen_of;

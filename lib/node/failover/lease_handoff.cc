@@ -1,13 +1,14 @@
 // 1. A successor catches up while writes go on. Then the proxy's writes end, and new ones wait. An application that
 //    runs on the primary alone ends.
 // 2. Each database becomes a replica's (db/lifecycle/demotion.h), while commits under way still pass.
-// 3. The successor gets the rest.
+// 3. The successor gets the rest, or the backup does.
 // 4. The lease passes.
 //
 // Before step 4 the handoff can be taken back.
 #include "node/failover/lease_handoff.h"
 
 #include "node/cluster/roster.h"
+#include "node/core/backup_control.h"
 #include "node/core/request_gate.h"
 
 namespace litefs {
@@ -61,6 +62,20 @@ Status LeaseHandoff::run(const std::string& name, int64_t max_ms) {
   return term_->run([&] { calls_.pass_lease(successor.value()); }) ? Status() : term_is_over();
 }
 
+Status LeaseHandoff::run_through_bucket(const LeasePeer& successor) {
+  distant_ = successor;
+  return run("", kMaxMs);
+}
+
+Status LeaseHandoff::upload(int64_t max_ms) {
+  std::vector<std::pair<std::string, Position>> positions;
+  for (const std::shared_ptr<Database>& database : parts_.store.all()) {
+    if (database->state() == DatabaseState::kReady && database->captures()) TRY(database->update_position());
+    if (database->position() != Position()) positions.emplace_back(database->name(), database->position());
+  }
+  return parts_.env.backup->upload(positions, {.timeout_ms = max_ms});
+}
+
 bool LeaseHandoff::run_at_stop() {
   const Status passed = run("", kStopStepMs);
   if (!term_->run([this] { parts_.databases.set_epoch(Epoch()); })) return passed.ok();
@@ -79,6 +94,10 @@ bool LeaseHandoff::run_at_stop() {
 
 // The first to have all that is here now.
 Result<LeasePeer> LeaseHandoff::find_successor(const std::string& name, int64_t max_ms) {
+  if (distant_) {
+    TRY(upload(max_ms));
+    return *distant_;
+  }
   const Positions positions = parts_.positions();
   const std::string who = name.empty() ? "" : " '" + name + "'";
   Result<LeasePeer> found = term_is_over();

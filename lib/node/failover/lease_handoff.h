@@ -36,6 +36,10 @@ class LeaseHandoff {
   // `name`: the successor, as is_called() has it; empty: any that can be. After an error this node takes writes again,
   // unless it stops or the term is over.
   Status run(const std::string& name, int64_t max_ms);
+  // The same for a node that has asked through the bucket, and gets the rest from the backup.
+  Status run_through_bucket(const LeasePeer& successor);
+  // Waits until the backup has all that is committed.
+  Status upload(int64_t max_ms);
   // For an elected primary that stops. Answers whether the lease has passed to a successor. If not, the replicas have
   // had time to get the rest, and the caller gives the lease back.
   bool run_at_stop();
@@ -51,6 +55,7 @@ class LeaseHandoff {
   RoleJobs& jobs_;
   const Calls calls_;
   const std::shared_ptr<PrimaryTerm> term_;
+  std::optional<LeasePeer> distant_;  // the successor of run_through_bucket()
 };
 
 }  // namespace litefs

@@ -15,6 +15,8 @@ constexpr int64_t kRoleTickMs = 100;
 constexpr int64_t kStepDownEarlyMs = 30;
 // A candidate that cannot take over leaves the lease to others for this long, and by chance up to twice as long.
 constexpr int64_t kFailedPauseMs = 1000;
+// With lease.promote: on-write, the writers that have waited get so long before the lease goes on.
+constexpr int64_t kTermMinMs = 500;
 
 }  // namespace
 
@@ -95,15 +97,16 @@ void RoleMachine::serve(int64_t primary_wait_ms) {
   });
 }
 
-void RoleMachine::stop() {
+void RoleMachine::stop(bool has_users) {
   const Error stops(ErrorCode::kReadOnly, "the node stops");
   const auto is_released = std::make_shared<bool>(true);
-  bool has_application_ended = true;
+  // Else the lease runs out: after the guard has ended the application, and while the backup may still get the rest.
+  bool may_release = true;
   const auto release = [&] {
     if (!state_.holds_lease() || (!parts_.elects() && role() != NodeRole::kCatchingUp)) return;
     end_term(stops);
     set_role(NodeRole::kSteppingDown);
-    if (!has_application_ended) return;  // its guard ends it before the lease runs out
+    if (!may_release) return;
     *is_released = false;
     lease_.backend().release(std::nullopt, [this, is_released](const Status&) {
       *is_released = true;
@@ -117,9 +120,14 @@ void RoleMachine::stop() {
     state_.begin_stop();
     election_.update();
     if (role() == NodeRole::kCatchingUp) release();
-    jobs_.post([this, left, &has_application_ended, term = state_.term()] {
-      has_application_ended = standby_.stop().ok();
-      left->set_value(parts_.elects() && term && handoff(term).run_at_stop());
+    // What is written to a primary's files until the next start is an ordinary commit then.
+    keeps_capturing_ = parts_.env.bucket && !has_users && parts_.followers.all().empty();
+    jobs_.post([this, left, &may_release, term = state_.term()] {
+      may_release = standby_.stop().ok();
+      const bool passed = parts_.elects() && term && !keeps_capturing_ && handoff(term).run_at_stop();
+      if (parts_.env.bucket && term && term->run([] {}))
+        may_release = handoff(term).upload(parts_.options.backup.stop_timeout_ms / 2).ok() && may_release;
+      left->set_value(passed);
     });
   });
   // The successor may need this node for its majority.
@@ -190,7 +198,7 @@ void RoleMachine::tick() {
   if (state_.keeper()) state_.keeper()->look();
   if (state_.keeper()) check_majority();
   if (role() != NodeRole::kPrimary) replica()->tick();
-  if (parts_.databases.is_due()) align_soon();
+  if (parts_.databases.is_due() && !keeps_capturing_) align_soon();
   if (parts_.elects()) check_fitness();
   // A configured primary that has lost its disk listens only briefly before it restores (backup/bootstrap/callers.h).
   if (!parts_.elects() && state_.holds_lease() && parts_.env.backup && !settings_.configured_primary.empty()) {
@@ -261,6 +269,15 @@ void RoleMachine::lease_observed(const LeaseState& state) {
   parts_.access.notify();
 }
 
+bool RoleMachine::lease_requested(const LeasePeer& by) {
+  if (role() != NodeRole::kPrimary || state_.is_handing_off() || state_.keeps_lease()) return false;
+  const auto tell = [log = parts_.env.log, by](const Status& passed) {
+    if (!passed.ok()) log.warning("the lease is not handed off").kv("to", by.hostname).error(passed.error());
+  };
+  hand_off(hex16(by.node.value), tell, by);
+  return true;
+}
+
 // ---- becoming the primary ----
 
 void RoleMachine::set_role(NodeRole role) {
@@ -303,6 +320,7 @@ void RoleMachine::announce() {
   ahead_.clear();
   trouble_.clear();
   election_.won();
+  announced_ms_ = loop_.now_ms();
   tracker_.became_primary(term->epoch());
   term->serve_replicas();
   if (term->is_over()) return;  // one of them has seen a higher epoch
@@ -367,13 +385,16 @@ void RoleMachine::give_way(const std::string& url, Epoch epoch, NodeId node) {
 
 // ---- handoff ----
 
-void RoleMachine::hand_off(const std::string& name, const LeaseDone& done) {
+void RoleMachine::hand_off(const std::string& name, const LeaseDone& done, const std::optional<LeasePeer>& distant) {
   if (state_.is_handing_off()) return done(Error(ErrorCode::kBusy, wire::Handoff::kLater));
   if (!state_.holds_lease()) return done(Error(ErrorCode::kReadOnly, "this node is not the primary"));
   if (is_called(lease_.self(), name)) return done(Error(ErrorCode::kInvalid, "'" + name + "' is this node"));
   state_.begin_handoff();
+  const int64_t wait_ms = parts_.options.lease.promotes_on_write ? announced_ms_ + kTermMinMs - loop_.now_ms() : 0;
   jobs_.post([=, this, term = state_.term()] {
-    const Status passed = handoff(term).run(name, LeaseHandoff::kMaxMs);
+    if (wait_ms > 0) parts_.access.wait(wait_ms, [&] { return term->is_over(); });
+    const Status passed =
+        distant ? handoff(term).run_through_bucket(*distant) : handoff(term).run(name, LeaseHandoff::kMaxMs);
     parts_.access.run([this] {
       state_.end_handoff();
       if (role() == NodeRole::kPrimary && !state_.is_stopping()) standby_.start();

@@ -42,8 +42,8 @@ class RoleMachine final : private LeaseListener {
   // A static primary asks its replicas whether they have more than it has. Then serve() takes that back first.
   void look_for_lost_transactions();
   void serve(int64_t primary_wait_ms);
-  // Hands off, or gives the lease back, where it is elected.
-  void stop();
+  // Hands off, or gives the lease back, where it is elected. `has_users`: as FrontEnd::has_users().
+  void stop(bool has_users);
 
   // Any thread.
   NodeRole role() const { return state_.role(); }
@@ -61,6 +61,7 @@ class RoleMachine final : private LeaseListener {
   const LeaseClient& lease() const { return lease_; }
   Election& election() { return election_; }
   PrimaryTracker& tracker() { return tracker_; }
+  RoleJobs& jobs() { return jobs_; }
 
   // Null before serve().
   ReplicaRole* replica() { return tracker_.replica(); }
@@ -72,7 +73,8 @@ class RoleMachine final : private LeaseListener {
   std::vector<LeaseMemberStatus> members();
 
   // `name`: the successor, as is_called() has it; empty: any that can be. `done` is called once, on any thread.
-  void hand_off(const std::string& name, const LeaseDone& done);
+  // `distant`: it has asked through the bucket.
+  void hand_off(const std::string& name, const LeaseDone& done, const std::optional<LeasePeer>& distant = {});
   // A static primary steps down, as `node` is the primary in a later epoch. It looks for that node at `url`.
   void give_way(const std::string& url, Epoch epoch, NodeId node);
   const Settings& settings() const { return settings_; }
@@ -88,6 +90,7 @@ class RoleMachine final : private LeaseListener {
   void lease_renewed(int64_t until_ms) override;
   void lease_lost(const Error& why) override;
   void lease_observed(const LeaseState& state) override;
+  bool lease_requested(const LeasePeer& by) override;
 
   // The transitions.
   void set_role(NodeRole role);
@@ -118,6 +121,8 @@ class RoleMachine final : private LeaseListener {
 
   std::vector<std::string> ahead_;  // replicas of a static primary that starts behind them
   std::string trouble_;
+  int64_t announced_ms_ = 0;
+  bool keeps_capturing_ = false;  // to the end of the stop
   bool must_release_ = false;  // the term is over, and the lease does not know
   bool is_promoted_ = false;   // and not only configured as the primary
   bool was_elected_ = false;   // the lease is static since this start

@@ -79,6 +79,33 @@ void RoleRequests::promote_in_turn(Done done) {
   });
 }
 
+void RoleRequests::promote_for_write(LeaseDone done) {
+  {
+    MutexLock lock(mutex_);
+    writers_.push_back(std::move(done));
+    if (writers_.size() > 1) return;
+  }
+  const auto answer_all = [this](const Result<std::string>& promoted) {
+    std::vector<LeaseDone> writers;
+    {
+      MutexLock lock(mutex_);
+      writers.swap(writers_);
+    }
+    for (const LeaseDone& writer : writers) writer(promoted.ok() ? Status() : promoted.error());
+  };
+  post(answer_all, [this]() -> Result<std::string> {
+    for (const auto until = parts_.env.runtime.now() + std::chrono::milliseconds(kAskedMaxMs);;) {
+      wait(kAskedMaxMs, [this] { return machine_.role() != NodeRole::kSteppingDown; });
+      const Status promoted = become_primary(false);
+      if (promoted.ok()) return std::string();
+      // Another node may have been quicker, or the store may have failed once.
+      if (parts_.env.runtime.now() >= until || promoted.error().code() == ErrorCode::kInvalid) return promoted.error();
+      wait(kTurnPauseMs, [this] { return machine_.role() == NodeRole::kPrimary; });
+      if (is_stopping_) return node_stops();
+    }
+  });
+}
+
 Status RoleRequests::become_primary(bool force) {
   if (machine_.role() == NodeRole::kPrimary) return {};
   if (!may_be_primary(parts_.options)) {
@@ -103,6 +130,7 @@ Status RoleRequests::ask_for_handoff(int64_t max_ms) {
   parts_.access.run([this] {
     machine_.tracker().take_refusal();
     machine_.replica()->want_handoff();
+    machine_.lease().backend().hurry();
   });
   const bool has_ended = wait(max_ms, [&] {
     refusal = machine_.tracker().take_refusal();
@@ -187,7 +215,10 @@ Status RoleRequests::win_election(bool force) {
   const LeaseOptions& lease = parts_.options.lease;
   const int64_t expiry_ms = lease.type == LeaseType::kRaft ? lease.raft.election_timeout_ms : lease.coordinator.ttl_ms;
   if (force) TRY(check_majority(kMajorityTimeouts * expiry_ms));
-  parts_.access.run([&] { machine_.election().compete_now(force); });
+  parts_.access.run([&] {
+    machine_.election().compete_now(force);
+    machine_.lease().backend().request(true);
+  });
   Status won = node_stops();
   // An attempt that is under way may not be a forced one, and the next may be outbid.
   for (int attempts = force ? 3 : 1; attempts > 0 && !won.ok(); --attempts) {
@@ -200,7 +231,10 @@ Status RoleRequests::win_election(bool force) {
     if (won.ok()) won = wait_taken_over();
     if (!is_decided) break;
   }
-  parts_.access.run([this] { machine_.election().compete_now(false); });
+  parts_.access.run([this] {
+    machine_.election().compete_now(false);
+    machine_.lease().backend().request(false);
+  });
   if (!won.ok()) TRY(check_majority(0));
   return won;
 }

@@ -21,6 +21,8 @@ class RoleRequests {
   void promote(bool force, Done done);
   // For lease.promote: other nodes that start at the same time may have their turn first.
   void promote_in_turn(Done done);
+  // For lease.promote: on-write. Calls that come meanwhile share the outcome.
+  void promote_for_write(LeaseDone done);
   void keep_lease(bool keeps) { machine_.keep_lease(keeps); }
   // On the primary. `name` as RoleMachine::hand_off() has it.
   void hand_off(const std::string& name, Done done);
@@ -52,6 +54,8 @@ class RoleRequests {
   const RoleParts parts_;
   RoleMachine& machine_;
   std::atomic<bool> is_stopping_{false};
+  Mutex mutex_;  // a leaf
+  std::vector<LeaseDone> writers_ GUARDED_BY(mutex_);
   WorkerPool thread_{parts_.env.runtime, "requests", 1};
 };
 

@@ -7,6 +7,7 @@
 // Thread rule: the loop's thread.
 #pragma once
 
+#include <algorithm>
 #include <map>
 #include <optional>
 #include <set>
@@ -34,6 +35,8 @@ class LagTracker {
   // A primary has welcomed this node. No database is expected until the primary begins it.
   void connected();
   void disconnected();
+  // Another source than the primary has given this node all that was committed by then, on the monotonic clock.
+  void had_all_at(int64_t time_ms) { had_all_ms_ = std::max(time_ms, had_all_ms_.value_or(time_ms)); }
   // This node has become the primary.
   void forget() { had_all_ms_.reset(); }
 

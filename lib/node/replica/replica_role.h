@@ -62,6 +62,12 @@ class ReplicaRole final : public ReplicaSink {
   void want_handoff();
   // This node has become the primary.
   void forget_primary();
+  // For what is taken from the bucket: as LagTracker's; applications may begin.
+  void had_all_at(int64_t time_ms) { lag_.had_all_at(time_ms); }
+  void become_ready() {
+    first_sync_.set_ready();
+    options_.ready();
+  }
   // Brings databases that exist at start to where they can be read (attach), in the background.
   void attach_all() { receiver_.attach_all(); }
   // What is here of a database is no state of the primary's any more, and it has to be asked what differs.

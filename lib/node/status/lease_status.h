@@ -1,6 +1,7 @@
 // What a node tells about its lease, as a part of its status (status.h). The JSON:
 //
-//   {"type": "static" | "raft" | "etcd" | "consul", "holder": host name or "", "durability": as the PRAGMA has it,
+//   {"type": "static" | "raft" | "etcd" | "consul" | "bucket", "holder": host name or "",
+//    "durability": as the PRAGMA has it,
 //    "members": [{"node_id", "hostname", "url", "voter", "in_sync"}], "unknown_outcomes", "fallbacks",
 //    "can_lose": a sentence, "unguarded_writers": [names of programs]}
 //

@@ -98,9 +98,13 @@ Result<std::unique_ptr<BackupSession>> BackupSession::open(FileSystem& files, co
 }
 
 Status BackupSession::refresh() {
-  TRY(run("reading the backup's list", [&](const RestoreProgress&) { return reader_->refresh(); }));
-  summary_ = reader_->summary();
-  return {};
+  return run("reading the backup's list", [&](const RestoreProgress&) -> Status {
+    Status refreshed = reader_->refresh();
+    if (refreshed.ok()) summary_ = reader_->summary();
+    const bool is_empty = refreshed.ok() ? summary_.databases.empty() : refreshed.error().code() == ErrorCode::kNotFound;
+    if (is_empty) TRY(reader_->check_no_litestream());
+    return refreshed;
+  });
 }
 
 Status BackupSession::run(const std::string& what, const std::function<Status(const RestoreProgress&)>& task) {

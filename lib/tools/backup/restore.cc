@@ -1,5 +1,9 @@
 #include "tools/backup/restore.h"
 
+#include <algorithm>
+
+#include "backup/bootstrap/restore_note.h"
+#include "base/error_cause.h"
 #include "base/text_table.h"
 #include "db/state/paths.h"
 #include "tools/backup/restore_target.h"
@@ -68,6 +72,21 @@ Result<FetchedStates> fetch_all_states(BackupSession& session, const RestorePoin
   return fetched;
 }
 
+// Null: there is none, and that is no error. Of a damaged backup nothing is known to be absent.
+Result<const BackedUpDatabase*> find_requested(const BackupSummary& summary, const RestoreRequest& request) {
+  std::vector<const BackedUpDatabase*> live;
+  for (const BackedUpDatabase& database : summary.databases) {
+    const bool is_wanted = database.size_bytes != 0 || request.point.time_ms || request.point.txid;
+    if (database.name == request.name && (is_wanted || !request.may_be_absent)) return &database;
+    if (database.size_bytes != 0) live.push_back(&database);
+  }
+  if (request.takes_only_one && live.size() == 1) return live[0];
+  if (!summary.damage.empty()) return Error(ErrorCode::kCorrupt, summary.damage);
+  if (request.may_be_absent && (live.empty() || !request.takes_only_one)) return nullptr;
+  return Error(ErrorCode::kNotFound, "the backup has no database " + printable(request.name) +
+                                         (live.empty() ? "" : "; 'litefs backup list' shows those that it has"));
+}
+
 }  // namespace
 
 Result<FetchedStates> fetch_states(BackupSession& session, const RestoreRequest& request, const TakeRestored& take) {
@@ -79,16 +98,26 @@ Result<FetchedStates> fetch_states(BackupSession& session, const RestoreRequest&
   return fetched;
 }
 
-Result<RestoreReport> restore_to_files(FileSystem& files, const RestoreRequest& request, const std::string& path,
+Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request, const std::string& path,
                                        CommandContext& context) {
   const bool is_of_all = request.name.empty();
   const std::string directory = is_of_all ? path : directory_of(path);
+  if (request.is_for_node) TRY(files.make_directories(directory));
   const std::unique_ptr<RestoreTarget> target =
       TRY(RestoreTarget::open({.directory = directory, .makes_directory = is_of_all, .replaces = request.force}));
   const auto file_of = [&](const std::string& name) { return is_of_all ? name : path.substr(path.rfind('/') + 1); };
   if (!is_of_all) TRY(target->check(file_of(request.name)));
-  const std::unique_ptr<BackupSession> session =
-      TRY(BackupSession::open(files, request.backup, target->private_dir(), context));
+  Result<std::unique_ptr<BackupSession>> opened =
+      BackupSession::open(files, request.backup, target->private_dir(), context);
+  if (request.may_be_absent && !opened.ok() && opened.error().cause() == ErrorCause::kNoBackup) return RestoreReport();
+  const std::unique_ptr<BackupSession> session = TRY(std::move(opened));
+  std::optional<Position> newest;
+  if (request.is_for_node) {
+    const BackedUpDatabase* const database = TRY(find_requested(session->summary(), request));
+    if (!database) return RestoreReport();
+    request.name = database->name;
+    if (!database->spans.empty()) newest = database->spans.back().last;
+  }
   const auto take = [&](size_t number, PastDatabase& state, RestoredDatabase& entry,
                         const RestoreProgress& progress) -> Status {
     entry.file = target->path_of(file_of(entry.name));
@@ -106,6 +135,8 @@ Result<RestoreReport> restore_to_files(FileSystem& files, const RestoreRequest& 
       report.failed.push_back({staged[i].name, placed.error().message()});
     }
   }
+  if (newest && !report.restored.empty())
+    TRY((RestoreNote{*newest, report.restored[0].state.position != *newest}.write(files, path)));
   if (const Status synced = target->finish(); !synced.ok()) report.error = synced.error().message();
   return std::move(report);
 }

@@ -18,10 +18,14 @@ struct RestoreRequest {
   std::string name{};  // empty: all databases
   RestorePoint point{};
   bool force = false;
+  // For one database to a file.
+  bool takes_only_one = false;  // if the backup has only one, whatever its name
+  bool may_be_absent = false;   // if the backup has none such, the report is empty
+  bool is_for_node = false;     // the directory is made, and a node can go on from the file (restore_note.h)
 };
 
 // `path` is absolute: the file for one database, or the directory for all.
-Result<RestoreReport> restore_to_files(FileSystem& files, const RestoreRequest& request, const std::string& path,
+Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request, const std::string& path,
                                        CommandContext& context);
 
 // Opens the requested state of each database, and gives it to `take` on another thread. `number` is another one for

@@ -1,7 +1,10 @@
 #include "tools/cli/cli_call.h"
 
+#include <cstdlib>
+
 #include "base/json_writer.h"
 #include "config/values.h"
+#include "preload/protocol.h"
 #include "tools/client/terminal.h"
 #include "tools/daemon/cli_config.h"
 #include "web/answers.h"
@@ -128,6 +131,9 @@ Result<NodeClient> CliCall::find_node() {
   }
   const Result<LoadedConfig> config = load_config({.path = value("config"), .ignores_security_errors = true});
   if (config.ok()) return NodeClient(absolute_path(config.value().options.data_dir), config.value().options.listen);
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): the main thread alone changes the environment
+  if (const char* given = std::getenv(kDataDirVariable); given && *given == '/' && lacks_configuration(config.error()))
+    return NodeClient(given);
   if (takes_url_ && lacks_configuration(config.error())) return NodeClient::guessed(config.error().message());
   return config.error();
 }

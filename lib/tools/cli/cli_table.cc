@@ -110,9 +110,36 @@ Databases are switched to WAL mode. Commits wait for replicas in programs that '
           .run = serve_command};
 }
 
+CliCommand replicate_entry() {
+  return {.name = "replicate",
+          .summary = "back a database up where it is, and run its application",
+          .forms = {"DB_PATH URL [-- COMMAND [ARG...]]", "[-- COMMAND [ARG...]]"},
+          .about = R"(Restores the database DB_PATH from the store at URL if the file is missing, runs COMMAND, backs up
+each commit, and uploads the rest at the end. It needs no configuration, and opens no port. During a deploy the old
+and the new container pass a lease in the store between them.
+
+Without DB_PATH and URL it is 'litefs serve', which also reads litestream.yml.)",
+          .terms = {{"DB_PATH", "a SQLite file, or a pattern in quotes: '/data/*.db'"},
+                    {"URL", "s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, abs://ACCOUNT@CONTAINER/PREFIX or file:///PATH"},
+                    {"COMMAND ...", "the application; litefs ends with its exit code"},
+                    {"-exec COMMAND", "the same, as one word"},
+                    {"-data DIR", "for the node's own files (.NAME-litefs, beside the database)"},
+                    kEndpointFlag,
+                    kRegionFlag,
+                    {"-addr ADDRESS", "serve metrics, health checks and the status there"},
+                    kConfigFlag,
+                    {"-no-expand-env", "as in 'litefs mount'"},
+                    {"-restore-if-db-not-exists", "has no effect: a missing database is always restored"},
+                    {"-debug", "as in 'litefs mount'"}},
+          .notes = R"(For example:
+
+  litefs replicate /data/app.db s3://bucket/app -- my-app)",
+          .run = replicate_command};
+}
+
 CliCommand config_entry() {
   return {.name = "config",
-          .summary = "check a configuration, or convert one of LiteFS",
+          .summary = "check a configuration, or convert one of LiteFS or Litestream",
           .forms = {"check [FILE]", "convert [FILE]"},
           .about = R"(Reads a configuration and names all that is wrong or doubtful in it, each with its line.
 Ends with 1 where no node would start with it. No node needs to run, and the file is never changed.)",
@@ -120,7 +147,7 @@ Ends with 1 where no node would start with it. No node needs to run, and the fil
                      "read it as 'litefs mount' would, with the variables of this environment, and check the data "
                      "directory, the mount point and this machine as a start does"},
                     {"convert FILE",
-                     "print a file of any version of LiteFS as one for this program, and on standard error what has "
+                     "print a file of LiteFS or Litestream as one for this program, and on standard error what has "
                      "changed or cannot work; variables stay, and need not be set"},
                     kConfigFlag,
                     {"-no-expand-env", "for check: as in 'litefs mount'"},
@@ -337,17 +364,25 @@ CliCommand restore_entry() {
   return {
       .name = "restore",
       .summary = "restore a database from the backup, as of any moment",
-      .forms = {"NAME FILE", "-all DIR", "-into-cluster NAME", "-into-cluster -all"},
+      .forms = {"NAME FILE", "-all DIR", "-into-cluster NAME", "-into-cluster -all", "DB_PATH", "-o FILE URL"},
       .about = R"(Writes the database NAME, as it was at a time or after a transaction, to FILE, a plain SQLite file.
 Without -time and -txid it is the newest state. The result is proved by its checksum.
 
-With -from it needs no configuration and no node, and takes credentials as AWS's tools do.)",
+With -from it needs no configuration and no node, and takes credentials as AWS's tools do. With one word it is
+Litestream's command: for a database of the configuration by its path, or for the one at a URL.)",
       .terms = {{"-time TIME", "'2026-12-26 14:03' in the local time zone, 2026-12-26T14:03:05Z, or '10m ago'"},
                 {"-txid TXID", "TXID or TXID/CHECKSUM, in hex, as other commands print them"},
                 {"-all", "every database that existed at that moment, into the directory DIR"},
                 {"-into-cluster",
                  "make the state the content of the primary's database, as one new transaction, and print the "
                  "command that undoes it"},
+                {"-o FILE", "with one word: where to write the database (DB_PATH)"},
+                {"-if-replica-exists", "with one word: end with 0 if the backup does not have the database"},
+                {"-if-db-not-exists", "with one word: end with 0 if the file exists"},
+                {"-timestamp TIME", "as -time"},
+                {"-parallelism N", "has no effect"},
+                {"-v", "has no effect"},
+                {"-no-expand-env", "as in 'litefs mount'"},
                 {"--force", "replace files that exist; with -into-cluster, go on although it cannot be undone"},
                 kFromFlag,
                 kEndpointFlag,
@@ -392,6 +427,15 @@ and need no node. 'sync' and 'status' ask the primary.)",
                 kUrlFlag,
                 kJsonFlag},
       .run = backup_command};
+}
+
+CliCommand snapshots_entry() {
+  return {.name = "snapshots",
+          .summary = "list the backup, as Litestream's command is written",
+          .forms = {"DB_PATH", "URL"},
+          .about = R"(Does what 'litefs backup list' does: for a database of the configuration, or for the store at URL.)",
+          .terms = {kConfigFlag, {"-no-expand-env", "as in 'litefs mount'"}, kJsonFlag},
+          .run = snapshots_command};
 }
 
 CliCommand verify_entry() {
@@ -617,9 +661,9 @@ std::string CliCommand::suggest_verb(const std::string& word) const {
 
 std::vector<CliCommand> cli_commands() {
   std::vector<CliCommand> commands = {
-      init_entry(),     mount_entry(),    serve_entry(),   status_entry(),     run_entry(),     list_entry(),
+      init_entry(),     mount_entry(),    serve_entry(), replicate_entry(), status_entry(),     run_entry(),     list_entry(),
       position_entry(), wait_entry(), sync_entry(), events_entry(),  log_entry(),        doctor_entry(),  verify_entry(),
-      lost_entry(),     import_entry(),   export_entry(),  restore_entry(),    backup_entry(),  delete_entry(),
+      lost_entry(),     import_entry(),   export_entry(),  restore_entry(),    backup_entry(), snapshots_entry(), delete_entry(),
       deleted_entry(),  undelete_entry(), migrate_entry(), promote_entry(),    handoff_entry(), cluster_entry(),
       secret_entry(),   token_entry(),    config_entry(),  completion_entry(), version_entry(), help_entry()};
   for (CliCommand& command : commands) {

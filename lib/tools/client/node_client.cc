@@ -118,6 +118,7 @@ Result<std::optional<HostPort>> NodeClient::find_address() {
     return std::optional<HostPort>();
   const Result<HostPort> listen = parse_address(node["addr"].text());
   login_sources_.reset();
+  if (node["addr"].text().empty()) return std::optional<HostPort>();  // http.addr: none
   if (!listen.ok()) return Error(ErrorCode::kUnavailable, "the node does not listen on a port yet");
   return std::optional(reachable_here(listen.value()));
 }

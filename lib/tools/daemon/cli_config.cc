@@ -7,6 +7,7 @@
 #include <filesystem>
 
 #include "config/backup_keys.h"
+#include "config/litestream/litestream_config.h"
 #include "config/security_keys.h"
 #include "config/yaml_tree.h"
 #include "env/file.h"
@@ -38,6 +39,7 @@ OptionsContext process_context(const ConfigSource& source) {
     context.variable = [withdrawn](const std::string& name) -> std::optional<std::string> {
       if (withdrawn.contains(name)) return withdrawn.at(name);
       const char* value = std::getenv(name.c_str());
+      if (!value && name == "PID") return std::to_string(getpid());  // as in Litestream
       if (!value) return std::nullopt;
       return value;
     };
@@ -61,6 +63,7 @@ struct ConfigText {
 };
 
 Result<ConfigText> read_config_text(const ConfigSource& source) {
+  if (!source.text.empty()) return ConfigText{"the command line", source.text};
   std::unique_ptr<FileSystem> files = posix_file_system();
   const std::string path = TRY(choose_path(*files, source.path));
   const Bytes bytes = TRY(files->read_all(path, kYamlBytesMax));
@@ -102,6 +105,8 @@ std::vector<std::string> config_search_paths() {
   std::string home = home_directory();
   if (!home.empty()) paths.push_back(home + "/litefs.yml");
   paths.push_back("/etc/litefs.yml");
+  const char* const named = std::getenv("LITESTREAM_CONFIG");
+  paths.emplace_back(named && *named != '\0' ? named : "/etc/litestream.yml");
   return paths;
 }
 
@@ -115,13 +120,20 @@ std::string absolute_path(const std::string& path) {
 
 Result<ConfigReport> examine_config(const ConfigSource& source) {
   const ConfigText file = TRY(read_config_text(source));
-  ConfigReport report = check_options(file.text, file.path, process_context(source));
+  const OptionsContext context = process_context(source);
+  ConfigReport report = is_litestream_config(file.text)
+                            ? check_litestream_config(file.text, file.path, context, source.own_keys)
+                            : check_options(file.text, file.path, context);
+  if (!source.text.empty()) {
+    for (ConfigFinding& finding : report.findings) finding.line = 0;
+  }
   if (source.ignores_security_errors) {
     std::erase_if(report.findings, [](const ConfigFinding& finding) {
       return finding.key.starts_with("security.") || finding.key.starts_with("backup.");
     });
   }
-  if (source.serves) adapt_to_plain_files(report);
+  const ServeOptions& serve = report.options.program.serve;
+  if (source.serves || !serve.dir.empty() || !serve.choice.takes_all()) adapt_to_plain_files(report);
   if (report.status().ok() && !source.ignores_security_errors) check_backup_is_apart(report);
   if (!report.status().ok() || report.options.fuse_dir.empty()) return report;
   std::string data = resolved(report.options.data_dir), mount = resolved(report.options.fuse_dir);
@@ -140,6 +152,7 @@ Result<LoadedConfig> load_config(const ConfigSource& source) {
 
 Result<ConvertedConfig> convert_config(const ConfigSource& source) {
   const ConfigText file = TRY(read_config_text(source));
+  if (is_litestream_config(file.text)) return convert_litestream_config(file.text, file.path, process_context(source));
   return convert_config(file.text, file.path, process_context(source));
 }
 

@@ -19,6 +19,9 @@ struct ConfigSource {
   // For a command that only talks to the node. It needs no secret, and under `exec` it has none.
   bool ignores_security_errors = false;
   std::map<std::string, std::string> withdrawn_variables{};  // that count as if they were still in the environment
+  // In place of a file: a configuration that the command line stands for, in Litestream's form, and keys of ours.
+  std::string text{};
+  std::map<std::string, std::string> own_keys{};
 };
 
 struct LoadedConfig {
@@ -26,7 +29,7 @@ struct LoadedConfig {
   Options options;
 };
 
-// litefs.yml in the working directory, in the home directory, in /etc; as LiteFS.
+// litefs.yml in the working directory, in the home directory, in /etc, as LiteFS has it. Then Litestream's file.
 std::vector<std::string> config_search_paths();
 
 // An error: there is no file to be read.

@@ -361,11 +361,13 @@ Result<std::unique_ptr<ChildProcess>> ChildProcess::start(const std::vector<std:
   std::vector<char*> pointers;
   for (const std::string& word : argv) pointers.push_back(const_cast<char*>(word.c_str()));
   pointers.push_back(nullptr);
-  std::string preload = "LD_PRELOAD=" + settings.preload;
   std::vector<char*> envp;
-  if (!settings.preload.empty()) envp.push_back(preload.data());
+  for (const std::string& variable : settings.variables) envp.push_back(const_cast<char*>(variable.c_str()));
   for (char** entry = environ; *entry; ++entry) {
-    if (settings.preload.empty() || !std::string_view(*entry).starts_with("LD_PRELOAD=")) envp.push_back(*entry);
+    const auto replaces = [&](const std::string& variable) {
+      return std::string_view(*entry).starts_with(variable.substr(0, variable.find('=') + 1));
+    };
+    if (std::none_of(settings.variables.begin(), settings.variables.end(), replaces)) envp.push_back(*entry);
   }
   envp.push_back(nullptr);
   int report[2];

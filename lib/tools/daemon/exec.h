@@ -30,7 +30,7 @@ bool names_program(const std::string& word);
 
 struct ChildSettings {
   std::optional<rlimit> descriptors{};  // its limit of open files, where that is not to be ours
-  std::string preload{};                // its LD_PRELOAD, likewise
+  std::vector<std::string> variables{};  // "NAME=VALUE", in place of ours
   bool is_guarded = false;              // see ProcessGroup::create()
 };
 

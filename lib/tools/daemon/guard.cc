@@ -127,7 +127,7 @@ class Guard {
     supervision.child.is_guarded = true;
     supervision.crash_loop = [this](std::chrono::milliseconds) { say(std::string(kStandbyFailing)); };
     const Result<int> code = [&]() -> Result<int> {
-      if (wants_preload(settings_.data_dir)) supervision.child.preload = TRY(preload_list(settings_.data_dir));
+      if (wants_preload(settings_.data_dir)) supervision.child.variables = TRY(preload_variables(settings_.data_dir));
       return supervise(supervision, signals_, log_);
     }();
     if (!code.ok()) log_.error("the application cannot be started").error(code.error());

@@ -1,4 +1,5 @@
 tools_sources += files(
+  'chosen_directory.cc',
   'cli_config.cc',
   'cli_log.cc',
   'daemon.cc',

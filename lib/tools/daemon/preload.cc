@@ -20,26 +20,6 @@ constexpr char kPreloadBytes[] =
 #include <litefs-preload.so.h>
     ;
 
-}  // namespace
-
-Status install_preload(const std::string& data_dir) {
-  const std::string path = data_dir + "/" + kPreloadName, next = path + ".new";
-  const std::string_view wanted(kPreloadBytes, sizeof kPreloadBytes - 1);
-  std::ifstream present(path, std::ios::binary);
-  if (std::string(std::istreambuf_iterator<char>(present), {}) == wanted) return {};
-  const std::unique_ptr<FileSystem> files = posix_file_system();
-  TRY(files->remove_if_there(next));
-  const std::unique_ptr<File> file = TRY(files->open(next, OpenMode::kCreateNew));
-  TRY(file->write_at(0, as_bytes(wanted)));
-  if (fchmod(file->fd(), 0755) != 0) return errno_error(errno, "change the mode of " + next);
-  TRY(file->sync());
-  return files->rename(next, path);
-}
-
-bool wants_preload(const std::string& data_dir) {
-  return access((data_dir + "/db/" + kCommitSocketName).c_str(), F_OK) == 0;
-}
-
 Result<std::string> preload_list(const std::string& data_dir) {
   const char* const given = std::getenv("LD_PRELOAD");  // NOLINT(concurrency-mt-unsafe): no thread changes it
   const std::string others = given ? given : "", path = data_dir + "/" + kPreloadName;
@@ -59,6 +39,35 @@ Result<std::string> preload_list(const std::string& data_dir) {
   if ((volume.f_flag & ST_NOEXEC) != 0) return cannot("data.dir is mounted with noexec" + advice);
   if (path.find_first_of(" :$") != std::string::npos) return cannot("data.dir has a space, ':' or '$'" + advice);
   return others.empty() ? path : others + ":" + path;
+}
+
+}  // namespace
+
+Status install_preload(const std::string& data_dir) {
+  const std::string path = data_dir + "/" + kPreloadName, next = path + ".new";
+  const std::string_view wanted(kPreloadBytes, sizeof kPreloadBytes - 1);
+  std::ifstream present(path, std::ios::binary);
+  if (std::string(std::istreambuf_iterator<char>(present), {}) == wanted) return {};
+  const std::unique_ptr<FileSystem> files = posix_file_system();
+  TRY(files->remove_if_there(next));
+  const std::unique_ptr<File> file = TRY(files->open(next, OpenMode::kCreateNew));
+  TRY(file->write_at(0, as_bytes(wanted)));
+  if (fchmod(file->fd(), 0755) != 0) return errno_error(errno, "change the mode of " + next);
+  TRY(file->sync());
+  return files->rename(next, path);
+}
+
+bool wants_preload(const std::string& data_dir) {
+  const auto has_socket = [](const std::string& path) { return access((path + kCommitSocketName).c_str(), F_OK) == 0; };
+  return has_socket(data_dir + "/db/") || has_socket(data_dir + "/");
+}
+
+Result<std::vector<std::string>> preload_variables(const std::string& data_dir) {
+  std::vector<std::string> variables{"LD_PRELOAD=" + TRY(preload_list(data_dir))};
+  struct stat databases {};
+  if (lstat((data_dir + "/db").c_str(), &databases) == 0 && S_ISLNK(databases.st_mode))
+    variables.push_back(kDataDirVariable + ("=" + data_dir));
+  return variables;
 }
 
 }  // namespace litefs

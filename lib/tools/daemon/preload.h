@@ -3,6 +3,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "base/result.h"
 
@@ -12,8 +13,8 @@ namespace litefs {
 Status install_preload(const std::string& data_dir);
 // Whether the node of this data directory has said that its applications need the library.
 bool wants_preload(const std::string& data_dir);
-// A value for LD_PRELOAD: what this process has, and the library in the data directory. An error says why programs
-// could not load that.
-Result<std::string> preload_list(const std::string& data_dir);
+// "NAME=VALUE" for each variable that they need for it. LD_PRELOAD keeps what this process has. An error says why
+// programs could not load the library.
+Result<std::vector<std::string>> preload_variables(const std::string& data_dir);
 
 }  // namespace litefs

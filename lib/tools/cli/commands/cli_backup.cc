@@ -7,6 +7,7 @@
 #include "base/text_table.h"
 #include "base/time_text.h"
 #include "config/backup_keys.h"
+#include "config/litestream/litestream_config.h"
 #include "config/values.h"
 #include "db/state/paths.h"
 #include "tools/backup/backup_list.h"
@@ -40,7 +41,8 @@ std::string repeated_flags(const CliCall& call, const FlagNames& flags) {
 bool names_a_node(const CliCall& call) { return call.has("url") || call.has("data"); }
 
 Result<LoadedConfig> config_of_call(const CliCall& call) {
-  return load_config({.path = call.value("config"), .ignores_security_errors = true});
+  return load_config(
+      {.path = call.value("config"), .expand_variables = !call.has("no-expand-env"), .ignores_security_errors = true});
 }
 
 Status take_store_flag(CliCall& call, const std::string& flag, Result<std::string> (*parse)(const std::string&),
@@ -74,8 +76,7 @@ Result<BackupOptions> configured_store(CliCall& call) {
   return Error(ErrorCode::kNotFound, config.value().path + " has no backup.url; -from URL names a store");
 }
 
-Result<BackupOptions> chosen_store(CliCall& call) {
-  BackupOptions backup = TRY(configured_store(call));
+Result<BackupOptions> with_store_flags(CliCall& call, BackupOptions backup) {
   TRY(take_store_flag(call, "from", parse_backup_url, &backup.url));
   TRY(take_store_flag(call, "endpoint", parse_s3_endpoint, &backup.s3.endpoint));
   TRY(take_store_flag(call, "region", parse_s3_region, &backup.s3.region));
@@ -90,6 +91,31 @@ Result<BackupOptions> chosen_store(CliCall& call) {
   }
   TRY(take_backup_key_variable({}, backup));
   return backup;
+}
+
+Result<BackupOptions> chosen_store(CliCall& call) { return with_store_flags(call, TRY(configured_store(call))); }
+
+// What Litestream's commands name by their one word.
+struct NamedBackup {
+  BackupOptions backup;
+  std::string name{};  // these two are empty for a URL
+  std::string path{};
+};
+
+Result<NamedBackup> backup_named_by(CliCall& call, const std::string& word) {
+  if (word.find("://") != std::string::npos) {
+    const ConfigSource source{.path = "", .text = litestream_config_of("/none/none.db", word)};
+    return NamedBackup{TRY(with_store_flags(call, TRY(load_config(source)).options.backup))};
+  }
+  const LoadedConfig config =
+      TRY(load_config({.path = call.value("config"), .expand_variables = !call.has("no-expand-env"), .serves = true}));
+  const Options& options = config.options;
+  const std::string path = absolute_path(word), &chosen = options.program.serve.dir;
+  const std::string root = chosen.empty() ? options.data_dir + "/db/" : chosen == "/" ? chosen : chosen + "/";
+  if (!options.backup.is_on()) return Error(ErrorCode::kNotFound, config.path + " has no backup.url");
+  if (!path.starts_with(root) || !options.program.serve.choice.takes(path.substr(root.size())))
+    return Error(ErrorCode::kNotFound, path + " is no database of " + config.path);
+  return NamedBackup{TRY(with_store_flags(call, options.backup)), path.substr(root.size()), path};
 }
 
 // Runs work that is to end in order at a signal. Unlike CliCall::work(), it looks for no node.
@@ -110,7 +136,7 @@ Result<Value> until_signal(CliCall& call, NodeClient node,
 Status check_restore_words(CliCall& call) {
   const bool is_of_all = call.has("all");
   const bool is_into_cluster = call.has("into-cluster");
-  TRY(call.exclude({"time", "txid"}));
+  TRY(refuse_flags(call, {"o", "if-replica-exists", "if-db-not-exists"}, "goes with one word: DB_PATH or URL"));
   if (is_of_all) TRY(refuse_flags(call, {"txid"}, "is of one database; -all takes -time"));
   if (!is_into_cluster) TRY(refuse_flags(call, {"wait"}, "is for -into-cluster"));
   if (call.words().size() == (is_of_all ? 0u : 1u) + (is_into_cluster ? 0u : 1u)) {
@@ -126,13 +152,15 @@ Status check_restore_words(CliCall& call) {
                                     : "restore takes a database's name and a file");
 }
 
+std::string time_text(const CliCall& call) { return call.value(call.has("time") ? "time" : "timestamp"); }
+
 Result<std::optional<ParsedTime>> chosen_time(CliCall& call) {
-  if (!call.has("time")) return std::optional<ParsedTime>();
+  if (time_text(call).empty()) return std::optional<ParsedTime>();
   const int64_t now_ms = system_clock()->wall_ms();
-  const Result<ParsedTime> time = parse_time(call.value("time"), now_ms);
+  const Result<ParsedTime> time = parse_time(time_text(call), now_ms);
   if (!time.ok()) return call.wrong_value("-time: " + time.error().message());
   if (time.value().wall_ms <= now_ms) return std::optional(time.value());
-  return Error(ErrorCode::kInvalid, taken_time_text(call.value("time"), time.value()) +
+  return Error(ErrorCode::kInvalid, taken_time_text(time_text(call), time.value()) +
                                         ", which is in the future: it is " + rfc3339_text(now_ms) +
                                         " now. Without -time you get the newest state");
 }
@@ -149,10 +177,24 @@ Result<RestorePoint> chosen_transaction(CliCall& call) {
   return point;
 }
 
-Result<RestoreReport> run_restore(CliCall& call, const RestoreRequest& request) {
+// Answers the file to write.
+Result<std::string> take_one_word(CliCall& call, RestoreRequest& request) {
+  TRY(refuse_flags(call, {"from", "wait", "data", "url"}, "does not go with one word"));
+  const NamedBackup named = TRY(backup_named_by(call, call.words()[0]));
+  if (named.path.empty() && !call.has("o")) return call.wrong("a URL needs -o FILE");
+  const std::string file = call.has("o") ? absolute_path(call.value("o")) : named.path;
+  request.backup = named.backup;
+  request.name = named.name.empty() ? file.substr(file.rfind('/') + 1) : named.name;
+  request.takes_only_one = named.name.empty();
+  request.may_be_absent = call.has("if-replica-exists");
+  request.is_for_node = true;
+  return file;
+}
+
+Result<RestoreReport> run_restore(CliCall& call, const RestoreRequest& request, const std::string& file) {
   if (!call.has("into-cluster")) {
     return until_signal<RestoreReport>(call, NodeClient(""), [&](FileSystem& files, CommandContext& context) {
-      return restore_to_files(files, request, absolute_path(call.words().back()), context);
+      return restore_to_files(files, request, file, context);
     });
   }
   const ClusterRestoreRequest into{
@@ -167,9 +209,7 @@ Result<RestoreReport> run_restore(CliCall& call, const RestoreRequest& request) 
 
 // ---- backup ----
 
-Result<int> list_backup(CliCall& call, const std::string& pattern) {
-  TRY(refuse_flags(call, {"txid", "timeout", "full"}, "is not for 'backup list'"));
-  const BackupOptions backup = TRY(chosen_store(call));
+Result<int> list_backup(CliCall& call, const BackupOptions& backup, const std::string& pattern) {
   const auto read = [&](FileSystem& files, CommandContext& context) -> Result<BackupSummary> {
     TemporaryDirectory scratch;
     return TRY(BackupSession::open(files, backup, TRY(scratch.make("backup")), context))->summary();
@@ -239,20 +279,42 @@ Result<int> show_backup_status(CliCall& call) {
 }  // namespace
 
 Result<int> restore_command(CliCall& call) {
-  TRY(check_restore_words(call));
+  TRY(call.exclude({"time", "timestamp", "txid"}));
+  // A database's name alone is the other form, with its file forgotten.
+  const bool has_one_word = call.words().size() == 1 && !call.has("all") && !call.has("into-cluster") &&
+                            (call.words()[0].find('/') != std::string::npos || call.has("o") ||
+                             call.has("if-replica-exists") || call.has("if-db-not-exists") ||
+                             (!call.has("from") && backup_named_by(call, call.words()[0]).ok()));
+  if (!has_one_word) TRY(check_restore_words(call));
   RestoreRequest request{.name = call.has("all") ? "" : call.words()[0], .force = call.has("force")};
   request.point = TRY(chosen_transaction(call));
   const std::optional<ParsedTime> time = TRY(chosen_time(call));
-  request.backup = TRY(chosen_store(call));
+  if (!has_one_word) request.backup = TRY(chosen_store(call));
+  const std::string file = has_one_word ? TRY(take_one_word(call, request))
+                           : call.has("into-cluster") ? "" : absolute_path(call.words().back());
+  if (call.has("if-db-not-exists") && TRY(posix_file_system()->exists(file))) {
+    call.show_done(call.out(), file + " exists, so nothing is restored");
+    return 0;
+  }
   if (time) {
     request.point.time_ms = time->wall_ms;
     // Before the work, so that whoever meant another zone can interrupt it.
-    if (!call.has("json")) call.out() << taken_time_text(call.value("time"), *time) << std::endl;
+    if (!call.has("json")) call.out() << taken_time_text(time_text(call), *time) << std::endl;
   }
-  const RestoreReport report = TRY(run_restore(call, request));
+  const RestoreReport report = TRY(run_restore(call, request, file));
+  if (report.is_ok() && report.restored.empty() && request.may_be_absent) {
+    call.show_done(call.out(), "the backup has no " + printable(request.name) + ", so nothing is restored");
+    return 0;
+  }
   call.out() << (call.has("json") ? report.json(time) : report.text(call.has("all"))) << std::flush;
   call.err() << report.remarks() << std::flush;
   return report.is_ok() ? 0 : kExitFailure;
+}
+
+Result<int> snapshots_command(CliCall& call) {
+  if (call.words().size() != 1) return call.wrong("snapshots takes a database's path or a URL");
+  const NamedBackup named = TRY(backup_named_by(call, call.words()[0]));
+  return list_backup(call, named.backup, named.name);
 }
 
 Result<int> backup_command(CliCall& call) {
@@ -265,7 +327,10 @@ Result<int> backup_command(CliCall& call) {
   }
   if (verb == "status") return show_backup_status(call);
   const std::string name = words.size() == 2 ? words[1] : "";
-  if (verb == "list") return list_backup(call, name);
+  if (verb == "list") {
+    TRY(refuse_flags(call, {"txid", "timeout", "full"}, "is not for 'backup list'"));
+    return list_backup(call, TRY(chosen_store(call)), name);
+  }
   if (words.size() == 2) TRY(check_database_name(name));
   return verb == "verify" ? verify_the_backup(call, name) : sync_the_backup(call, name);
 }

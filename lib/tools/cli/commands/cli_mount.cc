@@ -1,5 +1,6 @@
 #include "tools/cli/commands/cli_mount.h"
 
+#include "config/litestream/litestream_config.h"
 #include "config/values.h"
 #include "tools/daemon/exec.h"
 #include "tools/daemon/running_config.h"
@@ -11,7 +12,13 @@ namespace {
 // LiteFS joins the words behind "--" and splits them anew, so its users may give a whole command line as one word.
 // Only the first word is split here: arguments keep their spaces, and so does the name of a program that exists.
 Result<std::vector<std::string>> application_words(CliCall& call) {
-  const std::vector<std::string>& given = call.words();
+  const std::vector<std::string> given(call.words().end() - static_cast<ptrdiff_t>(call.words_behind_dashes()),
+                                       call.words().end());
+  if (call.has("exec")) {
+    if (!given.empty()) return call.wrong("-exec and a command behind '--' exclude each other");
+    const Result<std::vector<std::string>> words = split_words(call.value("exec"));
+    return words.ok() ? words : call.wrong_value("-exec: " + words.error().message());
+  }
   if (given.empty() || given[0].find_first_of(" \t\n") == std::string::npos || names_program(given[0])) return given;
   const Result<std::vector<std::string>> split = split_words(given[0]);
   if (!split.ok()) return call.wrong("the command after '--': " + split.error().message());
@@ -21,7 +28,33 @@ Result<std::vector<std::string>> application_words(CliCall& call) {
   return words;
 }
 
-Result<int> run_node(CliCall& call, bool serves) {
+ConfigSource source_of(const CliCall& call, bool serves) {
+  return {.path = call.value("config"),
+          .expand_variables = !call.has("no-expand-env"),
+          .needs_mount = true,
+          .serves = serves};
+}
+
+Result<ConfigSource> source_of_replicate(CliCall& call) {
+  const std::map<std::string, std::string> keys = {
+      {"data", "data.dir"}, {"endpoint", "backup.endpoint"}, {"region", "backup.region"}, {"addr", "http.addr"}};
+  const size_t count = call.words().size() - call.words_behind_dashes();
+  if (count != 0 && count != 2) return call.wrong("replicate takes a database's path and one URL, or neither");
+  if (count == 2 && call.has("config")) return call.wrong("-config and a database's path exclude each other");
+  ConfigSource source = source_of(call, true);
+  for (const auto& [flag, key] : keys) {
+    if (call.has(flag) && count == 0) return call.wrong("-" + flag + " goes with a database's path and a URL");
+    if (call.has(flag)) source.own_keys[key] = call.value(flag);
+  }
+  if (count == 0) return source;
+  source.expand_variables = true;  // the text has none, but LITEFS_BACKUP_KEY counts
+  source.own_keys["serve.databases"] = has_wildcard(call.words()[0]) ? call.words()[0] : literal_pattern(call.words()[0]);
+  source.text = litestream_config_of(call.words()[0], call.words()[1]);
+  return source;
+}
+
+Result<int> run_node(CliCall& call, const ConfigSource& source) {
+  const bool serves = source.serves;
   if (!serves && !call.mount().exists()) {
     return Error(ErrorCode::kUnsupported, std::string(kNoMount) + "; 'litefs serve' needs none");
   }
@@ -32,11 +65,9 @@ Result<int> run_node(CliCall& call, bool serves) {
                          .tracing = call.has("tracing")};
   // Before any thread, as threads inherit the mask.
   std::unique_ptr<Signals> signals = TRY(Signals::create());
-  const ConfigSource source{.path = call.value("config"),
-                            .expand_variables = !call.has("no-expand-env"),
-                            .needs_mount = true,
-                            .serves = serves};
   const std::unique_ptr<RunningConfig> config = TRY(RunningConfig::load(source, flags));
+  if (!serves && config->options().program.serve.is_on)
+    return Error(ErrorCode::kInvalid, "this configuration chooses plain files, so it is for 'litefs serve'");
   const Result<int> code =
       serves ? run_daemon(*config, *signals, serve_front_end()) : call.mount().run(*config, *signals);
   if (code.ok() || config->options().program.exit_on_error) return code;
@@ -50,13 +81,19 @@ Result<int> run_node(CliCall& call, bool serves) {
 }  // namespace
 
 Result<int> mount_command(CliCall& call) {
-  Result<int> code = run_node(call, false);
+  Result<int> code = run_node(call, source_of(call, false));
   if (!code.ok()) return code.error().with_context("cannot start");
   return code;
 }
 
 Result<int> serve_command(CliCall& call) {
-  Result<int> code = run_node(call, true);
+  Result<int> code = run_node(call, source_of(call, true));
+  if (!code.ok()) return code.error().with_context("cannot start");
+  return code;
+}
+
+Result<int> replicate_command(CliCall& call) {
+  Result<int> code = run_node(call, TRY(source_of_replicate(call)));
   if (!code.ok()) return code.error().with_context("cannot start");
   return code;
 }

@@ -8,5 +8,6 @@ namespace litefs {
 
 Result<int> mount_command(CliCall& call);
 Result<int> serve_command(CliCall& call);
+Result<int> replicate_command(CliCall& call);
 
 }  // namespace litefs

@@ -54,7 +54,11 @@ Status set_preload(CliCall& call) {
   const Result<std::string> data_dir = call.data_dir();
   if (!data_dir.ok() || data_dir.value().empty()) return {};  // the command may need no node
   if (wants_preload(data_dir.value())) {
-    setenv("LD_PRELOAD", TRY(preload_list(data_dir.value())).c_str(), 1);  // NOLINT(concurrency-mt-unsafe): one thread
+    const std::vector<std::string> variables = TRY(preload_variables(data_dir.value()));
+    for (const std::string& variable : variables) {
+      const size_t end = variable.find('=');
+      setenv(variable.substr(0, end).c_str(), &variable[end + 1], 1);  // NOLINT(concurrency-mt-unsafe): one thread
+    }
     tell_step(call, "commits wait through the preloaded library");
     return {};
   }

@@ -81,7 +81,9 @@ Result<int> doctor_command(CliCall& call) {
   if (!call.has("url") && !call.has("data")) examine_configuration(call, exam);
   TRY(find_running_node(call, exam));
   // A node of `litefs serve` leaves its status files.
-  const bool has_served = !exam.data_dir.empty() && posix_file_system()->info(exam.data_dir + "/db/.role").ok();
+  const auto has = [&](const char* name) { return posix_file_system()->info(exam.data_dir + name).ok(); };
+  const bool has_served = (!exam.data_dir.empty() && (has("/db/.role") || has("/.role"))) ||
+                          (exam.options && exam.options->program.serve.is_on);
   exam.serves = exam.status ? !(*exam.status)["plain_dir"].text().empty() : call.has("serve") || has_served;
   // The mount and the ports of a mute node would look like another program's, and in its way.
   if (!call.has("url") && !exam.is_node_mute) examine_machine(exam, call.mount());

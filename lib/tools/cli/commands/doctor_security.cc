@@ -98,7 +98,7 @@ void examine_security(Examination& exam) {
   if (exam.status) return examine_running_security(exam);
   if (!exam.options) return;
   const SecurityOptions& options = exam.options->security;
-  const std::string risk = security_risk(options, exam.options->listen);
+  const std::string risk = security_risk(options, exposed_address(*exam.options));
   if (is_on && !is_usable && risk.empty()) return;
   note_protection(exam,
                   !is_usable                   ? "off"

@@ -1,0 +1,47 @@
+// The backup's bucket, for a node whose lease is there too. Thread rule: as BucketControl.
+#pragma once
+
+#include <memory>
+
+#include "backup/read/chain.h"
+#include "config/options.h"
+#include "node/core/bucket_control.h"
+
+namespace litefs {
+
+class Bucket final : public BucketControl {
+ public:
+  // Sends no request.
+  static Result<std::unique_ptr<Bucket>> create(const BackupEnvironment& environment, const Options& options);
+
+  // What another reader has fetched, so that it is not fetched again. Before all other calls.
+  void start_from(std::shared_ptr<const BackupChain> chain);
+  // For the uploader, likewise. Null: nothing has been read. Any thread.
+  std::shared_ptr<const BackupChain> take_chain();
+
+  Result<std::unique_ptr<Lease>> make_lease(const LeaseEnvironment& environment) override;
+  Result<Uploader> refresh() override;
+  Result<Uploader> seal(const Uploader& self, bool passes_over_damage) override;
+  Result<std::optional<Epoch>> catch_up(Store& databases, const CatchUp& how) override;
+  void cancel() override { store_->cancel(); }
+
+ private:
+  Bucket(BackupEnvironment environment, const Options& options) : env_(std::move(environment)), options_(options) {}
+  std::shared_ptr<const BackupChain> chain();
+  Result<bool> has_next_pack(const BackupChain& chain);
+  bool is_followed(const std::string& name) const;
+  // Answers whether the database stays ahead.
+  Result<bool> catch_up_one(Store& databases, const std::string& name, const BackupCatalog& catalog,
+                            const CatchUp& how);
+
+  const BackupEnvironment env_;
+  const Options options_;
+  std::vector<std::string> keys_;
+  std::unique_ptr<ObjectStore> store_;
+  std::unique_ptr<PieceFetcher> fetcher_;  // null: the backup's format is not known
+  int64_t listed_ms_ = 0;                  // when the chain was last found by listing
+  Mutex mutex_;                            // a leaf
+  std::shared_ptr<const BackupChain> chain_ GUARDED_BY(mutex_);
+};
+
+}  // namespace litefs

@@ -1,0 +1,294 @@
+#include "backup/lease/bucket_coordinator.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "backup/lease/condition_probe.h"
+#include "base/stored_format.h"
+#include "changelog/page_codec.h"
+#include "env/worker_pool.h"
+#include "json/json.h"
+
+namespace litefs {
+namespace {
+
+constexpr const char* kLeaseRequestKey = "lease-request";
+constexpr uint64_t kBucketLeaseVersion = 1;
+// While the lease is passing between nodes, they poll this often, and for this long.
+constexpr int64_t kHurriedPollMs = 100;
+constexpr int64_t kHurriedForMs = 5000;
+// A holder tries one handoff for each request, so a node that still waits asks again.
+constexpr int64_t kAskAgainMs = 2000;
+constexpr int64_t kBucketCallMinMs = 3000;
+
+// Runs one call of a store at a time on a thread of its own, and ends a call that takes too long.
+class StoreLane {
+ public:
+  StoreLane(const LeaseEnvironment& environment, BackupEnvironment backup_environment, int64_t call_max_ms)
+      : loop_(environment.loop),
+        env_(std::move(backup_environment)),
+        call_max_ms_(call_max_ms),
+        deadline_(loop_.timer([this] { cancel(); })),
+        thread_(environment.runtime, "lease", 1) {}
+  ~StoreLane() {
+    cancel();
+    thread_.stop();
+  }
+  StoreLane(const StoreLane&) = delete;
+  StoreLane& operator=(const StoreLane&) = delete;
+
+  bool is_busy() const { return is_busy_; }
+
+  void run(std::function<Status()> work, LeaseDone done, int calls = 1) {
+    CHECK(!std::exchange(is_busy_, true));
+    {
+      MutexLock lock(mutex_);
+      if (std::exchange(is_cancelled_, false)) store_.reset();
+    }
+    deadline_->start(calls * call_max_ms_);
+    thread_.post([this, work = std::move(work), done = std::move(done), alive = std::weak_ptr<Timer>(deadline_)] {
+      Status outcome = work();
+      if (!outcome.ok() && outcome.error().code() == ErrorCode::kCancelled)
+        outcome = Error(ErrorCode::kTimedOut, "the bucket does not answer in time");
+      loop_.post([this, outcome, done, alive] {
+        if (alive.expired()) return;
+        deadline_->stop();
+        is_busy_ = false;
+        done(outcome);
+      });
+    });
+  }
+
+  // For the work.
+  Result<std::shared_ptr<ObjectStore>> store(const BackupOptions& options) {
+    MutexLock lock(mutex_);
+    if (is_cancelled_) return Error(ErrorCode::kCancelled, "the request is cancelled");
+    if (std::exchange(has_bare_etags_, options.s3.has_bare_etags) != options.s3.has_bare_etags || !store_)
+      store_ = TRY(open_object_store(env_, options));
+    return store_;
+  }
+
+ private:
+  void cancel() {
+    MutexLock lock(mutex_);
+    is_cancelled_ = true;
+    if (store_) store_->cancel();
+  }
+
+  EventLoop& loop_;
+  const BackupEnvironment env_;
+  const int64_t call_max_ms_;
+  const std::shared_ptr<Timer> deadline_;  // shared with nobody: what is posted sees by it whether the lane lives
+  bool is_busy_ = false;
+  Mutex mutex_;  // before the store's
+  std::shared_ptr<ObjectStore> store_ GUARDED_BY(mutex_);
+  bool has_bare_etags_ GUARDED_BY(mutex_) = false;
+  bool is_cancelled_ GUARDED_BY(mutex_) = false;
+  WorkerPool thread_;
+};
+
+struct StoredLease {
+  std::string version;  // the store's; empty: there is no object
+  CoordinatorEntries entries;
+};
+
+Result<StoredLease> fetch_lease(ObjectStore& store) {
+  const Result<ObjectStore::Versioned> found = store.get_versioned(kLeaseKey);
+  if (!found.ok()) return found.error().code() == ErrorCode::kNotFound ? Result(StoredLease()) : found.error();
+  const Json json = Json::parse(std::string(found.value().bytes.begin(), found.value().bytes.end()));
+  const std::string where = store.url() + "/" + kLeaseKey;
+  if (json["litefs-lease"].number() > kBucketLeaseVersion) return written_by_later_release(where);
+  if (json["litefs-lease"].number() == 0)
+    return Error(ErrorCode::kCorrupt, where + " is damaged, or is another program's: stop all nodes, and remove it");
+  const uint64_t version = page_hash(0, as_bytes(found.value().version)).value | 1;
+  const std::string note = json["note"].text();
+  return StoredLease{found.value().version,
+                     {.lock = {version, json["lock"].text()},
+                      .record = {version, json["record"].text()},
+                      .note = {note.empty() ? 0 : version, note},
+                      .record_age_ms = found.value().age_ms}};
+}
+
+Status store_lease(ObjectStore& store, const StoredLease& before, const CoordinatorChange& change) {
+  using Lock = CoordinatorChange::Lock;
+  const std::string& lock = change.lock == Lock::kKeep ? before.entries.lock.value : change.lock_value;
+  const std::string text = Json::object({{"litefs-lease", kBucketLeaseVersion},
+                                         {"lock", lock},
+                                         {"record", change.record},
+                                         {"note", change.note.value_or(before.entries.note.value)}})
+                               .dump();
+  Status stored = before.version.empty() ? store.put(kLeaseKey, as_bytes(text), ObjectStore::Put::kIfAbsent)
+                                         : store.replace(kLeaseKey, as_bytes(text), before.version);
+  if (stored.ok() || stored.error().code() != ErrorCode::kExists) return stored;
+  return Error(ErrorCode::kBusy, "another node has written " + store.url() + "/" + kLeaseKey);
+}
+
+class BucketCoordinator final : public Coordinator {
+ public:
+  BucketCoordinator(const LeaseEnvironment& environment, const BackupEnvironment& backup_environment,
+                    const BackupOptions& backup, const LeaseOptions& lease)
+      : env_(environment),
+        options_(backup),
+        poll_ms_(lease.bucket.poll_ms),
+        timer_(environment.loop.timer([this] { poll(); })),
+        lease_lane_(environment, backup_environment, std::max(lease.coordinator.ttl_ms / 3, kBucketCallMinMs)),
+        request_lane_(environment, backup_environment, kBucketCallMinMs) {}
+
+  void read(OnRead done) override {
+    const auto found = std::make_shared<StoredLease>();
+    const auto fetch = [this, found, options = options_]() -> Status {
+      *found = TRY(fetch_lease(*TRY(lease_lane_.store(options))));
+      return {};
+    };
+    lease_lane_.run(fetch, [this, found, done](const Status& fetched) {
+      if (!fetched.ok()) return done(fetched.error());
+      last_read_ = *found;
+      done(last_read_.entries);
+    });
+  }
+
+  // The object may have been copied from another store, so each run probes before its first write.
+  void begin_session(LeaseDone done) override {
+    if (is_probed_) return keep_session(std::move(done));
+    probe(lease_lane_, std::move(done));
+  }
+
+  void keep_session(LeaseDone done) override {
+    env_.loop.post([alive = std::weak_ptr<Timer>(timer_), done = std::move(done)] {
+      if (!alive.expired()) done({});
+    });
+  }
+
+  void commit(const CoordinatorChange& change, LeaseDone done) override {
+    const auto write = [this, change, before = last_read_, options = options_]() -> Status {
+      if (change.record_version != before.entries.record.version)
+        return Error(ErrorCode::kBusy, "the lease has changed since it was read");
+      return store_lease(*TRY(lease_lane_.store(options)), before, change);
+    };
+    lease_lane_.run(write, std::move(done));
+  }
+
+  void watch(std::function<void()> on_hint, std::function<void()> /*on_end*/) override {
+    if (!std::exchange(on_hint_, std::move(on_hint))) timer_->start(pause_ms());
+  }
+
+  void ask_holder(Epoch epoch) override {
+    if (std::exchange(asked_epoch_, epoch) == epoch || epoch == Epoch()) return;
+    ask_at_ms_ = 0;
+    timer_->start(0);
+  }
+
+  void watch_requests(Epoch epoch, OnRequest on_request) override {
+    held_epoch_ = epoch;
+    on_request_ = std::move(on_request);
+    hurry();
+  }
+
+  void hurry() override {
+    const bool was_hurried = now_ms() < hurried_until_ms_;
+    hurried_until_ms_ = now_ms() + kHurriedForMs;
+    if (!was_hurried) timer_->start(0);
+  }
+
+ private:
+  int64_t now_ms() const { return env_.clock.boottime_ms(); }
+  int64_t pause_ms() const { return now_ms() < hurried_until_ms_ ? std::min(poll_ms_, kHurriedPollMs) : poll_ms_; }
+
+  void probe(StoreLane& lane, LeaseDone done) {
+    constexpr int kProbeCalls = 4;
+    const auto probed = std::make_shared<BackupOptions>(options_);
+    const auto work = [&lane, probed]() -> Status {
+      *probed = TRY(probe_conditions(*probed, [&](const BackupOptions& options) { return lane.store(options); }));
+      return {};
+    };
+    const auto take = [this, probed, done = std::move(done)](const Status& outcome) {
+      if (outcome.ok()) options_ = *probed;
+      is_probed_ = is_probed_ || outcome.ok();
+      done(outcome);
+    };
+    lane.run(work, take, kProbeCalls);
+  }
+
+  void poll() {
+    if (asked_epoch_ != Epoch()) hurried_until_ms_ = now_ms() + kHurriedForMs;
+    timer_->start(pause_ms());
+    if (on_hint_) on_hint_();
+    if (request_lane_.is_busy()) return;
+    if (held_epoch_ != Epoch()) return read_request();
+    if (asked_epoch_ == Epoch() || now_ms() < ask_at_ms_) return;
+    ask_at_ms_ = now_ms() + kAskAgainMs;
+    if (is_probed_) return write_request();
+    // The holder keeps the lease for this node only for a moment.
+    probe(request_lane_, [this](const Status& probed) {
+      if (!probed.ok()) return tell_failure(probed);
+      if (asked_epoch_ != Epoch()) write_request();
+    });
+  }
+
+  void write_request() {
+    const std::string text = Json::object({{"epoch", hex16(asked_epoch_.value)},
+                                           {"node", hex16(env_.self.node.value)},
+                                           {"hostname", env_.self.hostname},
+                                           {"url", env_.self.url},
+                                           {"nonce", hex16(env_.random.u64())}})
+                                 .dump();
+    const auto write = [this, text, options = options_]() -> Status {
+      return TRY(request_lane_.store(options))->put(kLeaseRequestKey, as_bytes(text), ObjectStore::Put::kReplace);
+    };
+    request_lane_.run(write, [this](const Status& written) { tell_failure(written); });
+  }
+
+  void read_request() {
+    const auto text = std::make_shared<std::string>();
+    const auto fetch = [this, text, options = options_]() -> Status {
+      const Bytes bytes = TRY(TRY(request_lane_.store(options))->get(kLeaseRequestKey));
+      text->assign(bytes.begin(), bytes.end());
+      return {};
+    };
+    // A store that fails shows in the renewals.
+    request_lane_.run(fetch, [this, text](const Status& fetched) {
+      if (!fetched.ok() || *text == answered_request_ || held_epoch_ == Epoch()) return;
+      const Json json = Json::parse(*text);
+      const Result<uint64_t> node = parse_hex16(json["node"].text());
+      if (json["epoch"].text() != hex16(held_epoch_.value) || !node.ok() || node.value() == 0) return;
+      const OnRequest on_request = on_request_;
+      if (on_request({NodeId{node.value()}, json["hostname"].text(), json["url"].text()})) answered_request_ = *text;
+    });
+  }
+
+  void tell_failure(const Status& outcome) {
+    const std::string failure = outcome.ok() ? "" : outcome.error().message();
+    if (std::exchange(failure_, failure) != failure && !outcome.ok())
+      env_.log.warning("cannot ask for the lease").error(outcome.error());
+  }
+
+  const LeaseEnvironment env_;
+  BackupOptions options_;
+  const int64_t poll_ms_;
+  const std::shared_ptr<Timer> timer_;  // shared with nobody, as a lane's
+  bool is_probed_ = false;
+  StoredLease last_read_;
+  std::function<void()> on_hint_;
+  int64_t hurried_until_ms_ = 0;
+  Epoch asked_epoch_;
+  int64_t ask_at_ms_ = 0;
+  Epoch held_epoch_;
+  OnRequest on_request_;
+  std::string answered_request_;
+  std::string failure_;
+  // Two, so that no request delays a renewal. Their threads end first.
+  StoreLane lease_lane_;
+  StoreLane request_lane_;
+};
+
+}  // namespace
+
+Result<std::unique_ptr<Coordinator>> bucket_coordinator(const LeaseEnvironment& environment,
+                                                        const BackupEnvironment& backup_environment,
+                                                        const BackupOptions& backup, const LeaseOptions& lease) {
+  TRY(open_object_store(backup_environment, backup));
+  return std::unique_ptr<Coordinator>(
+      std::make_unique<BucketCoordinator>(environment, backup_environment, backup, lease));
+}
+
+}  // namespace litefs

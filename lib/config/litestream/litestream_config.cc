@@ -1,0 +1,302 @@
+#include "config/litestream/litestream_config.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <set>
+
+#include "base/text.h"
+#include "config/variables.h"
+#include "config/yaml_tree.h"
+
+namespace litefs {
+namespace {
+
+using Severity = ConfigFinding::Severity;
+using KeyNames = std::map<std::string_view, std::string_view>;
+
+// A replica's keys, which release 0.5 also takes at the top level, and ours for them.
+const KeyNames kStoreKeys = {{"access-key-id", "backup.access-key-id"},
+                             {"secret-access-key", "backup.secret-access-key"},
+                             {"region", "backup.region"},
+                             {"endpoint", "backup.endpoint"},
+                             {"force-path-style", "backup.path-style"},
+                             {"sse-kms-key-id", "backup.sse-kms-key-id"},
+                             {"account-name", "backup.account-name"},
+                             {"account-key", "backup.account-key"},
+                             {"sas-token", "backup.sas-token"},
+                             {"sync-interval", "backup.interval"},
+                             {"retention", "backup.retention"}};
+const KeyNames kProcessKeys = {{"exec", "exec"},
+                               {"addr", "http.addr"},
+                               {"logging.type", "log.format"},
+                               {"snapshot.retention", "backup.retention"},
+                               {"shutdown-sync-timeout", "backup.stop-timeout"}};
+// What they tune is done here in another way, and nothing is promised by them that is not kept.
+const std::set<std::string_view> kNeedlessKeys = {"name",
+                                                  "snapshot-interval",
+                                                  "snapshot.interval",
+                                                  "retention-check-interval",
+                                                  "validation-interval",
+                                                  "validation.interval",
+                                                  "levels",
+                                                  "l0-retention",
+                                                  "l0-retention-check-interval",
+                                                  "monitor-interval",
+                                                  "checkpoint-interval",
+                                                  "busy-timeout",
+                                                  "min-checkpoint-page-count",
+                                                  "max-checkpoint-page-count",
+                                                  "truncate-page-n",
+                                                  "meta-path",
+                                                  "watch",
+                                                  "restore-if-db-not-exists",
+                                                  "part-size",
+                                                  "concurrency",
+                                                  "sign-payload",
+                                                  "require-content-md5",
+                                                  "shutdown-sync-interval",
+                                                  "logging.stderr",
+                                                  "logging.source"};
+// To go on without them would store the data less protected than the file asks.
+const std::set<std::string_view> kEncryptionKeys = {"age", "sse-customer-algorithm", "sse-customer-key",
+                                                    "sse-customer-key-path"};
+
+YamlNode scalar_at(int line, std::string text) {
+  YamlNode node;
+  node.kind = YamlNode::Kind::kScalar;
+  node.line = line;
+  node.text = std::move(text);
+  return node;
+}
+
+YamlNode list_at(int line) {
+  YamlNode node;
+  node.kind = YamlNode::Kind::kList;
+  node.line = line;
+  return node;
+}
+
+bool is_empty(const YamlNode& value) { return value.text.empty() && value.items.empty() && value.entries.empty(); }
+
+std::string text_of(const YamlNode& map, const std::string& key) {
+  const YamlNode* value = map.find(key);
+  return value ? value->text : "";
+}
+
+bool has_variable(const std::string& text) { return as_written(text) != text; }
+
+class Translation {
+ public:
+  explicit Translation(const OptionsContext& context) : context_(context) {}
+
+  YamlNode run(const YamlNode& root, const std::map<std::string, std::string>& own_keys) {
+    const YamlNode& databases = *root.find("dbs");
+    patterns_ = former_urls_ = list_at(databases.line);
+    if (databases.items.empty()) say(Severity::kError, databases.line, "dbs", "names no database");
+    for (const YamlNode& database : databases.items) take_database(database);
+    for (const YamlNode::Entry& entry : root.entries) take_global("", entry);
+    if (!patterns_.items.empty()) keys_["serve.databases"] = patterns_;
+    if (!former_urls_.items.empty()) keys_["backup.former-urls"] = former_urls_;
+    for (const auto& [key, value] : own_keys) keys_[key] = scalar_at(databases.line, value);
+    const auto otherwise = [&](const char* key, const char* text) {
+      keys_.try_emplace(key, scalar_at(databases.line, text));
+    };
+    // Litestream's port has only metrics.
+    if (keys_.contains("http.addr")) {
+      otherwise("http.control", "none");
+      otherwise("http.peers", "false");
+    }
+    if (keys_.contains("backup.sse-kms-key-id")) otherwise("backup.sse", "aws:kms");
+    otherwise("http.addr", "none");
+    otherwise("lease.type", "bucket");
+    otherwise("lease.bucket.required", "false");
+    otherwise("lease.promote", "on-write");
+    otherwise("serve.wait-for-predecessor", "true");
+    YamlNode ours;
+    for (const auto& [key, value] : keys_) put_key(ours, key, value);
+    return ours;
+  }
+
+  // What follows from a finding of the translation would only confuse.
+  void add_findings_to(ConfigReport& report) const {
+    const auto is_error = [](const ConfigFinding& finding) { return finding.severity == Severity::kError; };
+    if (std::ranges::any_of(findings_, is_error)) report.findings.clear();
+    report.findings.insert(report.findings.end(), findings_.begin(), findings_.end());
+    report.sort_findings();
+  }
+
+ private:
+  void say(Severity severity, int line, const std::string& key, const std::string& message) {
+    findings_.push_back({severity, line, key, message});
+  }
+
+  std::string absolute(const std::string& path) const {
+    if (has_variable(path)) return path;
+    return (std::filesystem::path(context_.working_directory) / path).lexically_normal();
+  }
+
+  void leave_out(const std::string& key, const std::string& shown, const YamlNode::Entry& entry) {
+    if (is_empty(entry.value) || (entry.value.text == "false" && key != "retention.enabled")) return;
+    if (kEncryptionKeys.contains(key)) {
+      say(Severity::kError, entry.line, shown,
+          "is not supported; to encrypt the backup, remove the key and set LITEFS_BACKUP_KEY ('litefs secret new')");
+    } else if (kNeedlessKeys.contains(key)) {
+      say(Severity::kNote, entry.line, shown, "is not needed here, and has no effect");
+    } else {
+      say(Severity::kWarning, entry.line, shown, "is not supported, and has no effect");
+    }
+  }
+
+  // The first value stays: a replica's own comes before the top level's.
+  void take_global(const std::string& section, const YamlNode::Entry& entry) {
+    const std::string key = section + entry.key;
+    if (key == "dbs" || is_empty(entry.value)) return;
+    if (section.empty() && !entry.value.entries.empty() && !kEncryptionKeys.contains(key)) {
+      for (const YamlNode::Entry& below : entry.value.entries) take_global(key + ".", below);
+    } else if (key == "logging.level") {
+      const std::string level = has_variable(entry.value.text) ? entry.value.text : lower_case(entry.value.text);
+      keys_["log.level"] = scalar_at(entry.line, level == "trace" ? "debug" : level == "warning" ? "warn" : level);
+    } else if (kProcessKeys.contains(key) || kStoreKeys.contains(key)) {
+      keys_.try_emplace(std::string((kProcessKeys.contains(key) ? kProcessKeys : kStoreKeys).at(key)), entry.value);
+    } else {
+      leave_out(key, key, entry);
+    }
+  }
+
+  void take_database(const YamlNode& database) {
+    const std::string path = text_of(database, "path"), directory = text_of(database, "dir");
+    if (path.empty() == directory.empty())
+      return say(Severity::kError, database.line, "dbs", "an item needs either a path or a dir; is a variable empty?");
+    std::string pattern = literal_pattern(absolute(path + directory));
+    if (!directory.empty()) {
+      const Result<bool> is_recursive = parse_bool(text_of(database, "recursive"));
+      const std::string files = text_of(database, "pattern");
+      pattern += (is_recursive.ok() && is_recursive.value() ? "/**/" : "/") + (files.empty() ? "*" : files);
+    }
+    patterns_.items.push_back(scalar_at(database.line, pattern));
+    std::vector<const YamlNode*> replicas;
+    for (const YamlNode::Entry& entry : database.entries) {
+      if (entry.key == "replica") {
+        replicas.push_back(&entry.value);
+      } else if (entry.key == "replicas") {
+        for (const YamlNode& replica : entry.value.items) replicas.push_back(&replica);
+      } else if (entry.key != "path" && entry.key != "dir" && entry.key != "pattern" && entry.key != "recursive") {
+        leave_out(entry.key, "dbs." + entry.key, entry);
+      }
+    }
+    if (replicas.size() == 1) return take_replica(*replicas[0]);
+    say(Severity::kError, database.line, "dbs.replicas",
+        replicas.empty() ? "is missing; it names the store" : "names several stores, and a node has one; keep one");
+  }
+
+  // Empty after an error.
+  std::string url_of(const YamlNode& replica) {
+    const std::string url = text_of(replica, "url"), type = text_of(replica, "type");
+    std::string path = text_of(replica, "path");
+    if (url.find("://") != std::string::npos || has_variable(url)) return url;
+    if (!url.empty() || ((type.empty() || type == "file") && !path.empty()))
+      return "file://" + absolute(url.empty() ? path : url);
+    const std::string bucket = text_of(replica, "bucket");
+    if (!type.empty() && type != "file" && type != "s3" && type != "gcs" && type != "gs" && type != "abs" &&
+        !has_variable(type)) {
+      say(Severity::kError, replica.line, "dbs.replica.type",
+          "'" + type + "' is not supported; the stores are s3, gs, abs and file");
+      return "";
+    }
+    path.erase(0, path.find_first_not_of('/'));
+    if (!type.empty() && !bucket.empty()) return type + "://" + bucket + (path.empty() ? "" : "/" + path);
+    say(Severity::kError, replica.line, "dbs.replica", "needs a url, or a type and a bucket; is a variable empty?");
+    return "";
+  }
+
+  void take_replica(const YamlNode& replica) {
+    const std::string url = url_of(replica);
+    if (url.empty()) return;
+    const std::string first = keys_.try_emplace("backup.url", scalar_at(replica.line, url)).first->second.text;
+    if (url != first) {
+      former_urls_.items.push_back(scalar_at(replica.line, url));
+      say(Severity::kWarning, replica.line, "dbs.replica",
+          "a node has one store, so this database is backed up in that of the first one; keep that one first");
+    }
+    for (const YamlNode::Entry& entry : replica.entries) {
+      const std::string shown = "dbs.replica." + entry.key;
+      if (entry.key == "url" || entry.key == "type" || entry.key == "bucket" || entry.key == "path") continue;
+      if (!kStoreKeys.contains(entry.key) || is_empty(entry.value)) {
+        leave_out(entry.key, shown, entry);
+        continue;
+      }
+      const std::string key(kStoreKeys.at(entry.key));
+      // Another store's endpoint or credentials must not be taken for the first one's.
+      const bool is_first = patterns_.items.size() == 1;
+      if (is_first) keys_.try_emplace(key, entry.value);
+      if (!keys_.contains(key) || keys_.at(key).text != entry.value.text)
+        say(Severity::kWarning, entry.line, shown, "has no effect: the first database's replica counts for all");
+    }
+  }
+
+  const OptionsContext& context_;
+  std::map<std::string, YamlNode> keys_;  // ours
+  YamlNode patterns_;
+  YamlNode former_urls_;
+  std::vector<ConfigFinding> findings_;
+};
+
+}  // namespace
+
+bool is_litestream_config(const std::string& text) {
+  const Result<YamlNode> root = parse_yaml(expand_file(text, nullptr).text, "");
+  return root.ok() && root.value().find("dbs") != nullptr;
+}
+
+ConfigReport check_litestream_config(const std::string& text, const std::string& file_name,
+                                     const OptionsContext& context,
+                                     const std::map<std::string, std::string>& own_keys) {
+  OptionsContext plain = context;
+  plain.needs_mount = false;
+  ExpandedFile file{.text = text, .source_lines = {}, .emptied_lines = {}, .set_aside = {}, .failures = {}};
+  if (context.variable) {
+    file = expand_file(text, [&](const std::string& name) { return context.variable(name).value_or(""); });
+  }
+  Result<YamlNode> root = parse_yaml(file.text, file_name, file.source_lines);
+  if (!root.ok() || !root.value().find("dbs")) {
+    const std::string why = root.ok() ? "a variable has changed the file's form" : root.error().message();
+    return {file_name, Options(), {{.key = "", .message = why}}, {}};
+  }
+  put_values_back(file, root.value());
+  Translation translation(plain);
+  ConfigReport report = check_tree(translation.run(root.value(), own_keys), file_name, plain);
+  translation.add_findings_to(report);
+  return report;
+}
+
+Result<ConvertedConfig> convert_litestream_config(const std::string& text, const std::string& file_name,
+                                                  const OptionsContext& context) {
+  OptionsContext plain = context;
+  plain.needs_mount = false;
+  const YamlNode root = TRY(parse_yaml(expand_file(text, nullptr).text, file_name));
+  Translation translation(plain);
+  const YamlNode ours = translation.run(root, {});
+  ConvertedConfig converted{as_written(yaml_text(ours)), check_without_variables(ours, file_name, plain)};
+  translation.add_findings_to(converted.report);
+  converted.report.findings.push_back(
+      {Severity::kNote, 0, "",
+       "this was a file of Litestream's. Run the new one with 'litefs serve'; there a variable that is not set is an "
+       "error, and ${NAME:-} allows that"});
+  return converted;
+}
+
+std::string litestream_config_of(const std::string& path, const std::string& url) {
+  YamlNode database, root, list = list_at(1);
+  const auto text = [](const std::string& word) {
+    std::string escaped;
+    for (const char c : word) escaped.append(c == '$' ? 2 : 1, c);
+    return scalar_at(1, escaped);
+  };
+  put_key(database, "path", text(path));
+  put_key(database, "replica.url", text(url));
+  list.items.push_back(database);
+  put_key(root, "dbs", list);
+  return yaml_text(root);
+}
+
+}  // namespace litefs
