@@ -20,7 +20,11 @@ class StatusReporter {
  public:
   StatusReporter(const DatabaseRelay& relay, RoleParts parts, RoleMachine& roles,
                  const std::unique_ptr<AddressCheck>& address_check, const BucketFollower* bucket_follower)
-      : relay_(relay), parts_(std::move(parts)), roles_(roles), address_check_(address_check), bucket_follower_(bucket_follower) {}
+      : relay_(relay),
+        parts_(std::move(parts)),
+        roles_(roles),
+        address_check_(address_check),
+        bucket_follower_(bucket_follower) {}
 
   // For any thread but the loop's.
   NodeStatus status();

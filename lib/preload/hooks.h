@@ -11,8 +11,8 @@
 // 1. The node is asked before the process keeps the database's EXCLUSIVE lock.
 // 2. When SQLite gives that lock back, the process lets go of the file until the node has replicated it.
 //
-// A writer that finds WAL_WRITE taken by the node tells it so. With lease.promote: on-write the node then gets the lease
-// before it answers.
+// A writer that finds WAL_WRITE taken by the node tells it so. With lease.promote: on-write the node then gets the
+// lease before it answers.
 //
 // They need nothing of the C++ runtime, and of the C library only what glibc and musl both have.
 // Thread rule: any thread. SQLite's locks let one thread at a time write through a descriptor.

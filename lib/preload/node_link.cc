@@ -34,7 +34,8 @@ Served find_by_variable(Place& place) {
   static_cast<void>(snprintf(link, sizeof link, "%s/db", data_dir));
   long size = has_data_dir() ? syscall(SYS_readlinkat, AT_FDCWD, link, root, sizeof root - 1) : -1;
   if (size == 1) size = 0;  // "/"
-  if (size < 0 || memcmp(place.path, root, static_cast<size_t>(size)) != 0 || place.path[size] != '/') return Served::kNo;
+  if (size < 0 || memcmp(place.path, root, static_cast<size_t>(size)) != 0 || place.path[size] != '/')
+    return Served::kNo;
   static_cast<void>(snprintf(link, sizeof link, "%s/%s", data_dir, kCommitSocketName));
   place.directory = data_dir;
   place.name = place.path + size + 1;

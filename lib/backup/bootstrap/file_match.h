@@ -19,8 +19,8 @@ struct FileMatch {
   DatabaseId id;
   uint32_t page_size = 0;
   Pgno size_pages = 0;
-  Position newest;     // of the backup, when they were compared
-  bool stays = false;  // the database goes on from this file. Otherwise the newest state replaces it
+  Position newest;          // of the backup, when they were compared
+  bool stays = false;       // the database goes on from this file. Otherwise the newest state replaces it
   bool is_changed = false;  // the file is a commit on top of `position`
 };
 using FileMatches = std::map<std::string, FileMatch>;

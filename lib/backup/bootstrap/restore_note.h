@@ -1,8 +1,8 @@
 // What `litefs restore DB_PATH` leaves beside a file, for the node that starts on it. If the backup has not moved
 // since, that node takes the file as a commit on top of it, whatever a migration has made of the file meanwhile.
 //
-// DIR/.NAME-restored is one line: "litefs-restored 1", then the epoch, TXID and checksum of the backup's newest state in
-// hex, then 1 if an earlier state was restored, else 0. Thread rule: plain values.
+// DIR/.NAME-restored is one line: "litefs-restored 1", then the epoch, TXID and checksum of the backup's newest state
+// in hex, then 1 if an earlier state was restored, else 0. Thread rule: plain values.
 #pragma once
 
 #include <optional>

@@ -13,8 +13,9 @@ constexpr std::array kLitestreamFolders{"generations/", "ltx/", "0000/", "0009/"
 
 Error is_litestreams(const std::string& url) {
   return {ErrorCode::kExists,
-          url + " holds a backup of Litestream, which litefs cannot read. Bring it in once with 'litestream restore -o "
-                "FILE " +
+          url +
+              " holds a backup of Litestream, which litefs cannot read. Bring it in once with 'litestream restore -o "
+              "FILE " +
               url + "', and start litefs on that file. Litestream's objects stay as they are"};
 }
 

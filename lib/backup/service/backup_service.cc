@@ -529,8 +529,8 @@ class NodeBackup final : public BackupService, private NodeWatcher {
 
 }  // namespace
 
-Result<std::unique_ptr<BackupService>> BackupService::create(const NodeEnvironment& environment,
-                                                             const Options& options, Bucket* bucket) {
+Result<std::unique_ptr<BackupService>> BackupService::create(const NodeEnvironment& environment, const Options& options,
+                                                             Bucket* bucket) {
   NodeBackup::Setup setup{{environment.files, environment.clock, environment.random, environment.runtime,
                            environment.log, options.data_dir},
                           options.backup,

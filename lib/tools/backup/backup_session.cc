@@ -101,7 +101,8 @@ Status BackupSession::refresh() {
   return run("reading the backup's list", [&](const RestoreProgress&) -> Status {
     Status refreshed = reader_->refresh();
     if (refreshed.ok()) summary_ = reader_->summary();
-    const bool is_empty = refreshed.ok() ? summary_.databases.empty() : refreshed.error().code() == ErrorCode::kNotFound;
+    const bool is_empty =
+        refreshed.ok() ? summary_.databases.empty() : refreshed.error().code() == ErrorCode::kNotFound;
     if (is_empty) TRY(reader_->check_no_litestream());
     return refreshed;
   });

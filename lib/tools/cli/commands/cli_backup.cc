@@ -281,17 +281,18 @@ Result<int> show_backup_status(CliCall& call) {
 Result<int> restore_command(CliCall& call) {
   TRY(call.exclude({"time", "timestamp", "txid"}));
   // A database's name alone is the other form, with its file forgotten.
-  const bool has_one_word = call.words().size() == 1 && !call.has("all") && !call.has("into-cluster") &&
-                            (call.words()[0].find('/') != std::string::npos || call.has("o") ||
-                             call.has("if-replica-exists") || call.has("if-db-not-exists") ||
-                             (!call.has("from") && backup_named_by(call, call.words()[0]).ok()));
+  const bool has_one_word =
+      call.words().size() == 1 && !call.has("all") && !call.has("into-cluster") &&
+      (call.words()[0].find('/') != std::string::npos || call.has("o") || call.has("if-replica-exists") ||
+       call.has("if-db-not-exists") || (!call.has("from") && backup_named_by(call, call.words()[0]).ok()));
   if (!has_one_word) TRY(check_restore_words(call));
   RestoreRequest request{.name = call.has("all") ? "" : call.words()[0], .force = call.has("force")};
   request.point = TRY(chosen_transaction(call));
   const std::optional<ParsedTime> time = TRY(chosen_time(call));
   if (!has_one_word) request.backup = TRY(chosen_store(call));
-  const std::string file = has_one_word ? TRY(take_one_word(call, request))
-                           : call.has("into-cluster") ? "" : absolute_path(call.words().back());
+  const std::string file = has_one_word               ? TRY(take_one_word(call, request))
+                           : call.has("into-cluster") ? ""
+                                                      : absolute_path(call.words().back());
   if (call.has("if-db-not-exists") && TRY(posix_file_system()->exists(file))) {
     call.show_done(call.out(), file + " exists, so nothing is restored");
     return 0;
