@@ -3,6 +3,7 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
+#include <atomic>
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
@@ -14,10 +15,13 @@ namespace {
 
 // For so long a writer waits for a node that is away, or that tells it to ask again.
 constexpr int64_t kPatienceMs = 30'000;
+// Then the process's next requests do not wait again, unless it has made none for so long.
+constexpr int64_t kImpatientMs = 1000;
 constexpr long kAskAgainNs = 5'000'000;
 
 // One for the process, as its environment is. A longer one would leave no room for the node's sockets.
 char data_dir[sizeof sockaddr_un::sun_path];
+std::atomic<int64_t> impatient_until_ms{0};
 
 // A database, and the directory that has its node's socket.
 struct Place {
@@ -154,7 +158,8 @@ Served find_node(int fd, const char* suffix) {
 CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request) {
   Place place;
   if (find_place(fd, suffix, place) != Served::kYes) return {};
-  for (const int64_t until_ms = boottime_ms() + kPatienceMs; boottime_ms() < until_ms;) {
+  const int64_t began_ms = boottime_ms();
+  for (const int64_t until_ms = began_ms + (began_ms < impatient_until_ms ? 0 : kPatienceMs);;) {
     CommitAnswer answer;
     if (ask_once(fd, place, request, answer)) {
       if (answer.free_until_ms != CommitAnswer::kAskAgain) return answer;
@@ -163,9 +168,11 @@ CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request) 
     } else if (is_unknown(place.name)) {
       return {.is_accepted = 1, .free_until_ms = boottime_ms()};
     }
+    if (boottime_ms() >= until_ms) break;
     const timespec pause{.tv_sec = 0, .tv_nsec = kAskAgainNs};
     syscall(SYS_nanosleep, &pause, nullptr);
   }
+  impatient_until_ms = boottime_ms() + kImpatientMs;
   return {};
 }
 

@@ -103,7 +103,7 @@ Status add_ranges(Database& database, const Replay& replay) {
 
 Status load_copy(Database& database, const BackupCatalog& catalog, PieceFetcher& fetcher) {
   const Timeline& newest = *catalog.last_timeline(database.name());
-  if (!newest.first) return Error(ErrorCode::kUnavailable, "the backup has no complete snapshot of it yet");
+  if (!newest.first) return Error(ErrorCode::kNotFound, "the backup has no complete snapshot of it yet");
   std::unique_ptr<Replay> replay;
   if (newest.size_pages != 0)
     replay = TRY(Replay::load(fetcher, TRY(plan_restore(catalog, "", database.name(), {})), nullptr));

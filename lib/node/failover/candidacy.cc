@@ -99,36 +99,46 @@ Result<uint64_t> Candidacy::find_cluster() {
 }
 
 // The former primary may be frozen, and not dead. After the seal the store takes nothing from it.
-Status Candidacy::catch_up_with_bucket() {
-  BucketControl& bucket = *parts_.env.bucket;
+Status Candidacy::seal_backup(bool passes_over_damage) {
   const NodeId self = parts_.node.node();
-  // This very disk has been the last primary's, so it needs nothing of a backup that is damaged.
-  const bool has_all = terms_.roster.primary == self && parts_.node.epochs().synced >= terms_.roster.epoch;
-  const auto explained = [](const Error& error) {
-    if (error.code() == ErrorCode::kCancelled || error.code() == ErrorCode::kBusy) return error;
-    const char* advice = error.code() == ErrorCode::kCorrupt ? ". 'litefs promote --force' goes on from what is here" : "";
-    return Error(ErrorCode::kUnavailable, "cannot catch up with the backup: " + error.message() + advice);
-  };
-  const Result<BucketControl::Uploader> uploader =
-      bucket.seal({terms_.cluster_id, terms_.epoch, self}, has_all || terms_.is_forced);
-  if (!uploader.ok()) return explained(uploader.error());
-  if (uploader.value().epoch != terms_.epoch || uploader.value().node != self) {
-    TRY(parts_.join(terms_.cluster_id, uploader.value().epoch, uploader.value().node));
-    return Error(ErrorCode::kBusy, "the backup has seen epoch " + std::to_string(uploader.value().epoch.value));
+  const BucketControl::Uploader uploader =
+      TRY(parts_.env.bucket->seal({terms_.cluster_id, terms_.epoch, self}, passes_over_damage));
+  if (uploader.epoch == terms_.epoch && uploader.node == self) return {};
+  TRY(parts_.join(terms_.cluster_id, uploader.epoch, uploader.node));
+  return Error(ErrorCode::kBusy, "the backup has seen epoch " + std::to_string(uploader.epoch.value));
+}
+
+Status Candidacy::catch_up_with_bucket() {
+  Status done = seal_backup(false);
+  if (done.ok()) {
+    const Result<std::optional<Epoch>> caught_up = parts_.env.bucket->catch_up(parts_.store, {});
+    if (caught_up.ok()) {
+      has_backup_ = true;
+      return {};
+    }
+    done = caught_up.error();
   }
-  const Result<std::optional<Epoch>> caught_up = bucket.catch_up(parts_.store, {});
-  if (caught_up.ok()) return {};
-  const ErrorCode code = caught_up.error().code();
-  if (code == ErrorCode::kCancelled || !(terms_.is_forced || (has_all && code == ErrorCode::kCorrupt)))
-    return explained(caught_up.error());
-  parts_.env.log.warning("this node goes on without what the backup may have").error(caught_up.error());
-  return {};
+  const ErrorCode code = done.error().code();
+  if (code == ErrorCode::kCancelled || code == ErrorCode::kBusy) return done;
+  const Error failure(ErrorCode::kUnavailable, "cannot catch up with the backup: " + done.error().message());
+  if (code != ErrorCode::kCorrupt && code != ErrorCode::kNotFound) return failure;
+  // The backup is damaged, so the nodes have to do, as with any other lease.
+  const Status asked = ask_until_enough();
+  if (!asked.ok() && asked.error().code() != ErrorCode::kUnavailable) return asked.error();
+  const auto is_last_primary = [this](const SurveyAnswer& answer) { return answer.node == terms_.roster.primary; };
+  const bool needs_primary = parts_.options.durability.has_backup_level() && terms_.roster.primary != NodeId();
+  if (!terms_.is_forced && (!asked.ok() || (needs_primary && std::ranges::none_of(answers_, is_last_primary)))) {
+    return failure.with_message(failure.message() +
+                                ". Start the last primary, or go on from what is here by 'litefs promote --force'");
+  }
+  parts_.env.log.warning("this node goes on from what the nodes have").error(failure);
+  return seal_backup(true);
 }
 
 Status Candidacy::ask_until_enough() {
   // No commit relies on the other nodes. Those that answer at once may still have later ones than the backup.
   const bool has_enough =
-      parts_.env.bucket && !terms_.roster.has_quorum_commits && !parts_.options.durability.waits_for_replicas();
+      has_backup_ && !terms_.roster.has_quorum_commits && !parts_.options.durability.waits_for_replicas();
   wire::Hello hello = question_of(parts_.node, wire::kKindSurvey);
   hello.epoch = terms_.epoch;
   hello.hostname = parts_.options.hostname;
@@ -170,7 +180,7 @@ Result<std::vector<OtherNode>> Candidacy::ask(const wire::Hello& hello) {
     };
     return node.is_waited_for && (round_ > 0 || known.empty() || std::any_of(known.begin(), known.end(), is_it));
   };
-  const bool is_brief = parts_.env.bucket && round_ == 0 && !parts_.options.durability.waits_for_replicas();
+  const bool is_brief = has_backup_ && round_ == 0 && !parts_.options.durability.waits_for_replicas();
   if (!access.wait(kOtherAnswerMs, [&] { return terms_.is_over() || inquiry->is_complete(); }) && !is_brief) {
     access.wait(round_ > 0 || terms_.is_forced ? kPatienceMs : kInSyncAnswerMs, [&] {
       return terms_.is_over() || std::none_of(inquiry->nodes().begin(), inquiry->nodes().end(), is_awaited);

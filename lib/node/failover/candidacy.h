@@ -33,6 +33,7 @@ class Candidacy {
 
  private:
   Result<uint64_t> find_cluster();
+  Status seal_backup(bool passes_over_damage);
   Status catch_up_with_bucket();
   Status ask_until_enough();
   bool take_stand_ins();
@@ -46,6 +47,7 @@ class Candidacy {
   Terms terms_;
   std::vector<SurveyAnswer> answers_;
   int round_ = 0;
+  bool has_backup_ = false;  // this node has all that the sealed backup has
 };
 
 // What a node says that cannot be of the lease's cluster.
