@@ -1,10 +1,12 @@
 #include "config/backup_keys.h"
 
 #include <algorithm>
+#include <array>
 #include <cctype>
 #include <cstdlib>
 #include <filesystem>
 
+#include "base/text.h"
 #include "config/former_keys.h"
 #include "tls/secret.h"
 
@@ -12,7 +14,8 @@ namespace litefs {
 namespace {
 
 constexpr std::string_view kFileUrlStart = "file://";
-constexpr std::string_view kS3UrlStart = "s3://";
+constexpr const char* kUrlShapes =
+    "s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, abs://ACCOUNT@CONTAINER/PREFIX or file:///PATH";
 constexpr size_t kBucketBytesMax = 255;
 // S3's keys have at most 1024 bytes, and ours follow the prefix.
 constexpr size_t kPrefixBytesMax = 800;
@@ -39,23 +42,154 @@ std::string without_final_slashes(std::string text) {
   return text;
 }
 
-Result<std::string> parse_bucket_url(const std::string& text) {
-  const std::string rest = without_final_slashes(text.substr(kS3UrlStart.size()));
-  const std::string bucket = rest.substr(0, rest.find('/')), prefix = rest.substr(bucket.size());
-  if (rest.find('?') != std::string::npos) {
-    return refused_text("the URL has a '?'; give an endpoint or a region in backup.endpoint and backup.region");
+bool is_one_word_of(const std::string& word, std::initializer_list<const char*> words) {
+  return std::find(words.begin(), words.end(), word) != words.end();
+}
+
+bool remove_ending(std::string& text, std::string_view ending) {
+  if (!text.ends_with(ending)) return false;
+  text.resize(text.size() - ending.size());
+  return true;
+}
+
+// A provider's hosts are BUCKET[.s3][.REGION].DOMAIN.
+struct S3Provider {
+  std::string_view domain;
+  bool has_s3 = false;
+  bool has_region = false;
+};
+constexpr std::array<S3Provider, 5> kS3Providers = {{{".backblazeb2.com", true, true},
+                                                     {".digitaloceanspaces.com", false, true},
+                                                     {".filebase.com", true, false},
+                                                     {".linodeobjects.com", false, true},
+                                                     {".scw.cloud", true, true}}};
+
+// Of "BUCKET[.s3][.REGION]". The bucket stays empty if the text has another form.
+void take_bucket_and_region(std::string text, const S3Provider& provider, BucketUrl& url) {
+  if (provider.has_region) {
+    const size_t dot = text.rfind('.');
+    if (dot == std::string::npos) return;
+    url.implied.region = text.substr(dot + 1);
+    text.resize(dot);
   }
-  if (!is_made_of(bucket, ".-_") || bucket.size() > kBucketBytesMax || !std::isalnum(bucket[0])) {
+  if (!provider.has_s3 || remove_ending(text, ".s3")) url.bucket = text;
+}
+
+// Takes what stands between "s3://" and the prefix, as Litestream does.
+Status take_s3_host(const std::string& server, BucketUrl& url) {
+  if (server.starts_with("arn:")) {
+    return refused_text("the URL has the ARN of an access point; write the access point's alias in its place");
+  }
+  const std::string host = server.substr(0, server.find(':')), port = server.substr(host.size());
+  const auto is_its = [&](const S3Provider& provider) { return host.ends_with(provider.domain); };
+  const auto provider = std::find_if(kS3Providers.begin(), kS3Providers.end(), is_its);
+  std::string rest = host, scheme;
+  if (provider != kS3Providers.end()) {
+    remove_ending(rest, provider->domain);
+    take_bucket_and_region(rest, *provider, url);
+    scheme = "https://";
+  } else if (remove_ending(rest, ".amazonaws.com")) {
+    if (port.empty()) take_bucket_and_region(rest, {"", true, !rest.ends_with(".s3")}, url);
+  } else if (remove_ending(rest, ".localhost")) {
+    url.bucket = rest;
+    scheme = "http://";
+  } else if (port.empty()) {
+    url.bucket = host;
+  } else if (host.find('.') != std::string::npos && host.find(".com") == std::string::npos &&
+             host.find_first_not_of("0123456789.") != std::string::npos) {
+    url.bucket = host.substr(0, host.find('.'));
+    scheme = "http://";
+  }
+  const Result<std::string> endpoint = scheme.empty() || url.bucket.empty()
+                                           ? std::string()
+                                           : parse_s3_endpoint(scheme + server.substr(url.bucket.size() + 1));
+  if (!endpoint.ok() || !is_made_of(url.bucket, ".-_") || url.bucket.size() > kBucketBytesMax ||
+      !std::isalnum(url.bucket[0])) {
     return refused_text(
         "the URL must begin with a bucket's name, as s3://BUCKET/PREFIX; a host belongs in backup.endpoint, and "
         "credentials in backup.access-key-id and backup.secret-access-key");
   }
-  if (bucket.ends_with("--x-s3") || bucket.ends_with("--xa-s3")) {
+  if (url.bucket.ends_with("--x-s3") || url.bucket.ends_with("--xa-s3")) {
     return refused_text("a directory bucket (S3 Express) does not list keys in order; use a general purpose bucket");
   }
-  if (has_odd_segment(prefix)) return refused_text("the URL's prefix has '//', '.' or '..' as a part");
-  if (prefix.size() > kPrefixBytesMax) return refused_text("the URL's prefix has more than 800 bytes");
-  return std::string(kS3UrlStart) + rest;
+  url.implied.endpoint = endpoint.value();
+  if (!url.implied.region.empty()) TRY(parse_s3_region(url.implied.region));
+  return {};
+}
+
+std::string unescaped_parameter(std::string text) {
+  for (size_t at = 0; (at = text.find('%', at)) != std::string::npos; ++at) {
+    uint8_t byte = 0;
+    if (at + 2 < text.size() && read_number(text.substr(at + 1, 2), 16, byte))
+      text.replace(at, 3, 1, static_cast<char>(byte));
+  }
+  return text;
+}
+
+Result<bool> parse_parameter_switch(const std::string& text) {
+  if (is_one_word_of(lower_case(text), {"true", "t", "yes", "1"})) return true;
+  if (is_one_word_of(lower_case(text), {"false", "f", "no", "0"})) return false;
+  return refused_text("must be true or false");
+}
+
+// `name` is in lower case and without hyphens, since Litestream has both forcePathStyle and force-path-style.
+Status take_s3_parameter(const std::string& name, const std::string& value, S3Options& s3) {
+  // These tune how Litestream sends an upload, and change nothing about what is stored.
+  if (value.empty() || is_one_word_of(name, {"signpayload", "requirecontentmd5", "concurrency", "partsize"})) return {};
+  if (name == "endpoint") {
+    s3.endpoint = TRY(parse_s3_endpoint(value));
+  } else if (name == "region") {
+    s3.region = TRY(parse_s3_region(value));
+  } else if (name == "forcepathstyle") {
+    s3.path_style = TRY(parse_parameter_switch(value));
+  } else if (name == "ssekmskeyid") {
+    if (!is_made_of(value, ":/-_")) return refused_text("must be the id, the ARN or the alias of a KMS key");
+    s3.sse = "aws:kms";
+    s3.sse_kms_key_id = value;
+  } else if (name == "skipverify") {
+    if (TRY(parse_parameter_switch(value)))
+      return refused_text("certificates are always checked; name your authority's file in AWS_CA_BUNDLE");
+  } else {
+    return refused_text("is not supported; there are endpoint, region, forcePathStyle and sseKmsKeyId");
+  }
+  return {};
+}
+
+Status take_s3_parameters(const std::string& query, S3Options& s3) {
+  constexpr size_t kNameCharsMax = 24;
+  for (size_t at = 0; at < query.size();) {
+    const std::string pair = query.substr(at, query.find('&', at) - at);
+    at += pair.size() + 1;
+    if (pair.empty()) continue;
+    const std::string name = pair.substr(0, pair.find('='));
+    if (name == pair || !is_made_of(name, "-_") || name.size() > kNameCharsMax) {
+      return refused_text("the URL's parameters must be written ?NAME=VALUE&NAME=VALUE");
+    }
+    std::string plain_name = lower_case(name);
+    std::erase(plain_name, '-');
+    const Status taken = take_s3_parameter(plain_name, unescaped_parameter(pair.substr(name.size() + 1)), s3);
+    if (!taken.ok()) return taken.error().with_context("the URL's parameter " + name);
+  }
+  return {};
+}
+
+Status take_google_bucket(const std::string& name, BucketUrl& url) {
+  url.bucket = name;
+  if (is_made_of(name, ".-_") && name.size() <= kBucketBytesMax && std::isalnum(name[0])) return {};
+  return refused_text("the URL must begin with a bucket's name, as gs://BUCKET/PREFIX");
+}
+
+Status take_azure_container(const std::string& server, BucketUrl& url) {
+  const size_t at = server.find('@');
+  url.bucket = server.substr(at + 1);
+  if (at != std::string::npos) url.account = server.substr(0, at);
+  if (is_made_of(url.bucket, "-") && url.bucket == lower_case(url.bucket) && url.bucket.size() <= kBucketBytesMax &&
+      (url.account.empty() || parse_azure_account(url.account).ok())) {
+    return {};
+  }
+  return refused_text(
+      "the URL must be abs://ACCOUNT@CONTAINER/PREFIX or abs://CONTAINER/PREFIX, with both names in lower case; a host "
+      "belongs in backup.endpoint, and a key in backup.account-key");
 }
 
 Result<std::string> parse_printable_word(const std::string& text) {
@@ -79,17 +213,52 @@ Result<std::string> parse_backup_url(const std::string& text) {
   if (std::any_of(text.begin(), text.end(), [](unsigned char c) { return c < ' ' || c == 0x7f; })) {
     return refused_text("the URL has a line end or another control character");
   }
-  if (text.starts_with(kS3UrlStart)) return parse_bucket_url(text);
+  const std::string scheme = text.substr(0, text.find("://"));
+  if (scheme != text && is_one_word_of(scheme, {"s3", "gs", "gcs", "abs"})) {
+    const std::string rest = text.substr(scheme.size() + 3), path = rest.substr(0, rest.find('?'));
+    const std::string url =
+        (scheme == "gcs" ? "gs" : scheme) + "://" + without_final_slashes(path) + rest.substr(path.size());
+    TRY(split_bucket_url(url));
+    return url;
+  }
   if (text.starts_with("file:///")) {
     const std::filesystem::path path = text.substr(kFileUrlStart.size());
     const std::string directory = without_final_slashes(path.lexically_normal().string());
     if (directory.empty()) return refused_text("the URL names the root directory");
     return std::string(kFileUrlStart) + directory;
   }
-  const std::string shape = "a backup's URL is s3://BUCKET/PREFIX or file:///PATH";
+  const std::string shape = std::string("a backup's URL is ") + kUrlShapes;
+  if (scheme != text && is_one_word_of(scheme, {"sftp", "webdav", "webdavs", "nats", "oss"})) {
+    return refused_text(scheme + ":// is not supported; " + shape);
+  }
   if (text.starts_with("file:")) return refused_text(shape + ", with three slashes and an absolute path");
   if (text.starts_with("http")) return refused_text(shape + "; a server's URL belongs in backup.endpoint");
   return refused_text(shape + did_you_mean(text.starts_with('/') ? std::string(kFileUrlStart) + text : ""));
+}
+
+StoreKind store_kind_of(const std::string& url) {
+  if (url.starts_with(kFileUrlStart)) return StoreKind::kDirectory;
+  if (url.starts_with("gs://")) return StoreKind::kGoogle;
+  return url.starts_with("abs://") ? StoreKind::kAzure : StoreKind::kS3;
+}
+
+Result<BucketUrl> split_bucket_url(const std::string& url) {
+  const std::string rest = url.substr(url.find("://") + 3), path = rest.substr(0, rest.find('?'));
+  const std::string server = path.substr(0, path.find('/')), prefix = path.substr(server.size());
+  const StoreKind kind = store_kind_of(url);
+  BucketUrl parts{.prefix = prefix.empty() ? "" : prefix.substr(1) + "/"};
+  if (kind == StoreKind::kS3) {
+    TRY(take_s3_host(server, parts));
+    if (path != rest) TRY(take_s3_parameters(rest.substr(path.size() + 1), parts.implied));
+  } else if (path != rest) {
+    return refused_text(std::string("the URL has a '?'; a server belongs in backup.endpoint") +
+                        (kind == StoreKind::kAzure ? ", and a SAS token in backup.sas-token" : ""));
+  } else {
+    TRY(kind == StoreKind::kGoogle ? take_google_bucket(server, parts) : take_azure_container(server, parts));
+  }
+  if (has_odd_segment(prefix)) return refused_text("the URL's prefix has '//', '.' or '..' as a part");
+  if (prefix.size() > kPrefixBytesMax) return refused_text("the URL's prefix has more than 800 bytes");
+  return parts;
 }
 
 std::string backup_directory_of(const std::string& url) {
@@ -104,15 +273,46 @@ Result<std::string> parse_s3_endpoint(const std::string& text) {
   const bool has_port = host.find(':') != std::string::npos && !host.ends_with(']');
   const bool is_plain = is_made_of(host, ".-_:[]") && parse_http_url("http://" + host + (has_port ? "" : ":1")).ok() &&
                         (path.empty() || is_made_of(path, "/.-_~")) && !has_odd_segment(path);
-  if (is_plain && has_scheme) return url;
-  return refused_text("an endpoint is written https://HOST or http://HOST:PORT, without credentials" +
-                      did_you_mean(is_plain ? "https://" + url : ""));
+  if (!is_plain) return refused_text("an endpoint is written https://HOST or http://HOST:PORT, without credentials");
+  if (has_scheme) return url;
+  return (is_loopback_host(host_of_url("http://" + url)) ? "http://" : "https://") + url;
 }
 
 Result<std::string> parse_s3_region(const std::string& text) {
   constexpr size_t kRegionCharsMax = 64;
   if (is_made_of(text, "-_") && text.size() <= kRegionCharsMax) return text;
   return refused_text("a region is a word such as us-east-1 or auto");
+}
+
+Result<std::string> parse_azure_account(const std::string& text) {
+  constexpr size_t kAccountCharsMax = 24;
+  if (is_made_of(text, "") && text == lower_case(text) && text.size() <= kAccountCharsMax) return text;
+  return refused_text("an account's name has up to 24 lower-case letters and digits");
+}
+
+Result<std::string> parse_azure_key(const std::string& text) {
+  const std::string digits = text.substr(0, text.find_last_not_of('=') + 1);
+  if (is_made_of(digits, "+/") && text.size() % 4 == 0 && text.size() - digits.size() <= 2) return text;
+  return refused_text("an account's key is written in base64, as Azure shows it");
+}
+
+Result<std::string> parse_sas_token(const std::string& text) {
+  const std::string token = text.substr(text.starts_with('?') ? 1 : 0);
+  if (is_made_of(token, "&=%-._~:+/,") && ("&" + token).find("&sig=") != std::string::npos) return token;
+  return refused_text("a SAS token is the part of a URL behind the '?', such as sv=...&sig=...");
+}
+
+std::string host_of_url(const std::string& url) {
+  const size_t slashes = url.find("://");
+  std::string server = slashes == std::string::npos ? "" : url.substr(slashes + 3);
+  server = server.substr(0, server.find_first_of("/?#"));
+  server = server.substr(server.rfind('@') + 1);
+  return server.substr(0, server.starts_with('[') ? server.find(']') + 1 : server.find(':'));
+}
+
+bool is_loopback_host(const std::string& host) {
+  const bool is_number = host.find_first_not_of("0123456789.") == std::string::npos;
+  return (is_number && host.starts_with("127.")) || host == "[::1]" || ("." + host).ends_with(".localhost");
 }
 
 Status take_backup_key_variable(const VariableLookup& variable, BackupOptions& backup) {
@@ -148,6 +348,12 @@ Status BackupKeys::set_url(const std::string& key, const YamlNode& value) {
 template <std::string S3Options::*field, Result<std::string> (*parse)(const std::string&)>
 Status BackupKeys::set_text(const std::string& key, const YamlNode& value) {
   if (!TRY(reader_.text(key, value)).empty()) backup_.s3.*field = TRY(reader_.parsed(key, value, parse));
+  return {};
+}
+
+template <std::string AzureOptions::*field, Result<std::string> (*parse)(const std::string&)>
+Status BackupKeys::set_azure_text(const std::string& key, const YamlNode& value) {
+  if (!TRY(reader_.text(key, value)).empty()) backup_.azure.*field = TRY(reader_.parsed(key, value, parse));
   return {};
 }
 
@@ -234,6 +440,9 @@ const std::vector<BackupKeys::Key>& BackupKeys::keys() {
       {"backup.hide-credentials", &BackupKeys::set_switch},
       {"backup.sse", &BackupKeys::set_text<&S3Options::sse, parse_sse>},
       {"backup.sse-kms-key-id", &BackupKeys::set_text<&S3Options::sse_kms_key_id, parse_printable_word>},
+      {"backup.account-name", &BackupKeys::set_azure_text<&AzureOptions::account_name, parse_azure_account>},
+      {"backup.account-key", &BackupKeys::set_azure_text<&AzureOptions::account_key, parse_azure_key>},
+      {"backup.sas-token", &BackupKeys::set_azure_text<&AzureOptions::sas_token, parse_sas_token>},
       {"backup.key", &BackupKeys::set_key},
       {"backup.key-file", &BackupKeys::set_key_file},
       {"backup.interval", &BackupKeys::set_duration},
@@ -269,7 +478,8 @@ void BackupKeys::finish(const std::map<std::string, std::string>& values) {
   const auto is_given = [&](const Key& key) { return has(key.name); };
   if (reader_.is_wrong("backup.type") || std::none_of(keys().begin(), keys().end(), is_given)) return;
   finish_place();
-  finish_credentials(values);
+  if (backup_.is_on()) note_idle_keys(values);
+  if (store_kind_of(backup_.url) == StoreKind::kS3) finish_credentials();
   finish_key(values);
 }
 
@@ -279,7 +489,7 @@ void BackupKeys::finish_place() {
   const std::string key = has("backup.path") ? "backup.path" : "backup.url";
   if (!backup_.is_on()) {
     return wrong(key, has(key) ? "is empty, or its variable is; without a backup, leave the section out"
-                               : "is missing; it names the store, as s3://BUCKET/PREFIX or file:///PATH");
+                               : std::string("is missing; it names the store, as ") + kUrlShapes);
   }
   const std::string directory = backup_directory_of(backup_.url);
   if (directory.empty()) return;
@@ -290,15 +500,24 @@ void BackupKeys::finish_place() {
   }
 }
 
-void BackupKeys::finish_credentials(const std::map<std::string, std::string>& values) {
-  if (!backup_directory_of(backup_.url).empty()) {
-    for (const std::string key :
-         {"backup.endpoint", "backup.region", "backup.access-key-id", "backup.secret-access-key", "backup.profile",
-          "backup.path-style", "backup.instance-role", "backup.sse", "backup.sse-kms-key-id"}) {
-      if (values.contains(key)) reader_.remark(ConfigFinding::Severity::kNote, key, "has no effect on a directory");
+void BackupKeys::note_idle_keys(const std::map<std::string, std::string>& values) {
+  const StoreKind kind = store_kind_of(backup_.url);
+  const std::string store =
+      kind == StoreKind::kDirectory ? "a directory" : backup_.url.substr(0, backup_.url.find("//") + 2);
+  const auto note = [&](std::initializer_list<const char*> keys) {
+    for (const char* key : keys) {
+      if (values.contains(key)) reader_.remark(ConfigFinding::Severity::kNote, key, "has no effect on " + store);
     }
-    return;
+  };
+  if (kind == StoreKind::kDirectory) note({"backup.endpoint"});
+  if (kind != StoreKind::kS3) {
+    note({"backup.region", "backup.access-key-id", "backup.secret-access-key", "backup.profile", "backup.path-style",
+          "backup.instance-role", "backup.sse", "backup.sse-kms-key-id"});
   }
+  if (kind != StoreKind::kAzure) note({"backup.account-name", "backup.account-key", "backup.sas-token"});
+}
+
+void BackupKeys::finish_credentials() {
   if (reader_.is_wrong("backup.access-key-id") || reader_.is_wrong("backup.secret-access-key")) return;
   const S3Options& s3 = backup_.s3;
   if (!s3.sse_kms_key_id.empty() && !s3.sse.starts_with("aws:kms"))

@@ -9,7 +9,8 @@
 
 namespace litefs {
 
-// What is empty here is taken from the environment and from AWS's files, as AWS's tools do it.
+// What is empty here is taken from the environment and from AWS's files, as AWS's tools do it. The
+// endpoint and the hiding of credentials are for Google's and Azure's stores too.
 struct S3Options {
   std::string endpoint{};
   std::string region{};
@@ -25,11 +26,17 @@ struct S3Options {
   std::map<std::string, std::string> hidden_variables{};  // what that has taken out of the environment
 };
 
+// What is empty here is taken from the environment.
+struct AzureOptions {
+  std::string account_name{};
+  std::string account_key{};  // in base64
+  std::string sas_token{};    // without a '?' before it
+};
+
 struct BackupOptions {
-  std::string url{};  // "s3://BUCKET/PREFIX" or "file:///PATH"; empty: there is no backup
-  // Of the same server. A node does not begin empty if one of these has a backup.
-  std::vector<std::string> former_urls{};
+  std::string url{};  // as parse_backup_url() returns it; empty: there is no backup
   S3Options s3{};
+  AzureOptions azure{};
 
   // At most one of these two is set. With neither, objects are not encrypted.
   std::vector<std::string> keys{};  // the newer one first
@@ -39,6 +46,8 @@ struct BackupOptions {
   int64_t retention_ms = 30LL * 24 * 3600 * 1000;
   int64_t stop_timeout_ms = 20'000;  // for the last upload of a node that stops
   bool restores_if_empty = false;
+  // Reached as `url` is. A node does not begin empty if one of these has a backup.
+  std::vector<std::string> former_urls{};
 
   bool is_on() const { return !url.empty(); }
 };

@@ -1,5 +1,6 @@
 """A store in a process of its own (store_driver.cc), and a fake of AWS's sources of credentials."""
 
+import collections
 import concurrent.futures
 import datetime
 import http.server
@@ -13,6 +14,7 @@ import urllib.parse
 from support.node import TOP
 
 DRIVER = os.environ.get("LITEFS_STORE_DRIVER") or TOP / "build/tests/backup/store_driver"
+Versioned = collections.namedtuple("Versioned", "data version age_ms")
 
 
 class Refused(Exception):
@@ -81,6 +83,17 @@ class Store:
     def list(self, prefix="", after="", count=1000, verb="list"):
         """KEY=SIZE for each object, and then "more" if there are."""
         return self.call(verb, prefix, after, count).split()
+
+    def versioned(self, key):
+        age_ms, version = self.call("versioned", key, file := self.new_file()).split(" ", 1)
+        return Versioned(file.read_bytes(), version, int(age_ms))
+
+    def begin_replace(self, key, data, version):
+        (file := self.new_file()).write_bytes(data)
+        return self.begin("replace", key, file, version)
+
+    def replace(self, key, data, version):
+        self.begin_replace(key, data, version).result()
 
     def remove(self, key):
         self.call("remove", key)

@@ -31,6 +31,24 @@ class Settings(BackupCase):
                               AWS_SESSION_TOKEN=made["SessionToken"])
         self.assertNotRegex(self.environment_of_exec(hide_credentials=True), "AWS_(ACCESS|SECRET|SESSION)")
 
+    def test_the_credentials_of_litestream_can_be_hidden_from_it(self):
+        self.variables.update(AWS_ACCESS_KEY_ID="", AWS_SECRET_ACCESS_KEY="",
+                              LITESTREAM_ACCESS_KEY_ID=self.minio.access_key,
+                              LITESTREAM_SECRET_ACCESS_KEY=self.minio.secret_key)
+        self.assertNotRegex(self.environment_of_exec(hide_credentials=True), "LITESTREAM_(ACCESS|SECRET)")
+
+    def test_a_node_and_a_command_take_the_server_from_the_url(self):
+        self.variables["AWS_ENDPOINT_URL_S3"] = self.minio.endpoint
+        self.url += f"/?endpoint=localhost:{self.relay.port}"
+        node = self.backed_up_node().start()
+        node.sql("app.db", WAL, CREATE, insert(1))
+        node.stop()
+        self.assertGreater(self.relay.count("PUT"), 0)
+        for self.url in self.url, f"s3://backups.localhost:{self.relay.port}/{self.prefix}":
+            self.relay.clear()
+            self.assertEqual(self.rows_in(self.restore("app.db")), [1])
+            self.assertGreater(self.relay.count("GET"), 0)
+
     def test_it_keeps_credentials_of_its_own(self):
         self.variables.update(STORE_SECRET=self.minio.secret_key, AWS_SECRET_ACCESS_KEY="own")
         seen = self.environment_of_exec(hide_credentials=True, access_key_id=self.minio.access_key,

@@ -59,6 +59,15 @@ class StoreDriver {
       const S3Bucket bucket{words.at(0), words.at(1), words.at(2), words.at(3) == "path"};
       return signed_s3_request(bucket, {.key = words.at(4)}, {}, 0).url;
     }
+    if (verb == "versioned") {
+      const ObjectStore::Versioned object = TRY(store_->get_versioned(words.at(0)));
+      TRY(save(words.at(1), object.bytes));
+      return std::to_string(object.age_ms) + " " + object.version;
+    }
+    if (verb == "replace") {
+      const Bytes bytes = TRY(files_->read_all(words.at(1), ObjectStore::kObjectBytesMax));
+      TRY(store_->replace(words.at(0), bytes, words.at(2)));
+    }
     if (verb == "clock") clock_.shift(std::stoll(words.at(0)));
     if (verb == "cancel") store_->cancel();
     if (verb == "remove") TRY(store_->remove(words.at(0)));

@@ -1,4 +1,5 @@
 """The stores of a backup: the same cases for a directory and for MinIO, then S3's faults, settings and credentials.
+cloud_stores_test.py and azurite_test.py run those cases for Google's and Azure's stores.
 
 The cases run in the sandbox of tests/support, which has no network but its own loopback.
 """
@@ -43,6 +44,11 @@ class StoreCase(unittest.TestCase):
         self.assertRegex(caught.exception.message, pattern)
         return caught.exception.message
 
+    def works(self, store):
+        data = random.randbytes(20)
+        store.put("a/b", data)
+        self.assertEqual((store.get("a/b"), store.list()), (data, ["a/b=20"]))
+
 
 class S3Case(StoreCase):
     def setUp(self):
@@ -56,11 +62,6 @@ class S3Case(StoreCase):
                             {**self.relay.environment(), **(variables or {})}, **limits)
         self.addCleanup(self.relay.heal)
         return store
-
-    def works(self, store):
-        data = random.randbytes(20)
-        store.put("a/b", data)
-        self.assertEqual((store.get("a/b"), store.list()), (data, ["a/b=20"]))
 
 
 class AnyStore:
@@ -99,6 +100,30 @@ class AnyStore:
         outcomes = [call.exception().code if call.exception() else "ok" for call in calls]
         self.assertEqual(sorted(outcomes), ["exists"] * 5 + ["ok"])
         self.assertEqual(stores[0].get("seal"), bytes([outcomes.index("ok")]))
+
+    def test_an_object_is_replaced_only_if_it_has_the_version(self):
+        store = self.open()
+        self.refused("not found", "lease", store.versioned, "lease")
+        store.put("lease", b"first", "put-if-absent")
+        first = store.versioned("lease")
+        self.assertEqual((first.data, first.version), (b"first", store.versioned("lease").version))
+        self.assertLess(first.age_ms, PATIENT_MS)
+        store.replace("lease", b"second", first.version)
+        self.refused("exists", "has changed", store.replace, "lease", b"third", first.version)
+        second = store.versioned("lease")
+        self.assertEqual(second.data, b"second")
+        store.put("lease", b"fourth")
+        self.refused("exists", "has changed", store.replace, "lease", b"fifth", second.version)
+        self.assertEqual((store.get("lease"), store.list()), (b"fourth", ["lease=6"]))
+
+    def test_one_of_many_writers_replaces_a_version(self):
+        stores = [self.open(), self.open()]
+        stores[0].put("lease", b"first")
+        version = stores[1].versioned("lease").version
+        calls = [stores[n % 2].begin_replace("lease", bytes([n]), version) for n in range(6)]
+        outcomes = [call.exception().code if call.exception() else "ok" for call in calls]
+        self.assertEqual(sorted(outcomes), ["exists"] * 5 + ["ok"])
+        self.assertEqual(stores[0].get("lease"), bytes([outcomes.index("ok")]))
 
     def test_a_new_object_may_be_there_with_the_same_bytes(self):
         store = self.open()
@@ -325,9 +350,26 @@ class Settings(S3Case):
             store = self.open(keys, variables, retry_ms=PATIENT_MS)
             for call, *arguments in (store.get, "a"), (store.put, "a", b"x"), (store.list,), (store.remove, "a"):
                 self.assertNotIn("hidden", self.refused(code, pattern, call, *arguments))
-        self.refused("invalid", "^AWS_ENDPOINT_URL_S3: an endpoint", self.open, {}, {"AWS_ENDPOINT_URL_S3": "a"})
+        self.refused("invalid", "^AWS_ENDPOINT_URL_S3: an endpoint", self.open, {}, {"AWS_ENDPOINT_URL_S3": "a b"})
         self.refused("invalid", "^AWS_REGION: a region", self.open, {}, {"AWS_REGION": "a b"})
         self.refused("read only", "there is no profile other; .*no-config", self.open, {"profile": "other"})
+
+    def test_a_url_may_have_the_server_which_comes_after_the_keys_and_before_the_variables(self):
+        other = self.enterContext(Relay(self.minio))
+        variables = dict.fromkeys(("AWS_ENDPOINT_URL_S3", "LITESTREAM_S3_ENDPOINT"), other.endpoint)
+        port, plain = self.relay.port, self.minio.url(self.prefix)
+        for keys in ({"url": f"s3://backups.localhost:{port}/{self.prefix}"},
+                     {"url": f"{plain}/?endpoint=127.0.0.1:{port}&skipVerify=false"},
+                     {"url": f"{plain}?endpoint={other.endpoint}&region=other&forcePathStyle=false",
+                      "endpoint": f"localhost:{port}", "region": "us-east-1", "path-style": True}):
+            self.works(self.open(keys, variables))
+            self.assertRegex(self.relay.requests[-1].target, "^/backups")
+        self.works(self.open({}, {**variables, "LITESTREAM_S3_ENDPOINT": f"localhost:{port}"}))
+        self.assertEqual(other.count(), 0)
+        self.works(self.open({"url": f"{plain}?endpoint=localhost:{port}&force-path-style=false"}))
+        self.assertEqual(self.relay.requests[-1].headers["host"], f"backups.localhost:{port}")
+        elsewhere = self.open({"url": f"{plain}?region=eu-west-1"})
+        self.refused("invalid", f"^list {plain}/: .*, not eu-west-1", elsewhere.list)
 
     def test_uploads_can_ask_for_encryption_by_the_server(self):
         self.works(self.open())
@@ -413,6 +455,12 @@ class Credentials(S3Case):
                              None)):
             self.works(self.open(keys, variables))
             self.assertEqual(self.last_token(), token)
+
+    def test_the_variables_of_litestream_come_after_those_of_aws(self):
+        names = "LITESTREAM_ACCESS_KEY_ID", "LITESTREAM_SECRET_ACCESS_KEY"
+        self.works(self.open({}, {**NO_KEYS, names[0]: self.minio.access_key, names[1]: self.minio.secret_key}))
+        self.works(self.open({}, dict.fromkeys(names, "other")))
+        self.refused("read only", f"from {names[0]} lack", self.open({}, {**NO_KEYS, names[0]: "other"}).list)
 
     def test_a_profile_has_keys_and_an_endpoint_and_is_read_again(self):
         (aws := self.top / ".aws").mkdir()

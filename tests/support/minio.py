@@ -94,6 +94,7 @@ class Minio:
         """The variables that lead a client here, and keep it from this machine's own AWS settings."""
         return {"AWS_ACCESS_KEY_ID": self.access_key, "AWS_SECRET_ACCESS_KEY": self.secret_key,
                 "AWS_SESSION_TOKEN": "", "AWS_REGION": self.region, "AWS_ENDPOINT_URL_S3": self.endpoint,
+                "LITESTREAM_S3_ENDPOINT": "", "LITESTREAM_ACCESS_KEY_ID": "", "LITESTREAM_SECRET_ACCESS_KEY": "",
                 "AWS_EC2_METADATA_DISABLED": "true", "AWS_CONFIG_FILE": str(self.directory / "no-config"),
                 "AWS_SHARED_CREDENTIALS_FILE": str(self.directory / "no-credentials")}
 

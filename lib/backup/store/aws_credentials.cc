@@ -5,22 +5,11 @@
 #include "backup/store/aws_text.h"
 #include "base/text.h"
 #include "base/time_parse.h"
+#include "config/backup_keys.h"
 #include "json/json.h"
 
 namespace litefs {
 namespace {
-
-// Credentials are renewed so long before they expire. Those without an end are read again at this interval.
-constexpr int64_t kRenewalLeadMs = 5 * 60'000;
-constexpr int64_t kRenewalPauseMs = 10'000;  // after a failure, while the old ones last
-constexpr size_t kTokenBytesMax = size_t{64} << 10;
-constexpr HttpPool::Limits kMetadataLimits{.connect_ms = 2000, .stall_s = 5};
-
-Error no_credentials(std::string why) { return Error(ErrorCode::kReadOnly, std::move(why)); }
-
-bool fits_in_header(const std::string& text) {
-  return std::all_of(text.begin(), text.end(), [](char c) { return c >= ' ' && c <= '~'; });
-}
 
 // One search for credentials.
 class AwsCredentialSearch {
@@ -40,6 +29,9 @@ class AwsCredentialSearch {
     }
     if (options_.profile.empty()) {
       if (!variables.access_key_id.empty() || !variables.secret_access_key.empty()) return checked(variables);
+      const AwsCredentials litestream{variable("LITESTREAM_ACCESS_KEY_ID"), variable("LITESTREAM_SECRET_ACCESS_KEY"),
+                                      variables.session_token, "LITESTREAM_ACCESS_KEY_ID"};
+      if (!litestream.access_key_id.empty() || !litestream.secret_access_key.empty()) return checked(litestream);
       if (const std::string path = variable("AWS_WEB_IDENTITY_TOKEN_FILE"); !path.empty()) {
         return from_web_identity(path, variable("AWS_ROLE_ARN"), variable("AWS_ROLE_SESSION_NAME"));
       }
@@ -60,10 +52,7 @@ class AwsCredentialSearch {
   }
 
  private:
-  std::string variable(const char* name) const {
-    const auto hidden = options_.hidden_variables.find(name);
-    return hidden != options_.hidden_variables.end() ? hidden->second : first_variable(env_, {name});
-  }
+  std::string variable(const char* name) const { return credential_variable(env_, options_, name); }
 
   static Result<AwsCredentials> checked(AwsCredentials found) {
     if (found.access_key_id.empty() || found.secret_access_key.empty()) {
@@ -101,14 +90,6 @@ class AwsCredentialSearch {
                     profile.value("aws_session_token"), source});
   }
 
-  // The platform replaces the file from time to time.
-  Result<std::string> read_token(const std::string& path) const {
-    const Result<Bytes> bytes = env_.files.read_all(path, kTokenBytesMax);
-    if (!bytes.ok()) return no_credentials("the token for the credentials cannot be read: " + bytes.error().message());
-    const std::string token(bytes.value().begin(), bytes.value().end());
-    return token.substr(0, token.find_last_not_of(" \r\n") + 1);
-  }
-
   Result<std::string> ask(const std::string& source, const HttpPool::Request& request) {
     const std::string what = "get credentials from " + source;
     if (!std::all_of(request.headers.begin(), request.headers.end(), fits_in_header)) {
@@ -136,7 +117,7 @@ class AwsCredentialSearch {
     if (role.empty()) return no_credentials("a web identity needs a role: set AWS_ROLE_ARN");
     const std::string form = "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=" + percent_encode(role) +
                              "&RoleSessionName=" + percent_encode(name.empty() ? "litefs" : name) +
-                             "&WebIdentityToken=" + percent_encode(TRY(read_token(path)));
+                             "&WebIdentityToken=" + percent_encode(TRY(read_token_file(env_, path)));
     HttpPool::Request request{.method = "POST",
                               .url = first_variable(env_, {"AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"}),
                               .headers = {"Content-Type: application/x-www-form-urlencoded"},
@@ -154,12 +135,12 @@ class AwsCredentialSearch {
     // As AWS's tools: a token and credentials travel in the clear only to the agents of ECS and EKS.
     const std::string host = host_of_url(url);
     const bool is_agent = host == "169.254.170.2" || host == "169.254.170.23" || host == "[fd00:ec2::23]";
-    if (!url.starts_with("https://") && !is_agent && !is_loopback_host(host)) {
+    if (!is_private_url(url) && !is_agent) {
       return no_credentials("AWS_CONTAINER_CREDENTIALS_FULL_URI must use https, or name this machine or AWS's agent");
     }
     const std::string path = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
     std::string token = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN");
-    if (!path.empty()) token = TRY(read_token(path));
+    if (!path.empty()) token = TRY(read_token_file(env_, path));
     HttpPool::Request request{.url = url, .limits = kMetadataLimits};
     if (!token.empty()) request.headers.push_back("Authorization: " + token);
     return from_json("the container's endpoint", request);
@@ -197,53 +178,9 @@ class AwsCredentialSearch {
 
 }  // namespace
 
-bool AwsCredentialCache::has_usable() const { return credentials_ && env_.clock.wall_ms() < credentials_->expires_ms; }
-
-Result<AwsCredentials> AwsCredentialCache::current() {
-  {
-    MutexLock lock(mutex_);
-    if (has_usable() && (is_fetching_ || env_.clock.wall_ms() < renew_at_ms_)) return *credentials_;
-    // Those who wait share the outcome. Else each of them would wait for a silent source in turn.
-    const bool has_waited = is_fetching_;
-    while (is_fetching_) fetch_ended_.wait(mutex_);
-    if (has_waited && failure_) return *failure_;
-    if (has_waited && credentials_) return *credentials_;
-    is_fetching_ = true;
-  }
-  const Result<AwsCredentials> fetched = AwsCredentialSearch(env_, http_, options_, region_).run();
-  const bool is_old_kept = [&] {
-    MutexLock lock(mutex_);
-    return !fetched.ok() && !failure_ && has_usable();
-  }();
-  if (is_old_kept && fetched.error().code() != ErrorCode::kCancelled) {
-    env_.log.warning("the credentials for the backup are not renewed yet").error(fetched.error());
-  }
-  MutexLock lock(mutex_);
-  is_fetching_ = false;
-  fetch_ended_.notify_all();
-  return keep(fetched);
-}
-
-Result<AwsCredentials> AwsCredentialCache::keep(const Result<AwsCredentials>& fetched) {
-  const int64_t now_ms = env_.clock.wall_ms();
-  if (!fetched.ok()) {
-    failure_ = fetched.error();
-    renew_at_ms_ = now_ms + kRenewalPauseMs;
-    return has_usable() ? *credentials_ : fetched;
-  }
-  failure_.reset();
-  credentials_ = fetched.value();
-  // In an outage EC2 serves credentials past their date, and S3 goes on taking them.
-  if (credentials_->expires_ms <= now_ms) credentials_->expires_ms = now_ms + 2 * kRenewalLeadMs;
-  const int64_t life_ms = credentials_->expires_ms - now_ms;
-  const bool has_end = credentials_->expires_ms != AwsCredentials().expires_ms;
-  renew_at_ms_ = now_ms + (has_end ? std::max(life_ms / 2, life_ms - kRenewalLeadMs) : kRenewalLeadMs);
-  return *credentials_;
-}
-
-void AwsCredentialCache::distrust(const AwsCredentials& refused) {
-  MutexLock lock(mutex_);
-  if (credentials_ == refused) credentials_.reset();
+Result<AwsCredentials> find_aws_credentials(const BackupEnvironment& environment, HttpPool& http,
+                                            const S3Options& options, const std::string& region) {
+  return AwsCredentialSearch(environment, http, options, region).run();
 }
 
 }  // namespace litefs

@@ -4,6 +4,7 @@
 #include <sstream>
 
 #include "base/text.h"
+#include "config/backup_keys.h"
 
 namespace litefs {
 namespace {
@@ -47,6 +48,11 @@ std::string first_variable(const BackupEnvironment& environment, std::initialize
   return "";
 }
 
+std::string credential_variable(const BackupEnvironment& environment, const S3Options& options, const char* name) {
+  const auto hidden = options.hidden_variables.find(name);
+  return hidden != options.hidden_variables.end() ? hidden->second : first_variable(environment, {name});
+}
+
 Result<AwsProfile> read_aws_profile(const BackupEnvironment& environment, const S3Options& options) {
   const std::string named = options.profile.empty() ? first_variable(environment, {"AWS_PROFILE"}) : options.profile;
   const std::string home = first_variable(environment, {"HOME"});
@@ -63,19 +69,6 @@ Result<AwsProfile> read_aws_profile(const BackupEnvironment& environment, const 
   }
   if (named.empty() || !profile.values.empty()) return profile;
   return Error(ErrorCode::kReadOnly, "there is no profile " + named + (looked.empty() ? "; HOME is not set" : looked));
-}
-
-std::string host_of_url(const std::string& url) {
-  const size_t slashes = url.find("://");
-  std::string server = slashes == std::string::npos ? "" : url.substr(slashes + 3);
-  server = server.substr(0, server.find_first_of("/?#"));
-  server = server.substr(server.rfind('@') + 1);
-  return server.substr(0, server.starts_with('[') ? server.find(']') + 1 : server.find(':'));
-}
-
-bool is_loopback_host(const std::string& host) {
-  const bool is_number = host.find_first_not_of("0123456789.") == std::string::npos;
-  return (is_number && host.starts_with("127.")) || host == "[::1]" || ("." + host).ends_with(".localhost");
 }
 
 std::string aws_domain(const std::string& region) {

@@ -20,13 +20,12 @@ struct AwsProfile {
 
 // The first of these variables that is not empty.
 std::string first_variable(const BackupEnvironment& environment, std::initializer_list<const char*> names);
+// A variable that backup.hide-credentials may have taken out of the environment.
+std::string credential_variable(const BackupEnvironment& environment, const S3Options& options, const char* name);
 
 // Reads the files anew. kReadOnly: a profile is named in the options or in AWS_PROFILE, and is not there.
 Result<AwsProfile> read_aws_profile(const BackupEnvironment& environment, const S3Options& options);
 
-// Of "scheme://host:port/path": the host, with the brackets of an IPv6 address.
-std::string host_of_url(const std::string& url);
-bool is_loopback_host(const std::string& host);
 // "amazonaws.com", or that of China or the European Sovereign Cloud.
 std::string aws_domain(const std::string& region);
 

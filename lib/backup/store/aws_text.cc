@@ -70,4 +70,10 @@ std::string quotable(std::string_view text) {
   return quoted;
 }
 
+std::string quotable_line(std::string_view text) { return quotable(text.substr(0, text.find_first_of("\r\n"))); }
+
+bool is_among(const std::string& code, std::initializer_list<const char*> codes) {
+  return std::find(codes.begin(), codes.end(), code) != codes.end();
+}
+
 }  // namespace litefs

@@ -1,4 +1,4 @@
-// The texts of AWS's protocols: percent-encoding, and as much XML as its answers need. Thread rule: pure functions.
+// The texts in the answers of AWS and the other stores: as much XML as they need. Thread rule: pure functions.
 #pragma once
 
 #include <string>
@@ -14,5 +14,9 @@ std::string xml_text(std::string_view xml, std::string_view name);
 
 // A server's words for a message: short, and in printable ASCII.
 std::string quotable(std::string_view text);
+// Likewise, of the first line. Azure's further lines have only the request's id and time.
+std::string quotable_line(std::string_view text);
+
+bool is_among(const std::string& code, std::initializer_list<const char*> codes);
 
 }  // namespace litefs

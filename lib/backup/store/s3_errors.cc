@@ -1,17 +1,12 @@
 #include "backup/store/s3_errors.h"
 
-#include <algorithm>
-
 #include "backup/store/aws_text.h"
+#include "backup/store/bucket_store.h"
 #include "base/time_text.h"
 #include "config/backup_keys.h"
 
 namespace litefs {
 namespace {
-
-bool is_among(const std::string& code, std::initializer_list<const char*> codes) {
-  return std::find(codes.begin(), codes.end(), code) != codes.end();
-}
 
 std::string needed_right(const S3Exchange& exchange) {
   const S3Call& call = exchange.call;
@@ -58,9 +53,9 @@ std::optional<Error> wrong_setting(const S3Exchange& exchange, const std::string
 ErrorCode code_of_refusal(long status, const std::string& code) {
   if (status == 507) return ErrorCode::kNoSpace;
   // The last three: the body was cut or damaged on its way.
-  const bool may_pass = status == 408 || status == 409 || status == 429 || (status >= 500 && status != 501) ||
-                        is_among(code, {"RequestTimeout", "SlowDown", "TemporaryRedirect", "IncompleteBody",
-                                        "BadDigest", "XAmzContentSHA256Mismatch"});
+  const bool may_pass =
+      is_passing_status(status) || is_among(code, {"RequestTimeout", "SlowDown", "TemporaryRedirect", "IncompleteBody",
+                                                   "BadDigest", "XAmzContentSHA256Mismatch"});
   return may_pass ? ErrorCode::kUnavailable : ErrorCode::kInvalid;
 }
 
@@ -70,9 +65,7 @@ Error s3_refusal(const S3Exchange& exchange) {
   const HttpPool::Answer& answer = exchange.answer;
   const S3Call& call = exchange.call;
   const std::string code = quotable(xml_text(answer.text(), "Code"));
-  const std::string message = quotable(xml_text(answer.text(), "Message"));
-  const std::string said = "the store answers " + std::to_string(answer.status) + (code.empty() ? "" : " " + code) +
-                           (message.empty() ? "" : ": " + message);
+  const std::string said = store_answer_text(answer.status, code, quotable(xml_text(answer.text(), "Message")));
   // A 404 without this code may come from any server, and must not make a backup look empty.
   if (answer.status == 404 && code == "NoSuchKey" && !call.key.empty() && call.method != "PUT") {
     return Error(ErrorCode::kNotFound, "there is no such object");

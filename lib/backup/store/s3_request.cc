@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "backup/store/aws_text.h"
+#include "backup/store/bucket_store.h"
 #include "base/text.h"
 #include "base/time_text.h"
 #include "tls/content_md5.h"
@@ -10,8 +10,6 @@
 
 namespace litefs {
 namespace {
-
-constexpr size_t kS3ErrorBytesMax = size_t{64} << 10;
 
 struct S3Address {
   std::string scheme;  // with "://"
@@ -28,7 +26,7 @@ S3Address address_of(const S3Bucket& bucket, const S3Call& call) {
   S3Address address{.scheme = endpoint.substr(0, host_begin),
                     .host = endpoint.substr(host_begin, host_end - host_begin),
                     .path = endpoint.substr(host_end),
-                    .query = ""};
+                    .query = query_text(call.query)};
   if (address.host.ends_with(address.scheme == "https://" ? ":443" : ":80"))
     address.host.erase(address.host.rfind(':'));
   if (bucket.is_in_path) {
@@ -37,9 +35,6 @@ S3Address address_of(const S3Bucket& bucket, const S3Call& call) {
     address.host = bucket.name + "." + address.host;
   }
   if (!call.key.empty() || address.path.empty()) address.path += "/" + percent_encode(call.key, '/');
-  for (const auto& [name, value] : call.query) {
-    address.query += (address.query.empty() ? "" : "&") + name + "=" + percent_encode(value);
-  }
   return address;
 }
 
@@ -91,7 +86,7 @@ HttpPool::Request signed_s3_request(const S3Bucket& bucket, const S3Call& call, 
       .url = address.scheme + address.host + address.path + (address.query.empty() ? "" : "?") + address.query,
       .headers = call.headers,
       .body = call.body,
-      .answer_bytes_max = std::max(call.answer_bytes_max, kS3ErrorBytesMax)};
+      .answer_bytes_max = std::max(call.answer_bytes_max, BucketProtocol::kRefusalBytesMax)};
   for (const auto& [name, value] : headers) request.headers.push_back((name + ": ").append(value));
   request.headers.push_back("authorization: " + authorization(bucket, call, address, headers, credentials));
   return request;

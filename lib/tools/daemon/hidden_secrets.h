@@ -14,7 +14,7 @@ namespace litefs {
 // environment, and wipes its text. Returns them by name.
 std::map<std::string, std::string> withdraw_secret_variables(const std::vector<std::string>& secrets);
 // With backup.hide-credentials, does the same with the variables that hold the store's key.
-std::map<std::string, std::string> withdraw_store_credentials(const S3Options& s3);
+std::map<std::string, std::string> withdraw_store_credentials(const BackupOptions& backup);
 
 // Whether a node with these options holds a key, for TLS or for its backup.
 bool has_secrets(const Options& options);

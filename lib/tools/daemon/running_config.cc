@@ -99,7 +99,7 @@ Result<std::unique_ptr<RunningConfig>> RunningConfig::load(ConfigSource source, 
   if (has_secrets(report.options)) forbid_core_dumps();
   source.withdrawn_variables = withdraw_secret_variables(secrets_and_keys(report.options));
   S3Options& s3 = report.options.backup.s3;
-  s3.hidden_variables = withdraw_store_credentials(s3);
+  s3.hidden_variables = withdraw_store_credentials(report.options.backup);
   source.withdrawn_variables.insert(s3.hidden_variables.begin(), s3.hidden_variables.end());
   return std::unique_ptr<RunningConfig>(new RunningConfig(std::move(source), flags, std::move(report)));
 }
