@@ -6,6 +6,7 @@ test('backup-stores', python, args: files('stores_test.py'), timeout: test_secon
 cloud_settings = web_settings + {'depends': [litefs_exe, store_driver],
   'env': web_settings['env'] + ['LITEFS_STORE_DRIVER=' + store_driver.full_path()]}
 test('backup-cloud-stores', python, args: files('cloud_stores_test.py'), kwargs: cloud_settings)
+test('backup-azurite', python, args: files('azurite_test.py'), suite: ['slow', 'full'], kwargs: cloud_settings)
 test('backup-commands', python, args: files('commands_test.py'), kwargs: web_settings)
 test('backup-settings', python, args: files('settings_test.py'), kwargs: web_settings)
 test('backup-watch', python, args: files('watch_test.py'), kwargs: web_settings)
