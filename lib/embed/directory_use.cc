@@ -15,7 +15,7 @@ namespace {
 using DirectoryKey = std::pair<uint64_t, uint64_t>;  // device, inode
 
 // The data directories that this process uses. Two users in one process would not know of each other's descriptors
-// (env/deferred_close.h).
+// (sqlite/deferred_close.h).
 class Directories {
  public:
   const uint32_t generation = fork_generation();

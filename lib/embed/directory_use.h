@@ -20,7 +20,7 @@ class DirectoryUse {
   DirectoryUse(const DirectoryUse&) = delete;
   DirectoryUse& operator=(const DirectoryUse&) = delete;
 
-  // Without symbolic links, as the node and SQLite must call each file by the same path (env/deferred_close.h).
+  // Without symbolic links, as the node and SQLite must call each file by the same path (sqlite/deferred_close.h).
   const std::string& data_dir() const { return data_dir_; }
   // DATA/db.
   const std::string& root() const { return root_; }

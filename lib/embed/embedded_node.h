@@ -12,8 +12,8 @@
 
 #include "embed/node_calls.h"
 #include "embed/node_listener.h"
-#include "env/deferred_close.h"
 #include "services/node_services.h"
+#include "sqlite/deferred_close.h"
 
 namespace litefs {
 

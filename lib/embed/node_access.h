@@ -32,8 +32,8 @@
 #include "embed/ipc_server.h"
 #include "embed/node_listener.h"
 #include "env/beneath.h"
-#include "env/deferred_close.h"
 #include "services/past_states.h"
+#include "sqlite/deferred_close.h"
 
 namespace litefs {
 

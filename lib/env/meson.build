@@ -3,7 +3,6 @@ env_sources = files(
   'birth_time.cc',
   'clock_posix.cc',
   'dead_mounts.cc',
-  'deferred_close.cc',
   'directory_watch.cc',
   'file_posix.cc',
   'fork_guard.cc',

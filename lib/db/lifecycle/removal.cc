@@ -1,6 +1,6 @@
 // The deletion of a database without a mount, where no front end removes the files, or after an application has.
 //
-//   1. Nobody has the file open, nor can open it by the VFS (env/deferred_close.h).
+//   1. Nobody has the file open, nor can open it by the VFS (sqlite/deferred_close.h).
 //   2. The drop record is in the log, and synced. A crash here: the files are there, and become a new database.
 //   3. The removal is planned in the control file. A crash from here on: the next start removes what is left.
 //   4. What lies beside the file goes, and the file last, to the deleted states if it can: from then on a file of its
@@ -15,7 +15,7 @@
 
 #include "base/check.h"
 #include "db/lifecycle/missing_file.h"
-#include "env/deferred_close.h"
+#include "sqlite/deferred_close.h"
 
 namespace litefs {
 

@@ -1,4 +1,4 @@
-#include "env/deferred_close.h"
+#include "sqlite/deferred_close.h"
 
 #include <algorithm>
 

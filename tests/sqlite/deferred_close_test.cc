@@ -1,5 +1,5 @@
-// A node's descriptors and SQLite's locks in one process (env/deferred_close.h).
-#include "env/deferred_close.h"
+// A node's descriptors and SQLite's locks in one process (sqlite/deferred_close.h).
+#include "sqlite/deferred_close.h"
 
 #include <fcntl.h>
 #include <sys/wait.h>
