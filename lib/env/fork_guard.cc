@@ -6,6 +6,7 @@
 #include <cerrno>
 
 #include "env/file.h"
+#include "env/owned_descriptor.h"
 
 namespace litefs {
 
@@ -13,15 +14,19 @@ Result<std::unique_ptr<ForkGuard>> ForkGuard::create() {
   const size_t size = static_cast<size_t>(sysconf(_SC_PAGESIZE));
   void* page = mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
   if (page == MAP_FAILED) return errno_error(errno, "map a page that a fork wipes");
-  if (madvise(page, size, MADV_WIPEONFORK) != 0) {
-    const int error = errno;
-    munmap(page, size);
-    return Error(ErrorCode::kUnavailable, "this kernel cannot tell a forked process: " + errno_text(error));
-  }
   auto* byte = static_cast<volatile unsigned char*>(page);
-  *byte = 1;
-  return std::unique_ptr<ForkGuard>(new ForkGuard(byte));
+  std::unique_ptr<ForkGuard> guard(new ForkGuard(byte));
+  if (madvise(page, size, MADV_WIPEONFORK) == 0) {
+    *byte = 1;
+  } else {
+    guard->process_ = getpid();
+    guard->generation_ = fork_generation();
+  }
+  return guard;
 }
+
+// A descendant may get the id of a process that has ended. Its generation differs then.
+bool ForkGuard::is_other_process() const { return process_ != getpid() || generation_ != fork_generation(); }
 
 ForkGuard::~ForkGuard() { munmap(const_cast<unsigned char*>(page_), static_cast<size_t>(sysconf(_SC_PAGESIZE))); }
 
