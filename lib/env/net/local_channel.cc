@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <sched.h>
+#include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -10,7 +11,10 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
+#include <cstddef>
 #include <cstring>
+#include <string_view>
 
 #include "env/file.h"
 
@@ -56,6 +60,41 @@ Error timed_out() { return Error(ErrorCode::kTimedOut, "the other process does n
 
 Error gone() { return Error(ErrorCode::kUnavailable, "the other process has gone"); }
 
+// Older releases of gVisor answer SO_PEERCRED with the process that asks. There a client gives its socket an abstract
+// name that begins with this and its process id.
+constexpr std::string_view kClientNamePrefix{"\0litefs-client-", 15};
+
+pid_t process_by_credentials(int fd) {
+  struct ucred peer = {};
+  socklen_t size = sizeof peer;
+  return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 ? peer.pid : 0;
+}
+
+Status name_after_process(int fd) {
+  struct stat info = {};
+  if (fstat(fd, &info) != 0) return errno_error(errno, "stat a socket");
+  const std::string name =
+      std::string(kClientNamePrefix) + std::to_string(getpid()) + "-" + std::to_string(info.st_ino);
+  struct sockaddr_un address = {.sun_family = AF_UNIX, .sun_path = {}};
+  name.copy(address.sun_path, sizeof address.sun_path);
+  const auto size = static_cast<socklen_t>(offsetof(struct sockaddr_un, sun_path) + name.size());
+  if (bind(fd, reinterpret_cast<struct sockaddr*>(&address), size) != 0) return errno_error(errno, "name a socket");
+  return {};
+}
+
+// 0: the peer has no such name.
+pid_t process_by_name(int fd) {
+  struct sockaddr_un address = {};
+  socklen_t size = sizeof address;
+  if (getpeername(fd, reinterpret_cast<struct sockaddr*>(&address), &size) != 0) return 0;
+  const std::string_view name(address.sun_path, sizeof address.sun_path);
+  pid_t process = 0;
+  if (name.starts_with(kClientNamePrefix)) {
+    std::from_chars(name.data() + kClientNamePrefix.size(), name.data() + name.size(), process);
+  }
+  return process;
+}
+
 }  // namespace
 
 Result<std::unique_ptr<LocalChannel>> LocalChannel::connect(const std::string& path,
@@ -75,6 +114,7 @@ Result<std::unique_ptr<LocalChannel>> LocalChannel::connect(const std::string& p
     if (errno == ECONNREFUSED) return Error(ErrorCode::kNotFound, what + ": nobody listens");
     return errno_error(errno, what);
   }
+  if (process_by_credentials(fd) == getpid()) TRY(name_after_process(fd));
   return channel;
 }
 
@@ -150,9 +190,9 @@ Result<Bytes> LocalChannel::receive(size_t bytes_max, Deadline until, std::chron
 }
 
 pid_t LocalChannel::peer_process() const {
-  struct ucred peer = {};
-  socklen_t size = sizeof peer;
-  return getsockopt(fd_.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 ? peer.pid : 0;
+  const pid_t told = process_by_credentials(fd_.get());
+  const pid_t named = told == getpid() ? process_by_name(fd_.get()) : 0;
+  return named != 0 ? named : told;
 }
 
 void LocalChannel::shut() { shutdown(fd_.get(), SHUT_RDWR); }
@@ -163,7 +203,9 @@ Result<std::unique_ptr<LocalListener>> LocalListener::listen(const std::string& 
       OwnedDescriptor::from([] { return socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0); });
   const int fd = owned.get();
   if (fd < 0) return errno_error(errno, "create a socket");
-  auto listener = std::unique_ptr<LocalListener>(new LocalListener(std::move(owned), path));
+  OwnedDescriptor shut = OwnedDescriptor::from([] { return eventfd(0, EFD_CLOEXEC); });
+  if (shut.get() < 0) return errno_error(errno, "create an eventfd");
+  auto listener = std::unique_ptr<LocalListener>(new LocalListener(std::move(owned), std::move(shut), path));
   if (unlink(path.c_str()) != 0 && errno != ENOENT) return errno_error(errno, "replace " + path);
   // Before it has its name, so that nobody else can use it in between.
   if (fchmod(fd, S_IRUSR | S_IWUSR) != 0) return errno_error(errno, "set the mode of " + path);
@@ -179,18 +221,25 @@ LocalListener::~LocalListener() {
 Result<std::unique_ptr<LocalChannel>> LocalListener::accept() {
   for (;;) {
     // Waited for outside: a fork waits for what is being opened.
-    struct pollfd waits = {fd_.get(), POLLIN, 0};
-    poll(&waits, 1, -1);
+    struct pollfd waits[] = {{fd_.get(), POLLIN, 0}, {shut_.get(), POLLIN, 0}};
+    poll(waits, 2, -1);
     // accept4 on a socket that does not block says EAGAIN of one that was shut down.
-    if (waits.revents & POLLHUP) return Error(ErrorCode::kCancelled, path_ + " listens no more");
+    if ((waits[0].revents & POLLHUP) || waits[1].revents) {
+      return Error(ErrorCode::kCancelled, path_ + " listens no more");
+    }
     OwnedDescriptor accepted =
         OwnedDescriptor::from([&] { return accept4(fd_.get(), nullptr, nullptr, SOCK_CLOEXEC); });
     if (accepted.get() >= 0) return std::unique_ptr<LocalChannel>(new LocalChannel(std::move(accepted)));
-    if (errno == EINTR || errno == ECONNABORTED || errno == EAGAIN) continue;
+    if (errno == EINTR || errno == ECONNABORTED || errno == EAGAIN || errno == ENOTSOCK) continue;
     return errno_error(errno, "accept a connection on " + path_);
   }
 }
 
-void LocalListener::shut() { shutdown(fd_.get(), SHUT_RDWR); }
+void LocalListener::shut() {
+  if (shutdown(fd_.get(), SHUT_RDWR) == 0 || fd_.get() < 0) return;
+  // gVisor cannot shut down a socket that listens. So close it, and leave its number taken for a thread in accept().
+  eventfd_write(shut_.get(), 1);
+  dup3(shut_.get(), fd_.get(), O_CLOEXEC);
+}
 
 }  // namespace litefs

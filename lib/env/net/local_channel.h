@@ -1,9 +1,9 @@
 // Messages between processes of one machine and one user, over a stream socket with a name in the file system.
 //
-// A message is its length in bytes (u32, little-endian) and the bytes. Calls block, those of the side that has connected
-// until a deadline where it says so, as the other process may be stopped and not gone; shut() ends those that are under
-// way, from any thread. In a forked process all fail. Thread rule: one thread sends and one receives at a time; shut()
-// by any.
+// A message is its length in bytes (u32, little-endian) and the bytes. Calls block, those of the side that has
+// connected until a deadline where it says so, as the other process may be stopped and not gone; shut() ends those that
+// are under way, from any thread. In a forked process all fail. Thread rule: one thread sends and one receives at a
+// time; shut() by any.
 #pragma once
 
 #include <sys/types.h>
@@ -63,9 +63,11 @@ class LocalListener {
   void shut();
 
  private:
-  LocalListener(OwnedDescriptor fd, std::string path) : fd_(std::move(fd)), path_(std::move(path)) {}
+  LocalListener(OwnedDescriptor fd, OwnedDescriptor shut, std::string path)
+      : fd_(std::move(fd)), shut_(std::move(shut)), path_(std::move(path)) {}
 
   OwnedDescriptor fd_;
+  OwnedDescriptor shut_;  // an eventfd
   const std::string path_;
 };
 

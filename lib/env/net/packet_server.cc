@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -66,11 +67,12 @@ Result<std::unique_ptr<PacketServer>> PacketServer::listen(const std::string& di
   if (!place.valid()) return failure();
   self->listener_ = Descriptor(socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   self->events_ = Descriptor(epoll_create1(EPOLL_CLOEXEC));
+  self->stopped_ = Descriptor(eventfd(1, EFD_CLOEXEC));
   const std::string next = name + "-pos";  // no database's name
   sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
   ("/proc/self/fd/" + std::to_string(place.get()) + "/" + next).copy(address.sun_path, sizeof address.sun_path - 1);
   unlinkat(place.get(), next.c_str(), 0);
-  if (!self->listener_.valid() || !self->events_.valid() ||
+  if (!self->listener_.valid() || !self->events_.valid() || !self->stopped_.valid() ||
       bind(self->listener_.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
     return failure();
   }
@@ -114,6 +116,12 @@ std::shared_ptr<PacketCall> PacketServer::next(int timeout_ms) {
   return nullptr;
 }
 
-void PacketServer::stop() { shutdown(listener_.get(), SHUT_RDWR); }
+void PacketServer::stop() {
+  if (shutdown(listener_.get(), SHUT_RDWR) == 0) return;
+  // gVisor cannot shut down a socket that listens. So close it, and leave its number taken for the threads that use it.
+  dup3(stopped_.get(), listener_.get(), O_CLOEXEC);
+  epoll_event event{.events = EPOLLIN, .data = {.fd = stopped_.get()}};
+  epoll_ctl(events_.get(), EPOLL_CTL_ADD, stopped_.get(), &event);
+}
 
 }  // namespace litefs

@@ -44,7 +44,8 @@ class PacketServer {
 
   Descriptor listener_;
   Descriptor events_;
-  Mutex mutex_;  // a leaf
+  Descriptor stopped_;  // an eventfd that is always readable
+  Mutex mutex_;         // a leaf
   std::map<int, Descriptor> silent_ GUARDED_BY(mutex_);
 };
 
