@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <climits>
 #include <csignal>
 #include <cstdlib>
 #include <cstring>
@@ -88,7 +89,7 @@ struct ChildStart {
     if (sigprocmask(SIG_SETMASK, &none, nullptr) != 0) return errno;
     // All of ours are close-on-exec; this is for those of libraries. An application that kept the FUSE device
     // open would keep a dead mount from ever answering.
-    if (close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_CLOEXEC) != 0) return errno;
+    if (close_range(STDERR_FILENO + 1, INT_MAX, CLOSE_RANGE_CLOEXEC) != 0) return errno;  // gVisor refuses ~0U
     if (descriptors && setrlimit(RLIMIT_NOFILE, descriptors) != 0) return errno;
     execvpe(argv[0], argv, envp);
     return errno;

@@ -80,8 +80,9 @@ int ProcessGroup::enter() const {
   if (setpgid(0, 0) != 0) return errno;
   // Both ends, as the order in which a dying process's files close is the kernel's.
   for (const Descriptor& end : lifeline_) {
-    if (fcntl(end.get(), F_SETOWN, -getpid()) != 0 ||
-        fcntl(end.get(), F_SETSIG, is_guarded_ ? SIGKILL : SIGTERM) != 0 || fcntl(end.get(), F_SETFL, O_ASYNC) != 0) {
+    // The owner last: at O_ASYNC gVisor signals at once that the pipe can be written.
+    if (fcntl(end.get(), F_SETSIG, is_guarded_ ? SIGKILL : SIGTERM) != 0 || fcntl(end.get(), F_SETFL, O_ASYNC) != 0 ||
+        fcntl(end.get(), F_SETOWN, -getpid()) != 0) {
       return errno;
     }
   }
