@@ -5,6 +5,7 @@
 #include <set>
 
 #include "base/mutex.h"
+#include "env/lock_kinds.h"
 #include "env/owned_descriptor.h"
 #include "env/process.h"
 #include "node/core/node_file.h"
@@ -61,6 +62,7 @@ Result<std::unique_ptr<DirectoryUse>> DirectoryUse::begin(FileSystem& files, con
   if (root != path + "/db") {
     return Error(ErrorCode::kInvalid, path + "/db is a symbolic link; make the data directory one");
   }
+  TRY(probe_locks(root));
   const FileInfo info = TRY(files.info(path));
   const Key key{info.device, info.inode};
   if (!directories().add(key)) {

@@ -14,6 +14,7 @@
 #include "base/metrics.h"
 #include "env/beneath.h"
 #include "env/file.h"
+#include "env/lock_kinds.h"
 #include "env/owned_descriptor.h"
 #include "env/process.h"
 
@@ -78,8 +79,13 @@ FileInfo to_info(const struct stat& st) {
 
 class PosixMapping final : public Mapping {
  public:
-  PosixMapping(void* data, size_t size, std::string path, Histogram* syncs)
-      : data_(data), size_(size), path_(std::move(path)), generation_(fork_generation()), syncs_(syncs) {}
+  PosixMapping(void* data, size_t size, std::string path, Histogram* syncs, std::shared_ptr<TwinLock> twin)
+      : data_(data),
+        size_(size),
+        path_(std::move(path)),
+        generation_(fork_generation()),
+        syncs_(syncs),
+        twin_(std::move(twin)) {}
   PosixMapping(const PosixMapping&) = delete;
   PosixMapping& operator=(const PosixMapping&) = delete;
   ~PosixMapping() override {
@@ -101,6 +107,7 @@ class PosixMapping final : public Mapping {
   std::string path_;
   const uint32_t generation_;
   Histogram* const syncs_;
+  const std::shared_ptr<TwinLock> twin_;  // a mapping keeps its file's locks, so it keeps their twin too
 };
 
 class PosixFile final : public File {
@@ -185,19 +192,17 @@ class PosixFile final : public File {
       munmap(p, size);
       return errno_error(error, "keep a mapping of " + path_ + " from forked processes");
     }
-    return std::unique_ptr<Mapping>(new PosixMapping(p, size, path_, syncs_));
+    return std::unique_ptr<Mapping>(new PosixMapping(p, size, path_, syncs_, twin_));
   }
 
   Status try_lock(uint64_t start, uint64_t length, LockKind kind) override {
-    struct flock lock;
-    std::memset(&lock, 0, sizeof lock);
-    lock.l_type = kind == LockKind::kShared ? F_RDLCK : kind == LockKind::kExclusive ? F_WRLCK : F_UNLCK;
-    lock.l_whence = SEEK_SET;
-    lock.l_start = static_cast<off_t>(start);
-    lock.l_len = static_cast<off_t>(length);
-    if (retry_on_signal([&] { return fcntl(fd_.get(), F_OFD_SETLK, &lock); }) == 0) return {};
-    if (errno == EAGAIN || errno == EACCES) return Error(ErrorCode::kBusy, path_ + " is locked");
-    return errno_error(errno, "lock " + path_);
+    if (!twin_ || !TwinLock::is_needed_for(start, length)) return set_lock(start, length, kind);
+    // The twin would be in the way of an exclusive lock.
+    const bool was_shared = twin_->is_held();
+    if (kind != LockKind::kShared) twin_->release();
+    Status set = set_lock(start, length, kind);
+    if (set.ok() ? kind == LockKind::kShared : was_shared) TRY(twin_->take(*this));
+    return set;
   }
 
   Status check_no_writers() override {
@@ -215,6 +220,13 @@ class PosixFile final : public File {
   const std::string& path() const override { return path_; }
 
  private:
+  Status set_lock(uint64_t start, uint64_t length, LockKind kind) {
+    struct flock lock = lock_request(start, length, kind);
+    if (retry_on_signal([&] { return fcntl(fd_.get(), F_OFD_SETLK, &lock); }) == 0) return {};
+    if (errno == EAGAIN || errno == EACCES) return Error(ErrorCode::kBusy, path_ + " is locked");
+    return errno_error(errno, "lock " + path_);
+  }
+
   // What fallocate() does, where a file system has none.
   Status rewrite(uint64_t offset_bytes, uint64_t size_bytes) {
     constexpr size_t kPieceBytes = 1 << 16;
@@ -233,6 +245,7 @@ class PosixFile final : public File {
   OwnedDescriptor fd_;
   std::string path_;
   Histogram* const syncs_;
+  const std::shared_ptr<TwinLock> twin_ = are_lock_tests_partial() ? std::make_shared<TwinLock>() : nullptr;
 };
 
 // For a call below a shared directory that has failed.
@@ -440,14 +453,10 @@ void File::start_writeback(uint64_t offset_bytes, uint64_t size_bytes) {
 }
 
 Result<bool> File::is_locked(uint64_t start, uint64_t length) {
-  struct flock lock;
-  std::memset(&lock, 0, sizeof lock);
-  lock.l_type = F_WRLCK;
-  lock.l_whence = SEEK_SET;
-  lock.l_start = static_cast<off_t>(start);
-  lock.l_len = static_cast<off_t>(length);
+  struct flock lock = lock_request(start, length, LockKind::kExclusive);
   if (fcntl(fd(), F_OFD_GETLK, &lock) != 0) return errno_error(errno, "look for locks on " + path());
-  return lock.l_type != F_UNLCK;
+  if (lock.l_type != F_UNLCK) return true;
+  return are_lock_tests_partial() ? has_classic_lock(*this, start, length) : Result<bool>(false);
 }
 
 Result<bool> FileSystem::exists(const std::string& path) {

@@ -7,6 +7,7 @@ env_sources = files(
   'file_posix.cc',
   'fork_guard.cc',
   'held_blocks.cc',
+  'lock_kinds.cc',
   'new_inode.cc',
   'owned_descriptor.cc',
   'process.cc',

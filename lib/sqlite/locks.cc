@@ -2,10 +2,13 @@
 
 #include <utility>
 
+#include "env/lock_kinds.h"
 #include "env/process.h"
 
 namespace litefs {
 namespace {
+
+static_assert(TwinLock::kByte == kDmsByte);
 
 class DirectLockClient final : public LockClient {
  public:

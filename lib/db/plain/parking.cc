@@ -1,8 +1,10 @@
 #include "db/plain/parking.h"
 
+#include <algorithm>
 #include <charconv>
 
 #include "db/plain/orphaned_wal.h"
+#include "env/lock_kinds.h"
 #include "env/process.h"
 
 namespace litefs {
@@ -22,7 +24,8 @@ int64_t parked_databases_max(FileSystem& files) {
     const char* begin = reinterpret_cast<const char*>(text);
     std::from_chars(begin, begin + sizeof text, mappings);
   }
-  return (mappings - kMappingsReserved) / 2;
+  // Half of the twins are left for the databases that are open.
+  return std::min((mappings - kMappingsReserved) / 2, TwinLock::count_max() / 2);
 }
 
 // The parked locks, and the files as they were then.

@@ -10,6 +10,7 @@
 #include <cstdlib>
 
 #include "env/descriptor.h"
+#include "env/lock_kinds.h"
 #include "env/process.h"
 #include "env/write_watch.h"
 #include "node/status/status.h"
@@ -80,6 +81,18 @@ void examine_file_system(Examination& exam) {
   if (free_bytes < kFreeBytesNeeded) return exam.problem("space", "only " + room, advice);
   if (free_bytes < kFreeBytesAdvised) return exam.warning("space", "only " + room, advice);
   exam.ok("space", room);
+}
+
+void examine_locks(Examination& exam) {
+  const std::string directory = exam.data_dir + "/db";
+  const Result<LockSupport> found = probe_locks(directory);
+  if (!found.ok()) {
+    return exam.problem("locks", found.error().message(), "put data.dir on a local disk, or use a later kernel");
+  }
+  if (found.value() == LockSupport::kFull) exam.ok("locks", "they work in " + directory);
+  if (found.value() == LockSupport::kWithTwins) {
+    exam.ok("locks", "they work in " + directory + ", but as under gVisor: keep node and application in one container");
+  }
 }
 
 void examine_clock(Examination& exam) {
@@ -171,6 +184,7 @@ void examine_machine(Examination& exam, const MountSupport& mount) {
     mount.examine_machine(exam);
   }
   if (!exam.data_dir.empty()) examine_file_system(exam);
+  if (!exam.data_dir.empty()) examine_locks(exam);
   examine_clock(exam);
   if (exam.options) examine_ports(exam);
 }
