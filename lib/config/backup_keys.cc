@@ -345,6 +345,13 @@ Status BackupKeys::set_url(const std::string& key, const YamlNode& value) {
   return {};
 }
 
+Status BackupKeys::set_former_urls(const std::string& key, const YamlNode& value) {
+  if (value.kind != YamlNode::Kind::kList) return reader_.at(value.line, key, "is a list of URLs");
+  for (const YamlNode& item : value.items)
+    backup_.former_urls.push_back(TRY(reader_.parsed(key, item, parse_backup_url)));
+  return {};
+}
+
 template <std::string S3Options::*field, Result<std::string> (*parse)(const std::string&)>
 Status BackupKeys::set_text(const std::string& key, const YamlNode& value) {
   if (!TRY(reader_.text(key, value)).empty()) backup_.s3.*field = TRY(reader_.parsed(key, value, parse));
@@ -430,6 +437,7 @@ Status BackupKeys::take_cloud_key(const std::string& key, const YamlNode&) {
 const std::vector<BackupKeys::Key>& BackupKeys::keys() {
   static const std::vector<Key> kKeys = {
       {"backup.url", &BackupKeys::set_url},
+      {"backup.former-urls", &BackupKeys::set_former_urls},
       {"backup.endpoint", &BackupKeys::set_text<&S3Options::endpoint, parse_s3_endpoint>},
       {"backup.region", &BackupKeys::set_text<&S3Options::region, parse_s3_region>},
       {"backup.access-key-id", &BackupKeys::set_text<&S3Options::access_key_id, parse_printable_word>},

@@ -27,6 +27,7 @@ class BackupKeys {
 
  private:
   Status set_url(const std::string& key, const YamlNode& value);
+  Status set_former_urls(const std::string& key, const YamlNode& value);
   template <std::string S3Options::*field, Result<std::string> (*parse)(const std::string&)>
   Status set_text(const std::string& key, const YamlNode& value);
   template <std::string AzureOptions::*field, Result<std::string> (*parse)(const std::string&)>
