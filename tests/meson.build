@@ -60,6 +60,7 @@ if is_variable('litefs_exe')
   subdir('stories')
   subdir('security')
   subdir('backup')
+  subdir('containers')
   subdir('kernels')
   subdir('packages')
 endif

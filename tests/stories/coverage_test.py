@@ -14,7 +14,9 @@ HERE = Path(__file__).parent
 # These write nothing, or only the new files that the user names.
 CHANGE_NOTHING = {"init", "status", "list", "position", "wait", "events", "log list", "log show", "doctor", "deleted",
                   "lost export", "backup list", "backup status", "cluster list", "secret new", "secret ca",
-                  "config check", "config convert", "version"}
+                  "config check", "config convert", "snapshots", "version"}
+# `serve` with a configuration that it makes itself.
+ALIASES = {"replicate"}
 
 
 def commands():
@@ -38,7 +40,7 @@ class Coverage(unittest.TestCase):
     def test_each_command_that_changes_state_has_an_act(self):
         known = set(commands())
         self.assertLess(CHANGE_NOTHING, known)
-        self.assertEqual(known - CHANGE_NOTHING - set(commands_in_acts()) - set(story.FRONT_ENDS), set())
+        self.assertEqual(known - CHANGE_NOTHING - set(commands_in_acts()) - {*story.FRONT_ENDS, *ALIASES}, set())
 
     def test_each_act_is_drawn_and_each_story_can_be_read_back(self):
         drawn = [story.draw(seed) for seed in range(1000)]

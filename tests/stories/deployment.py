@@ -16,7 +16,9 @@ from support.node import CREATE, ROWS, WAL, insert
 class Deployment:
     def __init__(self, top, story):
         self.top, self.model, self.durability = top, Model(len(story.nodes)), story.durability
-        self.nodes = [Machine(top, f"node{number}", number).use(kind) for number, kind in enumerate(story.nodes)]
+        self.nodes = [Machine(top, f"node{number}", number, story.files).use(kind)
+                      for number, kind in enumerate(story.nodes)]
+        self.files, self.uploads = story.files, {}  # the content of each file that is not chosen
         self.machines = list(self.nodes)  # also those that have left
         self.lack_vote = []  # since 'cluster recover'
         self.coordinator, self.coordinator_url = None, leases.URL
@@ -48,10 +50,15 @@ class Deployment:
         self.start_coordinator()
         keys = (leases.coordinator_keys(lease, self.coordinator_url) if self.coordinator
                 else {"peers": [peer.url for peer in self.nodes], "election-timeout": "1s"})
+        if lease == "bucket":
+            keys = {"ttl": "2s", "poll-interval": "200ms"}
+            self.model.relies_on_store = True
         for node in self.nodes:
             node.config["lease"] = {"type": lease, "hostname": node.name, "demote-delay": "1s", **(
                 {"advertise-url": static_primary.url, "candidate": node is static_primary} if lease == "static"
                 else {"advertise-url": node.url, lease: keys})}
+            if lease == "bucket" and node.is_chosen:
+                node.configure(lease={"promote": "on-write"})
 
     def start_coordinator(self):
         if self.lease in ("etcd", "consul"):
@@ -67,7 +74,7 @@ class Deployment:
 
     def twin_of(self, node):
         """Another machine with an empty disk, and the configuration of a single node."""
-        twin = Machine(self.top, f"node{len(self.machines)}", node.number).use(node.way)
+        twin = Machine(self.top, f"node{len(self.machines)}", node.number, self.files).use(node.way)
         self.machines.append(twin)
         return twin.configure(**{key: copy.deepcopy(node.config[key]) for key in node.config.keys() - twin.config})
 
@@ -135,9 +142,9 @@ class Deployment:
                 and primary.is_primary() and node.status().get("epoch") == epoch:
             raise Violation("a ready node serves right data", f"{node.name} has {own}, and its primary {theirs}")
 
-    def write(self):
-        """Commits a row on the primary, and returns the nodes that are seen to get it."""
-        primary, row = self.primary(), self.model.new_row()
+    def write(self, node=None):
+        """Commits a row on the primary, or on a node that becomes it so. Returns the nodes that are seen to get it."""
+        primary, row = node or self.primary(), self.model.new_row()
         if not primary or (rows := primary.query(insert(row), ROWS)) is None:
             return []
         if any(node.has_lost_files for node in self.nodes) and self.may_lack_disks():
@@ -202,7 +209,7 @@ class Deployment:
         if self.store:
             self.store.reach(True)
         for node in self.nodes:
-            (node.data / "ballast").unlink(missing_ok=True)
+            (node.disk / "ballast").unlink(missing_ok=True)
         operator = Operator(self)
         live = self.until("the cluster recovers", lambda: within(WATCH_S, self.has_recovered) or operator.step_in())
         self.model.check_settled(live, self.rows_set_aside)
@@ -210,3 +217,6 @@ class Deployment:
             if made_up := [name for name in node.names() if not name.endswith(".db")]:
                 raise Violation("only applications make databases", f"{node.name} has {made_up}")
             node.has_lost_files = node.needs_operator = False
+        for path, content in self.uploads.items():
+            if path.exists() and path.read_bytes() != content:
+                raise Violation("a file that is not chosen stays as it is", f"{path} has changed")

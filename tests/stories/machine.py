@@ -37,14 +37,22 @@ def relink(link, target):
 
 
 class Machine(Node):
-    def __init__(self, top, name, number):
+    def __init__(self, top, name, number, files):
         super().__init__(top, name)
-        self.number, self.file, self.copy = number, self.data / "db/app.db", self.directory / "copy"
+        self.number, self.disk, self.copy = number, self.data, self.directory / "copy"
+        self.file, self.is_chosen = self.disk / "db/app.db", files == "chosen"
+        if self.is_chosen:
+            self.data = self.disk / "state"
+            self.configure(data={"dir": str(self.data)}, serve={"databases": [str(self.file.with_name("*.db"))]})
         self.has_lost_files = self.needs_operator = False  # since the cluster was last settled
         self.is_frozen, self.pool = False, None
         self.host, self.serve_user = "127.0.0.1", 0
         self.environment["LITEFS_CLOCK_SHIFT"] = str(self.directory / "clock")
-        self.add_disk(self.data)
+        self.add_disk(self.disk)
+
+    @property
+    def mount(self):
+        return self.file.parent if self.is_chosen else super().mount
 
     def join(self, net):
         self.prefix, self.url = net.add_node(self.number), network.node_url(self.number)
@@ -68,11 +76,11 @@ class Machine(Node):
     def empty_disk(self):
         self.close_pool()
         self.detach_volume()
-        sandbox.command("find", self.data, "-mindepth", "1", "-delete")
+        sandbox.command("find", self.disk, "-mindepth", "1", "-delete")
 
     def copy_disk(self, place):
         place.mkdir(exist_ok=True)
-        if parts := [path for path in self.data.iterdir() if path.name != "ballast"]:
+        if parts := [path for path in self.disk.iterdir() if path.name != "ballast"]:
             sandbox.command("cp", "-a", *parts, place)
 
     def runs(self):
@@ -104,10 +112,15 @@ class Machine(Node):
     def is_primary(self):
         return self.says_ready("?role=primary")
 
+    def commits_wait(self):
+        durability = self.config.get("durability", {})
+        return durability.get("level") == "quorum" and "at" not in durability and self.way == "serve"
+
     def preload(self):
         """What `litefs run` adds to an application's environment."""
-        waits = self.config.get("durability", {}).get("level") == "quorum" and "at" not in self.config["durability"]
-        return {"LD_PRELOAD": os.environ["LITEFS_PRELOAD"]} if waits and self.way == "serve" else {}
+        if not self.commits_wait() and "promote" not in self.config["lease"]:
+            return {}
+        return {"LD_PRELOAD": os.environ["LITEFS_PRELOAD"], **({"LITEFS_DATA_DIR": str(self.data)} if self.is_chosen else {})}
 
     def query(self, *statements, mode="rw", name="app.db"):
         if self.way != "vfs":

@@ -17,6 +17,7 @@ class Model:
         self.disks = [set() for _ in range(node_count)]  # the rows that each node is known to have had
         self.replicated = set()  # these must stay in the database, as long as a disk has them
         self.stored = set()  # the last that the backup has confirmed
+        self.relies_on_store = False  # a node may go on from the backup alone, though commits were confirmed
 
     def new_row(self):
         self.last_row += 1
@@ -31,7 +32,7 @@ class Model:
 
     def lose_store(self):
         self.stored = set()
-        self.replicated &= self.on_disks()
+        self.replicated &= set.intersection(*self.disks) if self.relies_on_store else self.on_disks()
 
     def go_on_from(self, rows):
         """A restore or a forced promotion: other rows may end in lost states."""

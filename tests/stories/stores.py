@@ -10,8 +10,12 @@ from support.node import LITEFS, ROWS
 from support.relay import Relay
 from support.secured import new_secret
 
+NO_LEASE_STORES = ("none", "s3-unconditional")
+
 
 class Store:
+    has_conditions = True
+
     def __init__(self, top):
         self.prefix, self.key, self.restored = "app", None, top / "restored.db"
         self.is_reached, self.has_lost_objects, self.last_output = True, False, ""
@@ -76,7 +80,7 @@ class Directory(Store):
 class Bucket(Store):
     def __init__(self, top, host, has_conditions):
         super().__init__(top)
-        self.minio = Minio(top)
+        self.minio, self.has_conditions = Minio(top), has_conditions
         self.relay = Relay(self.minio, host=host)
         self.get, self.put, self.remove = self.minio.get, self.minio.put, self.minio.delete
         os.environ.update(self.relay.environment())

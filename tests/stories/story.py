@@ -5,7 +5,8 @@
     write
     remove_own_file 0 raft
 
-An act that is impossible in its state does nothing, so a story stays valid if any of its lines is left out.
+With files=chosen there, the nodes serve a directory of the application's. An act that is impossible in its state does
+nothing, so a story stays valid if any of its lines is left out.
 """
 
 import random
@@ -13,13 +14,15 @@ from typing import NamedTuple
 
 from acts import ACTS
 from model import DURABILITIES
+from stores import NO_LEASE_STORES
 
 EVERYDAY = ["write", "write", "write", "stop", "start", "start", "sync"]
 # A kind of server that takes seconds to start is drawn less often.
-LEASES = {"static": 8, "raft": 9, "etcd": 2, "consul": 1}
+LEASES = {"static": 8, "raft": 9, "bucket": 7, "etcd": 2, "consul": 1}
 STORES = {"none": 6, "directory": 7, "encrypted": 5, "s3": 1, "s3-unconditional": 1}
 FRONT_ENDS = ["serve", "mount", "vfs"]
-NODE_COUNTS = {"static": [1, 1, 1, 2, 2, 3], "raft": [1, 2, 3, 3, 3, 3, 3, 3, 4, 5], "etcd": [2, 3], "consul": [2, 3]}
+NODE_COUNTS = {"static": [1, 1, 1, 2, 2, 3], "raft": [1, 2, 3, 3, 3, 3, 3, 3, 4, 5], "bucket": [1, 2, 2, 3],
+               "etcd": [2, 3], "consul": [2, 3]}
 
 
 class Story(NamedTuple):
@@ -28,9 +31,11 @@ class Story(NamedTuple):
     store: str
     nodes: tuple  # the front ends
     steps: tuple = ()  # the words of each line
+    files: str = "own"
 
     def __str__(self):
         head = f"lease={self.lease} durability={self.durability} store={self.store} nodes={','.join(self.nodes)}"
+        head += f" files={self.files}" * (self.files != "own")
         return "\n".join([head, *map(" ".join, self.steps)])
 
 
@@ -39,11 +44,15 @@ def parse(text):
     lines = [line.split() for line in text.splitlines() if line.strip() and not line.startswith("#")]
     keys = dict(word.partition("=")[::2] for word in (lines[0] if lines else ()))
     story = Story(keys.get("lease"), keys.get("durability"), keys.get("store"), tuple(keys.get("nodes", "").split(",")),
-                  tuple(lines[1:]))
+                  tuple(lines[1:]), keys.get("files", "own"))
     for key, values, known in (("lease", [story.lease], LEASES), ("store", [story.store], STORES),
                                ("durability", [story.durability], DURABILITIES), ("nodes", story.nodes, FRONT_ENDS)):
         if not set(values) <= set(known):
             raise ValueError(f"the first line needs {key}= with one of: {', '.join(known)}")
+    if story.files != "own" and (story.files != "chosen" or set(story.nodes) != {"serve"}):
+        raise ValueError("files= is own, or chosen if all nodes are serve")
+    if story.lease == "bucket" and story.store in NO_LEASE_STORES:
+        raise ValueError("lease=bucket needs a store with conditional writes")
     for name, *words in story.steps:
         if name not in ACTS or not ACTS[name].fits(story):
             raise ValueError(f"'{name}' is no act" + " for this deployment" * (name in ACTS) + "; see --acts")
@@ -57,10 +66,12 @@ def draw(seed):
     """Each story has only a few kinds of act beside the everyday ones, so that rare acts meet."""
     dice = random.Random(seed)
     lease, store = (dice.choices(list(kinds), kinds.values())[0] for kinds in (LEASES, STORES))
+    store = "directory" if lease == "bucket" and store in NO_LEASE_STORES else store
     levels = ["async"] * 2 + (["quorum", "response"] if lease != "static" else ["async"])
-    durability = dice.choice(levels * 2 + ["backup"] * (store != "none"))
+    durability = dice.choice(levels * 2 + ["backup"] * ((store != "none") + 3 * (lease == "bucket")))
     kinds = ["serve"] if dice.random() < 0.5 else FRONT_ENDS
     story = Story(lease, durability, store, tuple(dice.choices(kinds, k=dice.choice(NODE_COUNTS[lease]))))
+    story = story._replace(files="chosen" if kinds == ["serve"] and dice.random() < 0.5 else "own")
     possible = [name for name in sorted(ACTS) if ACTS[name].fits(story)]
     rare = [name for name in possible if name not in EVERYDAY]
     names = [name for name in EVERYDAY if name in possible]

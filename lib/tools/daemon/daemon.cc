@@ -114,7 +114,7 @@ class Daemon {
   // A predecessor that is still restoring has no databases for the application. False: a signal says to stop.
   bool wait_for_turn() {
     const auto serves = [this] {
-      const Result<NodeClient::Report> report = NodeClient(options_.data_dir).status(no_databases());
+      const Result<NodeClient::Report> report = NodeClient(options_.data_dir).status(NodeClient::no_databases());
       return report.ok() && !report.value().is_starting;
     };
     for (bool has_told = false; options_.program.serve.waits_for_predecessor && directory_.is_taken();) {

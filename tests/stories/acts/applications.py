@@ -8,7 +8,7 @@ from model import Violation
 from support.node import CREATE, ROWS, WAL, insert
 
 from .processes import promote, stop
-from .table import act, alone, with_serve
+from .table import act, alone, with_chosen_files, with_lease, with_peers, with_serve
 
 MAINTENANCE = {"vacuum": ["VACUUM"], "checkpoint": ["PRAGMA wal_checkpoint(TRUNCATE)"], "wal": [WAL],
                "rollback-journal": ["PRAGMA journal_mode=DELETE"],
@@ -20,14 +20,32 @@ def write(site):
     site.write()
 
 
+@act(with_lease("bucket"), with_chosen_files, with_peers, weight=12)
+def write_on(site, node):
+    """With lease.promote: on-write, the node gets the lease for it."""
+    if site.lease == "bucket" and site.store.is_reached and site.primary() and node.says_ready():
+        site.write(node)
+
+
+@act(with_chosen_files, weight=4)
+def upload_file(site, node):
+    """A user of the application stores a SQLite file beside the database."""
+    path = node.file.with_name(f"upload{site.model.new_row()}.mbtiles")
+    if shell(path, CREATE) is not None:
+        site.uploads[path] = path.read_bytes()
+
+
 @act(with_serve, weight=4)
 def stray_write(site, node):
     """An application commits while its node is down."""
     if node.way == "serve" and not node.has_lost_files:
         stop(site, node)
-        if shell(f"file:{node.file}?mode=rw", insert(row := site.model.new_row()), **node.preload()) is not None:
+        if node.is_chosen and node.commits_wait():  # the library would wait for the node for half a minute
+            return
+        variables = node.preload() if node.commits_wait() else {}
+        if shell(f"file:{node.file}?mode=rw", insert(row := site.model.new_row()), **variables) is not None:
             site.model.disks[node.number].add(row)
-            if node.preload():
+            if variables:
                 raise Violation("a write that could be lost is refused", f"{node.name} is down, and has taken {row}")
 
 
@@ -56,7 +74,7 @@ def open_pool(site, node):
 def bring_large_file(site, node):
     """A database that takes over half of the disk is put in."""
     stop(site, node)
-    if not node.has_lost_files and shutil.disk_usage(node.data).free > 20 << 20:
+    if not node.has_lost_files and shutil.disk_usage(node.disk).free > 20 << 20:
         shell(node.file.with_name("large.db"), "CREATE TABLE t AS SELECT randomblob(13 << 20)")
 
 

@@ -9,14 +9,20 @@ from support.node import ROWS, insert
 
 from .disks import wipe
 from .processes import stop
-from .table import act, alone, with_backup
+from .table import act, alone, with_backup, with_chosen_files, with_lease
 
 OBJECTS = ("format", "catalog/", "log/", "data/")
 
 
+def lose_store(site):
+    """With the lease in the bucket, a damaged backup may leave no node that knows it has every commit."""
+    site.model.lose_store()
+    site.nodes[0].needs_operator = site.nodes[0].needs_operator or site.lease == "bucket"
+
+
 def gives_up_store(site):
     if not all(node.has_lost_files for node in site.nodes):
-        site.model.lose_store()
+        lose_store(site)
         return True
 
 
@@ -56,7 +62,7 @@ def damage_object(site, kind):
     """The operator finds the damage with 'backup verify'."""
     site.settle()
     if keys := [key for key in site.store.keys() if key.startswith(kind)]:
-        site.model.lose_store()
+        lose_store(site)
         site.store.damage(keys[site.model.last_row % len(keys)])
         site.until("a primary is elected", site.primary).does("backup", "verify")
         site.settle()
@@ -68,7 +74,7 @@ def start_stale_clone(site, node):
     site.settle()
     stop(site, node)
     clone = site.twin_of(node)
-    node.copy_disk(clone.data)
+    node.copy_disk(clone.disk)
     site.settle()
     site.start(clone)
     if within(MOMENT_S, clone.says_ready):
@@ -92,6 +98,26 @@ def overlap_deploy(site, node):
     node.halt()
     site.model.lose_disk(node.number)
     site.nodes[node.number] = successor
+
+
+@act(with_lease("bucket"), with_chosen_files, weight=8)
+def replace_container(site, node):
+    """A container with an empty disk starts beside the node, takes a write, and replaces it."""
+    site.settle()
+    if site.lease != "bucket" or site.durability not in ("async", "backup") or hasattr(site, "network"):
+        return
+    successor = site.twin_of(node)
+    successor.config["lease"] = {**node.config["lease"], "hostname": successor.name}
+    del successor.config["lease"]["advertise-url"]
+    site.start(successor.configure(http={"peers": False}))
+    site.until("a new container starts", successor.says_ready)
+    before = site.until("a ready node has rows", lambda: (primary := site.primary()) and primary.query(insert(0), ROWS))
+    rows = site.until("a new container takes writes", lambda: successor.query(insert(0), "UPDATE t SET x = x", ROWS))
+    if not before <= rows:
+        raise Violation("a deploy loses nothing", f"{before - rows} are not in the new container")
+    node.halt()
+    successor.halt()
+    site.nodes[node.number] = successor.configure(http={"peers": True}, lease={"advertise-url": successor.url})
 
 
 @act(with_backup, words=("file", "all"), weight=2)

@@ -9,7 +9,7 @@ from support.node import LITEFS
 from support.secured import new_secret
 
 from .processes import promote, stop, stop_all
-from .table import act, with_backup, with_key, with_lease, with_peers
+from .table import act, with_backup, with_key, with_lease, with_own_files, with_peers
 
 
 def restart_each(site, **sections):
@@ -20,14 +20,14 @@ def restart_each(site, **sections):
             site.start(node)
 
 
-@act(words=("serve", "mount", "vfs"), weight=3)
+@act(with_own_files, words=("serve", "mount", "vfs"), weight=3)
 def change_front_end(site, node, front_end):
     node.close_pool()
     stop(site, node)
     site.start(node.use(front_end))
 
 
-@act(with_peers, with_lease("raft", "etcd", "consul"))
+@act(with_peers, with_lease("raft", "bucket", "etcd", "consul"))
 def change_durability(site):
     if site.lease != "static" and site.durability in ("async", "quorum"):
         site.settle()
@@ -47,7 +47,7 @@ def shorten_retention(site):
 
 @act(with_backup, weight=3)
 def unset_restore_if_empty(site):
-    for node in site.nodes:
+    for node in site.nodes if site.lease != "bucket" else ():
         node.configure(backup={"restore-if-empty": False})
 
 
@@ -94,10 +94,11 @@ def revoke_token(site, node):
     site.until("a revoked token stays out", lambda: not node.does(*question))
 
 
-@act(words=("stop", "kill"), weight=2)
+@act(with_own_files, words=("stop", "kill"), weight=2)
 def run_last_release(site, node, ending):
     """The node goes back a release, takes a write as the primary, and is upgraded again."""
-    if node.way == "vfs" or node.preload() or site.durability not in ("async", "quorum"):  # the release refuses those
+    is_new = node.preload() or site.durability not in ("async", "quorum") or site.lease == "bucket"
+    if node.way == "vfs" or is_new:  # the release refuses those
         return
     site.settle()
     stop(site, node)
@@ -110,7 +111,7 @@ def run_last_release(site, node, ending):
     node.program = LITEFS
 
 
-@act()
+@act(with_own_files)
 def migrate_out_and_in(site, node):
     """The databases go to a directory of LiteFS, and from there into a new cluster."""
     site.settle()

@@ -62,7 +62,7 @@ def copy_or_roll_back(site, node):
         stop(site, node)
         node.copy_disk(node.copy)
     elif wipe(site, node):
-        sandbox.command("cp", "-a", f"{node.copy}/.", node.data)
+        sandbox.command("cp", "-a", f"{node.copy}/.", node.disk)
     site.start(node)
 
 
@@ -72,7 +72,7 @@ def clone_peer(site, node):
     peer = site.nodes[node.number - 1]
     if wipe(site, node):
         stop(site, peer)
-        peer.copy_disk(node.data)
+        peer.copy_disk(node.disk)
         site.start(peer)
 
 
@@ -96,7 +96,7 @@ def remove_directory(site, node):
     """data.dir/db vanishes under the node, and the application makes its schema again."""
     if node.file.exists() and gives_up_files(site, node):
         if not node.detach_volume():
-            shutil.rmtree(node.file.parent.rename(node.data / "gone"), ignore_errors=True)
+            shutil.rmtree(node.file.parent.rename(node.disk / "gone"), ignore_errors=True)
         if node.way == "serve":
             node.file.parent.mkdir(exist_ok=True)
             shell(node.file, CREATE)
@@ -152,7 +152,7 @@ def damage_page(site, node, page):
 @act(weight=4)
 def fill_or_free(site, node):
     """Fills the disk, or makes room on a full one."""
-    if (node.data / "ballast").exists():
-        return (node.data / "ballast").unlink()
-    with contextlib.suppress(OSError), open(node.data / "ballast", "wb") as ballast:
-        os.posix_fallocate(ballast.fileno(), 0, shutil.disk_usage(node.data).free)
+    if (node.disk / "ballast").exists():
+        return (node.disk / "ballast").unlink()
+    with contextlib.suppress(OSError), open(node.disk / "ballast", "wb") as ballast:
+        os.posix_fallocate(ballast.fileno(), 0, shutil.disk_usage(node.disk).free)

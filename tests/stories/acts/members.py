@@ -4,7 +4,7 @@ from .processes import stop, stop_all
 from .table import act, with_lease, with_peers
 
 
-@act(with_peers, with_lease("raft", "etcd", "consul"), weight=2)
+@act(with_peers, with_lease("raft", "bucket", "etcd", "consul"), weight=2)
 def remove_and_add_member(site, node):
     site.settle()
     if site.lease == "static" or not (primary := site.primary()) or primary is node:
@@ -18,10 +18,12 @@ def remove_and_add_member(site, node):
     site.settle()
 
 
-@act(words=("static", "raft", "etcd"), weight=2)
+@act(words=("static", "raft", "etcd", "bucket"), weight=2)
 def change_lease(site, node, lease):
     """All nodes get another lease.type. This one stops first and misses a write; it is the static primary."""
     if lease == site.lease or (site.durability in ("quorum", "response") and (lease == "static" or len(site.nodes) == 1)):
+        return
+    if lease == "bucket" and not (site.store and site.store.has_conditions and node.config["backup"]["restore-if-empty"]):
         return
     site.settle()
     stop(site, node)

@@ -45,6 +45,14 @@ def with_serve(story):
     return "serve" in story.nodes
 
 
+def with_own_files(story):
+    return story.files == "own"
+
+
+def with_chosen_files(story):
+    return story.files == "chosen"
+
+
 def with_peers(story):
     return len(story.nodes) > 1
 

@@ -1,0 +1,166 @@
+"""lease.type: bucket among nodes that run for long: failover, following the bucket, and stores that fail."""
+
+import json
+import signal
+
+from support.backed_up import BackupCase
+from support.case import main
+from support.cluster import primary_of
+from support.node import CREATE, ROWS, WAL, insert, until
+
+LEASE = {"type": "bucket", "bucket": {"ttl": "3s", "poll-interval": "100ms"}}
+
+
+class LeaseCase(BackupCase):
+    def member(self, way="serve", is_reached=False, **lease):
+        node = self.back_up(self.node().use(way)).configure(lease={**LEASE, **lease})
+        return node if is_reached else node.configure(http={"addr": "none"})
+
+    def first(self, **keys):
+        node = self.member(**keys).start()
+        node.write("app.db", WAL, CREATE, insert(1))
+        self.succeeds(node, "backup", "sync")
+        return node
+
+    def follower(self, **keys):
+        node = self.member(candidate=False, **keys).start()
+        node.until_rows([1])
+        return node
+
+
+class TwoNodes(LeaseCase):
+    def test_each_front_end_takes_over_with_or_without_a_network(self):
+        for way, is_reached in ("serve", False), ("serve", True), ("mount", False), ("vfs", False):
+            with self.subTest(way=way, is_reached=is_reached):
+                self.url = f"file://{self.top}/{way}{is_reached}"
+                first = self.first(is_reached=is_reached)
+                second = self.member(way, is_reached).start()
+                second.until_rows([1])
+                first.write("app.db", insert(2))
+                second.until_rows([1, 2])
+                first.kill()
+                primary_of([second]).write("app.db", insert(3))
+                first.start().until_rows([1, 2, 3])
+                first.stop()
+                second.stop()
+
+    def test_promote_hands_off_through_the_bucket_what_was_not_uploaded_yet(self):
+        first = self.member().configure(backup={"interval": "1h"}).start()
+        first.write("app.db", WAL, CREATE, insert(1))
+        second = self.member().start()
+        first.write("app.db", insert(2))
+        self.succeeds(second, "promote")
+        self.assertEqual(second.sql("app.db", insert(3), ROWS), [(1,), (2,), (3,)])
+        first.until_rows([1, 2, 3])
+
+    def test_a_replica_that_reaches_the_primary_keeps_what_the_bucket_lacks(self):
+        first = self.member(is_reached=True).configure(backup={"interval": "1h"}).start()
+        first.write("app.db", WAL, CREATE, insert(1))
+        self.succeeds(first, "backup", "sync")
+        second = self.member(is_reached=True).start()
+        first.write("app.db", insert(2))
+        second.until_rows([1, 2])
+        first.kill()
+        self.succeeds(primary_of([second]), "backup", "sync")
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2])
+
+    def test_commits_that_a_failover_has_overruled_are_kept_aside(self):
+        first = self.member().configure(backup={"interval": "1h"}).start()
+        first.write("app.db", WAL, CREATE, insert(1))
+        self.succeeds(first, "backup", "sync")
+        first.write("app.db", insert(2))
+        first.kill()
+        second = self.member().start()
+        primary_of([second]).write("app.db", insert(3))
+        first.start().until_rows([1, 3])
+        self.assertIn([1, 2], self.lost_rows(first))
+
+    def test_a_damaged_backup_needs_the_last_primary_or_force(self):
+        first = self.first()
+        second = self.member().configure(durability={"level": "backup"}).start()
+        second.freeze()
+        for row in 2, 3:
+            first.write("app.db", insert(row))
+            self.succeeds(first, "backup", "sync")
+        first.kill()
+        (self.store / list(self.objects("log"))[-2]).unlink()
+        second.process.send_signal(signal.SIGCONT)
+        second.until_logged("Start the last primary")
+        second.stop()
+        self.succeeds(primary_of([first.start()]), "backup", "sync")
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2, 3])
+
+
+class Following(LeaseCase):
+    def test_it_follows_new_large_and_deleted_databases_under_a_reader(self):
+        primary, follower = self.first(), self.follower()
+        reader = self.connection(follower, ROWS)
+        primary.write("app.db", "CREATE TABLE large AS SELECT randomblob(9000000)", insert(2))
+        primary.write("other.db", WAL, CREATE, insert(5))
+        until(lambda: reader.execute(ROWS).fetchall() == [(1,), (2,)])
+        follower.until_rows([5], "other.db")
+        self.succeeds(primary, "delete", "other.db")
+        until(lambda: follower.names() == ["app.db"])
+        primary.write("other.db", WAL, CREATE, insert(6))
+        follower.until_rows([6], "other.db")
+        self.assert_same([primary, follower])
+        self.assert_write_fails(reader)
+        self.assertEqual(follower.lost(), [])
+        self.assertIsNotNone(until(lambda: follower.status()["lag_ms"]))
+
+    def test_it_needs_no_right_to_write(self):
+        self.use_s3()
+        self.first().stop()
+        self.relay.clear()
+        self.follower()
+        self.assertEqual({request.method for request in self.relay.requests}, {"GET", "LIST"})
+
+    def test_it_serves_what_it_has_while_the_bucket_is_away(self):
+        self.use_s3()
+        primary, follower = self.first(), self.follower(**{"primary-wait": "100ms"})
+        self.relay.down()
+        primary.until_logged("not the primary any more")
+        follower.stop()
+        self.assertEqual(follower.start().sql("app.db", ROWS), [(1,)])
+        self.relay.up()
+        primary_of([primary]).write("app.db", insert(2))
+        follower.until_rows([1, 2])
+
+
+class Stores(LeaseCase):
+    def setUp(self):
+        super().setUp()
+        self.use_s3()
+
+    def test_one_without_conditions_is_refused(self):
+        for fault, why in (self.relay.strip_condition, "ignores"), (self.relay.refuse_condition, "no conditional"):
+            fault()
+            node = self.member().start(wait=False)
+            self.assertEqual(node.end(), 1)
+            self.assertRegex(node.log.read_text().splitlines()[-1], f"cannot hold a lease: it .*{why}")
+            self.relay.heal()
+
+    def test_a_node_that_runs_alone_may_do_without(self):
+        self.relay.refuse_condition()
+        node = self.first(bucket={"required": False})
+        self.assertEqual((node.status()["lease"]["type"], node.logged("without a lease")), ("static", 1))
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1])
+
+    def test_lost_answers_and_refusals_for_load_do_not_cost_the_lease_its_holder(self):
+        node = self.first(bucket={"ttl": "1m"})
+        node.stop()
+        self.relay.lose_answer("PUT", key="/lease", times=3)
+        self.relay.answer(429, "GET", key="/lease", times=3)
+        primary_of([node.start()]).write("app.db", insert(2))
+        lock = json.loads(json.loads(self.minio.get(f"{self.prefix}/lease"))["lock"])
+        self.assertEqual(lock["hostname"], node.name)
+
+    def test_a_stop_keeps_the_lease_while_the_bucket_lacks_commits(self):
+        node = self.member().configure(backup={"stop-timeout": "1s"}).start()
+        self.relay.answer(503, "PUT", key="/log/", times=None)
+        node.write("app.db", WAL, CREATE, insert(1))
+        self.assertEqual(node.end(signal.SIGTERM), 1)
+        self.assertNotIn("successor", self.minio.get(f"{self.prefix}/lease").decode())
+
+
+main()

@@ -1,0 +1,214 @@
+"""Set-ups as Litestream's users write them, with only the program's name changed. LITEFS_LITESTREAM names Litestream."""
+
+import datetime
+import os
+import shutil
+import subprocess
+import textwrap
+
+from container import ContainerCase
+from support.case import main_without_root
+from support.node import CREATE, LITEFS, TOP, WAL, insert, new_port
+
+INSTALLED = TOP / "build/litestream/bin/litestream"
+LITESTREAM = os.environ.get("LITEFS_LITESTREAM") or (INSTALLED if INSTALLED.exists() else shutil.which("litestream"))
+# Each start adds a row.
+COUNT = f"sqlite3 -bail $DB '.timeout 60000' '{CREATE}' 'INSERT INTO t SELECT count(*) + 1 FROM t'"
+ENTRYPOINT = """
+    if [ ! -f "$DB" ]; then $PROGRAM restore -v -if-replica-exists -o "$DB" "$REPLICA_URL"; fi
+    exec $PROGRAM replicate -exec "$APP"
+"""
+
+
+class SetUpCase(ContainerCase):
+    def setUp(self):
+        super().setUp()
+        self.file, self.config = self.top / "data/app.db", self.top / "litestream.yml"
+
+    def shell(self, script, program=LITEFS):
+        variables = {"PROGRAM": str(program), "DB": str(self.file), "LITESTREAM_CONFIG": str(self.config),
+                     "REPLICA_URL": self.url, "APP": COUNT.replace("$DB", str(self.file)), **self.variables}
+        return subprocess.run(["sh", "-ec", textwrap.dedent(script)], env={**os.environ, **variables}, cwd=self.top,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+    def works(self, script, **options):
+        done = self.shell(script, **options)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        return done.stdout
+
+    def write_config(self, text="dbs:\n  - path: $DB\n    replica:\n      url: $REPLICA_URL\n"):
+        self.config.write_text(textwrap.dedent(text))
+
+    def wipe(self):
+        shutil.rmtree(self.file.parent, ignore_errors=True)
+
+    def assert_counts(self, script):
+        """Two containers with empty disks, one after the other."""
+        for _ in range(2):
+            self.wipe()
+            said = self.works(script)
+        self.assertEqual(self.stored_rows(), [1, 2], said)
+        return said
+
+
+class OnS3(SetUpCase):
+    def setUp(self):
+        super().setUp()
+        self.use_s3()
+        self.variables |= {"BUCKET": self.minio.bucket, "PREFIX": self.prefix, "HOST": f"127.0.0.1:{self.relay.port}",
+                           "KEY": self.minio.access_key, "SECRET": self.minio.secret_key}
+
+    def test_a_url_with_credentials_in_litestreams_variables(self):
+        self.write_config("""
+            dbs:
+              - path: ${DB}
+                replicas:
+                  - url: ${REPLICA_URL}
+                    sync-interval: 500ms
+                    retention: 168h
+                    retention-check-interval: 1h
+                    snapshot-interval: 24h
+        """)
+        self.assertNotIn("WARN", self.assert_counts("""
+    export LITESTREAM_ACCESS_KEY_ID=$KEY LITESTREAM_SECRET_ACCESS_KEY=$SECRET
+    unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY""" + ENTRYPOINT))
+
+    def test_a_type_and_a_bucket_with_a_bare_endpoint_and_variables_that_are_not_set(self):
+        self.write_config("""
+            access-key-id: $KEY
+            secret-access-key: $SECRET
+            exec: ${APP}
+            logging:
+              level: INFO
+              type: json
+            snapshot:
+              interval: 1h
+              retention: 72h
+            dbs:
+              - path: ${DATABASE:-data/app.db}
+                replica:
+                  type: s3
+                  bucket: $BUCKET
+                  path: /$PREFIX
+                  endpoint: $HOST
+                  region: ${NOT_SET}
+                  force-path-style: true
+        """)
+        self.assertIn('"level":', self.assert_counts("""
+            unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_ENDPOINT_URL_S3
+            $PROGRAM restore -if-db-not-exists -if-replica-exists -parallelism 8 -config litestream.yml "$DB"
+            $PROGRAM replicate -config litestream.yml
+        """))
+
+    def test_litestreams_own_backup_is_not_taken_for_none_and_is_brought_in(self):
+        if not LITESTREAM:
+            self.skipTest("Litestream is not installed")
+        for self.url in self.url, f"file://{self.top}/store":
+            self.wipe()
+            self.file.parent.mkdir()
+            self.write_config("dbs:\n  - path: $DB\n    replica:\n      url: $REPLICA_URL\n" +
+                              "      endpoint: http://$HOST\n" * self.url.startswith("s3"))
+            self.works(f"sqlite3 $DB '{WAL}' '{CREATE}' '{insert(1)}'; $PROGRAM replicate -once", program=LITESTREAM)
+            self.wipe()
+            for script in ENTRYPOINT, '$PROGRAM replicate -exec "$APP"':
+                done = self.shell(script)
+                self.assertEqual((done.returncode, self.file.exists()), (1, False))
+                self.assertIn("litestream restore", done.stdout)
+            self.works("$PROGRAM restore $DB", program=LITESTREAM)
+            self.works(ENTRYPOINT)
+            self.wipe()
+            self.works(ENTRYPOINT)
+            self.assertEqual(self.stored_rows(), [1, 2, 3])
+
+
+class InADirectory(SetUpCase):
+    def test_a_migration_between_restore_and_replicate_is_backed_up(self):
+        self.write_config()
+        self.assertNotIn("ERROR", self.assert_counts("""
+            $PROGRAM restore -if-replica-exists $DB
+            sh -c "$APP"
+            $PROGRAM replicate -exec true
+        """))
+        self.assertEqual(sorted(path.name for path in self.file.parent.glob(".*")), [".app.db-litefs"])
+
+    def test_such_a_migration_is_refused_if_the_backup_has_moved(self):
+        self.write_config()
+        self.works(ENTRYPOINT)
+        self.wipe()
+        self.works('$PROGRAM restore $DB; sh -c "$APP"')
+        self.job(insert(7))
+        done = self.shell("$PROGRAM replicate -exec true")
+        self.assertEqual((done.returncode, self.rows_in(self.file), self.stored_rows()), (1, [1, 2], [1, 7]))
+        self.assertIn("was restored and then changed", done.stdout)
+
+    def test_replicate_beside_the_application_with_metrics(self):
+        port = new_port()
+        self.write_config(f"addr: 127.0.0.1:{port}\ndbs:\n  - path: $DB\n    replicas:\n      - path: store\n")
+        self.assert_counts(f"""
+            $PROGRAM restore -if-replica-exists $DB
+            $PROGRAM replicate & node=$!
+            sh -c "$APP"
+            until curl -sf http://127.0.0.1:{port}/readyz > /dev/null; do kill -0 $node; sleep 0.1; done
+            curl -sf http://127.0.0.1:{port}/metrics > /dev/null
+            kill $node; wait $node
+        """)
+
+    def test_a_restore_to_a_moment_becomes_the_newest_state(self):
+        self.write_config()
+        self.works(ENTRYPOINT)
+        moment = datetime.datetime.now(datetime.timezone.utc).isoformat()
+        self.works(ENTRYPOINT)
+        self.assertIn("app.db", self.works("$PROGRAM snapshots $DB; $PROGRAM snapshots $REPLICA_URL"))
+        self.wipe()
+        self.works(f"$PROGRAM restore -timestamp {moment} -o $DB $REPLICA_URL; $PROGRAM replicate -exec true")
+        self.assertEqual(self.stored_rows(), [1])
+
+    def test_restore_fails_unless_a_flag_excuses_it(self):
+        self.write_config()
+        self.assertIn("there is no backup", self.shell("$PROGRAM restore $DB").stdout)
+        self.works(ENTRYPOINT)
+        self.assertIn("exists", self.shell("$PROGRAM restore -if-replica-exists $DB").stdout)
+        self.assertIn("is no database of", self.shell("$PROGRAM restore /else/where.db").stdout)
+        self.works("$PROGRAM restore -if-db-not-exists $DB; $PROGRAM restore -o copy.db $REPLICA_URL")
+        self.assertEqual(self.rows_in(self.top / "copy.db"), [1])
+        for name in "format", "format-copy":
+            (self.store / name).unlink()
+        self.assertEqual(self.shell("$PROGRAM restore -if-replica-exists -o other.db $DB").returncode, 1)
+
+    def test_several_databases_share_the_first_store_and_a_new_order_is_noticed(self):
+        first, second = "  - path: $DB\n    replica:\n      url: $REPLICA_URL\n", \
+            "  - dir: data/more\n    pattern: '*.db'\n    replica:\n      path: other\n"
+        self.write_config("dbs:\n" + first + second)
+        self.works(f"""mkdir -p data/more; sqlite3 data/more/b.db '{CREATE}'; $PROGRAM replicate -exec "$APP" """)
+        self.assertEqual(self.rows_in(self.restore("more/b.db")), [])
+        self.wipe()
+        self.write_config("dbs:\n" + second + first)
+        self.assertIn("name that one first", self.shell("$PROGRAM replicate -exec true").stdout)
+
+
+class Convert(SetUpCase):
+    def test_the_converted_file_runs_and_keeps_its_variables(self):
+        self.write_config()
+        self.assertIn("Litestream", self.works("$PROGRAM config convert litestream.yml > ours.yml"))
+        self.assertIn("$REPLICA_URL", (self.top / "ours.yml").read_text())
+        self.assert_counts('$PROGRAM serve -config ours.yml -- sh -c "$APP"')
+
+    def test_each_kind_of_store_gets_its_url(self):
+        for replica, url in (("{type: gcs, bucket: b1, path: p}", "://b1/p"), ("{url: 'gcs://b1/p'}", "://b1/p"),
+                             ("{type: abs, account-name: acct, bucket: box, path: p}", "abs://box/p"),
+                             ("{url: 's3://b1.fra1.digitaloceanspaces.com/p'}", "s3://b1.fra1")):
+            self.write_config(f"dbs:\n  - path: /data/a.db\n    replica: {replica}\n")
+            self.assertIn(url, self.works("$PROGRAM config convert litestream.yml"))
+
+    def test_what_cannot_be_honoured_is_named_with_its_line(self):
+        for keys, status, said in (("url: $REPLICA_URL\n      skip-verify: true", 0, "warning: .*:5: .*skip-verify"),
+                                   ("url: $REPLICA_URL\n      age: {recipients: [x]}", 1, "error: .*:5: .*age: "),
+                                   ("type: sftp", 1, "error: .*:4: .*'sftp' is not supported"),
+                                   ("type: s3\n      bucket: $NOT_SET", 1, "is a variable empty")):
+            self.write_config(f"dbs:\n  - path: $DB\n    replica:\n      {keys}\n")
+            done = self.shell("$PROGRAM config check litestream.yml")
+            self.assertRegex(done.stdout, said)
+            self.assertEqual(done.returncode, status, done.stdout)
+
+
+main_without_root()
