@@ -126,7 +126,7 @@ class Cases(BackupCase):
             replica.until_rows([1], name)
         evicted = [until(lambda: sorted(set(names) - open_names(node)))[0] for node in nodes]
         for node, name in zip(nodes, evicted):
-            self.assertTrue(is_index_in_use(node.mount / name))
+            until(lambda: is_index_in_use(node.mount / name))
             self.assertEqual(node.sql(name, ROWS), [(1,)])
             self.assertTrue((node.mount / f"{name}-wal").exists())
         self.assert_write_fails(self.connection(replica, database=evicted[1]))
@@ -153,6 +153,11 @@ class Cases(BackupCase):
             primary.kill()
             output.read()  # until the command has ended too
         self.assertNotEqual(primary.litefs("run", "--", "sh", "-c", write.replace("(2)", "(3)")).returncode, 0)
+
+    def test_a_command_for_the_primary_alone_ends_with_its_node(self):
+        node = self.node(exec=[{"cmd": "sleep infinity", "if-primary": True, "stop-timeout": "1h"}]).start()
+        node.until_logged("exec started")
+        node.stop()
 
     def test_the_extension_runs_a_primary_that_forks_and_a_replica_that_reads(self):
         primary, replica = (node.use("vfs") for node in self.cluster(2, start=False))

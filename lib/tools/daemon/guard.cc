@@ -128,7 +128,9 @@ class Guard {
     supervision.crash_loop = [this](std::chrono::milliseconds) { say(std::string(kStandbyFailing)); };
     const Result<int> code = [&]() -> Result<int> {
       if (wants_preload(settings_.data_dir)) supervision.child.variables = TRY(preload_variables(settings_.data_dir));
-      return supervise(supervision, signals_, log_);
+      // Under gVisor an inherited signalfd goes on with the parent's signals.
+      const std::unique_ptr<Signals> signals = TRY(Signals::create());
+      return supervise(supervision, *signals, log_);
     }();
     if (!code.ok()) log_.error("the application cannot be started").error(code.error());
     return code.ok() ? code.value() : 1;
