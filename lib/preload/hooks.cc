@@ -13,6 +13,7 @@ namespace {
 constexpr size_t kHeaderBytes = sizeof CommitRequest::header;
 constexpr size_t kSaltsAt = 8;  // after the page's number and the database's size
 constexpr off_t kPendingByte = 0x40000000;
+constexpr off_t kReservedByte = kPendingByte + 1;
 constexpr off_t kSharedFirst = kPendingByte + 2;
 constexpr off_t kSharedSize = 510;
 constexpr off_t kWriteLockByte = 120;
@@ -167,12 +168,39 @@ long take_write_lock(int fd, struct flock* lock) {
   return asks_to_begin(fd) ? next_fcntl(fd, F_SETLK, lock) : fail(error);
 }
 
+// False: the node takes no writes.
+bool may_create(int fd) {
+  CommitRequest request;
+  request.kind = CommitRequest::Kind::kBegin;
+  const bool may = is_accepted(fd, "", request);
+  // The commit itself asks again, unless the file is none of the node's.
+  if (hooked_files()[fd].free_until_ms != INT64_MAX) hooked_files()[fd].free_until_ms = 0;
+  return may;
+}
+
+// False: SQLite is to start anew.
+bool prepare_lock_of_empty_file(int fd, const struct flock& lock) {
+  const bool reads = lock.l_start == kPendingByte && lock.l_type == F_RDLCK;
+  if (!reads && (lock.l_start != kReservedByte || lock.l_type != F_WRLCK)) return true;
+  hooked_files()[fd].has_pages = !is_empty_file(fd);
+  if (hooked_files()[fd].has_pages || (syscall(SYS_fcntl, fd, F_GETFL) & O_ACCMODE) == O_RDONLY) return true;
+  if (!must_ask(fd, "")) return true;
+  if (reads) {
+    may_create(fd);
+    return true;
+  }
+  set_lock(fd, F_SETLK, F_UNLCK, kSharedFirst, kSharedSize);
+  const bool may = may_create(fd);
+  return set_lock(fd, F_SETLK, F_RDLCK, kSharedFirst, kSharedSize) && may && is_empty_file(fd);
+}
+
 long set_hooked_lock(int fd, struct flock* lock) {
   HookedFile& file = hooked_files()[fd];
   if (lock->l_start == kPendingByte && !file.is_marked) {
     file.is_marked = true;
     syscall(SYS_fcntl, fd, F_SETFL, syscall(SYS_fcntl, fd, F_GETFL) | O_NONBLOCK);
   }
+  if (!file.has_pages && lock->l_len == 1 && !prepare_lock_of_empty_file(fd, *lock)) return fail(EAGAIN);
   // A reader takes WAL_WRITE too, to mend a torn header. It has no read lock then.
   if (lock->l_start == kWriteLockByte && lock->l_len == 1 && lock->l_type == F_WRLCK && file.read_locks != 0)
     return take_write_lock(fd, lock);

@@ -12,7 +12,9 @@
 // 2. When SQLite gives that lock back, the process lets go of the file until the node has replicated it.
 //
 // A writer that finds WAL_WRITE taken by the node tells it so. With lease.promote: on-write the node then gets the
-// lease before it answers.
+// lease before it answers. An empty file has no such lock, and another node may have made that database. So the process
+// tells the node before it reads the file and before it begins to write, and holds no lock that keeps it from being
+// filled.
 //
 // They need nothing of the C++ runtime, and of the C library only what glibc and musl both have.
 // Thread rule: any thread. SQLite's locks let one thread at a time write through a descriptor.
@@ -40,6 +42,7 @@ struct HookedFile {
   bool is_exclusive;     // a database, whose transaction has to be replicated at its end
   bool is_written;       // since then
   bool is_marked;        // a database, which has O_NONBLOCK to show the node that its locks are hooked
+  bool has_pages;        // a database, which has been seen not to be empty
   uint8_t read_locks;    // of a wal-index, a bit each
   off_t header_offset;
   uint8_t header[sizeof CommitRequest::header];

@@ -25,7 +25,7 @@ struct CommitRequest {
     kFrame = 1,    // with -wal: all pages are written, and `header` is withheld from `offset_bytes`
     kLocked = 2,   // with the database: the process has its EXCLUSIVE lock, and is about to write it
     kWritten = 3,  // with the database: a transaction without a WAL has ended, and the process has no lock
-    kBegin = 4,    // with -shm: the process wants WAL_WRITE, to begin a transaction
+    kBegin = 4,    // with -shm, or a database that is empty: the process wants to begin a transaction
   };
 
   uint32_t version = kVersion;

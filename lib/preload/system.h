@@ -26,6 +26,11 @@ inline uint64_t inode_of(int fd) {
   return syscall(SYS_fstat, fd, &file) == 0 && S_ISREG(file.st_mode) ? file.st_ino : 0;
 }
 
+inline bool is_empty_file(int fd) {
+  struct stat file {};
+  return syscall(SYS_fstat, fd, &file) == 0 && file.st_size == 0;
+}
+
 // Answers the path's length; 0: it is not known.
 inline size_t read_path(int fd, char (&path)[PATH_MAX]) {
   char link[32];

@@ -69,7 +69,11 @@ Status CommitServer::decide(const Call& call, const CommitRequest& request, cons
   }
   TRY(check_database_name(name));
   const bool is_frame = request.kind == Kind::kFrame, begins = request.kind == Kind::kBegin;
-  if (!call->file->is_same_file(TRY(env_.files.info(root_ + "/" + name + (is_frame ? "-wal" : begins ? "-shm" : "")))))
+  const auto is_file = [&](const char* suffix) {
+    const Result<FileInfo> info = env_.files.info(root_ + "/" + name + suffix);
+    return info.ok() && call->file->is_same_file(info.value());
+  };
+  if (!is_file(is_frame ? "-wal" : "") && !(begins && is_file("-shm")))
     return Error(ErrorCode::kNotFound, "the application's file has been removed or replaced");
   CommitGate& commits = node_.commits();
   std::shared_ptr<Database> database = node_.store().find(name);

@@ -41,8 +41,8 @@ class Tool:
         words = [self.program, "replicate", "-config", self.config, "-restore-if-db-not-exists",
                  "-exec", f"sh -c '{script}' {self.file}"]
         with self.log.open("ab") as log:
-            self.process = subprocess.Popen(words, env=os.environ | server.environment(), stdout=subprocess.PIPE,
-                                            stderr=log, text=True, start_new_session=True)
+            self.process = subprocess.Popen(words, env=os.environ | server.environment() | {"AWS_CA_BUNDLE": ""},
+                                            stdout=subprocess.PIPE, stderr=log, text=True, start_new_session=True)
 
     def until_said(self, word):
         assert any(line == word + "\n" for line in self.process.stdout), self.log.read_text()

@@ -81,7 +81,8 @@ class Chosen(ContainerCase):
         node = self.choose(self.node(), "x/a.db", "y/z/b.db")
         for name in "x/a.db", "y/z/b.db":
             sql(node.app / name, CREATE, insert(1))
-        self.assertEqual(node.start().names(), ["x/a.db", "y/z/b.db"])
+        node.start()
+        until(lambda: node.names() == ["x/a.db", "y/z/b.db"])
         position = node.position("x/a.db")
         node.stop()
         moved = Path(shutil.move(node.app, self.top / "moved"))

@@ -44,8 +44,9 @@ class Container(Node):
     def command(self, flags):
         return [self.program, *map(str, self.words)]
 
-    def litefs(self, *words, **options):
-        return super().litefs(*words, "-data", self.data, **options)
+    def litefs(self, command, *words, **options):
+        words = ["-data", self.data, *words] if command == "run" else [*words, "-data", self.data]
+        return super().litefs(command, *words, **options)
 
     def ask(self, method, path):
         """The response; None if there is none."""
@@ -137,7 +138,8 @@ class ContainerCase(BackupCase):
         if is_confirmed:
             container.front_port = new_port()
             container.configure(durability={"level": "backup", "timeout": "10m"}, proxy={
-                "addr": f"127.0.0.1:{container.front_port}", "target": f"127.0.0.1:{container.app_port}"})
+                "addr": f"127.0.0.1:{container.front_port}", "target": f"127.0.0.1:{container.app_port}",
+                "db": "app.db"})
         container.words = ["serve", "-config", container.config_file, "--", *container.app()]
         return container.configure(**sections)
 

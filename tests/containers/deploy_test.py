@@ -9,7 +9,7 @@ import signal
 
 from container import ContainerCase, Writers
 from support.case import main_without_root
-from support.node import CREATE, ROWS, insert, until
+from support.node import CREATE, ROWS, WAL, insert, until
 
 DEPLOYS = int(os.environ.get("LITEFS_DEPLOYS", "100"))
 
@@ -87,6 +87,14 @@ class InADirectory(ContainerCase):
         self.job(insert(2))
         self.assertTrue(production.add(3))
         self.assertEqual(production.rows(), [1, 2, 3])
+
+    def test_a_database_that_the_bucket_lacks_yet_is_not_made_a_second_time(self):
+        old = self.configured(backup={"interval": "1h"})
+        old.words[4:] = ["sleep", "infinity"]
+        old.start()
+        until(lambda: old.logged("backing up"))
+        self.assertEqual(old.litefs("run", "--", "sqlite3", old.file, CREATE, insert(1)).returncode, 0)
+        self.assertEqual(self.job(WAL, CREATE, insert(2), "SELECT 'rows: ' || count(*) FROM t").logged("rows: 2"), 1)
 
     def test_a_program_without_the_library_gets_the_lease_by_opening_the_database_for_writing(self):
         old = self.container().run()

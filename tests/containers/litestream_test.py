@@ -27,7 +27,8 @@ class SetUpCase(ContainerCase):
 
     def shell(self, script, program=LITEFS):
         variables = {"PROGRAM": str(program), "DB": str(self.file), "LITESTREAM_CONFIG": str(self.config),
-                     "REPLICA_URL": self.url, "APP": COUNT.replace("$DB", str(self.file)), **self.variables}
+                     "REPLICA_URL": self.url, "APP": COUNT.replace("$DB", str(self.file)), **self.variables,
+                     "AWS_CA_BUNDLE": ""}  # with one, Litestream 0.5.10 cannot reach a plain endpoint
         return subprocess.run(["sh", "-ec", textwrap.dedent(script)], env={**os.environ, **variables}, cwd=self.top,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 

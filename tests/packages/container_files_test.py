@@ -23,7 +23,7 @@ STORE = {"LITEFS_BACKUP_KEY": secrets.token_hex(32), "AWS_ENDPOINT_URL_S3": f"ht
          "AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test"}
 SECRETS = {**STORE, "LITEFS_SECRET": secrets.token_hex(32)}
 VARIABLES = {
-    "single": {**SECRETS, "BACKUP_URL": "s3://bucket/notes"},
+    "single": {**STORE, "BACKUP_URL": "s3://bucket/notes"},
     "docker": {**SECRETS, "BACKUP_URL": "s3://bucket/notes", "HOSTNAME": "node1"},
     "fly": {**SECRETS, "BUCKET_NAME": "bucket", "FLY_APP_NAME": "notes", "FLY_MACHINE_ID": "e1", "FLY_REGION": "ams",
             "PRIMARY_REGION": "ams", "FLY_CONSUL_URL": f"https://:token@{ADDRESS}/notes/",

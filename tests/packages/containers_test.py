@@ -235,8 +235,8 @@ class Single(Deployment):
         node = self.run_new()
         self.assertIn("before-the-stop", self.page(node))
         self.write(node, "before-the-kill")
-        self.assertIn("401", node.exec("python3", "-c", "import urllib.request as r; r.urlopen("
-                                       "'http://127.0.0.1:20202/export?name=notes.db')").stderr)
+        self.assertIn("refused", node.exec("python3", "-c", "import urllib.request as r; r.urlopen("
+                                           "'http://127.0.0.1:20202/export?name=notes.db')").stderr)
         for words in commands_of("docs/deploy/single-container.md", "docker exec notes (.*?)"):
             self.succeed(node, *(word.replace("10m ago", "now") for word in words))
         self.assert_encrypted(node)
@@ -255,28 +255,21 @@ class Single(Deployment):
         self.assertEqual(node.wait(), 1)
         self.assertNotIn("exec started", node.log.read_text())
 
-    def test_in_an_overlap_the_old_container_stops_writing(self):
+    def test_an_overlap_loses_nothing(self):
         old = self.run_new()
         self.write(old, "before-the-deploy")
-        self.sync_backup(old)
         new = self.run_new(22)
         self.assertIn("before-the-deploy", self.page(new))
-        self.assertIn(until(lambda: self.post(old, "too-late")), (502, 503))
+        self.write(old, "during-the-deploy")
         self.write(new, "after-the-deploy")
-        old.stop()
-        self.assertEqual(new.stop(), 0)
-        page = self.page(self.run_new())
-        self.assertIn("after-the-deploy", page)
-        self.assertNotIn("too-late", page)
+        self.assertEqual((old.stop(), new.stop()), (0, 0))
+        self.assertRegex(self.page(self.run_new()), "(?s)after-the-deploy.*during-the-deploy.*before-the-deploy")
 
-    def test_after_a_failed_deploy_the_old_container_takes_the_backup_back(self):
+    def test_after_a_failed_deploy_the_old_container_goes_on(self):
         old = self.run_new()
         self.write(old, "before-the-deploy")
-        self.sync_backup(old)
         (self.application.root / "app/migrations/9999_bad.sql").write_text("NO SQL")
         self.assertEqual(self.run_new(22).wait(), 1)
-        until(lambda: self.post(old, "too-late") in (502, 503))
-        self.succeed(old, "litefs", "promote", "--force")
         self.write(old, "afterwards")
         self.assertEqual(old.stop(), 0)
         (self.application.root / "app/migrations/9999_bad.sql").unlink()

@@ -2,15 +2,15 @@
 data:
   dir: /var/lib/litefs                  # the application opens /var/lib/litefs/db/notes.db
 http:
-  addr: 127.0.0.1:20202                 # no other node calls
-security:
-  secret: ${LITEFS_SECRET}              # so that no request which the application is tricked into can use that port
+  addr: none                            # no other node calls
+lease:
+  type: bucket                          # decides which container writes, while a deploy runs two
+  promote: on-write
 
 backup:
   url: ${BACKUP_URL}
   key: ${LITEFS_BACKUP_KEY}
   hide-credentials: true                # the application does not get the bucket's key
-  restore-if-empty: true
 
 durability:
   level: backup                         # the proxy holds each response until the bucket has the commits before it
