@@ -44,6 +44,11 @@ class TwoNodes(LeaseCase):
                 first.stop()
                 second.stop()
 
+    def test_an_import_that_no_quorum_confirms_fails(self):
+        alone = self.member(is_reached=True).configure(durability={"level": "quorum", "at": "response"}).start()
+        alone.sql(self.top / "source.db", CREATE)
+        self.assertIn("committed, but not confirmed", alone.litefs("import", self.top / "source.db", "app.db").stderr)
+
     def test_promote_hands_off_through_the_bucket_what_was_not_uploaded_yet(self):
         first = self.member().configure(backup={"interval": "1h"}).start()
         first.write("app.db", WAL, CREATE, insert(1))

@@ -71,6 +71,8 @@ def draw(seed):
     durability = dice.choice(levels * 2 + ["backup"] * ((store != "none") + 3 * (lease == "bucket")))
     kinds = ["serve"] if dice.random() < 0.5 else FRONT_ENDS
     story = Story(lease, durability, store, tuple(dice.choices(kinds, k=dice.choice(NODE_COUNTS[lease]))))
+    if lease == "bucket" and len(story.nodes) == 1 and durability != "async":  # a quorum needs two voters
+        story = story._replace(durability="backup")
     story = story._replace(files="chosen" if kinds == ["serve"] and dice.random() < 0.5 else "own")
     possible = [name for name in sorted(ACTS) if ACTS[name].fits(story)]
     rare = [name for name in possible if name not in EVERYDAY]

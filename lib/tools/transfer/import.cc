@@ -48,7 +48,7 @@ class MountDestination final : public ImportDestination {
 
 class PlainDestination final : public ImportDestination {
  public:
-  PlainDestination(NodeClient& node, std::string name) : node_(node), name_(std::move(name)) {}
+  PlainDestination(FileSystem& files, NodeClient& node, std::string name) : files_(files), node_(node), name_(std::move(name)) {}
 
   // By this process's path of the data directory, which in another container is not the node's.
   std::string path() const override { return node_.data_dir() + "/db/" + name_; }
@@ -61,12 +61,21 @@ class PlainDestination final : public ImportDestination {
   // The node may have to read all of a new database first. This process's commit has waited for no replica.
   Result<std::string> position() override {
     std::string position = TRY(node_.receive_text(position_request(name_)));
-    const Result<std::string> synced = node_.fetch("POST", "/sync?timeout=10m", {.silence_max = HttpPatience::kLong});
+    // Ten seconds, and one more for each megabyte that may have to reach a bucket.
+    const uint64_t bytes = size_of(path()) + size_of(path() + "-wal");
+    const std::string target = "/sync?timeout=" + std::to_string(std::min<uint64_t>(10 + bytes / 1'000'000, 600)) + "s";
+    const Result<std::string> synced = node_.fetch("POST", target, {.silence_max = HttpPatience::kLong});
     if (synced.ok() || synced.error().code() == ErrorCode::kNotFound) return position;  // earlier releases lack it
     return synced.error().with_context("the import is committed, but not confirmed");
   }
 
  private:
+  uint64_t size_of(const std::string& file) {
+    const Result<FileInfo> info = files_.info(file);
+    return info.ok() ? info.value().size_bytes : 0;
+  }
+
+  FileSystem& files_;
   NodeClient& node_;
   const std::string name_;
 };
@@ -100,7 +109,7 @@ Result<std::unique_ptr<ImportDestination>> reach_destination(FileSystem& files, 
   if (!answer.starts_with(std::string(kLocalOk) + kPlainPath)) return mount_destination(files, name, answer);
   const std::string root = node.data_dir() + "/db";
   TRY(check_import_name(files, root, name, "in " + root));
-  return std::unique_ptr<ImportDestination>(std::make_unique<PlainDestination>(node, name));
+  return std::unique_ptr<ImportDestination>(std::make_unique<PlainDestination>(files, node, name));
 }
 
 Result<std::string> import_file(ImportSource& file, const ImportRequest& request, const ImportTarget& target,
