@@ -1,5 +1,6 @@
 """Responses that wait until the commits before them have reached the durability level, and `litefs sync`."""
 
+import os
 import select
 import shutil
 import signal
@@ -89,6 +90,15 @@ class Sync(BackupCase):
         node.kill()
         shutil.rmtree(node.data)
         self.assertEqual(self.rows_in(self.restore("app.db")), [0, 1, 2])
+
+    def test_the_level_backup_confirms_nothing_that_a_new_directory_cannot_restore(self):
+        node = self.backed_up_node(interval="1h").configure(durability={"level": "backup", "timeout": "1h"}).start()
+        for row in range(2):
+            node.sql("app.db", WAL, CREATE, insert(row))
+            self.succeeds(node, "sync")
+            self.assertEqual(self.rows_in(self.restore("app.db")), list(range(row + 1)))
+            os.rename(self.url.removeprefix("file://"), self.top / f"moved{row}")
+        node.kill()
 
     def test_it_says_when_nothing_is_waited_for(self):
         node = self.node().start()

@@ -141,7 +141,13 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       return wants_run_ && !is_finished_ ? Status() : Error(ErrorCode::kReadOnly, "this node is not the primary");
     };
     const Runtime::TimePoint until = env_.runtime.now() + std::chrono::milliseconds(wait.timeout_ms);
-    return wait_restorable(positions, wait, until, is_primary, Audit::kNo);
+    TRY(wait_restorable(positions, wait, until, is_primary, Audit::kNo));
+    // A directory that was moved away or unmounted is made again by the next pack, and that pack alone restores
+    // nothing.
+    constexpr std::string_view kDirectory = "file://";
+    const std::string& url = setup_.options.url;
+    if (!url.starts_with(kDirectory) || env_.files.info(url.substr(kDirectory.size()) + "/format").ok()) return {};
+    return wait_restorable(positions, wait, until, is_primary);
   }
 
   Status audit(const Wait& wait) override {
