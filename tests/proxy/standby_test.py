@@ -118,6 +118,20 @@ class Standby(ProxyCase):
             unit.terminate()
             self.assertEqual(unit.wait(), 0)
 
+    def test_a_primary_whose_guard_has_left_hands_off(self):
+        nodes = self.standbys("raft", 3, items=lambda node, own: [])
+        units = {node: node.spawn([node.program, "run", "-if-primary", "-config", node.config_file, "--",
+                                   *self.application(node)]) for node in nodes}
+        first = self.add(nodes[0], 1).node
+        primary, = (node for node in nodes if node.name == first)
+        units[primary].terminate()
+        self.assertEqual(units[primary].wait(), 0)
+        until(lambda: primary.status()["role"] == "replica")
+        self.assertNotEqual(self.add(primary, 2).node, first)
+        for unit in units.values():
+            unit.terminate()
+            unit.wait()
+
     def test_an_application_that_ignores_the_signal_is_killed_before_the_handoff(self):
         stubborn = ["sh", "-c", ALONE, str(self.top), "sh", "-c", "trap '' TERM; echo it runs; sleep 1h"]
         nodes = self.standbys("static", 2, lambda node, own: [{**own[0], "cmd": shlex.join(stubborn),

@@ -16,6 +16,8 @@ constexpr size_t kGuardQueuedBytesMax = 4096;
 constexpr int64_t kGuardStopMaxMs = 3'600'000;
 // From a deadline until the guard has hung up.
 constexpr int64_t kKillMaxMs = 2000;
+// Enough for a restart of the application's unit.
+constexpr int64_t kUnguardedMaxMs = 5000;
 
 }  // namespace
 
@@ -45,6 +47,7 @@ void StandbyServer::accept(std::unique_ptr<Stream> stream) {
   };
   events.on_closed = [this, guard](const Status&) {
     LoopAccess& access = parts_.access;
+    if (guard->is_active && is_started_) unguarded_since_ms_ = parts_.env.clock.boottime_ms();
     guards_.erase(guard);
     access.notify();
   };
@@ -83,7 +86,18 @@ void StandbyServer::set_deadline(int64_t until_ms) {
 void StandbyServer::start() {
   is_started_ = true;
   is_failing_ = false;
+  unguarded_since_ms_ = 0;
   tell_all();
+}
+
+bool StandbyServer::take_failing() {
+  const int64_t now_ms = parts_.env.clock.boottime_ms();
+  if (!guards_.empty() || !is_started_) unguarded_since_ms_ = 0;
+  if (unguarded_since_ms_ != 0 && now_ms - unguarded_since_ms_ >= kUnguardedMaxMs) {
+    unguarded_since_ms_ = now_ms;
+    is_failing_ = parts_.options.proxy.standby;
+  }
+  return std::exchange(is_failing_, false);
 }
 
 void StandbyServer::end_term() {

@@ -31,8 +31,8 @@ class StandbyServer {
   void end_term();
   // Asks the applications to end, and waits for that. kBusy: a guard does not answer. Not for the loop's thread.
   Status stop();
-  // Whether an application has kept failing since the last call.
-  bool take_failing() { return std::exchange(is_failing_, false); }
+  // Whether an application has kept failing since the last call, or its guard has left and not come back.
+  bool take_failing();
 
  private:
   struct Guard {
@@ -52,6 +52,7 @@ class StandbyServer {
   std::unique_ptr<Listener> listener_;
   std::list<Guard> guards_;
   int64_t until_ms_ = 0;
+  int64_t unguarded_since_ms_ = 0;  // the last guard has left in this term; 0: it has not
   bool is_started_ = false;
   bool is_failing_ = false;
 };
