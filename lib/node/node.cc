@@ -60,7 +60,7 @@ bool wait_unused(Runtime& runtime, const Options& options, FrontEnd* front_end) 
 
 DatabaseEnvironment database_environment(const NodeEnvironment& env, const Options& options, NodeId node,
                                          DatabaseRelay& relay, DeadMounts& dead_mounts, DeferredJobs& jobs,
-                                         const std::atomic<bool>& live) {
+                                         const std::atomic<bool>& live, bool was_served) {
   DatabaseEnvironment environment{env.files, env.clock, env.random, env.log, options.data_dir, node, relay, relay};
   environment.runtime = &env.runtime;
   environment.metrics = &env.metrics;
@@ -68,6 +68,7 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
   environment.run_later = [&jobs](std::function<void()> job) { jobs.post(std::move(job)); };
   environment.locked_elsewhere = !options.fuse_dir.empty();
   environment.shares_directory = options.fuse_dir.empty();
+  environment.was_shared = was_served;
   environment.deleted = std::make_shared<DeletedStates>(env.files, env.clock, env.log, options.data_dir);
   if (const ServeOptions& serve = options.program.serve; serve.is_on) {
     environment.plain = std::make_shared<PlainFiles>();
@@ -116,6 +117,7 @@ Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, c
     TRY(environment.files.remove_if_there(options.data_dir + "/" + kIpcSocketName));
   }
   // Only `litefs serve` keeps these up to date.
+  const bool was_served = environment.files.info(options.data_dir + "/db/.role").ok();
   for (const char* name : {"/db/.primary", "/db/.role", "/db/.lag", "/db/.commit.sock"}) {
     if (!options.program.serve.is_on)
       static_cast<void>(environment.files.remove_if_there(options.data_dir + name).ok());
@@ -133,7 +135,7 @@ Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, c
   std::unique_ptr<DeadMounts> dead_mounts =
       TRY(DeadMounts::open(environment.files, environment.clock, options.data_dir + "/mounts"));
   auto node =
-      std::unique_ptr<Node>(new Node(environment, now, options, {std::move(node_file), std::move(dead_mounts)}));
+      std::unique_ptr<Node>(new Node(environment, now, options, {std::move(node_file), std::move(dead_mounts), was_served}));
   TRY(node->start_loop(predecessor_max));
   return node;
 }
@@ -146,7 +148,7 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
       dead_mounts_(std::move(taken.dead_mounts)),
       reserve_(environment.files, options.data_dir),
       was_primary_(options.candidate && !options.lease.elects()),
-      store_(database_environment(env_, options_, node_file_->node(), relay_, *dead_mounts_, deferred_jobs_, live_)),
+      store_(database_environment(env_, options_, node_file_->node(), relay_, *dead_mounts_, deferred_jobs_, live_, taken.was_served)),
       workers_(env_.runtime, "worker", kWorkers),
       deferred_jobs_(env_.runtime),
       loop_(env_.runtime.make_loop(env_.log)),

@@ -139,6 +139,7 @@ class Node {
   struct TakenFiles {
     std::unique_ptr<NodeFile> node_file;
     std::unique_ptr<DeadMounts> dead_mounts;
+    bool was_served = false;  // by `litefs serve`
   };
   // `configured`: before the start role was found (start_role.h).
   Node(const NodeEnvironment& environment, const Options& options, const Options& configured, TakenFiles taken);

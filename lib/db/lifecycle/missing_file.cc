@@ -74,7 +74,7 @@ Result<bool> MissingFile::was_made_anew(const OnDisk& disk) {
   const ControlState& control = state_.control();
   if (disk.size_pages < control.current.size_pages && TRY(find_lineage(state_, disk)) == Lineage::kUnrelated)
     return true;
-  if (!env_.shares_directory) return false;
+  if (!env_.shares_directory && !env_.was_shared) return false;
   // A file that the node has made itself was moved out of its own directory.
   int64_t known_ns = std::max(control.clean_mtime_ns, TRY(env_.files.info(paths_.meta())).mtime_ns);
   const std::optional<LogEntryInfo> last = state_.log().last();

@@ -113,6 +113,8 @@ struct DatabaseEnvironment {
   bool locked_elsewhere = false;
   // Applications can make files in DATA/db themselves, also while no node runs.
   bool shares_directory = false;
+  // They could do so until this start: `litefs serve` has run here last.
+  bool was_shared = false;
   // Keeps the last states of deleted databases (db/apply/deleted_states.h). Null: none are kept.
   std::shared_ptr<DeletedStates> deleted{};
   // The node can open files whatever their mode.
