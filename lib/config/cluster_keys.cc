@@ -301,6 +301,8 @@ void ClusterKeys::finish() {
   }
   reader_.report(finish_backup_level());
   finish_bucket();
+  if (options_.durability.at_response && !options_.durability.wants_copies() && !reader_.is_wrong("durability.level"))
+    reader_.remark(ConfigFinding::Severity::kWarning, "durability.at", "has no effect without durability.level");
   if (lease.type == LeaseType::kEtcd) read_coordinator("lease.etcd");
   if (lease.type == LeaseType::kConsul) read_coordinator("lease.consul");
   // Else each node would be a primary by itself.

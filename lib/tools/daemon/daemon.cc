@@ -173,6 +173,11 @@ class Daemon {
     Supervision supervision{.commands = commands_,
                             .node_failed = [this] { return is_serving_ && front_end_->failure() != nullptr; },
                             .child = {.descriptors = parts_.descriptors, .variables = variables_}};
+    const std::string& chosen = options_.program.serve.dir;
+    const std::string databases = !options_.fuse_dir.empty() ? options_.fuse_dir
+                                  : chosen.empty()           ? options_.data_dir + "/db"
+                                                             : chosen;
+    supervision.child.variables.push_back("LITEFS_DB_DIR=" + databases);
     supervision.exit_on_error = options_.program.exit_on_error;
     supervision.reload = [this] {
       parts_.config.reload([this](const Options& now) -> Status {

@@ -54,6 +54,10 @@ void examine_databases(Examination& exam) {
       exam.problem("databases", what, advice_for(state, db["detail"].text(), exam.serves));
     }
   }
+  if (databases.empty() && exam.options && exam.options->proxy.standby) {
+    return exam.warning("databases", "there is none, so nothing of the application is replicated",
+                        "let it keep its databases in $LITEFS_DB_DIR, or name them in serve.databases");
+  }
   if (problems + warnings == 0) exam.ok("databases", std::to_string(databases.size()) + " ready");
   if (std::max(problems, warnings) > kDoctorDatabasesMax) {
     exam.warning("databases", std::to_string(problems + warnings) + " in all need a look", "see 'litefs list'");
