@@ -345,7 +345,9 @@ Result<bool> has_classic_lock(File& file, uint64_t start, uint64_t length) {
 
 struct flock lock_request(uint64_t start, uint64_t length, LockKind kind) {
   struct flock lock = {};
-  lock.l_type = kind == LockKind::kShared ? F_RDLCK : kind == LockKind::kExclusive ? F_WRLCK : F_UNLCK;
+  lock.l_type = static_cast<short>(kind == LockKind::kShared      ? F_RDLCK
+                                   : kind == LockKind::kExclusive ? F_WRLCK
+                                                                  : F_UNLCK);
   lock.l_whence = SEEK_SET;
   lock.l_start = static_cast<off_t>(start);
   lock.l_len = static_cast<off_t>(length);

@@ -38,7 +38,7 @@ class NodeServices {
     // Asked while create() restores a backup or waits for its store, on the caller's thread. True: it ends, kCancelled.
     std::function<bool()> is_cancelled{};
   };
-  static Result<std::unique_ptr<NodeServices>> create(const NodeEnvironment& environment, const Options& options,
+  static Result<std::unique_ptr<NodeServices>> create(const NodeEnvironment& environment, const Options& given,
                                                       const Settings& settings);
   ~NodeServices();
   NodeServices(const NodeServices&) = delete;

@@ -1,7 +1,7 @@
 """How soon an empty container starts its application, beside Litestream. Needs root and MinIO.
 
 Both back up a 10 MB database with their defaults, and get the same commit each second. They are killed, and then take
-turns at starting on an empty disk, with 40 ms added to each request. Then each is stopped in order, and they start again.
+turns at starting on an empty disk, with 40 ms added to each request. Then the same follows an orderly stop.
 JSON lines go to standard output. LITEFS_BIN names another build.
 """
 

@@ -56,7 +56,8 @@ def cluster(stack, directory, way, is_distant=False, **sections):
             in_thread(asyncio.run, delay_line(port := new_port(), node.port))
             node.url = f"http://127.0.0.1:{port}"
             node.configure(lease={"advertise-url": node.url},
-                           proxy={"addr": f":{node.proxy_port}", "target": f"127.0.0.1:{node.app_port}", "db": "app.db"})
+                           proxy={"addr": f":{node.proxy_port}", "target": f"127.0.0.1:{node.app_port}",
+                                  "db": "app.db"})
         stack.callback(lambda node=node: node.process and node.kill())
     for node in Cluster(nodes, "raft"):
         node.config["lease"]["raft"]["election-timeout"] = "3s"
@@ -99,7 +100,8 @@ def compare(bench, rounds, measure, subject, baseline):
         for side in (subject, baseline)[::1 if turn % 2 else -1]:
             rates[side].append(measure(side))
     quartiles = statistics.quantiles([one / other for one, other in zip(*rates.values())])
-    print(json.dumps({"bench": bench, "ratio": round(quartiles[1], 2), "quartiles": [round(q, 2) for q in quartiles[::2]],
+    print(json.dumps({"bench": bench, "ratio": round(quartiles[1], 2),
+                      "quartiles": [round(q, 2) for q in quartiles[::2]],
                       "per_s": [round(statistics.median(side)) for side in rates.values()]}), flush=True)
 
 

@@ -1,4 +1,4 @@
-"""Set-ups as Litestream's users write them, with only the program's name changed. LITEFS_LITESTREAM names Litestream."""
+"""Set-ups as Litestream's users write them, with only the name changed. LITEFS_LITESTREAM names Litestream."""
 
 import datetime
 import os

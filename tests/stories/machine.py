@@ -120,7 +120,8 @@ class Machine(Node):
         """What `litefs run` adds to an application's environment."""
         if not self.commits_wait() and "promote" not in self.config["lease"]:
             return {}
-        return {"LD_PRELOAD": os.environ["LITEFS_PRELOAD"], **({"LITEFS_DATA_DIR": str(self.data)} if self.is_chosen else {})}
+        where = {"LITEFS_DATA_DIR": str(self.data)} if self.is_chosen else {}
+        return {"LD_PRELOAD": os.environ["LITEFS_PRELOAD"], **where}
 
     def query(self, *statements, mode="rw", name="app.db"):
         if self.way != "vfs":

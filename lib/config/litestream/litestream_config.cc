@@ -191,8 +191,8 @@ class Translation {
 
   // Empty after an error.
   std::string url_of(const YamlNode& replica) {
-    const std::string url = text_of(replica, "url"), type = text_of(replica, "type");
-    std::string path = text_of(replica, "path");
+    const std::string type = text_of(replica, "type");
+    std::string url = text_of(replica, "url"), path = text_of(replica, "path");
     if (url.find("://") != std::string::npos || has_variable(url)) return url;
     if (!url.empty() || ((type.empty() || type == "file") && !path.empty()))
       return "file://" + absolute(url.empty() ? path : url);

@@ -40,8 +40,13 @@ def store_away_or_back(site):
 
 @act(with_backup, weight=2)
 def empty_store(site):
+    """With the lease there, the operator lets the nodes that have data take it again before an empty one starts."""
+    if site.lease == "bucket":
+        site.settle()
     for key in site.store.keys() if gives_up_store(site) else ():
         site.store.delete(key)
+    if site.lease == "bucket":
+        site.until("the lease is stored again", lambda: "lease" in site.store.keys())
 
 
 @act(with_backup, words=OBJECTS, weight=3)

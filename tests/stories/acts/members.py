@@ -21,9 +21,11 @@ def remove_and_add_member(site, node):
 @act(words=("static", "raft", "etcd", "bucket"), weight=2)
 def change_lease(site, node, lease):
     """All nodes get another lease.type. This one stops first and misses a write; it is the static primary."""
-    if lease == site.lease or (site.durability in ("quorum", "response") and (lease == "static" or len(site.nodes) == 1)):
+    has_no_quorum = lease == "static" or len(site.nodes) == 1
+    if lease == site.lease or (site.durability in ("quorum", "response") and has_no_quorum):
         return
-    if lease == "bucket" and not (site.store and site.store.has_conditions and node.config["backup"]["restore-if-empty"]):
+    fits_bucket = site.store and site.store.has_conditions and node.config["backup"]["restore-if-empty"]
+    if lease == "bucket" and not fits_bucket:
         return
     site.settle()
     stop(site, node)
