@@ -58,6 +58,20 @@ bool wait_unused(Runtime& runtime, const Options& options, FrontEnd* front_end) 
   return true;
 }
 
+// An error: commits may stay on this node alone.
+Status take_in_last_files(Node& node, const BucketFollower* follower) {
+  FrontEnd* const files = node.front_end();
+  if (!files) return {};
+  Status followed = files->catch_up_with("");
+  if (node.is_primary()) return followed;
+  const bool may_ask = node.options().lease.promotes_on_write && node.options().candidate && node.is_ready();
+  if (!may_ask || (followed.ok() && !follower->has_own_commits())) return {};
+  const auto promoted = std::make_shared<std::promise<Status>>();
+  node.requests().promote_for_write([promoted](const Status& outcome) { promoted->set_value(outcome); });
+  TRY(promoted->get_future().get());
+  return files->catch_up_with("");
+}
+
 DatabaseEnvironment database_environment(const NodeEnvironment& env, const Options& options, NodeId node,
                                          DatabaseRelay& relay, DeadMounts& dead_mounts, DeferredJobs& jobs,
                                          const std::atomic<bool>& live, bool was_served) {
@@ -67,8 +81,7 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
   environment.dead_mounts = &dead_mounts;
   environment.run_later = [&jobs](std::function<void()> job) { jobs.post(std::move(job)); };
   environment.locked_elsewhere = !options.fuse_dir.empty();
-  environment.shares_directory = options.fuse_dir.empty();
-  environment.was_shared = was_served;
+  environment.shares_directory = {.now = options.fuse_dir.empty(), .until_this_start = was_served};
   environment.deleted = std::make_shared<DeletedStates>(env.files, env.clock, env.log, options.data_dir);
   if (const ServeOptions& serve = options.program.serve; serve.is_on) {
     environment.plain = std::make_shared<PlainFiles>();
@@ -291,38 +304,23 @@ std::string Node::waits_for() {
 // On the loop's thread. With lease.promote applications begin on a primary, as their migrations may need it.
 void Node::has_caught_up() {
   if (has_caught_up_.exchange(true)) return;
+  const auto become_ready = [this] {
+    phase_.is_ready = true;
+    if (ready_callback_) ready_callback_();
+    if (FrontEnd* front_end = this->front_end()) front_end->became_ready();
+    watchers().tell([](NodeWatcher& watcher) { watcher.role_changed(); });
+  };
   if (!options_.lease.promote || !configured_.candidate || is_primary()) return become_ready();
-  requests_->promote_in_turn([this](const Result<std::string>& promoted) {
+  requests_->promote_in_turn([this, become_ready](const Result<std::string>& promoted) {
     if (!promoted.ok()) env_.log.warning("lease.promote: this node goes on as a replica").error(promoted.error());
     become_ready();
   });
 }
 
-void Node::become_ready() {
-  phase_.is_ready = true;
-  if (ready_callback_) ready_callback_();
-  if (FrontEnd* front_end = this->front_end()) front_end->became_ready();
-  watchers().tell([](NodeWatcher& watcher) { watcher.role_changed(); });
-}
-
-// An error: commits may stay on this node alone.
-Status Node::take_in_last_files() {
-  FrontEnd* const files = front_end();
-  if (!files) return {};
-  Status followed = files->catch_up_with("");
-  if (is_primary()) return followed;
-  const bool may_ask = options_.lease.promotes_on_write && options_.candidate && is_ready();
-  if (!may_ask || (followed.ok() && !bucket_follower_->has_own_commits())) return {};
-  const auto promoted = std::make_shared<std::promise<Status>>();
-  requests_->promote_for_write([promoted](const Status& outcome) { promoted->set_value(outcome); });
-  TRY(promoted->get_future().get());
-  return files->catch_up_with("");
-}
-
 void Node::stop() {
   if (phase_.is_stopping.exchange(true)) return;
   if (loop_thread_) {
-    const Status followed = take_in_last_files();
+    const Status followed = take_in_last_files(*this, bucket_follower_.get());
     if (!followed.ok()) env_.log.warning("the primary stops without having read all files").error(followed.error());
     if (env_.backup) env_.backup->note_followed(followed);
     if (options_.fuse_dir.empty()) housekeeper_->take_removals();

@@ -147,8 +147,6 @@ class Node {
   Status start_loop(std::chrono::milliseconds predecessor_max);
   Status make_roles(const RoleParts& parts);
   void has_caught_up();
-  void become_ready();
-  Status take_in_last_files();
   Status note_mount(bool writable) {
     return reserve_.lend([&] { return dead_mounts_->add(mounted_device_, !writable); });
   }

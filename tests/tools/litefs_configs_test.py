@@ -125,7 +125,7 @@ class Configurations(Case):
             "3: fuse.directory: no such key; did you mean 'fuse.dir'?",
             "5: data.dir: /litefs/data lies in fuse.dir, /litefs, and the mount would hide it; name a directory apart, "
             "as /litefs-data",
-            "7: lease.type: 'consule' is not static, raft, etcd or consul; did you mean 'consul'?",
+            "7: lease.type: 'consule' is not static, raft, etcd, consul or bucket; did you mean 'consul'?",
             "8: lease.candidate: 'yes please' is neither true nor false; did you mean 'true'?",
             "9: lease.advertise-url: 'primary:20202' is not a URL like http://host:20202; did you mean "
             "'http://primary:20202'?"])

@@ -23,7 +23,7 @@ Result<FileInfo> OpenFiles::open() {
   }
   if (file && file_at_open_.is_same_file(there.value())) return there;
   if (replaces_guarded(there.value()) && state_.current().size_pages != 0) return stop_as_replaced();
-  const bool is_captured = env_.shares_directory && state_.life.is(Life::kPrimary) && state_.current().size_pages != 0;
+  const bool is_captured = env_.shares_directory.now && state_.life.is(Life::kPrimary) && state_.current().size_pages != 0;
   // The database is about to be stopped, and nothing of that file may be recorded until then.
   if (is_captured && place.is_lost()) return Error(ErrorCode::kBusy, paths_.root() + " is another directory now");
   file.reset();

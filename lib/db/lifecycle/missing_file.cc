@@ -61,7 +61,7 @@ Result<bool> MissingFile::is_stand_in(const OnDisk& disk, bool was_watched) {
   const bool is_expected = state_.current().size_pages != 0 || (was_missing && is_awaited());
   if (is_expected) {
     if (TRY(is_truncated(state_.control(), disk))) return true;
-    const bool was_vacant = env_.shares_directory && (was_missing || files_.place.is_lost());
+    const bool was_vacant = env_.shares_directory.now && (was_missing || files_.place.is_lost());
     const bool may_be_other = was_vacant || (!was_watched && TRY(was_made_anew(disk)));
     if (may_be_other && !TRY(has_known_content(disk))) return true;
   }
@@ -74,7 +74,7 @@ Result<bool> MissingFile::was_made_anew(const OnDisk& disk) {
   const ControlState& control = state_.control();
   if (disk.size_pages < control.current.size_pages && TRY(find_lineage(state_, disk)) == Lineage::kUnrelated)
     return true;
-  if (!env_.shares_directory && !env_.was_shared) return false;
+  if (!env_.shares_directory.now && !env_.shares_directory.until_this_start) return false;
   // A file that the node has made itself was moved out of its own directory.
   int64_t known_ns = std::max(control.clean_mtime_ns, TRY(env_.files.info(paths_.meta())).mtime_ns);
   const std::optional<LogEntryInfo> last = state_.log().last();

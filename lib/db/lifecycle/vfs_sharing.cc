@@ -6,7 +6,7 @@
 namespace litefs {
 
 VfsSharing::VfsSharing(DatabaseParts& parts) : FileSharing(parts) {
-  if (env_.shares_directory)
+  if (env_.shares_directory.now)
     files_.on_name_lost = [&parts]() NO_THREAD_SAFETY_ANALYSIS { parts.removal.keep_unlinked(); };
 }
 

@@ -111,10 +111,11 @@ struct DatabaseEnvironment {
   std::function<void()> make_room{};
   // Applications lock other files than the real ones, as on a mount: the node keeps everybody from these.
   bool locked_elsewhere = false;
-  // Applications can make files in DATA/db themselves, also while no node runs.
-  bool shares_directory = false;
-  // They could do so until this start: `litefs serve` has run here last.
-  bool was_shared = false;
+  // Whether applications can make files in DATA/db themselves, also while no node runs.
+  struct {
+    bool now = false;
+    bool until_this_start = false;  // `litefs serve` has run here last
+  } shares_directory{};
   // Keeps the last states of deleted databases (db/apply/deleted_states.h). Null: none are kept.
   std::shared_ptr<DeletedStates> deleted{};
   // The node can open files whatever their mode.

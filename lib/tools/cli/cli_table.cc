@@ -31,7 +31,7 @@ constexpr CliTerm kTokenFlag{"-token TOKEN", "for a node with TLS; else LITEFS_T
 constexpr CliTerm kAuthorityFlag{"-ca FILE", "the authority of the node's own certificate; else LITEFS_CA"};
 constexpr CliTerm kJsonFlag{"--json", "JSON, for programs"};
 constexpr CliTerm kWaitFlag{"-wait DURATION", "how long to wait for applications that are in the way (30s)"};
-constexpr CliTerm kFromFlag{"-from URL", "the store, as s3://BUCKET/PREFIX, gs://…, abs://… or file:///PATH; else the node's"};
+constexpr CliTerm kFromFlag{"-from URL", "the store, as s3://BUCKET/PREFIX, gs://..., abs://... or file:///PATH; else the node's"};
 constexpr CliTerm kEndpointFlag{"-endpoint URL", "of a store that is not AWS's; else AWS_ENDPOINT_URL_S3"};
 constexpr CliTerm kRegionFlag{"-region REGION", "of the bucket; else AWS_REGION"};
 constexpr CliTerm kPathStyleFlag{"-path-style BOOL", "false if the endpoint wants the bucket in its host name"};
@@ -52,7 +52,7 @@ replaced.)",
                     {"COMMAND ...", "an application that 'litefs serve' is to run on the primary, behind the proxy"},
                     {"-listen ADDRESS", "with COMMAND: where clients connect (:8080)"},
                     {"-target ADDRESS", "with COMMAND: where it listens (localhost:3000)"},
-                    {"-backup URL", "back up there: s3://BUCKET/PREFIX, gs://…, abs://… or file:///PATH"},
+                    {"-backup URL", "back up there: s3://BUCKET/PREFIX, gs://..., abs://... or file:///PATH"},
                     kJsonFlag},
           .notes = R"(For a trial of a cluster on this machine:
 
