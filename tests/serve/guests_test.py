@@ -78,6 +78,7 @@ class Guests(ServeCase):
             self.assertEqual(guest.answer(), [])
         self.assertEqual(primary.status()["lease"]["unguarded_writers"], [])
         primary.kill()
+        until(lambda: replica.litefs("promote", "--force").returncode == 0)  # it may not know that the last one counts
         replica.until_rows([0, 1, 2, 3])
 
     def test_they_outlive_the_node_and_never_take_its_place(self):
