@@ -16,7 +16,9 @@ Error is_litestreams(const std::string& url) {
           url +
               " holds a backup of Litestream, which litefs cannot read. Bring it in once with 'litestream restore -o "
               "FILE " +
-              url + "', and start litefs on that file. Litestream's objects stay as they are"};
+              url +
+              "', and start litefs on that file. FILE is the database that belongs to this URL: with several, restore "
+              "each from its own. Litestream's objects stay as they are"};
 }
 
 Status check_folders_of_files(ObjectStore& store, const FileChoice& choice) {

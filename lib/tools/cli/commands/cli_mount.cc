@@ -1,5 +1,7 @@
 #include "tools/cli/commands/cli_mount.h"
 
+#include <filesystem>
+
 #include "config/litestream/litestream_config.h"
 #include "config/values.h"
 #include "tools/daemon/exec.h"
@@ -47,6 +49,8 @@ Result<ConfigSource> source_of_replicate(CliCall& call) {
     if (call.has(flag)) source.own_keys[key] = call.value(flag);
   }
   if (count == 0) return source;
+  if (std::error_code unknown; std::filesystem::is_directory(call.words()[0], unknown))
+    return call.wrong(call.words()[0] + " is a directory; name a database, or a pattern such as 'DIRECTORY/*.db'");
   source.expand_variables = true;  // the text has none, but LITEFS_BACKUP_KEY counts
   source.own_keys["serve.databases"] = has_wildcard(call.words()[0]) ? call.words()[0] : literal_pattern(call.words()[0]);
   source.text = litestream_config_of(call.words()[0], call.words()[1]);
