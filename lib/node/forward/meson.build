@@ -1,1 +1,0 @@
-node_sources += files('forwarder.cc', 'forwarding.cc', 'turn_keeper.cc')
