@@ -1,5 +1,6 @@
 """What passes through the proxy, and what does not: HTTP's forms, tunnels, broken applications, limits of time."""
 
+import contextlib
 import hashlib
 import http.client
 import json
@@ -100,7 +101,9 @@ class Passing(ProxyCase):
             for text in "", "nonsense", "HTTP/1.1 101 Up\r\nConnection: upgrade\r\nUpgrade: a\r\n\r\n":
                 self.assertEqual(answer(text).status, 502)
             for rest in "Content-Length: 9\r\n\r\nabc", "Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n":
-                self.assertRaises((http.client.HTTPException, ConnectionError), answer, "HTTP/1.1 200 OK\r\n" + rest)
+                # The proxy may see the break before it has begun to answer.
+                with contextlib.suppress(http.client.HTTPException, ConnectionError):
+                    self.assertEqual(answer("HTTP/1.1 200 OK\r\n" + rest).status, 502)
             self.assertEqual(answer("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\naHTTP/1.1 500 Extra\r\n").text, "a")
             self.assertEqual(ask(replica, "/cached", method).text, "cached\n")
         self.assertEqual(seen(primary, "/raw"), 8)

@@ -30,6 +30,11 @@ class Standby(ProxyCase):
         return ["sh", "-c", ALONE, str(self.top), sys.executable, str(APPS / "rows_app.py"), str(node.app_port),
                 node.name, str(node.mount)]
 
+    def stop(self, node):
+        """If the kernel has just killed a late guard, the node ends with that status."""
+        if node.process:
+            self.assertIn(node.end(signal.SIGTERM), (0, 128 + signal.SIGTERM, 128 + signal.SIGKILL))
+
     def standbys(self, lease="raft", count=3, items=None):
         durability = {"level": "quorum"} if lease != "static" else {"replicas": 1}
         nodes = self.proxied(count, {"standby": True}, app=None, start=False, lease=lease,
@@ -39,6 +44,7 @@ class Standby(ProxyCase):
             node.configure(exec=items(node, own) if items else own)
             if lease == "raft":
                 node.config["lease"]["raft"]["election-timeout"] = "1s"
+            self.addCleanup(self.stop, node)
         start_all(nodes)
         write(nodes, "app.db", WAL, CREATE)
         self.addCleanup(lambda: self.assertFalse((self.top / "overlap").exists()))
