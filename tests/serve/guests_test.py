@@ -88,7 +88,7 @@ class Guests(ServeCase):
         for row, ending in enumerate([signal.SIGTERM, signal.SIGKILL], 2):
             node.end(ending)
             until(lambda: guest.ask("litefs.role()") == "starting")
-            until(lambda: "disk I/O error" in guest.sql("UPDATE t SET x = x + 0.5", "UPDATE t SET x = x - 0.5"))
+            until(lambda: "disk I/O error" in guest.sql("UPDATE t SET x = -x"))
             self.assertEqual(len(guest.sql(ROWS)), row - 1)
             node.start()
             until(lambda: guest.ask("litefs.role()") == "primary" and guest.sql(insert(row)) == [])
