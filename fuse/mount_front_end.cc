@@ -1,6 +1,7 @@
 #include "fuse/mount_front_end.h"
 
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <atomic>
 #include <cerrno>
@@ -13,6 +14,8 @@
 #include "fuse/kernel/mount_point.h"
 #include "fuse/mount_checks.h"
 #include "node/core/backup_control.h"
+#include "preload/protocol.h"
+#include "serve/commit_server.h"
 #include "services/past_states.h"
 
 namespace litefs {
@@ -104,6 +107,7 @@ class MountFrontEnd final : public DaemonFrontEnd {
   Node* node_ = nullptr;  // set while the hooks are its front end
   std::shared_ptr<DatabaseHooks> hooks_;
   std::unique_ptr<Mount> mount_;
+  std::unique_ptr<CommitServer> commits_;  // for the preloaded library, if writes are forwarded
 };
 
 // After a start that failed the node has not stopped yet, and must not call hooks that are gone.
@@ -154,12 +158,21 @@ Status MountFrontEnd::start(Node& node, const std::function<void()>& failed) {
   hooks_->set_mount(mount_.get());
   node.set_front_end(hooks_.get());
   node.start_released();
+  if (options_.replica_writes.forwards) {
+    const std::string link = options_.data_dir + "/" + kMountLinkName;
+    if (symlink(mount_->path().c_str(), link.c_str()) != 0) return errno_error(errno, "make the link " + link);
+    commits_ = std::make_unique<CommitServer>(node, *hooks_);
+    TRY(commits_->start());
+  } else {
+    TRY(files.remove_if_there(options_.data_dir + "/" + kCommitSocketName));
+  }
   hooks_->take_opens();
   return {};
 }
 
 void MountFrontEnd::stop() {
   node_ = nullptr;
+  commits_.reset();
   const Status stopped = mount_->stop();
   if (stopped.ok()) return;
   log_.error("the mount did not end in order").error(stopped.error());

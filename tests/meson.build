@@ -61,6 +61,7 @@ if is_variable('litefs_exe')
   subdir('security')
   subdir('backup')
   subdir('containers')
+  subdir('forward')
   subdir('kernels')
   subdir('packages')
 endif

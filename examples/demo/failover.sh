@@ -71,7 +71,7 @@ show_failover() {
   local i former began
   step "$1. Failover: three new nodes elect their primary by raft, and each commit waits for two of them"
   stop_all TERM
-  say "litefs serve cannot make a commit wait, so the key-value service takes its place."
+  say "The key-value service takes the place of litefs serve."
   ways=("${ways[@]/serve/vfs}")
   configure_raft
   shown "tail -12 node0/litefs.yml"

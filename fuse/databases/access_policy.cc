@@ -5,6 +5,7 @@ namespace litefs {
 ReplicaOpen AccessPolicy::replica_open() const {
   const Options& options = node_.options();
   if (options.fuse_replica_open != ReplicaOpen::kAuto) return options.fuse_replica_open;
+  if (options.replica_writes.forwards) return ReplicaOpen::kGuarded;
   if (!options.candidate && !node_.is_configured_candidate()) return ReplicaOpen::kReadOnly;
   return options.lease.elects() ? ReplicaOpen::kGuarded : ReplicaOpen::kWritable;
 }

@@ -139,6 +139,11 @@ bool DatabaseHooks::guards_wal(const FileName& wal) {
 
 // ---- FrontEnd ----
 
+bool DatabaseHooks::is_mounted_file(const std::string& file_name, const FileInfo& opened) {
+  Mount* const mount = mount_;
+  return mount && mount->is_file(file_name, opened.device, opened.inode);
+}
+
 Result<std::unique_ptr<LockClient>> DatabaseHooks::lock_client(const std::string& name) {
   Mount* mount = mount_;
   if (!mount) return Error(ErrorCode::kBusy, "the mount does not stand yet");

@@ -66,6 +66,7 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
     return mount ? std::optional(mount->passthrough()) : std::nullopt;
   }
   bool has_users() override { return copies_.has_open(); }
+  bool is_mounted_file(const std::string& file_name, const FileInfo& opened) override;
 
  private:
   void name_changed(const std::string& file_name);

@@ -41,6 +41,7 @@ Status DatabaseWrites::before_write(const FileName& file, uint64_t offset_bytes,
   Status why;
   std::shared_ptr<Database> database = access_.started(file, &why);
   if (!database) return refusals_.refused(file, why);
+  if (file.kind == FileKind::kWal && database->replica().is_on_loan()) return {};
   TRY(access_.check_captured(file, *database));
   if (file.kind == FileKind::kDatabase)
     return refusals_.refused(file, before_database_write(*database, offset_bytes, data));
@@ -75,6 +76,10 @@ void DatabaseWrites::commit_frame_written(const FileName& wal, uint64_t offset_b
                                           std::function<void(Status)> done) {
   const std::shared_ptr<Database> database = node_.store().find(wal.database);
   if (!database) return done({});
+  if (node_.forwarding().forwards()) {
+    return node_.forwarding().commit(wal.database, {.frame_offset = offset_bytes},
+                                     [=, this](const Status& passed) { done(refusals_.refused(wal, passed)); });
+  }
   node_.commits().commit_later(database, {.point = {.frame_offset = offset_bytes}}, [=, this](const Status& passed) {
     // The wait may have taken longer than the WAL was followed.
     if (passed.ok()) node_.tail_poller().follow(database);

@@ -47,11 +47,36 @@ bool VirtualFiles::shows_lock_file(const std::string& name) {
   return node_.store().find(database) && is_in_data_dir(node_, "/db/" + database) && !has_real_file(node_, name);
 }
 
-// The lock itself is the kernel's (docs/internals/fuse.md section 1), and gives its holder no right to write.
-void VirtualFiles::lock_file_opened(const std::string& name) {
-  if (node_.is_primary() || told_of_halt_.exchange(true)) return;
-  log_.warning("the HALT lock does not let a replica write: send writes to the primary, as the proxy does")
-      .kv("file", name);
+// The lock itself is the kernel's (docs/internals/fuse.md section 1). So the turn lasts from the open to the close.
+void VirtualFiles::lock_file_opened(const std::string& name, bool may_write,
+                                    const std::function<void(Result<uint64_t>)>& done) {
+  if (!node_.forwarding().forwards() || !may_write) {
+    if (!node_.is_primary() && !node_.options().replica_writes.forwards && !told_of_halt_.exchange(true))
+      log_.warning(
+              "the HALT lock does not let a replica write: set 'replica-writes: forward', or send writes to the "
+              "primary")
+          .kv("file", name);
+    return done(0);
+  }
+  const auto halt = std::make_shared<bool>();
+  const auto taken = [this, halt, done](const Status& outcome) {
+    if (!outcome.ok()) return done(outcome.error());
+    uint64_t handle = 0;
+    {
+      MutexLock lock(mutex_);
+      halts_[handle = ++last_halt_] = halt;
+    }
+    done(handle);
+  };
+  node_.forwarding().begin(name.substr(0, name.size() - kLockSuffix.size()),
+                           {.kind = Borrower::Kind::kHalt,
+                            .done = taken,
+                            .has_ended = [held = std::weak_ptr<bool>(halt)] { return held.expired(); }});
+}
+
+void VirtualFiles::lock_file_closed(uint64_t handle) {
+  MutexLock lock(mutex_);
+  halts_.erase(handle);
 }
 
 std::optional<int64_t> VirtualFiles::virtual_time_ms(const std::string& name) {

@@ -25,7 +25,9 @@ class VirtualFiles final : public VirtualFileHooks {
   std::optional<size_t> virtual_size(const std::string& name) override;
   std::optional<int64_t> virtual_time_ms(const std::string& name) override;
   bool is_lock_file(const std::string& name) override;
-  void lock_file_opened(const std::string& name) override;
+  void lock_file_opened(const std::string& name, bool may_write,
+                        const std::function<void(Result<uint64_t>)>& done) override;
+  void lock_file_closed(uint64_t handle) override;
   std::vector<std::string> virtual_names() override;
   bool yields_name(const std::string& name) override;
 
@@ -37,6 +39,9 @@ class VirtualFiles final : public VirtualFileHooks {
   Node& node_;
   Log log_;
   std::atomic<bool> told_of_halt_{false};
+  Mutex mutex_;  // a leaf
+  uint64_t last_halt_ GUARDED_BY(mutex_) = 0;
+  std::map<uint64_t, std::shared_ptr<bool>> halts_ GUARDED_BY(mutex_);  // each ends with its pointer
 };
 
 }  // namespace litefs

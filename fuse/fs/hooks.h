@@ -119,7 +119,9 @@ class VirtualFileHooks {
   virtual std::optional<int64_t> virtual_time_ms(const std::string&) { return {}; }
   // Whether a virtual file is "NAME-lock": empty, and opened for writing, as a write lock needs that. Must be quick.
   virtual bool is_lock_file(const std::string&) { return false; }
-  virtual void lock_file_opened(const std::string&) {}
+  // `done` gets the handle for lock_file_closed(); 0: none is needed. `may_write`: the caller may write the database.
+  virtual void lock_file_opened(const std::string&, bool /*may_write*/, const std::function<void(Result<uint64_t>)>& done) { done(0); }
+  virtual void lock_file_closed(uint64_t /*handle*/) {}
   // Those that exist now in the root, for its listing. Other directories do not list theirs: `rm -r` would try to
   // remove them.
   virtual std::vector<std::string> virtual_names() = 0;

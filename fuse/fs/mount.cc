@@ -332,6 +332,10 @@ const std::string& Mount::path() const { return core_->path; }
 const Status& Mount::passthrough() const { return core_->passthrough; }
 MountClient& Mount::client() { return *core_->client; }
 Notifier& Mount::notifier() { return *core_->notifier; }
+bool Mount::is_file(const std::string& name, uint64_t device, uint64_t inode) {
+  return device == core_->mounted_device && inode == core_->nodes.id_of(name);
+}
+
 pid_t Mount::writer_of(const std::string& name, pid_t likely) {
   return litefs::writer_of(core_->mounted_device, core_->nodes.id_of(name), likely);
 }

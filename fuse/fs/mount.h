@@ -92,6 +92,8 @@ class Mount {
   pid_t writer_of(const std::string& name, pid_t likely = 0);
   // Whether somebody has the database's file open for writing alone.
   bool is_written(const std::string& name);
+  // Whether stat() gives this device and inode for the file.
+  bool is_file(const std::string& name, uint64_t device, uint64_t inode);
   // Makes a database's file, which nobody has open, an ordinary one. False: the mount has none, or one of this name.
   bool make_ordinary(const std::string& name);
   // MountClient's, of the file that has the name now.

@@ -260,15 +260,20 @@ void Operations::open(fuse_req* request, uint64_t id, int flags) {
 }
 
 void Operations::open_virtual(fuse_req* request, const std::string& name, int flags) {
-  if (parts_.hooks.virtual_files().is_lock_file(name)) {
-    parts_.hooks.virtual_files().lock_file_opened(name);
-  } else if (writes(flags)) {
-    fuse_reply_err(request, EACCES);
-    return;
+  VirtualFileHooks& files = parts_.hooks.virtual_files();
+  const auto answer = [request, &files](const Result<uint64_t>& handle) {
+    if (!handle.ok()) return static_cast<void>(fuse_reply_err(request, errno_of(handle.error())));
+    OpenReply reply = {};
+    reply.fh = handle.value();
+    reply.open_flags = FOPEN_DIRECT_IO | FOPEN_NOFLUSH;
+    if (!send_reply(request, reply)) files.lock_file_closed(handle.value());
+  };
+  if (files.is_lock_file(name)) {
+    const std::string wal = name.substr(0, name.rfind('-')) + "-wal";
+    return files.lock_file_opened(name, writes(flags) && companions_.may_change(request, wal), answer);
   }
-  OpenReply reply = {};
-  reply.open_flags = FOPEN_DIRECT_IO | FOPEN_NOFLUSH;
-  send_reply(request, reply);
+  if (!writes(flags)) return answer(0);
+  fuse_reply_err(request, EACCES);
 }
 
 void Operations::create(fuse_req* request, uint64_t parent, const std::string& entry, mode_t mode, int flags) {
@@ -313,7 +318,8 @@ void Operations::release(fuse_req* request, uint64_t id, int flags, uint64_t han
 
 void Operations::close_one(uint64_t id, int flags, uint64_t handle) {
   std::optional<NodeView> view = parts_.nodes.find(id);
-  if (!view || view->node.is_virtual) return;
+  if (!view) return;
+  if (view->node.is_virtual) return parts_.hooks.virtual_files().lock_file_closed(handle);
   if (view->node.is_local) return local_files_.close(*view, flags);
   database_files_.close(std::move(view), flags, handle);
 }

@@ -75,6 +75,15 @@ struct NodeMetrics {
     std::atomic<const char*> name{nullptr};  // a literal; null: the place is not in use
     Histogram time;
   };
+  // Of writes on replicas.
+  struct Forwarding {
+    Histogram waits;    // until a writer here has the lock
+    Histogram commits;  // until the primary has confirmed one
+    std::atomic<uint64_t> conflicts{0};
+    std::atomic<uint64_t> refused{0};
+    std::atomic<uint64_t> unknown{0};
+    std::atomic<uint64_t> taken{0};  // by this node as the primary
+  };
   static constexpr size_t kRequestKindsMax = 32;
 
   Histogram capture;
@@ -83,6 +92,7 @@ struct NodeMetrics {
   Histogram apply;
   Histogram commit_to_visible;
   Histogram fsync;
+  Forwarding forwarding;
   std::array<RequestKind, kRequestKindsMax> fuse;  // a mount names them
   const int64_t began_ns = stopwatch_ns();
 };

@@ -12,6 +12,7 @@ constexpr int64_t kElectionTimeoutMaxMs = 10'000;
 // The servers' own limits.
 constexpr int64_t kEtcdTtlMinMs = 2000;
 constexpr int64_t kConsulTtlMinMs = 1000;
+constexpr int64_t kTurnMaxMs = 86'400'000;
 constexpr int64_t kBucketTtlMs = 15'000;
 constexpr int64_t kBucketPollMaxMs = 60'000;
 constexpr int64_t kTtlMaxMs = 86'400'000;
@@ -44,6 +45,9 @@ const std::vector<ClusterKeys::Key>& ClusterKeys::keys() {
       {"lease.bucket.poll-interval", &ClusterKeys::set_bucket_key},
       {"lease.bucket.required", &ClusterKeys::set_bucket_key},
       {"replication.source", &ClusterKeys::set_source},
+      {"replica-writes", &ClusterKeys::set_replica_writes},
+      {"replication.writers", &ClusterKeys::set_replica_writes},
+      {"replication.turn-timeout", &ClusterKeys::set_replica_writes},
       {"durability.level", &ClusterKeys::set_durability},
       {"durability.replicas", &ClusterKeys::set_durability},
       {"durability.durable", &ClusterKeys::set_durability},
@@ -135,6 +139,29 @@ Status ClusterKeys::set_filter(const std::string& key, const YamlNode& value) {
     if (!glob.empty() && glob.size() <= DatabaseFilter::kGlobBytesMax) continue;
     return wrong(key, "a pattern has 1 to " + std::to_string(DatabaseFilter::kGlobBytesMax) + " characters");
   }
+  return {};
+}
+
+Status ClusterKeys::set_replica_writes(const std::string& key, const YamlNode& value) {
+  ReplicaWrites& writes = options_.replica_writes;
+  if (key == "replication.writers") {
+    writes.writers.globs = TRY(list(key, value));
+    return writes.writers.takes_all() ? wrong(key, "is empty; 'replica-writes: refuse' lets no replica write") : Status();
+  }
+  if (key == "replication.turn-timeout") {
+    writes.turn_max_ms = TRY(reader_.parsed(key, value, parse_duration_ms));
+    return writes.turn_max_ms >= 1000 && writes.turn_max_ms <= kTurnMaxMs ? Status() : wrong(key, "is not between 1s and 24h");
+  }
+  const std::string word = TRY(reader_.text(key, value));
+  writes.forwards = word == "forward";
+  return writes.forwards || word == "refuse" ? Status() : wrong(key, "is 'forward' or 'refuse', not '" + word + "'");
+}
+
+Status ClusterKeys::check_replica_writes() const {
+  const auto needs = [this](const std::string& what) { return wrong("replica-writes", "'forward' " + what); };
+  if (!options_.replica_writes.forwards) return {};
+  if (!options_.source_url.empty()) return needs("needs a connection to the primary itself, so not replication.source");
+  if (options_.lease.promotes_on_write) return needs("and 'lease.promote: on-write' exclude each other");
   return {};
 }
 
@@ -303,6 +330,7 @@ void ClusterKeys::finish() {
   finish_bucket();
   if (options_.durability.at_response && !options_.durability.wants_copies() && !reader_.is_wrong("durability.level"))
     reader_.remark(ConfigFinding::Severity::kWarning, "durability.at", "has no effect without durability.level");
+  reader_.report(check_replica_writes());
   if (lease.type == LeaseType::kEtcd) read_coordinator("lease.etcd");
   if (lease.type == LeaseType::kConsul) read_coordinator("lease.consul");
   // Else each node would be a primary by itself.

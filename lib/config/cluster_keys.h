@@ -26,6 +26,8 @@ class ClusterKeys {
   Status set_promote(const std::string& key, const YamlNode& value);
   Status set_delay(const std::string& key, const YamlNode& value);
   Status set_filter(const std::string& key, const YamlNode& value);
+  Status set_replica_writes(const std::string& key, const YamlNode& value);
+  Status check_replica_writes() const;
   Status set_source(const std::string& key, const YamlNode& value);
   Status set_peers(const std::string& key, const YamlNode& value);
   Status set_election_timeout(const std::string& key, const YamlNode& value);

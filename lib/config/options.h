@@ -114,6 +114,12 @@ struct ProgramOptions {
 };
 
 // It has over 25 fields: most keys of the file have one.
+struct ReplicaWrites {
+  bool forwards = false;
+  DatabaseFilter writers{};  // of host names: the replicas that may write, while this node is the primary
+  int64_t turn_max_ms = 300'000;
+};
+
 struct Options {
   std::string fuse_dir;  // absolute, as data_dir; neither lies in the other. Empty: no mount
   bool fuse_allow_other = false;
@@ -149,6 +155,7 @@ struct Options {
 
   DatabaseFilter filter;
   std::string source_url;  // of the node that this one follows in place of the primary; empty: none
+  ReplicaWrites replica_writes;
   DurabilityOptions durability;
   BackupOptions backup;
 
@@ -181,12 +188,12 @@ inline bool may_be_primary(const Options& options) {
 
 // Whether applications of `litefs serve` need the preloaded library.
 inline bool needs_preload(const Options& options) {
-  return options.program.serve.preloads || !options.durability.is_all_async();
+  return options.program.serve.preloads || options.replica_writes.forwards || !options.durability.is_all_async();
 }
 
 // Where `litefs serve` keeps its status files and the socket for that library.
 inline std::string serve_files_dir(const Options& options) {
-  return options.program.serve.dir.empty() ? options.data_dir + "/db" : options.data_dir;
+  return options.program.serve.dir.empty() && options.fuse_dir.empty() ? options.data_dir + "/db" : options.data_dir;
 }
 
 // The address at which a client may get at the databases.

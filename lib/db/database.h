@@ -91,6 +91,8 @@ class Database {
   Divergence& divergence() { return parts_.divergence; }
   SnapshotReceiver& snapshot() { return parts_.snapshot; }
   IncomingRecords& records() { return parts_.records; }
+  WriterLoan& loan() { return parts_.loan; }
+  Proposals proposals() { return {state_, parts_.files, parts_.applier}; }
   Removal& removal() { return parts_.removal; }
   Adoption& adoption() { return parts_.adoption; }
   Checkpointer& checkpointer() { return parts_.checkpointer; }

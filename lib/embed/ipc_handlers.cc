@@ -67,13 +67,16 @@ class FileCall {
   // As ReplicaGate has it. The client may not know yet that the database is a replica's.
   template <class Message>
   Result<Bytes> run_on_replica(const Message& message) {
-    if (kIsAnyOf<Message, ipc::OpenDatabase, ipc::BeforeCheckpoint>) return run(message);
-    if (kIsAnyOf<Message, ipc::BeforeCommit, ipc::WriteJournal, ipc::TruncateJournal, ipc::Unlink>)
+    if (kIsAnyOf<Message, ipc::OpenDatabase, ipc::BeforeCheckpoint, ipc::BeginWrite>) return run(message);
+    if constexpr (kIsAnyOf<Message, ipc::BeforeCommit>)
+      return done(gate_.forward({.file = name_, .frame_offset = message.frame_offset}, [this] { return check_wal_writer(); }));
+    if (kIsAnyOf<Message, ipc::WriteJournal, ipc::TruncateJournal, ipc::Unlink>)
       return gate_.read_only();
     return Bytes();
   }
 
   Result<Bytes> run(const ipc::OpenDatabase& message) { return done(gate_.open(message.create)); }
+  Result<Bytes> run(const ipc::BeginWrite&) { return done(gate_.begin_forwarded_for(client_)); }
   Result<Bytes> run(const ipc::WalOpened&) { return done(gate_.wal_opened()); }
   Result<Bytes> run(const ipc::IndexMapped&) { return done(gate_.index_mapped()); }
   Result<Bytes> run(const ipc::IndexUnmapped&) { return done(gate_.index_unmapped()); }
@@ -270,14 +273,20 @@ Result<Bytes> answer(NodeCalls& node, const ipc::SyncBackup& message) {
 // The server does it.
 Result<Bytes> answer(NodeCalls&, const ipc::FollowPositions&) { return Bytes(); }
 
-// A guest (guest_server.h) asks before it opens a replica's database, and about no other call on a file.
+// A guest (guest_server.h) asks before it opens a replica's database, and before it writes there.
 template <class Message>
 Result<Bytes> answer_guest(NodeCalls&, const Message&) {
   return Error(ErrorCode::kUnsupported, "'litefs serve' is not told of calls on files");
 }
+// Its hooks get the turn.
+Result<Bytes> answer_guest(NodeCalls& node, const ipc::BeginWrite&) {
+  const bool refuses = node.node().role() == NodeRole::kReplica && !node.node().forwarding().forwards();
+  return refuses ? Result<Bytes>(node.node().read_only()) : Bytes();
+}
+
 Result<Bytes> answer_guest(NodeCalls& node, const ipc::OpenDatabase& message) {
   if (node.node().is_primary()) return Bytes();
-  const Status readable = node.wait_readable(message.file, NodeCalls::kReadableMax);
+  const Status readable = node.open_on_replica(message.file, message.create);
   if (readable.ok() || node.node().is_primary()) return Bytes();
   const bool makes = message.create && readable.error().code() == ErrorCode::kNotFound;
   return makes ? readable.error().with_context(node.node().read_only().message()) : readable.error();

@@ -94,6 +94,11 @@ struct OpenDatabase {
   bool create = false;
   static auto fields(auto& self) { return std::tie(self.file, self.create); }
 };
+// On a replica: gets a turn to write.
+struct BeginWrite {
+  std::string file;
+  static auto fields(auto& self) { return std::tie(self.file); }
+};
 struct WalOpened {
   std::string file;
   static auto fields(auto& self) { return std::tie(self.file); }
@@ -174,7 +179,7 @@ using IpcMessage =
                  ipc::FollowPositions, ipc::DeleteDatabase, ipc::OpenDatabase, ipc::WalOpened, ipc::IndexMapped,
                  ipc::IndexUnmapped, ipc::BeforeIndexUnlink, ipc::WriteJournal, ipc::TruncateJournal,
                  ipc::BeforeCheckpoint, ipc::ResizeDatabase, ipc::SyncDatabase, ipc::ResizeWal, ipc::SyncWal,
-                 ipc::Unlink, ipc::WalUnlinked, ipc::BeforePlayback, ipc::BeforeCommit, ipc::SyncBackup>;
+                 ipc::Unlink, ipc::WalUnlinked, ipc::BeforePlayback, ipc::BeforeCommit, ipc::SyncBackup, ipc::BeginWrite>;
 
 struct IpcRequest {
   IpcMessage message;

@@ -46,10 +46,24 @@ Status LocalGate::may_write() {
   return Error(ErrorCode::kIo, "it is stopped: " + database->info().detail);
 }
 
-// A writer's busy handler waits out what passes: a commit in doubt, a handoff that may be taken back.
+// A writer's busy handler waits out what passes: a commit in doubt, a handoff that may be taken back, and any
+// change of role if replicas write too.
 Error LocalGate::read_only() {
   const Error why = node_.node().read_only();
-  return node_.node().commits().has_lease() ? Error(ErrorCode::kBusy, "writes pause: " + why.message()) : why;
+  const bool passes = node_.node().commits().has_lease() || node_.node().options().replica_writes.forwards;
+  return passes ? Error(ErrorCode::kBusy, "writes pause: " + why.message()) : why;
+}
+
+Status LocalGate::begin_forwarded_for(int process) {
+  Forwarding& forwarding = node_.node().forwarding();
+  if (forwarding.forwards()) return forwarding.begin(name_, Borrower::Kind::kTransaction, process);
+  forwarding.wait_for_lock(name_);
+  return is_primary() ? may_write() : read_only();
+}
+
+Status LocalGate::forward(const CommitCall& call, std::function<Status()> check_writer) {
+  if (!node_.node().forwarding().forwards() || call.file.kind != FileKind::kWal) return read_only();
+  return node_.node().forwarding().commit(name_, {.frame_offset = call.frame_offset, .check_writer = std::move(check_writer)});
 }
 
 // ---- opening ----
@@ -57,7 +71,7 @@ Error LocalGate::read_only() {
 Status LocalGate::open(bool create) {
   const auto on_primary = [&] { return create ? node_.node().is_primary() : is_primary(); };
   if (!on_primary()) {
-    const Status readable = node_.wait_readable(name_, NodeCalls::kReadableMax);
+    const Status readable = node_.open_on_replica(name_, create);
     if (!readable.ok() && !on_primary()) {
       const bool makes = create && readable.error().code() == ErrorCode::kNotFound;
       return makes ? readable.error().with_context(read_only().message()) : readable.error();

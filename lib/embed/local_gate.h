@@ -24,6 +24,10 @@ class LocalGate final : public OwnerGate {
   bool is_primary() override;
   bool asks_commits() override;
   Error read_only() override;
+  Status begin_forwarded() override { return begin_forwarded_for(0); }
+  Status begin_forwarded_for(int process);
+  Status commit_forwarded(const CommitCall& call) override { return forward(call, nullptr); }
+  Status forward(const CommitCall& call, std::function<Status()> check_writer);
   Status may_write() override;
   Status open(bool create) override;
   Status opened_before() override { return open(false); }

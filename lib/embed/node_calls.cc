@@ -61,6 +61,14 @@ Status NodeCalls::wait_readable(const std::string& name, std::chrono::millisecon
   }
 }
 
+Status NodeCalls::open_on_replica(const std::string& name, bool create) {
+  Status readable = wait_readable(name, kReadableMax);
+  if (readable.ok() || readable.error().code() != ErrorCode::kNotFound || !create || !node_->forwarding().forwards())
+    return readable;
+  TRY(node_->forwarding().begin(name, Borrower::Kind::kCreation));
+  return wait_readable(name, kReadableMax);
+}
+
 Result<Position> NodeCalls::position(const std::string& name, bool drains) {
   if (drains && node_->is_primary()) TRY(capture(name));
   std::shared_ptr<Database> database = node_->store().find(name);

@@ -31,6 +31,8 @@ class NodeCalls {
   // Waits until a replica's database is shown (first_sync.h). kNotFound: the node is ready and has no database of this
   // name; kBusy: the database was not shown in time; kIo: it is stopped.
   Status wait_readable(const std::string& name, std::chrono::milliseconds timeout);
+  // As wait_readable(), for an open. With replica-writes: forward, the primary creates a database that is missing.
+  Status open_on_replica(const std::string& name, bool create);
   // `drains`: a primary first captures what has been committed.
   Result<Position> position(const std::string& name, bool drains);
   // Waits until the database has been at `wanted`. Epoch 0: the TXID alone counts; checksum 0: it is not compared.

@@ -22,8 +22,14 @@ Result<bool> RemoteGate::ask_to_do(IpcMessage message) {
 }
 
 Status RemoteGate::may_write() {
-  if (client_->role() != NodeRole::kPrimary) return read_only();
+  if (client_->role() != NodeRole::kPrimary) return begin_forwarded();
   return client_->check_running(name_);
+}
+
+// An owner of an earlier release does not know the message.
+Status RemoteGate::begin_forwarded() {
+  Status begun = tell(ipc::BeginWrite{file(FileKind::kDatabase)});
+  return begun.ok() || begun.error().code() != ErrorCode::kCorrupt ? begun : read_only();
 }
 
 Error RemoteGate::read_only() {

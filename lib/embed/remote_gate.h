@@ -31,6 +31,8 @@ class RemoteGate final : public OwnerGate {
   bool is_primary() override { return client_->may_capture(); }
   bool asks_commits() override { return client_->asks_commits(); }
   Error read_only() override;
+  Status begin_forwarded() override;
+  Status commit_forwarded(const CommitCall& call) override { return before_commit(call); }
   Status may_write() override;
   Status open(bool create) override;
   Status opened_before() override { return open(false); }

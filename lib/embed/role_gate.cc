@@ -7,7 +7,9 @@ FileGate& OwnerGate::in_role() {
   return replica_;
 }
 
-Status ReplicaGate::may_write() { return owner_.read_only(); }
+Status ReplicaGate::may_write() { return owner_.begin_forwarded(); }
+
+Status ReplicaGate::before_commit(const CommitCall& call) { return owner_.commit_forwarded(call); }
 
 Result<bool> ReplicaGate::before_unlink(const FileName&, bool) { return owner_.read_only(); }
 

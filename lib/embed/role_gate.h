@@ -11,14 +11,14 @@ namespace litefs {
 
 class OwnerGate;
 
-// Refuses writers, and captures nothing.
+// Forwards or refuses writes, and captures nothing.
 class ReplicaGate final : public FileGate {
  public:
   explicit ReplicaGate(OwnerGate& owner) : owner_(owner) {}
 
-  // Refused.
+  // Forwarded or refused.
   Status may_write() override;
-  Status before_commit(const CommitCall&) override { return may_write(); }
+  Status before_commit(const CommitCall& call) override;
   Result<bool> before_unlink(const FileName& file, bool sync) override;
 
   // The owner has a say: it shows a database when that is whole, and syncs the log when a checkpoint syncs the WAL.
@@ -60,6 +60,9 @@ class OwnerGate : public FileGate {
   virtual bool asks_commits() = 0;
   // What a writer is told on a replica.
   virtual Error read_only() = 0;
+  // For a writer of a database that is a replica's.
+  virtual Status begin_forwarded() = 0;
+  virtual Status commit_forwarded(const CommitCall& call) = 0;
 
  private:
   ReplicaGate replica_{*this};

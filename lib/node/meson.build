@@ -25,6 +25,7 @@ subdir('cluster')
 subdir('primary')
 subdir('replica')
 subdir('failover')
+subdir('forward')
 subdir('admin')
 
 planted_bugs_args = get_option('planted_bugs') ? ['-DLITEFS_PLANTED_BUGS'] : []

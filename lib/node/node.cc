@@ -10,6 +10,7 @@
 #include "env/process.h"
 #include "node/cluster/start_checks.h"
 #include "node/core/backup_control.h"
+#include "preload/protocol.h"
 
 namespace litefs {
 namespace {
@@ -135,6 +136,7 @@ Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, c
     if (!options.program.serve.is_on)
       static_cast<void>(environment.files.remove_if_there(options.data_dir + name).ok());
   }
+  static_cast<void>(environment.files.remove_if_there(options.data_dir + "/" + kMountLinkName).ok());
   if (now.candidate && !now.lease.elects()) {
     // The epoch of this run is stored before anything can be written in it.
     const Epoch next{node_file->epoch().value + 1};
@@ -214,6 +216,8 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   primary.url = "http://" + options_.primary.text();
   primary.candidate = was_primary_;
   if (!options_.lease.elects()) primary.primary_url = primary.url;
+  primary.turn = [this](const NodeIdentity& replica, wire::Turn said) { forwarding_->heard_from_replica(replica, std::move(said)); };
+  primary.replica_left = [this](NodeId replica) { forwarding_->replica_left(replica); };
   const NodeThreads threads{*loop_, workers_};
   primary_role_ = std::make_unique<PrimaryRole>(store_, *node_file_, followers_, threads, env_.log, primary);
   server_ = TRY(take_from_predecessor(env_.runtime, predecessor_max, [&] {
@@ -253,6 +257,8 @@ Status Node::make_roles(const RoleParts& parts) {
     watchers().tell([](NodeWatcher& watcher) { watcher.role_changed(); });
   };
   settings.ready = [this] { has_caught_up(); };
+  settings.turn = [this](const wire::Turn& said) { forwarding_->heard_from_primary(said); };
+  settings.session_ended = [this] { forwarding_->connection_ended(); };
   settings.before_writes = [this] {
     const bool is_noted = was_primary_ || options_.candidate || mounted_device_ == 0;
     const Status noted = is_noted ? Status() : note_mount(true);
@@ -261,6 +267,9 @@ Status Node::make_roles(const RoleParts& parts) {
   };
   roles_ = std::make_unique<RoleMachine>(parts, std::move(settings));
   requests_ = std::make_unique<RoleRequests>(parts, *roles_);
+  forwarding_ = std::make_unique<Forwarding>(parts, *roles_, [this](const std::string& name, Forwarding::Done done) {
+    outputs_->wait(outputs_->stamp(), std::move(done), {.name = name});
+  });
   if (env_.bucket) bucket_follower_ = std::make_unique<BucketFollower>(parts, *roles_, *requests_);
   return roles_->open();
 }
@@ -328,6 +337,7 @@ void Node::stop() {
     if (bucket_follower_) access_.run([this] { bucket_follower_->stop(); });
     roles_->stop(env_.bucket && front_end() && front_end()->has_users());
     outputs_->stop();
+    forwarding_->stop();
     if (role() == NodeRole::kPrimary) send_rest(env_.runtime, store_, access_, *server_);
     if (env_.backup) env_.backup->finish();
     access_.run([this] { housekeeper_->stop(); });

@@ -41,6 +41,7 @@
 #include "node/core/node_file.h"
 #include "node/database_catalog.h"
 #include "node/failover/role_requests.h"
+#include "node/forward/forwarding.h"
 #include "node/housekeeper.h"
 #include "node/local_server.h"
 #include "node/output_gate.h"
@@ -103,6 +104,7 @@ class Node {
   bool was_primary() const { return was_primary_; }
   CommitGate& commits() { return commits_; }
   OutputGate& outputs() { return *outputs_; }
+  Forwarding& forwarding() { return *forwarding_; }
   RoleRequests& requests() { return *requests_; }
   bool is_stopping() const { return phase_.is_stopping; }
   // What lease.candidate says, whatever a promotion has made of the node since.
@@ -190,6 +192,7 @@ class Node {
   std::unique_ptr<DatabaseCatalog> catalog_;
   std::unique_ptr<StatusReporter> reporter_;
   std::unique_ptr<OutputGate> outputs_;
+  std::unique_ptr<Forwarding> forwarding_;
 };
 
 }  // namespace litefs

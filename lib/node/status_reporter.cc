@@ -9,6 +9,19 @@
 namespace litefs {
 namespace {
 
+std::optional<ForwardingStatus> forwarding_status(const RoleParts& parts) {
+  if (!parts.options.replica_writes.forwards) return std::nullopt;
+  const NodeMetrics::Forwarding& counts = parts.env.metrics.forwarding;
+  const Histogram::Reading waits = counts.waits.read();
+  return ForwardingStatus{.commits = counts.commits.read().count(),
+                          .waits = waits.count(),
+                          .waited_ms = waits.sum_ns / 1'000'000,
+                          .conflicts = counts.conflicts,
+                          .refused = counts.refused,
+                          .unknown = counts.unknown,
+                          .taken = counts.taken};
+}
+
 LoadProgress progress_of(const DatabaseInfo& info, int64_t now_ns) {
   LoadProgress progress;
   progress.bytes = info.progress_bytes;
@@ -151,6 +164,7 @@ LeaseStatus StatusReporter::lease_status() {
           .members = roles_.members(),
           .unknown_outcomes = parts_.gate.counts().unknown_outcomes,
           .fallbacks = parts_.gate.counts().fallbacks,
+          .forwarding = forwarding_status(parts_),
           .can_lose = what_can_be_lost(parts_.options),
           .unguarded_writers = front_end ? front_end->unguarded_writers() : std::vector<std::string>()};
 }

@@ -1,5 +1,6 @@
 #include "preload/hooks.h"
 
+#include <atomic>
 #include <cerrno>
 #include <cstdarg>
 #include <cstring>
@@ -16,11 +17,15 @@ constexpr off_t kPendingByte = 0x40000000;
 constexpr off_t kReservedByte = kPendingByte + 1;
 constexpr off_t kSharedFirst = kPendingByte + 2;
 constexpr off_t kSharedSize = 510;
-constexpr off_t kWriteLockByte = 120;
 constexpr off_t kFirstReadLockByte = 123;
 constexpr off_t kReadLocks = 5;
 // For so long a file in no node's directory is left alone.
 constexpr int64_t kUnservedMs = 1000;
+// Longer than a primary lets commits go on without asking.
+constexpr int64_t kAfterLoanMs = 2000;
+
+// Until then all commits ask: the process has written on a replica, which may have been the primary a moment ago.
+std::atomic<int64_t> asks_until_ms{0};
 
 HookedFile* known(int fd) {
   HookedFile* const file = fd >= 0 && fd < kHookedFilesMax ? &hooked_files()[fd] : nullptr;
@@ -40,7 +45,9 @@ bool is_zero(const uint8_t* bytes, size_t size) {
 // Null: the file's commits need not ask now.
 HookedFile* must_ask(int fd, const char* suffix) {
   const int64_t now_ms = boottime_ms();
-  if (const HookedFile* file = known(fd); file && now_ms < file->free_until_ms) return nullptr;
+  if (const HookedFile* file = known(fd); file && now_ms < file->free_until_ms) {
+    if (!file->is_served || now_ms >= asks_until_ms) return nullptr;
+  }
   const uint64_t inode = inode_of(fd);
   if (inode == 0 || fd >= kHookedFilesMax) return nullptr;
   HookedFile& file = hooked_files()[fd];
@@ -149,23 +156,25 @@ bool has_node_write_lock(int fd) {
   return syscall(SYS_fcntl, fd, F_GETLK, &holder) == 0 && holder.l_type != F_UNLCK && holder.l_pid == -1;
 }
 
-bool asks_to_begin(int fd) {
-  if (!must_ask(fd, "-shm")) return false;
+long ask_for_write_lock(int fd, struct flock* lock) {
   CommitRequest request;
   request.kind = CommitRequest::Kind::kBegin;
-  is_accepted(fd, "-shm", request);
-  return true;
+  const CommitAnswer answer = ask_node(fd, "-shm", request);
+  hooked_files()[fd].free_until_ms = answer.free_until_ms;
+  if (answer.is_accepted == 0) return fail(EAGAIN);
+  if (answer.is_accepted != CommitAnswer::kBorrow) return next_fcntl(fd, F_SETLK, lock);
+  asks_until_ms = boottime_ms() + kAfterLoanMs;
+  return 0;
 }
 
-// Without a node nobody keeps the lock, so a writer that is to wait for one asks before it tries.
+// Without a node, and on a mount, nobody keeps the lock. So a writer that knows its node asks before it tries.
 long take_write_lock(int fd, struct flock* lock) {
-  const bool has_asked = has_data_dir() && asks_to_begin(fd);
-  const long result = next_fcntl(fd, F_SETLK, lock);
-  if (result == 0 || has_asked) return result;
+  if (has_data_dir() && must_ask(fd, "-shm")) return ask_for_write_lock(fd, lock);
+  if (next_fcntl(fd, F_SETLK, lock) == 0) return 0;
   const int error = errno;
   if (!has_node_write_lock(fd)) return fail(error);
   if (hooked_files()[fd].is_served) hooked_files()[fd].free_until_ms = 0;
-  return asks_to_begin(fd) ? next_fcntl(fd, F_SETLK, lock) : fail(error);
+  return must_ask(fd, "-shm") ? ask_for_write_lock(fd, lock) : fail(error);
 }
 
 // False: the node takes no writes.

@@ -12,9 +12,9 @@
 // 2. When SQLite gives that lock back, the process lets go of the file until the node has replicated it.
 //
 // A writer that finds WAL_WRITE taken by the node tells it so. With lease.promote: on-write the node then gets the
-// lease before it answers. An empty file has no such lock, and another node may have made that database. So the process
-// tells the node before it reads the file and before it begins to write, and holds no lock that keeps it from being
-// filled.
+// lease before it answers, and with replica-writes: forward it lends the lock. An empty file has no such lock, and
+// another node may have made that database. So the process tells the node before it reads the file and before it begins
+// to write, and holds no lock that keeps it from being filled.
 //
 // They need nothing of the C++ runtime, and of the C library only what glibc and musl both have.
 // Thread rule: any thread. SQLite's locks let one thread at a time write through a descriptor.

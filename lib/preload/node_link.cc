@@ -32,10 +32,10 @@ struct Place {
 
 bool is_there(const char* path) { return syscall(SYS_faccessat, AT_FDCWD, path, F_OK) == 0; }
 
-Served find_by_variable(Place& place) {
+Served find_by_variable(Place& place, const char* link_name) {
   char link[sizeof data_dir + sizeof kCommitSocketName];
   char root[PATH_MAX];
-  static_cast<void>(snprintf(link, sizeof link, "%s/db", data_dir));
+  static_cast<void>(snprintf(link, sizeof link, "%s/%s", data_dir, link_name));
   long size = has_data_dir() ? syscall(SYS_readlinkat, AT_FDCWD, link, root, sizeof root - 1) : -1;
   if (size == 1) size = 0;  // "/"
   if (size < 0 || memcmp(place.path, root, static_cast<size_t>(size)) != 0 || place.path[size] != '/')
@@ -87,7 +87,7 @@ Served find_place(int fd, const char* suffix, Place& place) {
     place.name = place.path + size + 1;
     return Served::kYes;
   }
-  return find_by_variable(place);
+  return find_by_variable(place, "db") == Served::kYes ? Served::kYes : find_by_variable(place, kMountLinkName);
 }
 
 // By a descriptor of the directory, whose path may be too long for an address.
@@ -124,6 +124,15 @@ bool send_request(int socket, int fd, CommitRequest request, const char* name) {
   return sent > 0;
 }
 
+// The node hangs up before it takes the lock back, so it has not lent it to another process meanwhile.
+bool borrow_write_lock(int fd, int socket) {
+  if (!set_lock(fd, F_SETLK, F_RDLCK, kWriteLockByte, 1)) return false;
+  char byte = 0;
+  if (syscall(SYS_recvfrom, socket, &byte, 1, MSG_DONTWAIT, nullptr, nullptr) < 0 && errno == EAGAIN) return true;
+  set_lock(fd, F_SETLK, F_UNLCK, kWriteLockByte, 1);
+  return false;
+}
+
 // False: the node is away.
 bool ask_once(int fd, const Place& place, const CommitRequest& request, CommitAnswer& answer) {
   const auto socket = static_cast<int>(syscall(SYS_socket, AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0));
@@ -135,8 +144,13 @@ bool ask_once(int fd, const Place& place, const CommitRequest& request, CommitAn
     do received = syscall(SYS_recvfrom, socket, &answer, sizeof answer, 0, nullptr, nullptr);
     while (received < 0 && errno == EINTR);
   }
-  syscall(SYS_close, socket);
   if (received != sizeof answer) answer = {};
+  if (answer.is_accepted == CommitAnswer::kBorrow && !borrow_write_lock(fd, socket)) answer = {};
+  if (request.kind == CommitRequest::Kind::kHalt && answer.is_accepted != 0) {
+    syscall(SYS_fcntl, socket, F_SETFD, 0);
+  } else {
+    syscall(SYS_close, socket);
+  }
   // A commit that the node has got may be in its log, so it is not sent twice.
   return received == sizeof answer || (is_sent && request.kind == CommitRequest::Kind::kFrame);
 }

@@ -14,6 +14,8 @@ namespace litefs {
 inline constexpr char kCommitSocketName[] = ".commit.sock";
 // In the data directory itself, which applications cannot write.
 inline constexpr char kPreloadName[] = "litefs-preload.so";
+// In the data directory: a link to the mount, while that forwards writes.
+inline constexpr char kMountLinkName[] = "mount";
 // The variable that names DATA, if the socket is there.
 inline constexpr char kDataDirVariable[] = "LITEFS_DATA_DIR";
 
@@ -26,6 +28,7 @@ struct CommitRequest {
     kLocked = 2,   // with the database: the process has its EXCLUSIVE lock, and is about to write it
     kWritten = 3,  // with the database: a transaction without a WAL has ended, and the process has no lock
     kBegin = 4,    // with -shm, or a database that is empty: the process wants to begin a transaction
+    kHalt = 5,     // with the database: LiteFS's HALT lock, for as long as the connection stays
   };
 
   uint32_t version = kVersion;
@@ -37,6 +40,9 @@ struct CommitRequest {
 struct CommitAnswer {
   // In free_until_ms of a refusal: this node, or the next one, may accept in a moment.
   static constexpr int64_t kAskAgain = -1;
+  // In is_accepted, for kBegin on a replica: the node holds WAL_WRITE shared, and the process is to take it so too. It
+  // may keep the lock only if the node has not hung up by then.
+  static constexpr uint64_t kBorrow = 2;
 
   uint64_t is_accepted = 0;
   // Until this time of CLOCK_BOOTTIME the database's commits need not ask, as they wait for nothing. 0: they do.

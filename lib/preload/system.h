@@ -14,6 +14,8 @@
 
 namespace litefs {
 
+inline constexpr off_t kWriteLockByte = 120;  // of a wal-index
+
 inline int64_t boottime_ms() {
   timespec now{};
   clock_gettime(CLOCK_BOOTTIME, &now);

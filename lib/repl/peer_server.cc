@@ -210,12 +210,6 @@ void PeerServer::want_sync(const std::string& name, TxId through) {
   for (const auto& session : sessions_) session->want_sync(name, through);
 }
 
-void PeerServer::tell(NodeId replica, const wire::Handoff& handoff) {
-  for (const auto& session : sessions_) {
-    if (session->is_streaming() && session->replica() == replica) session->tell(handoff);
-  }
-}
-
 void PeerServer::admit_waiting() {
   for (const auto& session : sessions_) session->admit_waiting();
 }

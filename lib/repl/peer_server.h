@@ -54,7 +54,12 @@ class PeerServer final : private PrimarySession::Owner {
   // See DatabaseSender::want_sync.
   void want_sync(const std::string& name, TxId through);
   // To that replica, if it is connected.
-  void tell(NodeId replica, const wire::Handoff& handoff);
+  template <class Frame = wire::Handoff>
+  void tell(NodeId replica, const Frame& frame) {
+    for (const auto& session : sessions_) {
+      if (session->is_streaming() && session->replica() == replica) session->tell(frame);
+    }
+  }
   // PrimarySource::is_catching_up() has become false.
   void admit_waiting();
   // Of the replicas that wait for that.

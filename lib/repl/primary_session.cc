@@ -89,6 +89,10 @@ Status PrimarySession::dispatch(const wire::Frame& frame) {
         source_.handoff_wanted(link_.peer().node);
         return {};
       }
+      if (frame.type == FrameType::kTurn) {
+        source_.turn(link_.peer(), TRY(wire::Turn::parse(frame.payload)));
+        return {};
+      }
       if (frame.type == FrameType::kHeartbeat) {
         TRY(wire::Heartbeat::parse(frame.payload));
         return {};

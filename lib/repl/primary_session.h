@@ -69,7 +69,8 @@ class PrimarySession final : private PrimaryHandshake::Listener {
   // The source has others for this database now.
   void permissions_changed(const std::string& name);
   void want_sync(const std::string& name, TxId through);
-  void tell(const wire::Handoff& handoff) { link_.send(handoff); }
+  template <class Frame>
+  void tell(const Frame& frame) { link_.send(frame); }
   // Answers a HELLO that has waited for this node to catch up.
   void admit_waiting();
   // The replica hears of the others with the next heartbeat.

@@ -115,6 +115,7 @@ Status ReplicaSession::dispatch(const wire::Frame& frame) {
     case FrameType::kDatabasesHeld: return sink_.primary_has(TRY(wire::DatabasesHeld::parse(payload)));
     case FrameType::kCommit: return on_commit(TRY(wire::Commit::parse(payload)));
     case FrameType::kHandoff: sink_.handoff(TRY(wire::Handoff::parse(payload))); return {};
+    case FrameType::kTurn: sink_.turn(TRY(wire::Turn::parse(payload))); return {};
     case FrameType::kSoftware: primary_software_ = TRY(wire::Software::parse(payload)); return {};
     case FrameType::kSynced:
     case FrameType::kHello:
@@ -374,6 +375,10 @@ void ReplicaSession::tell_synced() {
 
 void ReplicaSession::want_handoff() {
   if (phase_ == Phase::kStreaming) send(wire::Handoff{});
+}
+
+void ReplicaSession::tell(const wire::Turn& turn) {
+  if (phase_ == Phase::kStreaming) send(turn);
 }
 
 void ReplicaSession::send_acks() {

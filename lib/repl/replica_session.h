@@ -65,6 +65,7 @@ class ReplicaSession {
   void want_database(const wire::DatabaseHeld& held);
   void tell_synced();
   void want_handoff();
+  void tell(const wire::Turn& turn);
   // Something is wrong with the connection itself: ends the session, saying why.
   void failed(const Error& error);
   // Says why and ends the session.

@@ -19,6 +19,7 @@
 #include "changelog/commit_batch.h"
 #include "changelog/page_ranges.h"
 #include "repl/wire_cluster.h"
+#include "repl/wire_turn.h"
 #include "repl/wire_version.h"
 
 namespace litefs {
@@ -205,6 +206,7 @@ class PrimarySource {
   virtual Result<NodeIdentity> feeds_as(const NodeIdentity&) { return Error(ErrorCode::kUnsupported, "it feeds none"); }
   virtual void replica_synced(NodeId) {}
   virtual void handoff_wanted(NodeId) {}
+  virtual void turn(const NodeIdentity& /*replica*/, wire::Turn&&) {}
 };
 
 // ---- replica
@@ -292,6 +294,7 @@ class ReplicaSink {
 
   // The primary refuses or grants a handoff.
   virtual void handoff(const wire::Handoff&) {}
+  virtual void turn(const wire::Turn&) {}
   // The primary refused us, or said goodbye: perhaps there is another (urls may be empty).
   virtual void refused(const wire::Refuse& refuse) = 0;
   virtual void goodbye(const wire::Goodbye& goodbye) = 0;

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "repl/wire_inside.h"
+#include "repl/wire_turn.h"
 #include "repl/wire_version.h"
 
 namespace litefs::wire {
@@ -37,6 +38,7 @@ Result<size_t> frame_payload_max(uint8_t type) {
     case FrameType::kGoodbye: return kSmallFrameMax;
     case FrameType::kDatabasesHeld: return kPageBytesMax + kSmallFrameMax;
     case FrameType::kLog: return kLogPieceMax + 32;
+    case FrameType::kTurn: return kTurnPieceMax + kSmallFrameMax;
     case FrameType::kSnapshotData: return kSnapshotPieceMax + 8;
     case FrameType::kHeartbeat:
       return kHeartbeatEntriesMax * (kPositionBytesMax + 26) + kHeartbeatReplicasMax * (kTextBytesMax + 2) + 32;

@@ -68,6 +68,7 @@
 //   11 DATABASE_WANTED r→p
 //        str name, u64 database id, pos
 //   12 SOFTWARE (+) both ways: wire_version.h
+//   13 TURN both ways: wire_turn.h
 //   80 PERMISSIONS (+) p→r
 //        v stream id, u32 uid, u32 gid, u32 mode (to 0777) of the primary's file; behind DATABASE, and when they change
 //   81 to 83, and the kinds 4 and 5: wire_cluster.h
@@ -132,7 +133,7 @@ namespace litefs::wire {
 
 inline constexpr uint8_t kPreface[8] = {0xf1, 'l', 'i', 't', 'e', 'f', 's', '\n'};
 inline constexpr uint64_t kVersionMin = 1;
-inline constexpr uint64_t kVersionMax = 2;
+inline constexpr uint64_t kVersionMax = 3;
 inline constexpr uint8_t kKindReplication = 1;
 inline constexpr uint8_t kKindWhoIsThere = 2;
 inline constexpr uint8_t kKindPrimary = 3;
@@ -177,6 +178,7 @@ enum class FrameType : uint8_t {
   kDatabaseRefused = 0x10,
   kDatabaseWanted = 0x11,
   kSoftware = 0x12,
+  kTurn = 0x13,
   kPermissions = 0x80,
   kCommit = 0x81,
   kHandoff = 0x82,

@@ -10,6 +10,7 @@ constexpr size_t kSoftwareTextBytesMax = 64;
 // No default: the compiler then asks for the version of each new frame.
 uint64_t first_version_with(FrameType type) {
   switch (type) {
+    case FrameType::kTurn: return 3;
     case FrameType::kSoftware: return 2;
     case FrameType::kHello:
     case FrameType::kDatabasesHeld:

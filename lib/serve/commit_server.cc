@@ -17,6 +17,20 @@ constexpr size_t kUnguardedMax = 16;
 // For at most so long the commits of a database that waits for nothing go on without asking.
 constexpr int64_t kFreeMaxMs = 1000;
 
+void send_answer(const PacketCall& call, const CommitAnswer& answer) {
+  call.answer(ByteView(reinterpret_cast<const uint8_t*>(&answer), sizeof answer));
+}
+
+CommitPoint point_of(const std::shared_ptr<PacketCall>& call, const CommitRequest& request) {
+  CommitPoint point{.frame_offset = request.offset_bytes};
+  point.withheld.offset_bytes = request.offset_bytes;
+  std::memcpy(point.withheld.bytes.data(), request.header, sizeof request.header);
+  point.check_writer = [call] {
+    return call->is_abandoned() ? Status(Error(ErrorCode::kCancelled, "the writer has ended")) : Status();
+  };
+  return point;
+}
+
 }  // namespace
 
 Status CommitServer::start() {
@@ -24,7 +38,7 @@ Status CommitServer::start() {
   const bool is_wanted = needs_preload(node_.options()) || node_.options().lease.promotes_on_write;
   if (!is_wanted && !TRY(env_.files.exists(directory + "/" + kCommitSocketName))) return {};
   server_ = TRY(PacketServer::listen(directory, kCommitSocketName));
-  const bool may_wait = !node_.options().durability.is_all_async();
+  const bool may_wait = !is_mounted_ && !node_.options().durability.is_all_async();
   for (int i = 0; i < kCommitThreads; ++i) {
     threads_.push_back(
         env_.runtime.start_thread("commits-" + std::to_string(i), [this, looks = may_wait && i == 0] { run(looks); }));
@@ -61,7 +75,7 @@ void CommitServer::take(const Call& call) {
 // Without an error, the call is answered now or later.
 Status CommitServer::decide(const Call& call, const CommitRequest& request, const std::string& name) {
   using Kind = CommitRequest::Kind;
-  if (request.version != CommitRequest::kVersion || request.kind < Kind::kFrame || request.kind > Kind::kBegin)
+  if (request.version != CommitRequest::kVersion || request.kind < Kind::kFrame || request.kind > Kind::kHalt)
     return Error(ErrorCode::kUnsupported, "the application's library is of a later release");
   if (!node_.options().program.serve.choice.takes(name)) {
     answer(call, name, {}, INT64_MAX);
@@ -69,48 +83,84 @@ Status CommitServer::decide(const Call& call, const CommitRequest& request, cons
   }
   TRY(check_database_name(name));
   const bool is_frame = request.kind == Kind::kFrame, begins = request.kind == Kind::kBegin;
-  const auto is_file = [&](const char* suffix) {
-    const Result<FileInfo> info = env_.files.info(root_ + "/" + name + suffix);
-    return info.ok() && call->file->is_same_file(info.value());
-  };
-  if (!is_file(is_frame ? "-wal" : "") && !(begins && is_file("-shm")))
+  const bool is_index = begins && has_open(call, name + "-shm");
+  if (!is_index && !has_open(call, is_frame ? name + "-wal" : name))
     return Error(ErrorCode::kNotFound, "the application's file has been removed or replaced");
+  if (is_mounted_ && !is_frame && !is_index) {
+    answer(call, name, {}, INT64_MAX);  // the mount sees those transactions itself
+    return {};
+  }
+  if (node_.forwarding().forwards()) {
+    forward(call, request, name, is_index);
+    return {};
+  }
   CommitGate& commits = node_.commits();
-  std::shared_ptr<Database> database = node_.store().find(name);
+  const std::shared_ptr<Database> database = node_.store().find(name);
   // During a handoff, a transaction that has its lock may still end.
   if (!commits.has_lease() || (!node_.is_primary() && !(is_frame && database && database->captures())))
     return defers(call, request, name) ? Status() : node_.read_only();
-  const bool waits = !begins && node_.options().durability.of(name).waits();
-  if (!waits || request.kind == Kind::kLocked) {
-    answer(call, name, {}, waits ? 0 : std::min(commits.lease_end_ms(), env_.clock.boottime_ms() + kFreeMaxMs));
-    return {};
-  }
-  const auto done = [this, call, name](const Status& outcome) { answer(call, name, outcome); };
-  if (!is_frame) {
+  const int64_t free_until_ms = std::min(commits.lease_end_ms(), env_.clock.boottime_ms() + kFreeMaxMs);
+  const auto set_free = [=, this](const Status& outcome) { answer(call, name, outcome, free_until_ms); };
+  if (begins) {
+    node_.forwarding().wait_for_lock(name, set_free);
+  } else if (!node_.options().durability.of(name).waits() || request.kind == Kind::kHalt) {
+    set_free({});
+  } else if (request.kind == Kind::kLocked) {
+    answer(call, name, {});
+  } else if (!is_frame) {
+    const auto done = [this, call, name](const Status& outcome) { answer(call, name, outcome); };
     node_.outputs().wait(node_.outputs().stamp(), done, {.name = name});
-    return {};
+  } else {
+    return commit(call, request, name);
   }
+  return {};
+}
+
+bool CommitServer::has_open(const Call& call, const std::string& file) {
+  if (is_mounted_) return front_end_.is_mounted_file(file, *call->file);
+  const Result<FileInfo> info = env_.files.info(root_ + "/" + file);
+  return info.ok() && call->file->is_same_file(info.value());
+}
+
+Status CommitServer::commit(const Call& call, const CommitRequest& request, const std::string& name) {
+  std::shared_ptr<Database> database = node_.store().find(name);
   if (!database || !database->exists() || database->state() != DatabaseState::kReady) {
     TRY(front_end_.catch_up_with(name));
     database = node_.store().find(name);
   }
   if (!database) return Error(ErrorCode::kNotFound, "the node does not know the database yet");
-  CommitPoint point{.frame_offset = request.offset_bytes, .wal = call->file};
-  point.withheld.offset_bytes = request.offset_bytes;
-  std::memcpy(point.withheld.bytes.data(), request.header, sizeof request.header);
-  point.check_writer = [call] {
-    return call->is_abandoned() ? Status(Error(ErrorCode::kCancelled, "the writer has ended")) : Status();
-  };
-  commits.commit_later(database, {.point = point}, done);
+  CommitPoint point = point_of(call, request);
+  if (!is_mounted_) point.wal = call->file;
+  node_.commits().commit_later(database, {.point = point}, [=, this](const Status& outcome) {
+    if (is_mounted_ && outcome.ok()) node_.tail_poller().follow(database);
+    answer(call, name, outcome);
+  });
   return {};
+}
+
+void CommitServer::forward(const Call& call, const CommitRequest& request, const std::string& name, bool is_index) {
+  using Kind = CommitRequest::Kind;
+  const auto done = [this, call, name](const Status& outcome) { answer(call, name, outcome); };
+  if (request.kind == Kind::kFrame) return node_.forwarding().commit(name, point_of(call, request), done);
+  if (request.kind != Kind::kBegin && request.kind != Kind::kHalt) return done(node_.read_only());
+  Borrower borrower{.kind = request.kind == Kind::kHalt ? Borrower::Kind::kHalt
+                            : is_index                  ? Borrower::Kind::kTransaction
+                                                        : Borrower::Kind::kCreation,
+                    .process = call->process(),
+                    .lending = WalWriter::Lending::kShared,
+                    .has_ended = [call] { return call->is_abandoned(); },
+                    .hang_up = [call] { call->hang_up(); }};
+  borrower.done = [call, is_index](const Status& outcome) {
+    send_answer(*call, {.is_accepted = !outcome.ok() ? 0 : is_index ? CommitAnswer::kBorrow : 1});
+  };
+  node_.forwarding().begin(name, borrower);
 }
 
 // On a node that takes no writes. True: the call is not refused, and is answered now or later.
 bool CommitServer::defers(const Call& call, const CommitRequest& request, const std::string& name) {
   using Kind = CommitRequest::Kind;
   const auto answer_quietly = [call](int64_t free_until_ms) {
-    const CommitAnswer reply{.free_until_ms = free_until_ms};
-    call->answer(ByteView(reinterpret_cast<const uint8_t*>(&reply), sizeof reply));
+    send_answer(*call, {.free_until_ms = free_until_ms});
     return true;
   };
   if (!node_.options().lease.promotes_on_write || !node_.options().candidate)
@@ -127,8 +177,7 @@ bool CommitServer::defers(const Call& call, const CommitRequest& request, const 
 }
 
 void CommitServer::answer(const Call& call, const std::string& name, const Status& outcome, int64_t free_until_ms) {
-  const CommitAnswer reply{.is_accepted = outcome.ok() ? 1u : 0u, .free_until_ms = free_until_ms};
-  call->answer(ByteView(reinterpret_cast<const uint8_t*>(&reply), sizeof reply));
+  send_answer(*call, {.is_accepted = outcome.ok() ? 1u : 0u, .free_until_ms = free_until_ms});
   if (outcome.ok()) return;
   MutexLock lock(mutex_);
   repeats_

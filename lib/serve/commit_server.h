@@ -35,6 +35,9 @@ class CommitServer {
   void run(bool looks_for_unguarded);
   void take(const Call& call);
   Status decide(const Call& call, const CommitRequest& request, const std::string& name);
+  bool has_open(const Call& call, const std::string& file);
+  Status commit(const Call& call, const CommitRequest& request, const std::string& name);
+  void forward(const Call& call, const CommitRequest& request, const std::string& name, bool is_index);
   bool defers(const Call& call, const CommitRequest& request, const std::string& name);
   void answer(const Call& call, const std::string& name, const Status& outcome, int64_t free_until_ms = 0);
   void look_for_unguarded();
@@ -43,6 +46,7 @@ class CommitServer {
   const NodeEnvironment& env_;
   FrontEnd& front_end_;
   const std::string root_ = node_.options().data_dir + "/db";
+  const bool is_mounted_ = !node_.options().fuse_dir.empty();
   std::unique_ptr<PacketServer> server_;
   std::atomic<bool> is_stopping_{false};
   Mutex mutex_;  // a leaf

@@ -42,6 +42,7 @@ struct WalWriter::State {
   // The WAL or its index has been unlinked: what is written there nobody finds who opens the database.
   Result<bool> has_lost_files();
   Status reclaim_write_lock();
+  Status prepare_generation();
   Status restart_if_possible();
   void start_generation();
   Status write_wal_header();
@@ -69,6 +70,7 @@ struct WalWriter::State {
   std::optional<HeldLock> shared;  // the database
   std::optional<HeldLock> write;   // WAL_WRITE
   std::optional<HeldLock> read;    // in its place, while that is lent
+  std::optional<HeldLock> no_checkpoint;  // READ0, during a loan
   std::optional<HeldLock> dms;
   std::unique_ptr<WalIndexWriter> index;
 
@@ -106,6 +108,8 @@ WalAnchor WalWriter::end() const { return state_->published.anchor(); }
 Pgno WalWriter::size_pages() const { return state_->size_pages; }
 
 File& WalWriter::database_file() { return *state_->files.database; }
+
+File& WalWriter::wal_file() { return *state_->files.wal; }
 
 uint32_t WalWriter::frames_to_checkpoint() const {
   uint32_t max_frame = state_->published.max_frame;
@@ -148,7 +152,7 @@ Status WalWriter::share_write_lock() {
 
 void WalWriter::lend() {
   State& s = *state_;
-  if (!s.write || s.phase != State::Phase::kIdle || !s.options.lends || !s.options.lends()) return;
+  if (!s.write || s.no_checkpoint || s.phase != State::Phase::kIdle || !s.options.lends || !s.options.lends()) return;
   s.index->set_writers_intercepted(true);
   Result<HeldLock> read = s.lock_shm(wal_read_lock(kWalReaders - 1), 1, LockKind::kShared);
   if (!read.ok()) return;  // a reader is just moving that mark
@@ -158,7 +162,58 @@ void WalWriter::lend() {
 
 void WalWriter::end_lending() { state_->index->set_writers_intercepted(false); }
 
+Status WalWriter::begin_loan(Lending how) {
+  State& s = *state_;
+  CHECK(s.phase == State::Phase::kIdle);
+  // A new generation would make the snapshot of the writer that waits stale, and it writes the header of an empty WAL
+  // itself.
+  TRY(s.published.max_frame == 0 ? s.reclaim_write_lock() : s.prepare_generation());
+  HeldLock no_checkpoint = TRY(s.lock_shm(wal_read_lock(0), 1, LockKind::kShared));
+  s.read.emplace(TRY(s.lock_shm(wal_read_lock(kWalReaders - 1), 1, LockKind::kShared)));
+  if (how == Lending::kShared) TRY(s.write->convert(LockKind::kShared));
+  if (how == Lending::kReleased) s.write.reset();
+  s.no_checkpoint.emplace(std::move(no_checkpoint));
+  return {};
+}
+
+bool WalWriter::is_on_loan() const { return state_->no_checkpoint.has_value(); }
+
+Result<bool> WalWriter::follow_loan() {
+  State& s = *state_;
+  const std::optional<WalIndexHeader> header = s.index->header();
+  if (!header || header->max_frame == s.published.max_frame) return false;
+  if (header->salts != s.published.salts) {
+    uint8_t bytes[kWalHeaderBytes];
+    TRY(s.files.wal->read_exactly(0, bytes));
+    s.wal_header = TRY(WalHeader::parse(bytes));
+  }
+  TRY(s.index->refresh());
+  TRY(s.index->map_to(header->max_frame));
+  s.published = *header;
+  s.size_pages = header->size_pages;
+  s.generation = State::Generation::kReady;
+  return true;
+}
+
+Status WalWriter::reclaim_loan() {
+  State& s = *state_;
+  if (s.write) return s.write->convert(LockKind::kExclusive);
+  s.write.emplace(TRY(s.lock_shm(kWalWriteLock, 1, LockKind::kExclusive)));
+  return {};
+}
+
+void WalWriter::end_loan() {
+  State& s = *state_;
+  s.no_checkpoint.reset();
+  s.read.reset();
+  // A writer that has not committed leaves the frames that it has spilled in the index, and its own salts in the WAL.
+  if (s.index->refresh().ok()) s.index->clean_above(s.published.max_frame);
+  if (s.published.max_frame == 0) s.generation = State::Generation::kUnknown;
+  lend();
+}
+
 Status WalWriter::State::reclaim_write_lock() {
+  if (no_checkpoint) return Error(ErrorCode::kBusy, "an application is writing on this replica");
   for (int tries = 1; !write; ++tries) {
     Result<HeldLock> taken = lock_shm(kWalWriteLock, 1, LockKind::kExclusive);
     if (taken.ok()) {
@@ -173,19 +228,23 @@ Status WalWriter::State::reclaim_write_lock() {
   return {};
 }
 
+Status WalWriter::State::prepare_generation() {
+  if (TRY(has_lost_files())) {
+    return Error(ErrorCode::kBusy, files.wal->path() + " or its -shm was removed or replaced while in use");
+  }
+  TRY(reclaim_write_lock());
+  TRY(index->refresh());
+  TRY(restart_if_possible());
+  TRY(keep_spare_mark(*index, *locks));
+  if (generation == Generation::kUnknown) start_generation();
+  TRY(index->status());
+  return generation == Generation::kBegun ? write_wal_header() : Status();
+}
+
 Status WalWriter::begin() {
   State& s = *state_;
   CHECK(s.phase == State::Phase::kIdle);
-  if (TRY(s.has_lost_files())) {
-    return Error(ErrorCode::kBusy, s.files.wal->path() + " or its -shm was removed or replaced while in use");
-  }
-  TRY(s.reclaim_write_lock());
-  TRY(s.index->refresh());
-  TRY(s.restart_if_possible());
-  TRY(keep_spare_mark(*s.index, *s.locks));
-  if (s.generation == State::Generation::kUnknown) s.start_generation();
-  TRY(s.index->status());
-  if (s.generation == State::Generation::kBegun) TRY(s.write_wal_header());
+  TRY(s.prepare_generation());
   s.run.clear();
   s.run_first = s.published.max_frame + 1;
   s.entered = s.published.max_frame;

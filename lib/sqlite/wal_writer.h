@@ -115,6 +115,20 @@ class WalWriter {
   // Before applications may write the WAL by themselves: takes back what lend() has noted in the wal-index.
   void end_lending();
 
+  // A loan lets applications append transactions. Until its end begin() and checkpoint() answer kBusy, and read locks
+  // keep applications from checkpointing and from restarting the WAL.
+  enum class Lending {
+    kShared,    // WAL_WRITE is held shared, so that only who knows to take it so can write
+    kReleased,  // it is given back
+  };
+  Status begin_loan(Lending how);
+  bool is_on_loan() const;
+  // Takes over what an application has published since the last call, and answers whether there was something.
+  Result<bool> follow_loan();
+  // Takes WAL_WRITE back; kBusy while an application has it. follow_loan() and end_loan() are to follow.
+  Status reclaim_loan();
+  void end_loan();
+
   // Lets the node take WAL_WRITE shared a second time, and so hand it on without a gap. Applications stay out.
   Status share_write_lock();
 
@@ -122,6 +136,7 @@ class WalWriter {
   Result<bool> is_alone();
 
   File& database_file();
+  File& wal_file();
 
  private:
   struct State;

@@ -46,7 +46,7 @@ Status respond_ok(HttpExchange& exchange) { return respond_with(exchange, "text/
 
 Status refuse_remote_write(Api&, const HttpExchangePtr&) {
   return Error(ErrorCode::kUnsupported,
-               "replicas take no writes yet: write on the primary, through the proxy, or by 'litefs run -promote'");
+               "this route of LiteFS's nodes is not served: write on the primary, or set 'replica-writes: forward'");
 }
 
 }  // namespace

@@ -133,11 +133,20 @@ function nodesOf(answer) {
   return found;
 }
 
+function forwardingFacts(counts) {
+  if (!counts) return [];
+  if (counts.taken && !counts.waits) return [`${count(counts.taken, "commit")} taken from replicas`];
+  const waited = counts.waits ? Math.round(counts.waited_ms / counts.waits) : 0;
+  return [`${count(counts.commits, "commit")} forwarded`, `${count(counts.waits, "wait")} of ${waited} ms on average`,
+    count(counts.conflicts, "conflict")];
+}
+
 function showCluster() {
   const {lease, epoch, security} = overview;
   // Nodes name each other with http://, whether they have TLS or not.
   const link = url => security.tls === "off" ? url : url.replace("http://", "https://");
-  set($("lease"), facts(`${lease.type} lease`, `epoch ${epoch}`, `durability ${lease.durability}`, lease.can_lose));
+  set($("lease"), facts(`${lease.type} lease`, `epoch ${epoch}`, `durability ${lease.durability}`, lease.can_lose,
+    ...forwardingFacts(lease.forwarding)));
   setList($("nodes"), "node", [...nodes.values()].sort((a, b) => a.name.localeCompare(b.name)).map(node => ({
     name: {text: node.name, href: !node.isSelf && /^https?:\/\//.test(node.url) ? link(node.url) : null},
     role: badge(node.role),

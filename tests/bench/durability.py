@@ -3,6 +3,8 @@
   response   64 clients write through the proxy, with 20 ms between raft nodes: responses wait, against commits
   library    reads and asynchronous commits of `litefs serve` with the preloaded library, against without
   quorum     one writer's quorum commits on loopback: `litefs serve` with the library, against a mount
+  forward    a writer on a replica: in round trips of 20 ms; on loopback against quorum commits; and the primary's reads
+             and writes with `replica-writes: forward`, against without
 
 JSON lines go to standard output. The data lies below TMPDIR. LITEFS_BIN names another build.
 """
@@ -25,6 +27,7 @@ from support.node import Node, new_port, until
 from support.proxied import listens
 
 PROGRAM = Path(__file__).with_name("durability_app.py")
+FORWARD = {"replica-writes": "forward"}
 CLIENTS = 64
 ROUND_TRIP_S = 0.020
 
@@ -61,6 +64,7 @@ def cluster(stack, directory, way, is_distant=False, **sections):
         stack.callback(lambda node=node: node.process and node.kill())
     for node in Cluster(nodes, "raft"):
         node.config["lease"]["raft"]["election-timeout"] = "3s"
+        node.cluster = nodes
     return primary_of(start_all(nodes))
 
 
@@ -127,7 +131,25 @@ def quorum(stack, directory, rounds):
     compare("quorum", 5 * rounds, lambda program: rate_of(program, "commit", 0.1), *programs)
 
 
-BENCHES = {"response": response, "library": library, "quorum": quorum}
+def replica_of(stack, directory, is_distant=False, **sections):
+    primary = cluster(stack, directory, "serve", is_distant, **FORWARD, **sections)
+    return next(node for node in primary.cluster if node is not primary)
+
+
+def forward(stack, directory, rounds):
+    distant = application(stack, replica_of(stack, directory, True), True)
+    for bench, seconds in ("forward_lone", 0.005), ("forward_burst", 4):
+        rates = [time.sleep(0.2) or rate_of(distant, "commit", seconds) for _ in range(rounds)]
+        print(json.dumps({"bench": bench, "round_trips": round(1 / statistics.median(rates) / ROUND_TRIP_S, 2)}))
+    programs = [application(stack, replica_of(stack, directory, durability=QUORUM), True),
+                application(stack, cluster(stack, directory, "serve", durability=QUORUM), True)]
+    compare("forward_quorum", 2 * rounds, lambda program: rate_of(program, "commit", 0.5), *programs)
+    programs = [application(stack, cluster(stack, directory, "serve", **keys), bool(keys)) for keys in (FORWARD, {})]
+    for work in "read", "commit":
+        compare(f"forward_primary_{work}", 20 * rounds, lambda program: rate_of(program, work, 0.02), *programs)
+
+
+BENCHES = {"response": response, "library": library, "quorum": quorum, "forward": forward}
 
 
 def main():

@@ -109,6 +109,7 @@ Result<Bytes> parse_again(const wire::Frame& frame) {
     case wire::FrameType::kCommit: return again(wire::Commit::parse(frame.payload));
     case wire::FrameType::kHandoff: return again(wire::Handoff::parse(frame.payload));
     case wire::FrameType::kSoftware: return again(wire::Software::parse(frame.payload));
+    case wire::FrameType::kTurn: return again(wire::Turn::parse(frame.payload));
     case wire::FrameType::kSynced: return again(Result<wire::Synced>(wire::Synced()));
   }
   return Error(ErrorCode::kCorrupt, "unknown type");

@@ -12,6 +12,9 @@ from stores import open_store
 from support import leases, network
 from support.node import CREATE, ROWS, WAL, insert
 
+WRONG_ACCOUNTS = ("SELECT sum(balance) != 0 OR max(balance) != (SELECT count(DISTINCT x) FROM transfers)"
+                  " OR max(balance) != (SELECT count(*) FROM transfers) FROM accounts")
+
 
 class Deployment:
     def __init__(self, top, story):
@@ -35,6 +38,8 @@ class Deployment:
         self.use_lease(story.lease, static_primary=self.nodes[0])
         for node in self.nodes:
             node.configure(durability={**DURABILITIES[story.durability], "timeout": "2s"})
+            if story.writes == "forward":
+                node.configure(**{"replica-writes": "forward"})
             if "step_clock" in acts:
                 node.environment["LD_PRELOAD"] = os.environ["LITEFS_STEPPED_CLOCK"]
             if self.store:
@@ -145,7 +150,10 @@ class Deployment:
     def write(self, node=None):
         """Commits a row on the primary, or on a node that becomes it so. Returns the nodes that are seen to get it."""
         primary, row = node or self.primary(), self.model.new_row()
-        if not primary or (rows := primary.query(insert(row), ROWS)) is None:
+        writer = self.nodes[row % len(self.nodes)]
+        forwards = primary and "replica-writes" in writer.config and writer.says_ready()
+        rows = writer.query(insert(row), ROWS) if forwards else None
+        if not primary or (rows := rows or primary.query(insert(row), ROWS)) is None:
             return []
         if any(node.has_lost_files for node in self.nodes) and self.may_lack_disks():
             self.model.go_on_from(rows | self.model.stored if self.lease != "static" else rows)
@@ -186,6 +194,12 @@ class Deployment:
             self.check_restored(rows)
             return primary
 
+    def check_accounts(self):
+        """Of the act `transfer`. A query that fails, as where there are no accounts, says nothing."""
+        for node in self.running():
+            if node.says_ready() and node.query(WRONG_ACCOUNTS) == {1}:
+                raise Violation("transfers are whole, and happen once", f"not on {node.name}")
+
     def rows_set_aside(self):
         files = [path for node in self.nodes for path in (node.data / "meta").rglob("*.db") if path.is_file()]
         return set().union(*(shell(path, ROWS) or () for path in files))
@@ -217,6 +231,7 @@ class Deployment:
             if made_up := [name for name in node.names() if not name.endswith(".db")]:
                 raise Violation("only applications make databases", f"{node.name} has {made_up}")
             node.has_lost_files = node.needs_operator = False
+        self.check_accounts()
         for path, content in self.uploads.items():
             if path.exists() and path.read_bytes() != content:
                 raise Violation("a file that is not chosen stays as it is", f"{path} has changed")

@@ -118,9 +118,9 @@ class Machine(Node):
 
     def preload(self):
         """What `litefs run` adds to an application's environment."""
-        if not self.commits_wait() and "promote" not in self.config["lease"]:
+        if not self.commits_wait() and "promote" not in self.config["lease"] and "replica-writes" not in self.config:
             return {}
-        where = {"LITEFS_DATA_DIR": str(self.data)} if self.is_chosen else {}
+        where = {"LITEFS_DATA_DIR": str(self.data)} if self.is_chosen or self.way == "mount" else {}
         return {"LD_PRELOAD": os.environ["LITEFS_PRELOAD"], **where}
 
     def query(self, *statements, mode="rw", name="app.db"):

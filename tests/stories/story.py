@@ -32,10 +32,12 @@ class Story(NamedTuple):
     nodes: tuple  # the front ends
     steps: tuple = ()  # the words of each line
     files: str = "own"
+    writes: str = "refuse"
 
     def __str__(self):
         head = f"lease={self.lease} durability={self.durability} store={self.store} nodes={','.join(self.nodes)}"
         head += f" files={self.files}" * (self.files != "own")
+        head += f" writes={self.writes}" * (self.writes != "refuse")
         return "\n".join([head, *map(" ".join, self.steps)])
 
 
@@ -44,13 +46,15 @@ def parse(text):
     lines = [line.split() for line in text.splitlines() if line.strip() and not line.startswith("#")]
     keys = dict(word.partition("=")[::2] for word in (lines[0] if lines else ()))
     story = Story(keys.get("lease"), keys.get("durability"), keys.get("store"), tuple(keys.get("nodes", "").split(",")),
-                  tuple(lines[1:]), keys.get("files", "own"))
+                  tuple(lines[1:]), keys.get("files", "own"), keys.get("writes", "refuse"))
     for key, values, known in (("lease", [story.lease], LEASES), ("store", [story.store], STORES),
                                ("durability", [story.durability], DURABILITIES), ("nodes", story.nodes, FRONT_ENDS)):
         if not set(values) <= set(known):
             raise ValueError(f"the first line needs {key}= with one of: {', '.join(known)}")
     if story.files != "own" and (story.files != "chosen" or set(story.nodes) != {"serve"}):
         raise ValueError("files= is own, or chosen if all nodes are serve")
+    if story.writes != "refuse" and (story.writes != "forward" or story.files != "own"):
+        raise ValueError("writes= is refuse, or forward if files= is own")
     if story.lease == "bucket" and story.store in NO_LEASE_STORES:
         raise ValueError("lease=bucket needs a store with conditional writes")
     for name, *words in story.steps:
@@ -74,6 +78,8 @@ def draw(seed):
     if lease == "bucket" and len(story.nodes) == 1 and durability != "async":  # a quorum needs two voters
         story = story._replace(durability="backup")
     story = story._replace(files="chosen" if kinds == ["serve"] and dice.random() < 0.5 else "own")
+    if story.files == "own" and len(story.nodes) > 1 and dice.random() < 0.4:
+        story = story._replace(writes="forward")
     possible = [name for name in sorted(ACTS) if ACTS[name].fits(story)]
     rare = [name for name in possible if name not in EVERYDAY]
     names = [name for name in EVERYDAY if name in possible]

@@ -173,7 +173,7 @@ class Running(CommandCase):
         self.assertEqual(self.out(primary, "run", "-if-candidate", "-promote", "--", "echo", "-v", "a  b"), "-v a  b\n")
         self.refused("not a candidate", replica, "run", "-if-candidate", "-promote", "--", "echo", code=0)
         self.assertEqual(self.out(primary, "run", "-with-halt-lock-on", "mount/a.db", "--", "echo"), "\n")
-        self.refused("501", replica, "run", "-with-halt-lock-on", "mount/a.db", "--", "echo")
+        self.refused("replica-writes", replica, "run", "-with-halt-lock-on", "mount/a.db", "--", "echo")
         self.refused("is no database", primary, "run", "-with-halt-lock-on", "litefs.yml", "--", "echo")
         self.assertEqual(self.out(replica, "run", "-promote=false", "--", "cat", "mount/.role"), "replica\n")
 

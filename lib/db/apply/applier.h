@@ -28,6 +28,8 @@ class Applier {
   // removed one get an error. Not while a copy is being loaded.
   Status restore_removed_file() REQUIRES(capture_mutex);
   Status catch_up() REQUIRES(capture_mutex);
+  // Whether records wait in the log for the end of a loan (writer_loan.h).
+  bool is_paused() const REQUIRES(capture_mutex) { return files_.is_on_loan(); }
   // Applies all that is committed of what the log has beyond the files, through the writer.
   Status redo_from_log() REQUIRES(capture_mutex);
   Status check_follows(const RecordReader& reader, const Position& position) REQUIRES(capture_mutex);
@@ -48,6 +50,9 @@ class Applier {
   Status clear_log() REQUIRES(capture_mutex);
   // The log is another one, or is read anew.
   void forget_cursor() REQUIRES(capture_mutex) { apply_cursor_.reset(); }
+  // The WAL has got frames.
+  void note_frames() REQUIRES(capture_mutex);
+  PageCodec& codec() REQUIRES(capture_mutex) { return codec_; }
   // Gives back the memory and the file that are kept from one record to the next.
   void release() REQUIRES(capture_mutex) {
     apply_cursor_.reset();
@@ -57,7 +62,6 @@ class Applier {
 
  private:
   struct Change;
-  void note_frames() REQUIRES(capture_mutex);
   Status skip_lives() REQUIRES(capture_mutex);
   Status gather(Change& change) REQUIRES(capture_mutex);
   Status apply_record(RecordReader& reader, Change& change, bool streamed) REQUIRES(capture_mutex);

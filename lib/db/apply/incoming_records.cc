@@ -70,7 +70,7 @@ Status IncomingRecords::apply(const std::vector<Bytes>& records, std::optional<T
   } else {
     state_.set_log_uncommitted(false);
   }
-  return applier_.catch_up();
+  return applier_.is_paused() ? Status() : applier_.catch_up();
 }
 
 // Other nodes are told of a first record also before it is applied.

@@ -6,8 +6,10 @@ db_sources += files(
   'last_state.cc',
   'lost_state.cc',
   'page_repair.cc',
+  'proposals.cc',
   'replica_files.cc',
   'snapshot_codec.cc',
   'snapshot_load.cc',
   'snapshot_receiver.cc',
+  'writer_loan.cc',
 )

@@ -260,6 +260,7 @@ void ReplicaFiles::forget_shown() {
 }
 
 void ReplicaFiles::end_writer() {
+  is_on_loan_ = false;
   attached_ = false;  // first: without the node's locks a connection may begin the wal-index anew
   files_.writer.reset();
   next_locks_.reset();

@@ -52,7 +52,13 @@ class ReplicaFiles {
   // False: the lock is lent, so that this one must be guarded, too.
   bool open_unguarded_wal() { return add_unless(kUnguarded, kLent); }
   void wal_closed() { wal_users_ &= kLent; }
-  bool lends_write_lock() { return attached_ && (wal_users_ & kGuarded) && add_unless(kLent, kUnguarded); }
+  bool lends_write_lock() { return attached_ && !keeps_lock_ && (wal_users_ & kGuarded) && may_release_write_lock(); }
+  bool may_release_write_lock() { return add_unless(kLent, kUnguarded); }
+  // During a replica's turn the primary's own writers are to wait, and not to fail.
+  void keep_write_lock(bool keeps) { keeps_lock_ = keeps; }
+  // Whether an application may write the WAL (writer_loan.h).
+  bool is_on_loan() const { return is_on_loan_; }
+  void set_on_loan(bool is_on_loan) { is_on_loan_ = is_on_loan; }
 
   // kBusy: no other file may take the database's place now. Asked before a copy is written, and again at its end.
   Status check_beginners();
@@ -81,6 +87,8 @@ class ReplicaFiles {
   const DatabasePaths& paths_;
   OpenFiles& files_;
   std::atomic<int> wal_users_{0};
+  std::atomic<bool> keeps_lock_{false};
+  std::atomic<bool> is_on_loan_{false};
   std::atomic<bool> is_held_{false};
   std::atomic<bool> attached_{false};
   std::atomic<bool> shown_{false};

@@ -3,6 +3,8 @@
 #pragma once
 
 #include "db/apply/incoming_records.h"
+#include "db/apply/proposals.h"
+#include "db/apply/writer_loan.h"
 #include "db/capture/capture_gate.h"
 #include "db/capture/page_reader.h"
 #include "db/capture/prepared_commit.h"
@@ -32,6 +34,7 @@ struct DatabaseParts {
   SnapshotReceiver snapshot{state, files, replica, applier, divergence};
   IncomingRecords records{state, applier, snapshot};
   // Of a primary: whole files.
+  WriterLoan loan{state, files, replica, applier, divergence};
   Removal removal{state, files, recorder, journal, applier};
   Adoption adoption{state, files, recorder, journal, removal};
   // Of plain files.

@@ -7,12 +7,8 @@ Status GuestGate::may_write() {
   const NodeOwner owner = access_.owner().get();
   if (!owner.client || owner.client->role() != NodeRole::kReplica) return {};
   // The event of a promotion may still be on its way.
-  const Result<Bytes> now = owner.client->call({ipc::GetState()});
-  if (!now.ok()) return {};
-  const IpcState state = TRY(decode_ipc_state(now.value()));
-  if (state.role != NodeRole::kReplica) return {};
-  const std::string& primary = state.primary_hostname;
-  return Error(ErrorCode::kReadOnly, "this node is a replica" + (primary.empty() ? "" : "; the primary is " + primary));
+  const Result<Bytes> may = owner.client->call({ipc::BeginWrite{name_}});
+  return may.ok() || may.error().code() != ErrorCode::kReadOnly ? Status() : may.error();
 }
 
 Status GuestGate::open(bool create) {

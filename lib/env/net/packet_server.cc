@@ -6,6 +6,7 @@
 #include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <sys/un.h>
 
 #include <cerrno>
@@ -41,9 +42,11 @@ bool receive_packet(PacketCall& call) {
   int fd = -1;
   std::memcpy(&fd, CMSG_DATA(rights), sizeof fd);
   const Descriptor passed(fd);
-  struct stat file {};
-  if ((fcntl(fd, F_GETFL) & O_ACCMODE) == O_RDWR && fstat(fd, &file) == 0) {
-    call.file = FileInfo{.inode = file.st_ino, .device = file.st_dev};
+  // The file may be on this process's own mount, which must not be asked.
+  struct statx file {};
+  if ((fcntl(fd, F_GETFL) & O_ACCMODE) == O_RDWR &&
+      statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &file) == 0) {
+    call.file = FileInfo{.inode = file.stx_ino, .device = makedev(file.stx_dev_major, file.stx_dev_minor)};
   }
   return true;
 }
@@ -58,6 +61,14 @@ bool PacketCall::is_abandoned() const {
 void PacketCall::answer(ByteView bytes) const {
   send(connection.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
+
+int PacketCall::process() const {
+  ucred peer{};
+  socklen_t size = sizeof peer;
+  return getsockopt(connection.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 ? peer.pid : 0;
+}
+
+void PacketCall::hang_up() const { shutdown(connection.get(), SHUT_RDWR); }
 
 // Others may write the directory. So the socket is made under another name, and gets its mode before it has one.
 Result<std::unique_ptr<PacketServer>> PacketServer::listen(const std::string& directory, const std::string& name) {

@@ -23,6 +23,9 @@ struct PacketCall {
 
   bool is_abandoned() const;
   void answer(ByteView bytes) const;
+  void hang_up() const;
+  // 0: it is not known, as in another namespace.
+  int process() const;
 };
 
 class PacketServer {

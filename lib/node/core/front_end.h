@@ -40,6 +40,8 @@ class FrontEnd {
   // Whether applications have databases open. Those that they have opened just now count, and those that they have just
   // closed may.
   virtual bool has_users() { return false; }
+  // Whether an application that has opened this file on the mount sees that inode and device.
+  virtual bool is_mounted_file(const std::string& /*file_name*/, const FileInfo& /*opened*/) { return false; }
   // Whether a mount has FUSE passthrough; an error says why not. Nothing: there is no mount. Does not wait.
   virtual std::optional<Status> passthrough() { return {}; }
   // Waits, with a deadline, until the node knows of the databases that applications have made or begun to write by now.

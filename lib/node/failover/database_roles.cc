@@ -17,12 +17,47 @@ std::string DatabaseRoles::held_back() {
   return "";
 }
 
+bool DatabaseRoles::claim(const std::string& name) {
+  MutexLock lock(mutex_);
+  return claimed_.insert(name).second;
+}
+
+void DatabaseRoles::release(const std::string& name) {
+  MutexLock lock(mutex_);
+  claimed_.erase(name);
+}
+
+Status DatabaseRoles::lend(const std::shared_ptr<Database>& database, Epoch epoch) {
+  const Error busy(ErrorCode::kBusy, "its role is changing, or a commit of it is in doubt");
+  if (!claim(database->name())) return busy;
+  const bool is_ready = epoch == this->epoch() && gate_.doubt_of(*database) == CommitGate::Doubt::kNone;
+  database->replica().keep_write_lock(true);
+  Status lent = is_ready ? database->lifecycle().become_replica() : busy;
+  if (lent.ok()) lent = database->lifecycle().ensure_replica();
+  if (lent.ok() && database->position() != database->info().received) {
+    gate_.doubt(*database);
+    lent = busy;
+  }
+  if (!lent.ok()) take_back(database);
+  return lent;
+}
+
+void DatabaseRoles::take_back(const std::shared_ptr<Database>& database) {
+  if (!align(database, epoch()).ok()) set_due();
+  database->replica().keep_write_lock(false);
+  release(database->name());
+}
+
 Status DatabaseRoles::align() {
   const uint64_t asked = asked_;
   Status all;
   if (std::exchange(listed_, asked) != asked) due_ = store_.all();
   for (const std::shared_ptr<Database>& database : std::exchange(due_, {})) {
-    const Status aligned = align(database, epoch());
+    Status aligned = Error(ErrorCode::kBusy, "a replica has its turn to write");
+    if (claim(database->name())) {
+      aligned = align(database, epoch());
+      release(database->name());
+    }
     if (aligned.ok() || database->state() == DatabaseState::kStopped) continue;
     due_.push_back(database);
     all = aligned.error().with_context("'" + database->name() + "'");

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <atomic>
+#include <set>
 
 #include "base/repeat_log.h"
 #include "node/primary/commit_gate.h"
@@ -43,8 +44,16 @@ class DatabaseRoles {
   // A database that is still a replica's, and does not show all of its log; empty: there is none.
   std::string held_back();
 
+  // Makes the database a replica's for a turn (node/forward/turn_keeper.h), until take_back(). kBusy: not now. These two
+  // by any thread that may wait for the disk and the mount.
+  Status lend(const std::shared_ptr<Database>& database, Epoch epoch);
+  void take_back(const std::shared_ptr<Database>& database);
+
  private:
   Status align(const std::shared_ptr<Database>& database, Epoch epoch);
+  // False: another thread is changing its role, or it is lent.
+  bool claim(const std::string& name);
+  void release(const std::string& name);
 
   const NodeEnvironment env_;
   const bool is_elected_;
@@ -58,6 +67,8 @@ class DatabaseRoles {
   std::vector<std::shared_ptr<Database>> due_;  // of all that there were when asked_ was listed_
   std::optional<uint64_t> listed_;
   RepeatLog repeats_;
+  Mutex mutex_;  // a leaf
+  std::set<std::string> claimed_ GUARDED_BY(mutex_);
 };
 
 }  // namespace litefs

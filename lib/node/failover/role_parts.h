@@ -39,6 +39,9 @@ struct RoleSettings {
   // These are called on any thread.
   std::function<void()> changed;          // the role, the primary's name, or DatabaseRoles::may_capture()
   std::function<void()> ready;            // applications may begin; perhaps more than once
+  // As ReplicaRoleOptions has them. May be null.
+  std::function<void(const wire::Turn&)> turn{};
+  std::function<void()> session_ended{};
   std::function<Status()> before_writes;  // may do disk I/O
 };
 

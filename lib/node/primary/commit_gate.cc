@@ -236,7 +236,15 @@ bool CommitGate::falls_back(const Commit& commit, const Status& waited) {
 
 void CommitGate::begin_doubt(Database& database, const Durability& durability) {
   const DatabaseInfo info = database.info();
-  if (info.position == info.received || followers_.has_waiting(info.name)) return;
+  if (info.position != info.received && !followers_.has_waiting(info.name)) note_doubt(info, durability);
+}
+
+void CommitGate::doubt(Database& database) {
+  const DatabaseInfo info = database.info();
+  if (info.position != info.received) note_doubt(info, options_.durability.of(info.name));
+}
+
+void CommitGate::note_doubt(const DatabaseInfo& info, const Durability& durability) {
   const Followers::Need need{info.name, info.received.txid, durability.falls_back ? Durability() : durability};
   {
     MutexLock lock(mutex_);

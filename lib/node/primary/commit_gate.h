@@ -74,6 +74,8 @@ class CommitGate {
     kSettled,  // its last record is to be applied
   };
   Doubt doubt_of(Database& database);
+  // The database's log has a record beyond its files, whose outcome is unknown.
+  void doubt(Database& database);
   // The epoch is over: the next primary decides.
   void forget_doubts();
   // The database may have a prepared record whose writer is gone.
@@ -106,6 +108,7 @@ class CommitGate {
 
   bool falls_back(const Commit& commit, const Status& waited);
   void begin_doubt(Database& database, const Durability& durability);
+  void note_doubt(const DatabaseInfo& info, const Durability& durability);
 
   const NodeEnvironment env_;
   const Options& options_;

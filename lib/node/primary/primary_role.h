@@ -20,6 +20,8 @@ struct PrimaryRoleOptions {
   std::string url;          // advertised
   bool candidate = false;   // it starts as the primary: begin() will come
   std::string primary_url;  // told to replicas that come to a node that is not primary
+  std::function<void(const NodeIdentity& replica, wire::Turn said)> turn{};
+  std::function<void(NodeId replica)> replica_left{};
 };
 
 class PrimaryRole final : public PrimarySource {
@@ -82,6 +84,9 @@ class PrimaryRole final : public PrimarySource {
   }
   Result<NodeIdentity> feeds_as(const NodeIdentity& replica) override { return owner_->feeds_as(replica); }
   void handoff_wanted(NodeId replica) override { owner_->handoff_wanted(replica); }
+  void turn(const NodeIdentity& replica, wire::Turn&& said) override {
+    if (options_.turn) options_.turn(replica, std::move(said));
+  }
 
  private:
   Store& store_;

@@ -63,6 +63,17 @@ void ReplicaRole::want_handoff() {
   if (source_.session()) source_.session()->want_handoff();
 }
 
+Status ReplicaRole::tell(const std::vector<wire::Turn>& frames) {
+  ReplicaSession* const session = source_.session();
+  if (!session || source_.is_fetch()) return Error(ErrorCode::kBusy, "this replica has no connection to a primary");
+  if (session->primary().version < wire::kVersionWithTurns) {
+    return Error(ErrorCode::kReadOnly,
+                 "the primary '" + session->primary().hostname + "' takes no forwarded writes: upgrade it to 0.3.0 or later");
+  }
+  for (const wire::Turn& frame : frames) session->tell(frame);
+  return {};
+}
+
 void ReplicaRole::forget_primary() {
   first_sync_.set_ready();
   primary_.reset();
@@ -198,6 +209,7 @@ void ReplicaRole::session_ended(const Status&) {
   first_sync_.disconnected();
   receiver_.session_ended();
   lag_.disconnected();
+  options_.session_ended();
   options_.source_changed();
   options_.changed();
 }

@@ -40,6 +40,8 @@ struct ReplicaRoleOptions {
   std::function<void()> changed;         // connected() or has_caught_up()
   std::function<void()> source_changed;  // replicas that this one feeds have to begin anew
   std::function<void(const wire::Handoff&)> handoff;
+  std::function<void(const wire::Turn&)> turn = [](const wire::Turn&) {};
+  std::function<void()> session_ended = [] {};
 };
 
 // Syncs the logs, and stores that this node has all that the primary of `epoch` began with. Writes to the disk.
@@ -60,6 +62,8 @@ class ReplicaRole final : public ReplicaSink {
   // For how long nothing has been taken, or been worked on.
   int64_t still_ms() const { return receiver_.still_ms(); }
   void want_handoff();
+  // kBusy: there is no connection to the primary. kReadOnly: it is too old.
+  Status tell(const std::vector<wire::Turn>& frames);
   // This node has become the primary.
   void forget_primary();
   // For what is taken from the bucket: as LagTracker's; applications may begin.
@@ -107,6 +111,7 @@ class ReplicaRole final : public ReplicaSink {
   Status session_welcomed(ReplicaSession& session, const wire::Welcome& welcome) override;
   Status primary_has(const wire::DatabasesHeld& page) override;
   void handoff(const wire::Handoff& handoff) override { options_.handoff(handoff); }
+  void turn(const wire::Turn& said) override { options_.turn(said); }
   void other_replicas(const std::vector<std::string>& urls) override;
   void refused(const wire::Refuse& refuse) override;
   void goodbye(const wire::Goodbye& goodbye) override;

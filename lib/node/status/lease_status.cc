@@ -14,6 +14,12 @@ void write_lease(JsonWriter& json, const LeaseStatus& lease) {
     json.key("in_sync").value(member.is_in_sync).end_object();
   }
   json.end_array().key("unknown_outcomes").value(lease.unknown_outcomes).key("fallbacks").value(lease.fallbacks);
+  if (const std::optional<ForwardingStatus>& counts = lease.forwarding) {
+    json.key("forwarding").begin_object().key("commits").value(counts->commits).key("waits").value(counts->waits);
+    json.key("waited_ms").value(counts->waited_ms).key("conflicts").value(counts->conflicts);
+    json.key("refused").value(counts->refused).key("unknown").value(counts->unknown);
+    json.key("taken").value(counts->taken).end_object();
+  }
   json.key("can_lose").value(lease.can_lose).key("unguarded_writers").begin_array();
   for (const std::string& program : lease.unguarded_writers) json.value(program);
   json.end_array().end_object();
@@ -28,6 +34,11 @@ std::string lease_text(const LeaseStatus& lease) {
   if (!lease.can_lose.empty()) out += "  " + printable(lease.can_lose) + "\n";
   for (const std::string& program : lease.unguarded_writers) {
     out += "  commits without the preloaded library: " + printable(program) + "\n";
+  }
+  if (const std::optional<ForwardingStatus>& counts = lease.forwarding) {
+    out += "  forwarded commits: " + std::to_string(counts->commits) + "   conflicts: " + std::to_string(counts->conflicts) +
+           "   refused: " + std::to_string(counts->refused) + "   unknown: " + std::to_string(counts->unknown) +
+           "   taken from replicas: " + std::to_string(counts->taken) + "\n";
   }
   if (lease.unknown_outcomes + lease.fallbacks != 0) {
     out += "  commits with an unknown outcome: " + std::to_string(lease.unknown_outcomes) +

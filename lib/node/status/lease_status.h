@@ -25,6 +25,17 @@ struct LeaseMemberStatus {
   bool was_in_sync = false;  // by the last primary's word, while this node has none
 };
 
+// Since the node's start.
+struct ForwardingStatus {
+  uint64_t commits = 0;  // that this node has forwarded
+  uint64_t waits = 0;
+  uint64_t waited_ms = 0;
+  uint64_t conflicts = 0;
+  uint64_t refused = 0;
+  uint64_t unknown = 0;
+  uint64_t taken = 0;  // commits of replicas, as the primary
+};
+
 struct LeaseStatus {
   LeaseType type = LeaseType::kStatic;
   LeasePeer holder{};
@@ -32,6 +43,7 @@ struct LeaseStatus {
   std::vector<LeaseMemberStatus> members{};
   uint64_t unknown_outcomes = 0;
   uint64_t fallbacks = 0;
+  std::optional<ForwardingStatus> forwarding{};  // nothing: replicas refuse writes
   std::string can_lose{};                        // loss.h
   std::vector<std::string> unguarded_writers{};  // FrontEnd::unguarded_writers()
 };

@@ -187,8 +187,8 @@ exit code. If commits under 'litefs serve' are to wait for replicas, COMMAND get
                      "failure it is started again"},
                     {"-stop-timeout DURATION", "with -if-primary: from SIGTERM until COMMAND is killed (10s)"},
                     {"-with-halt-lock-on FILE",
-                     "LiteFS's way to write the database FILE on a replica, which is refused (501). On the primary "
-                     "COMMAND runs"},
+                     "on a replica with 'replica-writes: forward': keep all other nodes from writing the database FILE "
+                     "while COMMAND runs"},
                     {"-v", "tell each step on standard error"},
                     kConfigFlag,
                     kDataFlag,

@@ -134,7 +134,9 @@ class Daemon {
 
   Status find_preload(const Options& options) {
     const bool is_needed = needs_preload(options), is_wanted = is_needed || options.lease.promotes_on_write;
-    if (!options.program.serve.is_on || !(is_wanted || wants_preload(options.data_dir))) return {};
+    if (!(options.program.serve.is_on || options.replica_writes.forwards) ||
+        !(is_wanted || wants_preload(options.data_dir)))
+      return {};
     const Status installed = install_preload(options.data_dir);
     if (!installed.ok()) log_.warning("cannot write the preloaded library").error(installed.error());
     if (options.exec.empty() || !is_wanted) return {};

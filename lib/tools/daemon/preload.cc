@@ -64,9 +64,11 @@ bool wants_preload(const std::string& data_dir) {
 
 Result<std::vector<std::string>> preload_variables(const std::string& data_dir) {
   std::vector<std::string> variables{"LD_PRELOAD=" + TRY(preload_list(data_dir))};
-  struct stat databases {};
-  if (lstat((data_dir + "/db").c_str(), &databases) == 0 && S_ISLNK(databases.st_mode))
-    variables.push_back(kDataDirVariable + ("=" + data_dir));
+  const auto is_link = [&](const std::string& name) {
+    struct stat file {};
+    return lstat((data_dir + "/" + name).c_str(), &file) == 0 && S_ISLNK(file.st_mode);
+  };
+  if (is_link("db") || is_link(kMountLinkName)) variables.push_back(kDataDirVariable + ("=" + data_dir));
   return variables;
 }
 

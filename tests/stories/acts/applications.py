@@ -1,18 +1,23 @@
 """What applications do to the database, and the commands that replace it."""
 
+import concurrent.futures
 import os
 import shutil
+import signal
 
 from machine import shell
 from model import Violation
 from support.node import CREATE, ROWS, WAL, insert
 
 from .processes import promote, stop
-from .table import act, alone, with_chosen_files, with_lease, with_peers, with_serve
+from .table import act, alone, with_chosen_files, with_forwarding, with_lease, with_peers, with_serve
 
 MAINTENANCE = {"vacuum": ["VACUUM"], "checkpoint": ["PRAGMA wal_checkpoint(TRUNCATE)"], "wal": [WAL],
                "rollback-journal": ["PRAGMA journal_mode=DELETE"],
                "bulk": ["CREATE TABLE IF NOT EXISTS bulk AS SELECT randomblob(200000)", "DROP TABLE bulk"]}
+
+ACCOUNTS = ["CREATE TABLE IF NOT EXISTS accounts(id INTEGER PRIMARY KEY, balance)",
+            "CREATE TABLE IF NOT EXISTS transfers(x)", "INSERT OR IGNORE INTO accounts VALUES(-1, 0), (1, 0)"]
 
 
 @act()
@@ -25,6 +30,26 @@ def write_on(site, node):
     """With lease.promote: on-write, the node gets the lease for it."""
     if site.lease == "bucket" and site.store.is_reached and site.primary() and node.says_ready():
         site.write(node)
+
+
+@act(with_forwarding, weight=12)
+def transfer(site):
+    """All nodes move money at once, while one of them is killed."""
+    site.settle()
+    site.until("accounts are opened", lambda: (primary := site.primary()) and primary.query(*ACCOUNTS) is not None)
+
+    def attempt(node, row):
+        return node.query(".timeout 3000", "BEGIN IMMEDIATE", insert(row), f"INSERT INTO transfers VALUES({row})",
+                          "UPDATE accounts SET balance = balance + id", "COMMIT") is not None and row
+
+    with concurrent.futures.ThreadPoolExecutor(len(site.nodes) * 2) as pool:
+        attempts = [pool.submit(attempt, node, site.model.new_row()) for node in site.nodes * 4]
+        attempts[len(site.nodes)].result()
+        site.nodes[site.model.new_row() % len(site.nodes)].halt(signal.SIGKILL)
+    if site.durability != "async" and site.lease != "static":
+        site.model.replicated.update(row for each in attempts if (row := each.result()))
+    site.settle()
+    site.check_accounts()
 
 
 @act(with_chosen_files, weight=4)

@@ -1,10 +1,13 @@
 #include "tools/cli/commands/cli_run.h"
 
+#include <fcntl.h>
 #include <unistd.h>
 
 #include <cstdlib>
 
+#include "env/descriptor.h"
 #include "json/json.h"
+#include "preload/node_link.h"
 #include "tools/daemon/cli_config.h"
 #include "tools/daemon/guard.h"
 #include "tools/daemon/preload.h"
@@ -20,26 +23,35 @@ void tell_step(CliCall& call, const std::string& step) {
   if (call.has("v")) call.err() << "litefs: " << step << std::endl;
 }
 
-// The primary writes without the lock, as in LiteFS. A replica says why it has none to give.
-Status ask_for_halt(const std::string& database, NodeClient& node, bool is_primary) {
-  if (access((database + "-pos").c_str(), F_OK) != 0) {
-    return Error(ErrorCode::kNotFound, "-with-halt-lock-on: " + database + " is no database on a mount of litefs");
+// The primary writes without the lock, as in LiteFS. The command inherits the descriptor that holds it.
+Status take_halt_lock(CliCall& call) {
+  const std::string database = call.value("with-halt-lock-on");
+  note_data_dir();
+  const bool is_mounted = access((database + "-pos").c_str(), F_OK) == 0;
+  const Descriptor file(is_mounted ? -1 : open(database.c_str(), O_RDWR | O_CLOEXEC));
+  if (!is_mounted && (!file.valid() || find_node(file.get(), "") != Served::kYes)) {
+    return Error(ErrorCode::kNotFound, "-with-halt-lock-on: " + database +
+                                           " is no database on a mount of litefs, or of a 'litefs serve' that forwards writes");
   }
-  if (is_primary) return {};
-  const Result<std::string> answer = node.fetch("POST", "/halt");
-  const Error refused(ErrorCode::kUnsupported, "no halt lock (-promote lets the command write here)");
-  return answer.ok() ? refused : answer.error().with_context(refused.message());
+  NodeClient node = TRY(call.node());
+  const Json status = TRY(parse_answer(TRY(node.status(NodeClient::no_databases())).text));
+  if (status["role"].text() == "primary") return {};
+  if (!status["lease"]["forwarding"].is_object())
+    return Error(ErrorCode::kUnsupported, "no halt lock without 'replica-writes: forward' (-promote lets the command write here)");
+  const bool is_taken = is_mounted ? open((database + "-lock").c_str(), O_RDWR) >= 0  // NOLINT(android-cloexec-open)
+                                   : ask_node(file.get(), "", {.kind = CommitRequest::Kind::kHalt}).is_accepted != 0;
+  if (!is_taken) return Error(ErrorCode::kUnavailable, "the halt lock was not granted; the node's log says why");
+  tell_step(call, "this node has the halt lock");
+  return {};
 }
 
 // False: the command is not to run on this node.
 Result<bool> prepare_node(CliCall& call) {
-  if (!call.has("if-candidate") && !call.has("promote") && !call.has("with-halt-lock-on")) return true;
+  if (!call.has("if-candidate") && !call.has("promote")) return true;
   NodeClient node = TRY(call.node());
   const std::string answer = TRY(node.fetch("GET", "/info"));
   const Json info = TRY(parse_answer(answer));
   if (call.has("if-candidate") && !info["candidate"].is_true()) return false;
-  if (call.has("with-halt-lock-on"))
-    TRY(ask_for_halt(call.value("with-halt-lock-on"), node, info["isPrimary"].is_true()));
   if (!call.has("promote")) return true;
   if (!info["isPrimary"].is_true()) {
     tell_step(call, "asking for this node to be the primary");
@@ -94,6 +106,7 @@ Result<int> run_command(CliCall& call) {
   }
   if (call.has("if-primary")) return run_while_primary(call);
   TRY(set_preload(call));
+  if (call.has("with-halt-lock-on")) TRY(take_halt_lock(call));
   std::vector<std::string> words = call.words();
   std::vector<char*> argv;
   for (std::string& word : words) argv.push_back(word.data());

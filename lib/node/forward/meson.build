@@ -1,0 +1,1 @@
+node_sources += files('forwarder.cc', 'forwarding.cc', 'turn_keeper.cc')

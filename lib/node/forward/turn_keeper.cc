@@ -1,0 +1,214 @@
+#include "node/forward/turn_keeper.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace litefs {
+namespace {
+
+using std::chrono::milliseconds;
+
+// If others wait, a turn is recalled after so long, and this node's own writers get as long.
+constexpr milliseconds kTimeSlice{20};
+// The node does not see all of its writers wait, and SQLite's busy handler sleeps for up to 100 ms. So turns that
+// follow each other make a long pause this often.
+constexpr milliseconds kLongPauseEvery{2000};
+constexpr milliseconds kLongPause{110};
+constexpr milliseconds kSilenceMax{3000};
+constexpr milliseconds kLocalWaitMax{500};
+// An application here may be creating the database just now.
+constexpr milliseconds kEmptyFilePatience{1000};
+constexpr size_t kAskersMax = 256;
+
+Error no_longer_primary() { return {ErrorCode::kReadOnly, "that node is not the primary now"}; }
+
+}  // namespace
+
+void TurnKeeper::tell(const Asker& asker, Step step, const std::string& text, const Position& position) const {
+  parts_.threads.loop.post([&server = parts_.server, node = asker.node,
+                            turn = wire::Turn{step, name_, asker.id, position, text, {}}] { server.tell(node, turn); });
+}
+
+void TurnKeeper::heard(NodeId replica, wire::Turn said) {
+  const Asker asker{replica, said.id, said.step == Step::kWantedNew, now()};
+  const auto is_it = [&](const Asker& one) { return one.node == replica && one.id == said.id; };
+  if (said.step == Step::kWanted || said.step == Step::kWantedNew) {
+    if (askers_.size() == kAskersMax) return tell(asker, Step::kEnded, "too many replicas wait for a turn");
+    return askers_.push_back(asker);
+  }
+  if (said.step == Step::kReturned) std::erase_if(askers_, is_it);
+  if (!turn_ || !is_it(turn_->holder)) {
+    if (said.step == Step::kProposed) tell(asker, Step::kRefused, "the turn has ended");
+    return;
+  }
+  if (said.step == Step::kReturned) return turn_.reset();
+  if (turn_->proposal.size() + said.bytes.size() > wire::kProposalBytesMax)
+    return end_turn("the proposal is too large");
+  turn_->proposal.insert(turn_->proposal.end(), said.bytes.begin(), said.bytes.end());
+  if (said.step == Step::kProposed) take_proposal();
+  if (turn_) turn_->heard = now();
+}
+
+void TurnKeeper::replica_left(NodeId replica) {
+  std::erase_if(askers_, [replica](const Asker& one) { return one.node == replica; });
+  if (turn_ && turn_->holder.node == replica) turn_.reset();
+}
+
+void TurnKeeper::wait_for_lock(Done done) {
+  if (!database_) return done({});
+  is_wanted_here_ = true;
+  local_writers_.push_back(std::move(done));
+}
+
+void TurnKeeper::take_proposal() {
+  const Asker holder = turn_->holder;
+  const Result<Bytes> record = database_->proposals().record_of(std::exchange(turn_->proposal, {}), epoch_);
+  Status outcome = record.ok() ? commit(record.value(), parts_.options.durability.of(name_)) : record.error();
+  const Position position = database_->position();
+  if (outcome.ok()) outcome = confirm();
+  if (outcome.ok()) {
+    ++parts_.env.metrics.forwarding.taken;
+    return tell(holder, Step::kCommitted, "", position);
+  }
+  const bool is_unknown = outcome.error().code() == ErrorCode::kOutcomeUnknown;
+  tell(holder, is_unknown ? Step::kUnknown : Step::kRefused, outcome.error().message());
+  end_turn(outcome.error().message());
+  give_lock_back();
+}
+
+Status TurnKeeper::commit(const Bytes& record, const Durability& durability) {
+  if (!parts_.gate.has_lease()) return no_longer_primary();
+  if (durability.waits() && !durability.falls_back && !parts_.followers.is_met({name_, TxId(), durability}))
+    return Error(ErrorCode::kUnavailable, "too few replicas are connected (durability " + durability.words() + ")");
+  const TxId before = database_->position().txid, txid{before.value + 1};
+  Status done = database_->records().apply({record}, before);
+  if (database_->info().received.txid != txid) return done.ok() ? Error(ErrorCode::kIo, "it was not logged") : done;
+  if (done.ok())
+    done =
+        await_status([&](Done waited) { parts_.gate.replicate_later(database_, txid, durability, std::move(waited)); });
+  if (done.ok()) done = database_->records().apply({}, txid);
+  if (done.ok()) return {};
+  parts_.gate.doubt(*database_);
+  return Error(ErrorCode::kOutcomeUnknown, done.error().message());
+}
+
+// The replica's proxy holds no response, so the commit itself waits.
+Status TurnKeeper::confirm() {
+  const DurabilityOptions& durability = parts_.options.durability;
+  if (!durability.at_response || !durability.wants_copies()) return {};
+  const Status confirmed = await_status([this](Done done) { context_.confirm(name_, std::move(done)); });
+  return confirmed.ok() ? Status() : Error(ErrorCode::kOutcomeUnknown, confirmed.error().message());
+}
+
+void TurnKeeper::end_turn(const std::string& why) {
+  if (turn_) tell(turn_->holder, Step::kEnded, why);
+  turn_.reset();
+}
+
+// During a handoff the open transaction may still end.
+void TurnKeeper::watch_turn() {
+  const auto age = now() - turn_->granted;
+  const Epoch epoch = parts_.databases.epoch();
+  if (!parts_.gate.has_lease() || (epoch != epoch_ && epoch != Epoch())) return end_turn(no_longer_primary().message());
+  const bool is_silent = now() - turn_->heard > kSilenceMax;
+  if (is_silent || age > milliseconds(parts_.options.replica_writes.turn_max_ms)) {
+    const char* const why = is_silent ? "the replica has been silent" : "it has lasted for replication.turn-timeout";
+    parts_.env.log.warning("a replica's turn to write is ended")
+        .kv("database", name_)
+        .kv("node", turn_->holder.node)
+        .kv("why", why);
+    return end_turn(why);
+  }
+  const bool is_awaited = is_wanted_here_ || !askers_.empty() || now() - busy_since_ >= kLongPauseEvery;
+  if (((is_awaited && age >= kTimeSlice) || epoch != epoch_) && !std::exchange(turn_->is_recalled, true))
+    tell(turn_->holder, Step::kRecalled);
+}
+
+std::optional<TaskPause> TurnKeeper::step() {
+  if (turn_) watch_turn();
+  const bool pauses = is_wanted_here_ || now() - busy_since_ >= kLongPauseEvery;
+  if (!turn_ && (askers_.empty() || pauses || parts_.databases.epoch() != epoch_)) give_lock_back();
+  if (!turn_ && !askers_.empty() && now() >= free_until_) grant_next();
+  if (!database_ || now() - taken_ >= kLocalWaitMax) answer_local_writers();
+  if (turn_) return kTimeSlice / 2;
+  if (askers_.empty()) return database_ ? std::optional(TaskPause(0)) : std::nullopt;
+  // A transaction here that has not ended for so long is a long one.
+  const TaskPause retry = now() - askers_.front().since > kEmptyFilePatience ? kTimeSlice / 2 : TaskPause(100);
+  return std::max(retry, std::chrono::ceil<TaskPause>(free_until_ - now()));
+}
+
+void TurnKeeper::grant_next() {
+  const Asker asker = askers_.front();
+  Status taken = database_ ? Status() : take_lock(asker);
+  if (taken.ok() && !database_->exists())
+    taken = asker.creates ? create() : Error(ErrorCode::kNotFound, "the primary has no such database");
+  if (!taken.ok() && taken.error().code() == ErrorCode::kBusy) return;
+  askers_.pop_front();
+  if (!taken.ok()) {
+    give_lock_back();
+    return tell(asker, Step::kEnded, taken.error().message());
+  }
+  turn_ = Turn{.holder = asker, .granted = now(), .heard = now()};
+  tell(asker, Step::kGranted, "", database_->position());
+}
+
+Status TurnKeeper::take_lock(const Asker& asker) {
+  epoch_ = parts_.databases.epoch();
+  if (epoch_ == Epoch() || !parts_.gate.has_lease()) return no_longer_primary();
+  std::shared_ptr<Database> database = parts_.store.find(name_);
+  if (!database || !database->exists()) {
+    if (!asker.creates) return Error(ErrorCode::kNotFound, "the primary has no such database");
+    const Result<FileInfo> file = parts_.env.files.info(parts_.options.data_dir + "/db/" + name_);
+    const bool is_patient =
+        now() - asker.since < kEmptyFilePatience * (file.ok() && file.value().size_bytes != 0 ? 10 : 1);
+    if (file.ok() && is_patient) return Error(ErrorCode::kBusy, "it is being created");
+    if (file.ok() && file.value().size_bytes != 0)
+      return Error(ErrorCode::kExists, "the primary has a file of this name that it does not replicate");
+    database = TRY(parts_.store.find_or_create(name_));
+  } else if (database->state() != DatabaseState::kReady) {
+    return Error(ErrorCode::kUnavailable,
+                 std::string("on the primary it is ") + database_state_name(database->state()));
+  }
+  const Status lent = parts_.databases.lend(database, epoch_);
+  if (!lent.ok() && parts_.databases.is_due()) context_.align_soon();
+  TRY(lent);
+  database_ = std::move(database);
+  taken_ = now();
+  if (taken_ - free_since_ >= kLongPause) busy_since_ = taken_;
+  return {};
+}
+
+Status TurnKeeper::create() {
+  const FileInfo directory = TRY(parts_.env.files.info(parts_.options.data_dir + "/db/."));
+  database_->take_permissions({directory.uid, directory.gid, directory.mode & 0666});
+  const Status created = commit(TRY(database_->proposals().creation(epoch_)), parts_.options.durability.of(name_));
+  if (!created.ok())
+    return Error(ErrorCode::kUnavailable, "the primary cannot create it: " + created.error().message());
+  parts_.env.log.info("database created for a replica").kv("database", name_);
+  return {};
+}
+
+void TurnKeeper::give_lock_back() {
+  if (!database_) return;
+  parts_.databases.take_back(std::exchange(database_, nullptr));
+  if (parts_.databases.is_due()) context_.align_soon();
+  free_until_ = free_since_ = now();
+  if (free_since_ - busy_since_ >= kLongPauseEvery || (is_wanted_here_ && local_writers_.empty())) {
+    free_until_ += kLongPause;
+  } else if (is_wanted_here_) {
+    free_until_ += kTimeSlice;
+  }
+  is_wanted_here_ = false;
+  answer_local_writers();
+}
+
+void TurnKeeper::answer_local_writers() {
+  for (const Done& done : std::exchange(local_writers_, {})) done({});
+}
+
+void TurnKeeper::stop() {
+  end_turn("the primary stops");
+  give_lock_back();
+}
+
+}  // namespace litefs

@@ -1,0 +1,81 @@
+// The primary's side of one database's turns (repl/wire_turn.h): who has the write lock, and for how long.
+//
+// For a turn the database is made a replica's, as for a commit in doubt. That takes SQLite's write lock between two
+// transactions, with every front end, and lets this node apply the replica's commits as records.
+// Thread rule: as a task of TaskThreads.
+#pragma once
+
+#include <deque>
+#include <optional>
+
+#include "node/failover/role_parts.h"
+#include "node/forward/task_threads.h"
+#include "repl/wire_turn.h"
+
+namespace litefs {
+
+class TurnKeeper {
+ public:
+  using Done = std::function<void(const Status&)>;
+  struct Context {
+    RoleParts parts;
+    // Waits for what `durability.at: response` asks.
+    std::function<void(const std::string& name, Done done)> confirm;
+    std::function<void()> align_soon;
+  };
+
+  TurnKeeper(const Context& context, std::string name) : context_(context), name_(std::move(name)) {}
+
+  void heard(NodeId replica, wire::Turn said);
+  void replica_left(NodeId replica);
+  // A writer of this node has found the lock taken. `done` is called when it may be free, or after half a second.
+  void wait_for_lock(Done done);
+  std::optional<TaskPause> step();
+  void stop();
+
+ private:
+  using Step = wire::Turn::Step;
+  using Time = Runtime::TimePoint;
+  struct Asker {
+    NodeId node;
+    uint64_t id = 0;
+    bool creates = false;
+    Time since{};
+  };
+  struct Turn {
+    Asker holder;
+    Time granted{};
+    Time heard{};
+    bool is_recalled = false;
+    Bytes proposal{};
+  };
+
+  Time now() const { return parts_.env.runtime.now(); }
+  void tell(const Asker& asker, Step step, const std::string& text = "", const Position& position = {}) const;
+  void take_proposal();
+  Status commit(const Bytes& record, const Durability& durability);
+  Status confirm();
+  void watch_turn();
+  void end_turn(const std::string& why);
+  void grant_next();
+  Status take_lock(const Asker& asker);
+  Status create();
+  void give_lock_back();
+  void answer_local_writers();
+
+  const Context& context_;
+  const RoleParts& parts_ = context_.parts;
+  const std::string name_;
+  std::deque<Asker> askers_;
+  std::optional<Turn> turn_;
+  std::shared_ptr<Database> database_;  // null: this node's own writers may have the lock
+  Epoch epoch_;
+  std::vector<Done> local_writers_;
+  bool is_wanted_here_ = false;  // by those, or by one that has given up waiting and will try again
+  Time taken_{};                 // when the lock was last taken from this node's writers
+  Time busy_since_{};            // since when they have had no long pause
+  Time free_since_{};
+  Time free_until_{};
+};
+
+}  // namespace litefs

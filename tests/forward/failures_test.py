@@ -1,0 +1,221 @@
+"""What can go wrong between a replica's writer, its node and the primary."""
+
+import os
+import random
+import signal
+
+from forwarding import BANK, PATIENT_QUORUM, Failure, ForwardCase
+from support.case import main
+from support.cluster import make_primary, primary_of
+from support.node import CREATE, ROWS, WAL, insert, until
+
+KILLS = int(os.environ.get("LITEFS_KILLS", "30"))
+BLOBS = "CREATE TABLE IF NOT EXISTS blobs(x)"
+
+
+def blobs(count):
+    return (f"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {count}) "
+            "INSERT INTO blobs SELECT randomblob(3000) FROM n")
+
+
+class Transactions(ForwardCase):
+    def test_one_that_spills_and_rolls_back_to_a_savepoint_is_proposed_once(self):
+        for way in "serve", "vfs":
+            nodes = self.nodes("serve", way)
+            self.writer(nodes[1]).sql("PRAGMA cache_size=5", "BEGIN", BLOBS, blobs(200), "SAVEPOINT s", blobs(300),
+                                      "UPDATE blobs SET x = randomblob(3000)", "ROLLBACK TO s", insert(2),
+                                      "UPDATE blobs SET x = randomblob(3000)", "COMMIT")
+            self.assert_sound(nodes, [1, 2])
+            self.assertEqual(self.counts(nodes[0])["taken"], 1)
+
+    def test_padding_passes(self):
+        for way in "serve", "vfs":
+            nodes = self.nodes("serve", way)
+            self.writer(nodes[1], query="psow=0").sql("PRAGMA synchronous=FULL", *map(insert, range(2, 9)))
+            self.assert_sound(nodes, list(range(1, 9)))
+
+    def test_vacuum_and_checkpoints_of_the_application_leave_the_copies_equal(self):
+        nodes = self.nodes("serve", "serve")
+        writer = self.writer(nodes[1])
+        for row, mode in enumerate(("PASSIVE", "RESTART", "TRUNCATE"), 2):
+            writer.sql("PRAGMA busy_timeout=600000", BLOBS, blobs(50), "DELETE FROM blobs", "VACUUM", insert(row),
+                       "PRAGMA busy_timeout=1", f"PRAGMA wal_checkpoint({mode})")
+        self.assert_sound(nodes, [1, 2, 3, 4])
+
+    def test_one_that_changes_nothing_makes_no_record(self):
+        nodes = self.nodes("serve", "serve")
+        before = nodes[0].position("app.db")
+        self.writer(nodes[1]).sql("PRAGMA user_version=0", "BEGIN IMMEDIATE", "COMMIT")
+        self.assertEqual(nodes[0].position("app.db"), before)
+        self.writer(nodes[1]).sql(insert(2))
+        self.assert_sound(nodes, [1, 2])
+
+    def test_the_wal_stays_bounded_under_a_writer_that_never_pauses(self):
+        nodes = self.nodes("serve", "serve")
+        self.writer(nodes[1]).sql("PRAGMA synchronous=OFF", BLOBS, blobs(250),
+                                  *["UPDATE blobs SET x = zeroblob(2990) || randomblob(10)"] * 150)
+        self.assertLess((nodes[1].mount / "app.db-wal").stat().st_size, 110 << 20)
+        self.assert_sound(nodes)
+
+    def test_threads_of_one_process_write(self):
+        nodes = self.nodes("serve", "serve")
+        writer = self.writer(nodes[1])
+        writer.sql(*BANK)
+        writer.call("start", "a", "b", "c")
+        until(lambda: writer.call("progress") > 100)
+        made, errors = writer.call("stop")
+        self.assertEqual((nodes[0].sql("app.db", "SELECT count(*) FROM transfers"), errors), ([(len(made),)], []))
+
+    def test_of_two_that_deadlock_on_attached_databases_one_is_busy(self):
+        nodes = self.nodes("serve", "serve", "serve")
+        self.writer(nodes[0], "other.db").sql(WAL, CREATE, insert(1))
+        writers = [self.writer(node) for node in nodes[1:]]
+        for node, writer, schema in zip(nodes[1:], writers, ("main", "other")):
+            node.until_rows([1], "other.db")
+            writer.sql(f"ATTACH '{node.mount}/other.db' AS other", "BEGIN", f"INSERT INTO {schema}.t VALUES(2)")
+        self.assert_fails(writers[0], "SQLITE_BUSY", "PRAGMA busy_timeout=100", "INSERT INTO other.t VALUES(3)")
+        writers[0].sql("ROLLBACK")
+        writers[1].sql("INSERT INTO main.t VALUES(3)", "COMMIT")
+        self.assert_sound(nodes, [1, 3])
+
+
+class Writers(ForwardCase):
+    def test_one_without_the_library_is_always_refused(self):
+        nodes = self.nodes("serve", "serve")
+        writer, stranger = self.writer(nodes[1]), self.writer(nodes[1], run=None)
+        writer.sql(*BANK)
+        writer.call("start", "a")
+        while writer.call("progress") < 200:
+            self.assert_fails(stranger, "SQLITE_BUSY", "PRAGMA busy_timeout=0", insert(-1))
+        self.assertEqual(writer.call("stop")[1], [])
+        self.assert_sound(nodes, [1])
+
+    def test_kills_leave_the_copies_equal(self):
+        nodes = self.nodes("serve", "serve")
+        self.writer(nodes[1]).sql(*BANK)
+        for number in range(KILLS):
+            writer = self.writer(nodes[1])
+            writer.call("start", f"w{number}")
+            least = random.randint(1, 20)
+            until(lambda: writer.call("progress") >= least)
+            writer.kill()
+        self.assert_sound(nodes)
+        self.assertEqual(nodes[1].sql("app.db", "SELECT sum(balance) FROM accounts"), [(1000,)])
+
+    def test_the_child_of_a_dead_one_keeps_nothing(self):
+        nodes = self.nodes("serve", "serve")
+        writer = self.writer(nodes[1])
+        writer.sql("BEGIN IMMEDIATE", insert(-1))
+        self.addCleanup(os.kill, writer.call("fork"), signal.SIGKILL)
+        writer.kill()
+        self.writer(nodes[1]).sql(insert(2))
+        self.assert_sound(nodes, [1, 2])
+
+    def test_a_stalled_one_is_refused_though_another_has_made_the_same_change(self):
+        nodes = self.nodes("serve", "serve", "serve", replication={"turn-timeout": "1s"})
+        stalled, other = self.writer(nodes[1]), self.writer(nodes[0])
+        stalled.sql("BEGIN IMMEDIATE", insert(2))
+        other.sql(insert(2))
+        self.assert_fails(stalled, "SQLITE_IOERR", "COMMIT")
+        self.assertEqual(self.counts(nodes[1])["refused"], 1)
+        self.assert_sound(nodes, [1, 2])
+
+    def test_one_that_may_only_read_gets_no_turn(self):
+        nodes = self.nodes("serve", "serve")
+        self.assert_fails(self.writer(nodes[1], query="mode=ro"), "SQLITE_READONLY", insert(2))
+        self.assertEqual(self.counts(nodes[1])["waits"], 0)
+
+    def test_one_whose_commit_gets_past_the_node_is_found_out(self):
+        nodes = self.nodes("serve", "vfs")
+        writer, stranger = self.writer(nodes[1]), self.connection(nodes[1], "PRAGMA busy_timeout=0")
+
+        def gets_in():
+            writer.sql("BEGIN IMMEDIATE", "COMMIT")
+            try:
+                return stranger.execute(insert(-1))
+            except stranger.OperationalError:
+                return None
+        until(gets_in)
+        nodes[1].until_rows([1])
+        self.assertEqual(self.lost_rows(nodes[1]), [[-1, 1]])
+
+
+class Nodes(ForwardCase):
+    def waiting_commit(self, way="serve", timeout="10m"):
+        """A commit on a replica that the primary has logged, and that waits for a frozen replica."""
+        nodes = self.nodes("serve", way, "serve", durability={"replicas": 2, "timeout": timeout})
+        writer = self.writer(nodes[1])
+        writer.sql("BEGIN IMMEDIATE", insert(2))
+        nodes[2].freeze()
+        before = nodes[1].output("log", "list", "app.db")
+        writer.send("sql", "COMMIT")
+        until(lambda: nodes[1].output("log", "list", "app.db") != before)
+        return nodes, writer
+
+    def test_nobody_sees_a_commit_that_waits(self):
+        nodes, writer = self.waiting_commit()
+        self.assertEqual([node.read("app.db", ROWS) for node in nodes], [[(1,)]] * 3)
+        nodes[2].process.send_signal(signal.SIGCONT)
+        writer.answer()
+        self.assert_sound(nodes, [1, 2])
+
+    def test_a_commit_whose_writer_has_died_is_applied(self):
+        nodes, writer = self.waiting_commit()
+        writer.kill()
+        nodes[2].process.send_signal(signal.SIGCONT)
+        self.assert_sound(nodes, [1, 2])
+
+    def test_recovery_finds_no_commit_after_node_and_writer_have_died(self):
+        for way in "serve", "vfs":
+            nodes, writer = self.waiting_commit(way)
+            writer.process.send_signal(signal.SIGSTOP)
+            nodes[1].kill()
+            writer.kill()
+            self.assertEqual(self.rows_in(nodes[1].data / "db/app.db"), [1])
+            nodes[2].process.send_signal(signal.SIGCONT)
+            nodes[1].start()
+            self.assert_sound(nodes, [1, 2])
+
+    def test_an_unknown_outcome_is_told_from_a_refusal(self):
+        nodes, writer = self.waiting_commit("vfs")
+        nodes[0].kill()
+        with self.assertRaisesRegex(Failure, "SQLITE_IOERR_FSYNC"):
+            writer.answer()
+        nodes[2].kill()
+        nodes[0].start()
+        nodes[1].until_rows([1, 2])
+        self.assert_fails(writer, "SQLITE_IOERR_WRITE", insert(3))
+        self.assertEqual([self.counts(nodes[1])[name] for name in ("unknown", "refused")], [1, 1])
+
+    def test_while_its_node_is_down_a_writer_reads_and_cannot_commit(self):
+        nodes = self.nodes("serve", "serve")
+        writer = self.writer(nodes[1])
+        writer.sql("BEGIN IMMEDIATE", insert(-1))
+        nodes[1].kill()
+        nodes[1].start(wait=False)  # during the loan
+        self.assert_fails(writer, "SQLITE_IOERR", "COMMIT")
+        until(nodes[1].is_ready)
+        nodes[1].kill()
+        self.assertEqual(writer.sql(ROWS), [[1]])
+        self.assert_fails(writer, "SQLITE_IOERR", insert(-1))
+        nodes[1].start()
+        writer.sql(insert(2))
+        self.assert_sound(nodes, [1, 2])
+
+    def test_a_handoff_waits_for_the_open_transaction(self):
+        nodes = self.nodes("serve", "serve", "serve", lease="raft", durability=PATIENT_QUORUM)
+        writers = [self.writer(node) for node in nodes]
+        for row, successor in enumerate(nodes[1:] + nodes[:1], 2):
+            for writer in writers:
+                writer.sql(insert(row))
+            make_primary(successor)
+        self.assert_sound(nodes, [1, 2, 3, 4])
+        replica = next(node for node in nodes if node is not primary_of(nodes))
+        writer = writers[nodes.index(replica)]
+        writer.sql("BEGIN IMMEDIATE", insert(5))
+        self.assertIn("a replica has its turn", replica.litefs("promote").stderr)
+        writer.sql("COMMIT")
+        self.assert_sound(nodes, [1, 2, 3, 4, 5])
+
+
+main()

@@ -1,0 +1,99 @@
+"""An application that a test drives: writer.py DATABASE [EXTENSION].
+
+Each line of its input is a JSON list: a function below, and its arguments. It answers with a line of JSON, which has
+"value" or SQLite's "error".
+"""
+
+import json
+import os
+import random
+import sqlite3
+import sys
+import threading
+import time
+
+if len(sys.argv) > 2:
+    loader = sqlite3.connect(":memory:")
+    loader.enable_load_extension(True)
+    loader.load_extension(sys.argv[2])
+connections = []
+stops = threading.Event()
+workers, made, errors = [], [], []
+
+
+def connect(timeout=600):
+    return sqlite3.connect(sys.argv[1], timeout=timeout, isolation_level=None, uri=True, check_same_thread=False)
+
+
+def sql(*statements):
+    """On a connection that stays. Answers the rows of the last."""
+    if not connections:
+        connections.append(connect())
+    return [connections[0].execute(statement).fetchall() for statement in statements][-1]
+
+
+def close():
+    connections.pop().close()
+
+
+def fork():
+    """The child keeps all descriptors. Answers its pid."""
+    if (child := os.fork()) == 0:
+        os.closerange(0, 3)
+        time.sleep(3600)
+    return child
+
+
+def transfer(connection, key):
+    """Moves money between two accounts by what it has read, and notes the key."""
+    source, target = random.sample(range(10), 2)
+    connection.execute("BEGIN IMMEDIATE")
+    for account, amount in (source, -7), (target, 7):
+        balance, = connection.execute("SELECT balance FROM accounts WHERE id = ?", (account,)).fetchone()
+        connection.execute("UPDATE accounts SET balance = ? WHERE id = ?", (balance + amount, account))
+    connection.execute("INSERT INTO transfers VALUES(?)", (key,))
+    connection.execute("COMMIT")
+
+
+def work(name):
+    connection = connect()
+    connection.execute("PRAGMA synchronous=NORMAL")
+    for number in range(1 << 60):
+        if stops.is_set():
+            return connection.close()
+        key = f"{name}-{number}"
+        try:
+            transfer(connection, key) if number % 2 else connection.execute("INSERT INTO transfers VALUES(?)", (key,))
+            made.append(key)
+            assert connection.execute("SELECT count(*) FROM transfers WHERE key = ?", (key,)).fetchone() == (1,)
+        except (sqlite3.Error, AssertionError) as error:
+            errors.append(repr(error))
+            connection.close()
+            time.sleep(0.05)
+            connection = connect()
+
+
+def start(*names):
+    """A thread for each name makes transfers and single inserts by turns."""
+    workers.extend(threading.Thread(target=work, args=(name,), daemon=True) for name in names)
+    for worker in workers:
+        worker.start()
+
+
+def progress():
+    return len(made)
+
+
+def stop():
+    stops.set()
+    for worker in workers:
+        worker.join()
+    return made, errors
+
+
+for line in sys.stdin:
+    function, *arguments = json.loads(line)
+    try:
+        print(json.dumps({"value": globals()[function](*arguments)}), flush=True)
+    except sqlite3.Error as error:
+        print(json.dumps({"error": error.sqlite_errorname}), flush=True)
