@@ -112,7 +112,7 @@ void DatabaseHooks::closed(const FileName& file) {
     database->journal().set_writes_unseen(false);
     return database->lifecycle().set_file_open(false);
   }
-  if (file.kind == FileKind::kWal) database->replica().wal_closed();
+  if (file.kind == FileKind::kWal) database->replica().wal_users().all_closed();
   if (!node_.captures(*database)) return;
   if (file.kind == FileKind::kWal) return database->wal().wal_closed();
   if (file.kind == FileKind::kJournal) {
@@ -132,8 +132,8 @@ bool DatabaseHooks::may_pass_through(const FileName& journal) {
 bool DatabaseHooks::guards_wal(const FileName& wal) {
   const std::shared_ptr<Database> database = node_.store().find(wal.database);
   if (!database) return false;
-  if (!access_.wants_guard(wal, *database) && database->replica().open_unguarded_wal()) return false;
-  database->replica().open_guarded_wal();
+  if (!access_.wants_guard(wal, *database) && database->replica().wal_users().open_unguarded()) return false;
+  database->replica().wal_users().open_guarded();
   return true;
 }
 

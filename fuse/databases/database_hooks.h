@@ -41,6 +41,7 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   void before_open(const Opening& opening, std::function<void(Status)> done) override {
     admission_.before_open(opening, std::move(done));
   }
+  bool awaits_creation(const FileName& file) override { return admission_.awaits_creation(file); }
   void not_opened(const Opening& opening) override;
   void opened(const FileName& file, const HowOpened& how) override;
   Status before_close(const FileName& file, uint32_t pid) override;

@@ -1,6 +1,15 @@
 #include "fuse/databases/open_admission.h"
 
+#include <utility>
+
 namespace litefs {
+namespace {
+
+constexpr int64_t kCreationMaxMs = 20'000;
+// For so long a creation that has failed is refused, so that each who has waited for it hears of that.
+constexpr int64_t kCreationRefusedMs = 500;
+
+}  // namespace
 
 void OpenAdmission::take_opens() {
   std::vector<std::function<void()>> opens;
@@ -28,6 +37,29 @@ void OpenAdmission::before_open(const Opening& opening, std::function<void(Statu
   } else {
     open_on_replica(opening, std::move(done));
   }
+}
+
+bool OpenAdmission::awaits_creation(const FileName& file) {
+  if (file.kind != FileKind::kDatabase || !node_.forwarding().forwards()) return false;
+  const std::shared_ptr<Database> database = node_.store().find(file.database);
+  const bool exists = database && database->exists();
+  if (exists && database->readable()) return false;
+  const auto now_ms = [&clock = node_.environment().clock] { return clock.monotonic_ns() / 1'000'000; };
+  std::shared_ptr<Creation> creation;
+  {
+    MutexLock lock(mutex_);
+    std::erase_if(creations_, [&](const auto& one) { return now_ms() > one.second->until_ms + kCreationRefusedMs; });
+    std::shared_ptr<Creation>& known = creations_[file.database];
+    if (!known) {
+      known = std::make_shared<Creation>();
+      known->until_ms = now_ms() + kCreationMaxMs;
+    }
+    creation = known;
+    if (exists || std::exchange(creation->is_asked, true)) return now_ms() < creation->until_ms;
+  }
+  const auto done = [creation, now_ms](const Status& made) { creation->until_ms = made.ok() ? 0 : now_ms(); };
+  node_.forwarding().begin(file.database, {.kind = Borrower::Kind::kCreation, .done = done});
+  return true;
 }
 
 void OpenAdmission::open_on_primary(const Opening& opening, std::function<void(Status)> done) {
@@ -115,7 +147,7 @@ void OpenAdmission::open_on_replica(const Opening& opening, std::function<void(S
   // The node lends its write lock before the connection's first statement.
   const bool borrows =
       kind == FileKind::kWal && opening.write && !opening.create && access_.wants_guard(opening.file, *database);
-  if (borrows) database->replica().open_guarded_wal();
+  if (borrows) database->replica().wal_users().open_guarded();
   if (database->readable() && database->lifecycle().is_awake() && !borrows) return done({});
   if (database->readable() && !opening.create) return wake_on_replica(database, {std::move(done)});
   if (opening.create) {

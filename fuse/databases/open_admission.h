@@ -36,6 +36,8 @@ class OpenAdmission {
   void take_opens();
   // As MountHooks::before_open().
   void before_open(const Opening& opening, std::function<void(Status)> done);
+  // As MountHooks::awaits_creation(). With replica-writes: forward it has the primary create the database.
+  bool awaits_creation(const FileName& file);
   // Decides on an open of a database that this node captures; also on one that has waited for the end of a copy.
   void open_on_primary(const Opening& opening, std::function<void(Status)> done);
   // Answers the opens that wait for this database, if its state now decides them.
@@ -43,6 +45,10 @@ class OpenAdmission {
 
  private:
   using Opens = std::vector<std::function<void(Status)>>;
+  struct Creation {
+    std::atomic<int64_t> until_ms{0};
+    bool is_asked = false;  // under the mutex
+  };
 
   Status may_open_on_primary(const Opening& opening);
   void open_wal_on_primary(const Opening& opening, const std::function<void(Status)>& done);
@@ -59,6 +65,7 @@ class OpenAdmission {
   bool takes_opens_ GUARDED_BY(mutex_) = false;
   std::vector<std::function<void()>> early_opens_ GUARDED_BY(mutex_);
   std::map<std::string, Opens> waiting_ GUARDED_BY(mutex_);  // by database
+  std::map<std::string, std::shared_ptr<Creation>> creations_ GUARDED_BY(mutex_);
 };
 
 }  // namespace litefs

@@ -120,7 +120,10 @@ class VirtualFileHooks {
   // Whether a virtual file is "NAME-lock": empty, and opened for writing, as a write lock needs that. Must be quick.
   virtual bool is_lock_file(const std::string&) { return false; }
   // `done` gets the handle for lock_file_closed(); 0: none is needed. `may_write`: the caller may write the database.
-  virtual void lock_file_opened(const std::string&, bool /*may_write*/, const std::function<void(Result<uint64_t>)>& done) { done(0); }
+  virtual void lock_file_opened(const std::string&, bool /*may_write*/,
+                                const std::function<void(Result<uint64_t>)>& done) {
+    done(0);
+  }
   virtual void lock_file_closed(uint64_t /*handle*/) {}
   // Those that exist now in the root, for its listing. Other directories do not list theirs: `rm -r` would try to
   // remove them.
@@ -156,6 +159,9 @@ class MountHooks {
     uint32_t pid = 0;         // the application's thread, as the mounting process numbers it
   };
   virtual void before_open(const Opening& opening, std::function<void(Status)> done) = 0;
+  // SQLite wants to create a database. True: its file is about to be made behind the mount, so it is to try again. Must
+  // be quick.
+  virtual bool awaits_creation(const FileName&) { return false; }
   // An open or a creation that was admitted has not come about: it failed, or the application had given up.
   virtual void not_opened(const Opening&) {}
   // The file has been opened, by whomever; called before the kernel gets its answer.

@@ -3,6 +3,7 @@
 #include <cerrno>
 #include <utility>
 
+#include "env/write_watch.h"
 #include "fuse/kernel/open_flags.h"
 #include "fuse/kernel/open_replies.h"
 
@@ -12,6 +13,7 @@ namespace {
 
 // How much the kernel may write at once.
 constexpr uint32_t kWriteBytesMax = 1u << 20;
+constexpr int64_t kCreateAgainAfterUs = 5000;
 
 void set_capabilities(void*, fuse_conn_info* connection) {
   // AUTO_INVAL_DATA drops cached pages by mtime, under which SQLite's readers see wrong pages.
@@ -280,9 +282,15 @@ void Operations::create(fuse_req* request, uint64_t parent, const std::string& e
   std::string name;
   bool local = false;
   int error = tree_.path_of(parent, entry, &name);
+  if (!error && opens_as_sqlite(flags) && !parts_.is_own(request) && !(parts_.local && MountTree::is_dotted(name)) &&
+      parts_.hooks.awaits_creation(FileName::parse(name))) {
+    // To make the file needs the directory, which is locked until this is answered. SQLite repeats an interrupted open.
+    sleep_us(kCreateAgainAfterUs);
+    error = EINTR;
+  }
   NameClass name_class = error ? NameClass::kPlain : tree_.classify(name);
   if (error) {
-    // The directory has gone.
+    // The directory has gone, or the caller comes again.
   } else if (name_class == NameClass::kVirtual) {
     parts_.log.warning("no file of this name can be made, as litefs shows one of its own there").kv("file", name);
     error = EACCES;

@@ -94,6 +94,8 @@ Result<RecordHeader> decode_header(ByteReader& in) {
   if (header.group != 0) TRY(decode_members(in, header));
   const auto extension = TRY(in.string(RecordHeader::kExtensionBytesMax));
   if (!extension.empty()) header.flags |= (uint32_t{static_cast<uint8_t>(extension[0])} << kHintShift) & kHintRewrite;
+  if (extension.size() > sizeof header.turn && (extension[0] & kExtensionHasTurn) != 0)
+    header.turn = load_le64(as_bytes(extension).data() + 1);
   TRY(check_header(header));
   return header;
 }
@@ -155,9 +157,11 @@ void RecordEncoder::write_header(const RecordHeader& header) {
     out.varint(members.size());
     for (DatabaseId member : members) out.le64(member.value);
   }
-  const bool has_hints = (header.flags & kHintRewrite) != 0;
-  out.varint(has_hints ? 1 : 0);  // extension area
-  if (has_hints) out.u8(static_cast<uint8_t>(kHintRewrite >> kHintShift));
+  const auto hints =
+      static_cast<uint8_t>((header.flags & kHintRewrite) >> kHintShift | (header.turn != 0 ? kExtensionHasTurn : 0));
+  out.varint(hints == 0 ? 0 : 1 + (header.turn != 0 ? sizeof header.turn : 0));  // extension area
+  if (hints != 0) out.u8(hints);
+  if (header.turn != 0) out.le64(header.turn);
 }
 
 void RecordEncoder::add_page(Pgno pgno, ByteView page, Checksum hash, ByteView previous) {
@@ -216,6 +220,12 @@ Status MemoryRecordSource::read(uint64_t offset_bytes, MutableByteView out) {
   }
   if (!out.empty()) std::memcpy(out.data(), record_.data() + offset_bytes, out.size());
   return {};
+}
+
+Result<RecordHeader> read_record_header(RecordSource& record) {
+  Bytes head(static_cast<size_t>(std::min<uint64_t>(record.size_bytes(), kHeaderBytesMax)));
+  TRY(record.read(0, head));
+  return decode_record_header(head);
 }
 
 Result<RecordHeader> decode_record_header(ByteView first_bytes) {

@@ -18,7 +18,8 @@
 //   members        only when the group is not 0: varint count (1 to 128), then 8 bytes each,
 //                  ascending: the database ids of the group's members, this one's among them
 //   extension      varint length (at most 4096), then as many bytes: a reader skips them when it
-//                  does not know them
+//                  does not know them. The first has hints (record_hints.h); with its bit 1,
+//                  8 bytes follow: the id of the turn in which a replica made the transaction
 //   pages, in strictly ascending order, each:
 //     page number  varint    difference to the page before (to 0 for the first), so at least 1
 //     encoding     1 byte    page_codec.h
@@ -70,6 +71,7 @@ struct RecordHeader {
   NodeId origin;
   uint64_t group = 0;                     // 0: not part of a group
   std::vector<DatabaseId> group_members;  // ascending, with this database; empty when group is 0
+  uint64_t turn = 0;                      // of a forwarded write (repl/wire_turn.h); 0: it is none
 };
 
 struct EncodedPage {
@@ -148,6 +150,7 @@ class MemoryRecordSource final : public RecordSource {
 // Decodes and checks the header at the start of a record; more bytes may follow. Errors as
 // RecordReader's.
 Result<RecordHeader> decode_record_header(ByteView first_bytes);
+Result<RecordHeader> read_record_header(RecordSource& record);
 
 // Reads the whole record and compares its hash: kCorrupt when it differs. `scratch` becomes as
 // large as the record, RecordReader::kWindowBytes at most, and holds the last bytes that were read.

@@ -9,5 +9,7 @@ namespace litefs {
 inline constexpr uint32_t kHintShift = 24;
 // The record is the result of a comparison, and changes most of the database's pages.
 inline constexpr uint32_t kHintRewrite = 1U << kHintShift;
+// Only in that byte: RecordHeader::turn follows it.
+inline constexpr uint8_t kExtensionHasTurn = 2;
 
 }  // namespace litefs

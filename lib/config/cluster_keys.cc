@@ -146,11 +146,13 @@ Status ClusterKeys::set_replica_writes(const std::string& key, const YamlNode& v
   ReplicaWrites& writes = options_.replica_writes;
   if (key == "replication.writers") {
     writes.writers.globs = TRY(list(key, value));
-    return writes.writers.takes_all() ? wrong(key, "is empty; 'replica-writes: refuse' lets no replica write") : Status();
+    return writes.writers.takes_all() ? wrong(key, "is empty; 'replica-writes: refuse' lets no replica write")
+                                      : Status();
   }
   if (key == "replication.turn-timeout") {
     writes.turn_max_ms = TRY(reader_.parsed(key, value, parse_duration_ms));
-    return writes.turn_max_ms >= 1000 && writes.turn_max_ms <= kTurnMaxMs ? Status() : wrong(key, "is not between 1s and 24h");
+    return writes.turn_max_ms >= 1000 && writes.turn_max_ms <= kTurnMaxMs ? Status()
+                                                                          : wrong(key, "is not between 1s and 24h");
   }
   const std::string word = TRY(reader_.text(key, value));
   writes.forwards = word == "forward";

@@ -69,9 +69,9 @@ class FileCall {
   Result<Bytes> run_on_replica(const Message& message) {
     if (kIsAnyOf<Message, ipc::OpenDatabase, ipc::BeforeCheckpoint, ipc::BeginWrite>) return run(message);
     if constexpr (kIsAnyOf<Message, ipc::BeforeCommit>)
-      return done(gate_.forward({.file = name_, .frame_offset = message.frame_offset}, [this] { return check_wal_writer(); }));
-    if (kIsAnyOf<Message, ipc::WriteJournal, ipc::TruncateJournal, ipc::Unlink>)
-      return gate_.read_only();
+      return done(
+          gate_.forward({.file = name_, .frame_offset = message.frame_offset}, [this] { return check_wal_writer(); }));
+    if (kIsAnyOf<Message, ipc::WriteJournal, ipc::TruncateJournal, ipc::Unlink>) return gate_.read_only();
     return Bytes();
   }
 

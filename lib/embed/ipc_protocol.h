@@ -174,12 +174,12 @@ struct BeforeCommit {
 
 }  // namespace ipc
 
-using IpcMessage =
-    std::variant<ipc::GetState, ipc::GetStatus, ipc::GetPosition, ipc::GetPositions, ipc::WaitPosition,
-                 ipc::FollowPositions, ipc::DeleteDatabase, ipc::OpenDatabase, ipc::WalOpened, ipc::IndexMapped,
-                 ipc::IndexUnmapped, ipc::BeforeIndexUnlink, ipc::WriteJournal, ipc::TruncateJournal,
-                 ipc::BeforeCheckpoint, ipc::ResizeDatabase, ipc::SyncDatabase, ipc::ResizeWal, ipc::SyncWal,
-                 ipc::Unlink, ipc::WalUnlinked, ipc::BeforePlayback, ipc::BeforeCommit, ipc::SyncBackup, ipc::BeginWrite>;
+using IpcMessage = std::variant<ipc::GetState, ipc::GetStatus, ipc::GetPosition, ipc::GetPositions, ipc::WaitPosition,
+                                ipc::FollowPositions, ipc::DeleteDatabase, ipc::OpenDatabase, ipc::WalOpened,
+                                ipc::IndexMapped, ipc::IndexUnmapped, ipc::BeforeIndexUnlink, ipc::WriteJournal,
+                                ipc::TruncateJournal, ipc::BeforeCheckpoint, ipc::ResizeDatabase, ipc::SyncDatabase,
+                                ipc::ResizeWal, ipc::SyncWal, ipc::Unlink, ipc::WalUnlinked, ipc::BeforePlayback,
+                                ipc::BeforeCommit, ipc::SyncBackup, ipc::BeginWrite>;
 
 struct IpcRequest {
   IpcMessage message;

@@ -63,7 +63,8 @@ Status LocalGate::begin_forwarded_for(int process) {
 
 Status LocalGate::forward(const CommitCall& call, std::function<Status()> check_writer) {
   if (!node_.node().forwarding().forwards() || call.file.kind != FileKind::kWal) return read_only();
-  return node_.node().forwarding().commit(name_, {.frame_offset = call.frame_offset, .check_writer = std::move(check_writer)});
+  return node_.node().forwarding().commit(name_,
+                                          {.frame_offset = call.frame_offset, .check_writer = std::move(check_writer)});
 }
 
 // ---- opening ----

@@ -216,7 +216,9 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   primary.url = "http://" + options_.primary.text();
   primary.candidate = was_primary_;
   if (!options_.lease.elects()) primary.primary_url = primary.url;
-  primary.turn = [this](const NodeIdentity& replica, wire::Turn said) { forwarding_->heard_from_replica(replica, std::move(said)); };
+  primary.turn = [this](const NodeIdentity& replica, wire::Turn said) {
+    forwarding_->heard_from_replica(replica, std::move(said));
+  };
   primary.replica_left = [this](NodeId replica) { forwarding_->replica_left(replica); };
   const NodeThreads threads{*loop_, workers_};
   primary_role_ = std::make_unique<PrimaryRole>(store_, *node_file_, followers_, threads, env_.log, primary);

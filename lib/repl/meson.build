@@ -14,7 +14,6 @@ repl_sources = files(
   'wire.cc',
   'wire_cluster.cc',
   'wire_stream.cc',
-  'wire_turn.cc',
   'wire_version.cc',
 )
 repl_lib = static_library('litefs-repl', repl_sources,

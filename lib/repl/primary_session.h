@@ -70,7 +70,9 @@ class PrimarySession final : private PrimaryHandshake::Listener {
   void permissions_changed(const std::string& name);
   void want_sync(const std::string& name, TxId through);
   template <class Frame>
-  void tell(const Frame& frame) { link_.send(frame); }
+  void tell(const Frame& frame) {
+    link_.send(frame);
+  }
   // Answers a HELLO that has waited for this node to catch up.
   void admit_waiting();
   // The replica hears of the others with the next heartbeat.

@@ -21,6 +21,9 @@
 //  10 refused     p   It has not happened, and never will.
 //  11 unknown     p   It may still take effect.
 //  12 forbidden   p   As step 8, and it is no use to ask again.
+//  13 asked       r   The connection has ended before the answer to its proposal at `pos`. This may be another primary,
+//                     which looks for the turn's id in the next record. The answer is step 9, 10 or 11, or 8 for
+//                     "later".
 //
 // Thread rule: plain values, any thread.
 #pragma once
@@ -49,6 +52,7 @@ struct Turn {
     kRefused,
     kUnknown,
     kForbidden,
+    kAsked,
   };
   Step step = Step::kWanted;
   std::string database{};
@@ -57,6 +61,7 @@ struct Turn {
   std::string text{};
   Bytes bytes{};
 
+  bool waits_for_lock() const { return step == Step::kWanted || step == Step::kWantedNew || step == Step::kAsked; }
   void append_to(Bytes& out) const;
   static Result<Turn> parse(ByteView payload);
 };

@@ -176,8 +176,6 @@ Status WalWriter::begin_loan(Lending how) {
   return {};
 }
 
-bool WalWriter::is_on_loan() const { return state_->no_checkpoint.has_value(); }
-
 Result<bool> WalWriter::follow_loan() {
   State& s = *state_;
   const std::optional<WalIndexHeader> header = s.index->header();
@@ -208,6 +206,8 @@ void WalWriter::end_loan() {
   s.read.reset();
   // A writer that has not committed leaves the frames that it has spilled in the index, and its own salts in the WAL.
   if (s.index->refresh().ok()) s.index->clean_above(s.published.max_frame);
+  // One that died as it published leaves a torn header, which no reader can mend without the lock.
+  if (!s.index->header()) s.index->write_header(s.published);
   if (s.published.max_frame == 0) s.generation = State::Generation::kUnknown;
   lend();
 }

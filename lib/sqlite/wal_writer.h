@@ -122,7 +122,6 @@ class WalWriter {
     kReleased,  // it is given back
   };
   Status begin_loan(Lending how);
-  bool is_on_loan() const;
   // Takes over what an application has published since the last call, and answers whether there was something.
   Result<bool> follow_loan();
   // Takes WAL_WRITE back; kBusy while an application has it. follow_loan() and end_loan() are to follow.

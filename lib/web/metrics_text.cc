@@ -214,12 +214,18 @@ void expose_times(Exposition& out, const NodeMetrics& times) {
   out.histogram("litefs_commit_to_visible_seconds", "From the capture on the primary until readers see it here.")
       .add(times.commit_to_visible);
   const NodeMetrics::Forwarding& forwarding = times.forwarding;
-  out.histogram("litefs_forward_wait_seconds", "From a replica's writer's request until it has the lock.").add(forwarding.waits);
-  out.histogram("litefs_forward_commit_seconds", "From forwarding a commit until it is confirmed.").add(forwarding.commits);
-  out.counter("litefs_forward_conflicts_total", "Times that a replica's writer had to begin anew.").add(forwarding.conflicts.load());
-  out.counter("litefs_forward_refused_total", "Commits on this replica that were refused.").add(forwarding.refused.load());
-  out.counter("litefs_forward_unknown_total", "Forwarded commits with an unknown outcome.").add(forwarding.unknown.load());
-  out.counter("litefs_forward_taken_total", "Commits that this primary took from replicas.").add(forwarding.taken.load());
+  out.histogram("litefs_forward_wait_seconds", "From a replica's writer's request until it has the lock.")
+      .add(forwarding.waits);
+  out.histogram("litefs_forward_commit_seconds", "From forwarding a commit until it is confirmed.")
+      .add(forwarding.commits);
+  out.counter("litefs_forward_conflicts_total", "Times that a replica's writer had to begin anew.")
+      .add(forwarding.conflicts.load());
+  out.counter("litefs_forward_refused_total", "Commits on this replica that were refused.")
+      .add(forwarding.refused.load());
+  out.counter("litefs_forward_unknown_total", "Forwarded commits with an unknown outcome.")
+      .add(forwarding.unknown.load());
+  out.counter("litefs_forward_taken_total", "Commits that this primary took from replicas.")
+      .add(forwarding.taken.load());
   out.histogram("litefs_fsync_seconds", "The node's own syncs of files and directories.").add(times.fsync);
   out.histogram("litefs_fuse_request_seconds", "Handling a request of the kernel.");
   for (const NodeMetrics::RequestKind& kind : times.fuse) {

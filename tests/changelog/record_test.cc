@@ -5,6 +5,7 @@
 #include <functional>
 
 #include "changelog/fixture.h"
+#include "changelog/record_hints.h"
 #include "test.h"
 
 using namespace litefs;
@@ -312,6 +313,22 @@ TEST_CASE("group members are few, ascending, and hold the record's database") {
 TEST_CASE("an extension area is skipped, up to its bound") {
   CHECK(read_unverified(HandMade{.extension = Bytes(4096, 0xff)}.bytes()).ok());
   CHECK(code_of({.extension = Bytes(4097, 0xff)}) == ErrorCode::kCorrupt);
+}
+
+TEST_CASE("the id of a turn stands in the extension area, beside the hints") {
+  PageCodec codec;
+  for (const uint32_t flags : {0u, kHintRewrite}) {
+    RecordHeader header = some_header();
+    header.flags = flags;
+    header.turn = 0x0102030405060708;
+    RecordEncoder encoder(codec, header);
+    encoder.finish(header.before);
+    const Result<Decoded> decoded = decode(encoder.take());
+    REQUIRE(decoded.ok());
+    CHECK(decoded.value().header.turn == header.turn);
+    CHECK(decoded.value().header.flags == flags);
+  }
+  CHECK(decode_record_header(HandMade{.extension = Bytes(8, 0xff)}.bytes()).value().turn == 0);
 }
 
 TEST_CASE("pages with impossible numbers or lengths are refused though the hash is right") {

@@ -261,6 +261,17 @@ class ServedUpgrade(BackedUpCase):
         self.assertEqual(primary.sql("app.db", "INSERT INTO t VALUES(NULL)", "SELECT count(*) FROM t"), [(5,)])
         self.check_backup(primary, ["app.db"])
 
+    def test_a_replica_that_forwards_writes_tells_an_old_primary_to_upgrade(self):
+        primary, replica = nodes = [node.use("serve") for node in self.cluster(2, start=False)]
+        primary.program = OLD
+        replica.configure(**{"replica-writes": "forward"})
+        start_all(nodes)
+        primary.sql("app.db", "PRAGMA journal_mode=WAL", TABLE)
+        replica.reach(primary, "app.db")
+        write = replica.litefs("run", "--", "sqlite3", replica.mount / "app.db", "INSERT INTO t VALUES(NULL)")
+        self.assertIn("database is locked", write.stderr)
+        replica.until_logged("takes no forwarded writes: upgrade it")
+
 
 class LeftBehind(ReleaseCase):
     def test_an_old_replica_of_a_primary_with_tls_logs_why_it_is_refused(self):

@@ -3,19 +3,31 @@
 import os
 import random
 import signal
+import socket
+import struct
+import subprocess
 
 from forwarding import BANK, PATIENT_QUORUM, Failure, ForwardCase
 from support.case import main
-from support.cluster import make_primary, primary_of
+from support.cluster import make_primary, primary_of, start_all
 from support.node import CREATE, ROWS, WAL, insert, until
 
 KILLS = int(os.environ.get("LITEFS_KILLS", "30"))
+# As lib/preload/protocol.h has them.
+BEGIN_REQUEST, BORROW_ANSWER = struct.pack("IIQ24x", 1, 4, 0), struct.pack("Q", 2)
+SECOND_HEADERS_CHANGE_COUNTER = 56  # in a wal-index
 BLOBS = "CREATE TABLE IF NOT EXISTS blobs(x)"
 
 
 def blobs(count):
     return (f"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {count}) "
             "INSERT INTO blobs SELECT randomblob(3000) FROM n")
+
+
+def unread_bytes(node):
+    """The most that one of its peers has sent it, and that it has not read."""
+    listing = subprocess.check_output(["ss", "-Htn", "state", "established", f"sport = :{node.port}"], text=True)
+    return max((int(line.split()[0]) for line in listing.splitlines()), default=0)
 
 
 class Transactions(ForwardCase):
@@ -121,9 +133,41 @@ class Writers(ForwardCase):
         self.assert_sound(nodes, [1, 2])
 
     def test_one_that_may_only_read_gets_no_turn(self):
-        nodes = self.nodes("serve", "serve")
-        self.assert_fails(self.writer(nodes[1], query="mode=ro"), "SQLITE_READONLY", insert(2))
-        self.assertEqual(self.counts(nodes[1])["waits"], 0)
+        _, replica = self.nodes("serve", "serve")
+
+        def answer_to_begin(mode):
+            with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as link:
+                link.connect(str(replica.mount / ".commit.sock"))
+                with open(replica.mount / "app.db-shm", mode) as index:
+                    socket.send_fds(link, [BEGIN_REQUEST + b"app.db"], [index.fileno()])
+                return link.recv(8)
+        self.assert_fails(self.writer(replica, query="mode=ro"), "SQLITE_READONLY", insert(2))
+        self.assertEqual(answer_to_begin("rb"), b"")
+        self.assertEqual(self.counts(replica)["waits"], 0)
+        until(lambda: answer_to_begin("r+b") == BORROW_ANSWER)
+
+    def test_a_commit_whose_sync_fails_is_applied(self):
+        for way in "serve", "vfs":
+            nodes = self.nodes("serve", way)
+            writer = self.writer(nodes[1])
+            writer.sql("PRAGMA synchronous=FULL", insert(2))
+            writer.call("fail_syncs")
+            self.assert_fails(writer, "SQLITE_IOERR_FSYNC", insert(3))
+            self.assert_sound(nodes, [1, 2, 3])
+
+    def test_a_reader_gets_past_a_torn_header_without_the_primary(self):
+        primary, replica = nodes = self.nodes("serve", "serve")
+        writer, reader = self.writer(replica), self.writer(replica)
+        reader.sql(ROWS)
+        writer.sql("BEGIN IMMEDIATE", insert(-1))
+        primary.freeze()
+        with open(replica.mount / "app.db-shm", "r+b") as index:
+            os.pwrite(index.fileno(), b"torn", SECOND_HEADERS_CHANGE_COUNTER)
+        writer.kill()
+        self.assertEqual(reader.sql(ROWS), [[1]])
+        primary.process.send_signal(signal.SIGCONT)
+        reader.sql(insert(2))
+        self.assert_sound(nodes, [1, 2])
 
     def test_one_whose_commit_gets_past_the_node_is_found_out(self):
         nodes = self.nodes("serve", "vfs")
@@ -177,7 +221,7 @@ class Nodes(ForwardCase):
             self.assert_sound(nodes, [1, 2])
 
     def test_an_unknown_outcome_is_told_from_a_refusal(self):
-        nodes, writer = self.waiting_commit("vfs")
+        nodes, writer = self.waiting_commit("vfs", timeout="3s")
         nodes[0].kill()
         with self.assertRaisesRegex(Failure, "SQLITE_IOERR_FSYNC"):
             writer.answer()
@@ -186,6 +230,56 @@ class Nodes(ForwardCase):
         nodes[1].until_rows([1, 2])
         self.assert_fails(writer, "SQLITE_IOERR_WRITE", insert(3))
         self.assertEqual([self.counts(nodes[1])[name] for name in ("unknown", "refused")], [1, 1])
+
+    def test_a_commit_that_the_lost_primary_had_taken_succeeds_with_the_next(self):
+        for way in "serve", "mount", "vfs":
+            nodes, writer = self.waiting_commit(way)
+            nodes[0].kill()
+            nodes[2].process.send_signal(signal.SIGCONT)
+            nodes[0].start()
+            writer.answer()
+            self.assert_sound(nodes, [1, 2])
+
+    def test_one_that_it_had_not_is_refused_though_the_same_change_has_its_place(self):
+        primary, replica, _ = nodes = self.nodes("serve", "serve", "serve",
+                                                 durability={"replicas": 1, "timeout": "10m"})
+        change = f"CREATE TABLE other AS SELECT x'{os.urandom(20000).hex()}'"
+        writer = self.writer(replica)
+        writer.sql("BEGIN IMMEDIATE", change)
+        primary.freeze()
+        writer.send("sql", "COMMIT")
+        until(lambda: unread_bytes(primary) > 20000)
+        replica.freeze()
+        primary.kill()
+        self.writer(primary.start()).sql(change)
+        replica.process.send_signal(signal.SIGCONT)
+        with self.assertRaisesRegex(Failure, "SQLITE_IOERR_WRITE"):
+            writer.answer()
+        replica.until_logged("has not happened: another transaction has taken its place")
+        self.assert_sound(nodes)
+
+    def test_a_commit_that_waits_does_not_hold_up_its_nodes_promotion(self):
+        nodes, writer = self.waiting_commit()
+        nodes[0].kill()
+        nodes[2].process.send_signal(signal.SIGCONT)
+        until(lambda: nodes[1].litefs("promote", "--force").returncode == 0)
+        with self.assertRaisesRegex(Failure, "SQLITE_IOERR"):
+            writer.answer()
+        nodes[1].until_rows([1, 2])
+
+    def test_a_database_is_not_evicted_during_a_turn(self):
+        primary, replica = nodes = self.nodes("serve", "serve")
+        for node in nodes:
+            node.stop()
+            node.prefix = ["prlimit", "--nofile=256"]
+        writer = self.writer(start_all(nodes)[1])
+        writer.sql("BEGIN IMMEDIATE", insert(2))
+        for number in range(100):
+            primary.sql(f"{number}.db", "PRAGMA synchronous=OFF", WAL, CREATE, insert(1))
+            replica.until_rows([1], f"{number}.db")
+        self.assert_busy(self.writer(primary, run=None))
+        writer.sql("COMMIT")
+        self.assert_sound(nodes, [1, 2])
 
     def test_while_its_node_is_down_a_writer_reads_and_cannot_commit(self):
         nodes = self.nodes("serve", "serve")

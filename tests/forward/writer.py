@@ -4,10 +4,13 @@ Each line of its input is a JSON list: a function below, and its arguments. It a
 "value" or SQLite's "error".
 """
 
+import ctypes
+import errno
 import json
 import os
 import random
 import sqlite3
+import struct
 import sys
 import threading
 import time
@@ -42,6 +45,18 @@ def fork():
         os.closerange(0, 3)
         time.sleep(3600)
     return child
+
+
+def fail_syncs():
+    """From here on fsync() and fdatasync() of this thread fail, by a seccomp filter."""
+    load_number, jump_if_equal, answer, with_errno, allow = 0x20, 0x15, 0x06, 0x00050000, 0x7fff0000
+    fsync = {"x86_64": 74, "aarch64": 82}[os.uname().machine]
+    steps = [(load_number, 0, 0, 0), (jump_if_equal, 2, 0, fsync), (jump_if_equal, 1, 0, fsync + 1),
+             (answer, 0, 0, allow), (answer, 0, 0, with_errno | errno.EIO)]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
+    prctl, no_new_privileges, set_seccomp, by_filter = ctypes.CDLL(None).prctl, 38, 22, 2
+    assert prctl(no_new_privileges, 1, 0, 0, 0) == 0
+    assert prctl(set_seccomp, by_filter, struct.pack("HP", len(steps), ctypes.addressof(code))) == 0
 
 
 def transfer(connection, key):

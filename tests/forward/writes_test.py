@@ -33,10 +33,10 @@ class EachFrontEnd(ForwardCase):
         self.assert_sound(nodes, [1, 2, 3, 4, 5])
 
     def test_three_nodes_create_and_migrate_a_database_at_once(self):
-        for way in "serve", "vfs":
+        for way in WAYS:
             with self.subTest(way=way):
                 nodes = self.nodes(way, way, way)
-                for name, starting in ("new.db", nodes[1:]), ("all.db", nodes if way == "serve" else nodes[1:]):
+                for name, starting in ("new.db", nodes[1:]), ("all.db", nodes):
                     writers = [self.writer(node, name) for node in starting]
                     for row, writer in enumerate(writers):
                         writer.send("sql", WAL, "BEGIN IMMEDIATE", CREATE, insert(row), "COMMIT")

@@ -104,7 +104,7 @@ Status Applier::catch_up() {
   const bool behind = state_.received() != state_.current().position;
   const bool waits = state_.control().log_uncommitted && state_.committed() == state_.current().position.txid;
   if (!behind || waits) return {};
-  if (files_.is_on_loan()) return Error(ErrorCode::kBusy, "an application is writing on this replica");
+  if (replica_.is_on_loan()) return Error(ErrorCode::kBusy, "an application is writing on this replica");
   if (state_.current().size_pages != 0) TRY(replica_.attach_writer());
   Status redone = redo_from_log();
   if (env_.observer.has_followers()) state_.tell_commits();

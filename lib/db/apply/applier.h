@@ -29,7 +29,7 @@ class Applier {
   Status restore_removed_file() REQUIRES(capture_mutex);
   Status catch_up() REQUIRES(capture_mutex);
   // Whether records wait in the log for the end of a loan (writer_loan.h).
-  bool is_paused() const REQUIRES(capture_mutex) { return files_.is_on_loan(); }
+  bool is_paused() const { return replica_.is_on_loan(); }
   // Applies all that is committed of what the log has beyond the files, through the writer.
   Status redo_from_log() REQUIRES(capture_mutex);
   Status check_follows(const RecordReader& reader, const Position& position) REQUIRES(capture_mutex);

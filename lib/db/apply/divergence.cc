@@ -11,8 +11,6 @@ namespace {
 // Pages are written in runs of so many bytes.
 constexpr size_t kRunBytes = 1u << 20;
 constexpr Pgno kCopyProgressPages = 4096;
-// A record's header is in its first bytes, unless it is of a group of very many databases.
-constexpr size_t kHeaderBytes = 8192;
 }  // namespace
 
 // Of the present state, at its position.
@@ -36,12 +34,8 @@ Status Divergence::find_own_transactions(Lost& lost) {
   // What this node has written may have gone from here to the others. It is known to have been here alone only behind
   // what came from another: a record, or the copy with which the log began.
   bool follows_others = before.txid.value != 0 && !TRY(history_.has_past(before));
-  Bytes head;
   while (TRY(cursor->next())) {
-    RecordSource& record = cursor->record();
-    head.resize(static_cast<size_t>(std::min<uint64_t>(record.size_bytes(), kHeaderBytes)));
-    TRY(record.read(0, head));
-    if (TRY(decode_record_header(head)).origin != env_.node) {
+    if (TRY(read_record_header(cursor->record())).origin != env_.node) {
       lost.diverged_at.reset();
       lost.transactions.reset();
       follows_others = true;

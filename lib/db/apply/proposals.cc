@@ -35,7 +35,7 @@ RecordHeader Proposals::next_header(Epoch epoch) {
   return header;
 }
 
-Result<Bytes> Proposals::record_of(ByteView proposal, Epoch epoch) {
+Result<Bytes> Proposals::record_of(ByteView proposal, Epoch epoch, uint64_t turn) {
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
   MemoryRecordSource source(proposal);
@@ -50,6 +50,7 @@ Result<Bytes> Proposals::record_of(ByteView proposal, Epoch epoch) {
     return Error(ErrorCode::kInvalid, "it does not build on " + position_text(state_.current().position));
   }
   header.size_after = given.size_after;
+  header.turn = turn;
   RecordEncoder encoder(applier_.codec(), header);
   Checksum after = header.before;
   Bytes page(header.page_size), previous(header.page_size);
@@ -74,6 +75,17 @@ Result<Bytes> Proposals::record_of(ByteView proposal, Epoch epoch) {
     return Error(ErrorCode::kCorrupt, "its pages do not add up to its checksum and its size");
   encoder.finish(after);
   return encoder.take();
+}
+
+Result<Proposals::Successor> Proposals::successor_of(const Position& base) {
+  CaptureLock lock(state_.mutex);
+  TRY(state_.usable());
+  const Error none(ErrorCode::kNotFound, "this primary has not got it, though a former one may have");
+  if (state_.current().position.txid <= base.txid) return none;
+  const std::unique_ptr<LogCursor> cursor = TRY(state_.log().read_after(base));
+  // A compacted record, as from a backup, does not say who has made its parts.
+  if (!TRY(cursor->next()) || cursor->info().txid_first != cursor->info().position.txid) return none;
+  return Successor{cursor->info().position, TRY(read_record_header(cursor->record())).turn};
 }
 
 Result<Bytes> Proposals::creation(Epoch epoch) {

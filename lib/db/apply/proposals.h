@@ -15,7 +15,13 @@ class Proposals {
       : state_(state), files_(files), applier_(applier) {}
 
   // The record that this node makes of a proposal. An error: it does not build on what is here.
-  Result<Bytes> record_of(ByteView proposal, Epoch epoch);
+  Result<Bytes> record_of(ByteView proposal, Epoch epoch, uint64_t turn);
+  // The transaction that follows `base`. An error: there is none, or the log cannot tell.
+  struct Successor {
+    Position position;
+    uint64_t turn = 0;  // as RecordHeader has it
+  };
+  Result<Successor> successor_of(const Position& base);
   // The record that creates an empty database.
   Result<Bytes> creation(Epoch epoch);
 

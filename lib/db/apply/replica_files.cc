@@ -260,18 +260,11 @@ void ReplicaFiles::forget_shown() {
 }
 
 void ReplicaFiles::end_writer() {
-  is_on_loan_ = false;
+  wal_users_.set_loan(false);
   attached_ = false;  // first: without the node's locks a connection may begin the wal-index anew
   files_.writer.reset();
   next_locks_.reset();
-  wal_users_ &= ~kLent;
-}
-
-bool ReplicaFiles::add_unless(int flag, int other) {
-  for (int users = wal_users_; !(users & other);) {
-    if (wal_users_.compare_exchange_weak(users, users | flag)) return true;
-  }
-  return false;
+  wal_users_.writer_ended();
 }
 
 void ReplicaFiles::keep_shown() { shown_ = was_shown_ = state_.control().applied_last == kAppliedAndShown; }

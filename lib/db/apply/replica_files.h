@@ -9,6 +9,7 @@
 #include <string>
 
 #include "db/apply/snapshot_load.h"
+#include "db/apply/wal_users.h"
 #include "db/files/open_files.h"
 
 namespace litefs {
@@ -46,19 +47,9 @@ class ReplicaFiles {
   void use_writer() REQUIRES(capture_mutex);
   void end_writer() REQUIRES(capture_mutex);
 
-  // Who has -wal open for writing. WAL_WRITE is lent to them between the node's transactions (sqlite/wal_writer.h)
-  // where the front end can refuse the writes of all.
-  void open_guarded_wal() { wal_users_ |= kGuarded; }
-  // False: the lock is lent, so that this one must be guarded, too.
-  bool open_unguarded_wal() { return add_unless(kUnguarded, kLent); }
-  void wal_closed() { wal_users_ &= kLent; }
-  bool lends_write_lock() { return attached_ && !keeps_lock_ && (wal_users_ & kGuarded) && may_release_write_lock(); }
-  bool may_release_write_lock() { return add_unless(kLent, kUnguarded); }
-  // During a replica's turn the primary's own writers are to wait, and not to fail.
-  void keep_write_lock(bool keeps) { keeps_lock_ = keeps; }
-  // Whether an application may write the WAL (writer_loan.h).
-  bool is_on_loan() const { return is_on_loan_; }
-  void set_on_loan(bool is_on_loan) { is_on_loan_ = is_on_loan; }
+  WalUsers& wal_users() { return wal_users_; }
+  bool lends_write_lock() { return attached_ && wal_users_.wants_lock_lent(); }
+  bool is_on_loan() const { return wal_users_.has_loan(); }
 
   // kBusy: no other file may take the database's place now. Asked before a copy is written, and again at its end.
   Status check_beginners();
@@ -71,11 +62,6 @@ class ReplicaFiles {
   Status remove_files(const Position& after) REQUIRES(capture_mutex);
 
  private:
-  static constexpr int kGuarded = 1;
-  static constexpr int kUnguarded = 2;
-  static constexpr int kLent = 4;  // until the writer's end
-
-  bool add_unless(int flag, int other);
   // Poisons and removes -wal and -shm, and lets go of them.
   Status remove_companions() REQUIRES(capture_mutex);
   Status try_put_file_in_place(const FileInfo* like) REQUIRES(capture_mutex);
@@ -86,9 +72,7 @@ class ReplicaFiles {
   const DatabaseEnvironment& env_;
   const DatabasePaths& paths_;
   OpenFiles& files_;
-  std::atomic<int> wal_users_{0};
-  std::atomic<bool> keeps_lock_{false};
-  std::atomic<bool> is_on_loan_{false};
+  WalUsers wal_users_;
   std::atomic<bool> is_held_{false};
   std::atomic<bool> attached_{false};
   std::atomic<bool> shown_{false};

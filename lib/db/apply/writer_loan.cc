@@ -29,16 +29,16 @@ Result<bool> WriterLoan::reach(const Position& position) {
 Status WriterLoan::begin(WalWriter::Lending how) {
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
-  if (!state_.life.is_replica() || !files_.writer || files_.is_on_loan() ||
+  if (!state_.life.is_replica() || !files_.writer || replica_.is_on_loan() ||
       state_.received() != state_.current().position)
     return Error(ErrorCode::kBusy, "'" + state_.paths.name() + "' cannot be written here now");
-  if (how == WalWriter::Lending::kReleased && !replica_.may_release_write_lock())
+  if (how == WalWriter::Lending::kReleased && !replica_.wal_users().may_release_lock())
     return Error(ErrorCode::kUnavailable, "connections from when this node was the primary have to be closed first");
   TRY(make_room());
   const Status lent = files_.writer->begin_loan(how);
   if (files_.writer->end() != state_.current().anchor) state_.move_anchor(files_.writer->end());
   proposed_.reset();
-  replica_.set_on_loan(lent.ok());
+  replica_.wal_users().set_loan(lent.ok());
   return lent;
 }
 
@@ -53,7 +53,7 @@ Status WriterLoan::make_room() {
 
 bool WriterLoan::is_checkpoint_due() {
   CaptureLock lock(state_.mutex);
-  return files_.is_on_loan() &&
+  return replica_.is_on_loan() &&
          files_.writer->end().frame >= paused_at_frame_ + kPauseEveryBytes / state_.control().page_size;
 }
 
@@ -61,7 +61,7 @@ Result<Bytes> WriterLoan::propose(const CommitPoint& point, size_t bytes_max) {
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
   TRY(settle_locked());
-  if (!files_.is_on_loan() || !point.frame_offset) return no_loan();
+  if (!replica_.is_on_loan() || !point.frame_offset) return no_loan();
   if (proposed_ && proposed_->is_accepted) return TRY(is_padding(point)) ? Result<Bytes>(Bytes()) : no_loan();
   Proposed proposed = TRY(read_frames(point));
   if (state_.received() != state_.current().position)
@@ -178,7 +178,7 @@ Result<Bytes> WriterLoan::encode(const Proposed& proposed, size_t bytes_max) {
 Result<bool> WriterLoan::accept(const Position& after) {
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
-  if (!files_.is_on_loan() || !proposed_) return Error(ErrorCode::kBusy, "its files have been replaced meanwhile");
+  if (!replica_.is_on_loan() || !proposed_) return Error(ErrorCode::kBusy, "its files have been replaced meanwhile");
   if (state_.received().txid < after.txid) return false;
   if (state_.received() != after) {
     const std::optional<LogEntryInfo> entry = TRY(state_.log().find(after.txid));
@@ -206,7 +206,7 @@ Status WriterLoan::settle() {
 }
 
 Status WriterLoan::settle_locked() {
-  if (!files_.is_on_loan() || !TRY(files_.writer->follow_loan())) return {};
+  if (!replica_.is_on_loan() || !TRY(files_.writer->follow_loan())) return {};
   const WalAnchor end = files_.writer->end();
   const std::optional<Proposed> proposed = std::exchange(proposed_, std::nullopt);
   if (proposed && proposed->is_accepted && end.salts == proposed->end.salts && end.frame >= proposed->end.frame &&
@@ -236,7 +236,7 @@ Status WriterLoan::take_planned() {
 Status WriterLoan::end() {
   CaptureLock lock(state_.mutex);
   Status settled;
-  if (files_.is_on_loan()) {
+  if (replica_.is_on_loan()) {
     TRY(files_.writer->reclaim_loan());
     settled = settle_locked();
     if (files_.writer) files_.writer->end_loan();
@@ -244,7 +244,7 @@ Status WriterLoan::end() {
     if (proposed_ && proposed_->is_accepted) state_.move_anchor(state_.current().anchor);
   }
   proposed_.reset();
-  replica_.set_on_loan(false);
+  replica_.wal_users().set_loan(false);
   if (!settled.ok() || !state_.life.is_open() || !state_.life.is_replica()) return settled;
   // What fails here, the stream of records meets too, and tries again.
   static_cast<void>(applier_.catch_up().ok());

@@ -54,9 +54,6 @@ class OpenFiles {
   // The running primary has found the name without a file, and has recorded nothing since.
   bool was_unlinked GUARDED_BY(capture_mutex) = false;
 
-  // Whether `writer` has lent its lock to a replica's application, for a forwarded write.
-  bool is_on_loan() const REQUIRES(capture_mutex) { return writer && writer->is_on_loan(); }
-
   // Opens `file` where the name leads to another one than before. Answers what is there under the name now.
   Result<FileInfo> open() REQUIRES(capture_mutex);
   // Locks the real file of a mount's database against everybody but the node and the kernel. An error: the file is

@@ -76,7 +76,7 @@ Status FileSharing::record_stop() {
 
 bool FileSharing::is_settled() {
   if (MissingFile(state_, files_).is_awaited()) return false;  // a promotion must stop it
-  if (files_.is_on_loan()) return false;
+  if (parts_.replica.wal_users().is_in_turn()) return false;
   const ControlState& state = state_.control();
   const std::optional<LogEntryInfo> last = state_.log().last();
   return state.planned_kind == PlannedKind::kNone && !state.sums_in_doubt && !state.file_suspect &&

@@ -16,7 +16,8 @@
 namespace litefs {
 
 Status Promotion::begin_capture(Epoch epoch) {
-  if (files_.is_on_loan()) return Error(ErrorCode::kBusy, "an application has begun to write it on the replica");
+  if (parts_.replica.is_on_loan())
+    return Error(ErrorCode::kBusy, "an application has begun to write it on the replica");
   parts_.snapshot.abort_locked();
   state_.set_log_uncommitted(false);
   TRY(parts_.applier.restore_removed_file());

@@ -31,11 +31,11 @@ Status DatabaseRoles::lend(const std::shared_ptr<Database>& database, Epoch epoc
   const Error busy(ErrorCode::kBusy, "its role is changing, or a commit of it is in doubt");
   if (!claim(database->name())) return busy;
   const bool is_ready = epoch == this->epoch() && gate_.doubt_of(*database) == CommitGate::Doubt::kNone;
-  database->replica().keep_write_lock(true);
+  database->replica().wal_users().keep_lock(true);
   Status lent = is_ready ? database->lifecycle().become_replica() : busy;
   if (lent.ok()) lent = database->lifecycle().ensure_replica();
   if (lent.ok() && database->position() != database->info().received) {
-    gate_.doubt(*database);
+    gate_.begin_doubt(*database);
     lent = busy;
   }
   if (!lent.ok()) take_back(database);
@@ -44,7 +44,7 @@ Status DatabaseRoles::lend(const std::shared_ptr<Database>& database, Epoch epoc
 
 void DatabaseRoles::take_back(const std::shared_ptr<Database>& database) {
   if (!align(database, epoch()).ok()) set_due();
-  database->replica().keep_write_lock(false);
+  database->replica().wal_users().keep_lock(false);
   release(database->name());
 }
 

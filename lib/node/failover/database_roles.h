@@ -44,8 +44,8 @@ class DatabaseRoles {
   // A database that is still a replica's, and does not show all of its log; empty: there is none.
   std::string held_back();
 
-  // Makes the database a replica's for a turn (node/forward/turn_keeper.h), until take_back(). kBusy: not now. These two
-  // by any thread that may wait for the disk and the mount.
+  // Makes the database a replica's for a turn (node/forward/turn_keeper.h), until take_back(). kBusy: not now. These
+  // two by any thread that may wait for the disk and the mount.
   Status lend(const std::shared_ptr<Database>& database, Epoch epoch);
   void take_back(const std::shared_ptr<Database>& database);
 

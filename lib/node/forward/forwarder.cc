@@ -67,13 +67,15 @@ void Forwarder::commit(const CommitPoint& point, Done done) {
   context_.send(std::move(pieces));
   const milliseconds timeout(parts_.options.durability.wanted_of(name_).timeout_ms +
                              static_cast<int64_t>(record.value().size() / kSlowestBytesPerMs));
-  commit_ = Commit{.done = std::move(done), .began = now(), .until = now() + timeout + kCatchUpMax};
+  commit_ =
+      Commit{.done = std::move(done), .began = now(), .until = now() + timeout + kCatchUpMax, .base = *turn_->position};
 }
 
 void Forwarder::heard(const wire::Turn& said) {
   if (commit_ && !commit_->position && said.id == last_id_) {
     if (said.step == Step::kCommitted) commit_->position = said.position;
-    if (said.step == Step::kUnknown) finish_commit(unknown_outcome(said.text));
+    if (said.step == Step::kEnded && !turn_) commit_->asks_at = now() + kAskAgainAfter;
+    if (said.step == Step::kUnknown || said.step == Step::kForbidden) finish_commit(unknown_outcome(said.text));
     if (said.step == Step::kRefused)
       finish_commit(Error(ErrorCode::kUnavailable, "the commit is refused, and has not happened: " + said.text));
   }
@@ -90,9 +92,8 @@ void Forwarder::heard(const wire::Turn& said) {
 }
 
 void Forwarder::connection_ended() {
-  const Error why(ErrorCode::kBusy, "the connection to the primary has ended");
-  if (commit_ && !commit_->position) finish_commit(unknown_outcome(why.message()));
-  if (turn_) end_turn(why, false);
+  if (commit_ && !commit_->position) commit_->asks_at = now();
+  if (turn_) end_turn(Error(ErrorCode::kBusy, "the connection to the primary has ended"), false);
 }
 
 void Forwarder::finish_commit(const Status& outcome) {
@@ -117,7 +118,12 @@ void Forwarder::watch_commit() {
   const Result<bool> accepted = commit_->position ? database_->loan().accept(*commit_->position) : false;
   if (!accepted.ok()) return finish_commit(unknown_outcome(accepted.error().message()));
   if (accepted.value()) return finish_commit({});
-  if (now() >= commit_->until) finish_commit(unknown_outcome("the primary has not confirmed it in time"));
+  if (now() >= commit_->until) return finish_commit(unknown_outcome("the primary has not confirmed it in time"));
+  // The writer's lock would hold up the promotion.
+  if (parts_.databases.epoch() != Epoch()) return finish_commit(unknown_outcome("this node is becoming the primary"));
+  if (commit_->position || !commit_->asks_at || now() < *commit_->asks_at) return;
+  commit_->asks_at.reset();
+  context_.send({{.step = Step::kAsked, .database = name_, .id = last_id_, .position = commit_->base}});
 }
 
 void Forwarder::take_divergence(const Status& settled) {
@@ -151,13 +157,6 @@ bool Forwarder::is_caught_up() {
   return has_reached.ok() && has_reached.value();
 }
 
-// Whether the files still lack what the primary had when it granted the turn. Others do not wait long for that.
-bool Forwarder::awaits_file() {
-  if (is_caught_up()) return false;
-  if (now() - turn_->since > kCatchUpMax) end_turn(Error(ErrorCode::kBusy, "this replica has not caught up"), true);
-  return true;
-}
-
 void Forwarder::use_turn() {
   std::erase_if(halts_, [](const Borrower& halt) { return halt.has_ended(); });
   const bool is_idle = halts_.empty() && now() >= turn_->idle_from;
@@ -174,7 +173,11 @@ void Forwarder::use_turn() {
     return turn_.reset();
   }
   if (waiters_.empty() && halts_.empty()) return;
-  if (awaits_file()) return;
+  if (!is_caught_up()) {
+    // Others do not wait long for that.
+    if (now() - turn_->since > kCatchUpMax) end_turn(Error(ErrorCode::kBusy, "this replica has not caught up"), true);
+    return;
+  }
   const auto may_go = [this](const Waiter& one) {
     return turn_->reserved_for.value_or(one.borrower.process) == one.borrower.process;
   };

@@ -39,7 +39,7 @@ class Forwarder {
   using Done = std::function<void(const Status&)>;
   struct Context {
     RoleParts parts;
-    // If the frames cannot be sent, heard() gets kEnded or kForbidden, or kRefused for a proposal.
+    // If the frames cannot be sent, heard() gets the answer that says so.
     std::function<void(std::vector<wire::Turn>)> send;
     std::function<void(const std::string& name, const Error& why)> compare_with_primary;
   };
@@ -78,6 +78,8 @@ class Forwarder {
     Time began{};
     Time until{};
     std::optional<Position> position{};  // the primary has answered
+    Position base{};
+    std::optional<Time> asks_at{};  // the connection has ended, so the next primary is asked for the outcome
   };
   struct Loan {
     Borrower borrower;
@@ -92,7 +94,6 @@ class Forwarder {
   bool end_loan();
   void take_divergence(const Status& settled);
   void use_turn();
-  bool awaits_file();
   bool is_caught_up();
   void lend(Waiter waiter);
   void serve_halt();

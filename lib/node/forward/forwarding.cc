@@ -66,7 +66,7 @@ Status Forwarding::check_writer(const NodeIdentity& replica, const std::string& 
 void Forwarding::heard_from_replica(const NodeIdentity& replica, wire::Turn said) {
   using Step = wire::Turn::Step;
   const Step step = said.step;
-  const bool asks = step == Step::kWanted || step == Step::kWantedNew;
+  const bool asks = said.waits_for_lock();
   wire::Turn answer{.step = asks ? Step::kEnded : Step::kRefused, .database = said.database, .id = said.id};
   const Status may = asks ? check_writer(replica, said.database) : Status();
   auto hear = [node = replica.node, said = std::move(said)](TurnKeeper& keeper) { keeper.heard(node, said); };
@@ -84,9 +84,10 @@ void Forwarding::send(const std::vector<wire::Turn>& frames) {
       roles_.replica() ? roles_.replica()->tell(frames) : Error(ErrorCode::kBusy, "the node is starting");
   if (sent.ok()) return;
   const wire::Turn& last = frames.back();
-  const Step step = last.step == Step::kProposed              ? Step::kRefused
-                    : sent.error().code() == ErrorCode::kBusy ? Step::kEnded
-                                                              : Step::kForbidden;
+  const ErrorCode code = sent.error().code();
+  Step step = code == ErrorCode::kReadOnly ? Step::kForbidden : Step::kEnded;
+  if (last.step == Step::kProposed) step = Step::kRefused;
+  if (last.step == Step::kAsked && code == ErrorCode::kCancelled) step = Step::kUnknown;
   heard_from_primary({.step = step, .database = last.database, .id = last.id, .text = sent.error().message()});
 }
 

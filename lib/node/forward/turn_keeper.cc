@@ -30,9 +30,9 @@ void TurnKeeper::tell(const Asker& asker, Step step, const std::string& text, co
 }
 
 void TurnKeeper::heard(NodeId replica, wire::Turn said) {
-  const Asker asker{replica, said.id, said.step == Step::kWantedNew, now()};
+  const Asker asker{replica, said.id, said.step, now(), said.position};
   const auto is_it = [&](const Asker& one) { return one.node == replica && one.id == said.id; };
-  if (said.step == Step::kWanted || said.step == Step::kWantedNew) {
+  if (said.waits_for_lock()) {
     if (askers_.size() == kAskersMax) return tell(asker, Step::kEnded, "too many replicas wait for a turn");
     return askers_.push_back(asker);
   }
@@ -62,8 +62,8 @@ void TurnKeeper::wait_for_lock(Done done) {
 
 void TurnKeeper::take_proposal() {
   const Asker holder = turn_->holder;
-  const Result<Bytes> record = database_->proposals().record_of(std::exchange(turn_->proposal, {}), epoch_);
-  Status outcome = record.ok() ? commit(record.value(), parts_.options.durability.of(name_)) : record.error();
+  const Result<Bytes> record = database_->proposals().record_of(std::exchange(turn_->proposal, {}), epoch_, holder.id);
+  Status outcome = record.ok() ? commit(record.value()) : record.error();
   const Position position = database_->position();
   if (outcome.ok()) outcome = confirm();
   if (outcome.ok()) {
@@ -76,20 +76,35 @@ void TurnKeeper::take_proposal() {
   give_lock_back();
 }
 
-Status TurnKeeper::commit(const Bytes& record, const Durability& durability) {
+Status TurnKeeper::commit(const Bytes& record) {
+  const Durability durability = parts_.options.durability.of(name_);
   if (!parts_.gate.has_lease()) return no_longer_primary();
   if (durability.waits() && !durability.falls_back && !parts_.followers.is_met({name_, TxId(), durability}))
     return Error(ErrorCode::kUnavailable, "too few replicas are connected (durability " + durability.words() + ")");
   const TxId before = database_->position().txid, txid{before.value + 1};
   Status done = database_->records().apply({record}, before);
   if (database_->info().received.txid != txid) return done.ok() ? Error(ErrorCode::kIo, "it was not logged") : done;
-  if (done.ok())
-    done =
-        await_status([&](Done waited) { parts_.gate.replicate_later(database_, txid, durability, std::move(waited)); });
+  if (done.ok()) done = replicate(txid);
   if (done.ok()) done = database_->records().apply({}, txid);
   if (done.ok()) return {};
-  parts_.gate.doubt(*database_);
+  parts_.gate.begin_doubt(*database_);
   return Error(ErrorCode::kOutcomeUnknown, done.error().message());
+}
+
+Status TurnKeeper::replicate(TxId txid) {
+  const Durability durability = parts_.options.durability.of(name_);
+  return await_status([&](Done done) { parts_.gate.replicate_later(database_, txid, durability, std::move(done)); });
+}
+
+// Only a transaction that is durable in the proposal's place decides. Until there is one, an election may bring it
+// back.
+void TurnKeeper::tell_outcome(const Asker& asker) {
+  const Result<Proposals::Successor> next = database_->proposals().successor_of(asker.base);
+  Status decided = next.ok() ? replicate(next.value().position.txid) : next.error();
+  if (decided.ok()) decided = confirm();
+  if (!decided.ok()) return tell(asker, Step::kUnknown, decided.error().message());
+  if (next.value().turn != asker.id) return tell(asker, Step::kRefused, "another transaction has taken its place");
+  tell(asker, Step::kCommitted, "", next.value().position);
 }
 
 // The replica's proxy holds no response, so the commit itself waits.
@@ -141,13 +156,14 @@ void TurnKeeper::grant_next() {
   const Asker asker = askers_.front();
   Status taken = database_ ? Status() : take_lock(asker);
   if (taken.ok() && !database_->exists())
-    taken = asker.creates ? create() : Error(ErrorCode::kNotFound, "the primary has no such database");
+    taken = asker.wish == Step::kWantedNew ? create() : Error(ErrorCode::kNotFound, "the primary has no such database");
   if (!taken.ok() && taken.error().code() == ErrorCode::kBusy) return;
   askers_.pop_front();
   if (!taken.ok()) {
     give_lock_back();
     return tell(asker, Step::kEnded, taken.error().message());
   }
+  if (asker.wish == Step::kAsked) return tell_outcome(asker);
   turn_ = Turn{.holder = asker, .granted = now(), .heard = now()};
   tell(asker, Step::kGranted, "", database_->position());
 }
@@ -157,7 +173,7 @@ Status TurnKeeper::take_lock(const Asker& asker) {
   if (epoch_ == Epoch() || !parts_.gate.has_lease()) return no_longer_primary();
   std::shared_ptr<Database> database = parts_.store.find(name_);
   if (!database || !database->exists()) {
-    if (!asker.creates) return Error(ErrorCode::kNotFound, "the primary has no such database");
+    if (asker.wish != Step::kWantedNew) return Error(ErrorCode::kNotFound, "the primary has no such database");
     const Result<FileInfo> file = parts_.env.files.info(parts_.options.data_dir + "/db/" + name_);
     const bool is_patient =
         now() - asker.since < kEmptyFilePatience * (file.ok() && file.value().size_bytes != 0 ? 10 : 1);
@@ -181,7 +197,7 @@ Status TurnKeeper::take_lock(const Asker& asker) {
 Status TurnKeeper::create() {
   const FileInfo directory = TRY(parts_.env.files.info(parts_.options.data_dir + "/db/."));
   database_->take_permissions({directory.uid, directory.gid, directory.mode & 0666});
-  const Status created = commit(TRY(database_->proposals().creation(epoch_)), parts_.options.durability.of(name_));
+  const Status created = commit(TRY(database_->proposals().creation(epoch_)));
   if (!created.ok())
     return Error(ErrorCode::kUnavailable, "the primary cannot create it: " + created.error().message());
   parts_.env.log.info("database created for a replica").kv("database", name_);

@@ -39,8 +39,9 @@ class TurnKeeper {
   struct Asker {
     NodeId node;
     uint64_t id = 0;
-    bool creates = false;
+    Step wish = Step::kWanted;  // or kWantedNew, or kAsked
     Time since{};
+    Position base{};  // with kAsked
   };
   struct Turn {
     Asker holder;
@@ -53,8 +54,10 @@ class TurnKeeper {
   Time now() const { return parts_.env.runtime.now(); }
   void tell(const Asker& asker, Step step, const std::string& text = "", const Position& position = {}) const;
   void take_proposal();
-  Status commit(const Bytes& record, const Durability& durability);
+  Status commit(const Bytes& record);
+  Status replicate(TxId txid);
   Status confirm();
+  void tell_outcome(const Asker& asker);
   void watch_turn();
   void end_turn(const std::string& why);
   void grant_next();

@@ -234,17 +234,10 @@ bool CommitGate::falls_back(const Commit& commit, const Status& waited) {
   return true;
 }
 
-void CommitGate::begin_doubt(Database& database, const Durability& durability) {
+void CommitGate::begin_doubt(Database& database, const std::optional<Durability>& of_commit) {
   const DatabaseInfo info = database.info();
-  if (info.position != info.received && !followers_.has_waiting(info.name)) note_doubt(info, durability);
-}
-
-void CommitGate::doubt(Database& database) {
-  const DatabaseInfo info = database.info();
-  if (info.position != info.received) note_doubt(info, options_.durability.of(info.name));
-}
-
-void CommitGate::note_doubt(const DatabaseInfo& info, const Durability& durability) {
+  if (info.position == info.received || (of_commit && followers_.has_waiting(info.name))) return;
+  const Durability durability = of_commit.value_or(options_.durability.of(info.name));
   const Followers::Need need{info.name, info.received.txid, durability.falls_back ? Durability() : durability};
   {
     MutexLock lock(mutex_);

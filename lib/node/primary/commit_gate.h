@@ -74,8 +74,9 @@ class CommitGate {
     kSettled,  // its last record is to be applied
   };
   Doubt doubt_of(Database& database);
-  // The database's log has a record beyond its files, whose outcome is unknown.
-  void doubt(Database& database);
+  // If the database's log has a record beyond its files, its outcome is unknown. With the durability of that commit,
+  // nothing is done while a wait is open: that may be the commit's own.
+  void begin_doubt(Database& database, const std::optional<Durability>& of_commit = {});
   // The epoch is over: the next primary decides.
   void forget_doubts();
   // The database may have a prepared record whose writer is gone.
@@ -107,8 +108,6 @@ class CommitGate {
   Status finish(Commit& commit, const Status& acknowledged);
 
   bool falls_back(const Commit& commit, const Status& waited);
-  void begin_doubt(Database& database, const Durability& durability);
-  void note_doubt(const DatabaseInfo& info, const Durability& durability);
 
   const NodeEnvironment env_;
   const Options& options_;

@@ -65,10 +65,11 @@ void ReplicaRole::want_handoff() {
 
 Status ReplicaRole::tell(const std::vector<wire::Turn>& frames) {
   ReplicaSession* const session = source_.session();
-  if (!session || source_.is_fetch()) return Error(ErrorCode::kBusy, "this replica has no connection to a primary");
+  if (source_.is_fetch()) return Error(ErrorCode::kCancelled, "this node is becoming the primary");
+  if (!session) return Error(ErrorCode::kBusy, "this replica has no connection to a primary");
   if (session->primary().version < wire::kVersionWithTurns) {
-    return Error(ErrorCode::kReadOnly,
-                 "the primary '" + session->primary().hostname + "' takes no forwarded writes: upgrade it to 0.3.0 or later");
+    return Error(ErrorCode::kReadOnly, "the primary '" + session->primary().hostname +
+                                           "' takes no forwarded writes: upgrade it to 0.3.0 or later");
   }
   for (const wire::Turn& frame : frames) session->tell(frame);
   return {};

@@ -62,7 +62,7 @@ class ReplicaRole final : public ReplicaSink {
   // For how long nothing has been taken, or been worked on.
   int64_t still_ms() const { return receiver_.still_ms(); }
   void want_handoff();
-  // kBusy: there is no connection to the primary. kReadOnly: it is too old.
+  // kBusy: there is no connection to the primary. kReadOnly: it is too old. kCancelled: this node catches up to be it.
   Status tell(const std::vector<wire::Turn>& frames);
   // This node has become the primary.
   void forget_primary();

@@ -36,8 +36,9 @@ std::string lease_text(const LeaseStatus& lease) {
     out += "  commits without the preloaded library: " + printable(program) + "\n";
   }
   if (const std::optional<ForwardingStatus>& counts = lease.forwarding) {
-    out += "  forwarded commits: " + std::to_string(counts->commits) + "   conflicts: " + std::to_string(counts->conflicts) +
-           "   refused: " + std::to_string(counts->refused) + "   unknown: " + std::to_string(counts->unknown) +
+    out += "  forwarded commits: " + std::to_string(counts->commits) +
+           "   conflicts: " + std::to_string(counts->conflicts) + "   refused: " + std::to_string(counts->refused) +
+           "   unknown: " + std::to_string(counts->unknown) +
            "   taken from replicas: " + std::to_string(counts->taken) + "\n";
   }
   if (lease.unknown_outcomes + lease.fallbacks != 0) {

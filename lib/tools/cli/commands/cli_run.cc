@@ -30,14 +30,16 @@ Status take_halt_lock(CliCall& call) {
   const bool is_mounted = access((database + "-pos").c_str(), F_OK) == 0;
   const Descriptor file(is_mounted ? -1 : open(database.c_str(), O_RDWR | O_CLOEXEC));
   if (!is_mounted && (!file.valid() || find_node(file.get(), "") != Served::kYes)) {
-    return Error(ErrorCode::kNotFound, "-with-halt-lock-on: " + database +
-                                           " is no database on a mount of litefs, or of a 'litefs serve' that forwards writes");
+    return Error(ErrorCode::kNotFound,
+                 "-with-halt-lock-on: " + database +
+                     " is no database on a mount of litefs, or of a 'litefs serve' that forwards writes");
   }
   NodeClient node = TRY(call.node());
   const Json status = TRY(parse_answer(TRY(node.status(NodeClient::no_databases())).text));
   if (status["role"].text() == "primary") return {};
   if (!status["lease"]["forwarding"].is_object())
-    return Error(ErrorCode::kUnsupported, "no halt lock without 'replica-writes: forward' (-promote lets the command write here)");
+    return Error(ErrorCode::kUnsupported,
+                 "no halt lock without 'replica-writes: forward' (-promote lets the command write here)");
   const bool is_taken = is_mounted ? open((database + "-lock").c_str(), O_RDWR) >= 0  // NOLINT(android-cloexec-open)
                                    : ask_node(file.get(), "", {.kind = CommitRequest::Kind::kHalt}).is_accepted != 0;
   if (!is_taken) return Error(ErrorCode::kUnavailable, "the halt lock was not granted; the node's log says why");
