@@ -40,10 +40,11 @@ void OpenAdmission::before_open(const Opening& opening, std::function<void(Statu
 }
 
 bool OpenAdmission::awaits_creation(const FileName& file) {
-  if (file.kind != FileKind::kDatabase || !node_.forwarding().forwards()) return false;
+  if (file.kind != FileKind::kDatabase || !node_.options().replica_writes.forwards) return false;
   const std::shared_ptr<Database> database = node_.store().find(file.database);
   const bool exists = database && database->exists();
   if (exists && database->readable()) return false;
+  if (!node_.forwarding().forwards()) return !node_.catalog().reserve_creation(file.database);
   const auto now_ms = [&clock = node_.environment().clock] { return clock.monotonic_ns() / 1'000'000; };
   std::shared_ptr<Creation> creation;
   {
@@ -186,10 +187,12 @@ void OpenAdmission::database_changed(const std::string& name) {
     auto it = waiting_.find(name);
     if (it == waiting_.end()) return;
     if (!database->readable()) {
-      const DatabaseState state = database->info().state;
+      const DatabaseInfo info = database->info();
+      const DatabaseState state = info.state;
       if (state == DatabaseState::kStopped || state == DatabaseState::kFenced) {
         answer = Error(ErrorCode::kBusy, "'" + name + "' is " + database_state_name(state));
-      } else if (state == DatabaseState::kReady && !database->exists()) {
+      } else if (state == DatabaseState::kReady && info.size_pages == 0) {
+        if (info.received != info.position) return;  // a new one has its name before its position
         answer = Error(ErrorCode::kNotFound, "'" + name + "' has been removed");
       } else if (state != DatabaseState::kReady || !database->captures()) {  // else the node has been elected
         return;

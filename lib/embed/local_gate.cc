@@ -4,6 +4,11 @@
 #include "sqlite/locks.h"
 
 namespace litefs {
+namespace {
+
+constexpr int kCreationWaitsMax = 40;  // of up to half a second
+
+}  // namespace
 
 Result<std::shared_ptr<Database>> LocalGate::database() {
   {
@@ -79,7 +84,13 @@ Status LocalGate::open(bool create) {
     }
   }
   // The node may have been elected meanwhile.
-  if (on_primary()) TRY(may_open_on_primary(create));
+  for (int waits = 0; on_primary(); ++waits) {
+    const Status may = may_open_on_primary(create);
+    if (may.ok()) break;
+    const bool may_pass = may.error().code() == ErrorCode::kBusy && node_.node().options().replica_writes.forwards;
+    if (!may_pass || waits == kCreationWaitsMax) return may.error();
+    node_.node().forwarding().wait_for_lock(name_);  // it may be being created for a replica
+  }
   std::shared_ptr<Database> database = TRY(this->database());
   opened_ = database.get();
   if (is_primary()) database->files().permissions.refresh();  // without a mount nothing tells of a chmod
@@ -99,6 +110,7 @@ Status LocalGate::may_open_on_primary(bool create) {
   std::shared_ptr<Database> database = node.store().find(name_);
   if (create) TRY(node_.files().make_directories(directory_of(node_.root() + "/" + name_)));
   const bool is_new = !database || database->state() == DatabaseState::kOpening;
+  if (!is_new && database->exists() && database->replica().wal_users().is_in_turn()) return {};
   if (create && (is_new || database->is_replica())) {
     database = TRY(node.catalog().create_database(name_));
   }

@@ -9,11 +9,16 @@ namespace litefs {
 Result<std::shared_ptr<Database>> DatabaseCatalog::create_database(const std::string& name) {
   if (phase_.is_stopping) return Error(ErrorCode::kBusy, "the node is stopping");
   if (!takes_writes()) return read_only();
+  if (!reserve_creation(name)) return Error(ErrorCode::kBusy, "a replica has its turn to write '" + name + "'");
   parts_.store.open_databases().make_room();
   std::shared_ptr<Database> database = TRY(parts_.store.find_or_create(name));
   if (!database->is_replica()) TRY(starter_.start(*database));
   if (!database->captures()) return Error(ErrorCode::kBusy, "'" + name + "' cannot be written here now");
   return database;
+}
+
+bool DatabaseCatalog::reserve_creation(const std::string& name) {
+  return !parts_.options.replica_writes.forwards || parts_.databases.reserve_creation(name);
 }
 
 void DatabaseCatalog::wake_database(const std::shared_ptr<Database>& database,

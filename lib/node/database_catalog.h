@@ -41,6 +41,8 @@ class DatabaseCatalog {
   Result<std::string> delete_named(const std::string& name);
   // A database that an application makes on a primary, ready for its first write.
   Result<std::shared_ptr<Database>> create_database(const std::string& name);
+  // Keeps replicas from having it created for a moment. False: one has its turn, so create_database() would fail.
+  bool reserve_creation(const std::string& name);
   // For an application that is about to open a database, where this may take the front end's locks, or compare all of
   // a large file: on a worker, and on one for all who wait for the same database. `done` is called once.
   void wake_database(const std::shared_ptr<Database>& database, std::function<void(const Status&)> done);

@@ -12,6 +12,7 @@ JSON lines go to standard output. The data lies below TMPDIR. LITEFS_BIN names a
 import argparse
 import asyncio
 import contextlib
+import http.client
 import json
 import statistics
 import subprocess
@@ -136,11 +137,23 @@ def replica_of(stack, directory, is_distant=False, **sections):
     return next(node for node in primary.cluster if node is not primary)
 
 
+def round_trip_s(node):
+    """Of the least request to the node, through its delay line."""
+    with contextlib.closing(http.client.HTTPConnection(node.url.removeprefix("http://"))) as connection:
+        for _ in range(2):
+            began = time.monotonic()
+            connection.request("GET", "/healthz")
+            connection.getresponse().read()
+    return time.monotonic() - began
+
+
 def forward(stack, directory, rounds):
-    distant = application(stack, replica_of(stack, directory, True), True)
-    for bench, seconds in ("forward_lone", 0.005), ("forward_burst", 4):
-        rates = [time.sleep(0.2) or rate_of(distant, "commit", seconds) for _ in range(rounds)]
-        print(json.dumps({"bench": bench, "round_trips": round(1 / statistics.median(rates) / ROUND_TRIP_S, 2)}))
+    replica = replica_of(stack, directory, True)
+    distant, primary = application(stack, replica, True), primary_of(replica.cluster)
+    for bench, seconds, count in ("forward_lone", 0.005, 5 * rounds), ("forward_burst", 1, rounds):
+        trips = [time.sleep(0.2) or 1 / rate_of(distant, "commit", seconds) / round_trip_s(primary)
+                 for _ in range(count)]
+        print(json.dumps({"bench": bench, "round_trips": round(statistics.median(trips), 2)}), flush=True)
     programs = [application(stack, replica_of(stack, directory, durability=QUORUM), True),
                 application(stack, cluster(stack, directory, "serve", durability=QUORUM), True)]
     compare("forward_quorum", 2 * rounds, lambda program: rate_of(program, "commit", 0.5), *programs)

@@ -12,6 +12,7 @@ from support.cluster import make_primary, primary_of
 from support.node import CREATE, ROWS, WAL, insert, until
 
 WAYS = "serve", "mount", "vfs"
+CREATIONS = int(os.environ.get("LITEFS_CREATIONS", "3"))
 HALT_BYTE = struct.pack("hhqqi", fcntl.F_WRLCK, os.SEEK_SET, 72, 1, 0)
 
 
@@ -36,13 +37,31 @@ class EachFrontEnd(ForwardCase):
         for way in WAYS:
             with self.subTest(way=way):
                 nodes = self.nodes(way, way, way)
-                for name, starting in ("new.db", nodes[1:]), ("all.db", nodes):
+                for number, starting in enumerate([nodes[1:], nodes] * CREATIONS):
+                    name = f"{number}.db"
                     writers = [self.writer(node, name) for node in starting]
+                    for writer in writers:
+                        writer.call("progress")  # it has started
                     for row, writer in enumerate(writers):
                         writer.send("sql", WAL, "BEGIN IMMEDIATE", CREATE, insert(row), "COMMIT")
                     for writer in writers:
                         writer.answer()
+                        writer.kill()
                     self.assert_sound(nodes, list(range(len(writers))), name)
+
+    def test_the_primarys_applications_go_on_with_a_database_that_a_replica_creates_and_writes(self):
+        for way in WAYS:
+            with self.subTest(way=way):
+                primary, replica = nodes = self.nodes(way, way)
+                early, migration = self.writer(primary, "new.db"), self.writer(replica, "new.db")
+                self.assertEqual(early.sql("SELECT * FROM sqlite_master"), [])
+                migration.sql(CREATE, "BEGIN IMMEDIATE", insert(1))
+                late = self.writer(primary, "new.db")
+                self.assertEqual(late.sql(ROWS), [])
+                migration.sql("COMMIT")
+                early.sql(insert(2))
+                late.sql(insert(3))
+                self.assert_sound(nodes, [1, 2, 3], "new.db")
 
     def test_six_writers_get_no_error_and_none_starves(self):
         for ways in ("serve",) * 3, WAYS:

@@ -212,7 +212,8 @@ Status NewNode::stage(const BackupSummary& summary) {
     if (!matches.ok() && matches.error().code() == ErrorCode::kDiverged && options_.backup.restores_if_empty) {
       return cannot_continue_backup(matches.error().message(), "that file, with its -wal or -journal,");
     }
-    restore_.set_files(TRY(std::move(matches)));
+    if (!matches.ok()) return matches.error();
+    restore_.set_files(std::move(matches).value());
   }
   return restore_.bring_to(summary);
 }

@@ -112,7 +112,13 @@ Status ReplicaFiles::check_beginners() {
 
 Status ReplicaFiles::put_file_in_place() {
   Result<FileInfo> like = env_.files.info(paths_.database());
+  std::unique_ptr<LockClient> locks = std::move(next_locks_);
   TRY(remove_companions());
+  if (locks && like.ok() && like.value().size_bytes == 0) {
+    next_locks_ = std::move(locks);
+    return fill_empty_file(like.value());
+  }
+  locks.reset();
   // Another database's removal may take the directory away again, while it is empty.
   constexpr int kTries = 10;
   Status placed;
@@ -158,11 +164,17 @@ Status ReplicaFiles::put_plain_file_in_place() {
                        return next_locks_->try_lock(LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared);
                      });
   }
+  return fill_empty_file(there.value());
+}
+
+Status ReplicaFiles::fill_empty_file(const FileInfo& there) {
   TRY(next_locks_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kExclusive));
   const std::unique_ptr<File> file = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
   TRY(copy_content(*TRY(env_.files.open(paths_.load(), OpenMode::kReadOnly)), *file));
   TRY(file->sync());
-  static_cast<void>(files_.permissions.give_to(paths_.database(), there.value().permissions()).ok());
+  TRY(env_.observer.file_resized(paths_.name()));
+  TRY(env_.observer.file_written(paths_.name()));
+  static_cast<void>(files_.permissions.give_to(paths_.database(), there.permissions()).ok());
   TRY(env_.files.remove(paths_.load()));
   TRY(env_.files.sync_directory(paths_.meta()));
   TRY(next_locks_->try_lock(LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared));

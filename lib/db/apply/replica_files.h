@@ -53,6 +53,8 @@ class ReplicaFiles {
 
   // kBusy: no other file may take the database's place now. Asked before a copy is written, and again at its end.
   Status check_beginners();
+  // The file is empty, and `locks` keep its connections out. It is filled, and not replaced.
+  void keep_empty_file(std::unique_ptr<LockClient> locks) REQUIRES(capture_mutex) { next_locks_ = std::move(locks); }
   // Makes the copy the database's file. Connections on an older file get an error at their next statement.
   Status rename_into_place(SnapshotLoad& copy) REQUIRES(capture_mutex);
   // Renames the loaded file to the database's name. Where its owner does not follow from the primary's, it is that
@@ -66,6 +68,7 @@ class ReplicaFiles {
   Status remove_companions() REQUIRES(capture_mutex);
   Status try_put_file_in_place(const FileInfo* like) REQUIRES(capture_mutex);
   Status put_plain_file_in_place() REQUIRES(capture_mutex);
+  Status fill_empty_file(const FileInfo& there) REQUIRES(capture_mutex);
   Status keep_stray_file() REQUIRES(capture_mutex);
 
   CommittedState& state_;
@@ -78,7 +81,7 @@ class ReplicaFiles {
   std::atomic<bool> shown_{false};
   std::atomic<bool> was_shown_{false};
   bool offline_ GUARDED_BY(capture_mutex) = false;
-  // Keeps writers from a plain file that has just got its name, until the next writer has the locks.
+  // Keeps writers from a file that is being put in place, until the next writer has the locks.
   std::unique_ptr<LockClient> next_locks_ GUARDED_BY(capture_mutex);
 };
 

@@ -83,10 +83,14 @@ Status Demotion::leave_rollback_mode() {
     files_.note_at_rest(true);
     return {};
   }
-  // An application has made the file, and committed nothing. The primary's database of this name will be another file.
+  // An application has made the file, and committed nothing. Another primary's database of this name is another file.
   files_.end_guard();
-  TRY(files_.remove_file());
-  state_.env.observer.file_removed(state_.paths.name());
+  if (parts_.replica.wal_users().is_in_turn()) {
+    parts_.replica.keep_empty_file(std::move(locks_));
+  } else {
+    TRY(files_.remove_file());
+    state_.env.observer.file_removed(state_.paths.name());
+  }
   become_replica();
   return {};
 }

@@ -23,6 +23,7 @@ Status Promotion::begin_capture(Epoch epoch) {
   TRY(parts_.applier.restore_removed_file());
   TRY(parts_.applier.attach());
   if (state_.current().size_pages == 0) {
+    parts_.replica.keep_empty_file(nullptr);
     if (MissingFile missing(state_, files_); missing.is_awaited()) {
       state_.life.on(Life::kPromote);
       state_.start_epoch = epoch;

@@ -27,9 +27,29 @@ void DatabaseRoles::release(const std::string& name) {
   claimed_.erase(name);
 }
 
+bool DatabaseRoles::reserve_creation(const std::string& name) {
+  constexpr int64_t kReservedNs = 1'000'000'000;
+  const int64_t now_ns = env_.clock.monotonic_ns();
+  MutexLock lock(mutex_);
+  if (claimed_.contains(name)) return false;
+  std::erase_if(reserved_until_ns_, [now_ns](const auto& one) { return one.second < now_ns; });
+  reserved_until_ns_[name] = now_ns + kReservedNs;
+  return true;
+}
+
+bool DatabaseRoles::is_reserved(const std::string& name) {
+  MutexLock lock(mutex_);
+  const auto found = reserved_until_ns_.find(name);
+  return found != reserved_until_ns_.end() && env_.clock.monotonic_ns() <= found->second;
+}
+
 Status DatabaseRoles::lend(const std::shared_ptr<Database>& database, Epoch epoch) {
   const Error busy(ErrorCode::kBusy, "its role is changing, or a commit of it is in doubt");
   if (!claim(database->name())) return busy;
+  if (!database->exists() && is_reserved(database->name())) {
+    release(database->name());
+    return Error(ErrorCode::kBusy, "it is being created");
+  }
   const bool is_ready = epoch == this->epoch() && gate_.doubt_of(*database) == CommitGate::Doubt::kNone;
   database->replica().wal_users().keep_lock(true);
   Status lent = is_ready ? database->lifecycle().become_replica() : busy;

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <atomic>
+#include <map>
 #include <set>
 
 #include "base/repeat_log.h"
@@ -48,12 +49,15 @@ class DatabaseRoles {
   // two by any thread that may wait for the disk and the mount.
   Status lend(const std::shared_ptr<Database>& database, Epoch epoch);
   void take_back(const std::shared_ptr<Database>& database);
+  // This node is about to create the database, so for a second it is not lent. False: it is lent now. Any thread.
+  bool reserve_creation(const std::string& name);
 
  private:
   Status align(const std::shared_ptr<Database>& database, Epoch epoch);
   // False: another thread is changing its role, or it is lent.
   bool claim(const std::string& name);
   void release(const std::string& name);
+  bool is_reserved(const std::string& name);
 
   const NodeEnvironment env_;
   const bool is_elected_;
@@ -69,6 +73,7 @@ class DatabaseRoles {
   RepeatLog repeats_;
   Mutex mutex_;  // a leaf
   std::set<std::string> claimed_ GUARDED_BY(mutex_);
+  std::map<std::string, int64_t> reserved_until_ns_ GUARDED_BY(mutex_);
 };
 
 }  // namespace litefs

@@ -155,8 +155,11 @@ std::optional<TaskPause> TurnKeeper::step() {
 void TurnKeeper::grant_next() {
   const Asker asker = askers_.front();
   Status taken = database_ ? Status() : take_lock(asker);
-  if (taken.ok() && !database_->exists())
+  if (taken.ok() && !database_->exists()) {
     taken = asker.wish == Step::kWantedNew ? create() : Error(ErrorCode::kNotFound, "the primary has no such database");
+    // So that this node's applications can open it during the turn.
+    if (taken.ok()) return give_lock_back();
+  }
   if (!taken.ok() && taken.error().code() == ErrorCode::kBusy) return;
   askers_.pop_front();
   if (!taken.ok()) {
