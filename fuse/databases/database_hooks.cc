@@ -177,7 +177,7 @@ Status DatabaseHooks::file_written(const std::string& name) {
 }
 
 // The next file of this name may get the last one's inode number, and with it the kernel's pages of that one.
-void DatabaseHooks::name_changed(const std::string& file_name) {
+void DatabaseHooks::file_created(const std::string& file_name) {
   if (cache_) static_cast<void>(file_resized(file_name).ok());  // the pages are in doubt even if this fails
   names_.tell_kernel(file_name);
 }

@@ -58,8 +58,8 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   Status attributes_changed(const std::string& file_name) override;
   Status file_written(const std::string& name) override;
   std::unique_ptr<File> shared_index(std::unique_ptr<File> real, bool is_locked) override;
-  void file_created(const std::string& file_name) override { name_changed(file_name); }
-  void file_removed(const std::string& file_name) override { name_changed(file_name); }
+  void file_created(const std::string& file_name) override;
+  void file_removed(const std::string& file_name) override { file_created(file_name); }  // the kernel forgets either
   void database_changed(const std::string& name) override { admission_.database_changed(name); }
   void begins_capture(const std::shared_ptr<Database>& database) override;
   std::optional<Status> passthrough() override {
@@ -70,8 +70,6 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   bool is_mounted_file(const std::string& file_name, const FileInfo& opened) override;
 
  private:
-  void name_changed(const std::string& file_name);
-
   Node& node_;
   Log log_;
   std::atomic<Mount*> mount_{nullptr};

@@ -267,7 +267,7 @@ class ServedUpgrade(BackedUpCase):
         replica.configure(**{"replica-writes": "forward"})
         start_all(nodes)
         primary.sql("app.db", "PRAGMA journal_mode=WAL", TABLE)
-        replica.reach(primary, "app.db")
+        until(lambda: replica.read("app.db", "SELECT count(*) FROM t"))
         write = replica.litefs("run", "--", "sqlite3", replica.mount / "app.db", "INSERT INTO t VALUES(NULL)")
         self.assertIn("database is locked", write.stderr)
         replica.until_logged("takes no forwarded writes: upgrade it")

@@ -35,7 +35,7 @@ Status WriterLoan::begin(WalWriter::Lending how) {
   if (how == WalWriter::Lending::kReleased && !replica_.wal_users().may_release_lock())
     return Error(ErrorCode::kUnavailable, "connections from when this node was the primary have to be closed first");
   TRY(make_room());
-  const Status lent = files_.writer->begin_loan(how);
+  Status lent = files_.writer->begin_loan(how);
   if (files_.writer->end() != state_.current().anchor) state_.move_anchor(files_.writer->end());
   proposed_.reset();
   replica_.wal_users().set_loan(lent.ok());

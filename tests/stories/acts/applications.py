@@ -46,7 +46,7 @@ def transfer(site):
         attempts = [pool.submit(attempt, node, site.model.new_row()) for node in site.nodes * 4]
         attempts[len(site.nodes)].result()
         site.nodes[site.model.new_row() % len(site.nodes)].halt(signal.SIGKILL)
-    if site.durability != "async" and site.lease != "static":
+    if site.durability == "quorum" and site.lease != "static":  # with the other levels, a commit confirms nothing
         site.model.replicated.update(row for each in attempts if (row := each.result()))
     site.settle()
     site.check_accounts()
