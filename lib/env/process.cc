@@ -274,6 +274,17 @@ Result<bool> has_exclusive_lock_in(int descriptor, pid_t process, off_t start, o
 
 }  // namespace
 
+bool descends_from(int pid, int ancestor) {
+  while (pid > 0 && pid != ancestor) {
+    std::ifstream status("/proc/" + std::to_string(pid) + "/status");
+    pid = 0;
+    for (std::string line; std::getline(status, line);) {
+      if (line.starts_with("PPid:")) pid = std::atoi(line.c_str() + sizeof "PPid");
+    }
+  }
+  return pid == ancestor;
+}
+
 bool has_mapped(int pid, const std::string& name) {
   std::ifstream maps("/proc/" + std::to_string(pid) + "/maps");
   for (std::string line; std::getline(maps, line);) {

@@ -76,6 +76,9 @@ std::vector<ProcessName> processes_with_open(const std::vector<std::string>& pat
 // does not see. That library sets O_NONBLOCK on a database's descriptor. The paths have no symbolic links.
 std::vector<ProcessName> unhooked_writers(const std::set<std::string>& databases);
 
+// Whether the process is that other one, or has been started by it through any number of others.
+bool descends_from(int pid, int ancestor);
+
 // Whether that process has mapped a file of this name.
 bool has_mapped(int pid, const std::string& name);
 

@@ -42,7 +42,7 @@ struct WalWriter::State {
   // The WAL or its index has been unlinked: what is written there nobody finds who opens the database.
   Result<bool> has_lost_files();
   Status reclaim_write_lock();
-  Status prepare_generation();
+  Status prepare_generation(bool may_restart = true);
   Status restart_if_possible();
   void start_generation();
   Status write_wal_header();
@@ -162,12 +162,19 @@ void WalWriter::lend() {
 
 void WalWriter::end_lending() { state_->index->set_writers_intercepted(false); }
 
-Status WalWriter::begin_loan(Lending how) {
+bool WalWriter::is_unread() { return state_->lock_shm(wal_read_lock(0), kWalReaders, LockKind::kExclusive).ok(); }
+
+Status WalWriter::restart_if_unread() {
+  CHECK(state_->phase == State::Phase::kIdle);
+  const HeldLock no_reader = TRY(state_->lock_shm(wal_read_lock(0), 1, LockKind::kExclusive));
+  return state_->prepare_generation();
+}
+
+Status WalWriter::begin_loan(Lending how, bool may_restart) {
   State& s = *state_;
   CHECK(s.phase == State::Phase::kIdle);
-  // A new generation would make the snapshot of the writer that waits stale, and it writes the header of an empty WAL
-  // itself.
-  TRY(s.published.max_frame == 0 ? s.reclaim_write_lock() : s.prepare_generation());
+  // The application writes the header of an empty WAL itself.
+  TRY(s.published.max_frame == 0 ? s.reclaim_write_lock() : s.prepare_generation(may_restart));
   HeldLock no_checkpoint = TRY(s.lock_shm(wal_read_lock(0), 1, LockKind::kShared));
   s.read.emplace(TRY(s.lock_shm(wal_read_lock(kWalReaders - 1), 1, LockKind::kShared)));
   if (how == Lending::kShared) TRY(s.write->convert(LockKind::kShared));
@@ -228,13 +235,13 @@ Status WalWriter::State::reclaim_write_lock() {
   return {};
 }
 
-Status WalWriter::State::prepare_generation() {
+Status WalWriter::State::prepare_generation(bool may_restart) {
   if (TRY(has_lost_files())) {
     return Error(ErrorCode::kBusy, files.wal->path() + " or its -shm was removed or replaced while in use");
   }
   TRY(reclaim_write_lock());
   TRY(index->refresh());
-  TRY(restart_if_possible());
+  if (may_restart) TRY(restart_if_possible());
   TRY(keep_spare_mark(*index, *locks));
   if (generation == Generation::kUnknown) start_generation();
   TRY(index->status());

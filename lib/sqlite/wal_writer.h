@@ -121,12 +121,17 @@ class WalWriter {
     kShared,    // WAL_WRITE is held shared, so that only who knows to take it so can write
     kReleased,  // it is given back
   };
-  Status begin_loan(Lending how);
+  // A restart of the WAL makes the snapshot of a writer that waits stale.
+  Status begin_loan(Lending how, bool may_restart);
   // Takes over what an application has published since the last call, and answers whether there was something.
   Result<bool> follow_loan();
   // Takes WAL_WRITE back; kBusy while an application has it. follow_loan() and end_loan() are to follow.
   Status reclaim_loan();
   void end_loan();
+  // Whether no transaction is open.
+  bool is_unread();
+  // Restarts a WAL that is completely checkpointed, so that no transaction notices. kBusy: one is open.
+  Status restart_if_unread();
 
   // Lets the node take WAL_WRITE shared a second time, and so hand it on without a gap. Applications stay out.
   Status share_write_lock();

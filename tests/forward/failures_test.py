@@ -30,6 +30,11 @@ def unread_bytes(node):
     return max((int(line.split()[0]) for line in listing.splitlines()), default=0)
 
 
+def is_checkpointed(node):
+    frames, backfilled = struct.unpack_from("16xI76xI", (node.data / "db/app.db-shm").read_bytes())
+    return frames == backfilled
+
+
 class Transactions(ForwardCase):
     def test_one_that_spills_and_rolls_back_to_a_savepoint_is_proposed_once(self):
         for way in "serve", "vfs":
@@ -68,6 +73,15 @@ class Transactions(ForwardCase):
                                   *["UPDATE blobs SET x = zeroblob(2990) || randomblob(10)"] * 150)
         self.assertLess((nodes[1].mount / "app.db-wal").stat().st_size, 110 << 20)
         self.assert_sound(nodes)
+
+    def test_a_lone_writer_that_reads_first_has_no_conflict_after_a_checkpoint(self):
+        for way in "serve", "mount", "vfs":
+            nodes = self.nodes("serve", way)
+            writer = self.writer(nodes[1])
+            for statement in BLOBS, blobs(1500), insert(2):
+                until(lambda: is_checkpointed(nodes[1]))
+                writer.sql("BEGIN", ROWS, statement, "COMMIT")
+            self.assert_sound(nodes, [1, 2])
 
     def test_threads_of_one_process_write(self):
         nodes = self.nodes("serve", "serve")

@@ -136,6 +136,7 @@ class Turns(ForwardCase):
         self.writer(allowed).sql(insert(2))
         self.assert_fails(self.writer(other), "SQLITE_READONLY", insert(3))
         other.until_logged(f"replication.writers on the primary does not name '{other.name}'")
+        self.assertEqual([self.counts(other)[name] for name in ("conflicts", "refused")], [0, 1])
 
     def test_the_levels_that_wait_at_the_response_hold_a_forwarded_commit(self):
         primary, replica = self.nodes("serve", "serve", backup={"url": self.url, "interval": "1h"},
@@ -175,6 +176,24 @@ class Halt(ForwardCase):
                 writer.sql(insert(3))
                 writer.kill()
                 self.writer(primary).sql(insert(4))
+                self.assert_sound(nodes, [1, 2, 3, 4])
+
+    def test_a_command_that_has_lost_it_cannot_write(self):
+        for way in "serve", "mount":
+            with self.subTest(way=way):
+                primary, replica = nodes = self.nodes(way, way)
+                writer = self.writer(replica, run=["-with-halt-lock-on", replica.mount / "app.db"])
+                writer.sql(insert(2))
+                primary.stop()
+                primary.start()
+                replica.until_logged("the HALT lock is lost")
+                self.writer(primary).sql(insert(3))
+                replica.until_rows([1, 2, 3])
+                self.assert_fails(writer, "SQLITE_BUSY", "PRAGMA busy_timeout=300", insert(-1))
+                replica.until_logged("its HALT lock is lost")
+                if way == "mount":
+                    writer.kill()
+                self.writer(replica).sql(insert(4))
                 self.assert_sound(nodes, [1, 2, 3, 4])
 
 

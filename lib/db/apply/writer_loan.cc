@@ -8,8 +8,10 @@
 namespace litefs {
 namespace {
 
-// A writer that waits for its turn has a read lock, which keeps the WAL from being restarted. So it is sent back once
-// for each so many bytes.
+// From this size on, the WAL is restarted after a loan, if no transaction is open.
+constexpr uint32_t kRestartBytes = 4u << 20;
+// A writer that waits for its turn has a read lock. If there always is one, it is sent back once for each so many
+// bytes.
 constexpr uint32_t kPauseEveryBytes = 32u << 20;
 
 Error no_loan() { return {ErrorCode::kReadOnly, "the commit is refused: this replica has no turn to write"}; }
@@ -35,7 +37,7 @@ Status WriterLoan::begin(WalWriter::Lending how) {
   if (how == WalWriter::Lending::kReleased && !replica_.wal_users().may_release_lock())
     return Error(ErrorCode::kUnavailable, "connections from when this node was the primary have to be closed first");
   TRY(make_room());
-  Status lent = files_.writer->begin_loan(how);
+  Status lent = files_.writer->begin_loan(how, paused_at_frame_ != 0);
   if (files_.writer->end() != state_.current().anchor) state_.move_anchor(files_.writer->end());
   proposed_.reset();
   replica_.wal_users().set_loan(lent.ok());
@@ -44,11 +46,19 @@ Status WriterLoan::begin(WalWriter::Lending how) {
 
 Status WriterLoan::make_room() {
   const uint32_t frames = files_.writer->end().frame;
-  paused_at_frame_ = std::min(paused_at_frame_, frames);
+  if (frames < paused_at_frame_) paused_at_frame_ = 0;
   if (frames - paused_at_frame_ < kPauseEveryBytes / state_.control().page_size) return {};
   paused_at_frame_ = frames;
   applier_.try_checkpoint();
   return Error(ErrorCode::kBusy, "the WAL is being restarted");
+}
+
+void WriterLoan::restart_wal_if_unread() {
+  if (!files_.writer || files_.writer->end().frame < kRestartBytes / state_.control().page_size) return;
+  if (!files_.writer->is_unread()) return;
+  applier_.try_checkpoint();
+  static_cast<void>(files_.writer->restart_if_unread().ok());
+  if (files_.writer->end() != state_.current().anchor) state_.move_anchor(files_.writer->end());
 }
 
 bool WriterLoan::is_checkpoint_due() {
@@ -247,7 +257,7 @@ Status WriterLoan::end() {
   replica_.wal_users().set_loan(false);
   if (!settled.ok() || !state_.life.is_open() || !state_.life.is_replica()) return settled;
   // What fails here, the stream of records meets too, and tries again.
-  static_cast<void>(applier_.catch_up().ok());
+  if (applier_.catch_up().ok()) restart_wal_if_unread();
   return {};
 }
 

@@ -48,6 +48,7 @@ class WriterLoan {
   };
 
   Status make_room() REQUIRES(capture_mutex);
+  void restart_wal_if_unread() REQUIRES(capture_mutex);
   Result<Proposed> read_frames(const CommitPoint& point) REQUIRES(capture_mutex);
   Result<bool> is_padding(const CommitPoint& point) REQUIRES(capture_mutex);
   Result<Bytes> encode(const Proposed& proposed, size_t bytes_max) REQUIRES(capture_mutex);

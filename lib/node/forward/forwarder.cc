@@ -1,7 +1,10 @@
 #include "node/forward/forwarder.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
+
+#include "env/process.h"
 
 namespace litefs {
 namespace {
@@ -37,7 +40,19 @@ void Forwarder::tell(Step step) {
   context_.send({{.step = step, .database = name_, .id = turn_->id}});
 }
 
+// A process that is not known may be the holder.
+bool Forwarder::has_lost_halt(int process) {
+  std::erase_if(lost_halts_, [](const Borrower& halt) { return halt.has_ended(); });
+  return std::ranges::any_of(lost_halts_, [process](const Borrower& halt) {
+    return halt.process == 0 || process == 0 || descends_from(process, halt.process);
+  });
+}
+
 void Forwarder::begin(Borrower borrower) {
+  if (borrower.kind == Kind::kTransaction && has_lost_halt(borrower.process)) {
+    return refuse({std::move(borrower)},
+                  Error(ErrorCode::kReadOnly, "its HALT lock is lost, and other nodes may have written since"));
+  }
   if (!turn_ && !loan_ && waiters_.empty()) moved_ = now();
   if (!database_) database_ = parts_.store.find(name_);
   // A writer that asks again has given its lock back. What it has published is no other writer's change.
@@ -226,8 +241,8 @@ void Forwarder::end_turn(const Error& why, bool returns) {
   const bool was_granted = turn_->position.has_value();
   if (returns) tell(Step::kReturned);
   turn_.reset();
-  if (!std::exchange(halts_, {}).empty())
-    parts_.env.log.warning("the HALT lock is lost").kv("database", name_).error(why);
+  if (!halts_.empty()) parts_.env.log.warning("the HALT lock is lost").kv("database", name_).error(why);
+  std::ranges::move(std::exchange(halts_, {}), std::back_inserter(lost_halts_));
   if (was_granted) return;
   asks_from_ = now() + kAskAgainAfter;
   std::erase_if(waiters_, [&](const Waiter& waiter) {
@@ -239,7 +254,7 @@ void Forwarder::end_turn(const Error& why, bool returns) {
 }
 
 void Forwarder::refuse(const Waiter& waiter, const Error& why) {
-  ++counts_.conflicts;
+  ++(why.code() == ErrorCode::kReadOnly ? counts_.refused : counts_.conflicts);
   if (why.code() != ErrorCode::kBusy || waiter.borrower.kind != Kind::kTransaction) {
     const int64_t now_ms = parts_.env.clock.monotonic_ns() / 1'000'000;
     repeats_.line(LogLevel::kWarning, "a write cannot be forwarded", name_, "turn", now_ms)
@@ -275,7 +290,8 @@ std::optional<TaskPause> Forwarder::step() {
   }
   if (turn_ && now() - turn_->told >= kKeptEvery) tell(Step::kKept);
   expire_waiters();
-  if (!turn_ && !loan_ && !commit_ && waiters_.empty()) return std::nullopt;
+  if (!turn_ && !loan_ && !commit_ && waiters_.empty())
+    return has_lost_halt(0) ? std::optional<TaskPause>(kKeptEvery) : std::nullopt;
   // Nothing tells when a writer gives its lock back, or when a record has reached the log.
   const bool is_granted = turn_ && turn_->position;
   if (commit_ ? !commit_->position : !is_granted && !loan_) return kKeptForRetry;

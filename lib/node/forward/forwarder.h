@@ -97,6 +97,7 @@ class Forwarder {
   bool is_caught_up();
   void lend(Waiter waiter);
   void serve_halt();
+  bool has_lost_halt(int process);
   void end_turn(const Error& why, bool returns);
   void expire_waiters();
   void refuse(const Waiter& waiter, const Error& why);
@@ -108,6 +109,7 @@ class Forwarder {
   std::shared_ptr<Database> database_;  // null: this node does not have it yet
   std::deque<Waiter> waiters_;
   std::vector<Borrower> halts_;
+  std::vector<Borrower> lost_halts_;  // their holders still believe that no other node writes
   std::optional<Turn> turn_;
   std::optional<Loan> loan_;  // may outlast the turn
   std::optional<Commit> commit_;

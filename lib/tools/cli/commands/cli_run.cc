@@ -29,7 +29,11 @@ Status take_halt_lock(CliCall& call) {
   note_data_dir();
   const bool is_mounted = access((database + "-pos").c_str(), F_OK) == 0;
   const Descriptor file(is_mounted ? -1 : open(database.c_str(), O_RDWR | O_CLOEXEC));
-  if (!is_mounted && (!file.valid() || find_node(file.get(), "") != Served::kYes)) {
+  if (!is_mounted && !file.valid()) {
+    return Error(ErrorCode::kNotFound, "-with-halt-lock-on takes the path of a database that exists, and " + database +
+                                           " cannot be opened: " + errno_text(errno));
+  }
+  if (!is_mounted && find_node(file.get(), "") != Served::kYes) {
     return Error(ErrorCode::kNotFound,
                  "-with-halt-lock-on: " + database +
                      " is no database on a mount of litefs, or of a 'litefs serve' that forwards writes");
