@@ -1,13 +1,9 @@
 """The recipe for the framework that the argument names, such as Django, with its program from `samples`."""
 
-import os
 import secrets
-import shutil
 import sys
-import tempfile
 
 import trial
-from support import sandbox
 
 
 class Django(trial.FrameworkTrial):
@@ -44,13 +40,6 @@ class Drizzle(trial.FrameworkTrial):
     title = "Drizzle"
     tool = ("npm", "npm", "--version")
 
-    @classmethod
-    def fetch(cls):
-        cls.packages = tempfile.TemporaryDirectory(prefix="litefs-")
-        shutil.copy(trial.SAMPLES / "drizzle/package.json", cls.packages.name)
-        os.chmod(cls.packages.name, 0o755)
-        sandbox.command("npm", "install", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix", cls.packages.name)
-
     def before_recipe(self):
         (self.app / "node_modules").symlink_to(f"{self.packages.name}/node_modules")
 
@@ -68,5 +57,5 @@ class Go(trial.FrameworkTrial):
 chosen = globals()[sys.argv[1]]
 trial.needs(*chosen.tool)
 if chosen is Drizzle:
-    Drizzle.fetch()  # the sandbox has no network
+    Drizzle.packages = trial.npm_packages("drizzle", "--ignore-scripts")
 trial.main()

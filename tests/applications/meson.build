@@ -8,3 +8,7 @@ foreach name, suite : {'Django': ['slow'], 'SQLAlchemy': ['slow'], 'PHP': ['slow
   test('recipe ' + name.to_lower(), python, args: [files('frameworks_test.py'), name], suite: suite,
     kwargs: web_settings)
 endforeach
+foreach name : ['Knex', 'Redmine', 'MediaWiki']
+  test(name.to_lower() + ' on every node', python, args: [files('every_node_test.py'), name], suite: ['slow', 'full'],
+    kwargs: web_settings)
+endforeach

@@ -15,6 +15,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 from pathlib import Path
 
@@ -49,12 +50,22 @@ def needs(what, *words):
         sandbox.skip(f"{what} is not installed")
 
 
-def ask(node, method, path, body=None, headers=(), timeout_s=None):
-    """The response of the node's proxy, with its `text`. A dict is sent as JSON."""
+def npm_packages(sample, *flags, **variables):
+    """A temporary directory with the sample's node_modules. The sandbox has no network, so this comes before it."""
+    directory = tempfile.TemporaryDirectory(prefix="litefs-")
+    shutil.copy(SAMPLES / sample / "package.json", directory.name)
+    os.chmod(directory.name, 0o755)
+    sandbox.command("env", *(f"{name}={value}" for name, value in variables.items()),
+                    "npm", "install", "--no-audit", "--no-fund", *flags, "--prefix", directory.name)
+    return directory
+
+
+def ask(node, method, path, body=None, headers=(), timeout_s=None, port=PROXY_PORT):
+    """The response, by default of the node's proxy, with its `text`. A dict is sent as JSON."""
     headers = dict(headers)
     if isinstance(body, dict):
         body, headers["Content-Type"] = json.dumps(body), "application/json"
-    with contextlib.closing(http.client.HTTPConnection(node.host, PROXY_PORT, timeout=timeout_s)) as connection:
+    with contextlib.closing(http.client.HTTPConnection(node.host, port, timeout=timeout_s)) as connection:
         connection.request(method, path, body, headers)
         response = connection.getresponse()
         response.text = response.read().decode(errors="replace")
@@ -70,8 +81,11 @@ def insist(*arguments, **options):
     return until(attempt)
 
 
-class Trial(ServeCase):
-    title = None  # of the recipe
+class Machines(ServeCase):
+    """The machines of a recipe and their faults. A subclass has the test, and sets `clients`."""
+
+    page, title = "docs/develop/recipes.md", None  # of the recipe
+    database = "app.db"
     keys = "SELECT name FROM notes"  # finds what write() has written
     place = None  # the directory in which the application must lie, if any
     faults = FAULTS
@@ -100,6 +114,10 @@ class Trial(ServeCase):
         return sandbox.command(*sandbox.without_capabilities(self.serve_user), "env", "-C", directory or self.app,
                                *variables, "sh", "-ec", script)
 
+    def write_files(self):
+        """Returns the recipe's commands."""
+        return recipe.write_files(self.page, self.title, self.app)
+
     def follow_recipe(self):
         self.serve_user, self.app = sandbox.ordinary_user(LITEFS), self.top / "app"
         for directory in (self.app, self.top / "bin", self.top / "tmp"):
@@ -108,7 +126,7 @@ class Trial(ServeCase):
         if (sample := SAMPLES / self.title.lower()).exists():
             shutil.copytree(sample, self.app, dirs_exist_ok=True)
         self.before_recipe()
-        self.shell(recipe.write_files(self.title, self.app))
+        self.shell(self.write_files())
 
     def machine(self, number, host):
         """A node with init's configuration. The machines share a disk, so each gets paths of its own."""
@@ -134,6 +152,18 @@ class Trial(ServeCase):
         if self.place:
             node.prefix += ["unshare", "--mount", "sh", "-ec", 'mount --bind . "$0"; exec "$@"', self.place]
         return node
+
+    def make_machines(self):
+        self.follow_recipe()
+        self.network = Network(self.top)
+        self.nodes = [self.machine(number, host) for number, host in enumerate(HOSTS)]
+        for node in self.nodes:
+            self.addCleanup(lambda node=node: node.process and node.end(signal.SIGTERM))
+
+    def start(self):
+        for node in self.nodes:
+            node.start(wait=False)
+        self.settle()
 
     def settle(self):
         """Waits until any node may fail."""
@@ -173,40 +203,48 @@ class Trial(ServeCase):
             node.start(wait=False)
             self.settle()
 
-    def stored(self, node):
-        return {key for key, in node.read("app.db", self.keys) or ()}
-
-    def test_no_confirmed_write_is_lost_and_no_copies_overlap(self):
-        self.follow_recipe()
-        self.network = Network(self.top)
-        self.nodes = [self.machine(number, host) for number, host in enumerate(HOSTS)]
-        copies = Copies(self.nodes)
-        for node in self.nodes:
-            node.start(wait=False)
-            self.addCleanup(lambda node=node: node.process and node.end(signal.SIGTERM))
+    def until_recovered(self):
         self.settle()
-        self.after_start(self.nodes[0])
-        self.clients = Clients(self.nodes, self.write)
         self.until_writes(self.nodes)
 
+    def suffer_faults(self):
+        self.until_recovered()
         kinds = itertools.cycle([self.kill, self.freeze, self.partition, self.rolling_restart])
         for fault in itertools.islice(kinds, self.faults):
             primary, began = primary_of(self.nodes), time.monotonic()
             fault(primary)
-            self.settle()
-            self.until_writes(self.nodes)
+            self.until_recovered()
             print(f"{fault.__name__} of {primary.name}: over after {time.monotonic() - began:.1f} s")
+
+    def stored(self, node):
+        return {key for key, in node.read(self.database, self.keys) or ()}
+
+    def assert_none_is_lost(self, confirmed):
+        lost = confirmed - self.stored(primary_of(self.nodes))
+        print(f"{self.title}: {self.faults} faults, {len(confirmed)} confirmed writes, {len(lost)} lost;",
+              f"not confirmed: {dict(collections.Counter(self.clients.failures))}")
+        self.assertEqual(lost, set())
+        until(lambda: all(confirmed <= self.stored(node) for node in self.nodes))
+        for node, database in itertools.product(self.nodes, primary_of(self.nodes).names()):
+            self.assertEqual(node.sql(database, "PRAGMA integrity_check"), [("ok",)])
+
+
+class Trial(Machines):
+    """The application runs on the primary alone."""
+
+    def test_no_confirmed_write_is_lost_and_no_copies_overlap(self):
+        self.make_machines()
+        copies = Copies(self.nodes)
+        self.start()
+        self.after_start(self.nodes[0])
+        self.clients = Clients(self.nodes, self.write)
+        self.suffer_faults()
 
         confirmed = self.clients.stop()
         copies.stop()
-        lost = confirmed - self.stored(primary_of(self.nodes))
-        print(f"{self.title}: {self.faults} faults, {len(confirmed)} confirmed writes, {len(lost)} lost,",
-              f"{len(copies.overlaps)} overlaps; not confirmed: {dict(collections.Counter(self.clients.failures))}")
-        self.assertEqual((lost, copies.overlaps), (set(), set()))
+        self.assert_none_is_lost(confirmed)
+        self.assertEqual(copies.overlaps, set())
         self.assertGreater(len(copies.seen), 1, "the sampling has not seen the application move")
-        until(lambda: all(confirmed <= self.stored(node) for node in self.nodes))
-        for node in self.nodes:
-            self.assertEqual(node.sql("app.db", "PRAGMA integrity_check"), [("ok",)])
 
 
 class FrameworkTrial(Trial):

@@ -18,12 +18,13 @@ FIRST_TIMEOUT_S = 4
 
 
 class Clients:
-    """Each client keeps to one node's proxy. `write(node, key, timeout_s)` returns the status of one write."""
+    """Each client keeps to one node. `write(node, key, timeout_s)` returns the status of one write."""
 
     def __init__(self, nodes, write):
         self.confirmed = []  # (when it began, node, key)
         self.failures = []  # a status, or an error's name
         self._ends = threading.Event()
+        self._at_work = [threading.Lock() for _ in range(CLIENTS)]
         self._threads = [in_thread(self._run, number, nodes[number % len(nodes)], write) for number in range(CLIENTS)]
 
     def _run(self, number, node, write):
@@ -33,7 +34,8 @@ class Clients:
                 return
             key, began = f"w{number}x{count}", time.monotonic()
             try:
-                status = write(node, key, timeout_s)
+                with self._at_work[number]:
+                    status = write(node, key, timeout_s)
             except (OSError, http.client.HTTPException) as error:
                 timeout_s *= 2 if isinstance(error, TimeoutError) else 1
                 self.failures.append(type(error).__name__)
@@ -45,9 +47,16 @@ class Clients:
                 self.failures.append(status)
 
     def have_written(self, nodes, since):
-        """Whether each node's proxy has confirmed two writes that began after `since`."""
+        """Whether each node has confirmed two writes that began after `since`."""
         counts = collections.Counter(node for began, node, _ in list(self.confirmed) if began > since)
         return all(counts[node] >= 2 for node in nodes)
+
+    @contextlib.contextmanager
+    def paused(self):
+        with contextlib.ExitStack() as locks:
+            for lock in self._at_work:
+                locks.enter_context(lock)
+            yield
 
     def stop(self):
         """Returns the keys of the confirmed writes."""
