@@ -20,8 +20,12 @@ ByteView part_of(ByteView bytes, uint64_t offset, uint64_t size) {
 
 Result<Bytes> PieceFetcher::fetch(const PieceRef& piece) {
   Bytes content;
-  TRY(open(piece, TRY(get_range(piece.object, {piece.offset_bytes, piece.size_bytes})), content));
+  TRY(fetch(piece, content));
   return content;
+}
+
+Status PieceFetcher::fetch(const PieceRef& piece, Bytes& content) {
+  return open(piece, TRY(get_range(piece.object, {piece.offset_bytes, piece.size_bytes})), content);
 }
 
 Status PieceFetcher::fetch_all(std::span<const PieceRef> pieces, const std::function<Status(size_t, Bytes&)>& take) {

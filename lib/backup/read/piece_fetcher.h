@@ -36,6 +36,7 @@ class PieceFetcher {
   std::string url_of(ObjectId object) const { return store_.url() + "/" + object.key(); }
 
   Result<Bytes> fetch(const PieceRef& piece);
+  Status fetch(const PieceRef& piece, Bytes& content);
   // Neighbours in an object take one request. `take` gets each index and content in turn, and may change the content.
   Status fetch_all(std::span<const PieceRef> pieces, const std::function<Status(size_t, Bytes&)>& take);
   Result<std::vector<StoredRange>> fetch_table(const BackupSnapshot& snapshot);

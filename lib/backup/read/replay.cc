@@ -10,7 +10,6 @@
 namespace litefs {
 namespace {
 
-constexpr size_t kSectionsAtOnce = 256;
 constexpr uint64_t kSectionBytesAtOnce = 24u << 20;
 constexpr uint64_t kRestoreJobBytes = 4u << 20;
 constexpr uint64_t kRestoreBytesAtOnce = 32u << 20;
@@ -110,17 +109,6 @@ class RangeEditor {
   Bytes next_;
 };
 
-// How many of the sections from `begin` on are fetched together; 0: the first is a large record.
-size_t sections_at_once(const std::vector<Section>& sections, size_t begin) {
-  size_t count = 0;
-  for (uint64_t bytes = 0; begin + count < sections.size() && count < kSectionsAtOnce && bytes < kSectionBytesAtOnce;
-       ++count) {
-    if (sections[begin + count].is_large()) break;
-    bytes += sections[begin + count].content_bytes;
-  }
-  return count;
-}
-
 }  // namespace
 
 Replay::Replay(PieceFetcher& fetcher, const RestorePlan& plan)
@@ -140,68 +128,128 @@ Status Replay::load_sections(const RestorePlan& plan, const RestoreProgress& pro
   uint64_t done_bytes = 0, total_bytes = 0;
   for (const Section& section : sections) total_bytes += section.content_bytes;
   const auto tell = [&](uint64_t more) { return progress ? progress(done_bytes + more, total_bytes) : Status(); };
+  const Loaded loaded = [&](uint64_t more_bytes) {
+    done_bytes += more_bytes;
+    return tell(0);
+  };
   for (size_t begin = 0; begin < sections.size() && !has_ended_;) {
-    std::vector<Bytes> contents(sections_at_once(sections, begin));
-    if (contents.empty()) {
-      LargeRecordSource record(fetcher_, sections[begin], tell);
-      TRY(load_record(plan, sections[begin], record, std::nullopt));
-      done_bytes += sections[begin++].content_bytes;
+    const auto rest = std::span(sections).subspan(begin);
+    const auto small = rest.first(std::ranges::find_if(rest, &Section::is_large) - rest.begin());
+    if (!small.empty()) {
+      TRY(load_together(plan, small, loaded));
+      begin += small.size();
+      continue;
     }
-    TRY(run_in_parallel(fetcher_.environment().runtime, {contents.size(), PieceFetcher::kRequestsMax},
-                        [&](size_t i) -> Status {
-                          contents[i] = TRY(fetcher_.fetch(sections[begin + i].pieces.front()));
-                          return {};
-                        }));
-    for (const Bytes& content : contents) {
-      TRY(load_entries(plan, sections[begin], content));
-      done_bytes += sections[begin++].content_bytes;
-    }
-    TRY(tell(0));
+    LargeRecordSource record(fetcher_, sections[begin], tell);
+    Stretch stretch{info_};
+    stretch.make_room = [&] { return take(stretch); };
+    TRY(read_record(plan, sections[begin], record, std::nullopt, stretch));
+    TRY(take(stretch));
+    TRY(loaded(sections[begin++].content_bytes));
   }
   return {};
 }
 
-Status Replay::load_entries(const RestorePlan& plan, const Section& section, ByteView content) {
-  ByteReader in(content, "a section of records");
-  while (!in.at_end() && !has_ended_ && info_.position.txid < section.last.txid) {
+// The catalog says where each section ends, so several are fetched and read at once. They are taken in order, and what
+// is wrong behind the point does not count.
+Status Replay::load_together(const RestorePlan& plan, std::span<const Section> sections, const Loaded& loaded) {
+  const PastDatabase::Info first = info_;
+  Mutex mutex;
+  CondVar changed;
+  size_t begun = 0, taken = 0;
+  uint64_t held_bytes = 0;
+  bool is_over = false;
+  std::vector<Stretch> spares;  // new memory costs as much as the reading
+  const auto load = [&](size_t i) -> Status {
+    const Section& section = sections[i];
+    Stretch stretch;
+    {
+      MutexLock lock(mutex);
+      while (!is_over && (begun != i || held_bytes >= kSectionBytesAtOnce)) changed.wait(mutex);
+      if (is_over) return {};
+      ++begun;
+      held_bytes += section.content_bytes;
+      changed.notify_all();
+      if (!spares.empty()) {
+        stretch = std::move(spares.back());
+        spares.pop_back();
+      }
+    }
+    stretch.info = first;
+    if (i != 0) stretch.info.position = sections[i - 1].last;
+    Status done = fetcher_.fetch(section.pieces.front(), stretch.content);
+    if (done.ok()) done = read_entries(plan, section, stretch);
+    MutexLock lock(mutex);
+    while (!is_over && taken != i) changed.wait(mutex);
+    if (is_over) return {};
+    if (done.ok()) done = take(stretch);
+    if (done.ok()) done = loaded(section.content_bytes);
+    is_over = !done.ok() || has_ended_;
+    ++taken;
+    held_bytes -= section.content_bytes;
+    spares.push_back(std::move(stretch));
+    changed.notify_all();
+    return done;
+  };
+  return run_in_parallel(fetcher_.environment().runtime, {sections.size(), PieceFetcher::kRequestsMax}, load);
+}
+
+Status Replay::take(Stretch& stretch) {
+  uint32_t begin = 0;
+  for (const auto& [range, end] : stretch.ends) {
+    TRY(changes_.add(range, ByteView(stretch.changes).subspan(begin, end - begin)));
+    begin = end;
+  }
+  stretch.changes.clear();
+  stretch.ends.clear();
+  if (stretch.info.position != info_.position) info_ = stretch.info;
+  has_ended_ = stretch.has_ended;
+  return {};
+}
+
+Status Replay::read_entries(const RestorePlan& plan, const Section& section, Stretch& stretch) const {
+  ByteReader in(stretch.content, "a section of records");
+  stretch.changes.reserve(stretch.content.size());
+  while (!in.at_end() && !stretch.has_ended && stretch.info.position.txid < section.last.txid) {
     const SectionEntry entry = TRY(read_entry(in));
     MemoryRecordSource record(entry.record);
-    TRY(load_record(plan, section, record, entry.delay_ms));
+    TRY(read_record(plan, section, record, entry.delay_ms, stretch));
   }
-  return has_ended_ || info_.position == section.last ? Status()
-                                                      : wrong("a section does not end where the catalog says");
+  if (stretch.has_ended || stretch.info.position == section.last) return {};
+  return wrong("a section does not end where the catalog says");
 }
 
 // `delay_ms`: nothing for a large record, whose time is its section's.
-Status Replay::load_record(const RestorePlan& plan, const Section& section, RecordSource& record,
-                           std::optional<uint64_t> delay_ms) {
+Status Replay::read_record(const RestorePlan& plan, const Section& section, RecordSource& record,
+                           std::optional<uint64_t> delay_ms, Stretch& stretch) const {
+  PastDatabase::Info& info = stretch.info;
   RecordReader reader = TRY(RecordReader::open(record));
   const RecordHeader& header = reader.header();
-  if (header.txid_last <= info_.position.txid) return {};
+  if (header.txid_last <= info.position.txid) return {};
   const int64_t time_ms =
       delay_ms ? static_cast<int64_t>(static_cast<uint64_t>(header.wall_ms) + *delay_ms) : section.first_ms;
-  has_ended_ = header.txid_last > plan.until ||
-               (header.txid_last > plan.at_least && time_ms > plan.until_ms.value_or(INT64_MAX));
-  if (has_ended_) return {};
-  if (header.txid_first.value != info_.position.txid.value + 1 || header.before != info_.position.checksum ||
-      (header.size_after != 0 && header.page_size != info_.page_size)) {
+  stretch.has_ended = header.txid_last > plan.until ||
+                      (header.txid_last > plan.at_least && time_ms > plan.until_ms.value_or(INT64_MAX));
+  if (stretch.has_ended) return {};
+  if (header.txid_first.value != info.position.txid.value + 1 || header.before != info.position.checksum ||
+      (header.size_after != 0 && header.page_size != info.page_size)) {
     return wrong("transaction " + hex16(header.txid_first.value) + " does not follow the one before it");
   }
   const bool is_fuzzy = plan.snapshot && header.txid_last <= plan.snapshot->consistent.txid;
   while (const std::optional<EncodedPage> page = TRY(reader.next())) {
-    change_.clear();
-    ByteWriter out(change_);
+    ByteWriter out(stretch.changes);
     out.u8(static_cast<uint8_t>((page->pgno - 1) % kRangePages));
     out.u8(static_cast<uint8_t>(page->encoding) | (is_fuzzy ? kFuzzyChange : 0));
     out.le64(page->hash.value);
     out.varint(page->bytes.size());
     out.bytes(page->bytes);
-    TRY(changes_.add((page->pgno - 1) / kRangePages, change_));
+    stretch.ends.emplace_back((page->pgno - 1) / kRangePages, static_cast<uint32_t>(stretch.changes.size()));
+    if (stretch.make_room) TRY(stretch.make_room());
   }
-  info_.id = header.database;
-  info_.position = {header.epoch, header.txid_last, reader.after()};
-  info_.time_ms = time_ms;
-  info_.size_pages = header.size_after;
+  info.id = header.database;
+  info.position = {header.epoch, header.txid_last, reader.after()};
+  info.time_ms = time_ms;
+  info.size_pages = header.size_after;
   return {};
 }
 

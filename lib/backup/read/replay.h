@@ -31,12 +31,25 @@ class Replay {
   Status make(Ranges ranges, const TakeRange& take) const;
 
  private:
+  // Records that follow each other, and the changes that are not sorted by range yet.
+  struct Stretch {
+    PastDatabase::Info info{};  // after the last
+    bool has_ended = false;
+    Bytes changes{};
+    std::vector<std::pair<uint32_t, uint32_t>> ends{};  // of each change: its range, and its end in `changes`
+    std::function<Status()> make_room{};                // called after each change
+    Bytes content{};                                    // of its section
+  };
+  using Loaded = std::function<Status(uint64_t more_bytes)>;
+
   Replay(PieceFetcher& fetcher, const RestorePlan& plan);
 
   Status load_sections(const RestorePlan& plan, const RestoreProgress& progress);
-  Status load_entries(const RestorePlan& plan, const Section& section, ByteView content);
-  Status load_record(const RestorePlan& plan, const Section& section, RecordSource& record,
-                     std::optional<uint64_t> delay_ms);
+  Status load_together(const RestorePlan& plan, std::span<const Section> sections, const Loaded& loaded);
+  Status read_entries(const RestorePlan& plan, const Section& section, Stretch& stretch) const;
+  Status read_record(const RestorePlan& plan, const Section& section, RecordSource& record,
+                     std::optional<uint64_t> delay_ms, Stretch& stretch) const;
+  Status take(Stretch& stretch);
   Status finish_range(uint32_t range, Bytes& pages, PageCodec& codec, const TakeRange& take) const;
   Error wrong(const std::string& what) const;
 
@@ -45,7 +58,6 @@ class Replay {
   PastDatabase::Info info_;
   std::vector<StoredRange> table_;
   ScratchBuckets changes_;
-  Bytes change_;
   bool has_ended_ = false;  // a record after the point has been met
 };
 
