@@ -15,6 +15,7 @@ struct Options {
   std::vector<std::string> only;  // names; empty: all
   std::vector<std::string> columns;  // likewise
   std::string replica = "both";   // no, yes, both
+  std::string start = "warm";     // cold, warm, both
   int rounds = 9;
   int slice_ms = 300;
   int64_t databases = 2000;  // how many the benchmark of many makes

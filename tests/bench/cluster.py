@@ -3,6 +3,7 @@
   failover   from SIGKILL of the primary to the end of the first commit on another node
   handoff    the longest time without a commit around `litefs handoff`
   quorum     commits of one row: by one writer, and in eight databases at once
+  floor      one writer's quorum commits, in turns with bare processes that pass the same messages (quorum_floor.cc)
 
 For the first two a writer on each node tries every millisecond, with its connection open. JSON lines go to standard
 output, a table to standard error. The data lies below TMPDIR. LITEFS_BIN and LITEFS_EXTENSION name another build.
@@ -14,6 +15,7 @@ import json
 import random
 import signal
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
@@ -22,12 +24,14 @@ from pathlib import Path
 from support import sandbox
 from support.application_node import ApplicationNode, limit_time
 from support.cluster import Cluster
-from support.node import until
+from support.node import LITEFS, until
 
 HERE = Path(__file__).resolve().parent
 # Of undisturbed writing around each event.
 CALM_S = 0.3
 LOG_LINES_MAX = 30
+FLOOR = Path(LITEFS).parents[1] / "tests/bench/litefs-quorum-floor"
+FLOOR_ROUNDS = 9
 
 
 def report(bench, door, durability, samples_ms, **figures):
@@ -115,22 +119,39 @@ def handoff(cluster, options):
     yield {"samples_ms": samples_ms, "refused": refused}
 
 
+def flood(cluster, databases, seconds):
+    primary = cluster.primary()
+    primary.application.stdin.write(f"flood {databases} {seconds}\n".encode())
+    [result] = until(primary.new_events)
+    samples_ms = result["latencies_ms"]
+    return {"samples_ms": samples_ms, "databases": databases, "commits_per_s": len(samples_ms) / result["seconds"]}
+
+
 def quorum(cluster, options):
     for databases in (1, 8):
-        primary = cluster.primary()
-        primary.application.stdin.write(f"flood {databases} {options.seconds}\n".encode())
-        [result] = until(primary.new_events)
-        samples_ms = result["latencies_ms"]
-        yield {"samples_ms": samples_ms, "databases": databases, "commits_per_s": len(samples_ms) / result["seconds"]}
+        yield flood(cluster, databases, options.seconds)
 
 
-BENCHES = {"failover": failover, "handoff": handoff, "quorum": quorum}
+def floor(cluster, options):
+    """On a mount, the header and the page of a frame are a request each."""
+    seconds, calls = options.seconds / FLOOR_ROUNDS, 2 if cluster[0].way == "mount" else 0
+    ours, bare = [], []
+    for _ in range(FLOOR_ROUNDS):
+        ours.append(flood(cluster, 1, seconds))
+        bare.append(float(subprocess.check_output([FLOOR, cluster[0].directory, str(calls), str(seconds)])))
+    rates = [each["commits_per_s"] for each in ours]
+    yield {"samples_ms": [sample for each in ours for sample in each["samples_ms"]],
+           "commits_per_s": statistics.median(rates), "floor_per_s": statistics.median(bare),
+           "times_floor": statistics.median(one / other for one, other in zip(bare, rates))}
+
+
+BENCHES = {"failover": failover, "handoff": handoff, "quorum": quorum, "floor": floor}
 
 
 def measure(options, directory):
     for name in options.only:
         for door in options.doors:
-            for durability in ["quorum"] if name == "quorum" else ["async", "quorum"]:
+            for durability in ["quorum"] if name in ("quorum", "floor") else ["async", "quorum"]:
                 with running_cluster(directory, door, durability) as cluster:
                     for figures in BENCHES[name](cluster, options):
                         report(name, door, durability, **figures)
@@ -143,7 +164,7 @@ def main():
     add("--only", nargs="+", choices=BENCHES, default=BENCHES)
     add("--doors", nargs="+", choices=["vfs", "mount"], default=["vfs", "mount"])
     add("--rounds", type=int, default=50, help="of failover and handoff (50)")
-    add("--seconds", type=float, default=5, help="of each run of quorum (5)")
+    add("--seconds", type=float, default=5, help="of each run of quorum or floor (5)")
     options = parser.parse_args()
     return sandbox.run(lambda directory: measure(options, directory))
 

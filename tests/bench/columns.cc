@@ -14,6 +14,8 @@ namespace {
 constexpr test::Millis kSettle{120000};
 constexpr test::Millis kStart{10000};
 constexpr useconds_t kPollPauseUs = 10000;
+constexpr useconds_t kNodeRestUs = 400'000;      // `serve` empties the WAL after the last close
+constexpr useconds_t kBackupRestUs = 1'200'000;  // a backup works once a second
 
 // Only the first paragraph of the message is shown: a program's usage may follow.
 void leave_out(const std::string& column, const std::string& message) {
@@ -64,10 +66,41 @@ class Nodes final : public Column {
   void end_slice() override {
     if (cluster_->size() > 1) cluster_->wait_for_equal(kSettle);
   }
+  void rest() override { usleep(kNodeRestUs); }
 
  private:
   std::unique_ptr<test::Cluster> cluster_;
   std::string way_;
+};
+
+// `serve` with a backup in a directory. Its process is stopped outside its own slices, as Litestream's is.
+class BackedUpNode final : public Column {
+ public:
+  explicit BackedUpNode(std::unique_ptr<test::Cluster> cluster)
+      : Column("serve_backup", cluster->node(0).mount()), cluster_(std::move(cluster)) {}
+
+  pid_t server() const override { return cluster_->node(0).process()->pid(); }
+  bool has_rollback_modes() const override { return false; }
+
+  void begin_benchmark(const std::string& database) override {
+    cluster_->wait_for_state(0, database, "ready", kSettle);
+    wait_for_backup();
+  }
+  void end_benchmark() override {
+    begin_slice();
+    wait_for_backup();
+  }
+  void begin_slice() override { cluster_->node(0).process()->signal(SIGCONT); }
+  void end_slice() override { cluster_->node(0).process()->signal(SIGSTOP); }
+  void rest() override { usleep(kBackupRestUs); }
+
+ private:
+  void wait_for_backup() const {
+    const std::string node = "/proc/" + std::to_string(server()) + "/exe";
+    test::run_command({node, "backup", "sync", "-config", cluster_->node(0).directory() + "/litefs.yml"}, kSettle);
+  }
+
+  std::unique_ptr<test::Cluster> cluster_;
 };
 
 // Litestream with its default settings, replicating to a directory. It works once a second, which would mostly be in
@@ -106,6 +139,7 @@ class Litestream final : public Column {
   }
   void begin_slice() override { process_->signal(SIGCONT); }
   void end_slice() override { process_->signal(SIGSTOP); }
+  void rest() override { usleep(kBackupRestUs); }
 
  private:
   static bool has_copy(const std::string& replica) {
@@ -139,7 +173,9 @@ void add_program(std::vector<std::unique_ptr<Column>>& columns, const std::strin
 
 }  // namespace
 
-std::vector<std::string> column_names() { return {"passthrough", "mount", "mount_off", "serve", "litestream"}; }
+std::vector<std::string> column_names() {
+  return {"passthrough", "mount", "mount_off", "serve", "serve_backup", "litestream"};
+}
 
 std::vector<std::string> chosen_front_ends(const Options& options) {
   std::vector<std::string> chosen;
@@ -151,9 +187,15 @@ std::vector<std::string> chosen_front_ends(const Options& options) {
 
 std::unique_ptr<test::Cluster> start_nodes(const Options& options, const std::string& front_end, size_t nodes) {
   test::ClusterOptions settings = options.cluster(nodes);
-  settings.way = front_end == "serve" ? test::Way::kServe : test::Way::kMount;
+  settings.way = front_end.starts_with("serve") ? test::Way::kServe : test::Way::kMount;
   if (front_end == "mount_off") settings.fuse_settings = {"passthrough: \"off\""};
   auto cluster = std::make_unique<test::Cluster>(settings);
+  if (front_end == "serve_backup") {
+    for (size_t i = 0; i < nodes; ++i) {
+      std::ofstream(cluster->node(i).directory() + "/litefs.yml", std::ios::app)
+          << "backup:\n  url: \"file://" << cluster->directory() << "/backup\"\n";
+    }
+  }
   try {
     for (size_t i = 0; i < nodes; ++i) cluster->start(i);
   } catch (const std::runtime_error& error) {
@@ -181,6 +223,10 @@ std::vector<std::unique_ptr<Column>> start_columns(const Options& options, const
     add_nodes("baseline", baseline, front_ends.front());
   }
   for (const std::string& front_end : front_ends) add_nodes(front_end, options, front_end);
+  if (!options.litefs.empty() && options.wants_column("serve_backup")) {
+    std::unique_ptr<test::Cluster> cluster = start_nodes(options, "serve_backup", 1);
+    if (cluster) columns.push_back(std::make_unique<BackedUpNode>(std::move(cluster)));
+  }
   if (options.wants_column("litestream")) add_program<Litestream>(columns, "litestream", options.litestream, scratch);
   return columns;
 }

@@ -34,6 +34,8 @@ class Column {
   // Around each slice. After end_slice() the column's processes take no time from another column.
   virtual void begin_slice() {}
   virtual void end_slice() {}
+  // Before end_slice(), once the applications have gone: lets the column do what it does in a quiet time.
+  virtual void rest() {}
 
  private:
   std::string name_;

@@ -58,6 +58,7 @@ struct Cell {
   std::vector<Worker> idle;  // it has committed something, so that the WAL is there and holds frames
   std::vector<Worker> workers;
   std::vector<double> rates;  // of each round
+  std::vector<double> p999_ns;
   // Of all rounds together.
   double operations = 0;
   double application_ns = 0;
@@ -91,7 +92,8 @@ class LocalRun {
         scratch_(options.cluster(0)),
         columns_(start_columns(options, scratch_.directory(), with_replica)) {}
 
-  void run(const LocalBench& bench) {
+  void run(const LocalBench& bench, bool is_cold) {
+    is_cold_ = is_cold;
     std::vector<Cell> cells;
     for (const std::unique_ptr<Column>& column : columns_) {
       if (column->has_rollback_modes() || !std::string_view(bench.database).ends_with("_delete")) {
@@ -101,16 +103,23 @@ class LocalRun {
     std::vector<Cell*> order;
     for (Cell& cell : cells) order.push_back(&cell);
     std::mt19937 random(1);
-    for (int round = -1; round < options_.rounds; round++) {
+    // A warm connection has a round behind it.
+    for (int round = is_cold ? 0 : -1; round < options_.rounds; round++) {
       // Each round has another order, so that no column always follows the same, whose writes the disk still has to do.
       std::shuffle(order.begin(), order.end(), random);
       for (Cell* cell : order) {
-        const double rate = slice(*cell);
-        // The first round warms caches.
-        if (round >= 0) cell->rates.push_back(rate);
+        const Slice done = slice(*cell, bench);
+        if (round < 0) continue;
+        cell->rates.push_back(done.rate());
+        cell->p999_ns.push_back(done.p999_ns);
       }
     }
-    for (Cell& cell : cells) cell.column->end_benchmark();
+    for (Cell& cell : cells) {
+      cell.column->begin_slice();
+      cell.workers.clear();
+      cell.idle.clear();
+      cell.column->end_benchmark();
+    }
     report(bench.name, cells);
   }
 
@@ -154,43 +163,53 @@ class LocalRun {
     Cell cell;
     cell.column = &column;
     // Opened now, so that the mount passes the files of a database in WAL through.
-    if (!bench.empty_wal) {
+    if (!bench.empty_wal && !is_cold_) {
       cell.idle.emplace_back("update", path);
-      // The sync of a WAL that still grows writes its inode, too. A slow column would take longer to get past that.
-      cell.idle.back().command(std::string_view(bench.worker).ends_with("_full") ? "update 20000 0" : "update 1 0");
+      cell.idle.back().command("update 1 0");
       cell.idle.back().times_answer();
     }
-    for (int i = 0; i < bench.processes; i++) {
-      cell.workers.emplace_back(bench.worker, path);
-      // It has opened the database when it answers.
-      cell.workers.back().command("run 0");
-      cell.workers.back().slice_answer();
-    }
+    is_cold_ ? column.rest() : start_workers(cell, bench);
     column.end_slice();
     return cell;
   }
 
-  double slice(Cell& cell) const {
+  static void start_workers(Cell& cell, const LocalBench& bench) {
+    for (int i = 0; i < bench.processes; i++) {
+      cell.workers.emplace_back(bench.worker, cell.column->path(bench.database));
+      // It has opened the database when it answers.
+      cell.workers.back().command("run 0");
+      cell.workers.back().slice_answer();
+    }
+  }
+
+  // The sum of its workers in one second, and the slowest one's percentile.
+  Slice slice(Cell& cell, const LocalBench& bench) const {
+    cell.column->begin_slice();
+    if (is_cold_) start_workers(cell, bench);
     std::vector<pid_t> applications, servers;
     for (Worker& worker : cell.workers) applications.push_back(worker.process().pid());
     if (cell.column->server() != 0) servers.push_back(cell.column->server());
     const int64_t application_ns = cpu_ns(applications), server_ns = cpu_ns(servers);
-    cell.column->begin_slice();
     for (Worker& worker : cell.workers) worker.command("run " + std::to_string(options_.slice_ms));
-    double rate = 0;
+    Slice sum{.seconds = 1};
     for (Worker& worker : cell.workers) {
       const Slice done = worker.slice_answer();
-      rate += done.rate();
+      sum.operations += done.rate();
+      sum.p999_ns = std::max(sum.p999_ns, done.p999_ns);
       cell.operations += done.operations;
     }
     cell.application_ns += static_cast<double>(cpu_ns(applications) - application_ns);
+    if (is_cold_) {
+      cell.workers.clear();
+      cell.column->rest();
+    }
     cell.server_ns += static_cast<double>(cpu_ns(servers) - server_ns);
     cell.column->end_slice();
-    return rate;
+    return sum;
   }
 
   void report(const std::string& name, const std::vector<Cell>& cells) {
-    table_ += "| " + name + " |";
+    table_ += "| " + name + (is_cold_ ? ", cold |" : " |");
     for (const std::unique_ptr<Column>& column : columns_) {
       const Cell* cell = find_cell(cells, column->name());
       const std::string text = cell ? report_cell(name, *cell, cells) : "-";
@@ -208,20 +227,25 @@ class LocalRun {
     const std::vector<double> paired = ratios(cell.rates, native);
     const double rate = median(cell.rates), ratio = rate / median(native);
     const double application_ns = cell.application_ns / cell.operations, server_ns = cell.server_ns / cell.operations;
+    const char* const start = is_cold_ ? "cold" : "warm";
     char line[200];
-    snprintf(line, sizeof line, "%-20s %-12s %10s/s  ratio %.2f  (paired %.2f, %.2f to %.2f)  CPU %.0f + %.0f us",
-             name.c_str(), cell.column->name().c_str(), short_number(rate).c_str(), ratio, median(paired),
-             percentile(paired, 0), percentile(paired, 1), application_ns / 1e3, server_ns / 1e3);
+    snprintf(line, sizeof line,
+             "%-20s %s %-12s %10s/s  ratio %.2f  (paired %.2f, %.2f to %.2f)  CPU %.0f + %.0f us  99.9 %% %.0f us",
+             name.c_str(), start, cell.column->name().c_str(), short_number(rate).c_str(), ratio, median(paired),
+             percentile(paired, 0), percentile(paired, 1), application_ns / 1e3, server_ns / 1e3,
+             median(cell.p999_ns) / 1e3);
     std::string summary = line, text = two_decimals(ratio);
     Record record(name);
     record.number("replica", with_replica_)
         .text("target", cell.column->name())
+        .text("start", start)
         .text("unit", "1/s")
         .number("median", rate)
         .number("ratio", ratio)
         .number("ratio_paired", median(paired))
         .number("application_cpu_ns", application_ns)
         .number("server_cpu_ns", server_ns)
+        .number("p999_ns", median(cell.p999_ns))
         .numbers("rounds", cell.rates);
     if (const Cell* bare = find_cell(cells, "passthrough"); bare && cell.column->is_mount()) {
       const double to_bare = rate / median(bare->rates);
@@ -247,6 +271,7 @@ class LocalRun {
 
   Options options_;
   bool with_replica_;
+  bool is_cold_ = false;   // each slice has new processes, and nobody has the database open before
   test::Cluster scratch_;  // has no nodes: a directory that is cleaned up, with what is mounted in it
   std::vector<std::unique_ptr<Column>> columns_;
   std::set<std::string> built_;  // paths
@@ -265,7 +290,9 @@ void run_local(const Options& options, bool with_replica) {
   LocalRun run(options, with_replica);
   if (options.wants("fsync")) run.run_fsync();
   for (const LocalBench& bench : kBenches) {
-    if (options.wants(bench.name)) run.run(bench);
+    if (!options.wants(bench.name)) continue;
+    if (options.start != "warm") run.run(bench, true);
+    if (options.start != "cold") run.run(bench, false);
   }
   run.print_table();
 }

@@ -34,18 +34,21 @@ std::vector<std::string> all_names() {
 }
 
 void usage() {
-  std::cerr << "usage: litefs-bench [--only NAME[,NAME]…] [--columns COLUMN[,COLUMN]…] [--replica no|yes|both]\n"
-               "                    [--rounds N] [--slice-ms N] [--quick] [--databases N] [--soak-minutes N]\n"
-               "                    [--litefs PATH] [--passthrough PATH] [--litestream PATH] [--baseline PATH]\n"
-               "                    [--directory DIR]\n"
-               "Without --litefs and --passthrough the programs of the same build are taken, and without\n"
-               "--litestream the one on the PATH.\n"
-               "--columns: what is compared with native files; all by default. mount_off is the mount with\n"
-               "  fuse.passthrough: off.\n"
-               "--baseline: the litefs of another build, which takes turns with this one in each round. It runs as\n"
-               "  the first of mount, mount_off and serve that is chosen.\n"
-               "columns: "
-            << joined(column_names()) << "\nnames: " << joined(all_names()) << "\n";
+  std::cerr
+      << "usage: litefs-bench [--only NAME[,NAME]…] [--columns COLUMN[,COLUMN]…] [--replica no|yes|both]\n"
+         "                    [--start cold|warm|both] [--rounds N] [--slice-ms N] [--quick]\n"
+         "                    [--databases N] [--soak-minutes N]\n"
+         "                    [--litefs PATH] [--passthrough PATH] [--litestream PATH] [--baseline PATH]\n"
+         "                    [--directory DIR]\n"
+         "Without --litefs and --passthrough the programs of the same build are taken, and without\n"
+         "--litestream the one on the PATH.\n"
+         "--columns: what is compared with native files; all by default. mount_off is the mount with\n"
+         "  fuse.passthrough: off. serve_backup has a backup in a directory, and never a replica.\n"
+         "--start: cold has a new process in each round, after a pause. warm, the default, keeps its connection.\n"
+         "--baseline: the litefs of another build, which takes turns with this one in each round. It runs as\n"
+         "  the first of mount, mount_off and serve that is chosen.\n"
+         "columns: "
+      << joined(column_names()) << "\nnames: " << joined(all_names()) << "\n";
 }
 
 // A program of the build that this one is of: BUILD/NAME, where this is
@@ -105,6 +108,8 @@ Options parse(const std::vector<std::string>& words) {
       options.litestream = value;
     else if (word == "--replica")
       options.replica = value;
+    else if (word == "--start")
+      options.start = value;
     else if (word == "--rounds")
       options.rounds = std::stoi(value);
     else if (word == "--slice-ms")
@@ -125,6 +130,7 @@ Options parse(const std::vector<std::string>& words) {
       throw std::invalid_argument(word + " is unknown");
   }
   check_names(options.only, all_names(), "benchmark");
+  check_names({options.start}, {"cold", "warm", "both"}, "start");
   check_names(options.columns, column_names(), "column");
   return options;
 }

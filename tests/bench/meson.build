@@ -7,4 +7,6 @@ litefs_vfs_bench = executable('litefs-vfs-bench', files('report.cc', 'vfs.cc'),
   link_with: liblitefs_shared,
   dependencies: [cluster_dep, sql_helper_dep, threads_dep], include_directories: [tests_inc, public_inc],
   override_options: ['unity=off'], build_by_default: false)
-alias_target('benchmarks', litefs_bench, litefs_vfs_bench)
+quorum_floor = executable('litefs-quorum-floor', files('quorum_floor.cc', 'report.cc'),
+  dependencies: sql_helper_dep, override_options: ['unity=off'], build_by_default: false)
+alias_target('benchmarks', litefs_bench, litefs_vfs_bench, quorum_floor)

@@ -12,6 +12,7 @@
 #include <random>
 #include <sstream>
 #include <stdexcept>
+#include <utility>
 
 #include "bench/report.h"
 #include "support/cpp/sql.h"
@@ -30,6 +31,7 @@ constexpr int64_t kMediumBytes = 30'000'000;
 constexpr rlim_t kServerFiles = 5000;
 constexpr test::Millis kWorkerEnd{5000};
 constexpr useconds_t kFirstReadPauseUs = 1000;
+constexpr size_t kOperationsPerMsMax = 1000;
 
 std::string random_bytes(std::mt19937_64& random, size_t size) {
   std::string out(size, '\0');
@@ -113,16 +115,18 @@ void build_big(const std::string& path, const std::string& journal_mode, int64_t
 
 // Runs `operation` until the time is over.
 Slice measure(int64_t milliseconds, const std::function<void()>& operation) {
-  Slice slice;
-  int64_t start = now_ns();
-  int64_t end = start + milliseconds * 1000000;
-  int64_t now;
+  std::vector<double> times_ns;
+  times_ns.reserve(static_cast<size_t>(milliseconds) * kOperationsPerMsMax);
+  const int64_t start = now_ns(), end = start + milliseconds * 1000000;
+  int64_t now = start;
   do {
     operation();
-    slice.operations++;
-  } while ((now = now_ns()) < end);
-  slice.seconds = static_cast<double>(now - start) / 1e9;
-  return slice;
+    const int64_t before = std::exchange(now, now_ns());
+    times_ns.push_back(static_cast<double>(now - before));
+  } while (now < end);
+  return {.operations = static_cast<double>(times_ns.size()),
+          .seconds = static_cast<double>(now - start) / 1e9,
+          .p999_ns = percentile(std::move(times_ns), 0.999)};
 }
 
 // SQLITE_BUSY after the busy timeout is not an answer that a slice expects: it is thrown.
@@ -184,7 +188,9 @@ class Operations {
   std::unique_ptr<Statement> select_, update_, insert_, replace_;
 };
 
-void answer(const Slice& slice) { std::cout << slice.operations << " " << slice.seconds << std::endl; }
+void answer(const Slice& slice) {
+  std::cout << slice.operations << " " << slice.seconds << " " << slice.p999_ns << std::endl;
+}
 
 void answer(const std::vector<int64_t>& times) {
   std::ostringstream line;
@@ -352,7 +358,7 @@ Slice Worker::slice_answer() {
   std::optional<std::string> line = process_->read_line(test::Millis(120000));
   if (!line) throw std::runtime_error("worker " + kind_ + " ended");
   Slice slice;
-  std::istringstream(*line) >> slice.operations >> slice.seconds;
+  std::istringstream(*line) >> slice.operations >> slice.seconds >> slice.p999_ns;
   return slice;
 }
 

@@ -2,7 +2,7 @@
 // applications.
 //
 // Each reads one command a line and answers with one line. Slices ("run MILLISECONDS" → "OPERATIONS
-// SECONDS"):
+// SECONDS P999_NS"):
 //   point_read        autocommit SELECT of one row by its key, of kSmallRows
 //   one_row_normal, one_row_full, insert_row
 //                     autocommit: an UPDATE of one row, the same with synchronous=FULL, an INSERT
@@ -46,6 +46,7 @@ constexpr int64_t kBigRowBytes = 460;  // about 500 bytes of file each
 struct Slice {
   double operations = 0;
   double seconds = 0;
+  double p999_ns = 0;  // 99.9th percentile of one operation's time
   double rate() const { return seconds > 0 ? operations / seconds : 0; }
 };
 
