@@ -16,7 +16,8 @@ constexpr const char* kWaitsForSpace = "it waits for free space";
 void DatabaseStarter::start_all() {
   const std::vector<std::shared_ptr<Database>> all = parts_.store.all();
   // Recoveries follow one after the other, as databases may share a transaction. What fails here fails there again.
-  share_out(parts_.env.runtime, parts_.options.fuse_dir.empty() || live_ ? 0 : all.size(),
+  const bool evicts = parts_.options.program.serve.is_on || (!parts_.options.fuse_dir.empty() && !live_);
+  share_out(parts_.env.runtime, evicts ? all.size() : 0,
             [&](size_t i) { all[i]->sharing().start_evicted(parts_.databases.epoch()); });
   size_t waiting = 0;
   for (const std::shared_ptr<Database>& database : all) {

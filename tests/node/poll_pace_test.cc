@@ -28,6 +28,14 @@ TEST_CASE("a stream of commits is captured in batches after a burst of short pau
     REQUIRE(pace.after_capture(now_us) == PollPace::kBatchUs);
 }
 
+TEST_CASE("a stream that no replica waits for has longer batches, until one does") {
+  PollPace pace;
+  int64_t now_us = 1'000'000;
+  for (int64_t i = 0; i < 2 * PollPace::kBurst; ++i) now_us += pace.after_capture(now_us, false);
+  REQUIRE(pace.after_capture(now_us, false) == PollPace::kUnawaitedBatchUs);
+  REQUIRE(pace.after_capture(now_us, true) == PollPace::kBatchUs);
+}
+
 TEST_CASE("a stream's pauses become short again") {
   PollPace pace;
   int64_t now_us = begin_stream(pace, 1'000'000);

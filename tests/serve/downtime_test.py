@@ -1,5 +1,6 @@
 """Applications go on while their node is stopped or dead. The next start makes sense of what they did."""
 
+import os
 import subprocess
 import sys
 
@@ -95,6 +96,53 @@ class OnThePrimary(ServeCase):
         self.connection(nodes[1], CREATE, insert(1))
         for node in start_all(nodes):
             node.until_rows([1])
+
+
+class WithCompanionsLeft(ServeCase):
+    """-wal and -shm are as the node has left them, so it may start a database without opening it."""
+
+    def rested(self):
+        primary, replica = self.pair()
+        until(lambda: (primary.mount / "app.db-wal").stat().st_size == 0)
+        return primary, replica
+
+    def test_an_unchanged_database_has_its_locks_and_goes_on(self):
+        primary, replica = self.rested()
+        for value, ending in enumerate(ENDINGS * 2, 2):
+            for node in primary, replica:
+                getattr(node, ending)()
+            start_all([primary, replica])
+            self.assert_write_fails(self.connection(replica))
+            primary.sql("app.db", insert(value), "PRAGMA busy_timeout=0", "PRAGMA wal_checkpoint(TRUNCATE)")
+            replica.until_rows(range(1, value + 1))
+            until(lambda: (primary.mount / "app.db-wal").stat().st_size == 0)
+        self.assertEqual((primary.lost(), replica.lost()), ([], []))
+
+    def test_a_commit_that_is_only_in_the_wal_is_replicated(self):
+        primary, replica = self.rested()
+        writer = self.connection(primary, ROWS)
+        primary.stop()
+        writer.execute(insert(2))
+        primary.start()
+        replica.until_rows([1, 2])
+
+    def test_a_commit_that_is_only_in_the_file_is_replicated(self):
+        primary, replica = self.rested()
+        writer = self.connection(primary, ROWS)
+        primary.stop()
+        writer.executescript(f"{insert(2)}; PRAGMA wal_checkpoint(TRUNCATE)")
+        primary.start()
+        replica.until_rows([1, 2])
+
+    def test_an_index_without_its_wal_is_not_trusted(self):
+        primary, replica = self.rested()
+        replica.stop()
+        os.truncate(replica.mount / "app.db-wal", 0)
+        replica.start()
+        primary.sql("app.db", insert(2))
+        replica.until_rows([1, 2])
+        replica.kill()
+        self.assertEqual(replica.sql("app.db", ROWS), [(1,), (2,)])
 
 
 class OnAReplica(ServeCase):

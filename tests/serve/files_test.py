@@ -1,7 +1,9 @@
 """What people and programs do to the files in the directory of the databases."""
 
+import contextlib
 import os
 import shutil
+import sqlite3
 import subprocess
 
 from support.case import FULL, ServeCase, main_without_root
@@ -68,13 +70,17 @@ class Names(ServeCase):
         until_gone(replica, "app.db")
 
     def test_a_name_is_used_again_at_once(self):
+        def has_only(value):
+            with contextlib.suppress(sqlite3.OperationalError):  # the file may be deleted under this reader
+                return replica.read("app.db", ROWS) == [(value,)]
+
         primary, replica = self.pair()
         for value in range(2, 10):
             for ending in ["", "-wal", "-shm"] if value % 2 else [""]:
                 (primary.mount / f"app.db{ending}").unlink(missing_ok=True)
             primary.sql("app.db", *[WAL] * (value % 4 // 2), CREATE, insert(value))
             self.assertEqual(primary.sql("app.db", ROWS), [(value,)])
-            replica.until_rows([value])
+            until(lambda: has_only(value))
         self.assert_same([primary, replica])
 
     def test_a_database_that_is_removed_on_a_replica_comes_back(self):

@@ -257,6 +257,15 @@ class Wal(ServeCase):
         print(f"the WAL had at most {largest / MB:.1f} MB of {written} MB, with a bound of 2 MB")
         self.assert_same([primary, replica])
 
+    def test_the_wal_is_reused_long_before_its_limit(self):
+        primary, replica = self.pair(serve={"max-wal-size": "100GB"})
+        writer, salts = self.connection(primary, "PRAGMA synchronous=FULL", "PRAGMA busy_timeout=0"), set()
+        with open(primary.mount / "app.db-wal", "rb") as wal:
+            while len(salts) < 5:
+                writer.execute("PRAGMA user_version=1")
+                salts.add(os.pread(wal.fileno(), 8, 16))
+        self.assert_same([primary, replica])
+
     def test_a_reader_pins_the_wal_and_stops_nobody(self):
         primary, replica, writer = self.bounded()
         reader = self.connection(primary, "BEGIN", ROWS)

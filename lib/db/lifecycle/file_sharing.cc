@@ -83,6 +83,23 @@ bool FileSharing::is_settled() {
          state.journal_stamp == 0 && (!last || last->position == state.current.position);
 }
 
+bool FileSharing::is_as_left(bool replica, bool may_have_wal) {
+  const ControlState& state = state_.control();
+  const bool known = state_.control_existed() && state.boot == state_.boot_hash && !state_.control_rebuilt;
+  if (!known || (state.applied_last != 0) != replica) return false;
+  // Control would have to say so anew.
+  if (state.applied_last == kAppliedAndShown && state.current.size_pages == 0) return false;
+  std::vector<std::string> others = {paths_.journal(), paths_.copying(), paths_.load(), paths_.former()};
+  if (!may_have_wal) others.insert(others.end(), {paths_.wal(), paths_.shm()});
+  for (const std::string& path : others) {
+    const Result<bool> there = env_.files.exists(path);
+    if (!there.ok() || there.value()) return false;
+  }
+  if (state.current.size_pages != 0) return files_.at_rest_as_noted();
+  const Result<bool> there = env_.files.exists(paths_.database());
+  return there.ok() && !there.value();
+}
+
 // An opener says first that the file is open, and asks then whether the database is awake: either it is seen here, or
 // it waits for the mutex, and reopens the database.
 bool FileSharing::evict_if(const std::function<bool()>& is_idle) {

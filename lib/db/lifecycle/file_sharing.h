@@ -58,6 +58,8 @@ class FileSharing {
   Status record_stop() REQUIRES(capture_mutex);
   // Whether nothing is under way or in doubt that control would have to tell a start of.
   bool is_settled() REQUIRES(capture_mutex);
+  // Whether the files are as this node has left them in that role, so that a recovery would find nothing.
+  bool is_as_left(bool replica, bool may_have_wal) REQUIRES(capture_mutex);
   bool evict_if(const std::function<bool()>& is_idle) REQUIRES(capture_mutex);
   void become_evicted() REQUIRES(capture_mutex);
   Status open_own_files() REQUIRES(capture_mutex);

@@ -32,7 +32,8 @@ bool MountSharing::evict() {
 }
 
 bool MountSharing::begin_evicted(bool replica) {
-  if (!is_settled() || !is_as_left(replica)) return false;
+  // A replica's WAL is looked at when the rest ends.
+  if (!is_settled() || !is_as_left(replica, replica)) return false;
   state_.life.on(replica ? Life::kDemote : Life::kRecover);
   if (replica) {
     parts_.replica.take_shown(state_.control().applied_last == kAppliedAndShown);
@@ -43,24 +44,6 @@ bool MountSharing::begin_evicted(bool replica) {
   state_.publish_status();
   become_evicted();
   return true;
-}
-
-// What a recovery would find out, but for a replica's WAL: that is looked at when the rest ends.
-bool MountSharing::is_as_left(bool replica) {
-  const ControlState& state = state_.control();
-  const bool known = state_.control_existed() && state.boot == state_.boot_hash && !state_.control_rebuilt;
-  if (!known || (state.applied_last != 0) != replica) return false;
-  // Control would have to say so anew.
-  if (state.applied_last == kAppliedAndShown && state.current.size_pages == 0) return false;
-  std::vector<std::string> others = {paths_.journal(), paths_.copying(), paths_.load(), paths_.former()};
-  if (!replica) others.insert(others.end(), {paths_.wal(), paths_.shm()});
-  for (const std::string& path : others) {
-    const Result<bool> there = env_.files.exists(path);
-    if (!there.ok() || there.value()) return false;
-  }
-  if (state.current.size_pages != 0) return files_.at_rest_as_noted();
-  const Result<bool> there = env_.files.exists(paths_.database());
-  return there.ok() && !there.value();
 }
 
 bool MountSharing::primary_is_idle() {

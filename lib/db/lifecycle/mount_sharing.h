@@ -30,7 +30,6 @@ class MountSharing final : public FileSharing {
 
  private:
   bool begin_evicted(bool replica) REQUIRES(capture_mutex) override;
-  bool is_as_left(bool replica) REQUIRES(capture_mutex);
   bool primary_is_idle() REQUIRES(capture_mutex);
   bool wal_is_idle() REQUIRES(capture_mutex);
   bool replica_is_idle() REQUIRES(capture_mutex);

@@ -7,6 +7,7 @@
 
 #include "db/apply/last_state.h"
 #include "db/capture/lineage.h"
+#include "db/files/companion_owners.h"
 
 namespace litefs {
 namespace {
@@ -48,6 +49,34 @@ Status PlainSharing::start(Epoch epoch) {
   if (state_.life.is_replica() && epoch.value != 0) return Promotion(parts_).begin_capture(epoch);
   state_.life.on(Life::kServe);
   return {};
+}
+
+// The files are compared twice, as applications can write until the locks are there.
+void PlainSharing::start_evicted(Epoch epoch) {
+  const std::string& name = paths_.name();
+  if (env_.dead_mounts && !env_.dead_mounts->holders({name, name + "-wal"}).empty()) return;
+  CaptureLock lock(state_.mutex);
+  if (state_.life.is_started() || !state_.status.not_stopped().ok()) return;
+  const bool is_replica = epoch.value == 0;
+  const ControlState& control = state_.control();
+  const bool may_rest = control.wal_in_file && !control.log_uncommitted && control.current.size_pages != 0 &&
+                        is_settled() && is_as_left(is_replica, true) && clear_companions(env_, paths_).ok();
+  const bool is_parked = may_rest && parking_.begin_unopened(is_replica);
+  files_.close();
+  if (!is_parked) return;
+  state_.start_epoch = epoch;
+  state_.epoch = is_replica ? state_.last_epoch() : epoch;
+  state_.life.on(is_replica ? Life::kDemote : Life::kRecover);
+  if (is_replica) {
+    parts_.replica.take_shown(control.applied_last == kAppliedAndShown);
+  } else {
+    parts_.replica.set_shown(true);
+    parts_.wal.set_wal_open(true);
+    parts_.wal.note_application_sync();
+  }
+  was_started_ = true;
+  state_.publish_status();
+  become_evicted();
 }
 
 // The node itself has emptied -wal and -shm after the removal. If no file has the name afterwards, they are nobody's.

@@ -17,6 +17,7 @@ class PlainSharing final : public FileSharing {
   // kBusy: the state is kFenced and its detail says why, unless the database has no content yet.
   Status start(Epoch epoch) override;
   Status start_announced() override;
+  void start_evicted(Epoch epoch) override;
   Status restart_missing() REQUIRES(capture_mutex) override;
   Result<bool> follow_file(bool is_patient) override;
   Result<bool> take_removal(std::optional<int64_t> seen_ns) REQUIRES(capture_mutex) override;

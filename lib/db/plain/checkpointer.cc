@@ -28,6 +28,8 @@ constexpr uint32_t kFewFrames = 64;
 constexpr milliseconds kPausedPassMax{2000};
 constexpr uint64_t kPausedBytesMax = uint64_t{128} << 20;
 constexpr milliseconds kWriteWaitMax{1000};
+// Early restarts take at most one part in this many of the writers' time.
+constexpr int64_t kRunningPerPaused = 15;
 
 uint64_t wal_bytes(const WalIndexHeader& header, uint32_t frames) {
   return uint64_t{frames} * (header.page_size + kWalFrameHeaderBytes);
@@ -103,6 +105,8 @@ Result<Checkpointer::Pause> Checkpointer::step_with(WalPin& pin) {
     TRY(make_restart_possible(pin));
   } else if (!hot && progress->backfilled == 0 && header.max_frame >= kFirstPassFrames) {
     if (!TRY(catch_up_with_writers(pin))) pause = back_off_.next();
+  } else if (!was_same && is_about_to_grow(header)) {
+    TRY(restart_early(pin));
   } else if (wal_bytes(header, progress->frames_left()) >= limit_bytes / 4) {
     if (!TRY(copy_captured(pin, false))) pause = back_off_.next();
   } else if (quiet_ms >= kOpenQuiet.count() || (quiet_ms >= kClosedQuiet.count() && !TRY(pin.has_connections()))) {
@@ -166,6 +170,12 @@ bool Checkpointer::is_nearly_full(const WalIndexHeader& header) {
   return size_bytes >= limit_bytes / 4 && size_bytes + std::max(limit_bytes / 4, 2 * pass_growth_bytes_) >= limit_bytes;
 }
 
+// A file that grows syncs at less than half the speed, so the WAL is restarted early if that costs writers little.
+bool Checkpointer::is_about_to_grow(const WalIndexHeader& header) const {
+  return header.max_frame >= kFirstPassFrames && wal_bytes(header, header.max_frame) >= wal_file_bytes_ / 8 * 7 &&
+         seen_ns_ >= std::max(next_restart_ns_, no_pause_until_ns_);
+}
+
 // Makes passes, each shorter than the one before. False: a reader is in the way.
 Result<bool> Checkpointer::catch_up_with_writers(WalPin& pin) {
   for (int pass = 0; pass < kPassesMax; ++pass) {
@@ -191,8 +201,28 @@ Status Checkpointer::make_restart_possible(WalPin& pin) {
     TRY(copy_captured(pin, true));
     return {};
   }
+  return copy_in_pause(pin, kWriteWaitMax);
+}
+
+// Only if the passes catch up, so that the pause is short. Otherwise the WAL is there to take the burst.
+Status Checkpointer::restart_early(WalPin& pin) {
+  const int64_t began_ns = env_.clock.monotonic_ns();
+  const bool has_copied = TRY(catch_up_with_writers(pin));
+  const std::optional<WalProgress> progress = TRY(pin.index());
+  if (!progress || progress->header.salts != seen_.salts) return {};
+  const int64_t paused_ns = env_.clock.monotonic_ns();
+  if (!has_copied || progress->frames_left() > kFirstPassFrames / 2 || TRY(needs_long_pass(pin))) {
+    next_restart_ns_ = began_ns + kRunningPerPaused * (paused_ns - began_ns);
+    return {};
+  }
+  TRY(copy_in_pause(pin, milliseconds(0)));
+  next_restart_ns_ = paused_ns + kRunningPerPaused * (env_.clock.monotonic_ns() - paused_ns);
+  return {};
+}
+
+Status Checkpointer::copy_in_pause(WalPin& pin, milliseconds write_max) {
   TRY(pin.refuse_checkpoints());
-  if (!TRY(pin.pause().begin(kWriteWaitMax))) {
+  if (!TRY(pin.pause().begin(write_max))) {
     no_pause_until_ns_ = env_.clock.monotonic_ns() + back_off_.next().count() * kNsPerMs;
     return {};
   }
@@ -248,7 +278,8 @@ Status Checkpointer::shrink_wal(WalPin& pin, const WalIndexHeader& header) {
   const uint64_t limit_bytes = env_.plain->wal_bytes_max;
   // Once in a generation: each look at the file's size makes the writer's next sync slower.
   if (header.max_frame == 0 || header.salts == sized_generation_ || seen_ns_ < no_pause_until_ns_) return {};
-  if (TRY(pin.wal().info()).size_bytes > 2 * limit_bytes && wal_bytes(header, header.max_frame) < limit_bytes) {
+  wal_file_bytes_ = TRY(pin.wal().info()).size_bytes;
+  if (wal_file_bytes_ > 2 * limit_bytes && wal_bytes(header, header.max_frame) < limit_bytes) {
     TRY(pin.refuse_checkpoints());
     if (!TRY(pin.pause().begin(milliseconds(0)))) {
       no_pause_until_ns_ = env_.clock.monotonic_ns() + back_off_.next().count() * kNsPerMs;

@@ -45,8 +45,11 @@ class Checkpointer {
   Result<bool> copy_captured(WalPin& pin, bool drains) REQUIRES(mutex_);
   Result<bool> catch_up_with_writers(WalPin& pin) REQUIRES(mutex_);
   Status make_restart_possible(WalPin& pin) REQUIRES(mutex_);
+  Status restart_early(WalPin& pin) REQUIRES(mutex_);
+  Status copy_in_pause(WalPin& pin, std::chrono::milliseconds write_max) REQUIRES(mutex_);
   Result<bool> needs_long_pass(WalPin& pin) const REQUIRES(mutex_);
   bool is_nearly_full(const WalIndexHeader& header) REQUIRES(mutex_);
+  bool is_about_to_grow(const WalIndexHeader& header) const REQUIRES(mutex_);
   Status begin_yield(WalPin& pin, uint32_t frame) REQUIRES(mutex_);
   Status end_yield(WalPin& pin, const WalProgress& progress) REQUIRES(mutex_);
   Result<Pause> settle(WalPin& pin, int64_t quiet_ms) REQUIRES(mutex_);
@@ -73,6 +76,8 @@ class Checkpointer {
   Backoff back_off_ GUARDED_BY(mutex_){kBusyPause, kBackOffMax};  // after a reader was in the way
   int64_t last_pass_ms_ GUARDED_BY(mutex_) = 0;
   WalSalts sized_generation_ GUARDED_BY(mutex_);  // the WAL's file is not too large for it
+  uint64_t wal_file_bytes_ GUARDED_BY(mutex_) = 0;  // at the beginning of that generation
+  int64_t next_restart_ns_ GUARDED_BY(mutex_) = 0;  // of one that is only for speed
   uint32_t yielded_frame_ GUARDED_BY(mutex_) = 0;
 };
 

@@ -43,14 +43,11 @@ class Parking::Locks {
     TRY(database_file->try_lock(kSharedFirst, kSharedSize, LockKind::kShared));
     TRY(shm_file->try_lock(kDmsByte, 1, LockKind::kShared));
     TRY(shm_file->try_lock(role_lock, 1, LockKind::kShared));
-    database_mapping_ = TRY(database_file->map(0, 1, false));
-    if (role_lock != kWalWriteLock) {
-      // Only address space, of which there may be too little.
-      Result<std::unique_ptr<Mapping>> whole = database_file->map(0, TRY(database_file->info()).size_bytes, false);
-      if (whole.ok()) database_mapping_ = std::move(whole).value();
-    }
-    shm_mapping_ = TRY(shm_file->map(0, 1, false));
     database = TRY(database_file->info());
+    // Only address space, of which there may be too little.
+    auto whole = database_file->map(0, role_lock == kWalWriteLock ? 1 : database.size_bytes, false);
+    database_mapping_ = whole.ok() ? std::move(whole).value() : TRY(database_file->map(0, 1, false));
+    shm_mapping_ = TRY(shm_file->map(0, 1, false));
     shm = TRY(shm_file->info());
     wal = TRY(files.info(paths.wal()));
     return {};
@@ -70,9 +67,21 @@ class Parking::Locks {
   std::unique_ptr<Mapping> shm_mapping_;
 };
 
+bool Parking::has_place() {
+  if (env_.plain->parking_places > 0) return true;
+  if (!env_.plain->has_told_of_places.exchange(true)) {
+    env_.log
+        .warning(
+            "further databases stay open, and at the limit of open files they are not replicated: raise "
+            "vm.max_map_count by two for each, and restart the node")
+        .kv("evicted", parked_databases_max(env_.files));
+  }
+  return false;
+}
+
 Result<bool> Parking::begin() {
   if (state_.current().size_pages == 0) return true;
-  if (env_.plain->parking_places <= 0) return false;
+  if (!has_place()) return false;
   if (!TRY(checkpointer_.finish(false))) return false;
   const auto locks = std::make_shared<Locks>(env_.plain);
   if (state_.life.is_replica()) TRY(files_.writer->share_write_lock());
@@ -83,6 +92,39 @@ Result<bool> Parking::begin() {
   locks_ = locks;
   replica_.end_writer();
   return true;
+}
+
+// With DMS held, connections trust the index. So it must be the WAL's before that lock is taken.
+bool Parking::begin_unopened(bool as_replica) {
+  const auto holds = [](const Result<bool>& found) { return found.ok() && found.value(); };
+  if (!has_place() || !holds(has_noted_wal())) return false;
+  const auto locks = std::make_shared<Locks>(env_.plain);
+  if (!locks->take(env_.files, paths_, as_replica ? kWalWriteLock : wal_read_lock(0)).ok()) return false;
+  locks_ = locks;
+  const Result<bool> are_changed = are_files_changed();
+  const Result<FileInfo> noted = files_.open();
+  if (are_changed.ok() && !are_changed.value() && holds(has_noted_wal()) && noted.ok() &&
+      noted.value().is_same_file(locks->database) && files_.at_rest_as_noted()) {
+    return true;
+  }
+  locks_.reset();
+  change_ = FileChange::kNone;
+  return false;
+}
+
+// Whether the WAL and its index end where control says, and all frames are in the database's file.
+Result<bool> Parking::has_noted_wal() {
+  const std::unique_ptr<File> shm = TRY(env_.files.open(paths_.shm(), OpenMode::kReadOnly));
+  const std::optional<WalProgress> progress = TRY(read_wal_progress(*shm));
+  if (!progress || progress->frames_left() != 0) return false;
+  const WalAnchor& anchor = state_.current().anchor;
+  const uint64_t size_bytes = TRY(env_.files.info(paths_.wal())).size_bytes;
+  if (progress->header.max_frame == 0) return anchor.frame == 0 && size_bytes == 0;
+  if (progress->header.anchor() != anchor) return false;
+  uint8_t bytes[kWalHeaderBytes];
+  const size_t count = TRY(TRY(env_.files.open(paths_.wal(), OpenMode::kReadOnly))->read_at(0, bytes));
+  const std::optional<WalHeader> header = TRY(WalHeader::parse(ByteView(bytes, count)));
+  return header && header->salts == anchor.salts && size_bytes >= header->frame_offset(anchor.frame + 1);
 }
 
 Result<bool> Parking::are_files_changed() {

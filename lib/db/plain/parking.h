@@ -28,6 +28,9 @@ class Parking {
 
   // Checkpoints, and parks the locks. False: the database is in use, or the process has no mappings to spare.
   Result<bool> begin() REQUIRES(capture_mutex);
+  // Parks the locks of a database that is not started, if its files are as control has noted them. False: they are
+  // not, and nothing is locked.
+  bool begin_unopened(bool as_replica) REQUIRES(capture_mutex);
   // Whether an application has begun a transaction since, or another program has changed the files.
   Result<bool> is_touched() REQUIRES(capture_mutex);
   // Takes the locks over again, without a gap. kDiverged: they are gone, and the database has to be started anew.
@@ -37,6 +40,8 @@ class Parking {
 
  private:
   class Locks;
+  bool has_place() REQUIRES(capture_mutex);
+  Result<bool> has_noted_wal() REQUIRES(capture_mutex);
   Result<bool> are_files_changed() REQUIRES(capture_mutex);
   Status let_go() REQUIRES(capture_mutex);
   Status end_as_primary() REQUIRES(capture_mutex);

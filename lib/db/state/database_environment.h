@@ -83,6 +83,7 @@ struct PlainFiles {
   FileChoice choice;
   bool is_foreign_directory = false;       // DATA/db leads to the application's own
   std::atomic<int64_t> parking_places{0};  // for so many more evicted databases (db/plain/parking.h)
+  std::atomic<bool> has_told_of_places{false};
 };
 
 struct DatabaseEnvironment {

@@ -186,6 +186,7 @@ bool TailPoller::poll(Followed& followed) {
     if (followed.failing) log_.info("capture works again").kv("database", followed.database->name());
     followed.failing = false;
     if (polled.value() && !followed.database->wal().may_batch()) pace_.refill();
+    if (polled.value()) is_awaited_ = followed.database->wal().has_followers();
     return polled.value();
   }
   followed.not_before_ns = clock_.monotonic_ns() + kAfterFailureNs;
@@ -305,7 +306,7 @@ void TailPoller::run() {
     bool active = told_ns != 0 && clock_.monotonic_ns() - told_ns < kAwakeNs;
     if (keep_active()) active = true;
     if (active) {
-      sleep_us(any ? pace_.after_capture(clock_.monotonic_ns() / 1000) : pace_.after_nothing());
+      sleep_us(any ? pace_.after_capture(clock_.monotonic_ns() / 1000, is_awaited_) : pace_.after_nothing());
       // A database that is always active must not keep the others' commits waiting.
       if (!watches_.empty() && clock_.monotonic_ns() >= next_writes_ns_) take_writes(sleep_->watch->wait(0));
       continue;
