@@ -222,6 +222,18 @@ class Requests(MountCase):
         self.assert_newest(node)
         self.assertIn("passes over a damaged part of the change log", node.log.read_text())
 
+    def test_a_log_whose_first_record_is_damaged_does_not_end_the_backup(self):
+        node = self.resting_node()
+        node.sql("app.db", *map(insert, range(10, 20)))
+        node.position("app.db")
+        node.kill()
+        segment, = (node.data / "meta/app.db/log").glob("*.seg")
+        with segment.open("r+b") as file:
+            file.seek(40)
+            file.write(b"damaged!")
+        self.assert_newest(node.start())
+        self.assertIn("passes over a damaged part of the change log", node.log.read_text())
+
     def test_a_stop_uploads_the_rest_or_fails(self):
         """Behaviour 15."""
         node = self.backed_up_node(interval="1h").start()

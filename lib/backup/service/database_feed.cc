@@ -87,9 +87,12 @@ Status DatabaseFeed::reattach(FeedRound& round) {
     const Timeline* last = catalog.last_timeline(name);
     return last ? std::optional(*last) : std::nullopt;
   });
-  TRY(database_->history().oldest());  // fails unless the database is started, and its position is known
+  // This fails unless the database is started, and its position is known. Or the log's first record is damaged.
+  const Result<std::optional<Position>> oldest = database_->history().oldest();
+  if (!oldest.ok() && (oldest.error().code() != ErrorCode::kCorrupt || database_->state() != DatabaseState::kReady))
+    return oldest.error();
   std::optional<ForkPoint> fork;
-  if (timeline) fork = TRY(find_fork_point(*database_, *timeline, round.run.fetcher()));
+  if (timeline && oldest.ok()) fork = TRY(find_fork_point(*database_, *timeline, round.run.fetcher()));
   round.has_progress = is_confirmed_ = true;
   if (!fork) {
     skip_to_present(round, timeline ? Timeline::Begin::kGap : Timeline::Begin::kSnapshot);
