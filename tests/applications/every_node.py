@@ -118,8 +118,9 @@ class EveryNodeTrial(trial.Machines):
         self.suffer_faults()
 
         confirmed = self.clients.stop()
-        print(f"while the clients paused: {len(self.confirmed_alone)} logins with an edit each, {self.done_on_replicas}",
-              f"logins and edits committed by a replica; failed attempts: {dict(self.failures_alone)}")
+        print(f"while the clients paused: {len(self.confirmed_alone)} logins with an edit each,",
+              f"{self.done_on_replicas} logins and edits committed by a replica;",
+              f"failed attempts: {dict(self.failures_alone)}")
         self.assertGreater(self.done_on_replicas, 0)
         self.assert_none_is_lost(confirmed | set(self.confirmed_alone))
         self.assertEqual([node.lost() for node in self.nodes], [[]] * len(self.nodes))

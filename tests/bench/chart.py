@@ -30,19 +30,22 @@ def chart(ratios):
     yield text(10, 20, "Throughput in a new process's first second, as a ratio to plain SQLite. Longer is faster.")
     for number, (label, colour) in enumerate(COLUMNS.values()):
         yield box(LEFT + 130 * number, 33, BAR, BAR, colour) + text(LEFT + 130 * number + BAR + 4, 44, label)
-    yield box(LEFT + unit, TOP - 4, 1, bottom - TOP, "#cccccc") + text(LEFT + unit, bottom + 10, "plain SQLite", "middle")
+    yield box(LEFT + unit, TOP - 4, 1, bottom - TOP, "#cccccc")
+    yield text(LEFT + unit, bottom + 10, "plain SQLite", "middle")
     for row, (bench, label) in enumerate(WORKLOADS.items()):
         yield text(LEFT - 8, TOP + group * row + (group - GAP) / 2 + 4, label, "end")
         for number, (column, (_, colour)) in enumerate(COLUMNS.items()):
             ratio, y = ratios[bench, column], TOP + group * row + BAR * number
-            yield box(LEFT, y, unit * ratio, BAR - 2, colour) + text(LEFT + unit * ratio + 4, y + BAR - 3, f"{ratio:.2f}")
+            yield box(LEFT, y, unit * ratio, BAR - 2, colour)
+            yield text(LEFT + unit * ratio + 4, y + BAR - 3, f"{ratio:.2f}")
     yield "</svg>"
 
 
 def main():
     ratios = {(each["bench"], each["target"]): each["ratio"] for each in map(json.loads, sys.stdin)
               if each.get("start") == "cold" and each["bench"] in WORKLOADS and each["target"] in COLUMNS}
-    if missing := [f"{bench} of {column}" for bench in WORKLOADS for column in COLUMNS if (bench, column) not in ratios]:
+    missing = [f"{bench} of {column}" for bench in WORKLOADS for column in COLUMNS if (bench, column) not in ratios]
+    if missing:
         sys.exit(f"the input has no cold result for {', '.join(missing)}")
     print(*chart(ratios), sep="\n")
 
