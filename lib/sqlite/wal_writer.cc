@@ -19,6 +19,8 @@ constexpr size_t kKeptBytes = 64 * 1024;
 // For a lock that is lent: enough for BEGIN IMMEDIATE and COMMIT.
 constexpr int kReclaimTries = 8;
 constexpr int64_t kReclaimPauseUs = 100;
+constexpr int kAttachTries = 250;
+constexpr int64_t kAttachPauseUs = 1000;
 
 // WAL_CKPT, WAL_RECOVER and the read locks lie side by side.
 constexpr uint64_t kRecoveryLocks = kDmsByte - kWalCheckpointLock;
@@ -42,6 +44,14 @@ struct WalWriter::State {
   // The WAL or its index has been unlinked: what is written there nobody finds who opens the database.
   Result<bool> has_lost_files();
   Status reclaim_write_lock();
+  // A connection that opens holds some locks for a moment. To give up would free WAL_WRITE for applications.
+  Result<HeldLock> lock_shm_soon(uint64_t start, uint64_t length, LockKind kind) {
+    for (int tries = 1;; ++tries) {
+      Result<HeldLock> lock = lock_shm(start, length, kind);
+      if (lock.ok() || lock.error().code() != ErrorCode::kBusy || tries == kAttachTries) return lock;
+      sleep_us(kAttachPauseUs);
+    }
+  }
   Status prepare_generation(bool may_restart = true);
   Status restart_if_possible();
   void start_generation();
@@ -454,7 +464,7 @@ Status WalWriter::State::join_shared_memory() {
   bool alone = lock.ok();
   if (!alone) {
     if (lock.error().code() != ErrorCode::kBusy) return lock.error();
-    lock = lock_shm(kDmsByte, 1, LockKind::kShared);
+    lock = lock_shm_soon(kDmsByte, 1, LockKind::kShared);
     if (!lock.ok()) return lock.error();
     Status again = lock.value().convert(LockKind::kExclusive);
     if (!again.ok() && again.error().code() != ErrorCode::kBusy) return again;
@@ -506,7 +516,7 @@ Status WalWriter::State::adopt(const WalIndexHeader& header) {
 // is; we want all readers gone, as nothing then depends on the rebuilt index being the one that
 // they began with.
 Status WalWriter::State::recover() {
-  HeldLock others = TRY(lock_shm(kWalCheckpointLock, kRecoveryLocks, LockKind::kExclusive));
+  HeldLock others = TRY(lock_shm_soon(kWalCheckpointLock, kRecoveryLocks, LockKind::kExclusive));
   published = TRY(rebuild_wal_index(*index, *files.wal, wal_header));
   if (published.max_frame == 0) return {};
   if (published.page_size != options.page_size) return other_page_size(published.page_size);

@@ -15,6 +15,11 @@ import time
 port, name, directory = sys.argv[1:]
 
 
+def say(*words):
+    """In one write, as print() would mix the words of two threads."""
+    os.write(1, f"{' '.join(map(str, words))}\n".encode())
+
+
 def run(statement):
     with contextlib.closing(sqlite3.connect(f"{directory}/app.db", isolation_level=None, timeout=3600)) as db:
         return [row for row, in db.execute(statement)]
@@ -39,10 +44,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             time.sleep(0.01)
             if (now := run("SELECT x FROM t")) != rows:
                 self.wfile.write(f"{(rows := now)}\n".encode())
-                print("streamed", rows, flush=True)
+                say("streamed", rows)
 
     def log_message(self, *_):
-        print("answered", self.command, self.path, flush=True)
+        say("answered", self.command, self.path)
 
 
 signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
