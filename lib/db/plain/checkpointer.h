@@ -75,7 +75,7 @@ class Checkpointer {
   uint64_t pass_growth_bytes_ GUARDED_BY(mutex_) = 0;             // what writers add to the WAL during one pass
   Backoff back_off_ GUARDED_BY(mutex_){kBusyPause, kBackOffMax};  // after a reader was in the way
   int64_t last_pass_ms_ GUARDED_BY(mutex_) = 0;
-  WalSalts sized_generation_ GUARDED_BY(mutex_);  // the WAL's file is not too large for it
+  WalSalts sized_generation_ GUARDED_BY(mutex_);    // the WAL's file is not too large for it
   uint64_t wal_file_bytes_ GUARDED_BY(mutex_) = 0;  // at the beginning of that generation
   int64_t next_restart_ns_ GUARDED_BY(mutex_) = 0;  // of one that is only for speed
   uint32_t yielded_frame_ GUARDED_BY(mutex_) = 0;
