@@ -42,12 +42,15 @@ def transfer(site):
         return node.query(".timeout 3000", "BEGIN IMMEDIATE", insert(row), f"INSERT INTO transfers VALUES({row})",
                           "UPDATE accounts SET balance = balance + id", "COMMIT") is not None and row
 
+    # Where responses wait, only a forwarded commit does too.
+    unconfirmed = None if site.durability == "quorum" else site.until("there is a primary", site.primary)
     with concurrent.futures.ThreadPoolExecutor(len(site.nodes) * 2) as pool:
         attempts = [pool.submit(attempt, node, site.model.new_row()) for node in site.nodes * 4]
         attempts[len(site.nodes)].result()
         site.nodes[site.model.new_row() % len(site.nodes)].halt(signal.SIGKILL)
-    if site.durability == "quorum" and site.lease != "static":  # with the other levels, a commit confirms nothing
-        site.model.replicated.update(row for each in attempts if (row := each.result()))
+    if site.durability != "async" and site.lease != "static":
+        site.model.replicated.update(row for node, each in zip(site.nodes * 4, attempts)
+                                     if node is not unconfirmed and (row := each.result()))
     site.settle()
     site.check_accounts()
 
