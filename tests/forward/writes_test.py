@@ -134,6 +134,7 @@ class Turns(ForwardCase):
         primary.stop()
         primary.configure(replication={"writers": [allowed.name]}).start()
         self.writer(allowed).sql(insert(2))
+        other.until_rows([1, 2])  # an attempt before it has connected again would be a conflict
         self.assert_fails(self.writer(other), "SQLITE_READONLY", insert(3))
         other.until_logged(f"replication.writers on the primary does not name '{other.name}'")
         self.assertEqual([self.counts(other)[name] for name in ("conflicts", "refused")], [0, 1])
