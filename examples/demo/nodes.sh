@@ -45,8 +45,8 @@ on() { timeout "$patience" "$litefs" "$2" -data "$work/node$1/data" "${@:3}"; }
 up() { on "$1" status > /dev/null 2>&1 && { [ "${ways[$1]}" != vfs ] || [ -s "$work/node$1/serving" ]; }; }
 up_or_ended() { up "$1" || ended "${pids[$1]}"; }
 
-# Whether the node has started.
-starts() { until_true up_or_ended "$1" && up "$1"; }
+# Whether the node has started. It is not asked twice: during an election it may be up, and then not.
+starts() { until_true up_or_ended "$1" && ! ended "${pids[$1]}"; }
 
 await() {
   if ! starts "$1"; then
