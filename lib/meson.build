@@ -1,5 +1,6 @@
 # One static library a room, bottom up; liblitefs is all of them and the VFS.
-room_args = ['-fvisibility=hidden']
+planted_bugs_args = get_option('planted_bugs') ? ['-DLITEFS_PLANTED_BUGS'] : []
+room_args = ['-fvisibility=hidden'] + planted_bugs_args
 # For the rooms that do not work on pages. They are most of the code.
 cold_args = get_option('cold_optimization') == 'same' ? [] : ['-O' + get_option('cold_optimization')]
 cold_room_args = room_args + cold_args

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/planted_bug.h"
 #include "base/stored_format.h"
 
 namespace litefs {
@@ -172,6 +173,7 @@ Status check_record(SegmentReader& reader, const SegmentEntry& entry) {
   Bytes scratch;
   // The hash comes first: in a torn record everything else, the format version too, may be
   // anything.
+  if (PLANTED("torn-record-accepted")) return {};
   Status verified = verify_record(source, scratch);
   if (!verified.ok()) {
     if (verified.error().code() != ErrorCode::kCorrupt) return verified;

@@ -12,6 +12,7 @@
 #include <cstring>
 
 #include "base/metrics.h"
+#include "base/planted_bug.h"
 #include "env/beneath.h"
 #include "env/file.h"
 #include "env/lock_kinds.h"
@@ -136,6 +137,7 @@ class PosixFile final : public File {
       ssize_t n = retry_on_signal([&] {
         return pwrite(fd_.get(), data.data() + done, data.size() - done, static_cast<off_t>(offset_bytes + done));
       });
+      if (n < 0 && PLANTED("ignored-write-error")) break;
       if (n < 0) return errno_error(errno, "write " + path_);
       done += static_cast<size_t>(n);
     }
@@ -351,6 +353,7 @@ class PosixFileSystem final : public FileSystem {
   }
 
   Status sync_directory(const std::string& path) override {
+    if (PLANTED("unsynced-directory")) return {};
     const OwnedDescriptor fd =
         OwnedDescriptor::from([&] { return ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC); });
     if (fd.get() < 0) return errno_error(errno, "open directory " + path);
@@ -462,7 +465,7 @@ Result<bool> File::is_locked(uint64_t start, uint64_t length) {
 Result<bool> FileSystem::exists(const std::string& path) {
   Result<FileInfo> r = info(path);
   if (r.ok()) return true;
-  if (r.error().code() == ErrorCode::kNotFound) return false;
+  if (r.error().code() == ErrorCode::kNotFound || PLANTED("unreadable-is-missing")) return false;
   return r.error();
 }
 
@@ -498,7 +501,7 @@ Status FileSystem::replace_atomically(const std::string& path, const std::functi
     std::unique_ptr<File> file = TRY(open(beside, OpenMode::kCreate));
     TRY(file->truncate(0));
     TRY(write(*file));
-    TRY(file->sync());
+    if (!PLANTED("rename-before-sync")) TRY(file->sync());
   }
   TRY(rename(beside, path));
   // Sync the directory too: after a power cut an unsynced rename may vanish.

@@ -14,6 +14,9 @@ constexpr int kSecondTicks = 4;
 constexpr int kQuietTicks = 10 * kSecondTicks;
 constexpr int kMountRemovalTicks = 5 * kSecondTicks;
 constexpr size_t kRestLooks = 256;
+// A look at so many databases is followed by one more tick without a look. Otherwise a start, during which all count as
+// open, would grow with the square of their number.
+constexpr size_t kLookedAtForEachTick = 6000;
 
 // How many bytes of log are of use for a database like this. For who was away longer the two nodes compare their pages,
 // and what differs is less to send. (What connected replicas have not had yet is kept beyond it.)
@@ -73,8 +76,14 @@ bool Housekeeper::post_once(const std::string& what, std::function<void()> job) 
 }
 
 void Housekeeper::tick() {
-  start_fenced();
-  capture_missed_ends();
+  if (++ticks_skipped_ <= looked_at_ / kLookedAtForEachTick) return;
+  ticks_skipped_ = 0;
+  const std::vector<std::shared_ptr<Database>> open = store_.open_ones();
+  looked_at_ = open.size();
+  for (const std::shared_ptr<Database>& database : open) {
+    start_if_fenced(database);
+    capture_missed_end(database);
+  }
   ++ticks_;
   // Below a mount a file goes only by accident.
   if (is_primary_() && ticks_ % (options_.fuse_dir.empty() ? kSecondTicks : kMountRemovalTicks) == 0) {
@@ -110,26 +119,22 @@ void Housekeeper::tell_of_limit() {
       .kv("databases", store_.open_databases().all().size());
 }
 
-void Housekeeper::start_fenced() {
-  for (const std::shared_ptr<Database>& database : store_.open_ones()) {
-    if (database->state() != DatabaseState::kFenced) continue;
-    post_once("database " + database->name(), [this, database] {
-      Status started = start_database_(*database);
-      if (started.ok() && !is_primary_()) started = database->lifecycle().attach();
-      if (started.ok()) env_.log.info("database is free again").kv("database", database->name());
-    });
-  }
+void Housekeeper::start_if_fenced(const std::shared_ptr<Database>& database) {
+  if (database->state() != DatabaseState::kFenced) return;
+  post_once("database " + database->name(), [this, database] {
+    Status started = start_database_(*database);
+    if (started.ok() && !is_primary_()) started = database->lifecycle().attach();
+    if (started.ok()) env_.log.info("database is free again").kv("database", database->name());
+  });
 }
 
 // No application touches such a database after its transaction's end: it did not sync, under locking_mode=EXCLUSIVE.
-void Housekeeper::capture_missed_ends() {
-  for (const std::shared_ptr<Database>& database : store_.open_ones()) {
-    if (!database->journal().is_unseen()) continue;
-    post_once("database " + database->name(), [this, database] {
-      Status captured = database->journal().capture_missed_end();
-      if (!captured.ok()) env_.log.warning("capture failed").kv("database", database->name()).error(captured.error());
-    });
-  }
+void Housekeeper::capture_missed_end(const std::shared_ptr<Database>& database) {
+  if (!database->journal().is_unseen()) return;
+  post_once("database " + database->name(), [this, database] {
+    Status captured = database->journal().capture_missed_end();
+    if (!captured.ok()) env_.log.warning("capture failed").kv("database", database->name()).error(captured.error());
+  });
 }
 
 void Housekeeper::trim_log(Database& database) {

@@ -58,8 +58,8 @@ class Housekeeper {
   // Posts the job, unless the last one of this name still waits or runs. Then it answers false.
   bool post_once(const std::string& what, std::function<void()> job);
   void tell_of_limit();
-  void start_fenced();
-  void capture_missed_ends();
+  void start_if_fenced(const std::shared_ptr<Database>& database);
+  void capture_missed_end(const std::shared_ptr<Database>& database);
   void trim_log(Database& database);
   void trim_logs();
   void trim_grown_logs();
@@ -81,6 +81,8 @@ class Housekeeper {
   // On the loop's thread.
   std::unique_ptr<Timer> timer_;
   int ticks_ = 0;
+  size_t looked_at_ = 0;  // by the last tick
+  size_t ticks_skipped_ = 0;
   RepeatLog repeats_;
   std::optional<int64_t> last_trim_ms_;
 };

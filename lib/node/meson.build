@@ -28,11 +28,10 @@ subdir('failover')
 subdir('forward')
 subdir('admin')
 
-planted_bugs_args = get_option('planted_bugs') ? ['-DLITEFS_PLANTED_BUGS'] : []
 node_lib = static_library('litefs-node', node_sources,
   dependencies: [config_dep, lease_dep, repl_dep, db_dep, env_dep], include_directories: [lib_inc, public_inc],
   link_with: build_commit_lib,
-  cpp_args: cold_room_args + planted_bugs_args + ['-DLITEFS_BUILD_VERSION="' + meson.project_version() + '"'],
+  cpp_args: cold_room_args + ['-DLITEFS_BUILD_VERSION="' + meson.project_version() + '"'],
   pic: true)
 node_dep = declare_dependency(link_with: node_lib, dependencies: [config_dep, lease_dep, repl_dep, db_dep, env_dep],
   include_directories: public_inc)

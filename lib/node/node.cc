@@ -97,10 +97,6 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
   environment.replica_uid = options.fuse_uid;
   environment.replica_gid = options.fuse_gid;
   environment.has_clients = [&live] { return live.load(); };
-#ifdef LITEFS_PLANTED_BUGS
-  const char* skip = std::getenv("LITEFS_TEST_NO_DRAINS");
-  environment.skip_drains = skip && std::string(skip) == "1";
-#endif
   return environment;
 }
 

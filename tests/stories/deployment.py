@@ -1,7 +1,6 @@
 """The real processes of a story, and the checks that tell the model what they do."""
 
 import copy
-import os
 import shutil
 from pathlib import Path
 
@@ -17,36 +16,40 @@ WRONG_ACCOUNTS = ("SELECT sum(balance) != 0 OR max(balance) != (SELECT count(DIS
 
 
 class Deployment:
+    machine_type = Machine
+
     def __init__(self, top, story):
         self.top, self.model, self.durability = top, Model(len(story.nodes)), story.durability
-        self.nodes = [Machine(top, f"node{number}", number, story.files).use(kind)
+        self.nodes = [self.machine_type(top, f"node{number}", number, story.files).use(kind)
                       for number, kind in enumerate(story.nodes)]
         self.files, self.uploads = story.files, {}  # the content of each file that is not chosen
         self.machines = list(self.nodes)  # also those that have left
         self.lack_vote = []  # since 'cluster recover'
         self.coordinator, self.coordinator_url = None, leases.URL
-        self.leases_used, host, acts = set(), "127.0.0.1", {step[0] for step in story.steps}
+        self.leases_used, acts = set(), {step[0] for step in story.steps}
         # The relay takes more of the processor than the nodes do.
-        if "partition" in acts:
-            self.network, self.coordinator_url = network.Network(top), network.node_url(network.COORDINATOR)
-            host = f"10.0.{network.COORDINATOR}.1"
-            for node in self.nodes:
-                node.join(self.network)
-            # With the static lease a promoted node is dialled at its own address, past the relay.
-            Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
-        self.store = open_store(story.store, top, host)
+        self.store = open_store(story.store, top, self.add_network() if "partition" in acts else "127.0.0.1")
         self.use_lease(story.lease, static_primary=self.nodes[0])
         for node in self.nodes:
             node.configure(durability={**DURABILITIES[story.durability], "timeout": "2s"})
             if story.writes == "forward":
                 node.configure(**{"replica-writes": "forward"})
             if "step_clock" in acts:
-                node.environment["LD_PRELOAD"] = os.environ["LITEFS_STEPPED_CLOCK"]
+                node.allow_clock_shifts()
             if self.store:
                 node.configure(backup={**self.store.section(), "restore-if-empty": True, "interval": "2s",
                                        "stop-timeout": "3s"})
 
     # ---- setting up ----
+
+    def add_network(self):
+        """Returns the host at which nodes reach this machine."""
+        self.network, self.coordinator_url = network.Network(self.top), network.node_url(network.COORDINATOR)
+        for node in self.nodes:
+            node.join(self.network)
+        # With the static lease a promoted node is dialled at its own address, past the relay.
+        Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
+        return f"10.0.{network.COORDINATOR}.1"
 
     def use_lease(self, lease, static_primary=None):
         self.stop_coordinator()
@@ -79,7 +82,7 @@ class Deployment:
 
     def twin_of(self, node):
         """Another machine with an empty disk, and the configuration of a single node."""
-        twin = Machine(self.top, f"node{len(self.machines)}", node.number, self.files).use(node.way)
+        twin = self.machine_type(self.top, f"node{len(self.machines)}", node.number, self.files).use(node.way)
         self.machines.append(twin)
         return twin.configure(**{key: copy.deepcopy(node.config[key]) for key in node.config.keys() - twin.config})
 

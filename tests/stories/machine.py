@@ -46,6 +46,7 @@ class Machine(Node):
             self.configure(data={"dir": str(self.data)}, serve={"databases": [str(self.file.with_name("*.db"))]})
         self.has_lost_files = self.needs_operator = False  # since the cluster was last settled
         self.is_frozen, self.pool = False, None
+        self.may_be_killed, self.application_environment = False, {}
         self.host, self.serve_user = "127.0.0.1", 0
         self.environment["LITEFS_CLOCK_SHIFT"] = str(self.directory / "clock")
         self.add_disk(self.disk)
@@ -61,6 +62,9 @@ class Machine(Node):
 
     def request(self, path):
         return request(self.port, path, host=self.host)
+
+    def allow_clock_shifts(self):
+        self.environment["LD_PRELOAD"] = os.environ["LITEFS_STEPPED_CLOCK"]
 
     def shift_clock(self, seconds):
         relink(self.directory / "clock", str(seconds))
@@ -83,8 +87,11 @@ class Machine(Node):
         if parts := [path for path in self.disk.iterdir() if path.name != "ballast"]:
             sandbox.command("cp", "-a", *parts, place)
 
+    def is_crash(self, status):
+        return status < 0 and not (self.may_be_killed and status == -signal.SIGKILL)
+
     def runs(self):
-        if self.process and self.process.poll() is not None and (status := self.end()) < 0:
+        if self.process and self.process.poll() is not None and self.is_crash(status := self.end()):
             raise Violation("no node crashes", f"{self.name} has ended with {status}")
         return self.process is not None and not self.is_frozen
 
@@ -94,14 +101,14 @@ class Machine(Node):
             return None
         self.process.send_signal(ending)
         self.process.wait(PATIENCE_S)
-        if (status := self.end()) < 0 and status != -ending:
+        if self.is_crash(status := self.end()) and status != -ending:
             raise Violation("no node crashes", f"{self.name} has ended with {status}")
         return status
 
     def does(self, *words):
         done = self.litefs(*words, timeout=PATIENCE_S)
         print(f"  {self.name}$ litefs", *words, "->", done.stderr.strip() if done.returncode else "done")
-        if done.returncode < 0:
+        if self.is_crash(done.returncode):
             raise Violation("no command crashes", f"'{words[0]}' has ended with {done.returncode}")
         return done.returncode == 0
 
@@ -123,11 +130,18 @@ class Machine(Node):
         where = {"LITEFS_DATA_DIR": str(self.data)} if self.is_chosen or self.way == "mount" else {}
         return {"LD_PRELOAD": os.environ["LITEFS_PRELOAD"], **where}
 
-    def query(self, *statements, mode="rw", name="app.db"):
+    def application(self, mode="rw", name="app.db"):
+        """How SQLite's shell opens a database here: its file and first commands, and its variables."""
         if self.way != "vfs":
-            return shell(f"file:{self.mount}/{name}?mode={mode}", ".timeout 500", *statements, **self.preload())
-        return shell(":memory:", f".load {EXTENSION}", f".open file:{name}?vfs=litefs&mode={mode}",
-                     ".timeout 500", *statements, LITEFS_CONFIG=str(self.config_file))
+            words, variables = [f"file:{self.mount}/{name}?mode={mode}"], self.preload()
+        else:
+            words = [":memory:", f".load {EXTENSION}", f".open file:{name}?vfs=litefs&mode={mode}"]
+            variables = {"LITEFS_CONFIG": str(self.config_file)}
+        return [*words, ".timeout 500"], variables | self.application_environment
+
+    def query(self, *statements, **database):
+        words, variables = self.application(**database)
+        return shell(*words, *statements, **variables)
 
     def rows(self):
         return (self.says_ready() and self.query(ROWS)) or set()
@@ -135,7 +149,8 @@ class Machine(Node):
     def open_pool(self):
         self.close_pool()
         words = ["sqlite3", "-cmd", ROWS, "-cmd", ".shell echo", f"file:{self.mount}/app.db?mode=rw"]
-        self.pool = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        self.pool = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                     env=os.environ | self.application_environment)
         self.pool.stdout.readline()
 
     def close_pool(self):

@@ -10,10 +10,13 @@ nothing, so a story stays valid if any of its lines is left out.
 """
 
 import random
+import subprocess
+import sys
+import time
 from typing import NamedTuple
 
 from acts import ACTS
-from model import DURABILITIES
+from model import DURABILITIES, Violation
 from stores import NO_LEASE_STORES
 
 EVERYDAY = ["write", "write", "write", "stop", "start", "start", "sync"]
@@ -66,14 +69,42 @@ def parse(text):
     return story
 
 
-def draw(seed):
+def read(file):
+    try:
+        return parse(file.read_text(encoding="utf-8-sig"))
+    except (OSError, ValueError) as error:
+        sys.exit(f"{file}: {error}")
+
+
+def seeds(text):
+    """Of A..B, or A."""
+    first, _, last = text.partition("..")
+    return range(int(first), int(last or first) + 1)
+
+
+def play(story, site):
+    """Returns whether the deployment has kept all promises. A broken one is printed after "VIOLATED:"."""
+    try:
+        site.begin()
+        for name, *words in (*story.steps, ["settle"]):
+            print(time.strftime("%T", time.gmtime()), name, *words)
+            if ACTS[name].takes_node():
+                words[0] = site.nodes[int(words[0])]
+            ACTS[name].play(site, *words)
+        return True
+    except (Violation, subprocess.TimeoutExpired) as fault:
+        print("VIOLATED:", fault if isinstance(fault, Violation) else f"nothing hangs: {fault}")
+        return False
+
+
+def draw(seed, leases=LEASES, stores=STORES, front_ends=FRONT_ENDS):
     """Each story has only a few kinds of act beside the everyday ones, so that rare acts meet."""
     dice = random.Random(seed)
-    lease, store = (dice.choices(list(kinds), kinds.values())[0] for kinds in (LEASES, STORES))
+    lease, store = (dice.choices(list(kinds), kinds.values())[0] for kinds in (leases, stores))
     store = "directory" if lease == "bucket" and store in NO_LEASE_STORES else store
     levels = ["async"] * 2 + (["quorum", "response"] if lease != "static" else ["async"])
     durability = dice.choice(levels * 2 + ["backup"] * ((store != "none") + 3 * (lease == "bucket")))
-    kinds = ["serve"] if dice.random() < 0.5 else FRONT_ENDS
+    kinds = ["serve"] if dice.random() < 0.5 else front_ends
     story = Story(lease, durability, store, tuple(dice.choices(kinds, k=dice.choice(NODE_COUNTS[lease]))))
     if lease == "bucket" and len(story.nodes) == 1 and durability != "async":  # a quorum needs two voters
         story = story._replace(durability="backup")

@@ -224,7 +224,7 @@ constexpr bool kHasPlantedBugs = false;
 TEST_CASE("without drains transactions are lost, and the torture notices" * doctest::skip(!kHasPlantedBugs)) {
   std::mt19937_64 random(test_seed());
   Cluster cluster(whole_log_options(1));
-  cluster.start_primary({"LITEFS_TEST_NO_DRAINS=1"});
+  cluster.start_primary({"LITEFS_PLANTED_BUG=no-drains"});
   std::string path = cluster.node(0).path("db");
   cluster.run_app({"init", path, "4096"});
   Ledger ledger(cluster, "db");

@@ -10,6 +10,7 @@
 #include "backup/service/successor_wait.h"
 #include "backup/store/retrying_store.h"
 #include "base/backoff.h"
+#include "base/planted_bug.h"
 #include "config/backup_keys.h"
 #include "node/node.h"
 #include "repl/wire.h"
@@ -386,7 +387,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       const bool is_audited = audits == Audit::kNo || (audit != 0 && progress_.is_audited(audit));
       BackupProgress::Positions lacking = positions;
       progress_.keep_lacking(lacking);
-      if (lacking.empty() && is_audited) break;
+      if ((lacking.empty() && is_audited) || PLANTED("early-backup-sync")) break;
       if (!lacking.empty()) audit = 0;
       if (lacking.empty() && audit == 0) {
         audit = queue_.ask_audit();

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/planted_bug.h"
+
 namespace litefs {
 namespace {
 
@@ -46,6 +48,9 @@ size_t count_expired(const std::vector<Timeline>& timelines, const RetentionWind
 }  // namespace
 
 bool expire_before(BackupCatalog& catalog, const RetentionWindow& window) {
+  if (PLANTED("short-retention") && window.horizon_ms != window.now_ms) {
+    return expire_before(catalog, {.horizon_ms = window.now_ms, .now_ms = window.now_ms});
+  }
   bool has_expired = false;
   for (auto& [name, database] : catalog.databases) {
     std::vector<Timeline>& timelines = database.timelines;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/planted_bug.h"
 #include "db/apply/lost_state.h"
 #include "db/capture/lineage.h"
 #include "db/capture/on_disk.h"
@@ -60,7 +61,7 @@ Status Divergence::write_lost(const Lost& lost) {
   state.page_size = state_.control().page_size;
   state.size_pages = lost.size_pages;
   const std::string manifest = lost_manifest_path(paths_.lost(), state.id());
-  if (TRY(env_.files.exists(manifest))) return {};
+  if (PLANTED("no-lost-state") || TRY(env_.files.exists(manifest))) return {};
   TRY(env_.files.make_directories(paths_.lost()));
   const int64_t started_ns = env_.clock.monotonic_ns();
   const std::string image = lost_image_path(paths_.lost(), state.id());
@@ -127,7 +128,7 @@ Result<Checksum> Divergence::write_lost_image(const std::string& path, Pgno size
   const Checksum sum = TRY(hash_pages(page_size, size_pages, read, write));
   TRY(write_run());
   TRY(image->truncate(size_bytes));
-  TRY(image->sync());
+  if (!PLANTED("unsynced-lost-state")) TRY(image->sync());
   state_.status.set_progress(0, 0);
   if (!files_.writer) files_.file.reset();
   return sum;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/check.h"
+#include "base/planted_bug.h"
 #include "changelog/file_record_source.h"
 
 namespace litefs {
@@ -94,6 +95,7 @@ void IncomingRecords::pass_on(const std::vector<ChangeLog::Entry>& entries) {
 Status IncomingRecords::sync() {
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
+  if (PLANTED("unsynced-replica-log")) return {};
   return state_.sync_log();
 }
 

@@ -22,7 +22,7 @@ void OrphanedWal::dispose(const std::function<void()>& release_locks, LastState*
   }
   release_locks();
   Status disposed = orphaned.ok() ? Status() : orphaned.error();
-  if (orphaned.ok() && orphaned.value()) disposed = empty_wal();
+  if (orphaned.ok()) disposed = orphaned.value() ? empty_wal() : checkpoint_if_index_is_removed();
   if (disposed.ok()) return;
   env_.log.error("the WAL of a changed file is left as it is").kv("database", paths_.name()).error(disposed.error());
 }
@@ -63,6 +63,13 @@ Status OrphanedWal::empty_wal() {
   if (!is_named) return {};
   TRY(files_.wal.truncate(0));
   return is_alone ? files_.shm.try_lock(kDmsByte, 1, LockKind::kNone) : env_.files.remove_if_there(paths_.shm());
+}
+
+// `rm app.db*` may take the WAL next, and then the file, while the node has neither open.
+Status OrphanedWal::checkpoint_if_index_is_removed() {
+  if (!progress_ || progress_->frames_left() == 0 || change_ != FileChange::kNone || !files_.database) return {};
+  if (!TRY(files_.shm.has_name()) && !TRY(files_.shm.is_locked(kDmsByte, 1))) TRY(copy_into_file());
+  return {};
 }
 
 // False: a connection uses the file without these commits, or has written to it.

@@ -34,6 +34,7 @@ class OrphanedWal {
  private:
   Result<bool> is_orphaned() REQUIRES(capture_mutex);
   Status empty_wal();
+  Status checkpoint_if_index_is_removed();
   Result<bool> copy_into_file();
   Status keep_aside();
 

@@ -129,9 +129,6 @@ struct DatabaseEnvironment {
   std::optional<uint32_t> replica_gid{};
   // A primary keeps each log, up to its bound, until the backup has said what it needs of it (History::kBackupHold).
   bool has_backup = false;
-  // Testing only: leaves out the drains that docs/internals/architecture.md section 5 asks for, to show that tests
-  // notice.
-  bool skip_drains = false;
   uint64_t segment_bytes = 16u << 20;
   NodeMetrics* metrics = nullptr;  // null: nothing is measured
   Runtime* runtime = &system_runtime();

@@ -2,6 +2,7 @@
 
 #include <xxhash.h>
 
+#include "base/planted_bug.h"
 #include "base/stored_format.h"
 
 namespace litefs {
@@ -104,7 +105,7 @@ Status RaftFile::write(const RaftImage& image) {
   }
   if (!file_) TRY(open_for_writing());
   TRY(file_->write_at(raft_slot_offset(sequence_ + 1), slot));
-  TRY(file_->sync());
+  if (!PLANTED("unsynced-vote")) TRY(file_->sync());
   ++sequence_;
   uint8_t mark[16];
   store_le64(mark, sequence_);

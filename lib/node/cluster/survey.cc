@@ -4,6 +4,7 @@
 #include <set>
 #include <tuple>
 
+#include "base/planted_bug.h"
 #include "node/cluster/identity.h"
 
 namespace litefs {
@@ -13,6 +14,7 @@ using Rank = std::tuple<bool, Epoch, Epoch, TxId>;
 
 // Epoch 0 is of a state that no primary has had (Divergence::mark_diverged).
 Rank rank_of(const Roster& roster, const SurveyAnswer& answer, const Position& position, Epoch newest_synced) {
+  if (PLANTED("ignored-epoch")) return {true, Epoch(), Epoch(), position.txid};
   const bool synced_counts = roster.has_quorum_commits && position.epoch.value != 0;
   const bool is_since_restore =
       position.epoch.value != 0 && !wire::was_promoted_since(newest_synced, std::max(position.epoch, answer.synced));
@@ -100,6 +102,7 @@ Survey::Survey(const Roster& roster, const std::vector<SurveyAnswer>& answers) :
 }
 
 Status Survey::check_enough(bool needs_majority) const {
+  if (PLANTED("no-survey-majority")) return {};
   const auto is_heard = [this](NodeId node) { return std::count(heard_.begin(), heard_.end(), node) != 0; };
   if (roster_.nodes.empty()) {  // there has been no elected primary
     // Its data directory may have moved to a new machine with the change of the lease.

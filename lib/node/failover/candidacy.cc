@@ -8,6 +8,7 @@
 // A crash at any step leaves a replica, and an epoch in which nothing was written.
 #include "node/failover/candidacy.h"
 
+#include "base/planted_bug.h"
 #include "node/cluster/identity.h"
 #include "node/core/bucket_control.h"
 
@@ -59,6 +60,7 @@ Result<Roster> Candidacy::run() {
   }
   const Survey survey(terms_.roster, answers_);
   for (const auto& [url, wanted] : survey.to_fetch()) {
+    if (PLANTED("no-fetch-at-election")) break;
     const Status fetched = fetch(url, wanted);
     if (fetched.ok()) continue;
     if (!terms_.is_forced || fetched.error().code() == ErrorCode::kCancelled) return fetched.error();

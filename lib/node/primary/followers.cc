@@ -1,5 +1,7 @@
 #include "node/primary/followers.h"
 
+#include "base/planted_bug.h"
+
 namespace litefs {
 
 void Followers::joined(const NodeIdentity& replica) {
@@ -105,7 +107,7 @@ bool Followers::is_met_locked(const Need& need) const {
   uint32_t count = 0;
   for (const auto& [node, replica] : replicas_) count += has(node, need);
   if (count < need.durability.replicas) return false;
-  if (need.durability.level == Durability::Level::kReplicas) return true;
+  if (need.durability.level == Durability::Level::kReplicas || PLANTED("minority-quorum")) return true;
   for (const Voters& voters : voters_) {
     if (!is_majority(voters, [&](NodeId node) NO_THREAD_SAFETY_ANALYSIS { return has(node, need); })) return false;
   }

@@ -1,0 +1,151 @@
+"""The acts that need the simulator, and its stories. Importing this adds them to the acts of tests/stories."""
+
+import datetime
+import random
+import signal
+import time
+
+import story as stories
+from acts import ACTS
+from acts.table import act, with_backup, with_peers
+from load import load
+from machine import within
+from model import Violation
+from simulated import control
+
+LEASES = {"static": 5, "raft": 10, "bucket": 4}
+STORES = {"none": 6, "directory": 6, "encrypted": 2}
+FRONT_ENDS = ["serve", "vfs"]
+HOUR_S, DAY_S = 3600, 86400
+
+del ACTS["run_last_release"]
+ACTS["change_front_end"] = ACTS["change_front_end"]._replace(words=tuple(FRONT_ENDS))
+ACTS["change_lease"] = ACTS["change_lease"]._replace(words=tuple(LEASES))
+
+
+def keep_busy(site, node):
+    """Something that an operator may do to the node at any time."""
+    def restart(ending):
+        node.halt(ending)
+        site.start(node)
+
+    deeds = [lambda: None, lambda: None, lambda: restart(signal.SIGTERM), lambda: restart(signal.SIGKILL),
+             lambda: node.does("promote"), lambda: node.does("handoff"), lambda: site.store and site.sync()]
+    site.dice.choice(deeds)() if node.runs() else site.start(node)
+
+
+def strike(site, node, kind, times=1):
+    """Makes one of the machine's next calls fail. Returns whether that has happened."""
+    before = node.control("fault", kind, int(2 ** site.dice.uniform(2, 11)), times)
+    keep_busy(site, node)
+    has_struck = within(2, lambda: node.control("strikes") > before)
+    time.sleep(site.dice.choice([0, 0.2, 2.5]))
+    node.control("fault", "none", 0, 0)
+    print(f"  {kind} has", "struck" if has_struck else "missed", node.name)
+    return has_struck
+
+
+@act(words=("kill", "eio", "enospc"), weight=0)
+def fail_call(site, node, kind):
+    """A process of the machine is killed in some system call, or calls on its disk fail. Also during the recovery."""
+    with load(site) as writers:
+        node.may_be_killed, writers.may_misread = kind == "kill", kind == "eio"
+        node.needs_operator = kind == "eio"
+        for _ in range(site.dice.randint(1, 3)):
+            strike(site, node, kind, times=1 if kind == "kill" else site.dice.choice([1, 1, 3, 50]))
+
+
+@act(words=("one", "all"), weight=0)
+def cut_power(site, node, extent):
+    """The machine, or all of them, lose power in some system call. Also during the recovery."""
+    with load(site) as writers:
+        victims = site.nodes if extent == "all" else [node]
+        writers.may_lose_commits = len(victims) > 1 and not site.is_durable
+        for each in victims:
+            each.may_be_killed = True
+        for _ in range(site.dice.randint(1, 3)):
+            if not strike(site, node, "blackout" if extent == "all" else "power"):
+                for each in victims:
+                    each.control("power")
+            for each in site.dice.sample(victims, len(victims)):
+                if each is not node and not each.runs():
+                    each.start(wait=False)
+
+
+@act(with_peers, words=("from", "to", "both", "slow", "reset"), weight=0)
+def disturb_links(site, node, how):
+    """The links from or to the node are cut or slow, or its connections are reset."""
+    others = [other.number for other in site.nodes if other is not node]
+    with load(site):
+        for _ in range(site.dice.randint(1, 3)):
+            time.sleep(site.dice.uniform(0, 0.5))
+            peers = site.dice.choice([others, others, site.dice.sample(others, 1)])
+            links = [(node.number, peer) for peer in peers if how != "to"]
+            links += [(peer, node.number) for peer in peers if how != "from"]
+            heal = site.links.hinder(links, site.dice.uniform(0.02, 0.7) if how in ("slow", "reset") else None)
+            if site.dice.random() < 0.5:
+                keep_busy(site, site.dice.choice(site.nodes))
+            time.sleep(site.dice.uniform(0.2, 4))
+            if how == "reset":
+                node.control("reset")
+            heal()
+
+
+@act(words=("drift", "jump", "pause"), weight=0)
+def disturb_time(site, node, how):
+    """The machine's clocks are off by up to a tenth, its wall clock jumps by hours, or its node stands still."""
+    with load(site):
+        for _ in range(site.dice.randint(1, 3)):
+            time.sleep(site.dice.uniform(0, 0.5))
+            if how == "drift":
+                node.control("drift", site.dice.randint(-100_000, 100_000))
+            elif how == "jump":
+                node.shift_clock(site.dice.randint(-5 * HOUR_S, 5 * HOUR_S))
+            elif node.runs():
+                node.freeze()
+                time.sleep(site.dice.uniform(0.1, 5))
+                node.process.send_signal(signal.SIGCONT)
+            keep_busy(site, site.dice.choice(site.nodes))
+        node.control("drift", 0)
+        node.shift_clock(0)
+    site.has_true_clocks = site.has_true_clocks and how == "pause"
+
+
+@act(with_backup, weight=0)
+def pass_days(site):
+    """Weeks go by, with a write now and then. Each moment within backup.retention can still be restored."""
+    moments = {}
+    for _ in range(site.dice.randint(3, 7)):
+        site.settle()
+        time.sleep(0.1)
+        moments[datetime.datetime.now()] = site.model.stored
+        time.sleep(0.1)
+        control("leap", "-", site.dice.choice([HOUR_S, DAY_S, 8 * DAY_S, 20 * DAY_S]) + 60)
+        time.sleep(2)
+    site.settle()
+    for moment, rows in moments.items():
+        if site.has_true_clocks and datetime.datetime.now() - moment < datetime.timedelta(days=30):
+            restored = site.store.restored_rows("-time", moment.isoformat(timespec="milliseconds"))
+            if not rows <= (restored or set()):
+                raise Violation("the past is kept", f"{moment} had {rows}, and a restore gives {restored}")
+
+
+WEIGHTS = {"fail_call": 5, "cut_power": 6, "disturb_links": 3, "disturb_time": 2, "pass_days": 1}
+
+
+def draw(seed):
+    """The beginning of an ordinary story, with a fault or two of the simulator's in it."""
+    story, dice = stories.draw(seed, LEASES, STORES, FRONT_ENDS), random.Random(f"faults {seed}")
+    steps = list(story.steps[:dice.choice([0, 0, 2, 4, 8])])
+    names = [name for name in WEIGHTS if ACTS[name].fits(story)]
+    for name in dice.choices(names, [WEIGHTS[name] for name in names], k=dice.choice([1, 1, 2])):
+        steps.insert(dice.randint(0, len(steps)), [name, *map(dice.choice, ACTS[name].choices(story))])
+    return story._replace(steps=tuple(steps))
+
+
+def check_fits(story):
+    """Raises ValueError."""
+    for key, values, known in (("lease", [story.lease], LEASES), ("store", [story.store], STORES),
+                               ("nodes", story.nodes, FRONT_ENDS)):
+        if not set(values) <= set(known):
+            raise ValueError(f"in the simulator, {key}= is one of: {', '.join(known)}")

@@ -1,0 +1,88 @@
+"""Applications that write on all nodes while a fault lasts, and tell the model what was confirmed."""
+
+import concurrent.futures
+import contextlib
+import time
+
+from model import Violation
+from support.node import ROWS, insert
+
+CONNECTIONS_MAX = 25  # of each node
+# So that commits have several pages, and files grow and shrink.
+PADDING = "REPLACE INTO padding VALUES({} % 7, randomblob({}))"
+CHORES = ["PRAGMA wal_checkpoint(TRUNCATE);", "PRAGMA wal_checkpoint(PASSIVE);", "VACUUM;"]
+
+
+class Load:
+    def __init__(self, site):
+        self.site, self.goes_on = site, True
+        self.may_misread = False  # SQLite calls a file malformed if a read fails with EIO
+        self.may_lose_commits = False  # they must then be in a lost state
+        self.confirmed = set()
+
+    def script(self):
+        dice = self.site.dice
+        yield f"{ROWS};"
+        yield "CREATE TABLE IF NOT EXISTS padding(slot PRIMARY KEY, bytes);"
+        for _ in range(dice.randint(1, 6)):
+            row = self.site.model.new_row()
+            yield f"BEGIN IMMEDIATE; {insert(row)}; {PADDING.format(row, dice.choice([10, 10, 3000, 30000]))}; COMMIT;"
+            yield f".print committed-{row}"
+            if dice.random() < 0.08:
+                yield dice.choice(CHORES)
+
+    def connect(self, node, status):
+        site, process = self.site, node.process
+        done = node.converse(*self.script())
+        if not self.may_misread and ("malformed" in done.stderr or "not a database" in done.stderr):
+            raise Violation("no application meets a damaged database", f"on {node.name}: {done.stderr}")
+        words = done.stdout.split()
+        rows = {int(word.partition("-")[2]) for word in words if word.startswith("committed-")}
+        print(f"  {node.name} has committed", sorted(rows), done.stderr.strip())
+        if "replica-writes" not in node.config:
+            site.model.disks[node.number] |= rows
+        if len(site.nodes) == 1:
+            site.model.replicated |= rows
+        elif site.durability == "quorum":
+            # No reader may see a commit that is lost later.
+            self.confirmed |= rows | {int(word) for word in words if word.isdigit()}
+        elif rows and site.durability != "async" and site.lease != "static" and status["role"] == "primary":
+            if node.does("sync") and node.status().get("epoch") == status["epoch"] and node.process is process:
+                self.confirmed |= rows
+
+    def write_on(self, node):
+        connections = 0
+        while self.goes_on and connections < CONNECTIONS_MAX:
+            status = node.status()
+            roles = ("primary", "replica") if "replica-writes" in node.config else ("primary",)
+            if status.get("role") in roles and not status["waits_for"]:
+                self.connect(node, status)
+                connections += 1
+            time.sleep(self.site.dice.uniform(0.01, 0.1 + 0.02 * connections) if connections else 0.2)
+
+
+@contextlib.contextmanager
+def load(site):
+    """The cluster is settled before, and must recover afterwards."""
+    site.settle()
+    writers = Load(site)
+    with concurrent.futures.ThreadPoolExecutor(len(site.nodes)) as pool:
+        threads = [pool.submit(writers.write_on, node) for node in site.nodes]
+        try:
+            yield writers
+        except BaseException:
+            for node in site.nodes:  # or a writer may wait for ever
+                node.process and node.process.kill()
+            raise
+        finally:
+            writers.goes_on = False
+    for thread in threads:
+        thread.result()
+    site.model.replicated |= writers.confirmed
+    if writers.may_lose_commits:
+        site.model.go_on_from(set())
+    for node in site.nodes:
+        node.runs()
+        node.may_be_killed = False
+    site.settle()
+    site.check_content()

@@ -1,0 +1,96 @@
+"""The machines and the deployment of tests/stories, inside the simulator."""
+
+import ctypes
+import os
+import random
+import signal
+import subprocess
+
+from deployment import Deployment
+from machine import PATIENCE_S, Machine
+from model import Violation
+
+CONTROL_CALL = 7000  # tracer/calls.h
+LIBC = ctypes.CDLL(None)
+
+
+def control(*words):
+    """A command of Kernel::control() in tracer/kernel.cc."""
+    return LIBC.syscall(CONTROL_CALL, " ".join(map(str, words)).encode())
+
+
+class SimulatedMachine(Machine):
+    may_lose_power = False
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.clock_shift = 0
+        self.application_environment["LITEFS_SIM_MACHINE"] = self.name
+        self.environment.update(self.application_environment)
+
+    def control(self, verb, *words):
+        return control(verb, self.name, *words)
+
+    def add_disk(self, place):
+        super().add_disk(place)
+        self.control("disk", place, int(self.may_lose_power))
+
+    def allow_clock_shifts(self):
+        pass
+
+    def shift_clock(self, seconds):
+        self.control("step", seconds - self.clock_shift)
+        self.clock_shift = seconds
+
+    def freeze(self):
+        self.process.send_signal(signal.SIGSTOP)
+
+    def converse(self, *lines):
+        """Runs the lines on one connection until one fails. What was printed before a kill is in the result too."""
+        (file, *first_lines), variables = self.application()
+        return subprocess.run(["sqlite3", "-bail", file], input="\n".join([*first_lines, *lines, ""]), text=True,
+                              capture_output=True, timeout=PATIENCE_S, env=os.environ | variables)
+
+
+class Links:
+    def __init__(self, site):
+        self.site = site
+
+    def hinder(self, links, delay_s=None):
+        """As Network.hinder() of support/network.py."""
+        names = {node.number: node.name for node in self.site.nodes}
+        pairs = [(names[sender], names[receiver]) for sender, receiver in links if {sender, receiver} <= names.keys()]
+
+        def set_all(delay_ms):
+            for pair in pairs:
+                control("link", *pair, delay_ms)
+
+        set_all(-1 if delay_s is None else round(1000 * delay_s))
+        return lambda: set_all(0)
+
+
+class SimulatedDeployment(Deployment):
+    machine_type = SimulatedMachine
+
+    def __init__(self, top, story, seed):
+        self.machine_type.may_lose_power = any(step[0] == "cut_power" for step in story.steps)
+        super().__init__(top, story)
+        self.dice, self.links, self.has_true_clocks = random.Random(seed), Links(self), True
+        self.is_durable = story.durability in ("quorum", "response") and self.dice.random() < 0.6
+        for node in self.nodes if self.is_durable else ():
+            node.configure(durability={"durable": True})
+        print("durability.durable is", self.is_durable)
+
+    def add_network(self):
+        self.network = Links(self)
+        return "127.0.0.1"
+
+    def check_content(self):
+        """Of a settled cluster. SQLite compares, not the product's checksums."""
+        def content(node):
+            done = node.converse("PRAGMA integrity_check;", ".sha3sum --schema")
+            return "locked" not in done.stderr and done.stdout + done.stderr
+
+        contents = {self.until("a node can be read", lambda: content(node)) for node in self.nodes}
+        if len(contents) > 1 or not min(contents).startswith("ok\n"):
+            raise Violation("all copies are whole and equal", contents)

@@ -1,0 +1,51 @@
+// The system calls on files. The kernel makes them all; this tells the disks, and gives out their numbers and times.
+#pragma once
+
+#include "disk.h"
+#include "waits.h"
+
+namespace litefs::sim {
+
+// What a call is about to do to a simulated disk.
+struct FileCall {
+  enum class Kind { kRead, kWrite, kSync, kStat, kOpen, kName, kSetTimes };
+
+  bool may_fail_with(int error) const;
+
+  Kind kind;
+  Disk* disk;
+  std::vector<std::string> paths;  // as the simulator reaches them
+  bool needs_room = false;
+};
+
+class Files {
+ public:
+  Files(World& world, Waits& waits);
+
+  void add_disk(const std::string& top, Machine& machine, bool may_lose_power);
+  void cut_power(const Machine& machine);
+
+  // The thread's call, if it is for a simulated disk. Calls on a descriptor bring its `file`.
+  std::optional<FileCall> on_descriptor(const Thread& thread, int descriptor, const struct stat& file);
+  std::optional<FileCall> on_path(const Thread& thread);
+  std::optional<FileCall> on_mapping(const Thread& thread);
+
+  // False: the thread waits.
+  bool perform(Thread& thread, const FileCall& call);
+
+ private:
+  Disk* disk_of(dev_t device);
+  std::optional<FileCall> on_paths(FileCall::Kind kind, std::vector<std::string> paths);
+  void open(Thread& thread, const FileCall& call);
+  void change_names(Thread& thread, const FileCall& call);
+  void tell_status(Thread& thread);
+
+  World& world_;
+  Waits& waits_;
+  Dice dice_;
+  Nanos sync_takes_;
+  std::vector<std::unique_ptr<Disk>> disks_;
+  std::map<dev_t, Disk*> mounted_;
+};
+
+}  // namespace litefs::sim
