@@ -158,6 +158,20 @@ class Verify(Case):
                 connection.execute("CREATE TABLE u(x)")
             self.assertNotIn("become a transaction", node.log.read_text())
 
+    def test_a_checkpointed_frame_does_not_hide_damage_in_the_file(self):
+        node = self.node().use("serve").start()
+        node.sql("app.db", "PRAGMA journal_mode=wal", *FILL)
+        until(lambda: node.position("app.db"))
+        with contextlib.closing(node.connect("app.db")) as connection:
+            before = node.position("app.db")
+            connection.execute("CREATE TABLE u AS SELECT 1")
+            until(lambda: node.position("app.db") != before)
+            page, = connection.execute("SELECT rootpage FROM sqlite_schema WHERE name = 'u'").fetchone()
+            until(lambda: len(set(connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()[1:])) == 1)
+            node.stop()
+            flip_pages(node, page)
+            self.assertEqual(verify(node.start())["damaged_page_count"], 1)
+
     def test_a_primary_names_its_pages_spreads_nothing_and_gets_them_from_a_replica_that_returns(self):
         for mode in "wal", "delete":
             primary, replica = self.promoted(mode)

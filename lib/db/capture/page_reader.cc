@@ -39,14 +39,17 @@ bool PageReader::verify(PageImage& image) {
 // the database file that are published but not captured yet.
 Result<bool> PageReader::verify_anew(PageImage& image) {
   for (int i = 0; i < 2; ++i) {
-    Result<bool> read = files_.read_current_page(image.pgno, image.bytes);
-    // Short: the WAL was truncated behind a complete checkpoint, which the tail sees with the next
-    // commit only.
-    if (!read.ok() && read.error().code() != ErrorCode::kCorrupt) return read.error();
-    if (read.ok()) {
-      if (!read.value()) std::memset(image.bytes.data(), 0, image.bytes.size());
-      image.take_hash();
-      if (verify(image)) return true;
+    // SQLite does not read a frame that is checkpointed, so such a one must not hide damage in the file.
+    if (!files_.file || state_.life.is_replica() || !TRY(belongs_in_file(image.pgno))) {
+      Result<bool> read = files_.read_current_page(image.pgno, image.bytes);
+      // Short: the WAL was truncated behind a complete checkpoint, which the tail sees with the next
+      // commit only.
+      if (!read.ok() && read.error().code() != ErrorCode::kCorrupt) return read.error();
+      if (read.ok()) {
+        if (!read.value()) std::memset(image.bytes.data(), 0, image.bytes.size());
+        image.take_hash();
+        if (verify(image)) return true;
+      }
     }
     if (files_.file) {
       TRY(files_.read_file_page(image.pgno, image.bytes));
