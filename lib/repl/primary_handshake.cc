@@ -73,7 +73,10 @@ void PrimaryHandshake::admit_replica(const wire::Hello& hello, const NodeIdentit
             ". To have the primary's data on the replica, too, move the replica's data.dir away",
         "");
   } else if (hello.node == self.node) {
-    refuse(RefuseCode::kOwnNode, "this is the same node, or a copy of its data directory", "");
+    // Its former primary sends it here if the last message of a handoff was lost.
+    const char* const advice = "; if a handoff of the static lease to it was cut off, run 'litefs promote --force' on it";
+    refuse(RefuseCode::kOwnNode,
+           std::string("this is the same node, or a copy of its data directory") + (is_primary ? "" : advice), "");
   } else if (source_.is_starting()) {
     refuse(RefuseCode::kStarting, "node '" + self.hostname + "' is starting", "");
   } else if (hello.kind == wire::kKindFetch || (!is_primary && hello.takes_replica)) {

@@ -38,6 +38,8 @@ Status CommitServer::start() {
   const bool is_wanted = needs_preload(node_.options()) || node_.options().lease.promotes_on_write;
   if (!is_wanted && !TRY(env_.files.exists(directory + "/" + kCommitSocketName))) return {};
   server_ = TRY(PacketServer::listen(directory, kCommitSocketName));
+  // The library holds commits back only where it finds the socket, also after a power cut.
+  TRY(env_.files.sync_directory(directory));
   const bool may_wait = !is_mounted_ && !node_.options().durability.is_all_async();
   for (int i = 0; i < kCommitThreads; ++i) {
     threads_.push_back(

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/planted_bug.h"
 #include "changelog/page_codec.h"
 #include "sqlite/header.h"
 
@@ -88,6 +89,19 @@ void CommittedState::advance(const ControlPoint& point, uint32_t page_size, std:
   store(state);
   publish_status();
   env.observer.moved(paths.name(), steps);
+}
+
+// After a power cut, a control that is missing or still a replica's would have the recovery take this node's own
+// commits for records that a primary can send again.
+void CommittedState::store(const ControlState& state) {
+  const bool was_applying = control().applied_last != 0;
+  const bool was_empty = control().current.size_pages == 0;
+  control_->store(state);
+  if (state.applied_last || state.current.size_pages == 0 || !(was_applying || was_empty)) return;
+  if (PLANTED("unsynced-role")) return;
+  Status synced = sync_control();
+  if (synced.ok()) synced = env.files.sync_directory(paths.meta());
+  if (!synced.ok()) env.log.warning("cannot sync the control file").kv("database", paths.name()).error(synced.error());
 }
 
 void CommittedState::doubt_sums() { store(with_sums_in_doubt(control())); }
@@ -194,7 +208,7 @@ Error CommittedState::stop_with(Error error) {
   LogLine line = env.log.error(what).kv("database", paths.name()).error(error);
   if (may_delete) std::move(line).kv("command", "litefs delete -data " + env.data_dir + " " + paths.name());
   std::move(line).kv("file", paths.database()).kv("own_files", paths.meta());
-  const bool restart_helps = was_open && !status.info().is_missing;
+  const bool restart_helps = (was_open || error.system_error() == EIO) && !status.info().is_missing;
   life.on(Life::kFail, error.message() + (restart_helps ? "; starting the node again recovers it" : ""));
   return error;
 }

@@ -68,7 +68,7 @@ class CommittedState {
   const ControlState& control() REQUIRES(capture_mutex) { return control_->state(); }
   const ControlPoint& current() REQUIRES(capture_mutex) { return control_->state().current; }
   bool control_existed() REQUIRES(capture_mutex) { return control_->existed(); }
-  void store(const ControlState& state) REQUIRES(capture_mutex) { control_->store(state); }
+  void store(const ControlState& state) REQUIRES(capture_mutex);
   void amend(const ControlState& state) REQUIRES(capture_mutex) { control_->amend(state); }  // before open_files()
   PageSums& sums() REQUIRES(capture_mutex) { return *sums_; }
   bool has_log() REQUIRES(capture_mutex) { return log_ != nullptr; }
