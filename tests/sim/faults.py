@@ -29,8 +29,13 @@ def keep_busy(site, node):
         node.halt(ending)
         site.start(node)
 
+    def hand_off(command):
+        # The static lease has nobody but the operator to finish one that is cut off.
+        node.does(command)
+        node.needs_operator = node.needs_operator or (site.lease == "static" and len(site.nodes) > 1)
+
     deeds = [lambda: None, lambda: None, lambda: restart(signal.SIGTERM), lambda: restart(signal.SIGKILL),
-             lambda: node.does("promote"), lambda: node.does("handoff"), lambda: site.store and site.sync()]
+             lambda: hand_off("promote"), lambda: hand_off("handoff"), lambda: site.store and site.sync()]
     site.dice.choice(deeds)() if node.runs() else site.start(node)
 
 

@@ -28,7 +28,9 @@ def shell(*words, **variables):
     """The numbers that SQLite's shell prints; None after an error."""
     done = subprocess.run(["sqlite3", "-bail", *words], capture_output=True, text=True, timeout=PATIENCE_S,
                           env={**os.environ, **variables})
-    return None if done.returncode or done.stderr else {int(word) for word in done.stdout.split() if word.isdigit()}
+    if done.returncode or done.stderr:
+        return print("  sqlite3:", done.stderr.strip())
+    return {int(word) for word in done.stdout.split() if word.isdigit()}
 
 
 def relink(link, target):

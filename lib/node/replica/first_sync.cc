@@ -7,6 +7,8 @@ namespace {
 
 constexpr int64_t kSecondNs = 1'000'000'000;
 constexpr int64_t kLookNs = kSecondNs / 2;
+// So that the looks at very many databases leave the event loop time to get them.
+constexpr int64_t kLookForEachNs = 50'000;
 constexpr int64_t kReminderFirstNs = 5 * kSecondNs;
 // How long a database may take nothing from the primary before it is shown as it was.
 constexpr int64_t kStillMaxNs = 30 * kSecondNs;
@@ -169,7 +171,7 @@ void FirstSync::tick(const std::string& primary_url, const std::string& trouble,
   trouble_ = trouble;
   const int64_t now_ns = clock_.monotonic_ns();
   if (now_ns < next_look_ns_) return;
-  next_look_ns_ = now_ns + kLookNs;
+  next_look_ns_ = now_ns + kLookNs + static_cast<int64_t>(wanted_.size()) * kLookForEachNs;
   for (auto& [name, wanted] : wanted_) wanted.is_showing = false;  // it may have failed
   look_at_all();  // a database that other processes held may be free again
   if (!connected_ && now_ns - started_ns_ >= options_.primary_wait_ms * 1'000'000) show_as_last_seen(refused);

@@ -158,8 +158,8 @@ Status ReplicaRole::session_welcomed(ReplicaSession& session, const wire::Welcom
 
 Status ReplicaRole::primary_has(const wire::DatabasesHeld& page) {
   // It remembers those that were deleted: where there are none at all, the primary has lost its data.
-  const size_t here = count_databases();
-  if (page.last && page.databases.empty() && here != 0 && !options_.is_elected) {
+  const size_t here = page.last && page.databases.empty() ? count_databases() : 0;
+  if (here != 0 && !options_.is_elected) {
     return Error(ErrorCode::kDiverged, "the primary has no databases and this node has " + std::to_string(here) +
                                            ", perhaps the last copy. " + wire::kHowToMakePrimary);
   }

@@ -165,7 +165,7 @@ void Disk::restore(const std::string& directory, Inode& wanted, std::map<const I
       write_file(path, inode->versions[0]);
     } else if (S_ISLNK(inode->mode) && !inode->versions[0].empty()) {
       fs::create_symlink(inode->versions[0], path);
-    } else {
+    } else if (!S_ISSOCK(inode->mode) || mknod(path.c_str(), S_IFSOCK, 0) != 0) {
       continue;
     }
     struct stat file {};

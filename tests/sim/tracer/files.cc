@@ -118,8 +118,7 @@ std::optional<FileCall> Files::on_descriptor(const Thread& thread, int descripto
       return FileCall{Kind::kStat, disk, {}};
     case SYS_fsync:
     case SYS_fdatasync:
-      call.kind = Kind::kSync;
-      return call;
+      return FileCall{Kind::kSync, disk, call.paths};
     default:
       return call;
   }

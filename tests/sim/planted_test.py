@@ -1,0 +1,58 @@
+"""planted_test.py BUILD [BUG...]: the simulator finds each planted bug, at a seed that passes without it."""
+
+import os
+import re
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+RUN = Path(__file__).with_name("run")
+SEEDS = os.environ.get("LITEFS_SIM_SEEDS", "1..1500")
+WAITS = "lease=(raft|bucket) durability=(quorum|response)"
+# Each bug, and the stories that can show it. The others are left out only to save time.
+BUGS = {
+    "early-acknowledgement": "durability=quorum.*(disturb_links|cut_power)",
+    "minority-quorum": WAITS + ".*(disturb_links|cut_power)",
+    "unsynced-replica-log": WAITS + ".*cut_power . all",
+    "no-fetch-at-election": "lease=raft.*,.*,.*(disturb_links|cut_power)",
+    "no-survey-majority": "lease=(raft|bucket).*,.*(disturb_links|cut_power)",
+    "ignored-epoch": "lease=(raft|bucket).*,.*(disturb_links|cut_power)",
+    "no-lost-state": "durability=(async|response).*,.*(disturb_links|stray_write|pause)",
+    "unsynced-lost-state": ",.*cut_power",
+    "rename-before-sync": "cut_power",
+    "unsynced-directory": "cut_power",
+    "unsynced-role": "lease=(raft|bucket).*cut_power",
+    "unsynced-vote": "lease=raft.*cut_power",
+    "unsynced-database": "cut_power",
+    "unsynced-copy": ",.*cut_power",
+    "torn-record-accepted": "cut_power",
+    "torn-frame-accepted": "cut_power",
+    "ignored-write-error": "eio|enospc",
+    "unreadable-is-missing": "eio",
+    "early-backup-sync": "store=(directory|encrypted)",
+    "short-retention": "pass_days",
+    "no-drains": "vfs",
+}
+
+
+def run(*words):
+    return subprocess.run([RUN, "--build", sys.argv[1], *words], stdout=subprocess.PIPE, text=True)
+
+
+def finds(bug):
+    began = time.monotonic()
+    said = run("--plant", bug, "--first", "--seeds", SEEDS, "--matching", f"(?s){BUGS[bug]}").stdout
+    if said.startswith("skipped"):
+        print(said, end="")
+        sys.exit(77)
+    failure, played = re.search(r"^seed (\d+): FAILED: (.*)", said, re.MULTILINE), len(re.findall(r"^\[\d+/", said, re.MULTILINE))
+    if not failure or run("--seed", failure[1]).returncode != 0:
+        return print(f"{bug}: FAILED:", f"seed {failure[1]} fails without it too" if failure else "not found", flush=True)
+    print(f"{bug}: seed {failure[1]}, after {played} stories and {time.monotonic() - began:.0f} s: {failure[2]}", flush=True)
+    return True
+
+
+results = [bool(finds(bug)) for bug in sys.argv[2:] or BUGS]
+print(f"[unittest] test cases: {len(results)} | {sum(results)} passed | {results.count(False)} failed | 0 skipped")
+sys.exit(not all(results))
