@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [full, stories, resume]
+        part: [full, stories, simulator, resume]
     steps:
       - run: apt-get update -q && apt-get install -q -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v6
@@ -43,6 +43,11 @@ jobs:
         run: |
           first=$((100000 + 500 * GITHUB_RUN_NUMBER))
           tests/stories/run --seeds "$first..$((first + 499))" --jobs 4 --shrink --keep build/failed
+      - if: matrix.part == 'simulator'
+        name: 2,000 seeds that no earlier run has played
+        run: |
+          first=$((100000 + 2000 * GITHUB_RUN_NUMBER))
+          tests/sim/run --seeds "$first..$((first + 1999))" --keep build/failed
       - if: matrix.part == 'resume'
         name: Writes resume within five seconds
         run: meson test -C build --benchmark -v failover-resume --test-args="--keep $PWD/build/failed"

@@ -7,4 +7,19 @@ if host_machine.cpu_family() == 'x86_64' and get_option('b_sanitize') == 'none'
   simulator_preload = shared_module('preload', files('preload.cc'), name_prefix: '', link_args: '-Wl,--as-needed',
     cpp_args: '-fno-exceptions',
     dependencies: cpp.find_library('dl', required: false))
+  if is_variable('litefs_extension')
+    simulate = [files('run'), '--build', meson.project_build_root()]
+    simulator_settings = {'env': python_env, 'timeout': test_seconds, 'suite': 'slow',
+                          'depends': [litefs_exe, litefs_extension, simulator, simulator_preload]}
+    test('sim', python, args: [simulate, '--seeds', '1..16'], priority: 1, kwargs: simulator_settings)
+    test('sim-repeats', python, args: [simulate, '--seeds', '17..19', '--twice'], kwargs: simulator_settings)
+    test('sim-more', python, args: [simulate, '--seeds', '20..200'],
+      kwargs: simulator_settings + {'suite': ['slow', 'full'], 'timeout': 4 * test_seconds})
+    if get_option('planted_bugs')
+      planted = [files('planted_test.py'), meson.project_build_root()]
+      test('sim-planted', python, args: [planted, 'early-backup-sync'], kwargs: simulator_settings)
+      test('sim-planted-all', python, args: planted,
+        kwargs: simulator_settings + {'suite': ['slow', 'full'], 'timeout': 4 * test_seconds})
+    endif
+  endif
 endif

@@ -46,13 +46,15 @@ def finds(bug):
     if said.startswith("skipped"):
         print(said, end="")
         sys.exit(77)
-    failure, played = re.search(r"^seed (\d+): FAILED: (.*)", said, re.MULTILINE), len(re.findall(r"^\[\d+/", said, re.MULTILINE))
+    seconds, played = time.monotonic() - began, len(re.findall(r"^\[\d+/", said, re.MULTILINE))
+    failure = re.search(r"^seed (\d+): FAILED: (.*)", said, re.MULTILINE)
     if not failure or run("--seed", failure[1]).returncode != 0:
-        return print(f"{bug}: FAILED:", f"seed {failure[1]} fails without it too" if failure else "not found", flush=True)
-    print(f"{bug}: seed {failure[1]}, after {played} stories and {time.monotonic() - began:.0f} s: {failure[2]}", flush=True)
+        return print(f"{bug}: FAILED:", f"seed {failure[1]} fails without it too" if failure else "not found")
+    print(f"{bug}: seed {failure[1]}, after {played} stories and {seconds:.0f} s: {failure[2]}")
     return True
 
 
+sys.stdout.reconfigure(line_buffering=True)
 results = [bool(finds(bug)) for bug in sys.argv[2:] or BUGS]
 print(f"[unittest] test cases: {len(results)} | {sum(results)} passed | {results.count(False)} failed | 0 skipped")
 sys.exit(not all(results))

@@ -9,20 +9,23 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include <cerrno>
-
 #include "tracer/calls.h"
 
 namespace {
 
 using MutexFunction = int (*)(pthread_mutex_t*);
 
+litefs::sim::SharedPage* shared_page = nullptr;
+
+[[gnu::constructor]] void map_page() {
+  const int file = open(litefs::sim::kSharedPagePath, O_RDWR | O_CLOEXEC);
+  void* const place = mmap(nullptr, sizeof *shared_page, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+  if (place != MAP_FAILED) shared_page = static_cast<litefs::sim::SharedPage*>(place);
+  close(file);
+}
+
 void offer_switch() {
-  static long calls_left = 0;
-  if (--calls_left > 0) return;
-  const int error = errno;
-  calls_left = syscall(litefs::sim::kSwitchCall);
-  errno = error;
+  if (shared_page && --shared_page->locks_left < 0) syscall(litefs::sim::kSwitchCall);
 }
 
 int call_real(MutexFunction& real, const char* name, pthread_mutex_t* mutex) {
@@ -30,21 +33,13 @@ int call_real(MutexFunction& real, const char* name, pthread_mutex_t* mutex) {
   return real(mutex);
 }
 
-litefs::sim::SharedClocks* shared_clocks = nullptr;
-
-[[gnu::constructor]] void map_clocks() {
-  const int file = open(litefs::sim::kSharedClocksPath, O_RDWR | O_CLOEXEC);
-  void* const place = mmap(nullptr, sizeof *shared_clocks, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
-  if (place != MAP_FAILED) shared_clocks = static_cast<litefs::sim::SharedClocks*>(place);
-  close(file);
-}
-
 }  // namespace
 
 extern "C" int clock_gettime(clockid_t clock, timespec* now) noexcept {
-  if (!shared_clocks || --shared_clocks->reads_left < 0) return static_cast<int>(syscall(SYS_clock_gettime, clock, now));
+  if (!shared_page || --shared_page->clock_reads_left < 0)
+    return static_cast<int>(syscall(SYS_clock_gettime, clock, now));
   const bool is_wall = clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE;
-  const int64_t time_ns = is_wall ? shared_clocks->wall : shared_clocks->monotonic;
+  const int64_t time_ns = is_wall ? shared_page->wall_ns : shared_page->monotonic_ns;
   *now = {time_ns / 1'000'000'000, time_ns % 1'000'000'000};
   return 0;
 }

@@ -7,15 +7,16 @@ namespace litefs::sim {
 
 // Takes a command as text (Kernel::control), and returns a number.
 inline constexpr long kControlCall = 7000;
-// Lets another thread run. Returns after how many locks and unlocks the process should call it again.
+// Lets another thread run.
 inline constexpr long kSwitchCall = 7001;
 
-// The clocks of the running thread's machine, in nanoseconds, to be read without a system call.
-struct SharedClocks {
-  int64_t monotonic;
-  int64_t wall;
-  int64_t reads_left;  // then the thread has to make a call, so that the time goes on
+// What the running thread can read without a system call.
+struct SharedPage {
+  int64_t monotonic_ns;
+  int64_t wall_ns;
+  int64_t clock_reads_left;  // then it has to make a call, so that the time goes on
+  int64_t locks_left;        // and unlocks; then it has to make kSwitchCall
 };
-inline constexpr const char* kSharedClocksPath = "/dev/shm/clocks";
+inline constexpr const char* kSharedPagePath = "/dev/shm/page";
 
 }  // namespace litefs::sim

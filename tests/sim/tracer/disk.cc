@@ -98,7 +98,8 @@ void Disk::make_durable(Choice is_chosen) {
   std::vector<bool> is_due(unsynced_.size());
   for (size_t i = unsynced_.size(); i-- > 0;) {
     is_due[i] = is_chosen(unsynced_[i]);
-    for (const Naming& each : unsynced_[i]) is_due[i] = is_due[i] || names.contains({each.directory->number, each.name});
+    for (const Naming& each : unsynced_[i])
+      is_due[i] = is_due[i] || names.contains({each.directory->number, each.name});
     if (!is_due[i]) continue;
     for (const Naming& each : unsynced_[i]) names.emplace(each.directory->number, each.name);
   }

@@ -71,7 +71,8 @@ void set_time(Time& time, Nanos value) {
 
 void set_times(const Thread& thread, Disk& disk, Inode& inode) {
   inode.changed = disk.stamp();
-  const timespec given = thread.word(2) == 0 ? timespec{0, UTIME_NOW} : thread.read<std::array<timespec, 2>>(thread.word(2))[1];
+  const timespec given =
+      thread.word(2) == 0 ? timespec{0, UTIME_NOW} : thread.read<std::array<timespec, 2>>(thread.word(2))[1];
   if (given.tv_nsec == UTIME_OMIT) return;
   inode.modified = given.tv_nsec == UTIME_NOW ? inode.changed : given.tv_sec * kSecond + given.tv_nsec;
 }
@@ -112,15 +113,11 @@ std::optional<FileCall> Files::on_descriptor(const Thread& thread, int descripto
     case SYS_read:
     case SYS_readv:
     case SYS_pread64:
-    case SYS_preadv:
-      return FileCall{Kind::kRead, disk, {}};
-    case SYS_fstat:
-      return FileCall{Kind::kStat, disk, {}};
+    case SYS_preadv: return FileCall{Kind::kRead, disk, {}};
+    case SYS_fstat: return FileCall{Kind::kStat, disk, {}};
     case SYS_fsync:
-    case SYS_fdatasync:
-      return FileCall{Kind::kSync, disk, call.paths};
-    default:
-      return call;
+    case SYS_fdatasync: return FileCall{Kind::kSync, disk, call.paths};
+    default: return call;
   }
 }
 
@@ -129,7 +126,8 @@ std::optional<FileCall> Files::on_path(const Thread& thread) {
   if (found == kPathCalls.end()) return {};
   std::vector<std::string> paths;
   for (const PathAt& at : found->second.paths) {
-    paths.push_back(thread.resolve(at.directory < 0 ? AT_FDCWD : thread.number(at.directory), thread.text(thread.word(at.text))));
+    paths.push_back(
+        thread.resolve(at.directory < 0 ? AT_FDCWD : thread.number(at.directory), thread.text(thread.word(at.text))));
   }
   std::optional<FileCall> call = on_paths(found->second.kind, std::move(paths));
   if (call) call->needs_room = found->second.needs_room;
@@ -156,21 +154,15 @@ std::optional<FileCall> Files::on_mapping(const Thread& thread) {
 
 bool Files::perform(Thread& thread, const FileCall& call) {
   switch (call.kind) {
-    case Kind::kRead:
-      break;
-    case Kind::kStat:
-      tell_status(thread);
-      break;
-    case Kind::kOpen:
-      open(thread, call);
-      break;
-    case Kind::kName:
-      change_names(thread, call);
-      break;
+    case Kind::kRead: break;
+    case Kind::kStat: tell_status(thread); break;
+    case Kind::kOpen: open(thread, call); break;
+    case Kind::kName: change_names(thread, call); break;
     case Kind::kWrite:
     case Kind::kSetTimes:
     case Kind::kSync:
-      if (call.kind == Kind::kSync && !waits_.delay(thread, dice_.between(sync_takes_ / 2, 2 * sync_takes_))) return false;
+      if (call.kind == Kind::kSync && !waits_.delay(thread, dice_.between(sync_takes_ / 2, 2 * sync_takes_)))
+        return false;
       const std::shared_ptr<Inode> inode = inode_at(*call.disk, call.paths[0]);
       if (!inode) break;
       call.disk->before_use(*inode, call.paths[0], thread.machine(), call.kind == Kind::kWrite);
@@ -195,7 +187,8 @@ void Files::change_names(Thread& thread, const FileCall& call) {
   Disk& disk = *call.disk;
   Disk::Change before, change;
   for (const std::string& path : call.paths) {
-    struct stat directory {}, file {};
+    struct stat directory {
+    }, file{};
     if (stat(parent_of(path).c_str(), &directory) != 0 || disk_of(directory.st_dev) != &disk) return;
     const bool is_there = lstat(path.c_str(), &file) == 0 && file.st_dev == directory.st_dev;
     before.push_back({disk.inode_of(directory), name_of(path), is_there ? disk.inode_of(file) : nullptr});

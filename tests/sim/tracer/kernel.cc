@@ -33,9 +33,7 @@ Kernel::Kernel(World& world, Processes& processes, std::string scratch)
       waits_(world, processes),
       files_(world, waits_),
       network_(world),
-      entropy_(world.seed, "entropy"),
-      switches_(world.seed, "switches"),
-      locks_between_switches_(switches_.among({16, 200, 200, 5000})) {}
+      entropy_(world.seed, "entropy") {}
 
 std::vector<long> Kernel::untraced_calls() {
   return {SYS_close,     SYS_mmap,        SYS_munmap,    SYS_mprotect,   SYS_brk,          SYS_madvise,
@@ -50,9 +48,7 @@ Outcome Kernel::perform(Thread& thread) {
   switch (thread.call()) {
     case SYS_clock_gettime:
     case SYS_gettimeofday:
-    case SYS_time:
-      tell_time(thread);
-      return Outcome::kGoesOn;
+    case SYS_time: tell_time(thread); return Outcome::kGoesOn;
     case SYS_getrandom:
       thread.write_bytes(thread.word(0), entropy_.bytes(thread.word(1)));
       thread.answer(static_cast<long>(thread.word(1)));
@@ -65,23 +61,17 @@ Outcome Kernel::perform(Thread& thread) {
       thread.write(thread.word(2), kTwoProcessors);
       thread.answer(sizeof kTwoProcessors);
       return Outcome::kUnrelated;
-    case SYS_futex:
-      return unless_waiting(waits_.futex(thread));
+    case SYS_futex: return unless_waiting(waits_.futex(thread));
     case SYS_nanosleep:
     case SYS_clock_nanosleep:
-    case SYS_pause:
-      return unless_waiting(waits_.sleep(thread));
+    case SYS_pause: return unless_waiting(waits_.sleep(thread));
     case SYS_poll:
-    case SYS_ppoll:
-      return unless_waiting(waits_.poll(thread));
+    case SYS_ppoll: return unless_waiting(waits_.poll(thread));
     case SYS_epoll_wait:
-    case SYS_epoll_pwait:
-      return unless_waiting(waits_.epoll(thread));
-    case SYS_rt_sigtimedwait:
-      return unless_waiting(waits_.signal(thread));
+    case SYS_epoll_pwait: return unless_waiting(waits_.epoll(thread));
+    case SYS_rt_sigtimedwait: return unless_waiting(waits_.signal(thread));
     case SYS_wait4:
-    case SYS_waitid:
-      return unless_waiting(waits_.child(thread));
+    case SYS_waitid: return unless_waiting(waits_.child(thread));
     case SYS_fcntl:
     case SYS_flock:
       if (const std::optional<Outcome> struck = strike(thread, nullptr)) return *struck;
@@ -94,24 +84,20 @@ Outcome Kernel::perform(Thread& thread) {
     case SYS_recvfrom:
     case SYS_recvmsg:
     case SYS_accept:
-    case SYS_accept4:
-      return on_descriptor(thread, 0, POLLIN);
+    case SYS_accept4: return on_descriptor(thread, 0, POLLIN);
     case SYS_write:
     case SYS_writev:
     case SYS_pwrite64:
     case SYS_pwritev:
     case SYS_sendto:
     case SYS_sendmsg:
-    case SYS_sendfile:
-      return on_descriptor(thread, 0, POLLOUT);
+    case SYS_sendfile: return on_descriptor(thread, 0, POLLOUT);
     case SYS_fstat:
     case SYS_ftruncate:
     case SYS_fallocate:
     case SYS_fsync:
-    case SYS_fdatasync:
-      return on_descriptor(thread, 0, 0);
-    case SYS_copy_file_range:
-      return on_descriptor(thread, 2, 0);
+    case SYS_fdatasync: return on_descriptor(thread, 0, 0);
+    case SYS_copy_file_range: return on_descriptor(thread, 2, 0);
     case SYS_msync:
       return (thread.number(2) & MS_SYNC) == 0 ? Outcome::kGoesOn : on_file(thread, files_.on_mapping(thread));
     case SYS_socket:
@@ -120,29 +106,19 @@ Outcome Kernel::perform(Thread& thread) {
     case SYS_getsockname:
     case SYS_getpeername:
     case SYS_getsockopt:
-    case SYS_setsockopt:
-      network_.perform(thread);
-      return Outcome::kGoesOn;
+    case SYS_setsockopt: network_.perform(thread); return Outcome::kGoesOn;
     case SYS_kill:
-    case SYS_tgkill:
-      return send_signal(thread);
+    case SYS_tgkill: return send_signal(thread);
     case kSwitchCall:
-      thread.answer(switches_.between(1, 2 * locks_between_switches_));
-      return Outcome::kYields;
-    case SYS_sched_yield:
-      thread.answer(0);
-      return Outcome::kYields;
-    case kControlCall:
-      thread.answer(control(thread.text(thread.word(0))));
-      return Outcome::kGoesOn;
+    case SYS_sched_yield: thread.answer(0); return Outcome::kYields;
+    case kControlCall: thread.answer(control(thread.text(thread.word(0)))); return Outcome::kGoesOn;
     case SYS_timer_create:
     case SYS_timerfd_create:
     case SYS_setitimer:
     case SYS_alarm:
     case SYS_select:
     case SYS_pselect6:
-    case SYS_syncfs:
-      throw std::runtime_error("system call " + std::to_string(thread.call()) + " is not simulated");
+    case SYS_syncfs: throw std::runtime_error("system call " + std::to_string(thread.call()) + " is not simulated");
     default:
       if (const std::optional<FileCall> call = files_.on_path(thread)) return on_file(thread, call);
       return thread.call() == SYS_openat ? open_stand_in(thread) : Outcome::kUnrelated;
@@ -197,8 +173,8 @@ Outcome Kernel::open_stand_in(Thread& thread) {
 void Kernel::tell_time(Thread& thread) const {
   const Clocks& clocks = thread.machine().clocks;
   const long call = thread.call();
-  const bool is_wall = call != SYS_clock_gettime || thread.number(0) == CLOCK_REALTIME ||
-                       thread.number(0) == CLOCK_REALTIME_COARSE;
+  const bool is_wall =
+      call != SYS_clock_gettime || thread.number(0) == CLOCK_REALTIME || thread.number(0) == CLOCK_REALTIME_COARSE;
   const Nanos time = is_wall ? clocks.wall(world_.now) : clocks.monotonic(world_.now);
   if (call == SYS_clock_gettime) thread.write(thread.word(1), timespec{time / kSecond, time % kSecond});
   if (call == SYS_gettimeofday) thread.write(thread.word(0), timeval{time / kSecond, time % kSecond / kMicro});
@@ -234,7 +210,8 @@ std::optional<Outcome> Kernel::strike(Thread& thread, const FileCall* call) {
   Machine& machine = thread.machine();
   const Fault fault = machine.fault;
   if (fault.kind == FaultKind::kNone || thread.wait) return {};
-  if (fault.kind == FaultKind::kError && (!call || &call->disk->machine() != &machine || !call->may_fail_with(fault.error))) {
+  if (fault.kind == FaultKind::kError &&
+      (!call || &call->disk->machine() != &machine || !call->may_fail_with(fault.error))) {
     return {};
   }
   if (machine.fault.calls_before-- > 0) return {};

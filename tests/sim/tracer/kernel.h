@@ -47,8 +47,6 @@ class Kernel {
   Files files_;
   Network network_;
   Dice entropy_;
-  Dice switches_;
-  int64_t locks_between_switches_;
 };
 
 }  // namespace litefs::sim

@@ -87,7 +87,8 @@ int main(int count, char** words) {
   // As the first process of its namespace, the child takes all others with it.
   if (const pid_t child = fork()) {
     int status = 0;
-    return waitpid(child, &status, 0) == child && WIFEXITED(status) ? WEXITSTATUS(status) : litefs::sim::kSimulatorFailed;
+    return waitpid(child, &status, 0) == child && WIFEXITED(status) ? WEXITSTATUS(status)
+                                                                    : litefs::sim::kSimulatorFailed;
   }
   try {
     prctl(PR_SET_PDEATHSIG, SIGKILL);

@@ -32,7 +32,9 @@ struct Name {
 
 Descriptor new_socket() { return Descriptor(must(socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0), "socket")); }
 
-long bind_to(const Descriptor& socket, Name name) { return bind(socket.get(), name.get(), name.size) == 0 ? 0 : -errno; }
+long bind_to(const Descriptor& socket, Name name) {
+  return bind(socket.get(), name.get(), name.size) == 0 ? 0 : -errno;
+}
 
 long connect_to(const Descriptor& socket, Name name) {
   const int mode = fcntl(socket.get(), F_GETFL);
@@ -69,7 +71,8 @@ void Network::perform(Thread& thread) {
   switch (thread.call()) {
     case SYS_socket:
       if (thread.number(0) == AF_INET6) return thread.answer(-EAFNOSUPPORT);
-      if (thread.number(0) == AF_INET && (thread.number(1) & 0xf) == SOCK_STREAM) thread.execute({{0, AF_UNIX}, {2, 0}});
+      if (thread.number(0) == AF_INET && (thread.number(1) & 0xf) == SOCK_STREAM)
+        thread.execute({{0, AF_UNIX}, {2, 0}});
       return;
     case SYS_setsockopt:
       if (thread.number(1) != SOL_SOCKET) thread.answer(0);
@@ -78,8 +81,7 @@ void Network::perform(Thread& thread) {
       if (thread.number(2) == SO_PEERCRED && port_of(thread.borrow(thread.number(0)), false)) thread.answer(-ENOTCONN);
       return;
     case SYS_getsockname:
-    case SYS_getpeername:
-      return tell_address(thread);
+    case SYS_getpeername: return tell_address(thread);
     default:
       const auto address = thread.read<sockaddr_in>(thread.word(1));
       if (address.sin_family != AF_INET) return;
@@ -136,9 +138,8 @@ void Network::set_delay(const Machine& from, const Machine& to, Nanos delay) {
 }
 
 void Network::reset_connections(const Machine& machine) {
-  connections_.remove_if([&](const Connection& each) {
-    return each.ends[0].machine == &machine || each.ends[1].machine == &machine;
-  });
+  connections_.remove_if(
+      [&](const Connection& each) { return each.ends[0].machine == &machine || each.ends[1].machine == &machine; });
 }
 
 void Network::lose_power(const Machine& machine) {

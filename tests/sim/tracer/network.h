@@ -1,4 +1,5 @@
-// TCP, made of Unix sockets, which have no timers of their own. Every address is 127.0.0.1, and a port tells the machine.
+// TCP, made of Unix sockets, which have no timers of their own. Every address is 127.0.0.1, and a port tells the
+// machine.
 //
 // A connection between two machines passes through the simulator, which delays, splits and holds back its bytes. As
 // TCP does, it never drops or reorders some in the middle. The operator's connections are direct.

@@ -65,12 +65,8 @@ void Processes::advance(Thread& thread) {
         thread.fetch_call();
         thread.has_call = true;
         return;
-      case PTRACE_EVENT_EXEC:
-        prepare_program(thread);
-        break;
-      case 0:
-        signal = WSTOPSIG(status);
-        break;
+      case PTRACE_EVENT_EXEC: prepare_program(thread); break;
+      case 0: signal = WSTOPSIG(status); break;
       default:
         adopt_child(thread, event == PTRACE_EVENT_VFORK);
         if (thread.is_suspended) return;

@@ -11,12 +11,12 @@ constexpr Nanos kCallTakesMax = 8 * kMicro;
 constexpr uint64_t kCallsMax = 30'000'000;
 constexpr int64_t kClockReadsMax = 12;
 
-SharedClocks* map_clocks() {
-  write_file(kSharedClocksPath, std::string(sizeof(SharedClocks), 0));
-  const Descriptor file(must(open(kSharedClocksPath, O_RDWR), kSharedClocksPath));
-  void* const place = mmap(nullptr, sizeof(SharedClocks), PROT_READ | PROT_WRITE, MAP_SHARED, file.get(), 0);
+SharedPage* map_page() {
+  write_file(kSharedPagePath, std::string(sizeof(SharedPage), 0));
+  const Descriptor file(must(open(kSharedPagePath, O_RDWR), kSharedPagePath));
+  void* const place = mmap(nullptr, sizeof(SharedPage), PROT_READ | PROT_WRITE, MAP_SHARED, file.get(), 0);
   must(place == MAP_FAILED ? -1 : 0, "mmap");
-  return static_cast<SharedClocks*>(place);
+  return static_cast<SharedPage*>(place);
 }
 
 }  // namespace
@@ -29,7 +29,8 @@ Scheduler::Scheduler(World& world, Processes& processes, Kernel& kernel, std::os
       dice_(world.seed, "scheduler"),
       switch_one_in_(dice_.among({3, 10, 50, 400})),
       stall_one_in_(dice_.among({0, 20'000, 3000, 600})),
-      clocks_(map_clocks()) {}
+      switch_one_lock_in_(dice_.among({30, 300, 300, 10'000})),
+      page_(map_page()) {}
 
 int Scheduler::run() {
   while (!processes_.exit_status()) give_turn(choose());
@@ -43,7 +44,8 @@ void Scheduler::give_turn(Thread& thread) {
     if (thread.has_call) outcome = kernel_.perform(thread);
     if (outcome == Kernel::Outcome::kWaits || outcome == Kernel::Outcome::kEnded) return;
     if (outcome != Kernel::Outcome::kUnrelated) count_call(thread);
-    show_clocks(thread);
+    // Not while a program loads its libraries, which differ between real machines.
+    fill_page(thread, outcome != Kernel::Outcome::kUnrelated && !thread.machine().is_operator());
     processes_.advance(thread);
     if (!processes_.find(id) || thread.is_suspended || thread.process->is_frozen) return;
     if (outcome == Kernel::Outcome::kUnrelated) continue;
@@ -66,9 +68,10 @@ void Scheduler::count_call(const Thread& thread) {
   }
 }
 
-void Scheduler::show_clocks(const Thread& thread) {
+void Scheduler::fill_page(const Thread& thread, bool may_switch) {
   const Clocks& clocks = thread.machine().clocks;
-  *clocks_ = {clocks.monotonic(world_.now), clocks.wall(world_.now), kClockReadsMax};
+  *page_ = {clocks.monotonic(world_.now), clocks.wall(world_.now), kClockReadsMax,
+            may_switch ? static_cast<int64_t>(dice_.below(switch_one_lock_in_)) : INT64_MAX};
 }
 
 Thread& Scheduler::choose() {

@@ -22,7 +22,7 @@ class Scheduler {
   // Runs the thread until the dice take it off, or it cannot go on.
   void give_turn(Thread& thread);
   void count_call(const Thread& thread);
-  void show_clocks(const Thread& thread);
+  void fill_page(const Thread& thread, bool may_switch);
   Thread& choose();
 
   World& world_;
@@ -32,8 +32,9 @@ class Scheduler {
   Dice dice_;
   uint64_t switch_one_in_;
   uint64_t stall_one_in_;
+  uint64_t switch_one_lock_in_;
   uint64_t call_count_ = 0;
-  SharedClocks* clocks_;  // mapped until the process ends
+  SharedPage* page_;  // mapped until the process ends
   std::vector<pollfd> events_;
   std::vector<Thread*> watchers_;  // of each event
   std::vector<Thread*> ready_;

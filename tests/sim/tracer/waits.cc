@@ -47,7 +47,9 @@ bool has_signal_to_read(Thread& thread) {
 
 }  // namespace
 
-Nanos Waits::after(const Thread& thread, Nanos time) const { return thread.machine().clocks.monotonic(world_.now) + time; }
+Nanos Waits::after(const Thread& thread, Nanos time) const {
+  return thread.machine().clocks.monotonic(world_.now) + time;
+}
 
 Nanos Waits::deadline_at(const Thread& thread, uint64_t address, std::optional<clockid_t> absolute) const {
   if (address == 0) return kNever;
@@ -99,7 +101,8 @@ long Waits::wake(const Thread& waker, uint64_t address, bool is_shared, int coun
   std::vector<Wait*> waiting;
   for (auto& [id, thread] : processes_.threads()) {
     if (!thread.wait || thread.wait->is_futex_woken || thread.wait->is_futex_shared != is_shared) continue;
-    if (is_shared || (thread.process == waker.process && thread.wait->futex == address)) waiting.push_back(&*thread.wait);
+    if (is_shared || (thread.process == waker.process && thread.wait->futex == address))
+      waiting.push_back(&*thread.wait);
   }
   while (!is_shared && waiting.size() > static_cast<size_t>(count)) {
     waiting.erase(waiting.begin() + static_cast<ptrdiff_t>(dice_.below(waiting.size())));
@@ -112,7 +115,8 @@ bool Waits::sleep(Thread& thread) {
   const int first = thread.call() == SYS_clock_nanosleep ? 2 : 0;
   std::optional<clockid_t> clock;
   if (first != 0 && (thread.number(1) & TIMER_ABSTIME) != 0) clock = thread.number(0);
-  const Wait& wait = begin(thread, thread.call() == SYS_pause ? kNever : deadline_at(thread, thread.word(first), clock));
+  const Wait& wait =
+      begin(thread, thread.call() == SYS_pause ? kNever : deadline_at(thread, thread.word(first), clock));
   if (!ends_early(thread, 0)) return false;
   if (const Nanos left = wait.deadline - after(thread, 0); left > 0 && !clock && thread.call() != SYS_pause) {
     thread.write(thread.word(first + 1), timespec{left / kSecond, left % kSecond});
@@ -178,7 +182,7 @@ bool Waits::lock(Thread& thread) {
 bool Waits::transfer(Thread& thread, Descriptor file, short event) {
   const int descriptor = file.get(), mode = fcntl(descriptor, F_GETFL);
   const long call = thread.call();
-  const int flags = call == SYS_recvfrom || call == SYS_sendto  ? thread.number(3)
+  const int flags = call == SYS_recvfrom || call == SYS_sendto   ? thread.number(3)
                     : call == SYS_recvmsg || call == SYS_sendmsg ? thread.number(2)
                                                                  : 0;
   if ((mode & O_NONBLOCK) != 0 || (flags & MSG_DONTWAIT) != 0) return true;

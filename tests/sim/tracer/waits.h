@@ -26,7 +26,9 @@ class Waits {
 
  private:
   Nanos after(const Thread& thread, Nanos time) const;
-  Nanos after_ms(const Thread& thread, int time_ms) const { return time_ms < 0 ? kNever : after(thread, time_ms * kMilli); }
+  Nanos after_ms(const Thread& thread, int time_ms) const {
+    return time_ms < 0 ? kNever : after(thread, time_ms * kMilli);
+  }
   Nanos deadline_at(const Thread& thread, uint64_t address, std::optional<clockid_t> absolute = {}) const;
   bool is_due(const Thread& thread) const;
   // Answers the call if its time is over or a signal interrupts it.
