@@ -109,26 +109,21 @@ void Strand::wait_idle() {
   done.get_future().wait();
 }
 
-// One job a turn, so that a busy strand does not keep a thread from the others.
+// A few jobs a turn, so that a busy strand does not keep a thread from the others. With only one, a database among
+// thousands would be evicted and opened again between each two of its jobs.
 void Strand::run() {
-  std::function<void()> job;
-  {
-    MutexLock lock(mutex_);
-    if (queue_.empty()) {
-      running_ = false;
-      return;
+  constexpr int kJobsInTurn = 6;
+  for (int done = 0;; ++done) {
+    std::function<void()> job;
+    {
+      MutexLock lock(mutex_);
+      running_ = !queue_.empty();
+      if (!running_) return;
+      if (done == kJobsInTurn) break;
+      job = std::move(queue_.front());
+      queue_.pop_front();
     }
-    job = std::move(queue_.front());
-    queue_.pop_front();
-  }
-  job();
-  job = nullptr;
-  {
-    MutexLock lock(mutex_);
-    if (queue_.empty()) {
-      running_ = false;
-      return;
-    }
+    job();
   }
   pool_.post([self = shared_from_this()] { self->run(); });
 }

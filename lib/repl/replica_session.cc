@@ -58,6 +58,7 @@ void ReplicaSession::start(int64_t now_ms) {
     if (bad) log_.error("a database's name is too long to be replicated").kv("database", d.name);
     return bad;
   });
+  heartbeat_sent_ns_ = clock_.monotonic_ns();
   Bytes pages;
   wire::append_databases_held(held, pages);
   stream_->write(std::move(pages));
@@ -85,6 +86,9 @@ void ReplicaSession::process() {
       handled = dispatch(*frame.value());
     }
     if (!handled.ok()) failed(handled.error());
+    // No timer runs during a read, and one read may begin tens of thousands of databases.
+    const bool is_silent = clock_.monotonic_ns() - heartbeat_sent_ns_ >= times_.dead_peer_ms * 1'000'000 / 3;
+    if (phase_ == Phase::kStreaming && is_silent) send_heartbeat();
   }
   processing_ = false;
   if (phase_ == Phase::kStreaming) databases_.end_of_read();
@@ -427,8 +431,13 @@ void ReplicaSession::tick(int64_t now_ms) {
   }
   if (phase_ == Phase::kStreaming && now_ms - heartbeat_sent_ms_ >= times_.heartbeat_ms) {
     heartbeat_sent_ms_ = now_ms;
-    send(wire::Heartbeat{.wall_ms = clock_.wall_ms(), .databases = {}, .not_begun = 0});
+    send_heartbeat();
   }
+}
+
+void ReplicaSession::send_heartbeat() {
+  heartbeat_sent_ns_ = clock_.monotonic_ns();
+  send(wire::Heartbeat{.wall_ms = clock_.wall_ms(), .databases = {}, .not_begun = 0});
 }
 
 std::optional<ReplicaLag> ReplicaSession::lag(const std::string& name) const {

@@ -104,6 +104,7 @@ class ReplicaSession {
 
   void received(ByteView data);
   void process();
+  void send_heartbeat();
   Status dispatch(const wire::Frame& frame);
   Status on_welcome(const wire::Welcome& welcome);
   Status on_refuse(const wire::Refuse& refuse);
@@ -141,6 +142,7 @@ class ReplicaSession {
 
   int64_t now_ms_ = 0;
   int64_t heartbeat_sent_ms_ = 0;
+  int64_t heartbeat_sent_ns_ = 0;  // by the clock, as the loop's time stands still during a read
   PeerWatch watch_;
   bool has_begun_all_ = false;
 

@@ -223,7 +223,10 @@ Status TransactionRecorder::publish_batch() {
     state_.tell_commits(std::exchange(prepared_.commits, CommitBatch()));
     return {};
   }
-  const bool begins_epoch = batch_.position.epoch != current.position.epoch;
+  // What a power cut takes of the log is captured again under the epoch with which the log ends. If others had seen
+  // the new epoch by then, they would count as further on.
+  const bool begins_log = current.position.epoch == Epoch();
+  if (batch_.position.epoch != current.position.epoch && !begins_log) TRY(state_.sync_log());
   for (const auto& [pgno, hash] : batch_.sums) {
     if (pgno <= batch_.size_pages) state_.sums().set(pgno, hash);
   }
@@ -236,8 +239,7 @@ Status TransactionRecorder::publish_batch() {
   bool any = !(commits.before == commits.after);
   begin();
   if (any) env_.observer.committed(paths_.name(), std::move(commits));
-  // Soon: what a power cut takes of the log is captured again under the epoch with which the log ends.
-  return begins_epoch && env_.run_later ? state_.sync_log_later() : Status();
+  return begins_log && any && env_.run_later ? state_.sync_log_later() : Status();
 }
 
 void TransactionRecorder::begin_preparing(std::function<Status()> check) {

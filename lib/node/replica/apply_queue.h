@@ -34,6 +34,7 @@ class ApplyQueue {
     TxId through{};            // of the last record that it brings: may be acknowledged then
     bool brings_data = false;  // what it brings is lost when it fails, and must be sent again
     bool ends_copy = false;
+    bool shows = false;
     bool confirms = false;  // that the database is of the primary's history
     TxId commit{};          // through which it applies
     TxId durable{};         // through which it syncs the log

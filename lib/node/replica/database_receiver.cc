@@ -69,8 +69,9 @@ void DatabaseReceiver::attach_all() {
 }
 
 void DatabaseReceiver::show(const std::string& name) {
-  ApplyQueue& queue = incoming(name).queue;
-  if (queue.open(store_).ok()) queue.run({}, [](Database& database) { return database.replica().show(); });
+  Incoming& shown = incoming(name);
+  if (!shown.queue.open(store_).ok() || std::exchange(shown.is_showing, true)) return;
+  shown.queue.run({.shows = true}, [](Database& database) { return database.replica().show(); });
 }
 
 std::vector<wire::DatabaseHeld> DatabaseReceiver::list_held() {
@@ -142,6 +143,7 @@ void DatabaseReceiver::queued(const ApplyQueue::Load& load) {
 
 void DatabaseReceiver::finished(ApplyQueue& queue, const ApplyQueue::Load& load, const std::optional<Status>& done) {
   --jobs_;
+  if (load.shows) incoming(queue.name()).is_showing = false;
   queued_bytes_ -= load.bytes;
   if (paused_ && queued_bytes_ <= kQueueBytesLow) {
     paused_ = false;

@@ -80,6 +80,7 @@ class DatabaseReceiver final : public DatabaseSink, private ApplyQueue::Listener
     wire::SnapshotReason reason = wire::SnapshotReason::kNew;  // of its present start
     Position told{};           // where this node said that it stands, when the primary decided what to send
     bool is_replaced = false;  // by a copy, of which Observers::replaced has not told
+    bool is_showing = false;   // such a job waits
   };
 
   Incoming& incoming(const std::string& name);
