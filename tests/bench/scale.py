@@ -1,6 +1,6 @@
 """`litefs serve` with a replica and a backup in a directory, at one size and at ten times that size. Needs root.
 
-  many   small databases. Over 22,000 need a vm.max_map_count of two for each, and 20,000 more
+  many   small databases. vm.max_map_count must be at least 2 * databases + 20,000
   large  one database, whose pages compress to a tenth
 
 The defaults take about half an hour, and 50 GB in TMPDIR. LITEFS_BIN names the program. JSON lines go to standard

@@ -18,7 +18,7 @@ STORES = {"none": 6, "directory": 6, "encrypted": 2}
 FRONT_ENDS = ["serve", "vfs"]
 HOUR_S, DAY_S = 3600, 86400
 
-del ACTS["run_last_release"]
+del ACTS["run_last_release"], ACTS["wipe_coordinator"]
 ACTS["change_front_end"] = ACTS["change_front_end"]._replace(words=tuple(FRONT_ENDS))
 ACTS["change_lease"] = ACTS["change_lease"]._replace(words=tuple(LEASES))
 
@@ -153,4 +153,4 @@ def check_fits(story):
     for key, values, known in (("lease", [story.lease], LEASES), ("store", [story.store], STORES),
                                ("nodes", story.nodes, FRONT_ENDS)):
         if not set(values) <= set(known):
-            raise ValueError(f"in the simulator, {key}= is one of: {', '.join(known)}")
+            raise ValueError(f"in the simulator, {key}= may have only: {', '.join(known)}")

@@ -29,7 +29,7 @@ def shell(*words, **variables):
     done = subprocess.run(["sqlite3", "-bail", *words], capture_output=True, text=True, timeout=PATIENCE_S,
                           env={**os.environ, **variables})
     if done.returncode or done.stderr:
-        return print("  sqlite3:", done.stderr.strip())
+        return None if "no such table: accounts" in done.stderr else print("  sqlite3:", done.stderr.strip())
     return {int(word) for word in done.stdout.split() if word.isdigit()}
 
 

@@ -40,7 +40,8 @@ class Model:
 
     def check_restored(self, confirmed, restored):
         if restored is None or not confirmed <= restored:
-            raise Violation("what was confirmed can be restored", f"{confirmed} were, and a restore gives {restored}")
+            raise Violation("what was confirmed can be restored",
+                            f"the rows {confirmed} were confirmed, and a restore gives {restored or 'nothing'}")
         self.stored = restored
 
     def check_settled(self, live, set_aside):
