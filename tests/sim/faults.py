@@ -53,7 +53,7 @@ def strike(site, node, kind, times=1):
 @act(words=("kill", "eio", "enospc"), weight=0)
 def fail_call(site, node, kind):
     """A process of the machine is killed in some system call, or calls on its disk fail. Also during the recovery."""
-    with load(site) as writers:
+    with load(site, node) as writers:
         node.may_be_killed, writers.may_misread = kind == "kill", kind == "eio"
         node.needs_operator = kind == "eio"
         for _ in range(site.dice.randint(1, 3)):
@@ -63,7 +63,7 @@ def fail_call(site, node, kind):
 @act(words=("one", "all"), weight=0)
 def cut_power(site, node, extent):
     """The machine, or all of them, lose power in some system call. Also during the recovery."""
-    with load(site) as writers:
+    with load(site, node) as writers:
         victims = site.nodes if extent == "all" else [node]
         writers.may_lose_commits = len(victims) > 1 and not site.is_durable
         for each in victims:
@@ -81,7 +81,7 @@ def cut_power(site, node, extent):
 def disturb_links(site, node, how):
     """The links from or to the node are cut or slow, or its connections are reset."""
     others = [other.number for other in site.nodes if other is not node]
-    with load(site):
+    with load(site, node):
         for _ in range(site.dice.randint(1, 3)):
             time.sleep(site.dice.uniform(0, 0.5))
             peers = site.dice.choice([others, others, site.dice.sample(others, 1)])
@@ -99,7 +99,7 @@ def disturb_links(site, node, how):
 @act(words=("drift", "jump", "pause"), weight=0)
 def disturb_time(site, node, how):
     """The machine's clocks are off by up to a tenth, its wall clock jumps by hours, or its node stands still."""
-    with load(site):
+    with load(site, node):
         for _ in range(site.dice.randint(1, 3)):
             time.sleep(site.dice.uniform(0, 0.5))
             if how == "drift":

@@ -62,9 +62,12 @@ class Load:
 
 
 @contextlib.contextmanager
-def load(site):
-    """The cluster is settled before, and must recover afterwards."""
+def load(site, victim):
+    """The cluster is settled before, and must recover afterwards. Faults of the primary tell most."""
     site.settle()
+    if site.lease != "static" and site.dice.random() < 0.5 and not victim.is_primary():
+        victim.does("promote")
+        site.settle()
     writers = Load(site)
     with concurrent.futures.ThreadPoolExecutor(len(site.nodes)) as pool:
         threads = [pool.submit(writers.write_on, node) for node in site.nodes]
