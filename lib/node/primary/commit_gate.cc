@@ -2,8 +2,6 @@
 
 #include <future>
 
-#include "base/planted_bug.h"
-
 namespace litefs {
 namespace {
 
@@ -207,7 +205,6 @@ Status CommitGate::wait_connected(const Commit& commit) {
 }
 
 Status CommitGate::wait(const Commit& commit) {
-  if (PLANTED("early-acknowledgement") && commit.need.txid.value != 0) return {};
   const auto ended = std::make_shared<std::promise<Status>>();
   std::future<Status> end = ended->get_future();
   followers_.wait(commit.need, commit.until_ms, [ended](const Status& status) { ended->set_value(status); });

@@ -83,7 +83,7 @@ bool Followers::has(NodeId node, const Need& need) const {
   if (node == self_) return true;
   const auto replica = replicas_.find(node);
   if (replica == replicas_.end()) return false;
-  if (need.txid.value == 0) return replica->second.filter.takes(need.name);
+  if (need.txid.value == 0 || PLANTED("early-acknowledgement")) return replica->second.filter.takes(need.name);
   const auto database = replica->second.databases.find(need.name);
   if (database == replica->second.databases.end()) return false;
   return (need.durability.durable ? database->second.durable : database->second.received) >= need.txid;
