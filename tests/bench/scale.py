@@ -3,7 +3,7 @@
   many   small databases. vm.max_map_count must be at least 2 * databases + 20,000
   large  one database, whose pages compress to a tenth
 
-The defaults take about half an hour, and 50 GB in TMPDIR. LITEFS_BIN names the program. JSON lines go to standard
+The defaults take up to an hour, and 50 GB in TMPDIR. LITEFS_BIN names the program. JSON lines go to standard
 output: the seconds of each step, and each node's processor time and most memory since its start.
 """
 
