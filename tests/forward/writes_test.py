@@ -137,7 +137,7 @@ class Turns(ForwardCase):
         other.until_rows([1, 2])  # an attempt before it has connected again would be a conflict
         self.assert_fails(self.writer(other), "SQLITE_READONLY", insert(3))
         other.until_logged(f"replication.writers on the primary does not name '{other.name}'")
-        self.assertEqual(self.counts(other)["refused"], 1)
+        self.assertEqual([self.counts(other)[name] for name in ("conflicts", "refused")], [0, 1])
 
     def test_the_levels_that_wait_at_the_response_hold_a_forwarded_commit(self):
         primary, replica = self.nodes("serve", "serve", backup={"url": self.url, "interval": "1h"},
