@@ -1,6 +1,8 @@
 # Applications load it, whatever their C library is. So it links none, and has no sanitizer.
 preload_args = ['-O2', '-g0', '-fno-exceptions', '-fno-rtti', '-fno-stack-protector', '-U_FORTIFY_SOURCE']
-preload_args += cpp.get_supported_arguments('-mno-outline-atomics')
+if host_machine.cpu_family() == 'aarch64'
+  preload_args += cpp.get_supported_arguments('-mno-outline-atomics')
+endif
 preload_library = custom_target('litefs-preload', output: 'litefs-preload.so',
   input: ['exports.cc', 'hooks.cc', 'node_link.cc'], depend_files: ['hooks.h', 'node_link.h', 'protocol.h', 'system.h'],
   command: [cpp.cmd_array(), '-std=c++20', '-D_GNU_SOURCE', '-Wall', '-Wextra', room_args, preload_args,
