@@ -148,22 +148,24 @@ bool FirstSync::delays(Database& database) {
   return state != DatabaseState::kStopped && !held;
 }
 
-// The primary is away: its databases as this node last showed them.
-void FirstSync::show_as_last_seen(bool refused) {
+// The primary is away: its databases as this node last showed them. Answers how many it has looked at.
+size_t FirstSync::show_as_last_seen(bool refused) {
   bool all = true, any = false;
-  for (const std::shared_ptr<Database>& database : store_.all()) {
+  const std::vector<std::shared_ptr<Database>> databases = store_.all();
+  for (const std::shared_ptr<Database>& database : databases) {
     any = any || database->replica().was_shown();
     if (database->replica().shown() || !(database->replica().was_shown() || database->exists())) continue;
     if (delays(*database)) all = false;
     if (database->replica().was_shown() && database->attached()) options_.show(database->name());
   }
-  if (ready_ || !any || !all) return;
+  if (ready_ || !any || !all) return databases.size();
   ready_ = true;
   log_.warning(refused ? "the primary and this replica do not agree; it serves what it last had from it"
                        : "the primary cannot be reached; this replica serves what it last had from it")
       .kv("primary", primary_url_)
       .kv("error", primary_url_.empty() ? "none is elected" : trouble_);
   options_.ready();
+  return databases.size();
 }
 
 void FirstSync::tick(const std::string& primary_url, const std::string& trouble, bool refused) {
@@ -174,7 +176,8 @@ void FirstSync::tick(const std::string& primary_url, const std::string& trouble,
   next_look_ns_ = now_ns + kLookNs + static_cast<int64_t>(wanted_.size()) * kLookForEachNs;
   for (auto& [name, wanted] : wanted_) wanted.is_showing = false;  // it may have failed
   look_at_all();  // a database that other processes held may be free again
-  if (!connected_ && now_ns - started_ns_ >= options_.primary_wait_ms * 1'000'000) show_as_last_seen(refused);
+  if (!connected_ && now_ns - started_ns_ >= options_.primary_wait_ms * 1'000'000)
+    next_look_ns_ += static_cast<int64_t>(show_as_last_seen(refused)) * kLookForEachNs;
   if (ready_ || now_ns < next_reminder_ns_) return;
   log_.info("applications wait").kv("for", waits_for());
   next_reminder_ns_ = now_ns + std::chrono::nanoseconds(reminder_pause_.next()).count();

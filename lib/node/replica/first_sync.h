@@ -77,7 +77,7 @@ class FirstSync {
   void want_what_is_here();
   bool settled(Database& database, Wanted& wanted);
   bool stands_still(const Position& position, Wanted& wanted);
-  void show_as_last_seen(bool refused);
+  size_t show_as_last_seen(bool refused);
   void look_at_all();
   void look_whether_ready();
   bool delays(Database& database);
