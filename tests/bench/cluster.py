@@ -135,14 +135,18 @@ def quorum(cluster, options):
 def floor(cluster, options):
     """On a mount, the header and the page of a frame are a request each."""
     seconds, calls = options.seconds / FLOOR_ROUNDS, 2 if cluster[0].way == "mount" else 0
-    ours, bare = [], []
+    ours, bare, threaded = [], [], []
     for _ in range(FLOOR_ROUNDS):
         ours.append(flood(cluster, 1, seconds))
-        bare.append(float(subprocess.check_output([FLOOR, cluster[0].directory, str(calls), str(seconds)])))
+        for threads, rates in enumerate([bare, threaded], 1):
+            words = [FLOOR, cluster[0].directory, calls, threads, seconds]
+            rates.append(float(subprocess.check_output(list(map(str, words)))))
     rates = [each["commits_per_s"] for each in ours]
     yield {"samples_ms": [sample for each in ours for sample in each["samples_ms"]],
            "commits_per_s": statistics.median(rates), "floor_per_s": statistics.median(bare),
-           "times_floor": statistics.median(one / other for one, other in zip(bare, rates))}
+           "times_floor": statistics.median(one / other for one, other in zip(bare, rates)),
+           "threaded_floor_per_s": statistics.median(threaded),
+           "times_threaded_floor": statistics.median(one / other for one, other in zip(threaded, rates))}
 
 
 BENCHES = {"failover": failover, "handoff": handoff, "quorum": quorum, "floor": floor}

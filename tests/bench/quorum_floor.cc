@@ -1,21 +1,25 @@
-// litefs-quorum-floor DIRECTORY CALLS SECONDS: prints how many quorum commits a second bare processes make, which pass
-// the messages of a cluster of three and do nothing else.
+// litefs-quorum-floor DIRECTORY CALLS THREADS SECONDS: prints how many quorum commits a second bare processes make,
+// which pass the messages of a cluster of three and do nothing else.
 //
 // A writer commits one row with plain SQLite. The primary logs a record and sends it to two replicas over TCP, and the
 // first answer ends the commit. A replica logs the record, answers, and writes a page. With CALLS 0 the writer is the
 // primary, as with the VFS. Otherwise it makes so many requests to the primary's process, as a mount's kernel does.
+// With THREADS 2 each process keeps its disk and its sockets on different threads, as a node does.
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include <array>
 #include <csignal>
 #include <functional>
 #include <iostream>
+#include <memory>
 #include <stdexcept>
 #include <string>
+#include <thread>
 
 #include "bench/report.h"
 #include "support/cpp/sql.h"
@@ -74,12 +78,28 @@ int start(const std::array<int, 2>& ends, const std::function<void(int)>& serve)
   _exit(0);
 }
 
-void run_replica(int primary, const std::string& path) {
+using Job = std::function<void()>;
+
+// Answers a job that has a second thread do this one, and waits for it.
+Job handed_over(const Job& job, int threads) {
+  if (threads == 1) return job;
+  const int begun = eventfd(0, 0), ended = eventfd(0, 0);
+  std::thread([=] {
+    for (eventfd_t count = 0; eventfd_read(begun, &count) == 0; eventfd_write(ended, 1)) job();
+  }).detach();
+  return [=] {
+    eventfd_t count = 0;
+    check(eventfd_write(begun, 1) == 0 && eventfd_read(ended, &count) == 0, "a handover");
+  };
+}
+
+void run_replica(int primary, const std::string& path, int threads) {
   const int log = create(path + "-log"), wal = create(path + "-wal");
   const Frame frame{};
   Entry record;
+  const Job log_record = handed_over([&] { put(log, record); }, threads);
   for (int64_t count = 1; get(primary, record); ++count) {
-    put(log, record);
+    log_record();
     put(primary, count);
     check(pwrite(wal, &frame, sizeof frame, count % kWalFrames * off_t{sizeof frame}) > 0, "a write");
   }
@@ -87,17 +107,22 @@ void run_replica(int primary, const std::string& path) {
 
 class Primary {
  public:
-  explicit Primary(const std::string& directory) : log_(create(directory + "/log")) {
+  Primary(const std::string& directory, int threads) : log_(create(directory + "/log")) {
     for (size_t i = 0; i < replicas_.size(); ++i) {
-      const auto serve = [&](int end) { run_replica(end, directory + "/replica" + std::to_string(i)); };
+      const auto serve = [&](int end) { run_replica(end, directory + "/replica" + std::to_string(i), threads); };
       replicas_[i] = {.fd = start(tcp_pair(), serve), .events = POLLIN, .revents = 0};
     }
+    replicate_ = handed_over([this] { replicate(); }, threads);
   }
 
   void commit() {
-    const Entry record{};
-    put(log_, record);
-    for (const pollfd& replica : replicas_) put(replica.fd, record);
+    put(log_, Entry{});
+    replicate_();
+  }
+
+ private:
+  void replicate() {
+    for (const pollfd& replica : replicas_) put(replica.fd, Entry{});
     ++sent_;
     for (int64_t logged = 0; logged < sent_;) {
       check(poll(replicas_.data(), replicas_.size(), -1) > 0, "a poll");
@@ -107,19 +132,19 @@ class Primary {
     }
   }
 
- private:
   int log_;
+  Job replicate_;
   std::array<pollfd, 2> replicas_{};
   int64_t sent_ = 0;
 };
 
 // What the writer does for each commit.
-std::function<void()> start_primary(const std::string& directory, int calls) {
-  if (calls == 0) return [primary = Primary(directory)]() mutable { primary.commit(); };
+Job start_primary(const std::string& directory, int calls, int threads) {
+  if (calls == 0) return [primary = std::make_shared<Primary>(directory, threads)] { primary->commit(); };
   std::array<int, 2> ends{};
   check(socketpair(AF_UNIX, SOCK_STREAM, 0, ends.data()) == 0, "a socket");
   const int node = start(ends, [&](int writer) {
-    Primary primary(directory);
+    Primary primary(directory, threads);
     for (int left = 0; get(writer, left); put(writer, left)) {
       if (left == 0) primary.commit();
     }
@@ -132,8 +157,8 @@ std::function<void()> start_primary(const std::string& directory, int calls) {
   };
 }
 
-double commits_per_second(const std::string& directory, int calls, double seconds) {
-  const std::function<void()> replicate = start_primary(directory, calls);
+double commits_per_second(const std::string& directory, int calls, int threads, double seconds) {
+  const Job replicate = start_primary(directory, calls, threads);
   test::Sql db(directory + "/floor.db");
   db.exec(
       "PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; CREATE TABLE IF NOT EXISTS t(id INTEGER PRIMARY KEY, v)");
@@ -153,8 +178,9 @@ double commits_per_second(const std::string& directory, int calls, double second
 int main(int argc, char** argv) {
   signal(SIGPIPE, SIG_IGN);
   try {
-    if (argc != 4) throw std::runtime_error("usage: litefs-quorum-floor DIRECTORY CALLS SECONDS");
-    std::cout << litefs::bench::commits_per_second(argv[1], std::stoi(argv[2]), std::stod(argv[3])) << "\n";
+    if (argc != 5) throw std::runtime_error("usage: litefs-quorum-floor DIRECTORY CALLS THREADS SECONDS");
+    std::cout << litefs::bench::commits_per_second(argv[1], std::stoi(argv[2]), std::stoi(argv[3]), std::stod(argv[4]))
+              << "\n";
     return 0;
   } catch (const std::exception& error) {
     std::cerr << error.what() << "\n";
