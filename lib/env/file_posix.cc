@@ -465,7 +465,7 @@ Result<bool> File::is_locked(uint64_t start, uint64_t length) {
 Result<bool> FileSystem::exists(const std::string& path) {
   Result<FileInfo> r = info(path);
   if (r.ok()) return true;
-  if (r.error().code() == ErrorCode::kNotFound || PLANTED("unreadable-is-missing")) return false;
+  if (r.error().code() == ErrorCode::kNotFound) return false;
   return r.error();
 }
 

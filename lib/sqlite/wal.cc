@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <string>
 
-#include "base/planted_bug.h"
 #include "sqlite/header.h"
 
 namespace litefs {
@@ -89,7 +88,7 @@ std::optional<WalFrame> WalFrame::verify(const WalHeader& header, ByteView frame
   if (meaning.pgno == 0) return std::nullopt;
   WalChecksum sum = wal_checksum(header.big_endian, frame.first(8), running);
   sum = wal_checksum(header.big_endian, frame.subspan(kWalFrameHeaderBytes, header.page_size), sum);
-  if (sum != load_checksum(p + 16) && !PLANTED("torn-frame-accepted")) return std::nullopt;
+  if (sum != load_checksum(p + 16)) return std::nullopt;
   running = sum;
   return meaning;
 }

@@ -4,6 +4,7 @@
 
 #include <chrono>
 
+#include "base/planted_bug.h"
 #include "sqlite/empty_wal_index.h"
 #include "sqlite/file_owner.h"
 #include "sqlite/wal_checkpoint.h"
@@ -168,7 +169,7 @@ Status WalPin::copy_and_sync(const WalAnchor& end, Pgno size_pages, const WalPro
   // Every snapshot that is open, and every later one, finds the pages beyond this size in the WAL.
   const uint64_t size_bytes = uint64_t{size_pages} * page_size;
   if (to == end.frame && TRY(database_->info()).size_bytes != size_bytes) TRY(database_->truncate(size_bytes));
-  return database_->sync();
+  return PLANTED("unsynced-checkpoint") ? Status() : database_->sync();
 }
 
 Result<bool> WalPin::cut_if_alone(const WalIndexHeader& expected, uint64_t wal_bytes) {

@@ -7,9 +7,9 @@ import time
 
 import story as stories
 from acts import ACTS
-from acts.table import act, with_backup, with_peers
+from acts.table import act, with_backup, with_lease, with_peers
 from load import load
-from machine import within
+from machine import MOMENT_S, Machine, within
 from model import Violation
 from simulated import control
 
@@ -75,6 +75,49 @@ def cut_power(site, node, extent):
             for each in site.dice.sample(victims, len(victims)):
                 if each is not node and not each.runs():
                     each.start(wait=False)
+            if len(victims) > 2 and site.dice.random() < 0.5:
+                site.primary()  # the others may go on without this one
+
+
+@act(with_peers, with_lease("raft", "bucket"), words=("kill", "power"), weight=0)
+def depose_primaries(site, node, ending):
+    """Each primary in turn is cut off from some nodes, writes on, and dies. Then the one before it comes back."""
+    def end(victim):
+        victim.control("power") if ending == "power" else victim.halt(signal.SIGKILL)
+
+    def cut_off(victim, peers):
+        links = [(victim.number, peer.number) for peer in peers]
+        return site.links.hinder(links + [link[::-1] for link in links])
+
+    with load(site, node) as writers:
+        for each in site.nodes:
+            each.may_be_killed = True
+        last = None
+        for _ in range(site.dice.randint(1, 3)):
+            if not (primary := site.primary() or site.primary()):
+                break
+            others = [other for other in site.nodes if other is not primary]
+            behind = site.dice.sample(others, site.dice.choice([1, len(others)]))
+            time.sleep(site.dice.uniform(0, 0.4))
+            heal = cut_off(primary, behind)
+            if not last and site.durability != "quorum":  # so that the longest log is not the newest
+                writers.commit_in_burst(primary)
+            time.sleep(site.dice.uniform(0.1, site.dice.choice([0.4, 2])))
+            end(primary)
+            heal()
+            if last:
+                site.start(last)
+            last, heir = primary, last or behind[0]
+            # The node that lacks most is to stand for the election, perhaps without an answer from the others.
+            heal = cut_off(heir, [other for other in others if other is not heir and site.dice.random() < 0.3])
+            if heir.runs() and site.dice.random() < 0.6:
+                heir.does("promote")
+            within(site.dice.uniform(0, 3), lambda: any(map(Machine.is_primary, site.nodes)))
+            heal()
+        if last and site.dice.random() < 0.5:
+            site.start(last)
+            within(MOMENT_S, last.says_ready)
+            end(last)
 
 
 @act(with_peers, words=("from", "to", "both", "slow", "reset"), weight=0)
@@ -135,7 +178,7 @@ def pass_days(site):
                 raise Violation("the past is kept", f"{moment} had {rows}, and a restore gives {restored}")
 
 
-WEIGHTS = {"fail_call": 5, "cut_power": 6, "disturb_links": 3, "disturb_time": 2, "pass_days": 1}
+WEIGHTS = {"fail_call": 5, "cut_power": 6, "depose_primaries": 5, "disturb_links": 3, "disturb_time": 2, "pass_days": 1}
 
 
 def draw(seed):

@@ -8,7 +8,9 @@ from model import Violation
 from support.node import ROWS, insert
 
 CONNECTIONS_MAX = 25  # of each node
+BURST = 50
 # So that commits have several pages, and files grow and shrink.
+CREATE_PADDING = "CREATE TABLE IF NOT EXISTS padding(slot PRIMARY KEY, bytes);"
 PADDING = "REPLACE INTO padding VALUES({} % 7, randomblob({}))"
 CHORES = ["PRAGMA wal_checkpoint(TRUNCATE);", "PRAGMA wal_checkpoint(PASSIVE);", "VACUUM;"]
 
@@ -23,7 +25,7 @@ class Load:
     def script(self):
         dice = self.site.dice
         yield f"{ROWS};"
-        yield "CREATE TABLE IF NOT EXISTS padding(slot PRIMARY KEY, bytes);"
+        yield CREATE_PADDING
         for _ in range(dice.randint(1, 6)):
             row = self.site.model.new_row()
             yield f"BEGIN IMMEDIATE; {insert(row)}; {PADDING.format(row, dice.choice([10, 10, 3000, 30000]))}; COMMIT;"
@@ -49,6 +51,10 @@ class Load:
         elif rows and site.durability != "async" and site.lease != "static" and status["role"] == "primary":
             if node.does("sync") and node.status().get("epoch") == status["epoch"] and node.process is process:
                 self.confirmed |= rows
+
+    def commit_in_burst(self, node):
+        """Nobody waits for these commits, and the model does not know of them."""
+        node.converse(CREATE_PADDING, *(f"{PADDING.format(slot, 10)};" for slot in range(BURST)))
 
     def write_on(self, node):
         connections = 0

@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 
 RUN = Path(__file__).with_name("run")
-SEEDS = os.environ.get("LITEFS_SIM_SEEDS", "1..1500")
+SEEDS = os.environ.get("LITEFS_SIM_SEEDS", "1..5000")
 WAITS = "lease=(raft|bucket) durability=(quorum|response)"
 # Each bug, and the stories that can show it. The others are left out only to save time.
 BUGS = {
@@ -23,19 +23,12 @@ BUGS = {
     "ignored-write-error": "eio|enospc",
     "early-backup-sync": "store=(directory|encrypted)",
     "short-retention": "pass_days",
-}
-# No seed is known to show these. They are hunted only if they are named.
-ELUSIVE_BUGS = {
-    "unsynced-replica-log": WAITS + ".*cut_power . all",
-    "no-fetch-at-election": "lease=raft.*,.*,.*(disturb_links|cut_power)",
-    "no-survey-majority": "lease=(raft|bucket).*,.*(disturb_links|cut_power)",
-    "ignored-epoch": "lease=(raft|bucket).*,.*(disturb_links|cut_power)",
-    "unsynced-lost-state": ",.*cut_power",
-    "unsynced-database": "cut_power",
-    "unsynced-copy": ",.*cut_power",
-    "torn-frame-accepted": "cut_power",
-    "unreadable-is-missing": "eio",
-    "no-drains": "vfs",
+    "unsynced-replica-log": WAITS + ".*,.*,.*cut_power . all",
+    "no-fetch-at-election": WAITS + ".*,.*,.*depose",
+    "ignored-epoch": "lease=raft durability=response.*,.*,.*depose",
+    "unsynced-lost-state": "durability=(async|response).*depose_primaries . power",
+    "unsynced-checkpoint": "nodes=serve[^,]*cut_power",
+    "unsynced-epoch": "lease=bucket[^,]*cut_power",
 }
 
 
@@ -45,7 +38,7 @@ def run(*words):
 
 def finds(bug):
     began = time.monotonic()
-    stories = (BUGS | ELUSIVE_BUGS)[bug]
+    stories = BUGS[bug]
     said = run("--plant", bug, "--first", "--seeds", SEEDS, "--matching", f"(?s){stories}").stdout
     if said.startswith("skipped"):
         print(said, end="")

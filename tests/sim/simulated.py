@@ -73,7 +73,7 @@ class SimulatedDeployment(Deployment):
     machine_type = SimulatedMachine
 
     def __init__(self, top, story, seed):
-        self.machine_type.may_lose_power = any(step[0] == "cut_power" for step in story.steps)
+        self.machine_type.may_lose_power = any(step[0] == "cut_power" or step[-1] == "power" for step in story.steps)
         super().__init__(top, story)
         self.dice, self.links, self.has_true_clocks = random.Random(seed), Links(self), True
         self.is_durable = story.durability in ("quorum", "response") and self.dice.random() < 0.6

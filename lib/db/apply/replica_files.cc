@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/planted_bug.h"
 #include "db/apply/last_state.h"
 #include "db/files/companion_owners.h"
 #include "db/state/rejected_files.h"
@@ -74,7 +73,7 @@ Status ReplicaFiles::rename_into_place(SnapshotLoad& copy) {
   set_local_bytes(page, true, static_cast<uint32_t>(copy.position().txid.value), copy.size_pages());
   TRY(copy.write_page(1, page));
   TRY(copy.file().truncate(static_cast<uint64_t>(copy.size_pages()) * copy.page_size()));
-  if (!PLANTED("unsynced-copy")) TRY(copy.file().sync());
+  TRY(copy.file().sync());
   TRY(state_.sums().reserve(copy.size_pages()));
   ControlState state = state_.control();
   state.planned_kind = PlannedKind::kRename;

@@ -4,8 +4,6 @@
 
 #include <cstring>
 
-#include "base/planted_bug.h"
-
 namespace litefs {
 namespace {
 constexpr uint64_t kChangeCounterOffset = 24;
@@ -154,7 +152,7 @@ Status OpenFiles::write_mode(Mode mode) {
   mask_local_bytes(page);
   set_local_bytes(page, mode == Mode::kWal, header.value().change_counter + 1, state_.current().size_pages);
   TRY(database->write_at(0, page));
-  return PLANTED("unsynced-database") ? Status() : database->sync();
+  return database->sync();
 }
 
 void OpenFiles::note_at_rest(bool synced) {

@@ -102,7 +102,6 @@ Survey::Survey(const Roster& roster, const std::vector<SurveyAnswer>& answers) :
 }
 
 Status Survey::check_enough(bool needs_majority) const {
-  if (PLANTED("no-survey-majority")) return {};
   const auto is_heard = [this](NodeId node) { return std::count(heard_.begin(), heard_.end(), node) != 0; };
   if (roster_.nodes.empty()) {  // there has been no elected primary
     // Its data directory may have moved to a new machine with the change of the lease.
