@@ -17,7 +17,7 @@ struct BackupSchedule {
   int64_t delete_ms = kDayMs;  // so long a reader may go by a catalog that is no longer the newest
   // A snapshot is due when the records since the last one are as large as the database, and at least this large.
   uint64_t snapshot_bytes = 32u << 20;
-  uint64_t snapshot_transactions = 250'000;
+  uint64_t snapshot_transactions = 200'000;
 
   // For tests: takes "NAME=NUMBER,…" with the names of the last five fields. kInvalid.
   Status override_by(const std::string& text);
