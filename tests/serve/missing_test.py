@@ -234,6 +234,21 @@ class Vfs(Stories, Case):
 class Serve(Stories, Case):
     way = "serve"
 
+    def test_a_promoted_node_knows_a_file_that_was_made_while_it_was_stopped(self):
+        former, promoted = self.started(2)
+        make_primary(promoted)
+        promoted.stop()
+        (promoted.data / "meta/app.db/load.sums").touch()  # as a copy leaves it in release 0.2.0
+        left_ns = (promoted.data / "meta/app.db").stat().st_mtime_ns
+        probe = promoted.directory / "probe"
+        until(lambda: probe.touch() or probe.stat().st_mtime_ns > left_ns + 50_000_000)
+        remove_files(promoted.data / "db")
+        self.make_stand_in(promoted)
+        while state_of(promoted.start(), "app.db").get("state") == "stopped":
+            promoted.stop()
+        promoted.write("app.db", insert(2))
+        former.until_rows([1, 2])
+
     def test_a_replica_keeps_a_rewritten_database_and_its_connections(self):
         primary, replica = self.started(2)
         reader = self.connection(replica, "SELECT * FROM t")

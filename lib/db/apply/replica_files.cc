@@ -93,6 +93,7 @@ Status ReplicaFiles::rename_into_place(SnapshotLoad& copy) {
   state_.advance(state.planned);
   // Else a power cut may bring the plan back, and with it the beginning of the next copy would be put in place.
   TRY(state_.sync_control());
+  static_cast<void>(SnapshotLoad::remove_files(env_.files, paths_.load()).ok());  // or else the next start does
   files_.place.note_found();
   env_.observer.file_created(paths_.name());
   return attach_writer();

@@ -56,6 +56,12 @@ bool MissingFile::is_awaited() {
   return position.epoch.value == 0 && position.txid.value != 0 && position.checksum == Checksum();
 }
 
+// Without the time, the file's content decides.
+void MissingFile::begin_start() {
+  const Result<FileInfo> meta = env_.files.info(paths_.meta());
+  meta_mtime_ns_ = meta.ok() ? meta.value().mtime_ns : 0;
+}
+
 Result<bool> MissingFile::is_stand_in(const OnDisk& disk, bool was_watched) {
   const bool was_missing = TRY(env_.files.exists(paths_.missing()));
   const bool is_expected = state_.current().size_pages != 0 || (was_missing && is_awaited());
@@ -76,7 +82,7 @@ Result<bool> MissingFile::was_made_anew(const OnDisk& disk) {
     return true;
   if (!env_.shares_directory.now && !env_.shares_directory.until_this_start) return false;
   // A file that the node has made itself was moved out of its own directory.
-  int64_t known_ns = std::max(control.clean_mtime_ns, TRY(env_.files.info(paths_.meta())).mtime_ns);
+  int64_t known_ns = std::max(control.clean_mtime_ns, meta_mtime_ns_);
   const std::optional<LogEntryInfo> last = state_.log().last();
   if (last && !control.applied_last) known_ns = std::max(known_ns, (last->wall_ms + 1) * 1'000'000);
   if (birth_time_ns(*files_.file) <= known_ns) return false;

@@ -27,6 +27,8 @@ class MissingFile {
   bool is_gone() const;
   // Whether the node has put the database's remains aside, and no other node has sent it since.
   bool is_awaited() REQUIRES(capture_mutex);
+  // Before a start changes anything in the database's own directory, whose time is_stand_in() needs.
+  void begin_start();
   // At a start that finds a file: whether that file was made in the database's place. If not, the database is not
   // missing any more. `was_watched`: a running primary has seen the file come.
   Result<bool> is_stand_in(const OnDisk& disk, bool was_watched) REQUIRES(capture_mutex);
@@ -46,6 +48,7 @@ class MissingFile {
   const DatabaseEnvironment& env_;
   const DatabasePaths& paths_;
   OpenFiles& files_;
+  int64_t meta_mtime_ns_ = 0;
 };
 
 }  // namespace litefs

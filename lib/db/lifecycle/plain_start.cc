@@ -41,6 +41,7 @@ Status PlainStart::run() {
 }
 
 Status PlainStart::prepare() {
+  missing_.begin_start();
   state_.start_epoch = settings_.epoch;
   ControlState control = state_.control();
   const bool is_of_this_run = settings_.is_running || control.current.size_pages == 0;

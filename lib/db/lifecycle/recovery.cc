@@ -126,6 +126,7 @@ Result<bool> Recovery::follow_drop() {
 }
 
 Status Recovery::recover_files() {
+  missing_.begin_start();
   TRY(finish_file_changes());
   // Whether position and page sums are what the last run had, and so tell what has become of the files since.
   const ControlState& state = state_.control();
