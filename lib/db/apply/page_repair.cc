@@ -111,17 +111,23 @@ Status PageRepair::write() {
 }
 
 // In WAL the locks of a writer and of a checkpoint. Else EXCLUSIVE, as the change counter is raised.
+// A WAL without an index has no locks, so only EXCLUSIVE shows that nobody has it open.
 Result<PageRepair::Locks> PageRepair::lock() {
   Locks locks{.client = TRY(state_.env.lock_provider.open(state_.paths.name()))};
   {
     CaptureLock lock(state_.mutex);
     TRY(state_.usable());
     locks.mode = reader_.mode();
+    const bool may_be_open = files_.tail.has_wal() && wal_.is_wal_open();
+    locks.is_exclusive =
+        locks.mode != PageReader::Mode::kWal || (may_be_open && !TRY(state_.env.files.exists(state_.paths.shm())));
   }
   LockClient& client = *locks.client;
-  if (locks.mode != PageReader::Mode::kWal) {
+  if (locks.is_exclusive) {
     locks.held.push_back(
         TRY(HeldLock::take(client, LockFile::kDatabase, kPendingByte, kAllLockBytes, LockKind::kExclusive)));
+    // A connection may have come and gone meanwhile.
+    locks.has_index = locks.mode == PageReader::Mode::kWal && TRY(state_.env.files.exists(state_.paths.shm()));
     return locks;
   }
   locks.held.push_back(TRY(take_shared(client)));
@@ -141,7 +147,7 @@ Status PageRepair::check_quiet(const Locks& locks) {
   if (locks.mode != reader_.mode()) return busy;
   if (state_.env.plain && (!files_.pin || TRY(files_.pin->check_file()) != FileChange::kNone)) return busy;
   if (files_.tail.has_wal()) {
-    if (!locks.has_index && wal_.is_wal_open()) return busy;
+    if (!locks.has_index && !locks.is_exclusive && wal_.is_wal_open()) return busy;
     TRY(wal_.drain_locked(true));
     if (foreign_.may_hide_past_wal()) {
       return Error(ErrorCode::kBusy, "the file of '" + state_.paths.name() +

@@ -46,6 +46,7 @@ class PageRepair {
     std::vector<HeldLock> held{};
     PageReader::Mode mode = PageReader::Mode::kWal;
     bool has_index = false;
+    bool is_exclusive = false;
   };
   Status take_from(RecordSource& record);
   Result<Locks> lock();
