@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "node/cluster/other_nodes.h"
+#include "node/cluster/start_role.h"
 
 namespace litefs {
 namespace {
@@ -43,7 +44,8 @@ std::string why_new_id(const NodeEnvironment& environment, const Options& option
   const std::string url = advertised_url(options);
   // A static primary takes back from its replicas what they have got from its id. Not one on a replica's files.
   const bool was_replica = node.epochs().seen_of != node.node() && node.epochs().seen_of != NodeId();
-  if (!options.lease.elects() && (options.candidate || last.was_promoted) && !was_replica) return "";
+  const bool is_primary = options.candidate || last.promoted_as == configured_role(options);
+  if (!options.lease.elects() && is_primary && !was_replica) return "";
   if (last.is_copy) return "its data directory is a copy, or has been restored";
   if (url.empty() || (last.is_same_file && last.boot == environment.clock.boot_id())) return "";
   if (!last.url.empty() && last.url != url) return "its data directory has last run at " + last.url;

@@ -86,7 +86,7 @@ Status NodeFile::read() {
                  .boot = identity.boot,
                  .is_copy = has("\nborn ") && !has(born),
                  .is_same_file = has(inode + born),
-                 .was_promoted = identity.promoted == kSelf};
+                 .promoted_as = identity.promoted == kSelf ? identity.configured : ""};
   MutexLock lock(mutex_);
   identity_ = identity;
   return {};
