@@ -85,6 +85,11 @@ def force_promotion(site, node):
     node.does("promote", "--force")
 
 
+def force_promotion_of_replica(site, node):
+    if replicas := [other for other in site.running() if other is not node]:
+        force_promotion(site, max(replicas, key=lambda other: len(site.model.disks[other.number])))
+
+
 def restore_database(site, node):
     if site.store:
         site.model.go_on_from(site.model.stored)
@@ -99,7 +104,8 @@ REMEDIES = {"Start the node again": restart, "starting the node again": restart,
             "replica's data.dir away": choose_cluster, "data.dir away": move_data_away,
             "start empty with backup.restore-if-empty": start_empty_and_restore,
             "or give backup.url a new prefix": use_new_prefix,
-            "cluster recover --force": recover_raft, "promote --force": force_promotion,
+            "cluster recover --force": recover_raft, "promote --force' there": force_promotion_of_replica,
+            "promote --force": force_promotion,
             "restore -into-cluster --force app.db": restore_database}
 
 
