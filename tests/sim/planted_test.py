@@ -17,7 +17,7 @@ BUGS = {
     "no-lost-state": "durability=(async|response).*,.*(disturb_links|stray_write|pause)",
     "rename-before-sync": "cut_power",
     "unsynced-directory": "cut_power",
-    "unsynced-role": "lease=(raft|bucket).*cut_power",
+    "unsynced-role": "^[^,]*cut_power",
     "unsynced-vote": "lease=raft.*cut_power",
     "torn-record-accepted": "cut_power",
     "ignored-write-error": "eio|enospc",
@@ -28,7 +28,6 @@ BUGS = {
     "ignored-epoch": "lease=raft durability=response.*,.*,.*depose",
     "unsynced-lost-state": "durability=(async|response).*depose_primaries . power",
     "unsynced-checkpoint": "nodes=serve[^,]*cut_power",
-    "unsynced-epoch": "lease=bucket[^,]*cut_power",
 }
 
 

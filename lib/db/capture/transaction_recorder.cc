@@ -10,7 +10,6 @@
 #include <algorithm>
 
 #include "base/check.h"
-#include "base/planted_bug.h"
 #include "changelog/record_hints.h"
 #include "db/capture/page_encoders.h"
 
@@ -227,8 +226,7 @@ Status TransactionRecorder::publish_batch() {
   // What a power cut takes of the log is captured again under the epoch with which the log ends. If others had seen
   // the new epoch by then, they would count as further on.
   const bool begins_log = current.position.epoch == Epoch();
-  if (batch_.position.epoch != current.position.epoch && !begins_log && !PLANTED("unsynced-epoch"))
-    TRY(state_.sync_log());
+  if (batch_.position.epoch != current.position.epoch && !begins_log) TRY(state_.sync_log());
   for (const auto& [pgno, hash] : batch_.sums) {
     if (pgno <= batch_.size_pages) state_.sums().set(pgno, hash);
   }
