@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 // NOLINTBEGIN(bugprone-reserved-identifier): the C++ runtime and the sanitizer have chosen these names.
@@ -44,11 +45,12 @@ static void find_in_image(const char* image, uint64_t offset, struct Symbol* fou
 // The name is "??" where the module has none for the offset.
 static struct Symbol find_symbol(const char* module, uint64_t offset) {
   struct Symbol found = {.name = "??"};
-  const int file = open(module, O_RDONLY | O_CLOEXEC);
+  // Past the sanitizer, which could find a race on the descriptor, and would wait for its own report to end.
+  const int file = (int)syscall(SYS_openat, AT_FDCWD, module, O_RDONLY | O_CLOEXEC);
   if (file < 0) return found;
   const size_t size = (size_t)lseek(file, 0, SEEK_END);
   void* image = mmap(NULL, size, PROT_READ, MAP_PRIVATE, file, 0);
-  close(file);
+  syscall(SYS_close, file);
   if (image == MAP_FAILED) return found;
   find_in_image(image, offset, &found);
   munmap(image, size);
