@@ -75,7 +75,7 @@ class SimulatedDeployment(Deployment):
     def __init__(self, top, story, seed):
         self.machine_type.may_lose_power = any(step[0] == "cut_power" or step[-1] == "power" for step in story.steps)
         super().__init__(top, story)
-        self.dice, self.links, self.has_true_clocks = random.Random(seed), Links(self), True
+        self.dice, self.links = random.Random(seed), Links(self)
         self.is_durable = story.durability in ("quorum", "response") and self.dice.random() < 0.6
         for node in self.nodes if self.is_durable else ():
             node.configure(durability={"durable": True})

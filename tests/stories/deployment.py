@@ -17,6 +17,7 @@ WRONG_ACCOUNTS = ("SELECT sum(balance) != 0 OR max(balance) != (SELECT count(DIS
 
 class Deployment:
     machine_type = Machine
+    has_true_clocks = True
 
     def __init__(self, top, story):
         self.top, self.model, self.durability = top, Model(len(story.nodes)), story.durability

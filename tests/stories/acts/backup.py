@@ -139,7 +139,7 @@ def restore_to_new_disk(site, node, how):
 @act(with_backup, weight=2)
 def restore_by_time(site):
     """A moment after a sync has the commits up to the sync, or the command warns."""
-    if site.sync():
+    if site.sync() and site.has_true_clocks:
         rows = site.store.restored_rows("-time", datetime.datetime.now().isoformat(timespec="milliseconds"))
         if "warning" not in site.store.last_output and not site.model.stored <= (rows or set()):
             raise Violation("a moment has the commits before it", f"it has {rows} of {site.model.stored}")
