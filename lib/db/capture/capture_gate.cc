@@ -1,5 +1,6 @@
 #include "db/capture/capture_gate.h"
 
+#include "base/planted_bug.h"
 #include "sqlite/empty_wal_index.h"
 
 namespace litefs {
@@ -123,6 +124,7 @@ Status CaptureGate::before_database_write(uint64_t offset_bytes, ByteView data) 
   TRY(state_.usable());
   if (state_.life.is_replica()) return {};  // a checkpoint that began before a demotion
   if (!files_.in_wal_mode()) return journal_.before_database_write(offset_bytes, data);
+  if (PLANTED("no-drains")) return {};
   TRY(foreign_.note_unless_checkpoint());
   Result<bool> drained = wal_.drain_locked(true);
   return drained.ok() ? Status() : drained.error();
@@ -200,6 +202,7 @@ void CaptureGate::before_wal_emptied() {
 void CaptureGate::note_at_rest() { files_.note_at_rest(synced_ == state_.current().position); }
 
 Status CaptureGate::before_wal_unlink() {
+  if (PLANTED("no-drains")) return {};
   TRY(wal_.drain(true));
   CaptureLock lock(state_.mutex);
   const ControlState& state = state_.control();

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/planted_bug.h"
 #include "db/capture/whole_comparison.h"
 #include "env/write_watch.h"
 #include "sqlite/whole_database.h"
@@ -26,6 +27,7 @@ bool is_missing_or_empty(FileSystem& files, const std::string& path) {
 Status WalCapture::drain(bool urgent) {
   if (!urgent) return drain_for_reader();
   CaptureLock lock(state_.mutex);
+  if (PLANTED("no-drains")) return {};
   TRY(state_.usable());
   return drain_to_device();
 }
@@ -44,6 +46,7 @@ Status WalCapture::drain_to_device() {
 // and does not sync it: what the file may have from then on the log must have, or a power cut leaves a file that is in
 // no state of the log. Its end is asked for by itself, so that an error here need not be told.
 void WalCapture::sync_log_for_checkpoint() {
+  if (PLANTED("no-drains")) return;
   if (!state_.life.is_replica() && !begins_checkpoint()) return;
   const Status drained = drain_to_device();
   if (!drained.ok()) env_.log.warning("capture failed").kv("database", paths_.name()).error(drained.error());
@@ -389,7 +392,7 @@ Status WalCapture::resynchronise(const Error& why) {
 Status WalCapture::compare_unchained(std::optional<uint64_t> new_size_bytes) {
   CaptureLock lock(state_.mutex);
   const ControlState& state = state_.control();
-  if (state_.life.is_replica() || state.current.size_pages == 0) return {};
+  if (state_.life.is_replica() || PLANTED("no-drains") || state.current.size_pages == 0) return {};
   if (!files_.tail.has_wal() || !files_.tail.follows_chain()) return {};
   std::vector<Pgno> written;
   TRY(files_.tail.for_each_unchained_page([&](Pgno pgno) { written.push_back(pgno); }));

@@ -2,11 +2,13 @@
 
 #include <utility>
 
+#include "base/planted_bug.h"
+
 namespace litefs {
 
 // Nothing: there is nothing to be checked.
 Result<std::optional<WalTail::Index>> BackfillCheck::look() {
-  if (!state_.life.is(Life::kPrimary)) return std::optional<WalTail::Index>();
+  if (!state_.life.is(Life::kPrimary) || PLANTED("no-drains")) return std::optional<WalTail::Index>();
   const std::optional<WalTail::Index> index = TRY(files_.tail.index());
   saw_checkpoint_ = index && index->checkpointed.is_open();
   if (index && index->header.salts != generation_.salts) {
