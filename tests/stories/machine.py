@@ -53,6 +53,10 @@ class Machine(Node):
         self.environment["LITEFS_CLOCK_SHIFT"] = str(self.directory / "clock")
         self.add_disk(self.disk)
 
+    def __hash__(self):
+        """So that a set of machines has the same order in each run."""
+        return self.number
+
     @property
     def mount(self):
         return self.file.parent if self.is_chosen else super().mount
