@@ -51,6 +51,7 @@ enum FaultKind : unsigned {
   kFaultRename = 64,
   kFaultDirectory = 128,  // make_directories
   kFaultStore = 256,
+  kFaultInfo = 512,  // of a path
   kFaultChanges =
       kFaultOpen | kFaultWrite | kFaultTruncate | kFaultSync | kFaultRemove | kFaultRename | kFaultDirectory,
 };
@@ -97,7 +98,10 @@ class FaultyFileSystem final : public FileSystem {
         may_create ? kFaultOpen : 0u, "open " + path, [&] { return real_.open(path, mode); }, [] {}));
     return std::unique_ptr<litefs::File>(new FaultyFile(*this, std::move(file)));
   }
-  Result<FileInfo> info(const std::string& path) override { return real_.info(path); }
+  Result<FileInfo> info(const std::string& path) override {
+    return run(
+        kFaultInfo, "stat " + path, [&] { return real_.info(path); }, [] {});
+  }
   Status remove(const std::string& path) override {
     return run(
         kFaultRemove, "remove " + path, [&] { return real_.remove(path); }, [] {});

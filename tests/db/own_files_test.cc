@@ -94,3 +94,23 @@ TEST_CASE("lost own files that a full disk has no room for keep a database waiti
     }
   }
 }
+
+TEST_CASE("no error of the disk at a start makes a node overlook a database") {
+  for (const bool is_known : {false, true}) {
+    CAPTURE(is_known);
+    // The start fails if it cannot look at DATA/meta, which comes first.
+    for (uint64_t at = is_known ? 2 : 1, operations = at; at <= operations; ++at) {
+      CAPTURE(at);
+      const TempDir directory;
+      const auto real = posix_file_system();
+      FaultyFileSystem files(*real);
+      TestNode node(directory.path(), &files);
+      write_past_mount(node.file("app.db"), "CREATE TABLE t(v);");
+      if (is_known) REQUIRE(node.start_primary("app.db", 1)->lifecycle().stop().ok());
+      files.plan({.at = at, .error = ErrorCode::kIo, .kinds = is_known ? kFaultInfo : kFaultRead});
+      node.restart();
+      operations = files.operations();
+      CHECK(node.names() == std::vector<std::string>{"app.db"});
+    }
+  }
+}
