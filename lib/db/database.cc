@@ -26,9 +26,9 @@ Result<std::shared_ptr<Database>> Database::open(const DatabaseEnvironment& envi
   database->state_.self = std::shared_ptr<CommittedState>(database, &database->state_);
   CaptureLock lock(database->state_.mutex);
   // The front end comes back to a plain file that the node does not know, as when the disk has room again.
-  const bool is_unknown = environment.plain && !TRY(environment.files.exists(database->paths().meta()));
+  const Result<bool> is_known = environment.plain ? environment.files.exists(database->paths().meta()) : true;
   Status opened = LogRepair(database->state_, database->parts_.files, database->parts_.applier).open_own_files();
-  const bool is_new = how == How::kNew || is_unknown;
+  const bool is_new = how == How::kNew || (is_known.ok() && !is_known.value());
   if (opened.ok() && (how != How::kClosed || is_new)) {
     opened = database->state_.open_files();
     // The start opens them again, and waits for free space.

@@ -112,7 +112,9 @@ bool Store::is_database_file(const std::string& path) {
   if (!info.ok() || !S_ISREG(info.value().mode)) return false;
   if (info.value().size_bytes == 0) return !env_.plain;  // SQLite takes an empty file for an empty database
   Result<std::unique_ptr<File>> file = env_.files.open(path, OpenMode::kReadOnly);
-  return file.ok() && read_database_header(*file.value()).ok();
+  const Result<DatabaseHeader> header = file.ok() ? read_database_header(*file.value()) : file.error();
+  // Its start tells of an error of the disk. `litefs serve` comes back to a file that it does not know.
+  return header.ok() || (header.error().code() == ErrorCode::kIo && !env_.plain);
 }
 
 bool Store::is_foreign(const std::string& name) {
@@ -138,7 +140,9 @@ Result<std::shared_ptr<Database>> Store::enter(const std::string& name, bool clo
   if (!choice().takes(name))
     return Error(ErrorCode::kInvalid, "'" + name + "' is left out by this node's serve.databases or serve.exclude");
   const DatabasePaths paths(env_.data_dir, name);
-  const bool is_new = !TRY(env_.files.exists(paths.meta())) && !TRY(env_.files.exists(paths.database()));
+  // Own files that cannot be looked at may be there. Left out, their database would pass for one that does not exist.
+  const Result<bool> has_own_files = env_.files.exists(paths.meta());
+  const bool is_new = has_own_files.ok() && !has_own_files.value() && !TRY(env_.files.exists(paths.database()));
   if (is_new) TRY(check_descriptors());
   // Not under mutex_: a database calls its observer, who may look for it here.
   using How = Database::How;
