@@ -21,7 +21,6 @@ class Load:
         self.may_misread = False  # SQLite calls a file malformed if a read fails with EIO
         self.may_lose_commits = False  # they must then be in a lost state
         self.confirmed = set()
-        self.has_outlived_node = False  # a connection has ended by itself while no node ran
 
     def script(self):
         dice = self.site.dice
@@ -42,7 +41,6 @@ class Load:
         words = done.stdout.split()
         rows = {int(word.partition("-")[2]) for word in words if word.startswith("committed-")}
         print(f"  {node.name} has committed", sorted(rows), done.stderr.strip())
-        self.has_outlived_node |= done.returncode >= 0 and (not process or process.poll() is not None)
         if "replica-writes" not in node.config:
             site.model.disks[node.number] |= rows
         if len(site.nodes) == 1:
@@ -76,7 +74,7 @@ def load(site, victim):
     if site.lease != "static" and site.dice.random() < 0.5 and not victim.is_primary():
         victim.does("promote")
         site.settle()
-    writers, settled = Load(site), set(site.model.replicated)
+    writers = Load(site)
     with concurrent.futures.ThreadPoolExecutor(len(site.nodes)) as pool:
         threads = [pool.submit(writers.write_on, node) for node in site.nodes]
         try:
@@ -89,9 +87,6 @@ def load(site, victim):
             writers.goes_on = False
     for thread in threads:
         thread.result()
-    # Its checkpoint takes the WAL, by which the node could tell that its file follows on what the bucket has.
-    if writers.has_outlived_node and site.lease == "bucket" and len(site.nodes) == 1 and victim.may_lose_power:
-        site.model.go_on_from(settled)
     site.model.replicated |= writers.confirmed
     if writers.may_lose_commits:
         site.model.go_on_from(set())

@@ -27,6 +27,7 @@ BUGS = {
     "no-fetch-at-election": WAITS + ".*,.*,.*depose",
     "ignored-epoch": "lease=raft durability=response.*,.*,.*depose",
     "unsynced-lost-state": "durability=(async|response).*depose_primaries . power",
+    "unsynced-upload": "lease=bucket[^,]*nodes=serve[^,]*cut_power",
     "unsynced-checkpoint": "nodes=serve[^,]*cut_power",
 }
 

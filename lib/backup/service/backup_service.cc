@@ -361,7 +361,9 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       is_maintenance_overdue_ = env_.clock.wall_ms() - maintained_ms > setup_.schedule.daily_ms;
     }
     progress_.reset(BackupState::kRunning, "");
-    const PackUploader::Parts parts{run, node_.load()->store(), queue_, progress_, suspects_};
+    Node& node = *node_;
+    const bool relies_on_backup = setup_.bucket || node.options().durability.has_backup_level();
+    const PackUploader::Parts parts{run, node.store(), queue_, progress_, suspects_, relies_on_backup};
     const auto until_ended = [this](Status ended) {
       MutexLock lock(mutex_);
       end_run();

@@ -4,6 +4,8 @@
 
 #include "backup/write/audit.h"
 #include "backup/write/schedule.h"
+#include "base/planted_bug.h"
+#include "env/worker_pool.h"
 
 namespace litefs {
 namespace {
@@ -34,6 +36,13 @@ size_t section_length(std::span<const DatabaseFeed::Record> records) {
       break;
   }
   return count;
+}
+
+// SQLite syncs the database's file itself, before it lets go of frames or of a journal.
+Status sync_commits(Database& database, FileSystem& files) {
+  TRY(database.commit().sync());
+  const std::unique_ptr<File> wal = TRY(files.open_if_there(database.paths().wal(), OpenMode::kReadOnly));
+  return wal ? wal->sync() : Status();
 }
 
 }  // namespace
@@ -219,7 +228,26 @@ Status PackUploader::add_section(Draft& draft, const std::string& name, std::spa
   return {};
 }
 
+// A power cut must not leave the node behind the backup. If its files have later commits, or get some before the node
+// starts, the two have forked, and one side's commits are set aside.
+void PackUploader::sync_databases(const std::vector<CatalogEdit>& edits) {
+  std::set<std::string> advanced;
+  for (const CatalogEdit& edit : edits) {
+    if (std::holds_alternative<SectionEdit>(edit.change) || std::holds_alternative<BeginEdit>(edit.change))
+      advanced.insert(edit.name);
+  }
+  const std::vector<std::string> names(advanced.begin(), advanced.end());
+  share_out(env_.runtime, names.size(), [&](size_t i) {
+    const std::shared_ptr<Database> database = parts_.databases.find(names[i]);
+    // On a failing disk the upload matters all the more.
+    const Status synced = database ? sync_commits(*database, env_.files) : Status();
+    if (!synced.ok() && synced.error().code() != ErrorCode::kBusy)
+      env_.log.warning("commits are uploaded without a sync").kv("database", names[i]).error(synced.error());
+  });
+}
+
 Status PackUploader::store(Draft draft) {
+  if (parts_.syncs_first && !PLANTED("unsynced-upload")) sync_databases(draft.index.edits);
   if (env_.runtime.now() >= last_audit_ + kAuditEvery) parts_.queue.ask_audit();
   CHECK(draft.id == parts_.run.next_pack_id());  // its pieces name it
   std::vector<std::string> names;

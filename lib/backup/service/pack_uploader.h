@@ -19,6 +19,7 @@ class PackUploader {
     UploadQueue& queue;
     BackupProgress& progress;
     SuspectObjects& suspects;
+    bool syncs_first;  // what a pack has is on this node's device before it is sent
   };
   PackUploader(const Parts& parts, int64_t interval_ms);
 
@@ -42,6 +43,7 @@ class PackUploader {
   Status add_records(Draft& draft, DatabaseFeed& feed, size_t count);
   bool has_other_permissions(const DatabaseInfo& info);
   Status add_section(Draft& draft, const std::string& name, std::span<const DatabaseFeed::Record> records);
+  void sync_databases(const std::vector<CatalogEdit>& edits);
   Status store(Draft draft);
   Status audit_if_asked();
   void end_round(const std::vector<DatabaseFeed*>& feeds);
