@@ -53,6 +53,20 @@ class LostObjects(RestorableCase):
             sync(node)
             self.assert_stored(1)
 
+    def test_a_failover_to_a_state_before_the_healing_snapshot_gets_another(self):
+        primary, replica = self.backed_up_cluster(2)
+        primary.write("app.db", WAL, CREATE, insert(1))
+        sync(primary)
+        shutil.rmtree(self.store)
+        primary.write("app.db", insert(2))
+        replica.until_rows([1, 2])
+        replica.stop()
+        primary.write("app.db", insert(3))
+        primary.stop()
+        replica.configure(lease={"candidate": True, "advertise-url": replica.url}).start().write("app.db", insert(4))
+        sync(replica)
+        self.assert_stored(1, 2, 4)
+
     def overwrite_largest(self, folder, offset, keeps_time):
         file = max((self.store / key for key in self.objects(folder)), key=lambda each: each.stat().st_size)
         before, content = file.stat(), bytearray(file.read_bytes())

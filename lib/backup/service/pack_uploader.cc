@@ -279,10 +279,9 @@ Status PackUploader::audit_if_asked() {
     return catalog.upkeep.damage;
   });
   for (const std::string& name : damaged_) parts_.progress.has_lost(name);
-  if (has_found_damage) {
-    parts_.progress.update([&](BackupStatus& status) { status.damage = damage; });
-    parts_.queue.note_damage();
-  }
+  if (has_found_damage) parts_.progress.update([&](BackupStatus& status) { status.damage = damage; });
+  // After a failover a database may need objects again that were lost long ago.
+  if (has_found_damage || !damaged_.empty()) parts_.queue.note_damage();
   if (parts_.suspects.all().empty()) {
     parts_.progress.has_audited(*request);
   } else {
