@@ -2,6 +2,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "db/apply/lost_state.h"
 #include "faulty_file_system.h"
 #include "resting_pair.h"
 
@@ -113,4 +114,16 @@ TEST_CASE("no error of the disk at a start makes a node overlook a database") {
       CHECK(node.names() == std::vector<std::string>{"app.db"});
     }
   }
+}
+
+TEST_CASE("a damaged change log does not keep a replica from setting its state aside") {
+  RestingPair pair;
+  const Position position = pair.copy->position();
+  const std::filesystem::path segment = std::filesystem::directory_iterator(pair.copy->paths().log())->path();
+  std::fstream(segment).seekp(40) << "damaged";
+  REQUIRE(pair.copy->divergence().archive_and_remove("the primary does not have it").ok());
+  const LostStates lost = list_lost_states(*posix_file_system(), pair.replica.directory()).value();
+  REQUIRE(lost.entries.size() == 1);
+  CHECK(lost.entries[0].state.position == position);
+  CHECK_FALSE(lost.entries[0].state.transactions.has_value());
 }

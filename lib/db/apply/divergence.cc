@@ -22,7 +22,11 @@ Status Divergence::keep(const std::string& why) {
   lost.why = why;
   lost.position = current.position;
   lost.size_pages = current.size_pages;
-  TRY(find_own_transactions(lost));
+  // The state is whole without them, and its log may be damaged.
+  if (!find_own_transactions(lost).ok()) {
+    lost.diverged_at.reset();
+    lost.transactions.reset();
+  }
   return write_lost(lost);
 }
 
