@@ -202,6 +202,9 @@ Status Candidacy::take_answers(const std::vector<OtherNode>& nodes) {
   for (const OtherNode& node : nodes) {
     if (!node.answer || node.answer->cluster_id != terms_.cluster_id || node.answer->node == self) continue;
     const wire::Welcome& there = *node.answer;
+    // No roster names it. If this candidacy fails, the next must not go on without its data.
+    if (terms_.roster.nodes.empty() && parts_.options.lease.elects())
+      static_cast<void>(parts_.node.note_replica(node.url).ok());
     if (there.seen == terms_.epoch && there.seen_of == self) {
       answers_.push_back({there.node, node.url, there.synced, node.databases});
     } else if (there.seen >= terms_.epoch && parts_.options.lease.elects()) {
