@@ -194,6 +194,16 @@ class Commits(ServeCase):
         os.chown(node.data / "litefs-preload.so", 1, 1)
         self.assertIn("another user could replace it", node.litefs("run", "--", "true").stderr)
 
+    def test_a_library_that_cannot_be_read_is_written_anew(self):
+        node = self.node(serve={"preload": True}).start()
+        node.stop()
+        library = node.data / "litefs-preload.so"
+        content = library.read_bytes()
+        library.unlink()
+        library.symlink_to(node.data)
+        node.start()
+        self.assertEqual(library.read_bytes(), content)
+
     def test_an_import_waits_for_the_replica(self):
         primary, replica = self.waiting_pair()
         self.succeeds(primary, "import", self.plain_file(CREATE, insert(7)), "app.db")

@@ -4,10 +4,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdlib>
-#include <fstream>
-#include <iterator>
 #include <string_view>
 
 #include "env/file.h"
@@ -46,9 +45,9 @@ Result<std::string> preload_list(const std::string& data_dir) {
 Status install_preload(const std::string& data_dir) {
   const std::string path = data_dir + "/" + kPreloadName, next = path + ".new";
   const std::string_view wanted(kPreloadBytes, sizeof kPreloadBytes - 1);
-  std::ifstream present(path, std::ios::binary);
-  if (std::string(std::istreambuf_iterator<char>(present), {}) == wanted) return {};
   const std::unique_ptr<FileSystem> files = posix_file_system();
+  const Result<Bytes> present = files->read_all(path, wanted.size());
+  if (present.ok() && std::ranges::equal(present.value(), as_bytes(wanted))) return {};
   TRY(files->remove_if_there(next));
   const std::unique_ptr<File> file = TRY(files->open(next, OpenMode::kCreateNew));
   TRY(file->write_at(0, as_bytes(wanted)));
