@@ -40,7 +40,8 @@ Result<Options> from_file(const litefs_options& given) {
     return value ? std::optional<std::string>(value) : std::nullopt;
   };
   context.hostname = machine_hostname();
-  context.working_directory = std::filesystem::current_path().string();
+  std::error_code removed;  // only a relative path needs the directory, and fails where it is used
+  context.working_directory = std::filesystem::current_path(removed).string();
   context.needs_mount = false;
   context.secret = secret_in_environment();
   const Bytes text = TRY(posix_file_system()->read_all(given.config_path, kYamlBytesMax));
@@ -60,7 +61,9 @@ Result<Options> from_members(const litefs_options& given) {
   Options options;
   if (!given.data_dir || !*given.data_dir)
     return invalid_options("data_dir is missing; it names the directory for the data");
-  options.data_dir = std::filesystem::absolute(given.data_dir).lexically_normal().string();
+  std::error_code error;
+  options.data_dir = std::filesystem::absolute(given.data_dir, error).lexically_normal().string();
+  if (error) return invalid_options("data_dir is relative, and the working directory is unknown: " + error.message());
   while (options.data_dir.size() > 1 && options.data_dir.back() == '/') options.data_dir.pop_back();
   if (given.listen) options.listen = TRY(parsed("listen", given.listen, parse_listen_address));
   options.hostname = given.hostname ? given.hostname : machine_hostname();

@@ -97,6 +97,26 @@ TEST_CASE("options that are wrong are refused, each with its name") {
   CHECK(litefs_close(nullptr) == LITEFS_OK);
 }
 
+TEST_CASE("a process whose working directory has been removed opens a node by absolute paths") {
+  TempDir dir;
+  const std::string config = dir.file("litefs.yml"), relative = "data";
+  std::ofstream(config) << "data:\n  dir: \"" << dir.file("data") << "\"\n"
+                        << "http:\n  addr: \"127.0.0.1:0\"\n"
+                        << "lease:\n  type: static\n  hostname: here\n  candidate: true\n";
+  const std::filesystem::path before = std::filesystem::current_path();
+  std::filesystem::create_directory(dir.file("release"));
+  std::filesystem::current_path(dir.file("release"));
+  std::filesystem::remove(dir.file("release"));
+  Handle opened, refused;
+  litefs_options options = LITEFS_OPTIONS_INIT;
+  options.config_path = config.c_str();
+  CHECK(litefs_open(&options, &opened.node) == LITEFS_OK);
+  options = primary_options(relative);
+  CHECK(litefs_open(&options, &refused.node) == LITEFS_INVALID);
+  CHECK(std::string(litefs_message(refused.node)).find("working directory") != std::string::npos);
+  std::filesystem::current_path(before);
+}
+
 TEST_CASE("a node opens by a configuration file that needs no mount") {
   TempDir dir;
   std::ofstream(dir.file("litefs.yml")) << "data:\n  dir: \"" << dir.file("data") << "\"\n"
