@@ -90,6 +90,7 @@ def load(site, victim):
     site.model.replicated |= writers.confirmed
     if writers.may_lose_commits:
         site.model.go_on_from(set())
+        site.may_lack_table = True
     for node in site.nodes:
         node.runs()
         node.may_be_killed = False

@@ -18,6 +18,7 @@ WRONG_ACCOUNTS = ("SELECT sum(balance) != 0 OR max(balance) != (SELECT count(DIS
 class Deployment:
     machine_type = Machine
     has_true_clocks = True
+    may_lack_table = False  # after an allowed loss
 
     def __init__(self, top, story):
         self.top, self.model, self.durability = top, Model(len(story.nodes)), story.durability
@@ -211,6 +212,8 @@ class Deployment:
     def has_recovered(self):
         for node in sorted(self.nodes, key=lambda node: node.has_lost_files):
             self.start(node)
+        if self.may_lack_table and not self.create():
+            return None
         if self.write() != self.nodes or (self.store and not self.sync()):
             return None
         if self.lease != "static" and not within(MOMENT_S, lambda: all(map(self.knows_all_voters, self.nodes))):
@@ -231,6 +234,7 @@ class Deployment:
         operator = Operator(self)
         live = self.until("the cluster recovers", lambda: within(WATCH_S, self.has_recovered) or operator.step_in())
         self.model.check_settled(live, self.rows_set_aside)
+        self.may_lack_table = False
         for node in self.nodes:
             if made_up := [name for name in node.names() if not name.endswith(".db")]:
                 raise Violation("only applications make databases", f"{node.name} has {made_up}")
