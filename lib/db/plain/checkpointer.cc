@@ -138,14 +138,9 @@ Result<bool> Checkpointer::copy_captured(WalPin& pin, bool drains) {
     if (!is_current(pin)) return false;
     if (drains) TRY(wal_.drain_locked(true));
     captured = state_.current();
-    Result<std::shared_ptr<LogSync>> begun = state_.log().begin_sync();
-    if (!begun.ok()) return state_.stop_with(begun.error());
-    log_sync = std::move(begun).value();
-    if (!log_sync) TRY(state_.sync_log());  // another thread may not have come to it yet
+    log_sync = TRY(state_.begin_log_sync());
   }
-  const Status synced = log_sync ? log_sync->finish() : Status();
-  if (!synced.ok()) state_.stop_for(synced.error());
-  TRY(synced);
+  TRY(state_.finish_log_sync(log_sync));
   if (TRY(pin.check_file()) != FileChange::kNone || !TRY(pin.backfill(captured.anchor, captured.size_pages))) {
     return false;
   }

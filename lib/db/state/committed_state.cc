@@ -240,6 +240,19 @@ Status CommittedState::sync_log_later() {
   return {};
 }
 
+Result<std::shared_ptr<LogSync>> CommittedState::begin_log_sync() {
+  Result<std::shared_ptr<LogSync>> begun = log().begin_sync();
+  if (!begun.ok()) return stop_with(begun.error());
+  if (!begun.value()) TRY(sync_log());  // another thread may not have come to it yet
+  return begun;
+}
+
+Status CommittedState::finish_log_sync(const std::shared_ptr<LogSync>& sync) {
+  Status synced = sync ? sync->finish() : Status();
+  if (!synced.ok()) stop_for(synced.error());
+  return synced;
+}
+
 // What was committed before a start belongs to the epoch in which it was written. Control may be behind the log.
 Epoch CommittedState::last_epoch() {
   const Epoch epoch = current().position.epoch;
