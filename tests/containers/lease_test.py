@@ -95,6 +95,34 @@ class TwoNodes(LeaseCase):
         self.succeeds(primary_of([first.start()]), "backup", "sync")
         self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2, 3])
 
+    def stopped_pair(self):
+        """Gives the node that is behind, and the last primary. Their store is new."""
+        behind = self.first(is_reached=True)
+        ahead = self.member(is_reached=True).start()
+        until(lambda: (behind.data / "roster").read_text().count("voter") == 2)
+        behind.kill()
+        primary_of([ahead]).write("app.db", insert(2))
+        self.succeeds(ahead, "backup", "sync")
+        ahead.stop()
+        self.url = f"file://{self.top}/new-store"
+        return self.back_up(behind), self.back_up(ahead)
+
+    def test_without_a_backup_a_node_waits_for_those_that_may_have_been_the_primary(self):
+        behind, ahead = self.stopped_pair()
+        behind.start(wait=False).until_logged(f"no backup, and the newest transactions may be on node1 ({ahead.url})")
+        ahead.start(wait=False)
+        primary = primary_of([behind, ahead])
+        self.assertEqual(primary.sql("app.db", ROWS), [(1,), (2,)])
+        self.succeeds(primary, "backup", "sync")
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2])
+
+    def test_without_a_backup_force_goes_on_alone(self):
+        behind, _ = self.stopped_pair()
+        behind.start(wait=False).until_logged("promote --force")
+        self.succeeds(behind, "promote", "--force")
+        self.succeeds(behind, "backup", "sync")
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1])
+
 
 class Following(LeaseCase):
     def test_it_follows_new_large_and_deleted_databases_under_a_reader(self):

@@ -55,7 +55,7 @@ Status start_known_node(const BootstrapParts& parts) {
   if (own != 0 && stored != 0 && own != stored) {
     return cannot_continue_backup(
         "the backup is of cluster " + hex16(stored) + ", and this node's data of cluster " + hex16(own),
-        "the content of " + options.data_dir + (options.lease.elects() ? " on all nodes" : ""));
+        "the content of " + options.data_dir + (options.lease.elects() ? " on each node with this error" : ""));
   }
   // The other nodes may need this one's vote, and have the database.
   if (options.lease.elects() && !options.lease.is_in_bucket() && stored == 0) return {};

@@ -1,5 +1,5 @@
 // 1. The node leaves its primary, and stores the epoch. If the lease is in the bucket, it seals the backup and takes
-//    what that has.
+//    what that has. Where there is no backup, that comes after step 3, so that a failed attempt leaves none.
 // 2. It asks the other nodes for their positions. Each promises the epoch first (repl/wire_cluster.h), so that the
 //    former primary gets no more acknowledgements from it.
 // 3. When enough have answered (survey.h), it fetches what one of them has beyond this node.
@@ -42,7 +42,11 @@ Result<Roster> Candidacy::run() {
   if (own.seen != terms_.epoch || own.seen_of != parts_.node.node()) {
     return Error(ErrorCode::kBusy, "this node has promised a higher epoch");
   }
-  if (parts_.env.bucket) TRY(catch_up_with_bucket());
+  if (parts_.env.bucket && !terms_.roster.nodes.empty()) {
+    const Result<BucketControl::Uploader> stored = parts_.env.bucket->refresh();
+    lacks_backup_ = stored.ok() && stored.value().cluster == 0;
+  }
+  if (parts_.env.bucket && !lacks_backup_) TRY(catch_up_with_bucket());
   Status asked = ask_until_enough();
   if (!asked.ok() && asked.error().code() == ErrorCode::kUnavailable && take_stand_ins()) asked = Status();
   const bool is_empty = std::ranges::all_of(answers_, [](const SurveyAnswer& one) { return one.databases.empty(); });
@@ -66,6 +70,7 @@ Result<Roster> Candidacy::run() {
     if (!terms_.is_forced || fetched.error().code() == ErrorCode::kCancelled) return fetched.error();
     parts_.env.log.warning("this node goes on without what another one has").error(fetched.error());
   }
+  if (lacks_backup_) TRY(catch_up_with_bucket());
   if (parts_.options.lease.elects()) {
     TRY(parts_.reserve.lend([this] { return note_synced(parts_.store, parts_.node, terms_.epoch); }));
   }
@@ -148,10 +153,26 @@ Status Candidacy::ask_until_enough() {
   for (const int64_t until_ms = now_ms() + kPatienceMs;; ++round_) {
     TRY(take_answers(TRY(ask(hello))));
     if (has_enough) return {};
-    const Status enough = Survey(terms_.roster, answers_).check_enough(parts_.options.lease.type == LeaseType::kRaft);
+    const Status enough = check_enough(terms_.roster);
     if (enough.ok() || (round_ > 0 && (terms_.is_forced || now_ms() >= until_ms))) return enough;
     parts_.access.wait(kRoundPauseMs, terms_.is_over);
   }
+}
+
+Status Candidacy::check_enough(const Roster& roster) const {
+  // The lease's note has gone with the backup, so any voter may have been a later primary than `roster` names.
+  std::string missing;
+  for (const Roster::Node& node : roster.nodes) {
+    const LeasePeer& peer = node.peer;
+    const bool is_needed = lacks_backup_ && !roster.has_quorum_commits &&
+                           (peer.node == roster.primary || (roster.is_voter(peer.node) && !peer.url.empty()));
+    if (!is_needed || std::ranges::count(answers_, peer.node, &SurveyAnswer::node) != 0) continue;
+    missing += (missing.empty() ? "" : ", ") + peer.hostname + (peer.url.empty() ? "" : " (" + peer.url + ")");
+  }
+  if (missing.empty()) return Survey(roster, answers_).check_enough(parts_.options.lease.type == LeaseType::kRaft);
+  return Error(ErrorCode::kUnavailable,
+               "the store has no backup, and the newest transactions may be on " + missing +
+                   " alone. Start all nodes, or go on from what is here by 'litefs promote --force'");
 }
 
 // Goes on with nodes that have the data directories of those that do not answer, where these are enough.
@@ -159,8 +180,7 @@ bool Candidacy::take_stand_ins() {
   std::vector<NodeId> answering;
   for (const SurveyAnswer& answer : answers_) answering.push_back(answer.node);
   const std::optional<Roster> roster = with_stand_ins(terms_.roster, answering);
-  const bool needs_majority = parts_.options.lease.type == LeaseType::kRaft;
-  if (!roster || !Survey(*roster, answers_).check_enough(needs_majority).ok()) return false;
+  if (!roster || !check_enough(*roster).ok()) return false;
   parts_.env.log.warning("nodes with copied, restored or moved data directories stand in for their originals");
   terms_.roster = *roster;
   // So this node writes only when the lease's note names it.

@@ -36,6 +36,7 @@ class Candidacy {
   Status seal_backup(bool passes_over_damage);
   Status catch_up_with_bucket();
   Status ask_until_enough();
+  Status check_enough(const Roster& roster) const;
   bool take_stand_ins();
   Result<std::vector<OtherNode>> ask(const wire::Hello& hello);
   Status take_answers(const std::vector<OtherNode>& nodes);
@@ -47,7 +48,8 @@ class Candidacy {
   Terms terms_;
   std::vector<SurveyAnswer> answers_;
   int round_ = 0;
-  bool has_backup_ = false;  // this node has all that the sealed backup has
+  bool has_backup_ = false;    // this node has all that the sealed backup has
+  bool lacks_backup_ = false;  // the lease's bucket has none, though the cluster has had a primary
 };
 
 // What a node says that cannot be of the lease's cluster.
