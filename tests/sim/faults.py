@@ -189,11 +189,3 @@ def draw(seed):
     for name in dice.choices(names, [WEIGHTS[name] for name in names], k=dice.choice([1, 1, 2])):
         steps.insert(dice.randint(0, len(steps)), [name, *map(dice.choice, ACTS[name].choices(story))])
     return story._replace(steps=tuple(steps))
-
-
-def check_fits(story):
-    """Raises ValueError."""
-    for key, values, known in (("lease", [story.lease], LEASES), ("store", [story.store], STORES),
-                               ("nodes", story.nodes, FRONT_ENDS)):
-        if not set(values) <= set(known):
-            raise ValueError(f"in the simulator, {key}= may have only: {', '.join(known)}")

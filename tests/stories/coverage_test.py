@@ -57,5 +57,10 @@ class Coverage(unittest.TestCase):
             with self.assertRaisesRegex(ValueError, error):
                 story.parse("lease=static durability=async store=none nodes=serve\n" + line)
 
+    def test_a_deployment_that_cannot_work_is_refused(self):
+        for head, error in ("lease=bucket durability=async", "conditional"), ("lease=raft durability=backup", "store"):
+            with self.assertRaisesRegex(ValueError, error):
+                story.parse(f"{head} store=none nodes=serve")
+
 
 unittest.main()

@@ -44,14 +44,14 @@ class Story(NamedTuple):
         return "\n".join([head, *map(" ".join, self.steps)])
 
 
-def parse(text):
+def parse(text, leases=LEASES, stores=STORES, front_ends=FRONT_ENDS):
     """Raises ValueError."""
     lines = [line.split() for line in text.splitlines() if line.strip() and not line.startswith("#")]
     keys = dict(word.partition("=")[::2] for word in (lines[0] if lines else ()))
     story = Story(keys.get("lease"), keys.get("durability"), keys.get("store"), tuple(keys.get("nodes", "").split(",")),
                   tuple(lines[1:]), keys.get("files", "own"), keys.get("writes", "refuse"))
-    for key, values, known in (("lease", [story.lease], LEASES), ("store", [story.store], STORES),
-                               ("durability", [story.durability], DURABILITIES), ("nodes", story.nodes, FRONT_ENDS)):
+    for key, values, known in (("lease", [story.lease], leases), ("store", [story.store], stores),
+                               ("durability", [story.durability], DURABILITIES), ("nodes", story.nodes, front_ends)):
         if not set(values) <= set(known):
             raise ValueError(f"the first line needs {key}= with one of: {', '.join(known)}")
     if story.files != "own" and (story.files != "chosen" or set(story.nodes) != {"serve"}):
@@ -60,6 +60,8 @@ def parse(text):
         raise ValueError("writes= is refuse, or forward if files= is own")
     if story.lease == "bucket" and story.store in NO_LEASE_STORES:
         raise ValueError("lease=bucket needs a store with conditional writes")
+    if story.durability == "backup" and story.store == "none":
+        raise ValueError("durability=backup needs a store")
     for name, *words in story.steps:
         if name not in ACTS or not ACTS[name].fits(story):
             raise ValueError(f"'{name}' is no act" + " for this deployment" * (name in ACTS) + "; see --acts")
@@ -69,17 +71,17 @@ def parse(text):
     return story
 
 
-def read(file):
+def read(file, *choices):
     try:
-        return parse(file.read_text(encoding="utf-8-sig"))
+        return parse(file.read_text(encoding="utf-8-sig"), *choices)
     except (OSError, ValueError) as error:
         sys.exit(f"{file}: {error}")
 
 
 def seeds(text):
     """Of A..B, or A."""
-    first, _, last = text.partition("..")
-    return range(int(first), int(last or first) + 1)
+    first, dots, last = text.partition("..")
+    return range(int(first), int(last if dots else first) + 1)
 
 
 def play(story, site):
