@@ -179,5 +179,20 @@ class Static(Case):
         self.assertNotEqual(id_of(copy.start()), id_of(replica.start()))
         until(lambda: len(primary.status()["peers"]) == 2)
 
+    def test_the_configured_primary_on_a_copy_of_its_successor_writes_only_by_force(self):
+        first, second = self.cluster(2)
+        first.write("app.db", CREATE, insert(1))
+        self.succeeds(second, "promote")
+        first.stop()
+        second.stop()
+        shutil.rmtree(first.data)
+        copy_files(second.data, first.data)
+        first.start(wait=False)
+        until(lambda: "promote --force" in str(first.status()))
+        self.assertEqual(first.status()["role"], "replica")
+        self.succeeds(first, "promote", "--force")
+        first.write("app.db", insert(2))
+        second.start().until_rows([1, 2])
+
 
 main()

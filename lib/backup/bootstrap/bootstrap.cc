@@ -102,6 +102,7 @@ Result<BootstrapOutcome> bootstrap(const NodeEnvironment& environment, const Opt
     return BootstrapOutcome::kSettled;
   }
   TRY(staging.discard());
+  TRY(settle_identity(environment, options, *node));  // once DATA/node is written, a copy cannot be told
   Result<BootstrapOutcome> outcome = start_from_backup({environment, options, settings, *node, staging});
   static_cast<void>(staging.discard().ok());  // the next start tries again
   if (outcome.ok()) return outcome;

@@ -16,7 +16,7 @@
 // the new node in place of a voter that is away, and a candidate lets it stand in where nothing else is left to ask.
 //
 // Not seen: a block device that is put back to a snapshot under the same URL, and a machine that is cloned with its
-// memory. With the static lease only replicas get new ids, and only by the first rule.
+// memory. With the static lease only the first rule holds, and not for the primary on a primary's files.
 //
 // Thread rule: any thread but the loop's for settle_identity(); the rest are plain functions.
 #pragma once
@@ -35,7 +35,7 @@ namespace litefs {
 // The last roster that the node has seen, for a coordinator that comes back empty.
 std::string roster_path(const Options& options);
 
-// Gives the node a new id where the rules above say so, and notes its place. Called once, before the node listens.
+// Gives the node a new id where the rules above say so, and notes its place. Called before the node listens.
 Status settle_identity(const NodeEnvironment& environment, const Options& options, NodeFile& node);
 
 // A new id for a node that has `original`'s data.
