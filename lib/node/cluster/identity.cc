@@ -38,25 +38,26 @@ bool runs_at(const NodeEnvironment& environment, NodeFile& node, const std::stri
   return answer && answer->node == node.node();
 }
 
-// The files are a copy from a replica that was promoted in this node's place. It may still be the primary.
-bool is_copy_of_successor(const Options& options, const NodeFile::Place& last) {
-  if (options.lease.elects() || !options.candidate || !last.is_copy) return false;
+// Whom a static node follows whose files are a copy from a replica, and tell of a promotion: the promoted node may
+// still be the primary. Empty: the files or the configuration decide, as at any start.
+std::string primary_of_copy(const Options& options, const NodeFile::Place& last) {
   Options replica = options;
   replica.candidate = false;
-  return last.promoted_as == configured_role(replica);
+  if (options.lease.elects() || !last.is_copy || last.configured != configured_role(replica)) return "";
+  // That node does not know its own URL. It tells the configured primary, which tells the others.
+  if (last.promoted == kSelf) return configured_primary(replica);
+  return options.candidate && last.promoted != configured_primary(replica) ? last.promoted : "";
 }
 
 // Empty: the node keeps its id.
 std::string why_new_id(const NodeEnvironment& environment, const Options& options, NodeFile& node) {
   const NodeFile::Place last = node.last_place();
   const std::string url = advertised_url(options);
-  if (is_copy_of_successor(options, last)) {
-    return "its data directory is a copy from the node that was promoted in its place, so it starts as a replica";
-  }
+  if (!primary_of_copy(options, last).empty())
+    return "its data directory is a copy that tells of a promotion, so it starts as a replica";
   // A static primary takes back from its replicas what they have got from its id. Not one on a replica's files.
   const bool was_replica = node.epochs().seen_of != node.node() && node.epochs().seen_of != NodeId();
-  const bool is_primary = options.candidate || last.promoted_as == configured_role(options);
-  if (!options.lease.elects() && is_primary && !was_replica) return "";
+  if (!options.lease.elects() && options.candidate && !was_replica) return "";
   if (last.is_copy) return "its data directory is a copy, or has been restored";
   if (url.empty() || (last.is_same_file && last.boot == environment.clock.boot_id())) return "";
   if (!last.url.empty() && last.url != url) return "its data directory has last run at " + last.url;
@@ -98,9 +99,8 @@ Status settle_identity(const NodeEnvironment& environment, const Options& option
     // A node starts on a full disk. The old place only makes a later start more careful.
     return noted.ok() || noted.error().code() == ErrorCode::kNoSpace ? Status() : noted;
   }
-  // The successor's URL is not known. It tells this node, as it tells any former primary.
-  if (is_copy_of_successor(options, node.last_place()))
-    TRY(node.set_promoted("http://" + options.primary.text(), configured_role(options), Epoch()));
+  if (const std::string primary = primary_of_copy(options, node.last_place()); !primary.empty())
+    TRY(node.set_promoted(primary, configured_role(options), Epoch()));
   const NodeId original = original_of(former, stored_roster(environment.files, options));
   const NodeId id = derived_node_id(original, environment.random);
   TRY(node.set_place(id, url, environment.clock.boot_id()));

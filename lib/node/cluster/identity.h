@@ -16,7 +16,7 @@
 // the new node in place of a voter that is away, and a candidate lets it stand in where nothing else is left to ask.
 //
 // Not seen: a block device that is put back to a snapshot under the same URL, and a machine that is cloned with its
-// memory. With the static lease only the first rule holds, and not for the primary on a primary's files.
+// memory. With the static lease only the first rule holds, and not for the configured primary on a primary's files.
 //
 // Thread rule: any thread but the loop's for settle_identity(); the rest are plain functions.
 #pragma once

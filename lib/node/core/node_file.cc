@@ -86,7 +86,8 @@ Status NodeFile::read() {
                  .boot = identity.boot,
                  .is_copy = has("\nborn ") && !has(born),
                  .is_same_file = has(inode + born),
-                 .promoted_as = identity.promoted == kSelf ? identity.configured : ""};
+                 .promoted = identity.promoted,
+                 .configured = identity.configured};
   MutexLock lock(mutex_);
   identity_ = identity;
   return {};

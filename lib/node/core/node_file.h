@@ -56,7 +56,8 @@ class NodeFile {
     std::string boot{};
     bool is_copy = false;       // the file was born later than its content says
     bool is_same_file = false;  // it has the same device and inode, too
-    std::string promoted_as{};  // the configured role with which it was made the static primary there, if it was
+    std::string promoted{};     // the keys `primary` and `configured`
+    std::string configured{};
   };
 
   // Makes the directory, takes its lock (kBusy: another litefs runs on it, and which), reads or makes the identity.
