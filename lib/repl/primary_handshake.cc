@@ -138,8 +138,12 @@ void PrimaryHandshake::hear_of_primary(const wire::Hello& hello, const NodeIdent
   std::string primary_url;
   // A primary that has lost its data has begun a cluster of its own.
   const bool has_lost_data = source_.is_primary(&primary_url) && source_.databases().empty();
-  if (hello.node == self.node || (hello.cluster_id != self.cluster_id && !has_lost_data)) {
-    return refuse(RefuseCode::kWrongCluster, "this node is of another cluster, or the same node", "");
+  if (hello.node == self.node) return refuse(RefuseCode::kWrongCluster, "this is the same node, or a copy of it", "");
+  if (hello.cluster_id != self.cluster_id && !has_lost_data) {
+    return refuse(RefuseCode::kWrongCluster,
+                  "node '" + self.hostname + "' is of another cluster. If it has lost its data, configure it as a " +
+                      "replica of '" + hello.hostname + "', and move its data.dir away",
+                  "");
   }
   if (!source_.heard_of_primary(link_.peer())) {
     return refuse(RefuseCode::kNotPrimary, "this node follows a newer primary", primary_url);
