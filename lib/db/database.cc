@@ -60,19 +60,6 @@ Status Database::update_position() {
   return drained;
 }
 
-// SQLite syncs the database's file itself, before it lets go of frames or of a journal.
-Status Database::sync_commits() {
-  std::shared_ptr<LogSync> log_sync;
-  {
-    CaptureLock lock(state_.mutex);
-    TRY(state_.usable());
-    log_sync = TRY(state_.begin_log_sync());
-  }
-  TRY(state_.finish_log_sync(log_sync));
-  const std::unique_ptr<File> wal = TRY(state_.env.files.open_if_there(paths().wal(), OpenMode::kReadOnly));
-  return wal ? wal->sync() : Status();
-}
-
 void Database::lend_write_lock() {
   if (!parts_.replica.lends_write_lock()) return;
   CaptureLock lock(state_.mutex);

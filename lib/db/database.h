@@ -53,8 +53,6 @@ class Database {
   // Captures what was committed before this call, so that the position is exact. That is no use: it neither ends a
   // rest, nor puts one off.
   Status update_position();
-  // Brings what has been captured to the device, in the log and in SQLite's files. Commits go on meanwhile.
-  Status sync_commits();
 
   // Refuses work from here on, for this reason.
   void stop_for(const Error& why) { state_.stop_for(why); }

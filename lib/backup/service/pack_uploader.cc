@@ -38,6 +38,13 @@ size_t section_length(std::span<const DatabaseFeed::Record> records) {
   return count;
 }
 
+// SQLite syncs the database's file itself, before it lets go of frames or of a journal.
+Status sync_commits(Database& database, FileSystem& files) {
+  TRY(database.history().sync());
+  const std::unique_ptr<File> wal = TRY(files.open_if_there(database.paths().wal(), OpenMode::kReadOnly));
+  return wal ? wal->sync() : Status();
+}
+
 }  // namespace
 
 PackUploader::PackUploader(const Parts& parts, int64_t interval_ms)
@@ -233,7 +240,7 @@ void PackUploader::sync_databases(const std::vector<CatalogEdit>& edits) {
   share_out(env_.runtime, names.size(), [&](size_t i) {
     const std::shared_ptr<Database> database = parts_.databases.find(names[i]);
     // On a failing disk the upload matters all the more.
-    const Status synced = database ? database->sync_commits() : Status();
+    const Status synced = database ? sync_commits(*database, env_.files) : Status();
     if (!synced.ok() && synced.error().code() != ErrorCode::kBusy)
       env_.log.warning("commits are uploaded without a sync").kv("database", names[i]).error(synced.error());
   });

@@ -140,7 +140,9 @@ Result<bool> Checkpointer::copy_captured(WalPin& pin, bool drains) {
     captured = state_.current();
     log_sync = TRY(state_.begin_log_sync());
   }
-  TRY(state_.finish_log_sync(log_sync));
+  const Status synced = log_sync ? log_sync->finish() : Status();
+  if (!synced.ok()) state_.stop_for(synced.error());
+  TRY(synced);
   if (TRY(pin.check_file()) != FileChange::kNone || !TRY(pin.backfill(captured.anchor, captured.size_pages))) {
     return false;
   }

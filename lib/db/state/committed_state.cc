@@ -247,12 +247,6 @@ Result<std::shared_ptr<LogSync>> CommittedState::begin_log_sync() {
   return begun;
 }
 
-Status CommittedState::finish_log_sync(const std::shared_ptr<LogSync>& sync) {
-  Status synced = sync ? sync->finish() : Status();
-  if (!synced.ok()) stop_for(synced.error());
-  return synced;
-}
-
 // What was committed before a start belongs to the epoch in which it was written. Control may be behind the log.
 Epoch CommittedState::last_epoch() {
   const Epoch epoch = current().position.epoch;

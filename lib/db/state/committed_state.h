@@ -121,9 +121,8 @@ class CommittedState {
 
   Status sync_log() REQUIRES(capture_mutex);
   Status sync_log_later() REQUIRES(capture_mutex);
-  // A sync of the log beside which commits go on. The mutex is not held for its second half.
+  // For a caller who finishes it without the mutex, so that commits go on. Null: the log is synced.
   Result<std::shared_ptr<LogSync>> begin_log_sync() REQUIRES(capture_mutex);
-  Status finish_log_sync(const std::shared_ptr<LogSync>& sync);
   // Answers `written`, the result of adding to the log. Stops a started database whose log takes nothing any more.
   Status stop_if_log_broke(Status written) REQUIRES(capture_mutex);
   Epoch last_epoch() REQUIRES(capture_mutex);

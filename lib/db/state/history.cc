@@ -83,6 +83,18 @@ Status History::trim(int64_t older_than_wall_ms, const LogBytes& bytes) {
   return {};
 }
 
+Status History::sync() {
+  std::shared_ptr<LogSync> log_sync;
+  {
+    CaptureLock lock(state_.mutex);
+    TRY(state_.usable());
+    log_sync = TRY(state_.begin_log_sync());
+  }
+  Status synced = log_sync ? log_sync->finish() : Status();
+  if (!synced.ok()) state_.stop_for(synced.error());
+  return synced;
+}
+
 Status History::clear() {
   TRY(past_.clear());
   return state_.log().clear();

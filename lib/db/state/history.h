@@ -2,7 +2,8 @@
 //
 // The log is held for those who read it: trim() keeps what a reader has not had yet, up to a bound.
 //
-// Thread rule: any thread. read_after(), oldest(), was_at() and trim() wait for the capture mutex; the others never do.
+// Thread rule: any thread. read_after(), oldest(), was_at(), sync() and trim() wait for the capture mutex; the others
+// never do.
 #pragma once
 
 #include <memory>
@@ -32,6 +33,8 @@ class History {
   bool went_elsewhere(const Position& now, const Position& wanted);
   // The log's entry that holds a TXID, where it can be read.
   std::optional<LogEntryInfo> find(TxId txid);
+  // Brings the log to the device. Commits go on meanwhile.
+  Status sync();
 
   static constexpr uint64_t kBackupHold = ~uint64_t{0};
   // Keeps the log's entries after this TXID through retention, until released by the same key.
