@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "changelog/page_codec.h"
+#include "db/state/page_hashes.h"
 #include "sqlite/header.h"
 
 namespace litefs {
