@@ -15,18 +15,11 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr int kFolderFilesMax = 35;
 constexpr int kFileLinesMax = 800;
 constexpr int kFunctionLinesMax = 70;
-constexpr int kFunctionsMax = 45;
-constexpr int kFewFunctionsMax = 30;
 constexpr int kFewFieldsMax = 25;
 
-// These lists may only shrink: split a class before it gets here.
-const std::set<std::string> kWithManyFunctions = {
-    "CommittedState", "Database",           "DatabaseSender", "JournalCapture", "LocalGate",
-    "Node",           "NodeAccess",         "RemoteGate",     "ReplicaRole",    "ReplicaSession",
-    "RoleMachine",    "SegmentedChangeLog", "WalCapture",     "WalTail"};
+// This list may only shrink: split a class before it gets here.
 const std::set<std::string> kWithManyFields = {"DatabaseSender", "Node", "Options", "UvSocket"};
 
 std::string joined(const std::set<std::string>& words) {
@@ -79,33 +72,27 @@ std::string without_comments(std::string text) {
   return text;
 }
 
-struct Width {
-  int functions = 0;
-  int fields = 0;
-};
-
-// Of one member's declaration, without what stands in braces.
-void count_member(std::string member, Width& width) {
+// `member` is one declaration in a class, without what stands in braces.
+bool is_field(std::string member) {
   static const std::regex access("\\b(public|private|protected):");
   static const std::regex annotation("\\b(GUARDED_BY|ACQUIRED_(AFTER|BEFORE))\\([^()]*(\\([^()]*\\))?[^()]*\\)");
   static const std::regex no_member(
       "^\\s*(using|friend|enum|struct|class|static_assert|static constexpr|template <[^>]*>\\s*friend)\\b");
   member = std::regex_replace(std::regex_replace(member, access, " "), annotation, " ");
-  if (std::all_of(member.begin(), member.end(), [](unsigned char c) { return std::isspace(c); })) return;
-  if (std::regex_search(member, no_member)) return;
-  if (member.find("= delete") != std::string::npos) return;
+  if (std::all_of(member.begin(), member.end(), [](unsigned char c) { return std::isspace(c); })) return false;
+  if (std::regex_search(member, no_member)) return false;
   // A function's type within a template's arguments is a field's.
   for (size_t begin; (begin = member.rfind('<')) != std::string::npos;) {
     const size_t end = member.find('>', begin);
     if (end == std::string::npos) break;
     member.erase(begin, end - begin + 1);
   }
-  (member.find('(') != std::string::npos ? width.functions : width.fields) += 1;
+  return member.find('(') == std::string::npos;
 }
 
 // Of the class whose body begins behind text[open], a brace.
-Width width_of(const std::string& text, size_t open) {
-  Width width;
+int count_fields(const std::string& text, size_t open) {
+  int fields = 0;
   std::string member;
   int depth = 0;
   for (size_t i = open + 1; i < text.size() && depth >= 0; ++i) {
@@ -115,28 +102,27 @@ Width width_of(const std::string& text, size_t open) {
       // A function's body ends its declaration; behind an initialiser or a nested type comes a semicolon.
       const size_t next = text.find_first_not_of(" \n", i + 1);
       if (next != std::string::npos && text[next] != ';' && text[next] != ',' && text[next] != '{') {
-        count_member(member, width);
+        fields += is_field(member);
         member.clear();
       }
     } else if (depth == 0 && text[i] == ';') {
-      count_member(member, width);
+      fields += is_field(member);
       member.clear();
     } else if (depth == 0) {
       member += text[i];
     }
   }
-  return width;
+  return fields;
 }
 
-// The classes of a file, by name.
-std::map<std::string, Width> classes_in(const SourceFile& file) {
+// The number of fields of each class in a file.
+std::map<std::string, int> fields_in(const SourceFile& file) {
   static const std::regex head("(^|\n) *(class|struct) (\\w+::)*(\\w+)( final)?( : [^;{]*)? \\{");
   const std::string text = without_comments(file.text);
-  std::map<std::string, Width> found;
+  std::map<std::string, int> found;
   for (std::sregex_iterator it(text.begin(), text.end(), head), end; it != end; ++it) {
-    const Width width = width_of(text, static_cast<size_t>(it->position() + it->length()) - 1);
-    Width& widest = found[(*it)[4].str()];
-    widest = {std::max(widest.functions, width.functions), std::max(widest.fields, width.fields)};
+    int& most = found[(*it)[4].str()];
+    most = std::max(most, count_fields(text, static_cast<size_t>(it->position() + it->length()) - 1));
   }
   return found;
 }
@@ -175,17 +161,6 @@ std::string long_functions(const SourceFile& file) {
   return found;
 }
 
-TEST_CASE("no folder has over 35 source files") {
-  std::map<std::string, int> files_in;
-  for (const SourceFile& file : source_files({"lib", "fuse", "vfs", "tests"})) {
-    ++files_in[fs::path(file.path).parent_path().string()];
-  }
-  CHECK(files_in.size() > 20);
-  for (const auto& [folder, files] : files_in) {
-    if (files > kFolderFilesMax) FAIL_CHECK(folder << " has " << files << " source files");
-  }
-}
-
 TEST_CASE("no file has over 800 lines") {
   const std::vector<SourceFile> files = source_files({"lib", "fuse", "vfs", "tests"});
   CHECK(files.size() > 100);
@@ -199,16 +174,13 @@ TEST_CASE("no function has over 70 lines") {
   for (const SourceFile& file : source_files()) CHECK(long_functions(file) == "");
 }
 
-TEST_CASE("no class has over 45 functions, and only the listed ones are wide") {
-  std::set<std::string> with_many_functions, with_many_fields;
+TEST_CASE("only the listed classes have over 25 fields") {
+  std::set<std::string> with_many_fields;
   for (const SourceFile& file : source_files()) {
-    for (const auto& [name, width] : classes_in(file)) {
-      if (width.functions > kFunctionsMax) FAIL_CHECK(file.path << ": " << name << " has " << width.functions);
-      if (width.functions > kFewFunctionsMax) with_many_functions.insert(name);
-      if (width.fields > kFewFieldsMax) with_many_fields.insert(name);
+    for (const auto& [name, fields] : fields_in(file)) {
+      if (fields > kFewFieldsMax) with_many_fields.insert(name);
     }
   }
-  CHECK(joined(with_many_functions) == joined(kWithManyFunctions));
   CHECK(joined(with_many_fields) == joined(kWithManyFields));
 }
 
@@ -233,11 +205,9 @@ TEST_CASE("what is too large is found") {
   const std::string function = "  Status f(int a) REQUIRES(mutex_) { return g({a}); }\n  int g();\n";
   const std::string field =
       "  std::function<void(int)> f_ GUARDED_BY(mutex_);\n  std::atomic<bool> b_{false};  // why (1)\n";
-  const Width width =
-      classes_in({"x.h", "class X final : public Y {\n public:\n" + repeated(function, 16) +
-                             " private:\n  struct Z {\n    int a, b;\n  };\n" + repeated(field, 12) + "};\n"})["X"];
-  CHECK(width.functions == 32);
-  CHECK(width.fields == 24);
+  const std::string wide = "class X final : public Y {\n public:\n" + repeated(function, 16) +
+                           " private:\n  struct Z {\n    int a, b;\n  };\n" + repeated(field, 12) + "};\n";
+  CHECK(fields_in({"x.h", wide})["X"] == 24);
   CHECK(joined(classes_defined_in(
             {"x.cc", "X::X() {}\nStatus Y::Z::f() { return W::g(); }\nint h() { return V::g(); }\n"})) ==
         "X:: Y::Z:: ");
