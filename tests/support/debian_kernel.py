@@ -15,7 +15,6 @@ import tempfile
 from pathlib import Path
 
 SUITES = {"5.10": "bullseye", "6.1": "bookworm", "6.12": "trixie"}
-OFFICIAL_ARCHIVE = "http://deb.debian.org/debian"
 # File systems, virtio, and the modules that those depend on.
 KEPT_MODULE = re.compile(
     r"/kernel/(fs|lib|crypto|net/9p|drivers/virtio|drivers/\w+(?=/virtio_)|[\w/]+(?=/(net_)?failover))/.*\.ko(\.xz)?$")
@@ -59,10 +58,12 @@ def output_of(words, directory=None):
 
 
 def archives():
-    """The mirrors of Debian that apt is configured with, then Debian's own address."""
+    """The mirrors of Debian that apt is configured with. There is at least one."""
     sites = output_of(["apt-get", "indextargets", "--no-release-info", "--format", "$(SITE)", "Component: main"])
     mirrors = [site.rstrip("/") for site in sites.split() if site.rstrip("/").endswith("/debian")]
-    return dict.fromkeys([*mirrors, OFFICIAL_ARCHIVE])
+    if not mirrors:
+        raise Unavailable("none of apt's sources is a mirror of Debian, whose URL ends with /debian")
+    return dict.fromkeys(mirrors)
 
 
 def download(version, archive, work):
