@@ -1,57 +1,165 @@
-"""Compiles each source file of lib, fuse and vfs by itself, for its warnings only.
+#!/usr/bin/python3
+"""Compiles by itself each source file that a change can affect, as `meson setup build && ninja -C build` would.
 
-Arguments: a build directory that is configured without unity, and N to compile one file in N, chosen by
-LITEFS_TEST_SEED. A unity build hides that a file lacks an #include which the file before it has.
-Exit status 1 when a file fails; what the compiler says is printed.
+A unity build hides that a file lacks an #include which the file before it has. To check all files takes over half an
+hour of processor time, so a file is left out if it has passed with the same command, text and included files:
+
+- at the commit in .ci/each-file-base, which --record advances;
+- or in an earlier run in build-ci-files.
+
+The exit status is 0 only if every file compiles without a warning. No code is generated, and nothing is linked.
 """
 
+import argparse
 import concurrent.futures
+import functools
+import hashlib
 import json
 import os
+import re
 import shlex
 import subprocess
 import sys
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+
+TOP = Path(__file__).resolve().parent.parent
+BASE = ".ci/each-file-base"
+BUILD = "build-ci-files"
+INCLUDE = re.compile(rb'^\s*#\s*include\s*["<]([^">]+)', re.MULTILINE)
 
 
-def command_of(entry):
-    words = shlex.split(entry["command"])
-    if os.path.basename(words[0]) == "ccache":
-        words = words[1:]
-    out = []
-    skip = False
+@dataclass(frozen=True)
+class Unit:
+    """One command of the build."""
+    path: str  # of its source, from the top of the tree
+    command: list[str]
+    digest: str  # of the command and of all that it reads in the tree
+
+
+def output_of(*words: str, directory: Path = TOP) -> str:
+    return subprocess.run(words, cwd=directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                          check=True).stdout
+
+
+@functools.cache
+def content_of(file: str) -> bytes:
+    return Path(file).read_bytes() if os.path.isfile(file) else b""
+
+
+@functools.cache
+def includes_of(file: str, search: tuple[str, ...]) -> list[str]:
+    """All files that the #include lines can mean, whatever #if surrounds them."""
+    places = (os.path.join(directory, name.decode()) for name in INCLUDE.findall(content_of(file))
+              for directory in (os.path.dirname(file), *search))
+    return [os.path.normpath(place) for place in places if os.path.isfile(place)]
+
+
+def digest_of(top: Path, source: str, command: list[str]) -> str:
+    """It is the same in each copy of the tree."""
+    search = tuple(os.path.normpath(top / BUILD / word[2:]) for word in command if word.startswith("-I"))
+    read, waiting = {source}, [source]
+    while waiting:
+        fresh = {file for file in includes_of(waiting.pop(), search) if file.startswith(f"{top}/")} - read
+        read |= fresh
+        waiting += fresh
+    digest = hashlib.sha256(shlex.join(command).replace(str(top), "").encode())
+    for file in sorted(read):
+        digest.update(file.removeprefix(str(top)).encode() + hashlib.sha256(content_of(file)).digest())
+    return digest.hexdigest()
+
+
+def without_outputs(command: str) -> list[str]:
+    words, kept = iter(shlex.split(command)), []
     for word in words:
-        if skip:
-            skip = False
-        elif word in ("-o", "-MF", "-MQ"):
-            skip = True
-        elif word not in ("-c", "-MD"):
-            out.append(word)
-    return out + ["-fsyntax-only"]
+        if word in ("-o", "-MF", "-MQ"):
+            next(words)
+        elif word not in ("-c", "-MD", "-fdiagnostics-color=always") and os.path.basename(word) != "ccache":
+            kept.append(word)
+    return kept
 
 
-def check(entry):
-    return subprocess.run(command_of(entry), cwd=entry["directory"], capture_output=True, text=True)
+def units_of(top: Path) -> list[Unit]:
+    """Configures the tree, and makes the sources that its build generates."""
+    build = top / BUILD
+    if not (build / "build.ninja").exists():
+        output_of("meson", "setup", BUILD, "-Dwerror=true", directory=top)
+    output_of("ninja", "build.ninja", directory=build)
+    rules = (build / "build.ninja").read_text(encoding="utf-8")
+    if generated := re.findall(r"^build (\S+\.(?:h|inc|cc)): CUSTOM_COMMAND", rules, re.MULTILINE):
+        output_of("ninja", *generated, directory=build)
+    units = []
+    for entry in json.loads((build / "compile_commands.json").read_text(encoding="utf-8")):
+        source, command = os.path.normpath(build / entry["file"]), without_outputs(entry["command"])
+        path = os.path.relpath(source, top)
+        if not path.startswith(("../", "subprojects/")):
+            units.append(Unit(path, command, digest_of(top, source, command)))
+    return units
 
 
-def main(build, share):
-    with open(os.path.join(build, "compile_commands.json"), encoding="utf-8") as file:
-        entries = json.load(file)
-    top = os.path.realpath(os.path.join(os.path.dirname(__file__), ".."))
-    chosen = []
-    for entry in entries:
-        path = os.path.relpath(os.path.realpath(os.path.join(entry["directory"], entry["file"])), top)
-        if path.split(os.sep)[0] in ("lib", "fuse", "vfs"):
-            chosen.append(entry)
-    chosen = chosen[int(os.environ.get("LITEFS_TEST_SEED", 0)) // 2 % share::share]
-    failed = 0
-    with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        for entry, result in zip(chosen, pool.map(check, chosen)):
-            if result.returncode != 0:
-                failed += 1
-                print(f"{entry['file']}:\n{result.stderr}")
-    print(f"{len(chosen) - failed} of {len(chosen)} files compile by themselves")
-    return 1 if failed or not chosen else 0
+def digests_at_base() -> set[str]:
+    if not (TOP / BASE).exists():
+        return set()
+    commit = (TOP / BASE).read_text(encoding="utf-8").strip()
+    with tempfile.TemporaryDirectory() as scratch:
+        copy = Path(scratch).resolve()
+        try:
+            output_of("git", "archive", "-o", f"{copy}/tree.tar", commit)
+            output_of("tar", "-xf", "tree.tar", directory=copy)
+            return {unit.digest for unit in units_of(copy)}
+        except subprocess.CalledProcessError as error:
+            print(f"{error.stdout}The commit in {BASE} cannot be configured here, so it saves no work.")
+            return set()
+
+
+def compile_all(units: list[Unit], passed: Path) -> int:
+    """Returns how many failed. Each digest that passes is noted at once, so an interrupted run can be resumed."""
+    def compiles(unit: Unit) -> bool:
+        try:
+            output_of(*unit.command, "-fsyntax-only", directory=TOP / BUILD)
+        except subprocess.CalledProcessError as error:
+            print(f"FAILED: {unit.path}\n{error.stdout}", flush=True)
+            return False
+        with open(passed, "a", encoding="utf-8") as file:
+            file.write(unit.digest + "\n")
+        return True
+
+    with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+        return list(pool.map(compiles, units)).count(False)
+
+
+def clean_head() -> str:
+    if output_of("git", "status", "--porcelain", "--", ".", f":!{BASE}"):
+        sys.exit("--record names a commit, so commit your changes first")
+    return output_of("git", "rev-parse", "HEAD")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--all", action="store_true", help="leave no file out")
+    parser.add_argument("--record", action="store_true", help=f"if all files pass, write HEAD's hash to {BASE}")
+    arguments = parser.parse_args()
+    head = arguments.record and clean_head()
+    units, passed = units_of(TOP), TOP / BUILD / "passed"
+    if not units:
+        sys.exit("the build has no source files")
+    known = set() if arguments.all else digests_at_base() | set(content_of(str(passed)).decode().split())
+    chosen = [unit for unit in units if unit.digest not in known]
+    print(f"compiling {len(chosen)} of {len(units)} files; the others have passed as they are", flush=True)
+    if failed := compile_all(chosen, passed):
+        print(f"{failed} of {len(units)} files do not compile by themselves")
+        return 1
+    print(f"all {len(units)} files compile by themselves")
+    if head:
+        if clean_head() != head:
+            sys.exit("HEAD has changed during the run, so nothing is recorded")
+        (TOP / BASE).write_text(head, encoding="utf-8")
+    return 0
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1], int(sys.argv[2]) if len(sys.argv) > 2 else 1))
+    try:
+        sys.exit(main())
+    except subprocess.CalledProcessError as failure:
+        sys.exit(f"{failure.stdout}'{shlex.join(failure.cmd)}' failed")

@@ -6,7 +6,8 @@ program as one test. The slowest programs are named, as their time is everybody'
 with ", N skipped" when some were. Exit status 1 when a test failed or a log is missing.
 
 --passed NAME and --failed NAME count a check that has no log. With --must-mount a program has failed that was skipped
-as it could not mount, not boot a guest, or not find MinIO or Temporal.
+as it could not mount, not boot a guest, or not find MinIO or Temporal. With --left-out the lines before the last say
+which cases of the first log's build have not run.
 """
 
 import argparse
@@ -14,6 +15,8 @@ import json
 import os
 import re
 import sys
+
+import left_out
 
 CASES = re.compile(
     r"\[(?:(?:doctest|unittest)\] test cases|sqlite\] test files):"
@@ -35,7 +38,7 @@ def count(test):
     passed = sum(int(cases[1]) for cases in found)
     failed = sum(int(cases[2]) for cases in found)
     skipped = sum(int(cases[3]) for cases in found)
-    if any(FILTER.match(word) for word in test.get("command", [])):
+    if "[doctest]" in (test.get("stdout") or "") and any(FILTER.match(word) for word in test.get("command", [])):
         skipped = 0
     if result == "SKIP":
         return passed, failed, max(skipped, 1)
@@ -57,9 +60,10 @@ def name_slowest(durations):
         print(f"{seconds:7.1f} s  {name}  ({build})")
 
 
-def main(logs, passed, failed, must_mount):
+def main(logs, passed, failed, must_mount, with_left_out):
     total = [len(passed), len(failed), 0]
     durations = []
+    omissions = []
     failures = [f"failed: {name}; see above" for name in failed]
     broken = False
     for log in logs:
@@ -73,7 +77,12 @@ def main(logs, passed, failed, must_mount):
         if not tests:
             print(f"{log}: no test ran")
             broken = True
-        build = os.path.basename(os.path.dirname(os.path.dirname(os.path.abspath(log))))
+        directory = os.path.dirname(os.path.dirname(os.path.abspath(log)))
+        build = os.path.basename(directory)
+        if with_left_out and log == logs[0]:
+            omissions += left_out.report(directory, [(test, sum(count(test))) for test in tests])
+        elif with_left_out:
+            omissions.insert(0, f"{build} has repeated only {len(tests)} of the suites")
         for test in tests:
             durations.append((test.get("duration") or 0, test["name"], build))
             counts = count(test)
@@ -90,8 +99,8 @@ def main(logs, passed, failed, must_mount):
                     if line.startswith("skipped: "):
                         print(f"{test['name']}: {line}")
     name_slowest(durations)
-    for failure in failures:
-        print(failure)
+    for line in failures + omissions:
+        print(line)
     if broken:
         total[1] += 1
     line = f"{total[0]} passed, {total[1]} failed"
@@ -105,4 +114,5 @@ if __name__ == "__main__":
     parser.add_argument("--passed", action="append", default=[], metavar="NAME")
     parser.add_argument("--failed", action="append", default=[], metavar="NAME")
     parser.add_argument("--must-mount", action="store_true")
+    parser.add_argument("--left-out", action="store_true", dest="with_left_out")
     sys.exit(main(**vars(parser.parse_args())))

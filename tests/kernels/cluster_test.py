@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 import suite
+from support import debian_kernel
 from support.guest import Guest
 
 USERS = ("root", "ordinary", "namespace")
@@ -29,6 +30,9 @@ def main():
     files = suite.guest_files()
     kernels = {version: suite.kernel_or_skip(version) for version in suite.versions()}
     failed = [version for version, kernel in kernels.items() if not passes_on(version, kernel, files)]
+    rounds_left_out = len(debian_kernel.SUITES) * len(USERS) - len(kernels) * len(share_of_users())
+    cases = (suite.HERE / "inside/cluster_cases.py").read_text().count("    def test_")
+    print(f"left out: {rounds_left_out * cases} cases")
     for version in failed:
         print(f"FAILED on Linux {version}")
     return 1 if failed else 0

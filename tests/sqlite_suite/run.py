@@ -144,7 +144,8 @@ def share_of(files):
 
 def run_all(options, work):
     suite = Suite(options, work)
-    files = [(file, None) for file in options.files] or share_of(listed_files())
+    listed = [(file, None) for file in options.files] or listed_files()
+    files = listed if options.files else share_of(listed)
     with contextlib.ExitStack() as stack:
         opened = []
         skipped = 0
@@ -156,11 +157,12 @@ def run_all(options, work):
                 continue
             opened.append(stack.enter_context(doors.open_door(name, work / name, options.litefs, suite.programs)))
         pool = stack.enter_context(concurrent.futures.ThreadPoolExecutor(options.jobs))
-        runs = []
-        for file, always in files:
-            through = [door for door in opened if options.all or always is None or door.name in always]
-            if through:
-                runs.append(pool.submit(suite.one, file, through))
+
+        def doors_for(always):
+            return [door for door in opened if options.all or always is None or door.name in always]
+
+        print(f"left out: {sum(len(doors_for(always)) for file, always in listed if (file, always) not in files)} cases")
+        runs = [pool.submit(suite.one, file, doors_for(always)) for file, always in files if doors_for(always)]
         passed = [each for finished in runs for each in finished.result()]
         for door in opened:
             if not door.alive():

@@ -162,10 +162,13 @@ class ShareLoader(unittest.TestLoader):
         super().__init__()
         self.share = max(1, int(os.environ.get("LITEFS_TEST_MEDIUM_CASES", 1))) if is_medium else 1
         self.seed = int(os.environ.get("LITEFS_TEST_SEED", time.time()))
+        self.left_out = 0
 
     def getTestCaseNames(self, case):
         names = super().getTestCaseNames(case)
-        return names and names[self.seed % min(self.share, len(names))::self.share]
+        chosen = names and names[self.seed % min(self.share, len(names))::self.share]
+        self.left_out += len(names) - len(chosen)
+        return chosen
 
 
 def run_unittest(limit_s=LIMIT_S):
@@ -173,7 +176,10 @@ def run_unittest(limit_s=LIMIT_S):
     signal.signal(signal.SIGALRM, give_up)
     signal.alarm(limit_s)
     words = [word for word in sys.argv if word != "--medium"]
-    result = unittest.main(argv=words, testLoader=ShareLoader(words != sys.argv), exit=False, verbosity=2).result
+    loader = ShareLoader(words != sys.argv)
+    result = unittest.main(argv=words, testLoader=loader, exit=False, verbosity=2).result
+    if loader.left_out:
+        print(f"left out: {loader.left_out} cases")
     failed, skipped = len(result.failures) + len(result.errors), len(result.skipped)
     passed = max(result.testsRun - failed - skipped, 0)
     print(f"[unittest] test cases: {result.testsRun} | {passed} passed | {failed} failed | {skipped} skipped")
