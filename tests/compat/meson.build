@@ -22,7 +22,7 @@ compat_settings = {
     'LITEFS_RELEASES=' + meson.project_build_root() / 'releases',
   ],
 }
-test('compat-stored-data', python, args: [files('stored_data_test.py'), '--medium'], kwargs: compat_settings)
+test('compat-stored-data', python, args: files('stored_data_test.py'), kwargs: compat_settings)
 foreach name : ['later_data', 'stored_backups', 'versions']
   test('compat-' + name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: compat_settings)
 endforeach

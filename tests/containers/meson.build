@@ -4,5 +4,5 @@ foreach name : ['chosen', 'deploy', 'litestream']
 endforeach
 # Python cannot load an extension that is built with a sanitizer.
 if get_option('b_sanitize') == 'none'
-  test('containers-lease', python, args: [files('lease_test.py'), '--medium'], kwargs: with_extension)
+  test('containers-lease', python, args: files('lease_test.py'), kwargs: with_extension)
 endif

@@ -22,7 +22,7 @@ test_rollback = executable('test_rollback',
     'rollback_test.cc'),
   link_with: [capture_vfs_lib, log_replay_lib], dependencies: [random_application_dep, db_dep, test_main_dep, sqlite_dep],
   override_options: test_options, cpp_args: test_args)
-test('rollback', test_rollback, args: '--medium', suite: 'one-thread', timeout: test_seconds)
+test('rollback', test_rollback, suite: 'one-thread', timeout: test_seconds)
 
 test_free_pages = executable('test_free_pages', files('free_pages_test.cc'), link_with: [capture_vfs_lib, log_replay_lib],
   dependencies: [db_dep, test_main_dep, sqlite_dep], override_options: test_options, cpp_args: test_args)

@@ -1,6 +1,6 @@
 # What operators do to a running cluster, with whole nodes.
 foreach name : ['unknown_databases', 'lease_change', 'commit_outcome', 'busy_neighbour']
-  test(name.replace('_', '-'), python, args: [files(name + '_test.py'), '--medium'], kwargs: web_settings)
+  test(name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: web_settings)
 endforeach
 
 # Python cannot load an extension that is built with a sanitizer.

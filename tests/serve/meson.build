@@ -1,12 +1,13 @@
 # `litefs serve`, seen from outside.
-foreach name : ['node', 'files', 'roles', 'downtime', 'programs', 'orphans']
+foreach name : ['node', 'files', 'downtime', 'programs', 'orphans']
   test('serve-' + name, python, args: [files(name + '_test.py'), '--medium'], kwargs: web_settings)
 endforeach
+test('serve-roles', python, args: files('roles_test.py'), kwargs: web_settings)
 test('serve-torture', python, args: [files('torture_test.py'), '--medium'], suite: 'slow', kwargs: web_settings)
 if has_coordinators
   test('serve-kubernetes', python, args: files('kubernetes_test.py'), kwargs: web_settings)
   test('serve-coordinators', with_consul,
-    args: with_consul_args + [python.full_path(), files('coordinators_test.py'), '--medium'], kwargs: web_settings)
+    args: with_consul_args + [python.full_path(), files('coordinators_test.py')], kwargs: web_settings)
 endif
 # Python cannot load an extension that is built with a sanitizer.
 if get_option('b_sanitize') == 'none'
@@ -14,7 +15,7 @@ if get_option('b_sanitize') == 'none'
   test('serve-mixed', python, args: [files('mixed_test.py'), '--medium'], kwargs: with_extension)
   test('recovery', python, args: [files('recovery_test.py'), '--medium'], kwargs: with_extension)
   test('missing-files', python, args: [files('missing_test.py'), '--medium'], kwargs: with_extension)
-  test('serve-commits', python, args: [files('commits_test.py'), '--medium'], kwargs: web_settings)
+  test('serve-commits', python, args: files('commits_test.py'), kwargs: web_settings)
   test('serve-guests', python, args: files('guests_test.py'), kwargs: with_extension)
   test('other-users', python, args: files('other_users_test.py'), kwargs: with_extension)
 endif

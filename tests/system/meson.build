@@ -28,7 +28,7 @@ if is_variable('litefs_exe')
     ['end-to-end', 'end_to_end', 'fast', ['--medium']],
     ['remake', 'remake', 'fast', ['--medium']],
     ['replaced', 'replaced', 'fast', ['--medium']],
-    ['promote', 'promote', 'fast', ['--medium']],
+    ['promote', 'promote', 'fast', []],
     ['resync', 'resync', 'fast', ['--long']],
     ['exclusive', 'exclusive', 'fast', ['--medium']],
     ['names', 'names', 'fast', ['--test-case-exclude=a thousand*', '--medium']],

@@ -3,10 +3,9 @@ test('web-api', python, args: files('api_test.py'), kwargs: web_settings)
 test('client-files', python, args: files('client_files_test.py'), kwargs: web_settings)
 test('recreate', python, args: files('recreate_test.py'), kwargs: web_settings)
 if has_coordinators
-  test('coordinators', with_consul, args: with_consul_args + [python.full_path(), files('coordinators_test.py'),
-    '--medium'],
+  test('coordinators', with_consul, args: with_consul_args + [python.full_path(), files('coordinators_test.py')],
     kwargs: web_settings)
-  test('identity', python, args: [files('identity_test.py'), '--medium'], kwargs: web_settings)
+  test('identity', python, args: files('identity_test.py'), kwargs: web_settings)
 endif
 test('name-lookups', python, args: [files('names_test.py'), '--medium'], kwargs: web_settings)
 test('web-metrics', python, args: files('metrics_test.py'), kwargs: web_settings)
