@@ -89,7 +89,7 @@ def load(site, victim):
         thread.result()
     site.model.replicated |= writers.confirmed
     if writers.may_lose_commits:
-        site.model.go_on_from(set())
+        site.model.replicated.clear()
         site.may_lack_table = True
     for node in site.nodes:
         node.runs()

@@ -66,6 +66,13 @@ def start_empty_and_restore(site, node):
         move_data_away(site, each.configure(backup={"restore-if-empty": True}))
 
 
+def leave_older_copy(site, node):
+    """The message offers a forced promotion too, which would give up the writes that the backup has confirmed."""
+    if site.durability == "backup":
+        site.model.go_on_from(site.model.stored)
+        start_empty_and_restore(site, node)
+
+
 def recover_raft(site, node):
     site.model.go_on_from(site.model.disks[node.number])
     if node.does("cluster", "recover", "--force"):
@@ -103,7 +110,7 @@ REMEDIES = {"Start the node again": restart, "starting the node again": restart,
             "learns the voters again": remove_roster, "To go on from the backup, move": go_on_from_backup,
             "replica's data.dir away": choose_cluster, "data.dir away": move_data_away,
             "start empty with backup.restore-if-empty": start_empty_and_restore,
-            "or give backup.url a new prefix": use_new_prefix,
+            "To go on from the backup, start": leave_older_copy, "or give backup.url a new prefix": use_new_prefix,
             "cluster recover --force": recover_raft, "promote --force' there": force_promotion_of_replica,
             "promote --force": force_promotion,
             "restore -into-cluster --force app.db": restore_database}

@@ -21,7 +21,8 @@ class Deployment:
     may_lack_table = False  # after an allowed loss
 
     def __init__(self, top, story):
-        self.top, self.model, self.durability = top, Model(len(story.nodes)), story.durability
+        self.top, self.durability = top, story.durability
+        self.model = Model(len(story.nodes), self.protected_rows)
         self.nodes = [self.machine_type(top, f"node{number}", number, story.files).use(kind)
                       for number, kind in enumerate(story.nodes)]
         self.files, self.uploads = story.files, {}  # the content of each file that is not chosen
@@ -160,8 +161,8 @@ class Deployment:
         rows = writer.query(insert(row), ROWS) if forwards else None
         if not primary or (rows := rows or primary.query(insert(row), ROWS)) is None:
             return []
-        if any(node.has_lost_files for node in self.nodes) and self.may_lack_disks():
-            self.model.go_on_from(rows | self.model.stored if self.lease != "static" else rows)
+        if self.may_go_on_without_files():
+            self.model.go_on_from(rows | self.model.stored)
         is_acknowledged = self.confirms(primary, rows)
         seen = {primary}
         within(MOMENT_S, lambda: seen.update(node for node in set(self.running()) - seen if row in node.rows())
@@ -177,17 +178,28 @@ class Deployment:
         return holders
 
     def confirms(self, primary, rows):
-        """Whether a majority is promised to have the last commit."""
+        """Whether the durability level promises that the last commit stays."""
         if self.durability in ("async", "quorum") or not primary.does("sync"):
             return self.durability == "quorum"
         # A store that has lost objects since the last 'backup sync' is the one loss that the level allows.
         if self.durability == "backup" and self.model.stored:
             self.check_restored(rows)
-        return self.lease != "static"
+        return True
 
-    def may_lack_disks(self):
-        """Whether nodes that have lost files are enough to go on by themselves, from a backup or an old copy."""
-        return self.lease != "raft" or 2 * sum(node.has_lost_files for node in self.nodes) > len(self.nodes)
+    def has_lost_majority(self):
+        return 2 * sum(node.has_lost_files for node in self.nodes) > len(self.nodes)
+
+    def protected_rows(self):
+        """What the durability level keeps in the database, despite the files that have been lost."""
+        is_backup = self.durability == "backup"
+        has_quorum = self.lease not in ("static", "bucket") if is_backup else self.durability != "async"
+        if has_quorum and not self.has_lost_majority():
+            return self.model.replicated
+        return self.model.stored if is_backup else set()
+
+    def may_go_on_without_files(self):
+        """Whether nodes that have lost files can elect a primary by themselves, from a backup or an old copy."""
+        return self.has_lost_majority() if self.lease == "raft" else any(node.has_lost_files for node in self.nodes)
 
     def check_restored(self, confirmed):
         self.model.check_restored(confirmed, self.store.restored_rows())

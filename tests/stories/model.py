@@ -12,10 +12,11 @@ class Violation(AssertionError):
 
 
 class Model:
-    def __init__(self, node_count):
+    def __init__(self, node_count, protected_rows):
+        self.protected_rows = protected_rows  # returns those whose loss no fault and no advice excuses now
         self.last_row = 0
         self.disks = [set() for _ in range(node_count)]  # the rows that each node is known to have had
-        self.replicated = set()  # these must stay in the database, as long as a disk has them
+        self.replicated = set()  # these must stay in the database
         self.stored = set()  # the last that the backup has confirmed
         self.relies_on_store = False  # a node may go on from the backup alone, though commits were confirmed
 
@@ -28,15 +29,15 @@ class Model:
 
     def lose_disk(self, number):
         self.disks[number] = set()
-        self.replicated &= self.on_disks() | self.stored
+        self.go_on_from(self.on_disks() | self.stored)
 
     def lose_store(self):
         self.stored = set()
-        self.replicated &= set.intersection(*self.disks) if self.relies_on_store else self.on_disks()
+        self.go_on_from(set.intersection(*self.disks) if self.relies_on_store else self.on_disks())
 
     def go_on_from(self, rows):
-        """A restore or a forced promotion: other rows may end in lost states."""
-        self.replicated &= rows
+        """After lost files, a restore or a forced promotion, other rows may end in lost states."""
+        self.replicated &= rows | self.protected_rows()
 
     def check_restored(self, confirmed, restored):
         if restored is None or not confirmed <= restored:

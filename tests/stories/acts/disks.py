@@ -18,8 +18,8 @@ def gives_up_files(site, node):
     """False if they are the last copy, of which nothing is promised."""
     if not site.model.stored and all(other.has_lost_files for other in site.nodes if other is not node):
         return False
-    site.model.lose_disk(node.number)
     node.has_lost_files = True
+    site.model.lose_disk(node.number)
     node.close_pool()
     return True
 
