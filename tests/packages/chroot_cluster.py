@@ -1,6 +1,6 @@
 """Three nodes of `litefs serve` inside a chroot, with raft and TLS, as `litefs init` sets them up.
 
-The applications are this process, which opens the databases from outside.
+The applications open the databases from outside the root. Those that write have the node's preloaded library.
 """
 
 import contextlib
@@ -36,17 +36,19 @@ class ChrootNode(Node):
         done = subprocess.run([*self._words, "status", "--json", *self._flags], capture_output=True, text=True)
         return json.loads(done.stdout or "{}")
 
-    def try_sql(self, statement, may_create=False):
-        """Returns the rows, or None if SQLite refuses. Like an application, it leaves files of the node's user."""
+    def try_write(self, *statements):
+        """Does nothing if SQLite refuses. Like an application, it leaves files of the node's user."""
         database, owner = self.mount / "app.db", self.config_file.stat()
         if not database.exists():
-            if not may_create:
-                return None
             database.touch()
             os.chown(database, owner.st_uid, owner.st_gid)
+        subprocess.run(["sqlite3", database, *statements], capture_output=True,
+                       env=os.environ | {"LD_PRELOAD": str(self.data / "litefs-preload.so")})
+
+    def try_read(self, query):
+        """Returns the rows, or None if SQLite refuses."""
         with contextlib.suppress(sqlite3.OperationalError):
-            with contextlib.closing(sqlite3.connect(f"file:{database}?mode=rw", uri=True, isolation_level=None)) as db:
-                return db.execute(statement).fetchall()
+            return self.read("app.db", query)
         return None
 
 
@@ -79,13 +81,11 @@ def chroot_cluster(root, program, user, home, hosts=("127.0.0.1",) * 3):
 
 
 def replicate(nodes, row):
-    """Starts the nodes that are down, and ends when each has the row. An election can lose a commit, so it writes
+    """Starts the nodes that are down, and ends when each has the row. An election can fail a commit, so it writes
     until then."""
     def is_everywhere():
-        primary = primary_of(nodes)
-        primary.try_sql(CREATE, may_create=True)
-        primary.try_sql(insert(row))
-        return all(node.try_sql(f"SELECT x FROM t WHERE x = {row}") for node in nodes)
+        primary_of(nodes).try_write(CREATE, insert(row))
+        return all(node.try_read(f"SELECT x FROM t WHERE x = {row}") for node in nodes)
 
     for node in nodes:
         if not node.process:
@@ -101,6 +101,6 @@ def check_failover(nodes):
     first.kill()
     replicate([node for node in nodes if node is not first], 2)
     replicate(nodes, 3)
-    until(lambda: all(node.try_sql(ROWS) == [(1,), (2,), (3,)] for node in nodes))
+    until(lambda: all(node.try_read(ROWS) == [(1,), (2,), (3,)] for node in nodes))
     for node in nodes:
         assert node.end(signal.SIGTERM) == 0

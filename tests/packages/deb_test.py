@@ -77,7 +77,7 @@ class FreshSystem(unittest.TestCase):
                 root.run(step)
                 self.assertEqual(root.run(state), before, step)
             replicate(cluster, 4)
-            until(lambda: cluster[0].try_sql("SELECT count(*) FROM t") == [(4,)])
+            until(lambda: cluster[0].try_read("SELECT count(*) FROM t") == [(4,)])
 
     def test_debian_12(self):
         self.check_life("bookworm")

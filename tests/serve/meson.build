@@ -16,6 +16,7 @@ if get_option('b_sanitize') == 'none'
   test('recovery', python, args: [files('recovery_test.py'), '--medium'], kwargs: with_extension)
   test('missing-files', python, args: [files('missing_test.py'), '--medium'], kwargs: with_extension)
   test('serve-commits', python, args: files('commits_test.py'), kwargs: web_settings)
+  test('serve-without-proc', python, args: files('without_proc_test.py'), kwargs: web_settings)
   test('serve-guests', python, args: files('guests_test.py'), kwargs: with_extension)
   test('other-users', python, args: files('other_users_test.py'), kwargs: with_extension)
 endif

@@ -17,6 +17,7 @@
 #include <string_view>
 
 #include "env/file.h"
+#include "env/net/unix_address.h"
 
 namespace litefs {
 namespace {
@@ -24,37 +25,6 @@ namespace {
 constexpr int kLocalBacklog = 64;
 constexpr size_t kLengthBytes = 4;
 constexpr size_t kReceiveBytes = 16u << 10;
-
-// What connect() and bind() want. An address has room for 107 bytes; through /proc a directory of any length fits.
-class Address {
- public:
-  static Result<Address> of(const std::string& path) {
-    Address address;
-    address.directory_ = open(directory_of(path).c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (address.directory_ < 0) return errno_error(errno, "open the directory of " + path);
-    std::string text = path;
-    if (text.size() >= sizeof address.address_.sun_path) {
-      text = "/proc/self/fd/" + std::to_string(address.directory_) + path.substr(path.rfind('/'));
-    }
-    if (text.size() >= sizeof address.address_.sun_path) return errno_error(ENAMETOOLONG, path);
-    address.address_.sun_family = AF_UNIX;
-    std::memcpy(address.address_.sun_path, text.c_str(), text.size() + 1);
-    return address;
-  }
-  Address(Address&& other) noexcept : address_(other.address_), directory_(other.directory_) { other.directory_ = -1; }
-  Address(const Address&) = delete;
-  Address& operator=(const Address&) = delete;
-  ~Address() {
-    if (directory_ >= 0) close(directory_);
-  }
-  const struct sockaddr* get() const { return reinterpret_cast<const struct sockaddr*>(&address_); }
-  static constexpr socklen_t size() { return sizeof(struct sockaddr_un); }
-
- private:
-  Address() = default;
-  struct sockaddr_un address_ = {};
-  int directory_ = -1;
-};
 
 Error timed_out() { return Error(ErrorCode::kTimedOut, "the other process does not answer"); }
 
@@ -99,7 +69,7 @@ pid_t process_by_name(int fd) {
 
 Result<std::unique_ptr<LocalChannel>> LocalChannel::connect(const std::string& path,
                                                             std::chrono::milliseconds send_max) {
-  const Address address = TRY(Address::of(path));
+  const UnixAddress address = TRY(UnixAddress::of(path, "connect to " + path));
   OwnedDescriptor owned = OwnedDescriptor::from([] { return socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0); });
   const int fd = owned.get();
   if (fd < 0) return errno_error(errno, "create a socket");
@@ -107,7 +77,7 @@ Result<std::unique_ptr<LocalChannel>> LocalChannel::connect(const std::string& p
   const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(send_max);
   const struct timeval wait = {seconds.count(), std::chrono::microseconds(send_max - seconds).count()};
   if (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &wait, sizeof wait) != 0) return errno_error(errno, "set up a socket");
-  while (::connect(fd, address.get(), Address::size()) != 0) {
+  while (::connect(fd, address.get(), UnixAddress::size()) != 0) {
     if (errno == EINTR) continue;
     if (errno == EAGAIN) return timed_out();
     const std::string what = "connect to " + path;
@@ -198,7 +168,7 @@ pid_t LocalChannel::peer_process() const {
 void LocalChannel::shut() { shutdown(fd_.get(), SHUT_RDWR); }
 
 Result<std::unique_ptr<LocalListener>> LocalListener::listen(const std::string& path) {
-  const Address address = TRY(Address::of(path));
+  const UnixAddress address = TRY(UnixAddress::of(path, "listen on " + path));
   OwnedDescriptor owned =
       OwnedDescriptor::from([] { return socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0); });
   const int fd = owned.get();
@@ -209,7 +179,7 @@ Result<std::unique_ptr<LocalListener>> LocalListener::listen(const std::string& 
   if (unlink(path.c_str()) != 0 && errno != ENOENT) return errno_error(errno, "replace " + path);
   // Before it has its name, so that nobody else can use it in between.
   if (fchmod(fd, S_IRUSR | S_IWUSR) != 0) return errno_error(errno, "set the mode of " + path);
-  if (bind(fd, address.get(), Address::size()) != 0) return errno_error(errno, "listen on " + path);
+  if (bind(fd, address.get(), UnixAddress::size()) != 0) return errno_error(errno, "listen on " + path);
   if (::listen(fd, kLocalBacklog) != 0) return errno_error(errno, "listen on " + path);
   return listener;
 }

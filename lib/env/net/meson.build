@@ -8,5 +8,6 @@ env_sources += files(
   'packet_server.cc',
   'runtime_uv.cc',
   'stream_uv.cc',
+  'unix_address.cc',
   'unix_client.cc',
 )

@@ -7,11 +7,12 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
-#include <sys/un.h>
+#include <unistd.h>
 
 #include <cerrno>
 #include <cstring>
 
+#include "env/net/unix_address.h"
 #include "env/write_watch.h"
 
 namespace litefs {
@@ -51,6 +52,23 @@ bool receive_packet(PacketCall& call) {
   return true;
 }
 
+// Lets every user connect to the socket `name` in `directory`.
+Status open_to_all(int directory, const std::string& name, const std::string& what) {
+  constexpr mode_t kMode = 0666;
+  const Descriptor made(openat(directory, name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
+  struct stat file {};
+  if (!made.valid() || fstat(made.get(), &file) != 0) return errno_error(errno, what);
+  if (!S_ISSOCK(file.st_mode)) return errno_error(ENOTSOCK, what);
+  if (chmod(("/proc/self/fd/" + std::to_string(made.get())).c_str(), kMode) == 0) return {};
+  if (errno != ENOENT || fstat(directory, &file) != 0) return errno_error(errno, what);
+  // Without /proc only the name is left. Another user must not be able to put a link to a secret file in its place.
+  const bool has_other_owner = file.st_uid != geteuid() && file.st_uid != 0;
+  const bool is_shared = (file.st_mode & (S_IWGRP | S_IWOTH)) != 0 && (file.st_mode & S_ISVTX) == 0;
+  if (has_other_owner || is_shared)
+    return Error(ErrorCode::kUnsupported, what + ": other users may write the directory, so /proc must be mounted");
+  return fchmodat(directory, name.c_str(), kMode, 0) == 0 ? Status() : errno_error(errno, what);
+}
+
 }  // namespace
 
 bool PacketCall::is_abandoned() const {
@@ -72,7 +90,8 @@ void PacketCall::hang_up() const { shutdown(connection.get(), SHUT_RDWR); }
 
 // Others may write the directory. So the socket is made under another name, and gets its mode before it has one.
 Result<std::unique_ptr<PacketServer>> PacketServer::listen(const std::string& directory, const std::string& name) {
-  const auto failure = [&] { return errno_error(errno, "listen on " + directory + "/" + name); };
+  const std::string what = "listen on " + directory + "/" + name;
+  const auto failure = [&] { return errno_error(errno, what); };
   std::unique_ptr<PacketServer> self(new PacketServer());
   const Descriptor place(open(directory.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
   if (!place.valid()) return failure();
@@ -80,19 +99,14 @@ Result<std::unique_ptr<PacketServer>> PacketServer::listen(const std::string& di
   self->events_ = Descriptor(epoll_create1(EPOLL_CLOEXEC));
   self->stopped_ = Descriptor(eventfd(1, EFD_CLOEXEC));
   const std::string next = name + "-pos";  // no database's name
-  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
-  ("/proc/self/fd/" + std::to_string(place.get()) + "/" + next).copy(address.sun_path, sizeof address.sun_path - 1);
+  const UnixAddress address = TRY(UnixAddress::of(directory + "/" + next, what));
   unlinkat(place.get(), next.c_str(), 0);
   if (!self->listener_.valid() || !self->events_.valid() || !self->stopped_.valid() ||
-      bind(self->listener_.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
+      bind(self->listener_.get(), address.get(), UnixAddress::size()) != 0) {
     return failure();
   }
-  const Descriptor made(openat(place.get(), next.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
-  struct stat file {};
-  errno = ENOTSOCK;
-  if (fstat(made.get(), &file) != 0 || !S_ISSOCK(file.st_mode) ||
-      chmod(("/proc/self/fd/" + std::to_string(made.get())).c_str(), 0666) != 0 ||
-      ::listen(self->listener_.get(), SOMAXCONN) != 0 ||
+  TRY(open_to_all(place.get(), next, what));
+  if (::listen(self->listener_.get(), SOMAXCONN) != 0 ||
       !watch_once(self->events_.get(), EPOLL_CTL_ADD, self->listener_.get()) ||
       renameat(place.get(), next.c_str(), place.get(), name.c_str()) != 0) {
     return failure();

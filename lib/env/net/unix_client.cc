@@ -1,9 +1,7 @@
 #include "env/net/unix_client.h"
 
-#include <fcntl.h>
 #include <poll.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -12,6 +10,7 @@
 #include <cstring>
 
 #include "env/file.h"
+#include "env/net/unix_address.h"
 #include "env/owned_descriptor.h"
 
 namespace litefs {
@@ -43,23 +42,10 @@ class Exchange {
     return errno_error(error, what);
   }
 
-  // An address has room for 107 bytes; through /proc a directory of any length fits.
   Status connect_to_path() {
-    const OwnedDescriptor directory = OwnedDescriptor::from(
-        [&] { return open(directory_of(exchange_.path).c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC); });
-    if (directory.get() < 0) return failed(errno, "connect to");
-    std::string name = exchange_.path.substr(exchange_.path.rfind('/') + 1);
-    struct sockaddr_un address = {};
-    address.sun_family = AF_UNIX;
-    std::string path = exchange_.path;
-    if (path.size() >= sizeof address.sun_path) {
-      path = "/proc/self/fd/" + std::to_string(directory.get()) + "/" + name;
-    }
-    if (path.size() >= sizeof address.sun_path) return failed(ENAMETOOLONG, "connect to");
-    std::memcpy(address.sun_path, path.c_str(), path.size() + 1);
+    const UnixAddress address = TRY(UnixAddress::of(exchange_.path, "connect to " + exchange_.path));
     for (;;) {
-      const struct sockaddr* generic = reinterpret_cast<const struct sockaddr*>(&address);
-      if (connect(socket_.get(), generic, sizeof address) == 0) return {};
+      if (connect(socket_.get(), address.get(), UnixAddress::size()) == 0) return {};
       // EAGAIN: the listener's queue is full, and a Unix socket cannot be polled for room in it.
       if (errno != EAGAIN && errno != EINTR) return failed(errno, "connect to");
       if (SteadyClock::now() >= deadline_) return timed_out();
