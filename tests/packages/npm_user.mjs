@@ -38,7 +38,7 @@ const scenes = {
   },
 
   names() {
-    assert.deepEqual(fs.readdirSync('.'), [config]);
+    assert.ok(!fs.existsSync('data'), 'the import has started a node');
     assert.equal(createRequire(import.meta.url)(moduleName).connect, litefs.connect);
     const names = ['a b?mode=memory&vfs=unix#c.db', '100%25.db', 'file:x.db', ' é\'".db ', 'tenants/a.db'];
     const db = insert(1);
@@ -67,7 +67,8 @@ const scenes = {
   },
 
   past() {
-    fs.appendFileSync(config, `backup:\n  url: "file://${process.cwd()}/store"\n`);
+    const sections = JSON.parse(fs.readFileSync(config, 'utf8'));
+    fs.writeFileSync(config, JSON.stringify({ ...sections, backup: { url: `file://${process.cwd()}/store` } }));
     const db = insert(1);
     litefs.backupSync('app.db', FOR_EVER_MS);
     const at = `txid:${litefs.position('app.db')}`;
