@@ -52,6 +52,8 @@ def forward(port):
         with contextlib.suppress(OSError):
             while data := source.recv(1 << 16):
                 sink.sendall(data)
+        # Also after a reset: MinIO closes a connection after a failed condition, perhaps under the next request.
+        with contextlib.suppress(OSError):
             sink.shutdown(socket.SHUT_WR)
 
     def serve(near):
