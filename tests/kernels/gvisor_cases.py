@@ -4,6 +4,7 @@ import contextlib
 import fcntl
 import os
 import runpy
+import signal
 import struct
 import subprocess
 import sys
@@ -158,6 +159,20 @@ class Cases(BackupCase):
         node = self.node(exec=[{"cmd": "sleep infinity", "if-primary": True, "stop-timeout": "1h"}]).start()
         node.until_logged("exec started")
         node.stop()
+
+    def test_a_daemon_ends_when_its_guard_or_its_supervisor_is_killed(self):
+        node = self.node()
+        note = node.directory / "pids"
+        script = f"setsid sleep infinity & echo $$! $$LITEFS_GUARD_PID $$PPID > {note}; wait"
+        node.configure(exec=[{"cmd": f"sh -c '{script}'", "if-primary": True}]).start()
+        for victims in [0], [1], [1, 0]:
+            daemon, *own = map(int, until(lambda: note.exists() and note.read_text().split()))
+            note.unlink()
+            for victim in victims:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(own[victim], signal.SIGKILL)
+            until(lambda: not os.path.exists(f"/proc/{daemon}"))
+        until(note.exists)
 
     def test_the_extension_runs_a_primary_that_forks_and_a_replica_that_reads(self):
         primary, replica = (node.use("vfs") for node in self.cluster(2, start=False))

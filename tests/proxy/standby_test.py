@@ -31,7 +31,7 @@ class Standby(ProxyCase):
                 node.name, str(node.mount)]
 
     def stop(self, node):
-        """If the kernel has just killed a late guard, the node ends with that status."""
+        """If the application is killed for being slow to stop, the node ends with that status."""
         if node.process:
             self.assertIn(node.end(signal.SIGTERM), (0, 128 + signal.SIGTERM, 128 + signal.SIGKILL))
 

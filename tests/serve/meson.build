@@ -3,6 +3,7 @@ foreach name : ['node', 'files', 'downtime', 'programs', 'orphans']
   test('serve-' + name, python, args: [files(name + '_test.py'), '--medium'], kwargs: web_settings)
 endforeach
 test('serve-roles', python, args: files('roles_test.py'), kwargs: web_settings)
+test('serve-guard', python, args: files('guard_test.py'), kwargs: web_settings)
 test('serve-torture', python, args: [files('torture_test.py'), '--medium'], suite: 'slow', kwargs: web_settings)
 if has_coordinators
   test('serve-kubernetes', python, args: files('kubernetes_test.py'), kwargs: web_settings)

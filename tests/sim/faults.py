@@ -18,7 +18,7 @@ STORES = {"none": 6, "directory": 6, "encrypted": 2}
 FRONT_ENDS = ["serve", "vfs"]
 HOUR_S, DAY_S = 3600, 86400
 
-del ACTS["run_last_release"], ACTS["wipe_coordinator"]
+del ACTS["run_last_release"], ACTS["wipe_coordinator"], ACTS["freeze_with_guard"]  # the tracer has no timers
 ACTS["change_front_end"] = ACTS["change_front_end"]._replace(words=tuple(FRONT_ENDS))
 ACTS["change_lease"] = ACTS["change_lease"]._replace(words=tuple(LEASES))
 

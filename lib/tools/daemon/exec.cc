@@ -1,5 +1,6 @@
 #include "tools/daemon/exec.h"
 
+#include <dirent.h>
 #include <fcntl.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -19,6 +20,7 @@
 #include "env/descriptor.h"
 #include "env/file.h"
 #include "tools/daemon/guard.h"
+#include "tools/daemon/process_tree.h"
 #include "tools/daemon/service_manager.h"
 
 namespace litefs {
@@ -68,6 +70,25 @@ std::string command_line_of(const ExecCommand& command) {
   return line;
 }
 
+// Marks all descriptors but the standard streams close-on-exec. Async-signal-safe. Answers an errno, or 0.
+int close_others_at_exec() {
+  if (close_range(STDERR_FILENO + 1, INT_MAX, CLOSE_RANGE_CLOEXEC) == 0) return 0;  // gVisor refuses ~0U
+  // That flag came with Linux 5.11, and a container's seccomp filter may refuse the call.
+  const Descriptor list(open("/proc/self/fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!list.valid()) return errno;
+  alignas(dirent64) char entries[4096];
+  ssize_t size = 0;
+  while ((size = getdents64(list.get(), entries, sizeof entries)) > 0) {
+    for (ssize_t at = 0; at < size;) {
+      const auto* entry = reinterpret_cast<const dirent64*>(entries + at);
+      uint64_t fd = 0;
+      if (read_number(entry->d_name, 10, fd) && fd > STDERR_FILENO) fcntl(static_cast<int>(fd), F_SETFD, FD_CLOEXEC);
+      at += entry->d_reclen;
+    }
+  }
+  return size < 0 ? errno : 0;
+}
+
 // What the new process does before it becomes the application. After fork() in a process with threads, only
 // async-signal-safe calls: everything is prepared.
 struct ChildStart {
@@ -76,9 +97,12 @@ struct ChildStart {
   char* const* argv;
   char* const* envp;
   const rlimit* descriptors;
+  int cgroup;
 
   int run() const {
     if (const int failed = group.enter()) return failed;
+    // Outside the cgroup the guard still finds the application, as a descendant.
+    [[maybe_unused]] const bool has_joined = cgroup >= 0 && write(cgroup, "0", 1) == 1;
     struct sigaction defaults = {};
     defaults.sa_handler = SIG_DFL;
     for (int signal : {SIGPIPE, SIGCHLD, SIGTERM, SIGINT, SIGUSR1, SIGUSR2}) {
@@ -89,7 +113,7 @@ struct ChildStart {
     if (sigprocmask(SIG_SETMASK, &none, nullptr) != 0) return errno;
     // All of ours are close-on-exec; this is for those of libraries. An application that kept the FUSE device
     // open would keep a dead mount from ever answering.
-    if (close_range(STDERR_FILENO + 1, INT_MAX, CLOSE_RANGE_CLOEXEC) != 0) return errno;  // gVisor refuses ~0U
+    if (const int failed = close_others_at_exec()) return failed;
     if (descriptors && setrlimit(RLIMIT_NOFILE, descriptors) != 0) return errno;
     execvpe(argv[0], argv, envp);
     return errno;
@@ -148,6 +172,7 @@ class Supervisor {
     const std::chrono::milliseconds first_pause(command.restart_delay_ms);
     stop_max_ = std::chrono::milliseconds(command.stop_timeout_ms);
     bool has_crashed = false;
+    const ChildFilter is_of_command = supervision_.child.is_guarded ? started_from_now() : nullptr;
     for (Backoff pauses(first_pause, std::max(first_pause, kRestartPauseMax));;) {
       const auto begun = std::chrono::steady_clock::now();
       child_ = TRY(ChildProcess::start(command.argv, supervision_.child));
@@ -156,6 +181,7 @@ class Supervisor {
       if (is_guard) log_.info("the application runs whenever this node is the primary").kv("guard_pid", child_->pid());
       if (!is_guard) log_.info("exec started").kv("command", line).kv("pid", child_->pid());
       if (is_last && !is_ready_) become_ready();
+      const pid_t pid = child_->pid();
       const int code = wait_for_child();
       const auto ended = std::chrono::steady_clock::now();
       if (!is_guard || code != 0) log_.info("exec ended").kv("command", line).kv("exit_code", code);
@@ -170,8 +196,9 @@ class Supervisor {
       } else {
         earlier_.push_back(std::move(child_));
       }
+      if (is_guard && code != 0) end_daemons(left_by_guard(pid));
       if (!again || is_ending()) return code;
-      if (supervision_.child.is_guarded && earlier_.empty()) end_daemons();
+      if (is_of_command) end_daemons(is_of_command);
       const auto now = std::chrono::steady_clock::now();
       if (now - begun >= kRestartPauseMax) pauses.reset();
       const Backoff::Pause pause = pauses.next();
@@ -249,10 +276,9 @@ class Supervisor {
   }
 
   // Kills the processes that have left the group, which would run beside the next copy.
-  void end_daemons() {
+  void end_daemons(const ChildFilter& accepts) {
     const Instant until = std::chrono::steady_clock::now() + kKilledMax;
-    for (auto left = descendants(); !left.empty() && std::chrono::steady_clock::now() < until; left = descendants()) {
-      for (const pid_t pid : left) kill(pid, SIGKILL);
+    while (kill_descendants(accepts) && std::chrono::steady_clock::now() < until) {
       handle(signals_.wait(std::chrono::steady_clock::now() + kExecLookEvery));
     }
   }
@@ -376,7 +402,7 @@ Result<std::unique_ptr<ChildProcess>> ChildProcess::start(const std::vector<std:
   Descriptor from(report[0]), to(report[1]);
   std::unique_ptr<ProcessGroup> group = TRY(ProcessGroup::create(settings.is_guarded));
   const ChildStart start{*group, to.get(), pointers.data(), envp.data(),
-                         settings.descriptors ? &*settings.descriptors : nullptr};
+                         settings.descriptors ? &*settings.descriptors : nullptr, settings.cgroup};
   const pid_t pid = fork();
   if (pid < 0) return errno_error(errno, "exec: run '" + argv[0] + "'");
   if (pid == 0) {

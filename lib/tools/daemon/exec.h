@@ -32,6 +32,7 @@ struct ChildSettings {
   std::optional<rlimit> descriptors{};  // its limit of open files, where that is not to be ours
   std::vector<std::string> variables{};  // "NAME=VALUE", in place of ours
   bool is_guarded = false;              // see ProcessGroup::create()
+  int cgroup = -1;                      // see ApplicationCgroup::entrance()
 };
 
 class ChildProcess {

@@ -6,39 +6,47 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <sys/wait.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <csignal>
+#include <optional>
+#include <thread>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/text.h"
 #include "env/file.h"
+#include "env/process.h"
 #include "node/core/standby_protocol.h"
+#include "tools/daemon/application_cgroup.h"
 #include "tools/daemon/exec.h"
 #include "tools/daemon/preload.h"
 #include "tools/daemon/service_manager.h"
+#include "tools/daemon/watchdog.h"
 
 namespace litefs {
 namespace {
 
 // Nothing tells of a node that begins to listen, or of a lock that is given back.
 constexpr int64_t kGuardLookMs = 50;
-// From the guard's deadline to the kernel's. It is less than the node's margin to the end of its lease.
-constexpr int64_t kBackstopMs = 20;
+// A guard that is stopped while the application runs is continued at the deadline, or after this long.
+constexpr int64_t kGuardStoppedMaxMs = 2000;
 // A node that has died cannot wait for the application's end, so that end is short.
 constexpr int64_t kOrphanedMaxMs = 2000;
 constexpr int64_t kNoDeadline = INT64_MAX;
+
+std::string guard_variable(pid_t guard) { return "LITEFS_GUARD_PID=" + std::to_string(guard); }
 
 class Guard {
  public:
   Guard(const GuardSettings& settings, Signals& signals) : settings_(settings), signals_(signals) {}
 
   Result<int> run() {
-    sigevent kill_self{};
-    kill_self.sigev_notify = SIGEV_SIGNAL;
-    kill_self.sigev_signo = SIGKILL;
-    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0 || timer_create(CLOCK_BOOTTIME, &kill_self, &backstop_) != 0)
-      return errno_error(errno, "set up the application's guard");
+    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) return errno_error(errno, "set up the application's guard");
+    waker_ = TRY(SignalTimer::create(SIGCONT));
+    ApplicationCgroup::remove_abandoned();
     notify_service_manager("READY=1", log_);
     int code = 0;
     while (!is_ending_) {
@@ -98,62 +106,96 @@ class Guard {
   }
 
   Result<int> run_application() {
+    int ends[2];
+    if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0) return errno_error(errno, "start the application");
+    Descriptor from_guard(ends[0]);
+    Descriptor to_watchdog(ends[1]);
+    // A script may have started other programs before it became the guard.
+    const ChildFilter is_of_run = started_from_now();
+    ApplicationCgroup::remove_abandoned();
+    const ApplicationCgroup cgroup = ApplicationCgroup::create();
     const pid_t guard = getpid();
+    set_waker();
     supervisor_ = fork();
     if (supervisor_ < 0) return errno_error(errno, "start the application");
-    if (supervisor_ == 0) _exit(supervise_in_child(guard));
-    std::optional<int> code;
-    bool is_stopping = false;
-    while (!(code = reap()) && now_ms() < until_ms_) {
-      set_backstop(until_ms_ == kNoDeadline ? 0 : until_ms_ + kBackstopMs);
-      if ((is_asked_to_stop_ || is_ending_) && !std::exchange(is_stopping, true)) kill(supervisor_, SIGTERM);
-      wait_once(until_ms_);
+    if (supervisor_ == 0) {
+      to_watchdog.reset();
+      be_supervisor(guard, from_guard.get(), cgroup);
     }
-    kill_descendants();
-    set_backstop(0);
+    from_guard.reset();
+    bool is_stopping = false;
+    std::optional<int> status;
+    for (int64_t sent_ms = until_ms_; !(status = reap()) && now_ms() < until_ms_;) {
+      if (sent_ms != until_ms_ && write(to_watchdog.get(), &until_ms_, sizeof until_ms_) > 0) sent_ms = until_ms_;
+      if ((is_asked_to_stop_ || is_ending_) && !std::exchange(is_stopping, true)) kill(supervisor_, SIGTERM);
+      set_waker();
+      wait_once(std::min(until_ms_, now_ms() + kGuardStoppedMaxMs / 2));
+    }
+    if (!status) kill(supervisor_, SIGKILL);
     supervisor_ = 0;
-    if (!code) log_.warning("the application is killed, as its node is not known to be the primary any more");
-    while (waitpid(-1, nullptr, 0) > 0) kill_descendants();
+    end_processes(cgroup, is_of_run);
     lock_.reset();
     node_.reset();
-    if (code && !is_stopping) is_ending_ = true;
-    return is_ending_ ? code.value_or(0) : 0;
+    if (!status || (WIFSIGNALED(*status) && WTERMSIG(*status) == SIGKILL)) {
+      log_.warning(now_ms() < until_ms_
+                       ? "the application is killed, as its supervisor was late or has been killed"
+                       : "the application is killed, as its node is not known to be the primary any more");
+      return 0;
+    }
+    if (!is_stopping) is_ending_ = true;
+    if (!is_ending_) return 0;
+    return WIFEXITED(*status) ? WEXITSTATUS(*status) : 128 + WTERMSIG(*status);
   }
 
-  int supervise_in_child(pid_t guard) {
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != guard) return 1;
+  void set_waker() { waker_.set(std::min(until_ms_, now_ms() + kGuardStoppedMaxMs)); }
+
+  // In the child of fork(). It keeps the node's socket and the lock open, so a guard that dies does not hang up before
+  // its application has ended.
+  [[noreturn]] void be_supervisor(pid_t guard, int deadlines, const ApplicationCgroup& cgroup) {
     unsetenv("NOTIFY_SOCKET");  // NOLINT(concurrency-mt-unsafe): one thread. The end of a run does not end the service
     Supervision supervision{.commands = settings_.commands, .candidate = true, .node_failed = nullptr};
     supervision.child.is_guarded = true;
+    supervision.child.cgroup = cgroup.entrance();
     supervision.crash_loop = [this](std::chrono::milliseconds) { say(std::string(kStandbyFailing)); };
+    Watchdog watchdog(deadlines, cgroup);
     const Result<int> code = [&]() -> Result<int> {
       if (wants_preload(settings_.data_dir)) supervision.child.variables = TRY(preload_variables(settings_.data_dir));
+      supervision.child.variables.push_back(guard_variable(guard));
+      supervision.child.descriptors = TRY(open_files_limit());
       // Under gVisor an inherited signalfd goes on with the parent's signals.
       const std::unique_ptr<Signals> signals = TRY(Signals::create());
+      TRY(watchdog.start(until_ms_));
       return supervise(supervision, *signals, log_);
     }();
     if (!code.ok()) log_.error("the application cannot be started").error(code.error());
-    return code.ok() ? code.value() : 1;
+    prctl(PR_SET_CHILD_SUBREAPER, 1);  // supervise() has taken that back
+    end_processes(cgroup, nullptr);
+    _exit(code.ok() ? code.value() : 1);
   }
 
-  // The supervisor's exit code, once it has ended.
+  // The supervisor's status as waitpid() gives it, once it has ended.
   std::optional<int> reap() const {
     int status = 0;
     for (pid_t pid = 0; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
-      if (pid == supervisor_) return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+      if (pid == supervisor_) return status;
     }
     return std::nullopt;
   }
 
-  void kill_descendants() const {
-    if (supervisor_ > 0 && waitpid(supervisor_, nullptr, WNOHANG) == 0) kill(supervisor_, SIGKILL);
-    for (const pid_t pid : descendants()) kill(pid, SIGKILL);
-  }
-
-  // 0: none.
-  void set_backstop(int64_t at_ms) {
-    const itimerspec at{.it_interval = {}, .it_value = {.tv_sec = at_ms / 1000, .tv_nsec = at_ms % 1000 * 1'000'000}};
-    timer_settime(backstop_, TIMER_ABSTIME, &at, nullptr);
+  // Returns only when all are dead: until then the node must not hand the lease on.
+  void end_processes(const ApplicationCgroup& cgroup, const ChildFilter& accepts) {
+    cgroup.kill();
+    int64_t warn_at_ms = now_ms() + kOrphanedMaxMs;
+    Backoff pauses(std::chrono::milliseconds(1), std::chrono::milliseconds{kGuardLookMs});
+    while (kill_descendants(accepts)) {
+      std::this_thread::sleep_for(pauses.next());
+      while (waitpid(-1, nullptr, WNOHANG) > 0) {
+      }
+      if (now_ms() < warn_at_ms) continue;
+      log_.warning("a process of the application outlives SIGKILL: it hangs in the kernel, or is another user's");
+      warn_at_ms = kNoDeadline;
+    }
+    cgroup.remove();
   }
 
   void wait_once(int64_t until_ms) {
@@ -194,7 +236,7 @@ class Guard {
   Signals& signals_;
   const std::unique_ptr<Clock> clock_ = system_clock();
   const Log log_{terminal_log_sink(*clock_, settings_.log)};
-  timer_t backstop_{};
+  SignalTimer waker_;
   Descriptor node_;
   Descriptor lock_;
   std::string line_;
@@ -211,6 +253,10 @@ class Guard {
 Result<int> run_guard(const GuardSettings& settings) {
   const std::unique_ptr<Signals> signals = TRY(Signals::create());
   return Guard(settings, *signals).run();
+}
+
+ChildFilter left_by_guard(pid_t guard) {
+  return [variable = guard_variable(guard)](const ListedProcess& child) { return child.has_variable(variable); };
 }
 
 // DATA TIMESTAMPS JSON, and for each command: RESTART DELAY_MS TIMEOUT_MS COUNT WORD...

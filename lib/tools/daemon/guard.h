@@ -1,12 +1,21 @@
 // The guard: a process that runs an application while the node of a data directory is the primary, and no longer
 // (node/core/standby_protocol.h). The node starts one for `exec.if-primary`, and `litefs run -if-primary` is one.
 //
-// For each run the guard forks a supervisor (exec.h). At the end of a run it kills all its descendants, also those that
-// have left their process group. If the guard itself is frozen or late, a timer of the kernel kills it at the deadline,
-// and with it the application's process group.
+// For each run the guard forks a supervisor (exec.h), the application's parent. At the end of a run it kills all that
+// the run has started, in whatever process group or session. If the guard cannot do that, others do:
+//
+//   the guard is stopped or late   a timer continues it; the supervisor's watchdog has the deadline too (watchdog.h)
+//   the guard dies                 the supervisor kills its descendants
+//   the supervisor dies            the kernel kills the process groups that the watchdog has seen, the guard the rest
+//   both die                       the kernel does the same. The node kills the rest (left_by_guard()), and so does
+//                                  the next guard if the application has a cgroup (application_cgroup.h)
+//
+// A PID namespace would need no survivor, but the pids that the application writes to files would be wrong outside it.
 //
 // Thread rule: a process with one thread.
 #pragma once
+
+#include <sys/types.h>
 
 #include <string>
 #include <vector>
@@ -14,6 +23,7 @@
 #include "base/result.h"
 #include "config/options.h"
 #include "tools/daemon/cli_log.h"
+#include "tools/daemon/process_tree.h"
 
 namespace litefs {
 
@@ -25,6 +35,10 @@ struct GuardSettings {
 
 // Ends at a signal to stop, or when the application has ended for good. Answers the application's exit code.
 Result<int> run_guard(const GuardSettings& settings);
+
+// For a node that has inherited the processes of a dead guard. It knows them by a variable in their environment, as it
+// also has helpers and the daemons of earlier commands.
+ChildFilter left_by_guard(pid_t guard);
 
 // The commands of `exec`, with one that starts a guard in place of those that have if-primary.
 std::vector<ExecCommand> with_guard(const Options& options, bool is_candidate);

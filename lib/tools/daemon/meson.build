@@ -1,4 +1,5 @@
 tools_sources += files(
+  'application_cgroup.cc',
   'chosen_directory.cc',
   'cli_config.cc',
   'cli_log.cc',
@@ -6,13 +7,16 @@ tools_sources += files(
   'exec.cc',
   'guard.cc',
   'hidden_secrets.cc',
+  'lifeline.cc',
   'node_user.cc',
   'preload.cc',
   'primary_service.cc',
   'privileges.cc',
   'process_group.cc',
+  'process_tree.cc',
   'running_config.cc',
   'serve_front_end.cc',
   'service_manager.cc',
   'trace_file.cc',
+  'watchdog.cc',
 )

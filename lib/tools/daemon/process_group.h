@@ -11,11 +11,11 @@
 #include <sys/types.h>
 
 #include <memory>
-#include <set>
 #include <vector>
 
 #include "base/result.h"
-#include "env/descriptor.h"
+#include "tools/daemon/lifeline.h"
+#include "tools/daemon/process_tree.h"
 
 namespace litefs {
 
@@ -39,21 +39,13 @@ class ProcessGroup {
 
  private:
   ProcessGroup() = default;
-  std::vector<pid_t> members_in_shared_group() const;
+  std::vector<ListedProcess> members_in_shared_group() const;
 
   pid_t parent_ = 0;
   pid_t leader_ = 0;
   bool is_shared_ = false;
-  bool is_guarded_ = false;
-  std::set<pid_t> earlier_children_;  // where it is shared
-  // The ends of a pipe that only litefs has open. When one closes, the kernel signals the other's owner: the group.
-  Descriptor lifeline_[2];
+  ChildFilter is_new_;  // where it is shared
+  Lifeline lifeline_;   // where it is not
 };
-
-// Of this process, as far as /proc shows them.
-std::vector<pid_t> descendants();
-
-// Whether the process runs a Unix shell. A shell passes no signal on to the command that it waits for.
-bool is_shell(pid_t process);
 
 }  // namespace litefs

@@ -134,6 +134,18 @@ class Cluster(unittest.TestCase):
             self.check_all_have(nodes, mode, self.write(replica, mode, 2))
         self.check_pages(nodes)
 
+    def test_commands_of_exec_run_and_the_daemon_of_a_guarded_one_ends_with_the_node(self):
+        node = GuestNode(tempfile.mkdtemp(dir="/mnt/0"), "serve", "serve")
+        listing, daemon = node.directory / "descriptors", node.directory / "daemon"
+        node.configure(exec=[{"cmd": f"sh -c 'exec ls /proc/self/fd > {listing}'"},
+                             {"cmd": f"sh -c 'setsid sleep 1h & echo $$! > {daemon}; wait'", "if-primary": True}])
+        node.prefix = ["sh", "-c", 'exec "$@" 7< /dev/null', "sh"]
+        self.addCleanup(self.stop, node.start())
+        pid = int(until(lambda: node.check_alive() or daemon.exists() and daemon.read_text()))
+        self.assertEqual(listing.read_text().split(), ["0", "1", "2", "3"])  # the last is that of ls itself
+        node.kill()
+        until(lambda: not os.path.exists(f"/proc/{pid}"))
+
 
 def stay_root():
     pass

@@ -1,10 +1,17 @@
 """Stops, kills, freezes, partitions, clocks and changes of the role."""
 
+import contextlib
+import os
 import signal
+from pathlib import Path
 
+from model import Violation
 from support import network
 
 from .table import act, with_lease, with_peers
+
+# The worker has a session of its own. It notes its pid, and holds a lock that the workers of all nodes share.
+WORKER = """exec 9>> "$0/worker.lock"; flock -n 9 || touch "$0/overlap"; setsid sleep 1h & echo $! > "$1"; wait"""
 
 
 @act()
@@ -57,6 +64,40 @@ def freeze(site, node):
         site.write()
         node.is_frozen = False
         node.process.send_signal(signal.SIGCONT)
+
+
+@act(with_peers, with_lease("raft", "etcd", "consul", "bucket"), weight=2)
+def freeze_with_guard(site):
+    """An application runs on the primary alone. That node and its guard stand still, while the application does not."""
+    site.settle()
+    guards = {node: node.spawn([node.program, "run", "-if-primary", "-data", node.data, "--", "sh", "-c", WORKER,
+                                site.top, node.directory / "worker"]) for node in site.nodes}
+
+    def worker_of(node):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError, ValueError):
+            worker = int((node.directory / "worker").read_text())
+            os.kill(worker, 0)
+            return worker
+
+    node, worker = site.until("the primary runs the application", lambda: next(
+        ((node, worker) for node in site.nodes if (worker := worker_of(node))), None))
+    node.freeze()
+    node.is_frozen = True
+    frozen = guards[node].pid
+    for pid in frozen, *map(int, Path(f"/proc/{frozen}/task/{frozen}/children").read_text().split()):
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGSTOP)
+    site.until("an application ends with its node's lease", lambda: worker_of(node) != worker)
+    site.write()
+    node.is_frozen = False
+    node.process.send_signal(signal.SIGCONT)
+    for guard in guards.values():
+        guard.terminate()
+        guard.send_signal(signal.SIGCONT)
+    for guard in guards.values():
+        guard.wait()
+    if (site.top / "overlap").exists():
+        raise Violation("two copies of an application never run", f"one has started beside that of {node.name}")
 
 
 @act(with_peers, weight=2)

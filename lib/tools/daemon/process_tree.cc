@@ -1,0 +1,150 @@
+#include "tools/daemon/process_tree.h"
+
+#include <unistd.h>
+
+#include <csignal>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <set>
+#include <sstream>
+
+namespace litefs {
+namespace {
+
+// Fields of the file `stat`, as proc(5) counts them.
+constexpr int kStatStateField = 3;
+constexpr int kStatParentField = 4;
+constexpr int kStatStartField = 22;
+
+// Empty if the process is gone.
+std::string stat_field(const std::string& directory, int number) {
+  // "PID (NAME) STATE PARENT ...", where NAME may hold any character.
+  std::string text;
+  std::getline(std::ifstream(directory + "/stat"), text, '\0');
+  std::istringstream fields(text.substr(text.rfind(')') + 1));
+  std::string field;
+  for (int at = kStatStateField; at <= number; ++at) {
+    if (!(fields >> field)) return "";
+  }
+  return field;
+}
+
+// A process's pids, from the PID namespace of /proc down to its own.
+std::vector<pid_t> pids_in_namespaces(const std::string& directory) {
+  std::ifstream status(directory + "/status");
+  std::vector<pid_t> pids;
+  for (std::string line; pids.empty() && std::getline(status, line);) {
+    if (!line.starts_with("NSpid:")) continue;
+    std::istringstream numbers(line.substr(line.find(':') + 1));
+    for (pid_t pid = 0; numbers >> pid;) pids.push_back(pid);
+  }
+  return pids;
+}
+
+std::vector<std::string> numbered_entries(const std::string& directory) {
+  std::vector<std::string> names;
+  std::error_code failed;
+  for (std::filesystem::directory_iterator entry(directory, failed), end; entry != end; entry.increment(failed)) {
+    std::string name = entry->path().filename();
+    if (name.find_first_not_of("0123456789") == std::string::npos) names.push_back(std::move(name));
+  }
+  return names;
+}
+
+// One look at /proc, which names each process by its entry there.
+class ProcView {
+ public:
+  ProcView() {
+    std::error_code failed;
+    self_ = std::filesystem::read_symlink("/proc/self", failed);
+    if (const size_t count = pids_in_namespaces("/proc/self").size(); count > 1) depth_ = count - 1;
+    // Without CONFIG_PROC_CHILDREN only a look at every process of the machine finds the children.
+    if (access(("/proc/self/task/" + self_ + "/children").c_str(), R_OK) == 0) return;
+    for (const std::string& name : numbered_entries("/proc")) {
+      by_parent_[stat_field("/proc/" + name, kStatParentField)].push_back(name);
+    }
+  }
+
+  const std::string& self() const { return self_; }
+
+  std::vector<std::string> children_of(const std::string& name) {
+    if (!by_parent_.empty()) return by_parent_[name];
+    std::vector<std::string> children;
+    const std::string threads = "/proc/" + name + "/task/";
+    for (const std::string& thread : numbered_entries(threads)) {
+      std::ifstream list(threads + thread + "/children");
+      for (std::string child; list >> child;) children.push_back(child);
+    }
+    return children;
+  }
+
+  // 0 if the process is gone.
+  pid_t pid_of(const std::string& name) const {
+    if (depth_ == 0) return std::stoi(name);
+    const std::vector<pid_t> pids = pids_in_namespaces("/proc/" + name);
+    return depth_ < pids.size() ? pids[depth_] : 0;
+  }
+
+ private:
+  std::string self_;
+  size_t depth_ = 0;  // of this process's PID namespace below that of /proc
+  std::map<std::string, std::vector<std::string>> by_parent_;
+};
+
+}  // namespace
+
+bool ListedProcess::has_variable(const std::string& variable) const {
+  std::ifstream variables(directory + "/environ");
+  for (std::string each; std::getline(variables, each, '\0');) {
+    if (each == variable) return true;
+  }
+  return false;
+}
+
+std::vector<ListedProcess> descendants(const ChildFilter& accepts) {
+  ProcView proc;
+  std::vector<ListedProcess> found;
+  if (proc.self().empty()) return found;
+  std::vector<std::string> parents{proc.self()};
+  std::set<std::string> seen{proc.self()};
+  for (size_t i = 0; i < parents.size(); ++i) {
+    for (const std::string& child : proc.children_of(parents[i])) {
+      ListedProcess process{proc.pid_of(child), "/proc/" + child};
+      if (process.pid <= 0 || !seen.insert(child).second || (i == 0 && accepts && !accepts(process))) continue;
+      found.push_back(std::move(process));
+      parents.push_back(child);
+    }
+  }
+  return found;
+}
+
+bool kill_descendants(const ChildFilter& accepts) {
+  const std::vector<ListedProcess> found = descendants(accepts);
+  for (const ListedProcess& process : found) kill(process.pid, SIGKILL);
+  return !found.empty();
+}
+
+ChildFilter started_from_now() {
+  // The start time tells a process from a later one that has got its pid.
+  std::map<pid_t, std::string> starts;
+  for (const ListedProcess& process : descendants())
+    starts[process.pid] = stat_field(process.directory, kStatStartField);
+  return [starts](const ListedProcess& process) {
+    const auto earlier = starts.find(process.pid);
+    return earlier == starts.end() || earlier->second != stat_field(process.directory, kStatStartField);
+  };
+}
+
+bool is_shell(pid_t child) {
+  const std::vector<ListedProcess> found =
+      descendants([child](const ListedProcess& process) { return process.pid == child; });
+  if (found.empty()) return false;
+  // Not by its name, which for a script is the script's.
+  std::error_code failed;
+  const std::string program = std::filesystem::read_symlink(found[0].directory + "/exe", failed).filename();
+  const std::set<std::string> shells{"ash", "bash", "busybox", "dash", "ksh", "mksh", "sh", "zsh"};
+  return shells.contains(program);
+}
+
+}  // namespace litefs

@@ -1,0 +1,39 @@
+// What /proc tells of this process's descendants. It may be the /proc of an outer PID namespace.
+//
+// A list can miss a process that starts, or whose parent ends, while the list is made. But if this process is a
+// subreaper (PR_SET_CHILD_SUBREAPER) and reaps no child meanwhile, an empty list means that there is no descendant.
+//
+// Thread rule: any thread.
+#pragma once
+
+#include <sys/types.h>
+
+#include <functional>
+#include <string>
+#include <vector>
+
+namespace litefs {
+
+struct ListedProcess {
+  pid_t pid = 0;          // in this process's PID namespace
+  std::string directory;  // under /proc
+
+  // Whether its program was started with "NAME=VALUE" in the environment.
+  bool has_variable(const std::string& variable) const;
+};
+
+using ChildFilter = std::function<bool(const ListedProcess&)>;
+
+// The children that the filter accepts, or all without one, and their descendants. Parents come first.
+std::vector<ListedProcess> descendants(const ChildFilter& accepts = nullptr);
+
+// Sends those SIGKILL. False: there was none, not even a zombie.
+bool kill_descendants(const ChildFilter& accepts = nullptr);
+
+// A filter that refuses the descendants that exist now.
+ChildFilter started_from_now();
+
+// Whether the child runs a Unix shell. A shell passes no signal on to the command that it waits for.
+bool is_shell(pid_t child);
+
+}  // namespace litefs
