@@ -361,7 +361,7 @@ int bind(Registration& one, litefs_node& node) REQUIRES(one.mutex) {
   if (node.access()->is_guest()) {
     sqlite3_vfs* const unix_vfs = sqlite3_vfs_find("unix");
     if (!unix_vfs || unix_vfs->iVersion < 3) return SQLITE_ERROR;
-    if (!install_hooks(*unix_vfs)) return SQLITE_NOMEM;
+    install_hooks(*unix_vfs, node.access()->options().data_dir);
   }
   one.binding = std::make_shared<Binding>(node);
   set_databases_root(one.binding->root());

@@ -1,42 +1,18 @@
 #include "base/file_choice.h"
 
-#include <fnmatch.h>
-
 #include <algorithm>
-#include <span>
+
+#include "base/path_pattern.h"
 
 namespace litefs {
 namespace {
 
-using PathParts = std::span<const std::string>;
-
-enum class PathMatch {
-  kWhole,
-  kOrBelow,  // the path may go on where the pattern ends
-  kAbove,    // the pattern must go on where the path ends
-};
-
-std::vector<std::string> parts_of_path(const std::string& path) {
-  std::vector<std::string> parts(1);
-  for (const char c : path) c == '/' ? void(parts.emplace_back()) : parts.back().push_back(c);
-  return parts;
-}
-
-bool match_parts(PathParts pattern, PathParts path, PathMatch how) {
-  if (path.empty()) return pattern.empty() != (how == PathMatch::kAbove);
-  if (pattern.empty()) return how == PathMatch::kOrBelow;
-  const bool matches_first = fnmatch(pattern[0].c_str(), path[0].c_str(), FNM_PERIOD) == 0;
-  if (pattern[0] != "**") return matches_first && match_parts(pattern.subspan(1), path.subspan(1), how);
-  if (match_parts(pattern.subspan(1), path, how)) return true;
-  const bool ends_both = pattern.size() == 1 && path.size() == 1;
-  return matches_first && (ends_both || match_parts(pattern, path.subspan(1), how));
-}
-
 bool match_any(const std::vector<std::string>& patterns, const std::string& path, PathMatch how) {
   if (patterns.empty()) return false;
-  const std::vector<std::string> parts = parts_of_path(path);
-  return std::any_of(patterns.begin(), patterns.end(),
-                     [&](const std::string& pattern) { return match_parts(parts_of_path(pattern), parts, how); });
+  const std::string parts = parts_of_path(path);
+  return std::any_of(patterns.begin(), patterns.end(), [&](const std::string& pattern) {
+    return match_parts(parts_of_path(pattern).data(), parts.data(), how);
+  });
 }
 
 bool is_wildcard(char c) { return c == '*' || c == '?' || c == '['; }
@@ -59,6 +35,12 @@ bool FileChoice::takes(const std::string& name) const {
 
 bool FileChoice::may_contain(const std::string& directory) const {
   return (patterns.empty() || match_any(patterns, directory, PathMatch::kAbove)) && !excludes(directory);
+}
+
+std::string parts_of_path(const std::string& path) {
+  std::string parts(path.size() + 2, '\0');
+  split_into_parts(path.data(), path.size(), parts.data());
+  return parts;
 }
 
 std::string literal_pattern(const std::string& path) {

@@ -20,6 +20,8 @@ struct FileChoice {
   bool may_contain(const std::string& directory) const;
 };
 
+// A path or a pattern in the form that path_pattern.h matches.
+std::string parts_of_path(const std::string& path);
 // The pattern that matches only this path.
 std::string literal_pattern(const std::string& path);
 // The path that a pattern's first parts name, up to the first part with a wildcard. It has all of them if none has one.

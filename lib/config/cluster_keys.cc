@@ -54,6 +54,7 @@ const std::vector<ClusterKeys::Key>& ClusterKeys::keys() {
       {"durability.timeout", &ClusterKeys::set_durability},
       {"durability.on-timeout", &ClusterKeys::set_durability},
       {"durability.at", &ClusterKeys::set_waiting_point},
+      {"durability.unguarded-writers", &ClusterKeys::set_unguarded_writers},
       {"durability.databases", &ClusterKeys::keep_rules},
   };
   return kKeys;
@@ -272,6 +273,11 @@ Status ClusterKeys::set_waiting_point(const std::string& key, const YamlNode& va
   return {};
 }
 
+Status ClusterKeys::set_unguarded_writers(const std::string& key, const YamlNode& value) {
+  options_.durability.refuses_unguarded = TRY(reader_.one_of(key, value, {"allow", "refuse"})) == 1;
+  return {};
+}
+
 // Only the bucket's lease makes a candidate read the backup. With the others a majority must have each commit, too.
 Status ClusterKeys::finish_backup_level() {
   DurabilityOptions& durability = options_.durability;
@@ -332,6 +338,8 @@ void ClusterKeys::finish() {
   finish_bucket();
   if (options_.durability.at_response && !options_.durability.wants_copies() && !reader_.is_wrong("durability.level"))
     reader_.remark(ConfigFinding::Severity::kWarning, "durability.at", "has no effect without durability.level");
+  if (options_.durability.refuses_unguarded && options_.durability.is_all_async() && !reader_.is_wrong("durability.level"))
+    reader_.remark(ConfigFinding::Severity::kWarning, "durability.unguarded-writers", "has no effect, as no commit waits");
   reader_.report(check_replica_writes());
   if (lease.type == LeaseType::kEtcd) read_coordinator("lease.etcd");
   if (lease.type == LeaseType::kConsul) read_coordinator("lease.consul");

@@ -36,6 +36,7 @@ class ClusterKeys {
   void finish_bucket();
   Status set_durability(const std::string& key, const YamlNode& value);
   Status set_waiting_point(const std::string& key, const YamlNode& value);
+  Status set_unguarded_writers(const std::string& key, const YamlNode& value);
   Status finish_backup_level();
   Status keep_rules(const std::string& key, const YamlNode& value);
 

@@ -41,6 +41,7 @@ struct DurabilityOptions {
   Durability otherwise{};
   std::vector<Rule> rules{};  // the first that matches a database's name counts
   bool at_response = false;   // responses wait (node/output_gate.h), and commits do not
+  bool refuses_unguarded = false;  // where commits wait, `litefs serve` lets only the preloaded library write
 
   // What the database's commits have reached when they are confirmed.
   const Durability& wanted_of(const std::string& name) const;

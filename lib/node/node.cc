@@ -89,6 +89,9 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
     environment.plain->switches_to_wal = serve.switches_to_wal;
     environment.plain->wal_bytes_max = serve.wal_bytes_max;
     environment.plain->choice = serve.choice;
+    environment.plain->bars_writers = [all = options.durability](const std::string& name) {
+      return all.refuses_unguarded && all.of(name).waits();
+    };
     environment.plain->is_foreign_directory = !serve.dir.empty();
     environment.plain->parking_places = parked_databases_max(env.files);
   }

@@ -1,12 +1,14 @@
 // The preloaded library: gives the hooks the names of the C library's functions. Thread rule: any thread.
 #include <dlfcn.h>
+#include <link.h>
 
 #include <atomic>
-#include <cerrno>
 #include <cstdarg>
 
+#include "preload/deep_binding.h"
+#include "preload/file_paths.h"
 #include "preload/hooks.h"
-#include "preload/node_link.h"
+#include "preload/node_place.h"
 #include "preload/system.h"
 
 // Before glibc 2.34 a program has it only if it links libdl.
@@ -15,53 +17,83 @@
 namespace litefs {
 namespace {
 
-HookedFile files[kHookedFilesMax];
-
-// The C library's function, or that of the next preloaded library. It is looked up at its first use.
+// The C library's function, or that of the next preloaded library.
 template <class Function>
 class Next {
  public:
-  constexpr Next(const char* name, long number) : name_(name), number_(number) {}
+  constexpr explicit Next(const char* name) : name_(name) {}
 
-  template <class... Arguments>
-  long operator()(Arguments... arguments) {
-    Function* function = function_.load(std::memory_order_relaxed);
-    if (!function && &dlsym != nullptr) {
-      function = reinterpret_cast<Function*>(dlsym(RTLD_NEXT, name_));
-      function_.store(function, std::memory_order_relaxed);
-    }
-    return function ? function(arguments...) : syscall(number_, arguments...);
+  // Null before look_up().
+  Function* get() const { return function_.load(std::memory_order_relaxed); }
+  Function* look_up() {
+    if (!get() && &dlsym != nullptr) function_ = reinterpret_cast<Function*>(dlsym(RTLD_NEXT, name_));
+    return get();
   }
 
  private:
   const char* const name_;
-  const long number_;
   std::atomic<Function*> function_{nullptr};
 };
 
-constinit Next<ssize_t(int, const void*, size_t)> real_write("write", SYS_write);
-constinit Next<ssize_t(int, const void*, size_t, off_t)> real_pwrite("pwrite", SYS_pwrite64);
-constinit Next<int(int, int, ...)> real_fcntl("fcntl", SYS_fcntl);
-constinit Next<int(int)> real_close("close", SYS_close);
+constinit Next<ssize_t(int, const void*, size_t)> real_write("write");
+constinit Next<ssize_t(int, const void*, size_t, off_t)> real_pwrite("pwrite");
+constinit Next<int(int, int, ...)> real_fcntl("fcntl");
+constinit Next<int(const char*, int, ...)> real_open("open");
+constinit Next<int(const char*)> real_chroot("chroot");
+constinit Next<void*(const char*, int)> real_dlopen("dlopen");
 
-// dlsym() must not be called in a signal handler or after fork(), where these are.
-__attribute__((constructor)) void find_next_functions() {
-  const int before = errno;
-  real_write(-1, "", 0);
-  real_pwrite(-1, "", 0, 0);
-  real_fcntl(-1, F_GETFD);
-  real_close(-1);
-  note_data_dir();
-  errno = before;
+long next_chroot(const char* path) { return real_chroot.get() ? real_chroot.get()(path) : syscall(SYS_chroot, path); }
+
+int find_own_file(dl_phdr_info* library, size_t /*size*/, void* path) {
+  const auto own = reinterpret_cast<uintptr_t>(&real_write) - library->dlpi_addr;
+  for (int i = 0; i < library->dlpi_phnum; ++i) {
+    const Elf64_Phdr& segment = library->dlpi_phdr[i];
+    if (segment.p_type != PT_LOAD || own - segment.p_vaddr >= segment.p_memsz) continue;
+    *static_cast<const char**>(path) = library->dlpi_name;
+    return 1;
+  }
+  return 0;
+}
+
+// dlsym() must not be called in a signal handler, after fork() or within an allocator, where the hooks may be. So they
+// call the kernel until this has run.
+__attribute__((constructor)) void start_library() {
+  const KeptErrno kept;
+  real_write.look_up();
+  real_pwrite.look_up();
+  real_fcntl.look_up();
+  real_open.look_up();
+  real_chroot.look_up();
+  real_dlopen.look_up();
+  const char* path = nullptr;
+  dl_iterate_phdr(find_own_file, static_cast<void*>(&path));
+  find_own_node(path);
+}
+
+__attribute__((noinline)) void* open_deep_bound(const char* path, int flags) {
+  void* const module = real_dlopen.get()(path, flags);
+  const KeptErrno kept;
+  if (module) rebind_sqlite(module);
+  return module;
 }
 
 }  // namespace
 
-HookedFile* hooked_files() { return files; }
-long next_write(int fd, const void* data, size_t size) { return real_write(fd, data, size); }
-long next_pwrite(int fd, const void* data, size_t size, off_t offset) { return real_pwrite(fd, data, size, offset); }
-long next_fcntl(int fd, int command, void* argument) { return real_fcntl(fd, command, argument); }
-long next_close(int fd) { return real_close(fd); }
+long next_write(int fd, const void* data, size_t size) {
+  return real_write.get() ? real_write.get()(fd, data, size) : syscall(SYS_write, fd, data, size);
+}
+
+long next_pwrite(int fd, const void* data, size_t size, off_t offset) {
+  return real_pwrite.get() ? real_pwrite.get()(fd, data, size, offset) : syscall(SYS_pwrite64, fd, data, size, offset);
+}
+
+long next_fcntl(int fd, int command, void* argument) {
+  return real_fcntl.get() ? real_fcntl.get()(fd, command, argument) : syscall(SYS_fcntl, fd, command, argument);
+}
+
+long next_open(const char* path, int flags, int mode) {
+  return real_open.get() ? real_open.get()(path, flags, mode) : syscall(SYS_openat, AT_FDCWD, path, flags, mode);
+}
 
 }  // namespace litefs
 
@@ -74,7 +106,10 @@ ssize_t litefs_pwrite64(int fd, const void* data, size_t size, off_t offset) __a
     __attribute__((alias("pwrite")));
 int litefs_fcntl(int fd, int command, ...) __asm__("fcntl");
 int litefs_fcntl64(int fd, int command, ...) __asm__("fcntl64") __attribute__((alias("fcntl")));
-int litefs_close(int fd) __asm__("close");
+int litefs_open_file(const char* path, int flags, ...) __asm__("open");
+int litefs_open_file64(const char* path, int flags, ...) __asm__("open64") __attribute__((alias("open")));
+int litefs_chroot(const char* path) __asm__("chroot");
+void* litefs_dlopen(const char* path, int flags) __asm__("dlopen");
 }
 #pragma GCC visibility pop
 
@@ -92,4 +127,22 @@ int litefs_fcntl(int fd, int command, ...) {  // NOLINT(cert-dcl50-cpp): the C l
   return litefs::hooked_fcntl(fd, command, argument);
 }
 
-int litefs_close(int fd) { return litefs::hooked_close(fd); }
+int litefs_open_file(const char* path, int flags, ...) {  // NOLINT(cert-dcl50-cpp): the C library's signature
+  va_list arguments;
+  va_start(arguments, flags);
+  const int mode = va_arg(arguments, int);  // or nothing
+  va_end(arguments);
+  return litefs::hooked_open(path, flags, mode);
+}
+
+int litefs_chroot(const char* path) { return litefs::change_root(path, litefs::next_chroot); }
+
+// The loader searches for a bare name, and expands $ORIGIN, by the address that dlopen() returns to. So such a call has
+// to go on by a jump, which the compiler makes of the last line at -O2.
+void* litefs_dlopen(const char* path, int flags) {
+  auto* const next = litefs::real_dlopen.look_up();
+  if (!next) return nullptr;
+  if ((flags & RTLD_DEEPBIND) != 0 && path && strchr(path, '/') && !strchr(path, '$'))
+    return litefs::open_deep_bound(path, flags);
+  return next(path, flags);
+}

@@ -1,18 +1,24 @@
 #include "preload/hooks.h"
 
 #include <atomic>
-#include <cerrno>
 #include <cstdarg>
-#include <cstring>
+#include <utility>
 
+#include "preload/descriptor_table.h"
+#include "preload/file_paths.h"
 #include "preload/node_link.h"
+#include "preload/node_place.h"
 #include "preload/system.h"
+#include "preload/write_turn.h"
 
 namespace litefs {
 namespace {
 
 constexpr size_t kHeaderBytes = sizeof CommitRequest::header;
 constexpr size_t kSaltsAt = 8;  // after the page's number and the database's size
+constexpr off_t kFirstFrameAt = 32;
+constexpr off_t kPageBytesMin = 512;
+constexpr off_t kPageBytesMax = 65536;
 constexpr off_t kPendingByte = 0x40000000;
 constexpr off_t kReservedByte = kPendingByte + 1;
 constexpr off_t kSharedFirst = kPendingByte + 2;
@@ -22,15 +28,37 @@ constexpr off_t kReadLocks = 5;
 // For so long a file in no node's directory is left alone.
 constexpr int64_t kUnservedMs = 1000;
 // Longer than a primary lets commits go on without asking.
-constexpr int64_t kAfterLoanMs = 2000;
+constexpr int64_t kAskingMs = 2000;
 
-// Until then all commits ask: the process has written on a replica, which may have been the primary a moment ago.
+// The locks of a wal-index. SQLite gives them back before it closes the file, so they need no check of the file's id.
+struct IndexLocks {
+  uint8_t readers;  // a bit for each read lock
+  bool has_turn;    // write_turn.h
+  bool was_barred;  // when the process last got WAL_WRITE
+};
+
+// What is known of a descriptor. All zero: nothing.
+struct HookedFile {
+  FileId id;
+  int pid;
+  IndexLocks locks;
+  Served served;   // kOtherFile: it has not been looked up
+  bool is_linked;  // as in ServedFile
+  int64_t free_until_ms;
+  bool is_withholding;   // `header`, whose page comes next
+  bool awaits_checksum;  // `header` was accepted without one, and SQLite will write it again
+  bool is_exclusive;     // a database, whose transaction has to be replicated at its end
+  bool is_written;       // since then
+  bool is_marked;        // a database, which has O_NONBLOCK to show the node that its locks are hooked
+  bool has_pages;        // a database, which has been seen not to be empty
+  off_t header_offset;
+  uint8_t header[kHeaderBytes];
+};
+
+constinit DescriptorTable<HookedFile> hooked_files;
+// Until then all commits ask. The process has borrowed a replica's write lock, or has met a bar, so an earlier leave to
+// commit without asking may be out of date.
 std::atomic<int64_t> asks_until_ms{0};
-
-HookedFile* known(int fd) {
-  HookedFile* const file = fd >= 0 && fd < kHookedFilesMax ? &hooked_files()[fd] : nullptr;
-  return file && file->inode != 0 ? file : nullptr;
-}
 
 int fail(int error) {
   errno = error;
@@ -42,29 +70,53 @@ bool is_zero(const uint8_t* bytes, size_t size) {
   return size == 0;
 }
 
-// Null: the file's commits need not ask now.
-HookedFile* must_ask(int fd, const char* suffix) {
-  const int64_t now_ms = boottime_ms();
-  if (const HookedFile* file = known(fd); file && now_ms < file->free_until_ms) {
-    if (!file->is_served || now_ms >= asks_until_ms) return nullptr;
+// What this process knows of the file that `fd` has open now. Null: it is no regular file, or there is no memory.
+HookedFile* current(int fd) {
+  const FileId id = regular_file_id(fd);
+  HookedFile* const file = id.inode != 0 ? hooked_files.make(fd) : nullptr;
+  if (const int pid = this_pid(); file && (file->pid != pid || file->id != id)) {
+    const IndexLocks locks = file->locks;
+    *file = {};
+    file->id = id;
+    file->pid = pid;
+    file->locks = locks;
   }
-  const uint64_t inode = inode_of(fd);
-  if (inode == 0 || fd >= kHookedFilesMax) return nullptr;
-  HookedFile& file = hooked_files()[fd];
-  if (file.inode != inode && file.inode != 0) file = {};
-  // A file that was served stays so, also if its directory is removed.
-  const Served served = file.is_served ? Served::kYes : find_node(fd, suffix);
-  if (served == Served::kOtherFile) return nullptr;
-  file.inode = inode;
-  file.is_served = served == Served::kYes;
-  file.free_until_ms = file.is_served ? 0 : now_ms + kUnservedMs;
-  return file.is_served ? &file : nullptr;
+  return file;
 }
 
-bool is_accepted(int fd, const char* suffix, const CommitRequest& request) {
+bool is_current(int fd, const HookedFile& file) { return file.pid == this_pid() && file.id == regular_file_id(fd); }
+
+// Not inlined, so that only the calls that get here need the stack for two paths.
+__attribute__((noinline)) Served look_up(int fd, const char* suffix, HookedFile* file) {
+  ServedFile place;
+  const Served served = find_node(fd, suffix, place);
+  if (!file) return served;
+  // The process has lost sight of a file that it has seen outside all nodes' directories.
+  if (served == Served::kUnknown && file->served == Served::kNo) return Served::kNo;
+  file->is_linked = place.is_linked;
+  return file->served = served;
+}
+
+// Whether the file's commits have to ask now. `file` is current(fd).
+bool must_ask(int fd, const char* suffix, HookedFile* file) {
+  const int64_t now_ms = boottime_ms();
+  if (file && now_ms < file->free_until_ms && now_ms >= asks_until_ms) return false;
+  // A file that was served stays so, also if its directory is removed.
+  if (file && file->served == Served::kYes) return true;
+  if (!file && regular_file_id(fd).inode == 0) return false;
+  const Served served = look_up(fd, suffix, file);
+  if (file) file->free_until_ms = served == Served::kNo ? now_ms + kUnservedMs : 0;
+  return served == Served::kYes || served == Served::kUnknown;
+}
+
+CommitAnswer ask(int fd, const char* suffix, HookedFile& file, const CommitRequest& request) {
   const CommitAnswer answer = ask_node(fd, suffix, request);
-  hooked_files()[fd].free_until_ms = answer.free_until_ms;
-  return answer.is_accepted != 0;
+  file.free_until_ms = answer.free_until_ms;
+  return answer;
+}
+
+bool is_accepted(int fd, HookedFile& file, CommitRequest::Kind kind) {
+  return ask(fd, "", file, {.kind = kind}).is_accepted != 0;
 }
 
 // ---- a WAL ----
@@ -73,19 +125,49 @@ bool may_be_commit_header(const void* data, size_t size) {
   return size == kHeaderBytes && data && !is_zero(static_cast<const uint8_t*>(data) + 4, 4);
 }
 
-// False: the header is to be written as usual.
-bool withhold(int fd, const void* header, off_t offset) {
-  HookedFile* const file = must_ask(fd, "-wal");
-  if (!file) return false;
+bool may_be_frame_offset(off_t offset) {
+  for (off_t page = kPageBytesMin; page <= kPageBytesMax && offset >= kFirstFrameAt; page *= 2) {
+    if ((offset - kFirstFrameAt) % (page + static_cast<off_t>(kHeaderBytes)) == 0) return true;
+  }
+  return false;
+}
+
+// True also if the file cannot be read.
+bool begins_with(int fd, uint8_t a, uint8_t b, uint8_t c) {
+  uint8_t first[3] = {};
+  return syscall(SYS_pread64, fd, first, sizeof first, 0L) < 0 || (first[0] == a && first[1] == b && first[2] == c);
+}
+
+bool has_wal_magic(int fd) { return begins_with(fd, 0x37, 0x7f, 0x06); }
+
+// The node empties the WAL of a database that was replaced, also under a writer.
+bool may_be_wal(int fd) {
+  return has_sqlite_flags(syscall(SYS_fcntl, fd, F_GETFL)) && (has_wal_magic(fd) || begins_with(fd, 0, 0, 0));
+}
+
+enum class Header { kWritten, kWithheld, kRefused };
+
+// What is to become of a write that may be a commit frame's header.
+Header withhold(int fd, const void* header, off_t offset) {
+  if (!may_be_frame_offset(offset)) return Header::kWritten;
+  const KeptErrno kept;
+  HookedFile* file = hooked_files.find(fd);
+  if (!file || !is_current(fd, *file)) {
+    if (!may_be_wal(fd)) return Header::kWritten;
+    file = current(fd);
+  }
+  if (!must_ask(fd, "-wal", file)) return Header::kWritten;
+  if (file && file->served == Served::kUnknown && !has_wal_magic(fd)) return Header::kWritten;
+  if (!file) return Header::kRefused;
   const bool is_rewrite = file->awaits_checksum && offset == file->header_offset &&
                           memcmp(header, file->header, kSaltsAt) == 0 &&
                           memcmp(header, file->header, kHeaderBytes) != 0;
   file->awaits_checksum = false;
-  if (is_rewrite) return false;
+  if (is_rewrite) return Header::kWritten;
   memcpy(file->header, header, kHeaderBytes);
   file->header_offset = offset;
   file->is_withholding = true;
-  return true;
+  return Header::kWithheld;
 }
 
 // After the write that has followed a withheld header.
@@ -95,24 +177,33 @@ ssize_t commit(int fd, HookedFile& file, off_t offset, size_t size, ssize_t writ
   if (written < 0) return written;
   if (static_cast<size_t>(written) != size) return fail(ENOSPC);
   if (offset != file.header_offset + static_cast<off_t>(kHeaderBytes)) return fail(EIO);
+  // The header stays on this stack while the node is asked, whatever other threads do to the descriptor's entry.
   CommitRequest request;
   request.offset_bytes = static_cast<uint64_t>(file.header_offset);
   memcpy(request.header, file.header, kHeaderBytes);
-  if (!is_accepted(fd, "-wal", request)) return fail(EIO);
-  file.awaits_checksum = is_zero(file.header + kSaltsAt, kHeaderBytes - kSaltsAt);
-  const long put = syscall(SYS_pwrite64, fd, file.header, kHeaderBytes, file.header_offset);
+  if (ask(fd, "-wal", file, request).is_accepted == 0) return fail(EIO);
+  file.awaits_checksum = is_zero(request.header + kSaltsAt, kHeaderBytes - kSaltsAt);
+  const long put = syscall(SYS_pwrite64, fd, request.header, kHeaderBytes, request.offset_bytes);
   return put == kHeaderBytes ? written : fail(EIO);
+}
+
+// Notes a write. Answers the file if the write ends a commit.
+HookedFile* note_write(int fd) {
+  HookedFile* const file = hooked_files.find(fd);
+  if (!file) return nullptr;
+  if (file->is_exclusive) file->is_written = true;
+  if (!file->is_withholding) return nullptr;
+  const KeptErrno kept;
+  return is_current(fd, *file) ? file : nullptr;
 }
 
 // ---- a database without a WAL ----
 
 // The process has just got the EXCLUSIVE lock.
 int keep_exclusive(int fd) {
-  HookedFile* const file = must_ask(fd, "");
-  if (!file) return 0;
-  CommitRequest request;
-  request.kind = CommitRequest::Kind::kLocked;
-  if (is_accepted(fd, "", request)) {
+  HookedFile* const file = current(fd);
+  if (!must_ask(fd, "", file)) return 0;
+  if (file && is_accepted(fd, *file, CommitRequest::Kind::kLocked)) {
     file->is_exclusive = file->free_until_ms == 0;
     return 0;
   }
@@ -126,9 +217,7 @@ int replicate_file(int fd, HookedFile& file) {
   if (!file.is_written) return 0;
   file.is_written = false;
   set_lock(fd, F_SETLK, F_UNLCK, 0, 0);
-  CommitRequest request;
-  request.kind = CommitRequest::Kind::kWritten;
-  const bool is_replicated = is_accepted(fd, "", request);
+  const bool is_replicated = is_accepted(fd, file, CommitRequest::Kind::kWritten);
   while (!set_lock(fd, F_SETLKW, F_RDLCK, kSharedFirst, kSharedSize)) {
     if (errno != EINTR) return -1;
   }
@@ -138,8 +227,8 @@ int replicate_file(int fd, HookedFile& file) {
 int after_lock(int fd, const struct flock& lock) {
   const bool is_shared_range = lock.l_start == kSharedFirst && lock.l_len == kSharedSize;
   if (is_shared_range && lock.l_type == F_WRLCK) return keep_exclusive(fd);
-  HookedFile* const file = known(fd);
-  if (!file || !file->is_exclusive) return 0;
+  HookedFile* const file = hooked_files.find(fd);
+  if (!file || !file->is_exclusive || !is_current(fd, *file)) return 0;
   if (is_shared_range && lock.l_type == F_RDLCK) return replicate_file(fd, *file);
   if (lock.l_type == F_UNLCK && lock.l_len == 0) file->is_exclusive = file->is_written = false;
   return 0;
@@ -147,94 +236,104 @@ int after_lock(int fd, const struct flock& lock) {
 
 // ---- the beginning of a transaction ----
 
-// The node's locks belong to an open file description, and so to no process.
-bool has_node_write_lock(int fd) {
-  struct flock holder {};
-  holder.l_type = F_WRLCK;
-  holder.l_start = kWriteLockByte;
-  holder.l_len = 1;
-  return syscall(SYS_fcntl, fd, F_GETLK, &holder) == 0 && holder.l_type != F_UNLCK && holder.l_pid == -1;
-}
-
-long ask_for_write_lock(int fd, struct flock* lock) {
-  CommitRequest request;
-  request.kind = CommitRequest::Kind::kBegin;
-  const CommitAnswer answer = ask_node(fd, "-shm", request);
-  hooked_files()[fd].free_until_ms = answer.free_until_ms;
-  if (answer.is_accepted == 0) return fail(EAGAIN);
-  if (answer.is_accepted != CommitAnswer::kBorrow) return next_fcntl(fd, F_SETLK, lock);
-  asks_until_ms = boottime_ms() + kAfterLoanMs;
+// Only a process that has found the file's node passes the bar, because only its commit will ask.
+long try_write_lock(int fd, HookedFile& file, struct flock* lock) {
+  if (next_fcntl(fd, F_SETLK, lock) == 0) {
+    file.locks.was_barred = false;
+    return 0;
+  }
+  const int error = errno;
+  if (!has_write_bar(fd)) return fail(error);
+  if (file.served != Served::kYes && look_up(fd, "-shm", &file) != Served::kYes) return fail(error);
+  if (!take_write_turn(fd)) return fail(error);
+  file.locks.has_turn = true;
+  if (!std::exchange(file.locks.was_barred, true)) asks_until_ms = boottime_ms() + kAskingMs;
   return 0;
 }
 
-// Without a node, and on a mount, nobody keeps the lock. So a writer that knows its node asks before it tries.
-long take_write_lock(int fd, struct flock* lock) {
-  if (has_data_dir() && must_ask(fd, "-shm")) return ask_for_write_lock(fd, lock);
-  if (next_fcntl(fd, F_SETLK, lock) == 0) return 0;
+long ask_for_write_lock(int fd, HookedFile& file, struct flock* lock) {
+  const CommitAnswer answer = ask(fd, "-shm", file, {.kind = CommitRequest::Kind::kBegin});
+  if (answer.is_accepted == 0) return fail(EAGAIN);
+  if (answer.is_accepted != CommitAnswer::kBorrow) return try_write_lock(fd, file, lock);
+  asks_until_ms = boottime_ms() + kAskingMs;
+  return 0;
+}
+
+long take_write_lock(int fd, HookedFile& file, struct flock* lock) {
+  // A checkpoint takes WAL_WRITE too, and so does a reader that mends a torn header. They have no read lock.
+  if (file.locks.readers == 0) return try_write_lock(fd, file, lock);
+  // Without a node, and on a mount, nobody keeps the lock. So a writer that waits for its node asks before it tries.
+  if (must_ask(fd, "-shm", &file) && file.is_linked) return ask_for_write_lock(fd, file, lock);
+  if (try_write_lock(fd, file, lock) == 0) return 0;
   const int error = errno;
-  if (!has_node_write_lock(fd)) return fail(error);
-  if (hooked_files()[fd].is_served) hooked_files()[fd].free_until_ms = 0;
-  return must_ask(fd, "-shm") ? ask_for_write_lock(fd, lock) : fail(error);
+  if (!is_locked_by_node(fd, kWriteLockByte, 1) || has_write_bar(fd)) return fail(error);
+  if (file.served == Served::kYes) file.free_until_ms = 0;
+  return must_ask(fd, "-shm", &file) ? ask_for_write_lock(fd, file, lock) : fail(error);
 }
 
 // False: the node takes no writes.
-bool may_create(int fd) {
-  CommitRequest request;
-  request.kind = CommitRequest::Kind::kBegin;
-  const bool may = is_accepted(fd, "", request);
+bool may_create(int fd, HookedFile& file) {
+  const bool may = is_accepted(fd, file, CommitRequest::Kind::kBegin);
   // The commit itself asks again, unless the file is none of the node's.
-  if (hooked_files()[fd].free_until_ms != INT64_MAX) hooked_files()[fd].free_until_ms = 0;
+  if (file.free_until_ms != INT64_MAX) file.free_until_ms = 0;
   return may;
 }
 
-// False: SQLite is to start anew.
-bool prepare_lock_of_empty_file(int fd, const struct flock& lock) {
-  const bool reads = lock.l_start == kPendingByte && lock.l_type == F_RDLCK;
-  if (!reads && (lock.l_start != kReservedByte || lock.l_type != F_WRLCK)) return true;
-  hooked_files()[fd].has_pages = !is_empty_file(fd);
-  if (hooked_files()[fd].has_pages || (syscall(SYS_fcntl, fd, F_GETFL) & O_ACCMODE) == O_RDONLY) return true;
-  if (!must_ask(fd, "")) return true;
+// Before the lock with which a transaction begins to read or to write. False: SQLite is to start anew.
+bool prepare_database_lock(int fd, bool reads) {
+  HookedFile* const file = current(fd);
+  if (!file) return true;
+  if (!file->is_marked) syscall(SYS_fcntl, fd, F_SETFL, syscall(SYS_fcntl, fd, F_GETFL) | O_NONBLOCK);
+  file->is_marked = true;
+  file->has_pages = file->has_pages || !is_empty_file(fd);
+  if (file->has_pages || (syscall(SYS_fcntl, fd, F_GETFL) & O_ACCMODE) == O_RDONLY) return true;
+  if (!must_ask(fd, "", file)) return true;
   if (reads) {
-    may_create(fd);
+    may_create(fd, *file);
     return true;
   }
   set_lock(fd, F_SETLK, F_UNLCK, kSharedFirst, kSharedSize);
-  const bool may = may_create(fd);
+  const bool may = may_create(fd, *file);
   return set_lock(fd, F_SETLK, F_RDLCK, kSharedFirst, kSharedSize) && may && is_empty_file(fd);
 }
 
-long set_hooked_lock(int fd, struct flock* lock) {
-  HookedFile& file = hooked_files()[fd];
-  if (lock->l_start == kPendingByte && !file.is_marked) {
-    file.is_marked = true;
-    syscall(SYS_fcntl, fd, F_SETFL, syscall(SYS_fcntl, fd, F_GETFL) | O_NONBLOCK);
-  }
-  if (!file.has_pages && lock->l_len == 1 && !prepare_lock_of_empty_file(fd, *lock)) return fail(EAGAIN);
-  // A reader takes WAL_WRITE too, to mend a torn header. It has no read lock then.
-  if (lock->l_start == kWriteLockByte && lock->l_len == 1 && lock->l_type == F_WRLCK && file.read_locks != 0)
-    return take_write_lock(fd, lock);
-  const long result = next_fcntl(fd, F_SETLK, lock);
-  const off_t slot = lock->l_start - kFirstReadLockByte;
-  if (result == 0 && lock->l_len == 1 && slot >= 0 && slot < kReadLocks) {
-    const unsigned bit = 1u << slot;
-    file.read_locks = static_cast<uint8_t>(lock->l_type == F_RDLCK ? file.read_locks | bit : file.read_locks & ~bit);
-  }
-  return result;
+void note_read_lock(int fd, const struct flock& lock) {
+  const off_t slot = lock.l_start - kFirstReadLockByte;
+  HookedFile* const file = lock.l_len == 1 && slot >= 0 && slot < kReadLocks ? hooked_files.make(fd) : nullptr;
+  if (!file) return;
+  const unsigned bit = 1u << slot;
+  uint8_t& readers = file->locks.readers;
+  readers = static_cast<uint8_t>(lock.l_type == F_RDLCK ? readers | bit : readers & ~bit);
 }
 
-// Notes a write. Answers the file if the write ends a commit.
-HookedFile* note_write(int fd) {
-  HookedFile* const file = known(fd);
-  if (file && file->is_exclusive) file->is_written = true;
-  return file && file->is_withholding ? file : nullptr;
+// The node may hold WAL_WRITE for good, so a SQLite with blocking locks must not wait for it in the kernel.
+long set_write_lock(int fd, int command, struct flock* lock) {
+  HookedFile* const known = hooked_files.find(fd);
+  if (lock->l_type == F_UNLCK && known && std::exchange(known->locks.has_turn, false))
+    return end_write_turn(fd) ? 0 : -1;
+  HookedFile* const file = lock->l_type == F_WRLCK ? current(fd) : nullptr;
+  if (!file) return next_fcntl(fd, command, lock);
+  const long taken = take_write_lock(fd, *file, lock);
+  return taken != 0 && command == F_SETLKW && file->served != Served::kYes ? next_fcntl(fd, command, lock) : taken;
+}
+
+long set_hooked_lock(int fd, int command, struct flock* lock) {
+  if (is_write_lock(*lock)) return set_write_lock(fd, command, lock);
+  const bool reads = lock->l_start == kPendingByte && lock->l_type == F_RDLCK;
+  const bool writes = lock->l_start == kReservedByte && lock->l_type == F_WRLCK;
+  if (lock->l_len == 1 && (reads || writes) && !prepare_database_lock(fd, reads)) return fail(EAGAIN);
+  if (next_fcntl(fd, command, lock) != 0) return -1;
+  note_read_lock(fd, *lock);
+  return after_lock(fd, *lock);
 }
 
 }  // namespace
 
 ssize_t hooked_pwrite(int fd, const void* data, size_t size, off_t offset) {
   if (HookedFile* file = note_write(fd)) return commit(fd, *file, offset, size, next_pwrite(fd, data, size, offset));
-  if (may_be_commit_header(data, size) && withhold(fd, data, offset)) return kHeaderBytes;
-  return next_pwrite(fd, data, size, offset);
+  const Header header = may_be_commit_header(data, size) ? withhold(fd, data, offset) : Header::kWritten;
+  if (header == Header::kWritten) return next_pwrite(fd, data, size, offset);
+  return header == Header::kWithheld ? static_cast<ssize_t>(kHeaderBytes) : fail(EIO);
 }
 
 // Some builds of SQLite seek before each write.
@@ -243,10 +342,11 @@ ssize_t hooked_write(int fd, const void* data, size_t size) {
   if (!file && !may_be_commit_header(data, size)) return next_write(fd, data, size);
   const int before = errno;
   const off_t offset = syscall(SYS_lseek, fd, 0L, SEEK_CUR);
-  if (file) return commit(fd, *file, offset, size, next_write(fd, data, size));
-  const bool is_withheld = offset > 0 && withhold(fd, data, offset);
   errno = before;
-  if (!is_withheld) return next_write(fd, data, size);
+  if (file) return commit(fd, *file, offset, size, next_write(fd, data, size));
+  const Header header = withhold(fd, data, offset);
+  if (header == Header::kWritten) return next_write(fd, data, size);
+  if (header == Header::kRefused) return fail(EIO);
   syscall(SYS_lseek, fd, kHeaderBytes, SEEK_CUR);
   return kHeaderBytes;
 }
@@ -256,15 +356,21 @@ int hooked_fcntl(int fd, int command, ...) {  // NOLINT(cert-dcl50-cpp): the C l
   va_start(arguments, command);
   auto* const lock = va_arg(arguments, struct flock*);  // or a number, or nothing
   va_end(arguments);
-  const bool is_hooked = command == F_SETLK && lock && fd >= 0 && fd < kHookedFilesMax;
-  const auto result = static_cast<int>(is_hooked ? set_hooked_lock(fd, lock) : next_fcntl(fd, command, lock));
-  return result == 0 && (command == F_SETLK || command == F_SETLKW) ? after_lock(fd, *lock) : result;
+  if ((command != F_SETLK && command != F_SETLKW) || !lock) return static_cast<int>(next_fcntl(fd, command, lock));
+  const int before = errno;
+  if (set_hooked_lock(fd, command, lock) != 0) return -1;
+  errno = before;
+  return 0;
 }
 
-int hooked_close(int fd) {
-  HookedFile* const file = fd >= 0 && fd < kHookedFilesMax ? &hooked_files()[fd] : nullptr;
-  if (file && (file->inode != 0 || file->is_marked || file->read_locks != 0)) *file = {};
-  return static_cast<int>(next_close(fd));
+// A new file may have both the descriptor and the inode of one that was closed and removed.
+int hooked_open(const char* path, int flags, int mode) {
+  const auto fd = static_cast<int>(next_open(path, flags, mode));
+  if (fd < 0 || !has_sqlite_flags(flags)) return fd;
+  const KeptErrno kept;
+  if (HookedFile* file = hooked_files.find(fd); file && file->pid == this_pid()) *file = {};
+  note_opened_path(fd, path);
+  return fd;
 }
 
 }  // namespace litefs

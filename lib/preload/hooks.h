@@ -1,5 +1,5 @@
 // Makes the commits of an unmodified SQLite wait for `litefs serve`. The hooks replace write(), pwrite(), fcntl() and
-// close(), and know SQLite's calls by their sizes and offsets. The preloaded library (exports.cc) and the VFS
+// open(), and know SQLite's calls by their sizes and offsets. The preloaded library (exports.cc) and the VFS
 // (vfs/guest_hooks.cc) put them in place.
 //
 // In WAL mode:
@@ -16,6 +16,10 @@
 // another node may have made that database. So the process tells the node before it reads the file and before it begins
 // to write, and holds no lock that keeps it from being filled.
 //
+// The hooks run in strangers' programs. A descriptor may be closed or replaced unseen, and a child of vfork() shares
+// their memory. So what they know of a descriptor counts only for the process and the file that it was learnt of. If
+// they cannot tell whether a node serves a database, or cannot reach that node, the commit fails.
+//
 // They need nothing of the C++ runtime, and of the C library only what glibc and musl both have.
 // Thread rule: any thread. SQLite's locks let one thread at a time write through a descriptor.
 #pragma once
@@ -23,44 +27,18 @@
 #include <sys/types.h>
 
 #include <cstddef>
-#include <cstdint>
-
-#include "preload/protocol.h"
 
 namespace litefs {
-
-// The kernel's default for fs.nr_open.
-inline constexpr int kHookedFilesMax = 1 << 20;
-
-// What is known of a descriptor. All zero: nothing.
-struct HookedFile {
-  uint64_t inode;  // tells of a descriptor that was closed past close()
-  int64_t free_until_ms;
-  bool is_served;
-  bool is_withholding;   // `header`, whose page comes next
-  bool awaits_checksum;  // `header` was accepted without one, and SQLite will write it again
-  bool is_exclusive;     // a database, whose transaction has to be replicated at its end
-  bool is_written;       // since then
-  bool is_marked;        // a database, which has O_NONBLOCK to show the node that its locks are hooked
-  bool has_pages;        // a database, which has been seen not to be empty
-  uint8_t read_locks;    // of a wal-index, a bit each
-  off_t header_offset;
-  uint8_t header[sizeof CommitRequest::header];
-};
 
 ssize_t hooked_write(int fd, const void* data, size_t size);
 ssize_t hooked_pwrite(int fd, const void* data, size_t size, off_t offset);
 int hooked_fcntl(int fd, int command, ...);  // NOLINT(cert-dcl50-cpp): the C library's signature
-int hooked_close(int fd);
+int hooked_open(const char* path, int flags, int mode);
 
-// Whoever puts the hooks in place defines the rest.
-
-// kHookedFilesMax entries, by descriptor, all zero at first. Only the pages that are used take memory.
-HookedFile* hooked_files();
-// The functions that the hooks stand before.
+// The functions that the hooks stand before. Whoever puts the hooks in place defines them.
 long next_write(int fd, const void* data, size_t size);
 long next_pwrite(int fd, const void* data, size_t size, off_t offset);
 long next_fcntl(int fd, int command, void* argument);
-long next_close(int fd);
+long next_open(const char* path, int flags, int mode);
 
 }  // namespace litefs

@@ -3,16 +3,20 @@ preload_args = ['-O2', '-g0', '-fno-exceptions', '-fno-rtti', '-fno-stack-protec
 if host_machine.cpu_family() == 'aarch64'
   preload_args += cpp.get_supported_arguments('-mno-outline-atomics')
 endif
+hooks_sources = files('file_paths.cc', 'hooks.cc', 'node_link.cc', 'node_place.cc')
+exports_sources = files('deep_binding.cc', 'exports.cc')
 preload_library = custom_target('litefs-preload', output: 'litefs-preload.so',
-  input: ['exports.cc', 'hooks.cc', 'node_link.cc'], depend_files: ['hooks.h', 'node_link.h', 'protocol.h', 'system.h'],
+  input: exports_sources + hooks_sources,
+  depend_files: ['deep_binding.h', 'descriptor_table.h', 'file_paths.h', 'hooks.h', 'node_link.h', 'node_place.h',
+                 'protocol.h', 'system.h', 'write_turn.h', '../base/path_pattern.h'],
   command: [cpp.cmd_array(), '-std=c++20', '-D_GNU_SOURCE', '-Wall', '-Wextra', room_args, preload_args,
             '-I' + meson.current_source_dir() / '..', '-fPIC', '-shared', '-nostdlib', '-s', '@INPUT@', '-o', '@OUTPUT@'])
 # `#include <litefs-preload.so.h>` is the file's bytes.
 preload_bytes = custom_target('litefs-preload-bytes', input: preload_library, output: 'litefs-preload.so.h',
   command: [find_program('python3'), files('../web/embed.py'), '@INPUT@', '@OUTPUT@'])
 preload_dep = declare_dependency(sources: preload_bytes, include_directories: include_directories('.'))
-hooks_lib = static_library('litefs-hooks', files('hooks.cc', 'node_link.cc'), include_directories: lib_inc,
+hooks_lib = static_library('litefs-hooks', hooks_sources, include_directories: lib_inc,
   cpp_args: room_args, pic: true)
 # Tells the linters how to read the source.
-static_library('litefs-preload-exports', files('exports.cc'), include_directories: lib_inc, cpp_args: preload_args,
+static_library('litefs-preload-exports', exports_sources, include_directories: lib_inc, cpp_args: preload_args,
   build_by_default: false)

@@ -4,11 +4,11 @@
 #include <sys/un.h>
 
 #include <atomic>
-#include <cerrno>
-#include <cstdlib>
-#include <cstring>
 
+#include "preload/file_paths.h"
+#include "preload/node_place.h"
 #include "preload/system.h"
+#include "preload/write_turn.h"
 
 namespace litefs {
 namespace {
@@ -19,89 +19,51 @@ constexpr int64_t kPatienceMs = 30'000;
 constexpr int64_t kImpatientMs = 1000;
 constexpr long kAskAgainNs = 5'000'000;
 
-// One for the process, as its environment is. A longer one would leave no room for the node's sockets.
-char data_dir[sizeof sockaddr_un::sun_path];
 std::atomic<int64_t> impatient_until_ms{0};
+std::atomic<bool> has_explained{false};
 
-// A database, and the directory that has its node's socket.
-struct Place {
-  char path[PATH_MAX] = {};
-  const char* directory = nullptr;
-  const char* name = nullptr;
+enum class Asked {
+  kAnswered,
+  kNodeAway,
+  kUnreachable,  // whether or not the node runs. errno says why
 };
 
-bool is_there(const char* path) { return syscall(SYS_faccessat, AT_FDCWD, path, F_OK) == 0; }
-
-Served find_by_variable(Place& place, const char* link_name) {
-  char link[sizeof data_dir + sizeof kCommitSocketName];
-  char root[PATH_MAX];
-  static_cast<void>(snprintf(link, sizeof link, "%s/%s", data_dir, link_name));
-  long size = has_data_dir() ? syscall(SYS_readlinkat, AT_FDCWD, link, root, sizeof root - 1) : -1;
-  if (size == 1) size = 0;  // "/"
-  if (size < 0 || memcmp(place.path, root, static_cast<size_t>(size)) != 0 || place.path[size] != '/')
-    return Served::kNo;
-  static_cast<void>(snprintf(link, sizeof link, "%s/%s", data_dir, kCommitSocketName));
-  place.directory = data_dir;
-  place.name = place.path + size + 1;
-  return is_there(link) ? Served::kYes : Served::kNo;
+// The node never hears of this refusal, so its log cannot explain it.
+void explain_refusal(const char* database, const char* reason) {
+  if (has_explained.exchange(true)) return;
+  PathText line;
+  line.add("litefs: commits to ").add(database).add(" fail, as they cannot wait for the node: ").add(reason).add("\n");
+  syscall(SYS_write, STDERR_FILENO, line.text(), line.size());
 }
 
-// Whether no node has ever taken in a database of this name (db/state/paths.h).
-bool is_unknown(const char* name) {
-  char meta[sizeof data_dir + sizeof "/meta/" + NAME_MAX + 3];
-  auto size = static_cast<size_t>(snprintf(meta, sizeof meta, "%s/meta/", data_dir));
-  for (; *name != '\0' && size + 4 < sizeof meta; ++name) {
-    const char own[] = {*name, '\0'};
-    size += static_cast<size_t>(snprintf(meta + size, 4, "%s", *name == '/' ? "%2F" : *name == '%' ? "%25" : own));
-  }
-  return !is_there(meta) && errno != EACCES;
+const char* reason_of(int error) {
+  if (error == EXDEV) return "its socket lies outside this process's root directory";
+  if (error == EACCES) return "this process's user may not reach its socket";
+  return error == EMFILE || error == ENFILE ? "too many files are open" : "this process cannot connect to its socket";
 }
 
-bool cut_suffix(char* path, size_t& size, const char* suffix) {
-  const size_t length = strlen(suffix);
-  if (size < length || strcmp(path + size - length, suffix) != 0) return false;
-  size -= length;
-  path[size] = '\0';
-  return true;
-}
-
-Served find_place(int fd, const char* suffix, Place& place) {
-  size_t size = read_path(fd, place.path);
-  cut_suffix(place.path, size, " (deleted)");
-  if (place.path[0] != '/' || !cut_suffix(place.path, size, suffix)) return Served::kOtherFile;
-  while (--size > 0) {
-    if (place.path[size] != '/') continue;
-    char socket[PATH_MAX + sizeof kCommitSocketName];
-    static_cast<void>(
-        snprintf(socket, sizeof socket, "%.*s/%s", static_cast<int>(size), place.path, kCommitSocketName));
-    struct stat there {};
-    if (syscall(SYS_newfstatat, AT_FDCWD, socket, &there, AT_SYMLINK_NOFOLLOW) != 0 || !S_ISSOCK(there.st_mode))
-      continue;
-    // Anybody could put a socket into a directory such as /tmp, and would get the files below it.
-    struct stat directory {};
-    socket[size] = '\0';
-    if (syscall(SYS_newfstatat, AT_FDCWD, socket, &directory, 0) != 0) continue;
-    if ((directory.st_mode & S_IWOTH) != 0 && there.st_uid != directory.st_uid && there.st_uid != 0) continue;
-    place.path[size] = '\0';
-    place.directory = place.path;
-    place.name = place.path + size + 1;
-    return Served::kYes;
-  }
-  return find_by_variable(place, "db") == Served::kYes ? Served::kYes : find_by_variable(place, kMountLinkName);
-}
-
-// By a descriptor of the directory, whose path may be too long for an address.
-bool connect_to(int socket, const Place& place) {
-  const long directory = syscall(SYS_openat, AT_FDCWD, place.directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
-  if (directory < 0) return false;
+// A path that is too long for an address is named by a descriptor of its directory.
+bool connect_to(int socket, const char* real) {
+  const char* path = reachable_path(real);
+  errno = EXDEV;
+  if (!path) return false;
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
-  static_cast<void>(
-      snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%ld/%s", directory, kCommitSocketName));
+  PathText shorter;
+  int directory = -1;
+  if (const size_t size = strlen(path); size >= sizeof address.sun_path) {
+    shorter.add(path, size - strlen(kCommitSocketName));
+    directory = static_cast<int>(syscall(SYS_openat, AT_FDCWD, shorter.text(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+    if (directory < 0) return false;
+    name_descriptor(directory, shorter);
+    path = shorter.add("/").add(kCommitSocketName).text();
+  }
+  memcpy(address.sun_path, path, strlen(path));
   long connected = 0;
   do connected = syscall(SYS_connect, socket, &address, sizeof address);
   while (connected != 0 && errno == EINTR);
-  syscall(SYS_close, directory);
+  const KeptErrno kept;
+  if (directory >= 0) syscall(SYS_close, directory);
   return connected == 0;
 }
 
@@ -129,17 +91,21 @@ bool borrow_write_lock(int fd, int socket) {
   if (!set_lock(fd, F_SETLK, F_RDLCK, kWriteLockByte, 1)) return false;
   char byte = 0;
   if (syscall(SYS_recvfrom, socket, &byte, 1, MSG_DONTWAIT, nullptr, nullptr) < 0 && errno == EAGAIN) return true;
-  set_lock(fd, F_SETLK, F_UNLCK, kWriteLockByte, 1);
+  end_write_turn(fd);
   return false;
 }
 
-// False: the node is away.
-bool ask_once(int fd, const Place& place, const CommitRequest& request, CommitAnswer& answer) {
+Asked ask_once(int fd, const ServedFile& place, const CommitRequest& request, CommitAnswer& answer) {
   const auto socket = static_cast<int>(syscall(SYS_socket, AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0));
-  answer = {};
-  if (socket < 0) return true;
+  if (socket < 0) return Asked::kUnreachable;
+  if (!connect_to(socket, place.socket.text())) {
+    const KeptErrno kept;
+    const bool is_away = errno == ECONNREFUSED || errno == ENOENT;
+    syscall(SYS_close, socket);
+    return is_away ? Asked::kNodeAway : Asked::kUnreachable;
+  }
   long received = 0;
-  const bool is_sent = connect_to(socket, place) && send_request(socket, fd, request, place.name);
+  const bool is_sent = send_request(socket, fd, request, place.name);
   if (is_sent) {
     do received = syscall(SYS_recvfrom, socket, &answer, sizeof answer, 0, nullptr, nullptr);
     while (received < 0 && errno == EINTR);
@@ -152,36 +118,31 @@ bool ask_once(int fd, const Place& place, const CommitRequest& request, CommitAn
     syscall(SYS_close, socket);
   }
   // A commit that the node has got may be in its log, so it is not sent twice.
-  return received == sizeof answer || (is_sent && request.kind == CommitRequest::Kind::kFrame);
+  const bool is_final = received == sizeof answer || (is_sent && request.kind == CommitRequest::Kind::kFrame);
+  return is_final ? Asked::kAnswered : Asked::kNodeAway;
 }
 
 }  // namespace
 
-void note_data_dir() {
-  const char* const value = getenv(kDataDirVariable);  // NOLINT(concurrency-mt-unsafe): see the thread rule
-  if (value && value[0] == '/' && strlen(value) < sizeof data_dir) memcpy(data_dir, value, strlen(value) + 1);
-}
-
-bool has_data_dir() { return data_dir[0] != '\0'; }
-
-Served find_node(int fd, const char* suffix) {
-  Place place;
-  return find_place(fd, suffix, place);
-}
-
 CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request) {
-  Place place;
-  if (find_place(fd, suffix, place) != Served::kYes) return {};
+  ServedFile place;
+  const Served served = find_node(fd, suffix, place);
+  if (served == Served::kUnknown) {
+    explain_refusal(place.file.size() != 0 ? place.file.text() : "a database",
+                    "this process cannot see the file's path, or the directories above it");
+  }
+  if (served != Served::kYes) return {};
   const int64_t began_ms = boottime_ms();
   for (const int64_t until_ms = began_ms + (began_ms < impatient_until_ms ? 0 : kPatienceMs);;) {
     CommitAnswer answer;
-    if (ask_once(fd, place, request, answer)) {
-      if (answer.free_until_ms != CommitAnswer::kAskAgain) return answer;
-    } else if (place.directory != data_dir) {
-      return {};
-    } else if (is_unknown(place.name)) {
+    const Asked asked = ask_once(fd, place, request, answer);
+    const int error = errno;
+    if (asked == Asked::kAnswered && answer.free_until_ms != CommitAnswer::kAskAgain) return answer;
+    if (asked != Asked::kAnswered && place.is_linked && is_left_out(place.name))
       return {.is_accepted = 1, .free_until_ms = boottime_ms()};
-    }
+    if (asked == Asked::kUnreachable) explain_refusal(place.file.text(), reason_of(error));
+    // The own node is waited for while it is away, as in a deploy on a shared volume.
+    if (asked == Asked::kUnreachable || (asked == Asked::kNodeAway && !place.is_linked)) return {};
     if (boottime_ms() >= until_ms) break;
     const timespec pause{.tv_sec = 0, .tv_nsec = kAskAgainNs};
     syscall(SYS_nanosleep, &pause, nullptr);

@@ -16,8 +16,19 @@ inline constexpr char kCommitSocketName[] = ".commit.sock";
 inline constexpr char kPreloadName[] = "litefs-preload.so";
 // In the data directory: a link to the mount, while that forwards writes.
 inline constexpr char kMountLinkName[] = "mount";
-// The variable that names DATA, if the socket is there.
+// In the data directory: the patterns of serve.databases and serve.exclude, for the time while no node answers. Each is
+// a sign and the pattern's parts (base/path_pattern.h).
+inline constexpr char kChosenName[] = "chosen";
+inline constexpr char kChosenSign = '+';
+inline constexpr char kExcludedSign = '-';
+// The variable that names DATA.
 inline constexpr char kDataDirVariable[] = "LITEFS_DATA_DIR";
+
+// Lock bytes of a wal-index (write_turn.h). SQLite's own begin with WAL_WRITE.
+inline constexpr int kWriteBarFirstByte = 117;
+inline constexpr int kWriteBarBytes = 2;
+inline constexpr int kWriteTurnByte = 119;
+inline constexpr int kWriteLockByte = 120;
 
 // The database's name in DATA/db follows it, up to the packet's end.
 struct CommitRequest {

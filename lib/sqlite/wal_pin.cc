@@ -27,6 +27,16 @@ Result<std::unique_ptr<File>> open_companion(FileSystem& files, const std::strin
   return made;
 }
 
+template <class Lock>
+auto try_for_a_moment(Runtime& runtime, const Lock& lock) {
+  const Runtime::TimePoint until = runtime.now() + kPinWaitMax;
+  for (;;) {
+    auto locked = lock();
+    if (locked.ok() || locked.error().code() != ErrorCode::kBusy || runtime.now() >= until) return locked;
+    runtime.sleep_for(kPinPause);
+  }
+}
+
 }  // namespace
 
 Result<FileChange> find_file_change(FileSystem& files, const std::string& path, const FileInfo& before) {
@@ -46,6 +56,7 @@ Result<std::shared_ptr<WalPin>> WalPin::take(FileSystem& files, Runtime& runtime
   const FileInfo database = TRY(pin->database_->info());
   pin->wal_ = TRY(open_companion(files, path + "-wal", database));
   pin->shm_ = TRY(open_companion(files, path + "-shm", database));
+  pin->bar_ = std::make_unique<WriteBar>(*pin->shm_);
   TRY(pin->join_index());
   pin->pause_.emplace(*pin->shm_, *pin->index_, runtime);
   TRY(pin->accept_file());
@@ -88,17 +99,18 @@ Status WalPin::try_lock(LockFile file, uint64_t start, uint64_t length, LockKind
 }
 
 Result<HeldLock> WalPin::lock_soon(uint64_t byte, LockKind kind) {
-  const Runtime::TimePoint until = runtime_.now() + kPinWaitMax;
-  for (;;) {
-    Result<HeldLock> lock = HeldLock::take(*this, LockFile::kShm, byte, 1, kind);
-    if (lock.ok() || lock.error().code() != ErrorCode::kBusy || runtime_.now() >= until) return lock;
-    runtime_.sleep_for(kPinPause);
-  }
+  return try_for_a_moment(runtime_, [&] { return HeldLock::take(*this, LockFile::kShm, byte, 1, kind); });
 }
 
 Result<HeldLock> WalPin::lock_generation() { return lock_soon(wal_read_lock(kWalReaders - 1), LockKind::kShared); }
 
-Result<HeldLock> WalPin::lock_writers() { return lock_soon(kWalWriteLock, LockKind::kExclusive); }
+Result<HeldLock> WalPin::lock_writers() {
+  return try_for_a_moment(runtime_, [this] { return bar_->lock_writers(); });
+}
+
+Status WalPin::hand_over_writing(LockClient& heir) {
+  return try_for_a_moment(runtime_, [&] { return bar_->hand_over(heir); });
+}
 
 Status WalPin::refuse_checkpoints() {
   if (!checkpoint_) checkpoint_.emplace(TRY(lock_soon(kWalCheckpointLock, LockKind::kExclusive)));
@@ -117,6 +129,7 @@ FileInfo WalPin::file_as_left() {
 }
 
 void WalPin::release() {
+  bar_->lower();
   for (std::optional<HeldLock>* lock : {&mark_, &checkpoint_, &read0_, &dms_, &shared_}) lock->reset();
 }
 

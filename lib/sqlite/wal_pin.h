@@ -5,8 +5,8 @@
 // restarts a WAL only after a complete checkpoint, so nothing is overwritten until the pin's owner calls backfill().
 // docs/internals/serve.md has the whole picture.
 //
-// Thread rule: index(), check_file(), accept_file() and the has_...() functions by any thread; the rest by one thread
-// at a time.
+// Thread rule: index(), bar(), lock_writers(), hand_over_writing(), check_file(), accept_file() and the has_...()
+// functions by any thread; the rest by one thread at a time.
 #pragma once
 
 #include <functional>
@@ -18,6 +18,7 @@
 #include "env/runtime.h"
 #include "sqlite/locks.h"
 #include "sqlite/wal_pause.h"
+#include "sqlite/write_bar.h"
 
 namespace litefs {
 
@@ -37,6 +38,7 @@ class WalPin final : private LockClient {
   File& wal() { return *wal_; }
   File& shm() { return *shm_; }
   File& database() { return *database_; }
+  WriteBar& bar() { return *bar_; }
   // Ends all locks. Only the files may be used afterwards.
   void release();
 
@@ -51,10 +53,12 @@ class WalPin final : private LockClient {
   Result<bool> has_writer() { return shm_->is_locked(kWalWriteLock, 1); }
   Result<bool> has_checkpointer() { return shm_->is_locked(kWalCheckpointLock, 1); }
 
-  // The next three try for a moment, and then answer kBusy. The pin outlives their locks.
+  // The next four try for a moment, and then answer kBusy. The pin outlives their locks.
   // While this lock is held, a WAL that is completely checkpointed is not restarted either.
   Result<HeldLock> lock_generation();
   Result<HeldLock> lock_writers();
+  // As WriteBar::hand_over().
+  Status hand_over_writing(LockClient& heir);
   // Holds WAL_CKPT until allow_checkpoints(). Applications' checkpoints then report busy at once.
   Status refuse_checkpoints();
   void allow_checkpoints() { checkpoint_.reset(); }
@@ -100,6 +104,7 @@ class WalPin final : private LockClient {
   std::optional<HeldLock> mark_;  // a read lock in place of READ0, during a yield
   std::unique_ptr<WalIndexWriter> index_;
   std::optional<WalPause> pause_;
+  std::unique_ptr<WriteBar> bar_;
 
   Mutex mutex_;                                 // a leaf
   FileInfo file_ GUARDED_BY(mutex_);            // as the node has left it

@@ -18,6 +18,12 @@ if get_option('b_sanitize') == 'none'
   test('missing-files', python, args: [files('missing_test.py'), '--medium'], kwargs: with_extension)
   test('serve-commits', python, args: files('commits_test.py'), kwargs: web_settings)
   test('serve-without-proc', python, args: files('without_proc_test.py'), kwargs: web_settings)
+  test('serve-unguarded', python, args: files('unguarded_test.py'), kwargs: web_settings)
+  preload_host = executable('preload_host', files('preload_host.cc'), cpp_args: cold_args,
+    dependencies: [sqlite_dep, threads_dep, cpp.find_library('dl')])
+  test('serve-hosts', python, args: files('hosts_test.py'), kwargs: web_settings + {
+    'depends': [litefs_exe, preload_host],
+    'env': web_settings['env'] + ['LITEFS_PRELOAD_HOST=' + preload_host.full_path()]})
   test('serve-guests', python, args: files('guests_test.py'), kwargs: with_extension)
   test('other-users', python, args: files('other_users_test.py'), kwargs: with_extension)
 endif

@@ -118,6 +118,7 @@ Result<PageRepair::Locks> PageRepair::lock() {
     CaptureLock lock(state_.mutex);
     TRY(state_.usable());
     locks.mode = reader_.mode();
+    locks.pin = files_.pin;
     const bool may_be_open = files_.tail.has_wal() && wal_.is_wal_open();
     locks.is_exclusive =
         locks.mode != PageReader::Mode::kWal || (may_be_open && !TRY(state_.env.files.exists(state_.paths.shm())));
@@ -133,6 +134,12 @@ Result<PageRepair::Locks> PageRepair::lock() {
   locks.held.push_back(TRY(take_shared(client)));
   locks.has_index = TRY(state_.env.files.exists(state_.paths.shm()));
   if (!locks.has_index) return locks;
+  if (locks.pin) {
+    // The pin has DMS, and its bar may have WAL_WRITE.
+    locks.held.push_back(TRY(locks.pin->bar().lock_writers()));
+    locks.held.push_back(TRY(HeldLock::take(client, LockFile::kShm, kWalCheckpointLock, 1, LockKind::kExclusive)));
+    return locks;
+  }
   WalWriteLocks alone = TRY(lock_out_wal_writers(client));
   locks.held.push_back(std::move(alone.dms));
   locks.held.push_back(std::move(alone.write_and_checkpoint));

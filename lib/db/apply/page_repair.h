@@ -43,6 +43,7 @@ class PageRepair {
   };
   struct Locks {
     std::unique_ptr<LockClient> client;
+    std::shared_ptr<WalPin> pin{};
     std::vector<HeldLock> held{};
     PageReader::Mode mode = PageReader::Mode::kWal;
     bool has_index = false;

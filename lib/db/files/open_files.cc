@@ -9,6 +9,10 @@ namespace {
 constexpr uint64_t kChangeCounterOffset = 24;
 }  // namespace
 
+void OpenFiles::bar_writers() {
+  if (pin && env_.plain->bars_writers(paths_.name())) pin->bar().raise();
+}
+
 Result<FileInfo> OpenFiles::open() {
   Result<FileInfo> there = env_.files.info(paths_.database());
   if (file && on_name_lost && (!there.ok() || !file_at_open_.is_same_file(there.value()))) on_name_lost();

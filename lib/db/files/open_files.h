@@ -72,6 +72,9 @@ class OpenFiles {
   // The file with this inode has the guarded one's content, and may take its place; 0: none may.
   void expect_file(uint64_t inode) REQUIRES(capture_mutex) { expected_inode_ = inode; }
 
+  // Raises the pin's bar, if the configuration wants one for this database.
+  void bar_writers() REQUIRES(capture_mutex);
+
   // Lets go of everything but what `writer` has.
   void close() REQUIRES(capture_mutex) {
     file.reset();

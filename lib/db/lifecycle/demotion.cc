@@ -43,7 +43,24 @@ Status Demotion::end_capture() {
     if (state_.life.is_replica()) return {};
     TRY(state_.env.observer.file_written(state_.paths.name()));
   }
-  return become_writer();
+  Status demoted = become_writer();
+  CaptureLock lock(state_.mutex);
+  if (demoted.ok() || !files_.pin) return demoted;
+  // The database stays a primary's, so the bar takes the write lock back.
+  if (locks_) static_cast<void>(locks_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kShared).ok());
+  files_.bar_writers();
+  return demoted;
+}
+
+Status Demotion::take_write_lock() {
+  std::shared_ptr<WalPin> pin;
+  {
+    CaptureLock lock(state_.mutex);
+    pin = files_.pin;
+  }
+  return lock_between_transactions([&] {
+    return pin ? pin->bar().hand_over(*locks_) : locks_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kExclusive);
+  });
 }
 
 // A database without a file has no users, and is a replica's when this returns.
@@ -122,8 +139,7 @@ Status Demotion::become_writer() {
   TRY(lock_between_transactions(
       [this] { return locks_->try_lock(LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared); }));
   if (TRY(find_mode()) != Mode::kWal) return Error(ErrorCode::kBusy, "its journal mode has just changed");
-  TRY(lock_between_transactions(
-      [this] { return locks_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kExclusive); }));
+  TRY(take_write_lock());
   TRY(locks_->try_lock(LockFile::kDatabase, kPendingByte, 2, LockKind::kNone));
   // By the index of processes that were killed, which is made anew next. An index without a header has nothing to tell.
   const Status drained = parts_.wal.drain(true);

@@ -23,6 +23,7 @@ class Demotion {
   Status lock_out_all();
   Status leave_rollback_mode();
   Status end_journal() REQUIRES(capture_mutex);
+  Status take_write_lock();
   Status become_writer();
   void become_replica() REQUIRES(capture_mutex);
 

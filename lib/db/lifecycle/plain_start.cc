@@ -185,14 +185,8 @@ Status PlainStart::capture_missed_commits(const OnDisk& disk) {
 Status PlainStart::take_write_lock() {
   write_lock_ = TRY(env_.lock_provider.open(paths_.name()));
   TRY(write_lock_->try_lock(LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared));
-  {
-    // From the pin, which waits for its turn, to the client without a gap.
-    Result<HeldLock> turn = files_.pin->lock_writers();
-    if (!turn.ok()) return turn.error().with_context("a connection is writing");
-    TRY(turn.value().convert(LockKind::kShared));
-    TRY(write_lock_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kShared));
-  }
-  return write_lock_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kExclusive);
+  const Status taken = files_.pin->hand_over_writing(*write_lock_);
+  return taken.ok() ? taken : taken.error().with_context("a connection is writing");
 }
 
 // kDiverged: an application has written to a replica.
@@ -256,6 +250,7 @@ Status PlainStart::start_without_file(const Error& why) {
 }
 
 void PlainStart::begin_capturing() {
+  files_.bar_writers();
   state_.epoch = settings_.epoch.value != 0 ? settings_.epoch : std::max(state_.last_epoch(), Epoch{1});
   state_.start_epoch = state_.epoch;
   parts_.replica.set_shown(true);

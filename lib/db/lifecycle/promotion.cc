@@ -38,7 +38,10 @@ Status Promotion::begin_capture(Epoch epoch) {
   TRY(files_.tail.refresh());
   const DatabaseEnvironment& env = state_.env;
   if (env.plain) files_.pin = TRY(WalPin::take(env.files, *env.runtime, state_.paths.database()));
-  become_primary(epoch, !TRY(files_.writer->is_alone()));
+  const bool is_alone = TRY(files_.writer->is_alone());
+  if (env.plain && env.plain->bars_writers(state_.paths.name())) TRY(files_.writer->share_write_lock());
+  files_.bar_writers();
+  become_primary(epoch, !is_alone);
   return {};
 }
 

@@ -56,7 +56,7 @@ Result<Checkpointer::Pause> Checkpointer::step() {
     return Pause();
   }
   Result<Pause> pause = step_with(*pin);
-  if (pause.ok()) return pause;
+  if (pause.ok()) return pin->bar().is_due() ? Pause(kBusyPause) : pause;
   pin->allow_checkpoints();
   const ErrorCode code = pause.error().code();
   return code == ErrorCode::kBusy || code == ErrorCode::kTimedOut ? Pause(kBusyPause) : pause;
@@ -79,6 +79,8 @@ Result<Checkpointer::Pause> Checkpointer::step_with(WalPin& pin) {
     env_.observer.changed(state_.paths.name());
     return Pause();
   }
+  // The bar goes up when the lock is given back. The writer may need a checkpoint first, so the step goes on.
+  if (pin.bar().is_due()) static_cast<void>(pin.bar().lock_writers().ok());
   const std::optional<WalProgress> progress = TRY(pin.index());
   if (!progress) {
     pin.allow_checkpoints();  // a recovery needs the lock

@@ -36,10 +36,13 @@ class Parking::Locks {
   Locks(const Locks&) = delete;
   Locks& operator=(const Locks&) = delete;
 
-  // All are shared locks, so that the node can take them again before it lets go of these.
+  // The node can take these locks again before it lets go of them here.
   Status take(FileSystem& files, const DatabasePaths& paths, uint64_t role_lock) {
     const std::unique_ptr<File> database_file = TRY(files.open(paths.database(), OpenMode::kReadOnly));
-    const std::unique_ptr<File> shm_file = TRY(files.open(paths.shm(), OpenMode::kReadOnly));
+    has_bar = role_lock != kWalWriteLock && plain_->bars_writers(paths.name());
+    const std::unique_ptr<File> shm_file =
+        TRY(files.open(paths.shm(), has_bar ? OpenMode::kReadWrite : OpenMode::kReadOnly));
+    if (has_bar) TRY(raise_parked_bar(*shm_file));
     TRY(database_file->try_lock(kSharedFirst, kSharedSize, LockKind::kShared));
     TRY(shm_file->try_lock(kDmsByte, 1, LockKind::kShared));
     TRY(shm_file->try_lock(role_lock, 1, LockKind::kShared));
@@ -60,6 +63,7 @@ class Parking::Locks {
   FileInfo database;
   FileInfo wal;
   FileInfo shm;
+  bool has_bar = false;
 
  private:
   const std::shared_ptr<PlainFiles> plain_;
@@ -146,7 +150,8 @@ Result<bool> Parking::is_touched() {
   if (state_.life.is_replica()) return false;
   // The lock first: a writer that has left it has published its commit.
   const std::unique_ptr<File> shm = TRY(env_.files.open(paths_.shm(), OpenMode::kReadOnly));
-  if (TRY(shm->is_locked(kWalWriteLock, 2))) return true;
+  const bool has_writer = TRY(locks_->has_bar ? has_write_turn(*shm) : shm->is_locked(kWalWriteLock, 1));
+  if (has_writer || TRY(shm->is_locked(kWalCheckpointLock, 1))) return true;
   const std::optional<WalProgress> progress = TRY(read_wal_progress(*shm));
   return !progress || progress->frames_left() != 0;
 }
@@ -193,6 +198,7 @@ Status Parking::let_go() {
 
 Status Parking::end_as_primary() {
   files_.pin = TRY(WalPin::take(env_.files, *env_.runtime, paths_.database()));
+  files_.bar_writers();
   if (TRY(are_files_changed())) return Error(ErrorCode::kDiverged, "another program has changed its files");
   TRY(files_.open());
   files_.tail.set_anchor(state_.current().anchor);

@@ -81,6 +81,8 @@ struct PlainFiles {
   bool switches_to_wal = true;
   uint64_t wal_bytes_max = 0;
   FileChoice choice;
+  // Whether the primary keeps writers without the preloaded library out of this database (sqlite/write_bar.h).
+  std::function<bool(const std::string& name)> bars_writers = [](const std::string&) { return false; };
   bool is_foreign_directory = false;       // DATA/db leads to the application's own
   std::atomic<int64_t> parking_places{0};  // for so many more evicted databases (db/plain/parking.h)
   std::atomic<bool> has_told_of_places{false};

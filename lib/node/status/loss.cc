@@ -41,11 +41,16 @@ std::string what_can_be_lost(const Options& options) {
     return "This set-up can lose writes that stopped waiting after a timeout" + scope + ".";
   if (!is_safe(*weakest)) return "This set-up " + loss_without_waiting(options) + scope + ".";
   std::string confirmed = "no commit";
-  if (options.program.serve.is_on) confirmed = "no commit of a program that has the preloaded library";
+  const bool needs_library = options.program.serve.is_on && !all.at_response;
+  if (needs_library && !all.refuses_unguarded) {
+    return "This set-up can lose the commits of programs without the preloaded library, as they do not wait. To refuse "
+           "them, set 'durability.unguarded-writers: refuse'.";
+  }
   if (all.at_response) confirmed = "no write that the proxy or 'litefs sync' has confirmed";
   const bool may_pass_over = options.lease.elects() && weakest->level == Durability::Level::kReplicas;
   return "This set-up loses " + confirmed + ", unless " + copies_of(*weakest) +
-         (may_pass_over ? ", or they are all away at a failover." : ".");
+         (may_pass_over ? ", or they are all away at a failover." : ".") +
+         (needs_library ? " Programs need the preloaded library to write: start them by 'litefs run'." : "");
 }
 
 }  // namespace litefs

@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "changelog/page_codec.h"
+#include "preload/protocol.h"
 
 namespace litefs {
 namespace {
@@ -57,6 +58,7 @@ Status ChosenDirectory::take() {
   if (has_rival(*directory))
     return Error(ErrorCode::kBusy, "another litefs, with another data.dir, replicates these databases in " + serve.dir);
   TRY(make_link(root));
+  TRY(write_patterns());
   lock_ = std::move(directory);
   return {};
 }
@@ -72,6 +74,19 @@ Status ChosenDirectory::check_no_links(const std::string& root) const {
                                           real.string() + " instead");
   }
   return {};
+}
+
+// By them the preloaded library knows which new databases have to wait for a node that is away.
+Status ChosenDirectory::write_patterns() {
+  const FileChoice& choice = options_.program.serve.choice;
+  std::string text;
+  for (const std::string& pattern : choice.patterns) text += kChosenSign + parts_of_path(pattern);
+  for (const std::string& pattern : choice.excluded) text += kExcludedSign + parts_of_path(pattern);
+  const std::string path = options_.data_dir + "/" + kChosenName;
+  const Result<Bytes> present = files_.read_all(path, text.size());
+  if (present.ok() && std::ranges::equal(present.value(), as_bytes(text))) return {};
+  // Without the file the library takes every database for chosen, so a full disk need not stop the start.
+  return files_.write_atomically(path, as_bytes(text)).ok() ? Status() : files_.remove_if_there(path);
 }
 
 Status ChosenDirectory::make_link(const std::string& root) {

@@ -25,6 +25,7 @@ class ChosenDirectory {
   bool is_data_dir_taken();
   bool has_rival(File& directory) const;
   Status check_no_links(const std::string& root) const;
+  Status write_patterns();
   Status make_link(const std::string& root);
 
   FileSystem& files_;

@@ -62,13 +62,7 @@ bool wants_preload(const std::string& data_dir) {
 }
 
 Result<std::vector<std::string>> preload_variables(const std::string& data_dir) {
-  std::vector<std::string> variables{"LD_PRELOAD=" + TRY(preload_list(data_dir))};
-  const auto is_link = [&](const std::string& name) {
-    struct stat file {};
-    return lstat((data_dir + "/" + name).c_str(), &file) == 0 && S_ISLNK(file.st_mode);
-  };
-  if (is_link("db") || is_link(kMountLinkName)) variables.push_back(kDataDirVariable + ("=" + data_dir));
-  return variables;
+  return std::vector<std::string>{"LD_PRELOAD=" + TRY(preload_list(data_dir)), kDataDirVariable + ("=" + data_dir)};
 }
 
 }  // namespace litefs

@@ -12,6 +12,7 @@
 #include "tools/client/temporary_directory.h"
 #include "tools/client/vfs_client.h"
 #include "tools/transfer/delete.h"
+#include "tools/transfer/import_lock.h"
 #include "tools/transfer/import_source.h"
 
 namespace litefs {
@@ -55,6 +56,7 @@ class PlainDestination final : public ImportDestination {
   bool can_leave_wal() const override { return false; }
 
   Result<std::unique_ptr<SqliteConnection>> connect() override {
+    take_turns_at_write_bar();
     return SqliteConnection::open(path(), SqliteConnection::Mode::kCreate);
   }
 

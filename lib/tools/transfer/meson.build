@@ -2,7 +2,7 @@ tools_sources += files(
   'delete.cc',
   'export.cc',
   'http_transfer.cc',
-  'import.cc',
+  'import.cc', 'import_lock.cc',
   'import_process.cc',
   'import_source.cc',
   'migrate.cc',

@@ -3,11 +3,15 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <chrono>
 #include <cstdlib>
+#include <thread>
 
 #include "env/descriptor.h"
 #include "json/json.h"
+#include "node/core/node_file.h"
 #include "preload/node_link.h"
+#include "preload/node_place.h"
 #include "tools/daemon/cli_config.h"
 #include "tools/daemon/guard.h"
 #include "tools/daemon/preload.h"
@@ -18,6 +22,8 @@ namespace {
 // As a shell ends.
 constexpr int kExitNotRunnable = 126;
 constexpr int kExitNoProgram = 127;
+constexpr std::chrono::seconds kFirstStartWaitMax{60};
+constexpr std::chrono::milliseconds kFirstStartLookEvery{50};
 
 void tell_step(CliCall& call, const std::string& step) {
   if (call.has("v")) call.err() << "litefs: " << step << std::endl;
@@ -26,14 +32,14 @@ void tell_step(CliCall& call, const std::string& step) {
 // The primary writes without the lock, as in LiteFS. The command inherits the descriptor that holds it.
 Status take_halt_lock(CliCall& call) {
   const std::string database = call.value("with-halt-lock-on");
-  note_data_dir();
+  find_own_node(nullptr);
   const bool is_mounted = access((database + "-pos").c_str(), F_OK) == 0;
   const Descriptor file(is_mounted ? -1 : open(database.c_str(), O_RDWR | O_CLOEXEC));
   if (!is_mounted && !file.valid()) {
     return Error(ErrorCode::kNotFound, "-with-halt-lock-on takes the path of a database that exists, and " + database +
                                            " cannot be opened: " + errno_text(errno));
   }
-  if (!is_mounted && find_node(file.get(), "") != Served::kYes) {
+  if (ServedFile place; !is_mounted && find_node(file.get(), "", place) != Served::kYes) {
     return Error(ErrorCode::kNotFound,
                  "-with-halt-lock-on: " + database +
                      " is no database on a mount of litefs, or of a 'litefs serve' that forwards writes");
@@ -68,24 +74,40 @@ Result<bool> prepare_node(CliCall& call) {
   return true;
 }
 
+// Only a node writes the library. A program that began without it could never write, so this waits for the node.
+Status await_first_start(CliCall& call, const std::string& data_dir) {
+  const Result<LoadedConfig> config = load_config({.path = call.value("config"), .ignores_security_errors = true});
+  if (call.has("data") || !config.ok()) return {};
+  const Options& options = config.value().options;
+  const auto is_embedded = [&] { return access((data_dir + "/" + kIpcSocketName).c_str(), F_OK) == 0; };
+  if (!options.fuse_dir.empty() || !needs_preload(options) || is_embedded()) return {};
+  const std::string trouble = "'litefs serve' has not run in " + data_dir;
+  if (!options.durability.refuses_unguarded || options.durability.is_all_async()) {
+    call.err() << "litefs: warning: " << trouble << ", so commits to plain files will not wait for replicas"
+               << std::endl;
+    return {};
+  }
+  tell_step(call, "waiting for the first start of the node");
+  const auto until = std::chrono::steady_clock::now() + kFirstStartWaitMax;
+  while (!wants_preload(data_dir) && !is_embedded()) {
+    if (std::chrono::steady_clock::now() >= until)
+      return Error(ErrorCode::kUnavailable, trouble + ", so the command could not write. Start the node first");
+    std::this_thread::sleep_for(kFirstStartLookEvery);
+  }
+  return {};
+}
+
 Status set_preload(CliCall& call) {
   const Result<std::string> data_dir = call.data_dir();
   if (!data_dir.ok() || data_dir.value().empty()) return {};  // the command may need no node
-  if (wants_preload(data_dir.value())) {
-    const std::vector<std::string> variables = TRY(preload_variables(data_dir.value()));
-    for (const std::string& variable : variables) {
-      const size_t end = variable.find('=');
-      setenv(variable.substr(0, end).c_str(), &variable[end + 1], 1);  // NOLINT(concurrency-mt-unsafe): one thread
-    }
-    tell_step(call, "commits wait through the preloaded library");
-    return {};
+  if (!wants_preload(data_dir.value())) TRY(await_first_start(call, data_dir.value()));
+  if (!wants_preload(data_dir.value())) return {};
+  const std::vector<std::string> variables = TRY(preload_variables(data_dir.value()));
+  for (const std::string& variable : variables) {
+    const size_t end = variable.find('=');
+    setenv(variable.substr(0, end).c_str(), &variable[end + 1], 1);  // NOLINT(concurrency-mt-unsafe): one thread
   }
-  const Result<LoadedConfig> config = load_config({.path = call.value("config"), .ignores_security_errors = true});
-  if (!call.has("data") && config.ok() && config.value().options.fuse_dir.empty() &&
-      needs_preload(config.value().options)) {
-    call.err() << "litefs: warning: 'litefs serve' has not run in " << data_dir.value()
-               << ", so commits to plain files will not wait for replicas" << std::endl;
-  }
+  tell_step(call, "commits wait through the preloaded library");
   return {};
 }
 
