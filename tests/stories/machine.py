@@ -129,6 +129,14 @@ class Machine(Node):
         durability = self.config.get("durability", {})
         return durability.get("level") == "quorum" and "at" not in durability and self.way == "serve"
 
+    def write_config(self):
+        """Where commits wait, writers without the library are refused, as in what `litefs init` writes."""
+        durability = self.config.get("durability", {})
+        durability.pop("unguarded-writers", None)
+        if self.commits_wait():
+            durability["unguarded-writers"] = "refuse"
+        super().write_config()
+
     def preload(self):
         """What `litefs run` adds to an application's environment."""
         if not self.commits_wait() and "promote" not in self.config["lease"] and "replica-writes" not in self.config:

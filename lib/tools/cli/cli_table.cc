@@ -44,8 +44,8 @@ CliCommand init_entry() {
           .forms = {"[HOST HOST HOST...] [-- COMMAND [ARG...]]"},
           .about = R"(Writes litefs.yml and a new secret, litefs.secret, and says how to start. Without hosts
 they are for one node. With three or more, each host gets a directory with the files of its node, and the nodes elect
-their primary. A cluster loses no confirmed write, and neither does one node with -backup. No file is ever
-replaced.)",
+their primary. A cluster loses no confirmed write, and neither does one node with -backup. With -serve and no
+COMMAND, only programs that 'litefs run' has started can write in a cluster. No file is ever replaced.)",
           .terms = {{"HOST", "a machine's name or address, with :PORT if that is not 20202"},
                     {"-dir DIR", "write there, in place of the working directory"},
                     {"-serve", "for 'litefs serve', which needs no mount"},

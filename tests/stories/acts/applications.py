@@ -77,6 +77,15 @@ def stray_write(site, node):
                 raise Violation("a write that could be lost is refused", f"{node.name} is down, and has taken {row}")
 
 
+@act(with_serve, weight=3)
+def unguarded_write(site, node):
+    """A program without the preloaded library tries to commit, on a node in any role."""
+    if node.commits_wait():
+        site.settle()
+        if node.runs() and shell(f"file:{node.file}?mode=rw", insert(row := site.model.new_row())) is not None:
+            raise Violation("a write that could be lost is refused", f"{node.name} has taken {row} without waiting")
+
+
 @act(with_serve, weight=2)
 def stray_read(site, node):
     """An application reads while its node is down, and so checkpoints and removes the WAL."""

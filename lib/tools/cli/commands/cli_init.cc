@@ -214,7 +214,9 @@ std::string init_durability_text(const InitPlan& plan) {
   }
   const std::string waits = plan.command.empty() ? "A commit" : "A response";
   return "\n# " + waits + " waits for a majority, so a failover loses nothing.\ndurability:\n  level: quorum\n" +
-         (plan.command.empty() ? "" : "  at: response\n");
+         (plan.command.empty() ? "  # With 'litefs serve', only programs that 'litefs run' has started can write.\n"
+                                 "  unguarded-writers: refuse\n"
+                               : "  at: response\n");
 }
 
 std::string init_config_text(const InitPlan& plan, const InitNode& node) {
