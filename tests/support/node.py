@@ -165,8 +165,9 @@ class Node:
     def end(self, ending=None):
         """Returns the exit status. Without a signal the node has to end by itself."""
         process, self.process = self.process, None
-        if ending:
+        if ending and ending != signal.SIGKILL:  # a frozen node that is killed must not run once more
             process.send_signal(signal.SIGCONT)  # later it could undo the stop that LeakSanitizer waits for
+        if ending:
             process.send_signal(ending)
         return process.wait()
 
