@@ -22,11 +22,11 @@ past_env = get_option('b_sanitize') == 'none' ? ['LITEFS_EXTENSION=' + litefs_ex
 test('backup-past', python, args: files('past_test.py'),
   kwargs: web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + past_env})
 if get_option('b_sanitize') == 'none'
-  test('backup-restorable', python, args: [files('restorable_test.py'), '--medium'], kwargs: with_extension)
+  test('backup-restorable', python, args: files('restorable_test.py'), kwargs: with_extension)
 endif
 if has_coordinators and get_option('b_sanitize') == 'none'
   foreach name : ['bootstrap', 'disaster', 'own_files']
     test('backup-' + name.replace('_', '-'), with_consul,
-      args: with_consul_args + [python.full_path(), files(name + '_test.py'), '--medium'], kwargs: with_extension)
+      args: with_consul_args + [python.full_path(), files(name + '_test.py')], kwargs: with_extension)
   endforeach
 endif
