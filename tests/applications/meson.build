@@ -1,6 +1,6 @@
 # Unmodified applications, set up by docs/develop/recipes.md. `tests/run --full` installs what the suite 'full' needs.
 foreach name, suite : {'temporal': ['slow'], 'gitea': ['slow', 'full'], 'redmine': ['slow', 'full'],
-                       'jupyterhub': ['slow', 'full'], 'php_commits': ['slow']}
+                       'jupyterhub': ['slow', 'full']}
   test('application ' + name, python, args: files(name + '_test.py'), suite: suite, kwargs: web_settings)
 endforeach
 foreach name, suite : {'Django': ['slow'], 'SQLAlchemy': ['slow'], 'PHP': ['slow'], 'Rails': ['slow', 'full'],
@@ -11,4 +11,17 @@ endforeach
 foreach name : ['Knex', 'Redmine', 'MediaWiki']
   test(name.to_lower() + ' on every node', python, args: [files('every_node_test.py'), name], suite: ['slow', 'full'],
     kwargs: web_settings)
+endforeach
+# The drivers of docs/reference/drivers.md.
+foreach name, suite : {'python': ['slow'], 'conda_python': ['slow'], 'php': ['slow'], 'perl': ['slow'],
+                       'ruby': ['slow'], 'static': ['slow'], 'go_without_cgo': ['slow'],
+                       'node_sqlite': ['slow', 'full'], 'better_sqlite3': ['slow', 'full'], 'bun': ['slow', 'full'],
+                       'java': ['slow', 'full'], 'go_with_cgo': ['slow', 'full'], 'musl': ['slow', 'full']}
+  test('driver ' + name, python, args: [files('drivers_test.py'), name], suite: suite, kwargs: web_settings)
+endforeach
+foreach name : ['debian', 'conda']
+  test('subprocesses ' + name, python, args: [files('subprocesses_test.py'), name], suite: 'slow', kwargs: web_settings)
+  # Alone, so that the machine can start 100 subprocesses a second.
+  test('subprocesses-long ' + name, python, args: [files('subprocesses_test.py'), name], suite: ['slow', 'full'],
+    is_parallel: false, kwargs: web_settings + {'env': web_settings['env'] + ['LITEFS_COMMITS=100000']})
 endforeach

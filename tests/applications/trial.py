@@ -44,6 +44,14 @@ def program_directory(name, variable):
     return os.path.dirname(os.path.abspath(program))
 
 
+def conda_runtime(name, variable):
+    """conda-forge's build of an interpreter, for which the one on PATH cannot stand in. Otherwise as above."""
+    program = Path(os.environ.get(variable) or TOP / "build" / f"conda-{name}" / "bin" / name)
+    if not program.exists():
+        sandbox.skip(f"conda-forge's {name} is not installed: name it in {variable}; see .ci/setup")
+    return str(program.absolute())
+
+
 def needs(what, *words):
     """Ends the test as skipped, unless the command succeeds."""
     if not shutil.which(words[0]) or subprocess.run(words, capture_output=True).returncode != 0:
