@@ -24,6 +24,7 @@ backup:
   secret-access-key: MY-SECRET-KEY
   key-file: /etc/litefs-backup.key
 
-# A commit waits for a majority, so a failover loses nothing. Under litefs-serve, start each writer by `litefs run`.
+# A commit waits for a majority, so a failover loses nothing.
 durability:
   level: quorum
+  unguarded-writers: refuse             # under litefs-serve, start each writer by `litefs run`
