@@ -99,9 +99,8 @@ def units_of(top: Path) -> list[Unit]:
 
 
 def digests_at_base() -> set[str]:
-    if not (TOP / BASE).exists():
+    if not (commit := content_of(str(TOP / BASE)).decode().strip()):
         return set()
-    commit = (TOP / BASE).read_text(encoding="utf-8").strip()
     with tempfile.TemporaryDirectory() as scratch:
         copy = Path(scratch).resolve()
         try:

@@ -161,7 +161,8 @@ def run_all(options, work):
         def doors_for(always):
             return [door for door in opened if options.all or always is None or door.name in always]
 
-        print(f"left out: {sum(len(doors_for(always)) for file, always in listed if (file, always) not in files)} cases")
+        left_out = sum(len(doors_for(always)) for file, always in listed if (file, always) not in files)
+        print(f"left out: {left_out} cases")
         runs = [pool.submit(suite.one, file, doors_for(always)) for file, always in files if doors_for(always)]
         passed = [each for finished in runs for each in finished.result()]
         for door in opened:
