@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "changelog/record_hints.h"
 #include "db/apply/last_state.h"
+#include "db/state/last_loss.h"
 
 namespace litefs {
 namespace {
@@ -95,6 +96,7 @@ Status Applier::restore_removed_file() {
   copy->set_position(state.current.position);
   copy->set_target(copy->position());
   TRY(copy->complete());
+  TRY(note_loss(env_, paths_.name()));
   env_.log.warning("a database's file was removed below the data directory; it is made anew")
       .kv("database", paths_.name());
   return replica_.rename_into_place(*copy);

@@ -6,6 +6,7 @@
 #include "db/apply/lost_state.h"
 #include "db/capture/lineage.h"
 #include "db/capture/on_disk.h"
+#include "db/state/last_loss.h"
 
 namespace litefs {
 namespace {
@@ -181,6 +182,7 @@ Status Divergence::mark_diverged(const std::string& why, Cause cause) {
 
 Status Divergence::archive_and_remove_locked(const std::string& why) {
   TRY(keep(why));
+  if (state_.current().size_pages != 0) TRY(note_loss(env_, paths_.name()));
   TRY(replica_.remove_files(Position()));
   TRY(applier_.clear_log());
   state_.advance(state_.current());

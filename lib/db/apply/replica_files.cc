@@ -3,10 +3,13 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "db/apply/last_state.h"
 #include "db/files/companion_owners.h"
+#include "db/files/outgoing_file.h"
+#include "db/state/last_loss.h"
 #include "db/state/rejected_files.h"
 
 namespace litefs {
@@ -114,6 +117,8 @@ Status ReplicaFiles::check_beginners() {
 Status ReplicaFiles::put_file_in_place() {
   Result<FileInfo> like = env_.files.info(paths_.database());
   std::unique_ptr<LockClient> locks = std::move(next_locks_);
+  OutgoingFile outgoing(state_, files_);
+  TRY(outgoing.spoil());
   TRY(remove_companions());
   if (locks && like.ok() && like.value().size_bytes == 0) {
     next_locks_ = std::move(locks);
@@ -186,6 +191,7 @@ Status ReplicaFiles::fill_empty_file(const FileInfo& there) {
 Status ReplicaFiles::keep_stray_file() {
   const Result<FileInfo> there = env_.files.info(paths_.database());
   if (!there.ok() || !S_ISREG(there.value().mode) || there.value().size_bytes == 0) return {};
+  TRY(note_loss(env_, paths_.name()));
   TRY(make_rejected_directory(env_.files, env_.data_dir));
   const RejectedName name{env_.data_dir, paths_.name(), env_.clock.wall_ms()};
   const std::string kept = TRY(keep_rejected_file(env_.files, name, paths_.database()));
@@ -216,12 +222,17 @@ Status ReplicaFiles::remove_files(const Position& after) {
   // A database that the primary does not know is a lost state by now.
   const Keep keep = after == Position() ? Keep::kNothing : Keep::kMove;
   LastState last(state_, LastState::kDeleted);
+  std::optional<OutgoingFile> outgoing(std::in_place, state_, files_);
+  const bool is_moved = keep == Keep::kMove && outgoing->complete();
   if (keep != Keep::kNothing) last.add_companions();
+  if (keep != Keep::kNothing && !is_moved) last.keep_file(Keep::kCopy);
+  if (!is_moved) TRY(outgoing->spoil());
   TRY(remove_companions());
   files_.end_guard();
   files_.file.reset();  // else its blocks stay
-  last.keep_file(keep);
+  if (is_moved) last.keep_file(keep);
   TRY(files_.remove_file());
+  outgoing.reset();
   files_.place.note_found();
   state_.sums().shrink(0);
   state_.advance(state.planned);

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "db/apply/deleted_states.h"
+#include "db/state/last_loss.h"
 #include "sqlite/schema_tree.h"
 
 namespace litefs {
@@ -115,8 +116,11 @@ Status SnapshotReceiver::publish_when_complete() {
   if (!TRY(load_->complete())) return {};
   const ControlPoint& current = state_.current();
   // The same checksum is the same content: then nothing is lost, whatever the two histories were.
-  if (!preserve_reason_.empty() && current.size_pages != 0 && current.position.checksum != load_->position().checksum) {
-    TRY(divergence_.keep(preserve_reason_));
+  if (current.position.checksum != load_->position().checksum) {
+    if (!preserve_reason_.empty()) TRY(divergence_.keep(preserve_reason_));
+    // A deletion is lost without a state to keep, and a state without an epoch has been kept before.
+    const bool is_unknown_to_primary = !preserve_reason_.empty() || current.position.epoch.value == 0;
+    if (is_unknown_to_primary && current.position.txid.value != 0) TRY(note_loss(env_, paths_.name()));
   }
   if (load_->size_pages() == 0) {
     TRY(applier_.clear_log());

@@ -7,5 +7,6 @@ db_sources += files(
   'file_place.cc',
   'frames_ahead.cc',
   'open_files.cc',
+  'outgoing_file.cc',
   'wal_tail.cc',
 )

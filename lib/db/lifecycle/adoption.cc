@@ -19,6 +19,7 @@
 
 #include "db/capture/whole_comparison.h"
 #include "db/lifecycle/unlogged_content.h"
+#include "db/state/last_loss.h"
 #include "db/state/rejected_files.h"
 #include "sqlite/file_owner.h"
 #include "sqlite/whole_database.h"
@@ -122,6 +123,7 @@ Status Adoption::reject_file(const Error& why, const CopyEnd& how) {
     env_.observer.file_removed(paths_.name());
     return {};
   }
+  note_past_loss(env_, paths_.name());
   const RejectedName rejected{env_.data_dir, paths_.name(), env_.clock.wall_ms()};
   std::string kept;
   if (how.others_have_it_open) {

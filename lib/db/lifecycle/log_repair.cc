@@ -10,6 +10,7 @@
 
 #include "db/lifecycle/missing_file.h"
 #include "db/state/directories.h"
+#include "db/state/last_loss.h"
 
 namespace litefs {
 
@@ -127,6 +128,7 @@ Status LogRepair::salvage(const std::string& why) {
   const std::string aside = paths_.lost() + "/files-" + hex16(env_.random.nonzero_u64());
   const std::string file = paths_.database().substr(paths_.database().rfind('/') + 1);
   MissingFile(state_, files_).note();
+  TRY(note_loss(env_, paths_.name()));
   TRY(env_.files.make_directories(paths_.root()));
   TRY(env_.files.make_directories(aside));
   for (const char* suffix : {"", "-wal", "-journal"}) {

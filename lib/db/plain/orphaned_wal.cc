@@ -3,6 +3,7 @@
 #include <chrono>
 
 #include "db/files/open_files.h"
+#include "db/state/last_loss.h"
 #include "db/state/rejected_files.h"
 #include "env/process.h"
 
@@ -102,6 +103,7 @@ Result<bool> OrphanedWal::copy_into_file() {
 }
 
 Status OrphanedWal::keep_aside() {
+  note_past_loss(env_, paths_.name());
   TRY(make_rejected_directory(env_.files, env_.data_dir));
   const RejectedName name{env_.data_dir, paths_.name() + "-wal", env_.clock.wall_ms()};
   const std::string kept = TRY(keep_rejected_content(env_.files, name, files_.wal));

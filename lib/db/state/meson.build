@@ -6,6 +6,7 @@ db_sources += files(
   'divergence_note.cc',
   'history.cc',
   'known_damage.cc',
+  'last_loss.cc',
   'life.cc',
   'litefs_layout.cc',
   'page_sums.cc',
