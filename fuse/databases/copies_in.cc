@@ -101,6 +101,7 @@ Status CopiesIn::before_write(const std::string& name, uint64_t offset_bytes, By
     auto it = copies_.find(name);
     if (it == copies_.end()) return Error(ErrorCode::kBusy, "'" + name + "' was just copied in");
     Copy& copy = it->second;
+    copy.is_closed = false;
     copy.refused = copy.refused || !may_be_of_database(offset_bytes, data);
     if (copy.refused) {
       return Error(ErrorCode::kUnsupported, "what is written to '" + name +
@@ -160,13 +161,26 @@ void CopiesIn::note_tried(const std::string& name) {
 }
 
 Status CopiesIn::before_close(const std::string& name) {
+  bool may_stay_ordinary = false;
   {
     MutexLock lock(mutex_);
     auto it = copies_.find(name);
     if (it == copies_.end() || !it->second.marked) return {};
-    if (node_.options().fuse_other_files == OtherFiles::kLocal && !open_[name].former) return {};
+    may_stay_ordinary = node_.options().fuse_other_files == OtherFiles::kLocal && !open_[name].former;
   }
-  return node_.store().find(name)->adoption().check_copy();
+  const Status whole = node_.store().find(name)->adoption().check_copy();
+  MutexLock lock(mutex_);
+  if (auto it = copies_.find(name); it != copies_.end()) it->second.is_closed = whole.ok();
+  return may_stay_ordinary ? Status() : whole;
+}
+
+Status CopiesIn::check_taken_in(const std::string& name) {
+  MutexLock lock(mutex_);
+  for (const auto& [each, copy] : copies_) {
+    if (copy.is_closed && (name.empty() || each == name))
+      return Error(ErrorCode::kBusy, "the file that was copied to '" + each + "' is no database yet");
+  }
+  return {};
 }
 
 void CopiesIn::note_told(const std::string& name) {

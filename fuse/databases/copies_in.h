@@ -79,6 +79,9 @@ class CopiesIn {
   // Its writer closes the copy. An error: it will not become the database.
   Status before_close(const std::string& database);
   void note_told(const std::string& database);
+  // kBusy: a whole copy of this name, or of any if the name is empty, was closed and is no database yet. The kernel
+  // tells of a file's last close only after close() has returned.
+  Status check_taken_in(const std::string& database);
 
  private:
   using Waiting = std::vector<std::pair<MountHooks::Opening, Done>>;
@@ -88,6 +91,7 @@ class CopiesIn {
     bool told = false;     // its writer has got an error from its close
     Waiting waiting;
     std::shared_ptr<void> kept_out;
+    bool is_closed = false;  // as a whole database, and not written since
   };
   // Of a database's file, since nobody had it open.
   struct Openings {

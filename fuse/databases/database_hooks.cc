@@ -11,6 +11,8 @@ namespace {
 
 // The kernel drops cached pages when no request has them locked.
 constexpr std::chrono::seconds kPagesDroppedMax{2};
+constexpr std::chrono::seconds kCopyTakenInMax{2};
+constexpr std::chrono::milliseconds kCopyLookPause{1};
 
 }  // namespace
 
@@ -138,6 +140,14 @@ bool DatabaseHooks::guards_wal(const FileName& wal) {
 }
 
 // ---- FrontEnd ----
+
+Status DatabaseHooks::catch_up_with(const std::string& name) {
+  Runtime& runtime = node_.environment().runtime;
+  for (const Runtime::TimePoint until = runtime.now() + kCopyTakenInMax;; runtime.sleep_for(kCopyLookPause)) {
+    Status taken = copies_.check_taken_in(name);
+    if (taken.ok() || runtime.now() >= until) return taken;
+  }
+}
 
 bool DatabaseHooks::is_mounted_file(const std::string& file_name, const FileInfo& opened) {
   Mount* const mount = mount_;

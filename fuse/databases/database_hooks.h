@@ -66,6 +66,7 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
     Mount* mount = mount_;
     return mount ? std::optional(mount->passthrough()) : std::nullopt;
   }
+  Status catch_up_with(const std::string& name) override;
   bool has_users() override { return copies_.has_open(); }
   bool is_mounted_file(const std::string& file_name, const FileInfo& opened) override;
 

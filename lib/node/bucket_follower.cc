@@ -106,6 +106,7 @@ void BucketFollower::followed(const Result<std::optional<Epoch>>& outcome, int64
   trouble_.clear();
   const std::optional<Epoch>& ahead = outcome.value();
   has_own_commits_ = ahead && *ahead < machine_.lease_state().epoch;
+  if (!ahead) machine_.tracker().caught_up_with_backup();
   machine_.replica()->had_all_at(began_ms - parts_.options.backup.interval_ms);
   look_whether_ready();
 }

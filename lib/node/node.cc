@@ -231,7 +231,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   const RoleParts parts{env_,    options_,       *node_file_, store_,     reserve_, {*loop_, workers_},
                         access_, *primary_role_, *server_,    followers_, commits_, databases_};
   TRY(make_roles(parts));
-  outputs_ = std::make_unique<OutputGate>(parts, relay_);
+  outputs_ = std::make_unique<OutputGate>(parts, relay_, roles_->tracker());
   starter_ = std::make_unique<DatabaseStarter>(phase_, parts, *dead_mounts_, live_);
   reporter_ = std::make_unique<StatusReporter>(relay_, parts, *roles_, address_check_, bucket_follower_.get());
   housekeeper_ = std::make_unique<Housekeeper>(

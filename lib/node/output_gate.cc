@@ -10,8 +10,21 @@ namespace {
 
 // Nothing tells when an application lets go of a file that the node has to take in.
 constexpr std::chrono::milliseconds kCaptureAgainAfter{20};
+// A file that goes together with all of DATA/db is missing, and not deleted. `rm -r` takes the files first.
+constexpr std::chrono::milliseconds kRemovalSettles{20};
 
 Error lost_role() { return {ErrorCode::kReadOnly, "this node is not the primary any more"}; }
+
+// With journal_mode MEMORY or OFF, and with some journals that are passed through, no request to a mount tells of a
+// commit. To look is no use of the database.
+Status capture_unseen(Database& database) {
+  if (database.is_resting() || (database.wal().is_wal_open() && !database.foreign_writes().are_known())) return {};
+  const bool was_used = database.lifecycle().take_used();
+  TRY(database.journal().capture_missed_end());
+  if (!TRY(database.foreign_writes().capture()) && !was_used) database.lifecycle().take_used();
+  if (was_used) database.lifecycle().note_used();
+  return {};
+}
 
 }  // namespace
 
@@ -28,7 +41,8 @@ struct OutputGate::Round {
   }
 };
 
-OutputGate::OutputGate(RoleParts parts, DatabaseRelay& relay) : parts_(std::move(parts)), relay_(relay) {
+OutputGate::OutputGate(RoleParts parts, DatabaseRelay& relay, const PrimaryTracker& tracker)
+    : parts_(std::move(parts)), relay_(relay), tracker_(tracker) {
   if (durability_.wants_copies()) relay_.watchers().add(*this);
 }
 
@@ -50,7 +64,48 @@ void OutputGate::position_moved(const std::string& name, std::span<const Transac
   unconfirmed_[name] = steps.back().position.txid;
 }
 
-void OutputGate::role_changed() { stamp(); }
+// The front end of plain files starts a database anew when its file has gone.
+void OutputGate::database_changed(const std::string& name) {
+  if (!parts_.options.program.serve.is_on) return;
+  MutexLock lock(mutex_);
+  changed_.insert(name);
+}
+
+void OutputGate::role_changed() {
+  if (stamp().is_ahead) forget_backed_up();
+}
+
+// The uploader also takes commits for which nobody waits. It forgets what it has stored soon after the node's term.
+void OutputGate::forget_backed_up() {
+  list_databases_of_term();
+  std::map<std::string, TxId> unconfirmed;
+  {
+    MutexLock lock(mutex_);
+    unconfirmed = unconfirmed_;
+  }
+  for (const auto& [name, txid] : unconfirmed) {
+    const Durability& wanted = durability_.wanted_of(name);
+    const std::shared_ptr<Database> database = parts_.store.find(name);
+    if (!database || wanted.waits()) continue;
+    const std::optional<Position> stored = parts_.env.backup ? parts_.env.backup->stored_position(name) : std::nullopt;
+    if (wanted.in_backup && stored.value_or(Position()) != database->position()) continue;
+    MutexLock lock(mutex_);
+    const auto found = unconfirmed_.find(name);
+    if (found != unconfirmed_.end() && found->second == txid) unconfirmed_.erase(found);
+  }
+}
+
+// Nothing is known to be confirmed when a term begins.
+void OutputGate::list_databases_of_term() {
+  {
+    MutexLock lock(mutex_);
+    if (listed_term_ == terms_) return;
+  }
+  const std::vector<std::shared_ptr<Database>> all = parts_.store.all();
+  MutexLock lock(mutex_);
+  listed_term_ = terms_;
+  for (const std::shared_ptr<Database>& database : all) unconfirmed_.try_emplace(database->name());
+}
 
 OutputGate::Stamp OutputGate::stamp() {
   MutexLock lock(mutex_);
@@ -61,12 +116,15 @@ OutputGate::Stamp OutputGate::stamp() {
 OutputGate::Stamp OutputGate::stamp_locked() {
   const Epoch epoch = parts_.databases.epoch();
   if (epoch.value != 0 && std::exchange(epoch_, epoch) != epoch) ++terms_;
-  return {terms_, epoch.value != 0};
+  if (epoch.value != 0) return {.terms = terms_, .is_primary = true};
+  // Without a term, the commits are those of the node's last run. Until all databases are a replica's, more may come.
+  const bool is_known = terms_ != 0 && listed_term_ == terms_ && !parts_.databases.may_capture();
+  return {.terms = terms_, .is_ahead = tracker_.may_be_ahead() && !(is_known && unconfirmed_.empty())};
 }
 
 bool OutputGate::stayed_replica(Stamp since) {
   const Stamp now = stamp();
-  return !since.is_primary && !now.is_primary && now.terms == since.terms;
+  return !since.is_primary && !since.is_ahead && !now.is_primary && now.terms == since.terms;
 }
 
 void OutputGate::wait(Stamp since, Done done, Scope scope) {
@@ -125,17 +183,55 @@ void OutputGate::begin(const std::shared_ptr<Round>& round) {
 
 Status OutputGate::capture_once(const std::string& name) {
   if (FrontEnd* front_end = relay_.front_end()) TRY(front_end->catch_up_with(name));
+  const bool is_mounted = !parts_.options.fuse_dir.empty() && !parts_.options.program.serve.is_on;
+  if (!is_mounted) TRY(record_removals(name));
   // The front end has reopened the evicted ones that were written.
   for (const std::shared_ptr<Database>& database : parts_.store.open_ones()) {
     const Durability& wanted = durability_.wanted_of(database->name());
     if ((!name.empty() && database->name() != name) || (!wanted.waits() && !wanted.in_backup)) continue;
     const DatabaseState state = database->state();
     if (state == DatabaseState::kReady) TRY(database->update_position());
+    if (state == DatabaseState::kReady && is_mounted) TRY(capture_unseen(*database));
     database->wal().unasked_since_ns = 0;
     if (state == DatabaseState::kStopped || state == DatabaseState::kFenced)
       return Error(ErrorCode::kUnavailable, "'" + database->name() + "' is " + database_state_name(state));
   }
   return {};
+}
+
+// The housekeeper would take up to a second for that, and wait until nobody has the file open.
+Status OutputGate::record_removals(const std::string& name) {
+  std::vector<std::shared_ptr<Database>> gone;
+  if (parts_.options.program.serve.is_on) {
+    std::set<std::string> names;
+    {
+      MutexLock lock(mutex_);
+      if (name.empty()) names.swap(changed_);
+      if (changed_.erase(name) != 0) names.insert(name);
+    }
+    for (const std::string& each : names) gone.push_back(parts_.store.find(each));
+  } else {
+    gone = name.empty() ? parts_.store.open_ones() : std::vector{parts_.store.find(name)};  // nothing tells a VFS
+  }
+  const auto is_settled = [this](const std::shared_ptr<Database>& database) {
+    if (!database || !database->captures() || !database->exists() || database->state() == DatabaseState::kStopped)
+      return true;
+    const Result<bool> is_there = parts_.env.files.exists(database->paths().database());
+    return is_there.ok() && is_there.value();
+  };
+  std::erase_if(gone, is_settled);
+  if (!gone.empty()) parts_.env.runtime.sleep_for(kRemovalSettles);
+  Status all;
+  for (const std::shared_ptr<Database>& database : gone) {
+    const Status taken = parts_.reserve.lend([&]() -> Status {
+      if (TRY(database->lifecycle().take_removal(std::nullopt)) || is_settled(database)) return {};
+      return Error(ErrorCode::kBusy, "it is not recorded yet");
+    });
+    if (taken.ok()) continue;
+    all = taken.error().with_context("the deletion of '" + database->name() + "'");
+    database_changed(database->name());
+  }
+  return all;
 }
 
 Result<OutputGate::Positions> OutputGate::capture(const Scope& scope) {
@@ -146,16 +242,10 @@ Result<OutputGate::Positions> OutputGate::capture(const Scope& scope) {
     if (captured.ok()) break;
     if (parts_.env.runtime.now() >= until) return Error(ErrorCode::kTimedOut, captured.error().message());
   }
-  bool is_first = false;
-  {
-    MutexLock lock(mutex_);
-    is_first = std::exchange(listed_term_, terms_) != terms_;
-  }
-  const auto all = is_first ? parts_.store.all() : std::vector<std::shared_ptr<Database>>();
+  list_databases_of_term();
   Positions positions;
   {
     MutexLock lock(mutex_);
-    for (const std::shared_ptr<Database>& database : all) unconfirmed_.try_emplace(database->name());
     for (const auto& [name, txid] : unconfirmed_) {
       if (scope.name.empty() || name == scope.name) positions.emplace_back(name, Position());
     }

@@ -2,11 +2,13 @@
 //
 // Commits run at full speed. The waits that have come while one *round* looks at the databases share the next one:
 //
-// 1. The node takes in all files, and captures all that is committed.
+// 1. The node takes in all files, captures all that is committed, and records the deletion of removed files.
 // 2. The databases that have moved since they were last confirmed go to the replicas, and to the backup.
 // 3. When these have them, and the node still holds the lease of that term, the round's waits succeed.
 //
 // Steps 2 and 3 of several rounds overlap, so a wait takes one round trip. After an error the commits may last or not.
+//
+// A primary that loses its role keeps the commits that no round has confirmed. It must not show them as a replica.
 //
 // Thread rule: any thread. Callbacks come on any thread, perhaps during the call.
 #pragma once
@@ -14,10 +16,12 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "node/core/database_relay.h"
+#include "node/failover/primary_tracker.h"
 #include "node/failover/role_parts.h"
 
 namespace litefs {
@@ -29,6 +33,7 @@ class OutputGate final : private NodeWatcher {
   struct Stamp {
     uint64_t terms = 0;  // how often it has become the primary
     bool is_primary = false;
+    bool is_ahead = false;  // it is no primary any more, and its files may show commits that only it has
   };
 
   struct Scope {
@@ -38,14 +43,14 @@ class OutputGate final : private NodeWatcher {
     int64_t timeout_ms = 0;  // 0: as configured
   };
 
-  OutputGate(RoleParts parts, DatabaseRelay& relay);
+  OutputGate(RoleParts parts, DatabaseRelay& relay, const PrimaryTracker& tracker);
   ~OutputGate() override;
   // From here on each wait fails.
   void stop();
 
   // To be taken before an application gets a request.
   Stamp stamp();
-  // Whether the node has been a replica since then, so that no output has to wait.
+  // Whether the node has been a replica since then and was not ahead, so that no output has to wait.
   bool stayed_replica(Stamp since);
   // kReadOnly: the node has lost its role since the stamp. kTimedOut.
   void wait(Stamp since, Done done, Scope scope);
@@ -60,6 +65,7 @@ class OutputGate final : private NodeWatcher {
   struct Round;
 
   void position_moved(const std::string& name, std::span<const TransactionInfo> steps) override;
+  void database_changed(const std::string& name) override;
   void role_changed() override;
 
   Stamp stamp_locked() REQUIRES(mutex_);
@@ -67,12 +73,16 @@ class OutputGate final : private NodeWatcher {
   void begin(const std::shared_ptr<Round>& round);
   Result<Positions> capture(const Scope& scope);
   Status capture_once(const std::string& name);
+  Status record_removals(const std::string& name);
+  void list_databases_of_term();
+  void forget_backed_up();
   void upload(const std::shared_ptr<Round>& round, const Positions& positions, int64_t timeout_ms);
   void step_ended(const std::shared_ptr<Round>& round, const Status& status);
 
   const RoleParts parts_;
   const DurabilityOptions& durability_ = parts_.options.durability;
   DatabaseRelay& relay_;
+  const PrimaryTracker& tracker_;
   std::atomic<bool> is_stopping_{false};
 
   Mutex mutex_;                     // a leaf
@@ -80,7 +90,8 @@ class OutputGate final : private NodeWatcher {
   uint64_t terms_ GUARDED_BY(mutex_) = 0;
   uint64_t listed_term_ GUARDED_BY(mutex_) = 0;  // whose first round has taken all databases for unconfirmed
   std::map<std::string, TxId> unconfirmed_ GUARDED_BY(mutex_);
-  std::vector<Wait> waits_ GUARDED_BY(mutex_);  // for the next round
+  std::set<std::string> changed_ GUARDED_BY(mutex_);  // plain files that may have gone since the last round
+  std::vector<Wait> waits_ GUARDED_BY(mutex_);        // for the next round
 
   // These get their threads with the first wait.
   WorkerPool rounds_{parts_.env.runtime, "output-gate", 0};

@@ -66,12 +66,16 @@ void PlainFrontEnd::follow(const std::shared_ptr<Database>& database) {
   if (!database->captures() || !database->exists()) return;
   if (database->state() == DatabaseState::kStopped) return checkpoints_.schedule(database->name());  // ends the pin
   database->files().permissions.refresh();
+  // Each watch counts against a limit of the kernel, and only those who wait for copies need these.
+  const bool is_awaited = node_.options().durability.wants_copies() || node_.environment().backup != nullptr;
+  const bool was_unwatched = is_awaited && watcher_->watch_file(database->name());
   if (database->is_resting()) {
     watcher_->watch_wal(database->name());
     // A commit before the watch has raised no event. If this wakes the database, that leads here again.
     if (!database->update_position().ok()) follower_.look_at(database->name());
     return;
   }
+  if (was_unwatched && !database->sharing().follow_file(true).ok()) follower_.look_at(database->name());
   node_.tail_poller().follow(database);
   checkpoints_.schedule(database->name());
 }

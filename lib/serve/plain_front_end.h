@@ -37,6 +37,7 @@ class PlainFrontEnd final : private FrontEnd {
   void file_created(const std::string& /*file_name*/) override {}
   void file_removed(const std::string& /*file_name*/) override {}
   void database_changed(const std::string& name) override { follower_.look_at(name); }
+  void begins_capture(const std::shared_ptr<Database>& database) override { follower_.look_at(database->name()); }
   void position_moved(const std::string& name) override;
   void role_changed() override { status_files_.role_changed(); }
   void became_ready() override { status_files_.role_changed(); }

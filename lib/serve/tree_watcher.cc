@@ -66,6 +66,15 @@ void TreeWatcher::watch_wal(const std::string& database) {
   remember(watch_->add_file(root_ + database + "-wal"), {.name = database});
 }
 
+bool TreeWatcher::watch_file(const std::string& database) {
+  MutexLock lock(mutex_);
+  const Result<int> watch = watch_->add_file(root_ + database);
+  const auto known = watch.ok() ? watched_.find(watch.value()) : watched_.end();
+  if (known != watched_.end() && known->second.name == database) return false;
+  remember(watch, {.name = database, .is_for_flush = true});
+  return watch.ok();
+}
+
 void TreeWatcher::remember(const Result<int>& watch, Watched watched) {
   if (watch.ok()) {
     watched_[watch.value()] = std::move(watched);
@@ -87,20 +96,23 @@ void TreeWatcher::run() {
   for (;;) {
     if (has_lost_track_ || env_.runtime.now() >= next_scan_) scan_all(std::exchange(has_lost_track_, false));
     uint64_t ticket = 0;
+    bool is_flushing = false;
     bool lacks_watches = false;
     auto pause = std::chrono::ceil<std::chrono::milliseconds>(next_scan_ - env_.runtime.now());
     {
       MutexLock lock(mutex_);
       if (is_stopping_) return;
       ticket = flushes_asked_;
-      if (ticket != flushes_done_) pause = {};
-      lacks_watches = told_of_limit_ && ticket != flushes_done_;
+      is_flushing = ticket != flushes_done_;
+      if (is_flushing) pause = {};
+      lacks_watches = told_of_limit_ && is_flushing;
     }
     if (lacks_watches) scan_all(false);
     std::set<std::string> names;
     const std::vector<DirectoryWatch::Event> events =
         watch_->wait(static_cast<int>(std::max<int64_t>(0, pause.count())));
     for (const DirectoryWatch::Event& event : events) take(event, names);
+    if (is_flushing) names.merge(std::exchange(written_, {}));
     for (const std::string& name : names) changed_(name);
     if (has_lost_track_) continue;  // a flush waits for the scan
     {
@@ -125,7 +137,7 @@ void TreeWatcher::take(const DirectoryWatch::Event& event, std::set<std::string>
     if (event.is_last) watched_.erase(found);
   }
   if (!watched.is_directory) {
-    names.insert(watched.name);
+    (watched.is_for_flush ? written_ : names).insert(watched.name);
   } else if (event.name.empty() || is_chown_of_companion(event)) {
     return;
   } else if (!event.is_directory) {

@@ -79,15 +79,6 @@ void PlainSharing::start_evicted(Epoch epoch) {
   become_evicted();
 }
 
-// The node itself has emptied -wal and -shm after the removal. If no file has the name afterwards, they are nobody's.
-Result<bool> PlainSharing::take_removal(std::optional<int64_t> seen_ns) {
-  for (const std::string& companion : {paths_.wal(), paths_.shm()}) {
-    const Result<FileInfo> info = env_.files.info(companion);
-    if (seen_ns && info.ok()) seen_ns = std::max(*seen_ns, info.value().ctime_ns);
-  }
-  return FileSharing::take_removal(seen_ns);
-}
-
 Status PlainSharing::run_start(const PlainStart::Settings& settings) {
   TRY(state_.status.not_stopped());
   Status started = settings.epoch.value != 0 ? check_not_just_emptied() : Status();

@@ -20,7 +20,6 @@ class PlainSharing final : public FileSharing {
   void start_evicted(Epoch epoch) override;
   Status restart_missing() REQUIRES(capture_mutex) override;
   Result<bool> follow_file(bool is_patient) override;
-  Result<bool> take_removal(std::optional<int64_t> seen_ns) REQUIRES(capture_mutex) override;
   // Afterwards the database is pinned, or not started, or a replica's already.
   Status prepare_demotion() REQUIRES(capture_mutex) override;
   Status stop() REQUIRES(capture_mutex) override;

@@ -114,6 +114,8 @@ Status Removal::remove_closed() {
   if (file.ok() && !file.value()->try_lock(kInUseByte, 1, LockKind::kExclusive).ok()) {
     return Error(ErrorCode::kBusy, "'" + paths_.name() + "' has just been opened: close it, then delete it");
   }
+  // A connection that begins to read between the removal of the WAL and that of the file would find an earlier state.
+  if (file.ok()) static_cast<void>(file.value()->try_lock(kPendingByte, 1, LockKind::kExclusive).ok());
   // A plain file that is no database any more is not stopped, but tried again and again.
   const bool is_unstarted = env_.plain && !state_.life.is_started() && state_.captures();
   LastState last(state_, LastState::kDeleted);
@@ -160,8 +162,17 @@ void Removal::end_removal() {
 Result<bool> Removal::take_unlinked(std::optional<int64_t> seen_ns) {
   if (!state_.life.is_open() || !has_content() || files_.pin) return false;
   if (files_.place.is_lost()) return stop_missing();
+  const bool waits_for_close = seen_ns.has_value();
+  // Nobody asks before making the next plain file. The node itself has emptied -wal and -shm after the removal: if no
+  // file has the name afterwards, they are nobody's.
+  if (env_.plain) {
+    for (const std::string& companion : {paths_.wal(), paths_.shm()}) {
+      const Result<FileInfo> info = env_.files.info(companion);
+      seen_ns = std::max(seen_ns.value_or(0), info.ok() ? info.value().ctime_ns : 0);
+    }
+  }
   if (TRY(env_.files.exists(paths_.database()))) return false;
-  if (seen_ns && TRY(is_unlinked_and_open())) return false;
+  if (waits_for_close && TRY(is_unlinked_and_open())) return false;
   env_.log.info("an application has removed the database's file").kv("database", paths_.name());
   if (files_.on_name_lost) keep_unlinked();
   TRY(files_.remove_companions(seen_ns));

@@ -37,7 +37,7 @@ class Removal {
   // An application may have unlinked the database's file past its front end, which sees no unlink: that is a deletion,
   // as soon as nobody has the file open any more, or the name is wanted for another. Answers whether it was so.
   // `seen_ns`: when the file was there for the last time, in ns since 1970; what lies beside it and is younger may have
-  // come with the next database, and stays. None: the name is wanted, and nothing has come yet.
+  // come with the next database, and stays. None: it is wanted now, and nothing has come yet.
   // If the file has gone with its directory, the database is stopped instead.
   Result<bool> take_unlinked(std::optional<int64_t> seen_ns) REQUIRES(capture_mutex);
   // Whether this is a primary's database that is not stopped, and that has a file to lose.

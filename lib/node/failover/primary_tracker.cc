@@ -54,7 +54,14 @@ std::optional<int64_t> PrimaryTracker::lag_ms() {
 
 void PrimaryTracker::publish() {
   const bool follows = state_.role() == NodeRole::kReplica;
+  const int64_t now_ms = parts_.env.clock.monotonic_ns() / 1'000'000;
   if (follows) replica_->look_at_lag();
+  if (parts_.databases.is_primary()) {
+    last_primary_ms_ = now_ms;
+    may_be_ahead_ = true;
+  } else if (follows && replica_->connected() && replica_->lag_ms().value_or(INT64_MAX) < now_ms - last_primary_ms_) {
+    may_be_ahead_ = false;
+  }
   const bool is_named = !replica_->connected() && !primary_.hostname.empty();
   std::string hostname = replica_->primary() && !is_named ? replica_->primary()->hostname : primary_.hostname;
   if (state_.role() == NodeRole::kPrimary) hostname.clear();

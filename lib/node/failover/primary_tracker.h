@@ -34,6 +34,10 @@ class PrimaryTracker {
   std::string primary_url();
   bool reaches_primary() const { return reaches_primary_; }
   std::optional<int64_t> lag_ms();
+  // Whether this node may have commits of its own that the next primary lacks: it has been the last primary that it
+  // knows of, and has not caught up with another one or with the backup since. Any thread.
+  bool may_be_ahead() const { return may_be_ahead_; }
+  void caught_up_with_backup() { may_be_ahead_ = false; }
   // Notes what other threads may ask for: .primary and .lag.
   void publish();
 
@@ -75,6 +79,8 @@ class PrimaryTracker {
   std::string noted_primary_;  // in DATA/node
   std::optional<Error> refusal_;
   int promises_ = 0;  // that are being stored
+  int64_t last_primary_ms_ = 0;
+  std::atomic<bool> may_be_ahead_{parts_.node.epochs().seen_of == parts_.node.node()};
 
   Mutex mutex_;
   std::string primary_hostname_ GUARDED_BY(mutex_);
