@@ -77,6 +77,7 @@ void Passage::start() {
 void Passage::route() {
   if (kind_ == Kind::kPassthrough) return use(parts_.application);
   if (kind_ == Kind::kWrite || parts_.options.standby || parts_.stage != ProxyStage::kServing) return route_to_primary();
+  if (parts_.is_ahead()) return route_to_primary();
   const ReadPlace place = parts_.positions.place_of_read(cookie_);
   if (place.kind == ReadPlace::Kind::kHere) return use(parts_.application);
   if (place.kind == ReadPlace::Kind::kPrimary || has_waited_for_position()) return route_to_primary();
@@ -113,7 +114,9 @@ void Passage::route_to_primary() {
   }
   const Options& options = parts_.node.options();
   const bool promotes = options.lease.promotes_on_write && options.candidate && parts_.stage == ProxyStage::kServing;
-  if (promotes && (kind_ == Kind::kWrite || parts_.options.standby)) {
+  // If no other node takes the lease, only this one can confirm what it has.
+  const bool is_left_ahead = parts_.is_ahead() && parts_.node.primary_hostname().empty();
+  if (promotes && (kind_ == Kind::kWrite || parts_.options.standby || is_left_ahead)) {
     if (!std::exchange(has_asked_for_lease_, true)) parts_.node.requests().promote_for_write([](const Status&) {});
   } else if (!parts_.options.fly_replay) {
     if (const Destination primary = primary_of(parts_.node); !primary.address.empty()) return use(primary);

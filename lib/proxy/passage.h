@@ -24,6 +24,8 @@ struct ProxyParts {
 
   // Whether what the application answers now has to wait, to a request that it got at the stamp.
   bool gates(OutputGate::Stamp since) { return waits_at_response && !node.outputs().stayed_replica(since); }
+  // Whether this replica's application would show commits that a failover may lose, and that no primary has.
+  bool is_ahead() { return waits_at_response && node.outputs().stamp().is_ahead; }
   // OutputGate::wait(). `done` is called in a later turn of the loop.
   void wait_for_output(OutputGate::Stamp since, OutputGate::Done done);
 

@@ -7,8 +7,9 @@ import signal
 
 from support.backed_up import BackupCase
 from support.case import main
+from support.cluster import write
 from support.node import CREATE, WAL, insert, until
-from support.proxied import ProxyCase, ask, later, response_of
+from support.proxied import ProxyCase, ask, later, listens, response_of
 
 PATIENT = {"replicas": 1, "at": "response", "timeout": "1h"}
 IMPATIENT = {**PATIENT, "timeout": "50ms"}
@@ -69,6 +70,75 @@ class Responses(ProxyCase):
 
 class OnMount(Responses):
     way = "mount"
+
+
+class FormerPrimary(ProxyCase, BackupCase):
+    """A lone node with the lease in its bucket, which is away for a while."""
+
+    def setUp(self):
+        super().setUp()
+        self.use_s3()
+        node, = self.proxied(1, {"primary-redirect-timeout": "200ms"}, app=None, start=False, lease=None)
+        self.back_up(node, stop_timeout="1s").configure(
+            http={"addr": "none"}, durability={"level": "backup", "timeout": "1s"},
+            lease={"type": "bucket", "promote": "on-write", "bucket": {"ttl": "2s", "poll-interval": "100ms"}})
+        self.alone = node.start()
+        node.write("app.db", WAL, CREATE)
+        self.start_apps([node], "rows_app.py")
+        until(lambda: ask(node, "/1", "POST").status == 200)
+
+    def until_replica(self):
+        until(lambda: self.alone.status()["role"] == "replica")
+
+    def test_it_shows_no_write_that_the_bucket_lacks(self):
+        self.relay.down()
+        self.assertNotEqual(ask(self.alone, "/2", "POST").status, 200)
+        self.until_replica()
+        self.assertEqual(ask(self.alone, "/").status, 503)
+        self.alone.kill()
+        self.relay.up()
+        self.alone.start()
+        self.assertEqual(until(lambda: (answer := ask(self.alone, "/")).status == 200 and answer).text,
+                         f"{self.rows_in(self.restore('app.db'))}\n")
+
+    def test_a_read_has_it_take_the_lease_again(self):
+        self.relay.down()
+        ask(self.alone, "/2", "POST")
+        self.until_replica()
+        self.relay.up()
+        self.assertEqual(until(lambda: (answer := ask(self.alone, "/")).status == 200 and answer).text,
+                         f"{self.rows_in(self.restore('app.db'))}\n")
+
+    def test_it_answers_reads_if_all_is_confirmed(self):
+        self.relay.down()
+        self.until_replica()
+        self.assertEqual(ask(self.alone, "/").text, "[1]\n")
+
+
+class CutOffPrimary(ProxyCase):
+    way = "serve"
+
+    def test_it_shows_its_unconfirmed_write_neither_as_a_replica_nor_after_a_restart(self):
+        nodes = self.proxied(3, {"primary-redirect-timeout": "200ms"}, app="rows_app.py", lease="raft",
+                             durability={"level": "quorum", "at": "response", "timeout": "1s"})
+        former = write(nodes, "app.db", WAL, CREATE)
+        others = [node for node in nodes if node is not former]
+        until(lambda: ask(former, "/1", "POST").status == 200)
+        for node in others:
+            node.kill()
+        self.assertNotEqual(ask(former, "/2", "POST").status, 200)
+        until(lambda: former.status()["role"] == "replica")
+        self.assertEqual(ask(former, "/").status, 503)
+        former.kill()
+        former.start(wait=False)
+        until(lambda: former.status().get("role") == "replica" and listens(former.proxy_port))
+        self.assertEqual(ask(former, "/").status, 503)
+        former.kill()
+        for node in others:
+            node.start(wait=False)
+        write(others, "app.db", "INSERT OR IGNORE INTO t VALUES(3)")
+        former.start()
+        self.assertNotIn("2", until(lambda: (answer := ask(former, "/")).node == former.name and answer).text)
 
 
 class Sync(BackupCase):
