@@ -70,7 +70,7 @@ const Api::Route Api::kRoutes[] = {
     {"/backup", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.backup_.show(exchange); }},
     {"/backup/sync", "POST", AccessRole::kAdmin, [](Api& api, auto& exchange) { return api.backup_.sync(exchange); },
      true},
-    {"/sync", "POST", AccessRole::kRead, [](Api& api, auto& exchange) { return api.sync(exchange); }},
+    {"/sync", "GET, HEAD, POST", AccessRole::kRead, [](Api& api, auto& exchange) { return api.sync_.serve(exchange); }},
     {"/tokens", "POST, DELETE", AccessRole::kAdmin,
      [](Api& api, auto& exchange) {
        return exchange->request().method == "POST" ? api.access_.issue_token(exchange)
@@ -97,7 +97,8 @@ Api::Api(Node& node, WebThreads& threads, Importer importer, TokenLedger tokens)
       databases_(node, threads, reporter_),
       events_(node, threads),
       transfers_(node, threads, std::move(importer)),
-      backup_(node, threads) {}
+      backup_(node, threads),
+      sync_(node, threads) {}
 
 void Api::serve(const HttpExchangePtr& exchange) {
   exchange->add_header("Date", http_date(node_.environment().clock.wall_ms()));
@@ -200,25 +201,6 @@ Status Api::status(const HttpExchangePtr& exchange) {
     }
     return view ? status_reply(std::move(status), *view, node.environment().clock.wall_ms()) : status_json(status);
   });
-}
-
-Status Api::sync(const HttpExchangePtr& exchange) {
-  const int64_t timeout_ms = TRY(parameter(*exchange, "timeout", parse_duration_ms)).value_or(0);
-  if (timeout_ms > BackupApi::kSyncMaxMs) return Error(ErrorCode::kInvalid, "timeout: is over an hour");
-  if (!node_.takes_writes()) return node_.read_only();
-  if (syncs_ == kSyncsMax) return too_many("waits");
-  ++syncs_;
-  const DurabilityOptions& durability = node_.options().durability;
-  const auto reply = threads_.reply_to<Status>([this, exchange, &durability](const Status& reached) {
-    --syncs_;
-    if (!reached.ok()) return respond_error(*exchange, reached.error());
-    JsonWriter json;
-    json.begin_object().key("durability").value(durability.otherwise.words());
-    exchange->respond(200, kJsonType, json.key("has_waited").value(durability.wants_copies()).end_object().take());
-  });
-  OutputGate& outputs = node_.outputs();
-  durability.wants_copies() ? outputs.wait(outputs.stamp(), reply, {.timeout_ms = timeout_ms}) : reply({});
-  return {};
 }
 
 // Never by force, which may lose transactions: that takes the command on the node's machine.

@@ -7,6 +7,7 @@
 #include "web/database_api.h"
 #include "web/event_feed.h"
 #include "web/monitor.h"
+#include "web/sync_api.h"
 #include "web/transfers.h"
 
 namespace litefs {
@@ -32,14 +33,12 @@ class Api {
   };
   static const Route kRoutes[];
   static constexpr size_t kRoleRequestsMax = 8;
-  static constexpr size_t kSyncsMax = 1024;
 
   void dispatch(const HttpExchangePtr& exchange, const Route& route, const Caller& caller);
   Status check_may_control(HttpExchange& exchange, const Route& route) const;
   Status info(HttpExchange& exchange);
   Status readiness(HttpExchange& exchange);
   Status status(const HttpExchangePtr& exchange);
-  Status sync(const HttpExchangePtr& exchange);
   Status promote(const HttpExchangePtr& exchange);
   Status hand_off(const HttpExchangePtr& exchange);
   Result<std::function<void(Result<std::string>)>> begin_role_request(const HttpExchangePtr& exchange,
@@ -54,8 +53,8 @@ class Api {
   EventFeed events_;
   Transfers transfers_;
   BackupApi backup_;
+  SyncApi sync_;
   size_t role_requests_ = 0;  // that are under way
-  size_t syncs_ = 0;          // likewise
   std::atomic<bool> is_winding_down_{false};
 };
 

@@ -113,6 +113,7 @@ class FormerPrimary(ProxyCase, BackupCase):
         self.relay.down()
         self.until_replica()
         self.assertEqual(ask(self.alone, "/").text, "[1]\n")
+        self.alone.kill()  # a stop without the bucket fails
 
 
 class CutOffPrimary(ProxyCase):

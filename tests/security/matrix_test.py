@@ -49,7 +49,7 @@ ROUTES = {
     "/import": Route("admin", {"POST": 200}, "?name=imported.db"),
     "/backup": Route("read", {"GET": 404, "HEAD": 404}),
     "/backup/sync": Route("admin", {"POST": 404}),
-    "/sync": Route("read", {"POST": 200}),
+    "/sync": Route("read", {**READS, "POST": 200}),
     "/tokens": Route("admin", {"POST": 200, "DELETE": 200}, "?role=admin&id=0123456789abcdef"),
     "/halt": Route("admin", {"POST": 501, "DELETE": 501}),
     "/tx": Route("admin", {"POST": 501}),

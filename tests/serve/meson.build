@@ -1,5 +1,5 @@
 # `litefs serve`, seen from outside.
-foreach name : ['node', 'files', 'downtime', 'programs', 'orphans']
+foreach name : ['node', 'files', 'downtime', 'programs', 'orphans', 'outgoing']
   test('serve-' + name, python, args: [files(name + '_test.py'), '--medium'], kwargs: web_settings)
 endforeach
 test('serve-roles', python, args: files('roles_test.py'), kwargs: web_settings)
@@ -24,6 +24,7 @@ if get_option('b_sanitize') == 'none'
   test('serve-hosts', python, args: files('hosts_test.py'), kwargs: web_settings + {
     'depends': [litefs_exe, preload_host],
     'env': web_settings['env'] + ['LITEFS_PRELOAD_HOST=' + preload_host.full_path()]})
+  test('serve-sync', python, args: files('sync_test.py'), kwargs: with_extension)
   test('serve-guests', python, args: files('guests_test.py'), kwargs: with_extension)
   test('other-users', python, args: files('other_users_test.py'), kwargs: with_extension)
 endif

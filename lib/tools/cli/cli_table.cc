@@ -15,6 +15,7 @@
 #include "tools/cli/commands/cli_run.h"
 #include "tools/cli/commands/cli_security.h"
 #include "tools/cli/commands/cli_status.h"
+#include "tools/cli/commands/cli_sync.h"
 #include "tools/cli/commands/cli_transfer.h"
 #include "tools/cli/commands/cli_verify.h"
 #include "tools/cli/commands/config_command.h"
@@ -186,6 +187,9 @@ exit code. If commits under 'litefs serve' are to wait for replicas, COMMAND get
                      "run COMMAND whenever the node is the primary, and end it before another node can be. After a "
                      "failure it is started again"},
                     {"-stop-timeout DURATION", "with -if-primary: from SIGTERM until COMMAND is killed (10s)"},
+                    {"-sync",
+                     "end with 0 only if COMMAND has, and all that it has committed has reached durability.level"},
+                    {"-timeout DURATION", "with -sync: how long to wait for the node, and for that level (30s)"},
                     {"-with-halt-lock-on FILE",
                      "on a replica with 'replica-writes: forward': keep all other nodes from writing the database FILE "
                      "while COMMAND runs"},
@@ -195,7 +199,8 @@ exit code. If commits under 'litefs serve' are to wait for replicas, COMMAND get
                     kUrlFlag},
           .notes = R"(For example:
 
-  litefs run -if-candidate -promote -- ./manage.py migrate)",
+  litefs run -if-candidate -promote -- ./manage.py migrate
+  litefs run -sync -- ./import-orders && ./send-receipts)",
           .takes = CliCommand::Takes::kProgram,
           .run = run_command};
 }
@@ -246,7 +251,9 @@ CliCommand sync_entry() {
           .summary = "wait until all commits have reached the durability level",
           .forms = {""},
           .about = R"(Waits until everything that is committed on this primary has reached durability.level. It
-is for programs whose results do not pass the proxy. Ends with 1 if that fails: the commits may then be lost.)",
+is for programs whose results do not pass the proxy. Ends with 1 if that fails, or if the node has set
+writes aside since the calling job began. It tells of such a loss once, and has to guess when the job
+began: 'litefs run -sync' knows.)",
           .terms = {{"-timeout DURATION", "how long to wait (durability.timeout)"},
                     kConfigFlag,
                     kDataFlag,

@@ -4,13 +4,14 @@ import concurrent.futures
 import os
 import shutil
 import signal
+import subprocess
 
-from machine import shell
+from machine import MOMENT_S, shell, within
 from model import Violation
 from support.node import CREATE, ROWS, WAL, insert
 
 from .processes import promote, stop
-from .table import act, alone, with_chosen_files, with_forwarding, with_lease, with_peers, with_serve
+from .table import act, alone, with_chosen_files, with_confirmation, with_forwarding, with_lease, with_peers, with_serve
 
 MAINTENANCE = {"vacuum": ["VACUUM"], "checkpoint": ["PRAGMA wal_checkpoint(TRUNCATE)"], "wal": [WAL],
                "rollback-journal": ["PRAGMA journal_mode=DELETE"],
@@ -148,3 +149,53 @@ def use_scratch_database(site):
     if primary.does("delete", name) and site.store and site.lease == "static" and position and site.sync() is primary:
         if site.store.restored_rows("-txid", position, name=name, query="SELECT 1") is None:
             raise Violation("what was confirmed can be restored", f"{name} at {position} cannot")
+
+
+@act(with_serve, weight=3)
+def run_job(site, node):
+    """A job under `litefs run -sync` commits while its node is down. Then that node becomes the primary again."""
+    site.settle()
+    if node.way != "serve" or node.is_chosen:
+        return
+    promote(site, node)
+    words = [node.program, "run", "-config", node.config_file, "-sync", "-timeout", "3s", "sh", "-c", "echo; cat"]
+    with node.spawn(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as job:
+        job.stdout.readline()
+        stop(site, node)
+        has_committed = shell(f"file:{node.file}?mode=rw", insert(row := site.model.new_row())) is not None
+        if has_committed:
+            site.model.disks[node.number].add(row)
+        site.write()
+        site.settle()
+        promote(site, node)
+    if has_committed and job.returncode == 0:
+        site.model.replicated.add(row)
+    site.settle()
+
+
+@act(with_confirmation, words=("cp", "rm"), weight=3)
+def change_file_and_sync(site, how):
+    """A second database is copied over or removed. The primary dies as soon as `litefs sync` has confirmed that."""
+    site.settle()
+    primary, row = site.primary(), site.model.new_row()
+    name, source = f"changed{row}.db", site.top / f"source{row}.db"
+    if not primary or primary.way == "vfs" or primary.is_chosen or shell(source, CREATE, insert(row)) is None:
+        return
+    if primary.query(CREATE, mode="rwc", name=name) is None or not primary.does("sync"):
+        return
+    # As with plain SQLite, no WAL with frames may lie beside a file that is replaced.
+    wal = primary.mount / f"{name}-wal"
+    if not within(MOMENT_S, lambda: not wal.exists() or wal.stat().st_size == 0):
+        return
+    shutil.copyfile(source, primary.mount / name) if how == "cp" else os.unlink(primary.mount / name)
+    if not primary.does("sync"):
+        return
+    primary.halt(signal.SIGKILL)
+    if site.durability == "backup":
+        found = site.store.restored_rows(name=name)
+    elif site.lease != "bucket" and (successor := site.primary()):
+        found = successor.query(ROWS, name=name) if name in successor.names() else None
+    else:
+        return
+    if found != ({row} if how == "cp" else None):
+        raise Violation("a sync covers changed files", f"after {how} and a sync, {name} has {found}")

@@ -49,6 +49,10 @@ def with_own_files(story):
     return story.files == "own"
 
 
+def with_confirmation(story):
+    return story.durability != "async"
+
+
 def with_forwarding(story):
     return story.writes == "forward"
 

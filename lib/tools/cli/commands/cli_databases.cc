@@ -110,17 +110,4 @@ Result<int> wait_command(CliCall& call) {
   return show_position(call, TRY(ask_until_granted(call, target, true)));
 }
 
-Result<int> sync_command(CliCall& call) {
-  const std::chrono::milliseconds timeout = TRY(call.duration("timeout", std::chrono::milliseconds(0)));
-  NodeClient node = TRY(call.node());
-  const std::string target = "/sync?timeout=" + std::to_string(timeout.count()) + "ms";
-  const Result<std::string> answer = node.fetch("POST", target, {.silence_max = HttpPatience::kLong});
-  if (!answer.ok()) return answer.error().with_context("the last commits are not confirmed");
-  const Json reached = TRY(parse_answer(answer.value()));
-  call.show_done(call.out(), reached["has_waited"].is_true()
-                                 ? "all commits have reached their durability (" + reached["durability"].text() + ")"
-                                 : "nothing was waited for, as durability.level is async");
-  return 0;
-}
-
 }  // namespace litefs

@@ -1,4 +1,4 @@
-// `litefs list`, `position`, `wait` and `sync`: where databases stand. Thread rule: the main thread.
+// `litefs list`, `position` and `wait`: where databases stand. Thread rule: the main thread.
 #pragma once
 
 #include "tools/cli/cli_call.h"
@@ -8,6 +8,5 @@ namespace litefs {
 Result<int> list_command(CliCall& call);
 Result<int> position_command(CliCall& call);
 Result<int> wait_command(CliCall& call);
-Result<int> sync_command(CliCall& call);
 
 }  // namespace litefs

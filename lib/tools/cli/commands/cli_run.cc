@@ -12,6 +12,7 @@
 #include "node/core/node_file.h"
 #include "preload/node_link.h"
 #include "preload/node_place.h"
+#include "tools/cli/commands/cli_sync.h"
 #include "tools/daemon/cli_config.h"
 #include "tools/daemon/guard.h"
 #include "tools/daemon/preload.h"
@@ -128,11 +129,14 @@ Result<int> run_command(CliCall& call) {
   if (call.words().empty()) return call.wrong("run takes a command behind '--'");
   TRY(call.exclude({"promote", "with-halt-lock-on"}));
   if (call.has("stop-timeout") && !call.has("if-primary")) return call.wrong("-stop-timeout is for -if-primary");
+  if (call.has("timeout") && !call.has("sync")) return call.wrong("-timeout is for -sync");
+  TRY(call.exclude({"sync", "if-primary"}));
   if (!TRY(prepare_node(call))) {
     call.err() << "litefs: this node is not a candidate, so the command is skipped" << std::endl;
     return 0;
   }
   if (call.has("if-primary")) return run_while_primary(call);
+  if (const auto code = call.has("sync") ? TRY(fork_synced_job(call)) : std::nullopt) return *code;
   TRY(set_preload(call));
   if (call.has("with-halt-lock-on")) TRY(take_halt_lock(call));
   std::vector<std::string> words = call.words();

@@ -10,6 +10,7 @@ tools_sources += files(
   'cli_run.cc',
   'cli_security.cc',
   'cli_status.cc',
+  'cli_sync.cc',
   'cli_transfer.cc',
   'cli_verify.cc',
   'config_command.cc',

@@ -1,0 +1,118 @@
+#include "tools/cli/commands/cli_sync.h"
+
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
+#include <csignal>
+#include <string>
+#include <thread>
+
+#include "base/text.h"
+#include "json/json.h"
+#include "tools/client/calling_job.h"
+
+namespace litefs {
+namespace {
+
+using std::chrono::milliseconds;
+
+// Enough for a restart of the node and an election.
+constexpr milliseconds kSyncedJobPatience{30'000};
+// Nothing tells when a node is back.
+constexpr milliseconds kAskAgainAfter{100};
+// Of one request. The node allows an hour.
+constexpr milliseconds kOneSyncMax{600'000};
+// As a shell ends.
+constexpr int kExitOfSignal = 128;
+
+Result<std::string> post_sync(NodeClient& node, milliseconds timeout, const std::string& job) {
+  const std::string target = "/sync?timeout=" + std::to_string(timeout.count()) + "ms" + job;
+  return node.fetch("POST", target, {.silence_max = HttpPatience::kLong});
+}
+
+// The parameter of POST /sync that stands for the job which has called this command.
+Result<std::string> describe_calling_job(NodeClient& node) {
+  const Result<std::string> answer = node.fetch("GET", "/sync");
+  // A node before 0.4.0 has no marks. Any other refusal comes again.
+  if (!answer.ok() && answer.error().code() == ErrorCode::kInvalid) return std::string();
+  const Json now = TRY(parse_answer(TRY(answer)));
+  const Json age = now["last_loss_ms_ago"];
+  const auto job = age.is_null() ? std::nullopt : find_job_older_than(static_cast<int64_t>(age.number()));
+  return job ? "&caller=" + percent_encode(*job) : "&since=" + percent_encode(now["mark"].text());
+}
+
+// Repeats the request until the node answers it or refuses it for good. The request gets the time that is left.
+template <class Request>
+Result<std::string> ask_patiently(milliseconds patience, const Request& request) {
+  const auto until = std::chrono::steady_clock::now() + patience;
+  for (;; std::this_thread::sleep_for(kAskAgainAfter)) {
+    const auto left = std::chrono::ceil<milliseconds>(until - std::chrono::steady_clock::now());
+    Result<std::string> answer = request(std::clamp(left, milliseconds(1), kOneSyncMax));
+    if (answer.ok() || answer.error().code() == ErrorCode::kInvalid || std::chrono::steady_clock::now() >= until)
+      return answer;
+  }
+}
+
+// Answers the job's exit code. A signal from the terminal has reached the job by itself.
+Result<int> pass_on_signals(pid_t job, const sigset_t& blocked) {
+  for (;;) {
+    int status = 0;
+    const pid_t ended = waitpid(job, &status, WNOHANG);
+    if (ended < 0) return errno_error(errno, "wait for the command");
+    if (ended == job) return WIFEXITED(status) ? WEXITSTATUS(status) : kExitOfSignal + WTERMSIG(status);
+    siginfo_t sent{};
+    if (sigwaitinfo(&blocked, &sent) > 0 && sent.si_signo != SIGCHLD && sent.si_code != SI_KERNEL)
+      kill(job, sent.si_signo);
+  }
+}
+
+// Nothing: this is the child, which has the signals as the command has got them.
+Result<std::optional<int>> fork_and_wait() {
+  sigset_t blocked;
+  sigset_t mask_before;
+  sigemptyset(&blocked);
+  for (const int number : {SIGCHLD, SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2}) sigaddset(&blocked, number);
+  pthread_sigmask(SIG_BLOCK, &blocked, &mask_before);
+  const auto on_child_before = std::signal(SIGCHLD, SIG_DFL);  // the kernel keeps no exit code if this one is ignored
+  const pid_t job = fork();
+  Result<std::optional<int>> outcome = std::optional<int>();
+  if (job < 0) outcome = errno_error(errno, "start the command");
+  if (job > 0) outcome = std::optional(TRY(pass_on_signals(job, blocked)));
+  static_cast<void>(std::signal(SIGCHLD, on_child_before));
+  pthread_sigmask(SIG_SETMASK, &mask_before, nullptr);
+  return outcome;
+}
+
+}  // namespace
+
+Result<int> sync_command(CliCall& call) {
+  const milliseconds timeout = TRY(call.duration("timeout", milliseconds(0)));
+  NodeClient node = TRY(call.node());
+  const Result<std::string> job = describe_calling_job(node);
+  const Result<std::string> answer = job.ok() ? post_sync(node, timeout, job.value()) : job;
+  if (!answer.ok()) return answer.error().with_context("the last commits are not confirmed");
+  const Json reached = TRY(parse_answer(answer.value()));
+  call.show_done(call.out(), reached["has_waited"].is_true()
+                                 ? "all commits have reached their durability (" + reached["durability"].text() + ")"
+                                 : "nothing was waited for, as durability.level is async");
+  return 0;
+}
+
+Result<std::optional<int>> fork_synced_job(CliCall& call) {
+  const milliseconds patience = TRY(call.duration("timeout", kSyncedJobPatience));
+  NodeClient node = TRY(call.node());
+  const Result<std::string> before = ask_patiently(patience, [&](milliseconds) { return node.fetch("GET", "/sync"); });
+  if (!before.ok()) return before.error().with_context("the command is not run, as no node could confirm its commits");
+  const std::string since = "&since=" + percent_encode(TRY(parse_answer(before.value()))["mark"].text());
+  const std::optional<int> code = TRY(fork_and_wait());
+  if (code != 0) return code;
+  const Result<std::string> answer =
+      ask_patiently(patience, [&](milliseconds left) { return post_sync(node, left, since); });
+  if (!answer.ok()) return answer.error().with_context("the command has succeeded, but its commits are not confirmed");
+  return code;
+}
+
+}  // namespace litefs

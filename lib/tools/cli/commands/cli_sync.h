@@ -1,0 +1,16 @@
+// `litefs sync` and `litefs run -sync`: confirming a job's commits (web/sync_api.h). Thread rule: the main thread.
+#pragma once
+
+#include <optional>
+
+#include "tools/cli/cli_call.h"
+
+namespace litefs {
+
+Result<int> sync_command(CliCall& call);
+
+// Forks. The child gets nothing, and is to become the job. The parent waits for it, confirms its commits if it has
+// succeeded, and gets the exit code.
+Result<std::optional<int>> fork_synced_job(CliCall& call);
+
+}  // namespace litefs

@@ -1,0 +1,120 @@
+#include "web/sync_api.h"
+
+#include <utility>
+
+#include "base/json_writer.h"
+#include "changelog/page_codec.h"
+#include "config/values.h"
+#include "web/answers.h"
+#include "web/backup_api.h"
+
+namespace litefs {
+namespace {
+
+constexpr size_t kMarkHalfDigits = 16;
+constexpr size_t kToldLineBytes = 17;
+// A caller that is forgotten is told again.
+constexpr size_t kToldBytesMax = 4096 * kToldLineBytes;
+
+Result<std::string> parse_mark(const std::string& text) {
+  if (text.size() == 2 * kMarkHalfDigits && text.find_first_not_of("0123456789abcdef") == std::string::npos)
+    return text;
+  return Error(ErrorCode::kInvalid, "is no mark of GET /sync");
+}
+
+Error writes_were_lost(const LastLoss& loss, const char* when) {
+  const std::string what = loss.database.empty() ? "writes" : "writes to '" + loss.database + "'";
+  return {ErrorCode::kDiverged, "this node has set " + what + " aside " + std::to_string(loss.age_ms / 1000) +
+                                    " s ago, " + when + "; its log and 'litefs lost' tell more"};
+}
+
+}  // namespace
+
+Status SyncApi::serve(const HttpExchangePtr& exchange) {
+  const int64_t timeout_ms = TRY(parameter(*exchange, "timeout", parse_duration_ms)).value_or(0);
+  if (timeout_ms > BackupApi::kSyncMaxMs) return Error(ErrorCode::kInvalid, "timeout: is over an hour");
+  Job job{TRY(parameter(*exchange, "since", parse_mark)), exchange->request().query("caller").value_or("")};
+  if (syncs_ == kSyncsMax) return too_many("waits");
+  ++syncs_;
+  if (exchange->request().method != "POST") {
+    show_mark(exchange);
+    return {};
+  }
+  const auto reply = threads_.reply_to<Status>(
+      [this, exchange, job = std::move(job)](const Status& reached) { finish(exchange, job, reached); });
+  OutputGate& outputs = node_.outputs();
+  if (!node_.takes_writes()) {
+    reply(node_.read_only());
+  } else if (node_.options().durability.wants_copies()) {
+    outputs.wait(outputs.stamp(), reply, {.timeout_ms = timeout_ms});
+  } else {
+    reply({});
+  }
+  return {};
+}
+
+void SyncApi::show_mark(const HttpExchangePtr& exchange) {
+  const auto answer = [this, exchange](const Result<std::optional<LastLoss>>& loss) {
+    --syncs_;
+    if (!loss.ok()) return respond_error(*exchange, loss.error());
+    JsonWriter json;
+    json.begin_object().key("mark").value(mark_of(loss.value()));
+    if (const std::optional<LastLoss>& last = loss.value()) json.key("last_loss_ms_ago").value(last->age_ms);
+    exchange->respond(200, kJsonType, json.end_object().take());
+  };
+  threads_.work([this] { return last_loss(); }, answer);
+}
+
+// A caller without a mark hears of a loss only in place of a success, as it may try again after any other failure.
+void SyncApi::finish(const HttpExchangePtr& exchange, const Job& job, const Status& reached) {
+  const auto check = [this, job, reached]() -> Status {
+    if (reached.ok() || job.mark) TRY(check_nothing_lost(job));
+    return reached;
+  };
+  threads_.work(check, [this, exchange](const Status& confirmed) {
+    --syncs_;
+    if (!confirmed.ok()) return respond_error(*exchange, confirmed.error());
+    const DurabilityOptions& durability = node_.options().durability;
+    JsonWriter json;
+    json.begin_object().key("durability").value(durability.otherwise.words());
+    exchange->respond(200, kJsonType, json.key("has_waited").value(durability.wants_copies()).end_object().take());
+  });
+}
+
+Result<std::optional<LastLoss>> SyncApi::last_loss() {
+  return read_last_loss(node_.environment().files, node_.environment().clock, node_.options().data_dir);
+}
+
+std::string SyncApi::mark_of(const std::optional<LastLoss>& loss) {
+  return hex16(node_.node_file().node().value) + hex16(loss ? loss->id : 0);
+}
+
+Status SyncApi::check_nothing_lost(const Job& job) {
+  const std::optional<LastLoss> loss = TRY(last_loss());
+  if (!job.mark) {
+    if (!loss || TRY(was_told(*loss, job.caller))) return {};
+    return writes_were_lost(*loss, "which may be this job's: run it again, as the next sync will not tell of that");
+  }
+  const std::string mark = mark_of(loss);
+  if (*job.mark == mark) return {};
+  if (loss && job.mark->starts_with(mark.substr(0, kMarkHalfDigits)))
+    return writes_were_lost(*loss, "after the job had begun");
+  return Error(ErrorCode::kDiverged, "the job has begun on another node, or with another data directory");
+}
+
+// Notes that the caller is told now.
+Result<bool> SyncApi::was_told(const LastLoss& loss, const std::string& caller) {
+  FileSystem& files = node_.environment().files;
+  const std::string path = node_.options().data_dir + "/last-loss-told";
+  const std::string line = hex16(page_hash(0, as_bytes(hex16(loss.id) + caller)).value) + "\n";
+  MutexLock lock(told_mutex_);
+  const Bytes stored = TRY(files.exists(path)) ? TRY(files.read_all(path, kToldBytesMax)) : Bytes();
+  std::string lines(stored.begin(), stored.end());
+  if (lines.find(line) != std::string::npos) return true;
+  lines += line;
+  if (lines.size() > kToldBytesMax) lines.erase(0, lines.size() - kToldBytesMax);
+  static_cast<void>(files.write_atomically(path, as_bytes(lines)).ok());  // or else it is told again
+  return false;
+}
+
+}  // namespace litefs

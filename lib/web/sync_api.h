@@ -1,0 +1,50 @@
+// The route /sync: waits for the output gate, and tells a job of writes that this node has lost since the job began.
+//
+// A *mark* names the data directory and its last loss (db/state/last_loss.h). A job that has taken one at its start
+// gets an exact answer. Of any other caller the node does not know when it began, so each is told of a loss once.
+// DATA/last-loss-told has a line of 16 hex digits for each of the last callers that were: a hash of loss and caller.
+//
+// Thread rule: the web loop's thread.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <string>
+
+#include "base/mutex.h"
+#include "db/state/last_loss.h"
+#include "http/exchange.h"
+#include "node/node.h"
+#include "web/web_threads.h"
+
+namespace litefs {
+
+class SyncApi {
+ public:
+  SyncApi(Node& node, WebThreads& threads) : node_(node), threads_(threads) {}
+
+  // An error is the answer.
+  Status serve(const HttpExchangePtr& exchange);
+
+ private:
+  struct Job {
+    std::optional<std::string> mark;
+    std::string caller;  // counts without a mark
+  };
+  static constexpr size_t kSyncsMax = 1024;
+
+  void show_mark(const HttpExchangePtr& exchange);
+  void finish(const HttpExchangePtr& exchange, const Job& job, const Status& reached);
+  // These are for workers.
+  Result<std::optional<LastLoss>> last_loss();
+  std::string mark_of(const std::optional<LastLoss>& loss);
+  Status check_nothing_lost(const Job& job);
+  Result<bool> was_told(const LastLoss& loss, const std::string& caller);
+
+  Node& node_;
+  WebThreads& threads_;
+  size_t syncs_ = 0;  // that are under way
+  Mutex told_mutex_;  // for DATA/last-loss-told
+};
+
+}  // namespace litefs
