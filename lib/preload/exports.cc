@@ -13,6 +13,8 @@
 
 // Before glibc 2.34 a program has it only if it links libdl.
 #pragma weak dlsym
+// A Go program may have a dynamic loader, but no C library. It calls no hook, and all else is bound at its first use.
+#pragma weak getpid
 
 namespace litefs {
 namespace {
@@ -58,6 +60,7 @@ int find_own_file(dl_phdr_info* library, size_t /*size*/, void* path) {
 // dlsym() must not be called in a signal handler, after fork() or within an allocator, where the hooks may be. So they
 // call the kernel until this has run.
 __attribute__((constructor)) void start_library() {
+  if (&getpid == nullptr) return;
   const KeptErrno kept;
   real_write.look_up();
   real_pwrite.look_up();
@@ -110,6 +113,7 @@ int litefs_open_file(const char* path, int flags, ...) __asm__("open");
 int litefs_open_file64(const char* path, int flags, ...) __asm__("open64") __attribute__((alias("open")));
 int litefs_chroot(const char* path) __asm__("chroot");
 void* litefs_dlopen(const char* path, int flags) __asm__("dlopen");
+const char* litefs_sanitizer_options() __asm__("__asan_default_options");
 }
 #pragma GCC visibility pop
 
@@ -134,6 +138,9 @@ int litefs_open_file(const char* path, int flags, ...) {  // NOLINT(cert-dcl50-c
   va_end(arguments);
   return litefs::hooked_open(path, flags, mode);
 }
+
+// AddressSanitizer ends a program in which another library comes first, lest that have a malloc(). This one has none.
+const char* litefs_sanitizer_options() { return "verify_asan_link_order=0"; }
 
 int litefs_chroot(const char* path) { return litefs::change_root(path, litefs::next_chroot); }
 

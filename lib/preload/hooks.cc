@@ -45,12 +45,16 @@ struct HookedFile {
   Served served;   // kOtherFile: it has not been looked up
   bool is_linked;  // as in ServedFile
   int64_t free_until_ms;
+  bool is_wal;
   bool is_withholding;   // `header`, whose page comes next
   bool awaits_checksum;  // `header` was accepted without one, and SQLite will write it again
   bool is_exclusive;     // a database, whose transaction has to be replicated at its end
   bool is_written;       // since then
+  bool is_new;           // it was empty then
+  bool is_locked;        // a database, whose EXCLUSIVE lock the hooks have seen, whether or not its commits wait
   bool is_marked;        // a database, which has O_NONBLOCK to show the node that its locks are hooked
   bool has_pages;        // a database, which has been seen not to be empty
+  off_t committed_end;   // a new database: where the pages of its first commit end so far. 0: that has not begun
   off_t header_offset;
   uint8_t header[kHeaderBytes];
 };
@@ -132,17 +136,15 @@ bool may_be_frame_offset(off_t offset) {
   return false;
 }
 
-// True also if the file cannot be read.
-bool begins_with(int fd, uint8_t a, uint8_t b, uint8_t c) {
-  uint8_t first[3] = {};
-  return syscall(SYS_pread64, fd, first, sizeof first, 0L) < 0 || (first[0] == a && first[1] == b && first[2] == c);
-}
-
-bool has_wal_magic(int fd) { return begins_with(fd, 0x37, 0x7f, 0x06); }
-
-// The node empties the WAL of a database that was replaced, also under a writer.
-bool may_be_wal(int fd) {
-  return has_sqlite_flags(syscall(SYS_fcntl, fd, F_GETFL)) && (has_wal_magic(fd) || begins_with(fd, 0, 0, 0));
+// Only a WAL may take a descriptor's entry, because a child of vfork() that writes another file shares the entry with
+// its parent. The node empties the WAL of a database that was replaced, also under a writer, so the name counts too.
+bool is_wal(int fd) {
+  constexpr uint8_t kMagic[] = {0x37, 0x7f, 0x06};
+  uint8_t first[sizeof kMagic] = {};
+  if (!has_sqlite_flags(syscall(SYS_fcntl, fd, F_GETFL))) return false;
+  syscall(SYS_pread64, fd, first, sizeof first, 0L);
+  if (!is_zero(first, sizeof first)) return memcmp(first, kMagic, sizeof first) == 0;
+  return look_up(fd, "-wal", nullptr) == Served::kYes;
 }
 
 enum class Header { kWritten, kWithheld, kRefused };
@@ -152,12 +154,12 @@ Header withhold(int fd, const void* header, off_t offset) {
   if (!may_be_frame_offset(offset)) return Header::kWritten;
   const KeptErrno kept;
   HookedFile* file = hooked_files.find(fd);
-  if (!file || !is_current(fd, *file)) {
-    if (!may_be_wal(fd)) return Header::kWritten;
+  if (!file || !file->is_wal || !is_current(fd, *file)) {
+    if (!is_wal(fd)) return Header::kWritten;
     file = current(fd);
+    if (file) file->is_wal = true;
   }
   if (!must_ask(fd, "-wal", file)) return Header::kWritten;
-  if (file && file->served == Served::kUnknown && !has_wal_magic(fd)) return Header::kWritten;
   if (!file) return Header::kRefused;
   const bool is_rewrite = file->awaits_checksum && offset == file->header_offset &&
                           memcmp(header, file->header, kSaltsAt) == 0 &&
@@ -187,24 +189,17 @@ ssize_t commit(int fd, HookedFile& file, off_t offset, size_t size, ssize_t writ
   return put == kHeaderBytes ? written : fail(EIO);
 }
 
-// Notes a write. Answers the file if the write ends a commit.
-HookedFile* note_write(int fd) {
-  HookedFile* const file = hooked_files.find(fd);
-  if (!file) return nullptr;
-  if (file->is_exclusive) file->is_written = true;
-  if (!file->is_withholding) return nullptr;
-  const KeptErrno kept;
-  return is_current(fd, *file) ? file : nullptr;
-}
-
 // ---- a database without a WAL ----
 
 // The process has just got the EXCLUSIVE lock.
 int keep_exclusive(int fd) {
   HookedFile* const file = current(fd);
+  if (file) file->is_locked = true;
   if (!must_ask(fd, "", file)) return 0;
   if (file && is_accepted(fd, *file, CommitRequest::Kind::kLocked)) {
     file->is_exclusive = file->free_until_ms == 0;
+    file->is_new = is_empty_file(fd);
+    file->committed_end = 0;
     return 0;
   }
   set_lock(fd, F_SETLK, F_RDLCK, kSharedFirst, kSharedSize);
@@ -232,6 +227,42 @@ int after_lock(int fd, const struct flock& lock) {
   if (is_shared_range && lock.l_type == F_RDLCK) return replicate_file(fd, *file);
   if (lock.l_type == F_UNLCK && lock.l_len == 0) file->is_exclusive = file->is_written = false;
   return 0;
+}
+
+// Whether this is page 1 of a database in a rollback mode, as a commit writes it: with a change counter.
+bool is_committed_first_page(const void* data, size_t size, off_t offset) {
+  constexpr char kMagic[] = "SQLite format 3";
+  constexpr size_t kWriteVersionAt = 18, kChangeCounterAt = 24;
+  const auto* const page = static_cast<const uint8_t*>(data);
+  return offset == 0 && size >= kPageBytesMin && size <= kPageBytesMax && (size & (size - 1)) == 0 && page &&
+         memcmp(page, kMagic, sizeof kMagic) == 0 && page[kWriteVersionAt] == 1 && !is_zero(page + kChangeCounterAt, 4);
+}
+
+// A commit writes its pages in ascending order. So a step back is the next transaction, of a connection that has kept
+// its lock. The node can never take such a database in. False: the write is refused.
+bool note_exclusive_write(int fd, HookedFile& file, const void* data, size_t size, off_t offset) {
+  if (offset < file.committed_end) {
+    file.committed_end = INT64_MAX;
+    explain_refusal(fd, "the connection never gives up its lock, as with locking_mode=EXCLUSIVE");
+    return false;
+  }
+  if (file.committed_end != 0 || (file.is_new && is_committed_first_page(data, size, offset)))
+    file.committed_end = offset + static_cast<off_t>(size);
+  file.is_written = true;
+  return true;
+}
+
+// A connection without POSIX locks shows neither the beginning nor the end of its transaction. Programs that copy a
+// database write such a page too, but not by pwrite() to a file that is opened as SQLite opens one.
+bool commits_without_locks(int fd) {
+  const KeptErrno kept;
+  const long flags = syscall(SYS_fcntl, fd, F_GETFL);
+  if (!has_sqlite_flags(flags) || (flags & O_NOFOLLOW) == 0) return false;
+  HookedFile* const file = current(fd);
+  if ((file && file->is_locked) || !must_ask(fd, "", file)) return false;
+  if (file && is_accepted(fd, *file, CommitRequest::Kind::kLocked) && file->free_until_ms != 0) return false;
+  explain_refusal(fd, "the connection takes no file locks, as with nolock=1");
+  return true;
 }
 
 // ---- the beginning of a transaction ----
@@ -327,10 +358,33 @@ long set_hooked_lock(int fd, int command, struct flock* lock) {
   return after_lock(fd, *lock);
 }
 
+// ---- writes ----
+
+// The file, if this write belongs to a transaction that the hooks follow.
+HookedFile* in_transaction(int fd) {
+  HookedFile* const file = hooked_files.find(fd);
+  if (!file || (!file->is_withholding && !file->is_exclusive)) return nullptr;
+  const KeptErrno kept;
+  return is_current(fd, *file) ? file : nullptr;
+}
+
+template <class Write>
+ssize_t write_in_transaction(int fd, HookedFile& file, const void* data, size_t size, off_t offset,
+                             const Write& write) {
+  if (file.is_withholding) return commit(fd, file, offset, size, write());
+  const off_t committed_end = file.committed_end;
+  if (!note_exclusive_write(fd, file, data, size, offset)) return fail(EIO);
+  const ssize_t written = write();
+  if (written != static_cast<ssize_t>(size)) file.committed_end = committed_end;  // SQLite may write it again
+  return written;
+}
+
 }  // namespace
 
 ssize_t hooked_pwrite(int fd, const void* data, size_t size, off_t offset) {
-  if (HookedFile* file = note_write(fd)) return commit(fd, *file, offset, size, next_pwrite(fd, data, size, offset));
+  if (HookedFile* file = in_transaction(fd))
+    return write_in_transaction(fd, *file, data, size, offset, [&] { return next_pwrite(fd, data, size, offset); });
+  if (is_committed_first_page(data, size, offset) && commits_without_locks(fd)) return fail(EIO);
   const Header header = may_be_commit_header(data, size) ? withhold(fd, data, offset) : Header::kWritten;
   if (header == Header::kWritten) return next_pwrite(fd, data, size, offset);
   return header == Header::kWithheld ? static_cast<ssize_t>(kHeaderBytes) : fail(EIO);
@@ -338,12 +392,12 @@ ssize_t hooked_pwrite(int fd, const void* data, size_t size, off_t offset) {
 
 // Some builds of SQLite seek before each write.
 ssize_t hooked_write(int fd, const void* data, size_t size) {
-  HookedFile* const file = note_write(fd);
+  HookedFile* const file = in_transaction(fd);
   if (!file && !may_be_commit_header(data, size)) return next_write(fd, data, size);
   const int before = errno;
   const off_t offset = syscall(SYS_lseek, fd, 0L, SEEK_CUR);
   errno = before;
-  if (file) return commit(fd, *file, offset, size, next_write(fd, data, size));
+  if (file) return write_in_transaction(fd, *file, data, size, offset, [&] { return next_write(fd, data, size); });
   const Header header = withhold(fd, data, offset);
   if (header == Header::kWritten) return next_write(fd, data, size);
   if (header == Header::kRefused) return fail(EIO);

@@ -10,7 +10,8 @@ preload_library = custom_target('litefs-preload', output: 'litefs-preload.so',
   depend_files: ['deep_binding.h', 'descriptor_table.h', 'file_paths.h', 'hooks.h', 'node_link.h', 'node_place.h',
                  'protocol.h', 'system.h', 'write_turn.h', '../base/path_pattern.h'],
   command: [cpp.cmd_array(), '-std=c++20', '-D_GNU_SOURCE', '-Wall', '-Wextra', room_args, preload_args,
-            '-I' + meson.current_source_dir() / '..', '-fPIC', '-shared', '-nostdlib', '-s', '@INPUT@', '-o', '@OUTPUT@'])
+            '-I' + meson.current_source_dir() / '..', '-fPIC', '-shared', '-nostdlib', '-Wl,-z,lazy', '-s',
+            '@INPUT@', '-o', '@OUTPUT@'])
 # `#include <litefs-preload.so.h>` is the file's bytes.
 preload_bytes = custom_target('litefs-preload-bytes', input: preload_library, output: 'litefs-preload.so.h',
   command: [find_program('python3'), files('../web/embed.py'), '@INPUT@', '@OUTPUT@'])

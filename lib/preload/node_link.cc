@@ -28,14 +28,6 @@ enum class Asked {
   kUnreachable,  // whether or not the node runs. errno says why
 };
 
-// The node never hears of this refusal, so its log cannot explain it.
-void explain_refusal(const char* database, const char* reason) {
-  if (has_explained.exchange(true)) return;
-  PathText line;
-  line.add("litefs: commits to ").add(database).add(" fail, as they cannot wait for the node: ").add(reason).add("\n");
-  syscall(SYS_write, STDERR_FILENO, line.text(), line.size());
-}
-
 const char* reason_of(int error) {
   if (error == EXDEV) return "its socket lies outside this process's root directory";
   if (error == EACCES) return "this process's user may not reach its socket";
@@ -124,13 +116,19 @@ Asked ask_once(int fd, const ServedFile& place, const CommitRequest& request, Co
 
 }  // namespace
 
+void explain_refusal(int fd, const char* reason) {
+  if (has_explained.exchange(true)) return;
+  PathText path, line;
+  line.add("litefs: commits to ").add(find_real_path(fd, path) ? path.text() : "a database");
+  line.add(" fail, as they cannot wait for the node: ").add(reason).add("\n");
+  syscall(SYS_write, STDERR_FILENO, line.text(), line.size());
+}
+
 CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request) {
   ServedFile place;
   const Served served = find_node(fd, suffix, place);
-  if (served == Served::kUnknown) {
-    explain_refusal(place.file.size() != 0 ? place.file.text() : "a database",
-                    "this process cannot see the file's path, or the directories above it");
-  }
+  if (served == Served::kUnknown)
+    explain_refusal(fd, "this process cannot see the file's path, or the directories above it");
   if (served != Served::kYes) return {};
   const int64_t began_ms = boottime_ms();
   for (const int64_t until_ms = began_ms + (began_ms < impatient_until_ms ? 0 : kPatienceMs);;) {
@@ -140,7 +138,7 @@ CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request) 
     if (asked == Asked::kAnswered && answer.free_until_ms != CommitAnswer::kAskAgain) return answer;
     if (asked != Asked::kAnswered && place.is_linked && is_left_out(place.name))
       return {.is_accepted = 1, .free_until_ms = boottime_ms()};
-    if (asked == Asked::kUnreachable) explain_refusal(place.file.text(), reason_of(error));
+    if (asked == Asked::kUnreachable) explain_refusal(fd, reason_of(error));
     // The own node is waited for while it is away, as in a deploy on a shared volume.
     if (asked == Asked::kUnreachable || (asked == Asked::kNodeAway && !place.is_linked)) return {};
     if (boottime_ms() >= until_ms) break;

@@ -7,7 +7,10 @@ namespace litefs {
 
 // `suffix`: what follows the database's name in the name of the file that `fd` has open. Waits for as long as the node
 // takes. A node that is not there, or hangs up, has refused. If the process itself is the cause, as after a chroot(),
-// the first refusal is explained on its standard error.
+// that is explained.
 CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request);
+// Says on standard error why the commits to this file fail. The node never hears of them, so its log cannot. Only the
+// first call in a process does anything.
+void explain_refusal(int fd, const char* reason);
 
 }  // namespace litefs

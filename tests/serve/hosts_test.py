@@ -5,6 +5,7 @@ LITEFS_PRELOAD_HOST names the program preload_host.cc.
 
 import os
 import shutil
+import signal
 import subprocess
 import sys
 
@@ -152,6 +153,18 @@ class Hosts(ServeCase):
 
     def test_little_address_space(self):
         self.succeeds(self.primary, "run", "--", "sh", "-c", "ulimit -v 16000 && exec true")
+
+    def built(self, source, *flags):
+        subprocess.run(["cc", "-xc", "-", "-o", self.top / "program", *flags], input=source, text=True, check=True)
+        return self.top / "program"
+
+    def test_a_program_without_a_c_library(self):
+        source = "void _start() { __builtin_trap(); }"
+        done = self.primary.litefs("run", "--", self.built(source, "-nostdlib", "-pie", "-fPIE"))
+        self.assertIn(-done.returncode, (signal.SIGILL, signal.SIGTRAP), done.stderr)
+
+    def test_a_program_with_the_address_sanitizer(self):
+        self.succeeds(self.primary, "run", "--", self.built("int main() { return 0; }", "-fsanitize=address"))
 
     def test_a_sqlite_that_is_loaded_with_deep_binding(self):
         words = ["run", "--", sys.executable, "-c", DEEP_BOUND, self.database]
