@@ -18,7 +18,9 @@ def received(node, database="app.db"):
 class Commits(ServeCase):
     def waiting_pair(self, durability=None):
         primary, replica = self.cluster(2, durability=PATIENT)
-        self.assertEqual(Writer(self, primary).run(WAL, CREATE, insert(1)), [])
+        writer = Writer(self, primary)
+        self.assertEqual(writer.run(WAL, CREATE, insert(1)), [])
+        writer.kill()
         replica.until_rows([1])
         if durability:
             primary.stop()
@@ -90,6 +92,26 @@ class Commits(ServeCase):
         until(lambda: writer.run(insert(3)) == [])
         self.assert_same([primary, replica])
 
+    def test_a_commit_that_reaches_the_file_past_the_index_holds_up_no_later_one(self):
+        primary, replica = self.waiting_pair()
+        until(lambda: (primary.mount / "app.db-wal").stat().st_size == 0)
+        words = ["-vfs", "unix-dotfile", primary.mount / "app.db", "PRAGMA locking_mode=EXCLUSIVE", insert(2)]
+        self.succeeds(primary, "run", "--", "sqlite3", *words)
+        replica.until_rows([1, 2])
+        writer = Writer(self, primary)
+        until(lambda: writer.run(insert(3)) == [])
+        replica.until_rows([1, 2, 3])
+
+    def test_a_file_that_is_touched_under_a_waiting_commit(self):
+        primary, replica = self.waiting_pair()
+        writer = self.begin_waiting(primary, replica, insert(2))
+        (primary.mount / "app.db").touch()
+        until(lambda: state_of(primary, "app.db")["state"] == "fenced")
+        replica.process.send_signal(signal.SIGCONT)
+        writer.answer()
+        until(lambda: writer.run(insert(3)) == [])
+        replica.until_rows([1, 2, 3])
+
     def test_spills_savepoints_and_padding_commit_once(self):
         primary, replica = self.waiting_pair()
         for number, uri in enumerate(["app.db", "app.db?psow=0"]):
@@ -111,6 +133,29 @@ class Commits(ServeCase):
         primary.kill()
         replica.until_rows([1], "deep/new.db")
         self.assertEqual(replica.read("deep/new.db", "PRAGMA page_size"), [(8192,)])
+
+    def test_a_first_transaction_may_spill_and_go_back_to_a_savepoint(self):
+        primary, replica = self.waiting_pair()
+        fill = ("INSERT INTO big WITH RECURSIVE n(x) AS (SELECT 1 UNION SELECT x + 1 FROM n WHERE x < 200) "
+                "SELECT randomblob(3000) FROM n")
+        writer = Writer(self, primary, "new.db")
+        for statement in ("PRAGMA cache_size=5", "BEGIN", CREATE, "CREATE TABLE big(x)", fill, "SAVEPOINT s", fill,
+                          "DELETE FROM big", "ROLLBACK TO s", fill, insert(1), "COMMIT"):
+            self.assertEqual(writer.run(statement), [], statement)
+        replica.until_rows([1], "new.db")
+
+    def test_a_connection_that_keeps_the_node_out_of_a_new_database_cannot_go_on(self):
+        primary, replica = self.waiting_pair()
+        exclusive = "PRAGMA locking_mode=EXCLUSIVE"
+        for name, uri, *pragmas in (("a.db", "", exclusive), ("b.db", "", exclusive, "PRAGMA journal_mode=OFF"),
+                                    ("c.db", "?vfs=unix-excl")):
+            writer = Writer(self, primary, name + uri)
+            self.assertEqual(writer.run(*pragmas, CREATE), [])
+            self.assertRegex(writer.run(insert(1)), "SQLITE_IOERR")
+            writer.kill()
+            replica.until_rows([], name)
+        self.assertRegex(Writer(self, primary, "d.db?nolock=1").run(CREATE), "SQLITE_IOERR")
+        self.assertEqual(Writer(self, primary, "../../outside.db?nolock=1").run(CREATE, insert(1)), [])
 
     def test_a_failover_loses_no_commit(self):
         nodes = self.cluster(3, "raft", durability=QUORUM)

@@ -20,6 +20,11 @@
 namespace litefs {
 
 Status PlainStart::run() {
+  // Another program may have changed the file under a commit that waited. The log and the files decide that commit, as
+  // after a crash, and the replicas that hold it back have to hear the outcome.
+  const bool had_waiting_commit = state_.control().log_uncommitted && !state_.control().applied_last;
+  parts_.recorder.forget_prepared();
+  parts_.wal.release_withheld();
   TRY(prepare());
   const bool has_content = state_.current().size_pages != 0;
   // A replica keeps its databases in WAL mode, whatever the configuration says.
@@ -28,6 +33,7 @@ Status PlainStart::run() {
   Status started = clear_companions(env_, paths_);
   if (started.ok()) started = wal_mode.run();
   if (started.ok()) started = start_with_file();
+  if (started.ok() && had_waiting_commit && env_.observer.has_followers()) state_.tell_commits();
   if (started.ok() || state_.life.is_open() || !state_.status.not_stopped().ok()) return started;
   parts_.replica.end_writer();
   write_lock_.reset();
