@@ -74,7 +74,7 @@ class Unguarded(ServeCase):
         self.assert_write_fails(unguarded)
         self.assertEqual(unguarded.execute(ROWS).fetchall(), [(1,), (2,)])
         self.assert_same([primary, replica])
-        self.assertRegex(primary.status()["lease"]["can_lose"], "loses no commit, .*'litefs run'")
+        self.assertRegex(primary.status()["lease"]["can_lose"], "loses no commit .* Other programs cannot write")
 
     def test_without_the_key_the_status_admits_the_loss(self):
         node = self.node(durability={"replicas": 1}).start()

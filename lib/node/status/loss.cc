@@ -46,11 +46,12 @@ std::string what_can_be_lost(const Options& options) {
     return "This set-up can lose the commits of programs without the preloaded library, as they do not wait. To refuse "
            "them, set 'durability.unguarded-writers: refuse'.";
   }
+  if (needs_library) confirmed = "no commit of a program that 'litefs run' has started";
   if (all.at_response) confirmed = "no write that the proxy or 'litefs sync' has confirmed";
   const bool may_pass_over = options.lease.elects() && weakest->level == Durability::Level::kReplicas;
   return "This set-up loses " + confirmed + ", unless " + copies_of(*weakest) +
          (may_pass_over ? ", or they are all away at a failover." : ".") +
-         (needs_library ? " Programs need the preloaded library to write: start them by 'litefs run'." : "");
+         (needs_library ? " Other programs cannot write, except to a new database or while the node is down." : "");
 }
 
 }  // namespace litefs
