@@ -131,7 +131,7 @@ class Guarded(ServeCase):
         self.addCleanup((outer / "cgroup.procs").write_text, "0")
         return cgroup
 
-    def deploy(self, application, count=1, earlier=()):
+    def deploy(self, application, count=1, earlier=(), **keys):
         """Returns the nodes. Several elect their primary, and a single one has no deadline."""
         nodes = self.cluster(count, "raft" if count > 1 else "static", start=False)
         for node in nodes:
@@ -140,7 +140,7 @@ class Guarded(ServeCase):
             node.application, node.unit = ["sh", "-c", f"cd {node.directory}; {application}"], None
             if self.is_exec:
                 node.configure(exec=[*earlier, {"cmd": shlex.join(node.application).replace("$", "$$"),
-                                                "if-primary": True, "restart-delay": "10ms"}])
+                                                "if-primary": True, "restart-delay": "10ms", **keys}])
             if count > 1:
                 node.config["lease"]["raft"]["election-timeout"] = "3s"
             self.addCleanup(self.end_unit, node)
@@ -301,7 +301,19 @@ class ExecFaults(Faults):
 
 
 class ExecAsRoot(ExecFaults, Guarded):
-    pass
+    def test_a_signal_to_all_processes_leaves_the_application_its_time_to_stop(self):
+        """That is how systemd stops a unit."""
+        stop = "echo it stops; until rm go; do sleep 0.02; done 2> /dev/null; touch stopped; exit"
+        node, = self.deploy(f"trap '{stop}' TERM; echo it runs; while :; do sleep 0.02; done", **{"stop-timeout": "1h"})
+        node.until_logged("\nit runs")
+        _, supervisor = self.own_processes(node)
+        send(signal.SIGTERM, supervisor)
+        node.until_logged("\nit stops")
+        send(signal.SIGTERM, supervisor)
+        until(lambda: not runs(supervisor) or "ShdPnd:\t" + "0" * 16 in Path(f"/proc/{supervisor}/status").read_text())
+        (node.directory / "go").touch()
+        node.end(signal.SIGTERM)
+        self.assertTrue((node.directory / "stopped").exists())
 
 
 class ExecAsUser(ExecFaults, Guarded):

@@ -313,7 +313,8 @@ class Supervisor {
       return;
     }
     if (std::exchange(stop_asked_, true)) {
-      if (child_) escalate("a second signal to stop, exec is killed");
+      // A guard passes its own first signal on, which the supervisor may have got too, and heeds a second one itself.
+      if (child_ && !supervision_.child.is_guarded) escalate("a second signal to stop, exec is killed");
       return;
     }
     notify_service_manager("STOPPING=1", log_);
