@@ -10,7 +10,7 @@ import subprocess
 from support.backed_up import BackupCase
 from support.case import Case, main
 from support.cluster import make_primary
-from support.node import CREATE, ROWS, WAL, insert, until
+from support.node import CREATE, ROWS, insert, until
 
 PATIENT = {"replicas": 1, "at": "response", "timeout": "1h"}
 # A job whose commits the test makes for it, between its two lines.
