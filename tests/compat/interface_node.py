@@ -153,7 +153,7 @@ def json_keys(case, product):
     yield from keys_of_commands(
         primary, "version", "position wal.db", "wait", "wait wal.db 1", "log list wal.db", "log show wal.db 1",
         f"doctor -url {primary.url}", "config check wrong.yml", "config convert wrong.yml", "export wal.db copy.db",
-        "import copy.db new.db", "delete new.db")
+        "import copy.db new.db", "delete new.db", "deleted", "undelete new.db")
     if not has_http(primary):
         return
     for node in (primary, replica):
@@ -164,7 +164,7 @@ def json_keys(case, product):
     if has_backup(primary):
         yield from keys_of_commands(
             backed_up_node(case), "status", "verify", "backup status", "backup list", "backup sync wal.db",
-            "backup verify", "restore -time=now wal.db copy.db", "token new -role=read", "init -dir=new")
+            "sync", "backup verify", "restore -time=now wal.db copy.db", "token new -role=read", "init -dir=new")
 
 
 def metrics(case, product):

@@ -32,6 +32,8 @@ if get_option('b_sanitize') == 'none'
   foreach name : ['interface', 'old_programs', 'rolling_upgrade']
     test('compat-' + name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: compat_settings)
   endforeach
-  test('compat-rolling-upgrade-0bef75e', python, args: files('rolling_upgrade_test.py'), suite: ['slow', 'full'],
-    kwargs: compat_settings + {'env': compat_settings['env'] + ['LITEFS_RELEASE=0bef75e']})
+  foreach release : ['0bef75e', 'eb50e74']
+    test('compat-rolling-upgrade-' + release, python, args: files('rolling_upgrade_test.py'), suite: ['slow', 'full'],
+      kwargs: compat_settings + {'env': compat_settings['env'] + ['LITEFS_RELEASE=' + release]})
+  endforeach
 endif

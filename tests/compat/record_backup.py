@@ -1,5 +1,7 @@
 """Records backups with the program that LITEFS_BIN names, as root. Run it once for each release.
 
+The program's directory has the name of the release's commit, as `build_release` makes it.
+
 LITEFS_STEPPED_CLOCK names stepped_clock.so. The node's clock is years back, so the times are in every machine's past.
 """
 
@@ -9,13 +11,16 @@ import os
 import random
 import shutil
 import tarfile
+from pathlib import Path
 
-from stored_backups import BACKUPS, KEYS, digest
+from releases import release_of
+from stored_backups import BACKUPS, BUCKET_LEASE, KEYS, digest
 from support.backed_up import sync
 from support.case import main
 from support.mounted import MountCase, content_of, now_text
-from support.node import until
+from support.node import LITEFS, until
 
+RELEASE = release_of(Path(LITEFS).parent.name)
 SHIFT = datetime.timedelta(days=-1000)
 TABLE = "CREATE TABLE t(n INTEGER PRIMARY KEY, v)"
 # No page compresses by itself, so the record is a large one. Together they do.
@@ -29,23 +34,29 @@ def anonymous(member):
 
 
 class Record(MountCase):
+    def setUp(self):
+        super().setUp()
+        self.states = []
+        os.symlink(str(int(SHIFT.total_seconds())), self.top / "shift")
+
+    def node_in_the_past(self):
+        node = self.backed_up_node({"hourly_ms": 100, "delete_ms": 0, "snapshot_transactions": 5})
+        node.environment.update(LD_PRELOAD=os.environ["LITEFS_STEPPED_CLOCK"],
+                                LITEFS_CLOCK_SHIFT=str(self.top / "shift"))
+        return node
+
     def write(self, node, database, *statements):
         node.sql(database, *statements)
-        sync(node)
+        node.output("backup", "sync")
         time = (datetime.datetime.fromisoformat(now_text()) + SHIFT).isoformat(timespec="milliseconds")
         self.states.append({"database": database, "position": node.position(database), "time": time,
                             "sha256": digest(content_of(node, database))})
 
     def record(self, kind):
         """The backup has packs, regrouped records, a large record, snapshots, a fork, a gap and a deletion."""
-        self.states = []
         if KEYS[kind]:
             self.variables["LITEFS_BACKUP_KEY"] = KEYS[kind]
-        node = self.backed_up_node({"hourly_ms": 100, "delete_ms": 0, "snapshot_transactions": 5})
-        os.symlink(str(int(SHIFT.total_seconds())), self.top / "shift")
-        node.environment.update(LD_PRELOAD=os.environ["LITEFS_STEPPED_CLOCK"],
-                                LITEFS_CLOCK_SHIFT=str(self.top / "shift"))
-        node.start()
+        node = self.node_in_the_past().start()
         self.write(node, "gone.db", TABLE)
         os.remove(node.mount / "gone.db")
         self.write(node, "large.db", TABLE, LARGE)
@@ -65,14 +76,16 @@ class Record(MountCase):
         shutil.rmtree(node.data / "meta/gap.db")
         node.config.pop("backup")
         node.start().stop()
-        self.back_up(node).start()
+        self.back_up(node).start().output("promote", "--force")  # else the backup refuses the older copy
         for database in ("app.db", "gap.db"):
             sync(node)
             self.write(node, database, "INSERT INTO t(v) VALUES('last')")
         node.stop()
         self.assertEqual([self.spans(name)[-1]["begin"] for name in ("app.db", "gap.db")], ["failover", "gap"])
+        self.keep(kind)
 
-        name = f"{json.loads(self.command('version', '--json').stdout)['git_commit']}-{kind}"
+    def keep(self, kind):
+        name = f"{RELEASE.commit}-{kind}"
         BACKUPS.mkdir(exist_ok=True)
         with tarfile.open(BACKUPS / f"{name}.tar.xz", "x:xz") as archive:
             for key in self.objects():
@@ -84,6 +97,21 @@ class Record(MountCase):
 
     def test_encrypted(self):
         self.record("encrypted")
+
+    def test_bucket(self):
+        """The lease has passed by a handoff through the bucket, and its holder has died."""
+        first, second = (self.node_in_the_past().configure(lease=BUCKET_LEASE, http={"addr": "none"}) for _ in range(2))
+        first.start()
+        self.write(first, "gone.db", TABLE)
+        os.remove(first.mount / "gone.db")
+        self.write(first, "app.db", "PRAGMA journal_mode=WAL", TABLE)
+        second.start().output("promote")
+        first.stop()
+        for value in range(6):
+            self.write(second, "app.db", f"INSERT INTO t(v) VALUES('row {value}')")
+        second.kill()
+        self.assertLessEqual({"lease", "lease-request"}, set(self.objects()))
+        self.keep("bucket")
 
 
 main()

@@ -23,6 +23,12 @@ class Release(NamedTuple):
         """Whether it lacks `serve`, TLS, tokens and the backup."""
         return self.version == "0.1.0"
 
+    @property
+    def has_preload(self):
+        """Whether it has the preloaded library. Forwarded writes, the bucket lease, `serve.databases` and the kept
+        states of deleted databases came in the same release."""
+        return self.version not in ("0.1.0", "0.2.0")
+
     def _git(self, *words, **options):
         # Tests run as root, also in a checkout that another user owns.
         return subprocess.run(["git", "-c", f"safe.directory={TOP}", "-C", TOP, *words], **options)
@@ -48,6 +54,7 @@ RELEASES = [
     Release("c887370", "0.1.0", "liblitefs.so.0.1", leases=("static",), builds_as_unity=False),
     Release("0bef75e", "0.1.0", "liblitefs.so.0.1"),
     Release("eb50e74", "0.2.0", "liblitefs.so.0.1"),
+    Release("33a03828", "0.3.0", "liblitefs.so.0.1"),
 ]
 LAST = RELEASES[-1]
 

@@ -1,5 +1,6 @@
 """Nodes of the last release and of today in one raft cluster, under a writer whose commits wait for a quorum.
-The cluster has a backup, and after the upgrade it goes to TLS. LITEFS_RELEASE names another release by its commit.
+The cluster has a backup, and after the upgrade it goes to TLS. Further cases upgrade `litefs serve` under applications
+that go on running. LITEFS_RELEASE names another release by its commit.
 
 LITEFS_RELEASES names the directory in which `build_release` builds that release, unless it has before. Each step prints
 the longest pause between two commits. That is a timing, and so no assertion.
@@ -17,9 +18,10 @@ from pathlib import Path
 from any_release import ReleaseCase
 from quorum_writer import QuorumWriter
 from releases import HERE, LAST, TOP, release_of
+from stored_backups import BUCKET_LEASE
 from support.case import main
-from support.cluster import primary_of, start_all
-from support.node import LITEFS, until
+from support.cluster import make_primary, primary_of, start_all
+from support.node import CREATE, LITEFS, ROWS, WAL, insert, until
 from support.secured import new_secret
 
 RELEASE = release_of(os.environ.get("LITEFS_RELEASE", LAST.commit))
@@ -28,6 +30,17 @@ TABLE = "CREATE TABLE IF NOT EXISTS t(n INTEGER PRIMARY KEY)"
 # An empty replica gets a snapshot of a database whose log is much larger than its content.
 LARGE_LOG = ("CREATE TABLE IF NOT EXISTS noise(x)", "INSERT INTO noise VALUES(randomblob(2000000))",
              "DELETE FROM noise", "VACUUM")
+# Runs each line as a statement, and answers whether it has succeeded.
+APPLICATION = """
+import sqlite3, sys
+db = sqlite3.connect(sys.argv[1], isolation_level=None)
+for line in sys.stdin:
+    try:
+        db.execute(line).fetchall()
+        print("true", flush=True)
+    except sqlite3.OperationalError:
+        print("false", flush=True)
+"""
 
 
 def build_release():
@@ -261,6 +274,8 @@ class ServedUpgrade(BackedUpCase):
         self.assertEqual(primary.sql("app.db", "INSERT INTO t VALUES(NULL)", "SELECT count(*) FROM t"), [(5,)])
         self.check_backup(primary, ["app.db"])
 
+
+class WithoutForwarding(ReleaseCase):
     def test_a_replica_that_forwards_writes_tells_an_old_primary_to_upgrade(self):
         primary, replica = nodes = [node.use("serve") for node in self.cluster(2, start=False)]
         primary.program = OLD
@@ -271,6 +286,103 @@ class ServedUpgrade(BackedUpCase):
         write = replica.litefs("run", "--", "sqlite3", replica.mount / "app.db", "INSERT INTO t VALUES(NULL)")
         self.assertIn("database is locked", write.stderr)
         replica.until_logged("takes no forwarded writes: upgrade it")
+
+
+class OldApplication:
+    """A process with one connection to app.db. The release's `litefs run` starts it, with the release's library."""
+
+    def __init__(self, case, node):
+        case.assertEqual(node.program, OLD)
+        self.process = case.enterContext(node.spawn(
+            [OLD, "run", "--", sys.executable, "-c", APPLICATION, node.mount / "app.db"], cwd=node.directory,
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1))
+        case.addCleanup(self.process.kill)
+        self.commits("PRAGMA busy_timeout=200")
+        case.assertIn("litefs-preload.so", Path(f"/proc/{self.process.pid}/maps").read_text())
+
+    def commits(self, statement):
+        print(statement, file=self.process.stdin)
+        return json.loads(self.process.stdout.readline())
+
+    def write(self, *statements):
+        for statement in statements:
+            until(lambda: self.commits(statement))
+
+
+class OldLibrary(BackedUpCase):
+    """Applications outlive the upgrade of their node, whose configuration stays as it is."""
+
+    def old_nodes(self, **sections):
+        nodes = self.cluster(2, start=False, **sections)
+        for node in nodes:
+            node.use("serve").program = OLD
+        return nodes
+
+    def upgrade(self, node):
+        node.stop()
+        node.program = NEW
+        node.start()
+
+    def test_its_commits_still_wait_for_a_replica(self):
+        primary, replica = start_all(self.old_nodes(durability={"replicas": 1, "timeout": "2s"}))
+        application = OldApplication(self, primary)
+        application.write(WAL, CREATE, insert(1))
+        primary.stop()
+        self.assertFalse(application.commits(insert(-1)))
+        primary.program = NEW
+        primary.start()
+        application.write(insert(2))
+        replica.stop()
+        until(lambda: not primary.status()["peers"])
+        self.assertFalse(application.commits(insert(-2)))
+        replica.program = NEW
+        replica.start()
+        application.write(insert(3))
+        primary.kill()
+        replica.output("promote", "--force")
+        self.assertEqual(replica.sql("app.db", ROWS), [(1,), (2,), (3,)])
+        self.assertFalse(primary.logged("without the preloaded library"))
+
+    def forwards_through_the_upgrade_of(self, first):
+        nodes = start_all(self.old_nodes(durability={"replicas": 1}, **{"replica-writes": "forward"}))
+        applications, rows = [], []
+
+        def write_everywhere():
+            for application in applications:
+                rows.append(len(rows))
+                application.write(WAL, CREATE, insert(rows[-1]))
+                for node in nodes:
+                    node.until_rows(rows)
+        for node in nodes:
+            applications.append(OldApplication(self, node))
+            write_everywhere()
+        for node in nodes[first], nodes[1 - first]:
+            self.upgrade(node)
+            write_everywhere()
+
+    def test_it_forwards_writes_if_the_primary_is_upgraded_first(self):
+        self.forwards_through_the_upgrade_of(0)
+
+    def test_it_forwards_writes_if_the_replica_is_upgraded_first(self):
+        self.forwards_through_the_upgrade_of(1)
+
+    def test_the_bucket_lease_passes_between_the_releases(self):
+        old, new = nodes = self.old_nodes(backup=self.backup_section(), serve={"preload": True})
+        for node in nodes:
+            node.configure(lease={**BUCKET_LEASE, "candidate": True}, http={"addr": "none"})
+        applications = {old: OldApplication(self, old.start())}
+        applications[old].write(WAL, CREATE, insert(0))
+        new.start().until_rows([0])
+        applications[new] = OldApplication(self, new)
+        self.upgrade(new)
+        for row, node in enumerate((new, old, new), 1):
+            def commits_as_primary():
+                make_primary(node)
+                return applications[node].commits(insert(row))
+            until(commits_as_primary)
+        old.until_rows([0, 1, 2, 3])
+        new.output("restore", "app.db", "restored.db")
+        self.assertEqual(self.rows_in(new.directory / "restored.db"), [0, 1, 2, 3])
 
 
 class LeftBehind(ReleaseCase):
@@ -293,8 +405,10 @@ class LeftBehind(ReleaseCase):
 
 
 if RELEASE.is_early:
-    del ServedUpgrade
+    del ServedUpgrade, WithoutForwarding, OldLibrary
+elif RELEASE.has_preload:
+    del LeftBehind, WithoutForwarding
 else:
-    del LeftBehind
+    del LeftBehind, OldLibrary
 
 main()

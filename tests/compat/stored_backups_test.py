@@ -4,9 +4,10 @@ import json
 import shutil
 import tarfile
 
-from stored_backups import BACKUPS, KEYS, digest
+from stored_backups import BACKUPS, BUCKET_LEASE, KEYS, digest
 from support.backed_up import dump
 from support.case import main
+from support.cluster import primary_of
 from support.mounted import MountCase, content_of
 
 
@@ -36,8 +37,11 @@ class StoredBackups(MountCase):
 
     def test_an_empty_node_starts_from_it_and_goes_on(self):
         for states in self.each_backup():
-            node = self.backed_up_node(restore_if_empty=True, retention="30000d").start()
-            self.assertEqual(digest(content_of(node, "gap.db")), states[-1]["sha256"])
+            node = self.backed_up_node(restore_if_empty=True, retention="30000d")
+            if (self.store / "lease").exists():
+                node.configure(lease=BUCKET_LEASE)
+            primary_of([node.start()])
+            self.assertEqual(digest(content_of(node, states[-1]["database"])), states[-1]["sha256"])
             self.assertFalse((node.mount / "gone.db").exists())
             node.sql("app.db", "INSERT INTO t(v) VALUES('today')")
             self.assert_newest(node)

@@ -5,7 +5,7 @@ import json
 import sqlite3
 
 from any_release import ReleaseCase
-from stored_data import boot_of_the_recording, rows_of, stored_clusters
+from stored_data import boot_of_the_recording, deleted_states, rows_of, stored_clusters
 from support.case import main
 from support.cluster import primary_of
 from support.node import until
@@ -23,6 +23,8 @@ class Stored(ReleaseCase):
                          dict.fromkeys(record["databases"], "ready"))
         self.assertFalse((node.mount / record["deleted"]).exists())
         self.assertEqual(node.status()["cluster_id"], record["cluster_id"])
+        if "deleted_rows" in record:
+            self.assertEqual(deleted_states(node), {record["deleted"]: record["deleted_rows"]}, node.name)
         for kind, token in record.get("tokens", {}).items():
             self.assertEqual(node.https("/info", token).status, {"valid": 200, "revoked": 401}[kind], node.name)
 
@@ -42,7 +44,7 @@ class Stored(ReleaseCase):
         return {record["position"] for record in json.loads(done.stdout)["records"]}
 
     def write(self, nodes, database):
-        """Returns the node that has taken the write. On a busy machine raft may elect another one meanwhile."""
+        """Returns the node that has taken the write. On a busy machine another one may be elected meanwhile."""
         def attempt():
             primary = primary_of(nodes)
             try:
@@ -55,6 +57,13 @@ class Stored(ReleaseCase):
             return primary
         return until(attempt)
 
+    def check_backup(self, nodes, databases):
+        until(lambda: primary_of(nodes).litefs("backup", "sync").returncode == 0)
+        for name in databases:
+            nodes[0].output("restore", "--force", name, "restored.db")
+            with contextlib.closing(sqlite3.connect(nodes[0].directory / "restored.db")) as restored:
+                self.assertEqual([list(row) for row in restored.execute("SELECT * FROM t")], rows_of(nodes[0], name))
+
     def goes_on(self, stored):
         record, nodes = stored.record(), stored.restore(self)
         logged = {(node, name): self.logged_positions(node, name) for node in nodes for name in record["databases"]}
@@ -66,6 +75,9 @@ class Stored(ReleaseCase):
             if not stored.knows_its_place:  # else it is a copy, which gets a new id
                 self.assertEqual(node.status()["node_id"], expected["node_id"])
         rows = {name: expected["rows"] for name, expected in record["databases"].items()} | {record["deleted"]: []}
+        if "deleted_rows" in record:
+            until(lambda: primary_of(nodes).litefs("undelete", "--force", record["deleted"]).returncode == 0)
+            rows[record["deleted"]] = record["deleted_rows"]
         for name in rows:
             primary = self.write(nodes, name)
             until(lambda: primary.position(name))
@@ -77,6 +89,8 @@ class Stored(ReleaseCase):
             self.assertLess(before, self.logged_positions(node, name), f"{node.name} has copied {name} anew")
         for node, expected in zip(nodes, record["nodes"]):
             self.check_lost_states(node, expected["lost"])
+        if stored.lease == "bucket":
+            self.check_backup(nodes, rows)
 
     def goes_on_in_the_same_boot(self, stored):
         self.enterContext(boot_of_the_recording())

@@ -7,6 +7,7 @@
 #include "lease/raft/raft_message.h"
 #include "repl/page_exchange.h"
 #include "repl/wire_cluster.h"
+#include "repl/wire_turn.h"
 #include "repl/wire_version.h"
 #include "test.h"
 
@@ -110,6 +111,21 @@ TEST_CASE("the introductions have the bytes of the release") {
 
 TEST_CASE("the frames of wire version 2 keep their bytes") {
   check_frame(wire::Software{"0.2.0", "1a2b3c4"}, "0e0000001205302e322e300731613262336334");
+}
+
+TEST_CASE("the frames of wire version 3 keep their bytes") {
+  using enum wire::Turn::Step;
+  check_numbers({kWanted, kWantedNew, kKept, kPiece, kProposed, kReturned, kGranted, kRecalled, kEnded, kCommitted,
+                 kRefused, kUnknown, kForbidden, kAsked});
+  check_frame(wire::Turn{.step = kProposed,
+                         .database = "a.db",
+                         .id = 0xb1b2b3b4b5b6b7b8,
+                         .position = kGoldenPosition,
+                         .text = "why",
+                         .bytes = {0xe1, 0xe2, 0xe3}},
+              "20000000130404612e6462b8b7b6b5b4b3b2b103ac02887766554433221103776879e1e2e3");
+  check_frame(wire::Turn{.step = kWantedNew, .database = "a.db", .id = 7},
+              "19000000130104612e646207000000000000000000000000000000000000");
 }
 
 TEST_CASE("the frames of a connection have the bytes of the release") {
