@@ -88,7 +88,11 @@ HookedFile* current(int fd) {
   return file;
 }
 
-bool is_current(int fd, const HookedFile& file) { return file.pid == this_pid() && file.id == regular_file_id(fd); }
+bool is_current(int fd, const HookedFile& file) {
+  return file.pid == this_pid() && file.id == (file.served == Served::kYes ? written_file_id(fd) : regular_file_id(fd));
+}
+
+bool is_free(const HookedFile& file, int64_t now_ms) { return now_ms < file.free_until_ms && now_ms >= asks_until_ms; }
 
 // Not inlined, so that only the calls that get here need the stack for two paths.
 __attribute__((noinline)) Served look_up(int fd, const char* suffix, HookedFile* file) {
@@ -104,7 +108,7 @@ __attribute__((noinline)) Served look_up(int fd, const char* suffix, HookedFile*
 // Whether the file's commits have to ask now. `file` is current(fd).
 bool must_ask(int fd, const char* suffix, HookedFile* file) {
   const int64_t now_ms = boottime_ms();
-  if (file && now_ms < file->free_until_ms && now_ms >= asks_until_ms) return false;
+  if (file && is_free(*file, now_ms)) return false;
   // A file that was served stays so, also if its directory is removed.
   if (file && file->served == Served::kYes) return true;
   if (!file && regular_file_id(fd).inode == 0) return false;
@@ -154,6 +158,8 @@ Header withhold(int fd, const void* header, off_t offset) {
   if (!may_be_frame_offset(offset)) return Header::kWritten;
   const KeptErrno kept;
   HookedFile* file = hooked_files.find(fd);
+  // SQLite can put another WAL at this descriptor only by open(), which clears the entry.
+  if (file && file->is_wal && is_free(*file, boottime_ms()) && file->pid == this_pid()) return Header::kWritten;
   if (!file || !file->is_wal || !is_current(fd, *file)) {
     if (!is_wal(fd)) return Header::kWritten;
     file = current(fd);

@@ -72,16 +72,19 @@ struct FileId {
   bool operator==(const FileId&) const = default;
 };
 
-// Nothing if the descriptor is no regular file's. From Linux 6.13 on, a question for a file's times slows its next
-// write, so this does not ask for them where it can.
+// Nothing if the descriptor is no regular file's.
 inline FileId regular_file_id(int fd) {
-  struct statx some {};
-  if (syscall(SYS_statx, fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_TYPE | STATX_INO, &some) == 0)
-    return S_ISREG(some.stx_mode) ? FileId{uint64_t{some.stx_dev_major} << 32 | some.stx_dev_minor, some.stx_ino}
-                                  : FileId{};
-  struct stat all {};
-  if (syscall(SYS_fstat, fd, &all) != 0 || !S_ISREG(all.st_mode)) return {};
-  return {uint64_t{major(all.st_dev)} << 32 | minor(all.st_dev), all.st_ino};
+  struct stat file {};
+  if (syscall(SYS_fstat, fd, &file) != 0 || !S_ISREG(file.st_mode)) return {};
+  return {file.st_dev, file.st_ino};
+}
+
+// The same without a question for the file's times, which slows its next write from Linux 6.13 on. A sandbox that is
+// made for SQLite may forbid this call, so it is only for files whose commits need a socket anyway.
+inline FileId written_file_id(int fd) {
+  struct statx file {};
+  if (syscall(SYS_statx, fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &file) != 0) return regular_file_id(fd);
+  return {makedev(file.stx_dev_major, file.stx_dev_minor), file.stx_ino};
 }
 
 inline int this_pid() { return static_cast<int>(syscall(SYS_getpid)); }
