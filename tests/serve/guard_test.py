@@ -14,6 +14,7 @@ import shutil
 import signal
 import subprocess
 import tempfile
+import time
 from pathlib import Path
 
 from support import sandbox
@@ -314,6 +315,21 @@ class ExecAsRoot(ExecFaults, Guarded):
         (node.directory / "go").touch()
         node.end(signal.SIGTERM)
         self.assertTrue((node.directory / "stopped").exists())
+
+    def test_a_handoff_waits_for_an_application_that_outlasts_a_lease(self):
+        stop = "echo it stops; until rm go; do sleep 0.02; done 2> /dev/null; exit"
+        nodes = self.deploy(f"trap '{stop}' TERM; echo it runs; while :; do sleep 0.02; done", 3,
+                            **{"stop-timeout": "1h"})
+        primary = primary_of(nodes)
+        for node in nodes:
+            self.addCleanup((node.directory / "go").touch)
+        primary.until_logged("\nit runs")
+        until(lambda: len(primary.status()["peers"]) == 2)
+        handoff = primary.spawn([LITEFS, "handoff"], cwd=primary.directory)
+        primary.until_logged("\nit stops")
+        time.sleep(6)  # longer than the lease, and the time that the node allows for a kill
+        (primary.directory / "go").touch()
+        self.assertEqual(handoff.wait(), 0)
 
 
 class ExecAsUser(ExecFaults, Guarded):

@@ -111,8 +111,10 @@ Status StandbyServer::stop() {
   parts_.access.run([&] {
     is_started_ = false;
     tell_all();
+    const int64_t now_ms = parts_.env.clock.boottime_ms();
     for (const Guard& guard : guards_) {
-      const int64_t left_ms = std::min(until_ms_, guard.stop_until_ms) - parts_.env.clock.boottime_ms();
+      // A lease that has not run out is renewed during the wait, so the application gets its whole stop-timeout.
+      const int64_t left_ms = until_ms_ > now_ms ? guard.stop_until_ms - now_ms : 0;
       if (guard.is_active) max_ms = std::max({max_ms, left_ms, int64_t{0}});
     }
   });
