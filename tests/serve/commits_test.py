@@ -2,6 +2,7 @@
 
 import os
 import signal
+import sys
 
 from support.case import ServeCase, main
 from support.cluster import QUORUM, primary_of
@@ -9,6 +10,14 @@ from support.node import CREATE, ROWS, WAL, insert, state_of, until
 from writer import Writer
 
 PATIENT, IMPATIENT = ({"replicas": 1, "timeout": timeout} for timeout in ("1h", "50ms"))
+REMAKER = """
+import contextlib, os, sqlite3, sys
+for row in range(10):
+    with contextlib.suppress(FileNotFoundError):
+        os.remove(sys.argv[1])
+    with contextlib.closing(sqlite3.connect(sys.argv[1], isolation_level=None, timeout=3600)) as db:
+        db.executescript(f"PRAGMA journal_mode=WAL; CREATE TABLE t(x); INSERT INTO t VALUES({row})")
+"""
 
 
 def received(node, database="app.db"):
@@ -111,6 +120,11 @@ class Commits(ServeCase):
         writer.answer()
         until(lambda: writer.run(insert(3)) == [])
         replica.until_rows([1, 2, 3])
+
+    def test_a_database_that_is_made_anew_right_after_a_commit(self):
+        primary, replica = self.waiting_pair()
+        self.succeeds(primary, "run", "--", sys.executable, "-c", REMAKER, primary.mount / "new.db")
+        replica.until_rows([9], "new.db")
 
     def test_spills_savepoints_and_padding_commit_once(self):
         primary, replica = self.waiting_pair()

@@ -13,6 +13,7 @@ import subprocess
 import time
 
 from support.case import ServeCase, main_without_root
+from support.cluster import make_primary
 from support.node import CREATE, ROWS, WAL, insert, state_of, until
 
 
@@ -106,6 +107,15 @@ class Evicted(Open):
 
 
 class InPlace(ServeCase):
+    def test_a_copy_over_the_file_of_a_former_primary_is_set_aside(self):
+        former, primary = self.pair()
+        until(lambda: (former.mount / "app.db-wal").stat().st_size == 0)
+        make_primary(primary)
+        subprocess.run(["cp", self.plain_file(CREATE, insert(7)), former.mount / "app.db"], check=True)
+        until(lambda: former.lost() or former.logged("its files are put aside"))
+        former.until_rows([1])
+        self.assert_same([primary, former])
+
     def test_commits_survive_the_removal_of_their_wal(self):
         primary, replica = self.pair()
         with standing_still(primary):

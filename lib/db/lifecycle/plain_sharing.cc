@@ -93,6 +93,7 @@ Status PlainSharing::run_start(const PlainStart::Settings& settings) {
     }
   }
   was_started_ = was_started_ || state_.life.is_open();
+  if (files_.writer) static_cast<void>(is_written_past_wal().ok());  // the first look
   if (files_.pin) awaited_since_ns_.reset();
   if (state_.life.is_open() && overwrite_) {
     if (!state_.life.is_replica()) parts_.foreign.note_outside_change(overwrite_->after);
@@ -120,7 +121,8 @@ Result<bool> PlainSharing::follow_file(bool is_patient) {
   const Position before = state_.status.info().position;
   if (state_.life.is_evicted() && TRY(parking_.is_touched())) TRY(state_.usable());
   // The housekeeper starts those that are not started.
-  if (!state_.life.is_open() || parts_.snapshot.is_loading() || !TRY(is_file_changed()))
+  if (!state_.life.is_open() || parts_.snapshot.is_loading()) return state_.status.info().position != before;
+  if (!TRY(is_file_changed()) && !(files_.writer && TRY(is_written_past_wal())))
     return state_.status.info().position != before;
   const FileChange change = files_.pin ? TRY(files_.pin->check_file()) : FileChange::kReplaced;
   TRY(restart({.epoch = state_.start_epoch, .is_patient = is_patient}, change));
@@ -136,8 +138,39 @@ Result<bool> PlainSharing::is_file_changed() {
   return state_.status.exists() || there.value().size_bytes != 0;
 }
 
+// A replica has no pin, so applications may checkpoint its file. Any other write since the last look is another
+// program's, such as `cp`. If a checkpoint may have written too, only a verification can tell.
+Result<bool> PlainSharing::is_written_past_wal() {
+  const std::optional<Sighting> before = std::exchange(sighting_, std::nullopt);
+  const std::unique_ptr<File> shm = TRY(env_.files.open_if_there(paths_.shm(), OpenMode::kReadOnly));
+  const Result<FileInfo> file = env_.files.info(paths_.database());
+  if (!shm || !file.ok() || TRY(shm->is_locked(kWalCheckpointLock, 1))) return false;
+  const std::optional<WalProgress> wal = TRY(read_wal_progress(*shm));
+  const FileChange meanwhile = TRY(find_file_change(env_.files, paths_.database(), file.value()));
+  if (!wal || meanwhile != FileChange::kNone) {
+    sighting_ = before;
+    return false;
+  }
+  sighting_ = Sighting{file.value(), *wal, state_.current().position};
+  if (!before || !before->file.is_same_file(file.value()) || before->file.mtime_ns == file.value().mtime_ns)
+    return false;
+  const bool had_no_frames = before->wal.frames_left() == 0 && before->position == sighting_->position;
+  return had_no_frames || (before->wal.header.salts == wal->header.salts && before->wal.backfilled == wal->backfilled);
+}
+
+// The writer may have replaced the file right after its commit, before the capture has seen that published. The start
+// would then take the commit for one that the new file has missed, and lay it over that file.
+Status PlainSharing::take_published_commit() {
+  if (!files_.pin || !parts_.recorder.has_prepared()) return {};
+  const std::optional<WalProgress> wal = TRY(files_.pin->index());
+  return wal && wal->header.anchor() == parts_.recorder.prepared_anchor() ? parts_.recorder.commit_prepared()
+                                                                          : Status();
+}
+
 Status PlainSharing::restart(PlainStart::Settings settings, FileChange change) {
   settings.is_running = true;
+  TRY(take_published_commit());
+  sighting_.reset();
   if (files_.pin && !files_.file) static_cast<void>(files_.open().ok());
   std::shared_ptr<File> former = state_.life.is_replica() ? nullptr : files_.file;
   if (files_.pin) TRY(parts_.checkpointer.let_go());
@@ -201,6 +234,7 @@ Status PlainSharing::prepare_demotion() {
   }
   if (state_.life.is_open() && !files_.pin && !state_.status.exists() && TRY(is_file_changed()))
     TRY(adopt_before_demotion());
+  if (files_.pin) static_cast<void>(is_written_past_wal().ok());  // the replica's first look
   // Without a pin there is no file to demote, or one that is not the database's.
   return state_.life.is_open() && !files_.pin ? restart({.epoch = Epoch()}, FileChange::kNone) : Status();
 }

@@ -34,6 +34,13 @@ class PlainSharing final : public FileSharing {
     int64_t seen_ns = 0;
   };
 
+  // The file and its WAL at the last look.
+  struct Sighting {
+    FileInfo file;
+    WalProgress wal;
+    Position position;
+  };
+
   Status start_replica() REQUIRES(capture_mutex);
   // Lets go of the file, and starts it again. If the file was written in place, a verification tells of the difference.
   // Another file under the name is somebody's purpose, and no damage.
@@ -42,10 +49,13 @@ class PlainSharing final : public FileSharing {
   Status check_not_just_emptied() REQUIRES(capture_mutex);
   Status adopt_before_demotion() REQUIRES(capture_mutex);
   Result<bool> is_file_changed() REQUIRES(capture_mutex);
+  Result<bool> is_written_past_wal() REQUIRES(capture_mutex);
+  Status take_published_commit() REQUIRES(capture_mutex);
 
   Parking parking_{state_, files_, parts_.wal_index, parts_.checkpointer, parts_.replica};
   bool was_started_ GUARDED_BY(capture_mutex) = false;  // in this run of the node
   std::optional<Overwrite> overwrite_ GUARDED_BY(capture_mutex);
+  std::optional<Sighting> sighting_ GUARDED_BY(capture_mutex);
   std::optional<int64_t> awaited_since_ns_ GUARDED_BY(capture_mutex);  // a new file, by a demotion
 };
 
