@@ -114,6 +114,7 @@ Status Removal::remove_closed() {
   if (file.ok() && !file.value()->try_lock(kInUseByte, 1, LockKind::kExclusive).ok()) {
     return Error(ErrorCode::kBusy, "'" + paths_.name() + "' has just been opened: close it, then delete it");
   }
+  if (state_.life.is_evicted() && state_.status.not_stopped().ok()) TRY(state_.usable());  // the next lock forbids it
   // A connection that begins to read between the removal of the WAL and that of the file would find an earlier state.
   if (file.ok()) static_cast<void>(file.value()->try_lock(kPendingByte, 1, LockKind::kExclusive).ok());
   // A plain file that is no database any more is not stopped, but tried again and again.
