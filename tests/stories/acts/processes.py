@@ -69,6 +69,8 @@ def freeze(site, node):
 @act(with_peers, with_lease("raft", "etcd", "consul", "bucket"), weight=2)
 def freeze_with_guard(site):
     """An application runs on the primary alone. That node and its guard stand still, while the application does not."""
+    if site.lease == "static" or len(site.nodes) < 2:
+        return
     site.settle()
     guards = {node: node.spawn([node.program, "run", "-if-primary", "-data", node.data, "--", "sh", "-c", WORKER,
                                 site.top, node.directory / "worker"]) for node in site.nodes}
