@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "env/write_watch.h"
+#include "fuse/kernel/errno_table.h"
 #include "fuse/kernel/open_flags.h"
 #include "fuse/kernel/open_replies.h"
 
