@@ -6,6 +6,8 @@
 #include <sys/syscall.h>
 #include <sys/un.h>
 
+#include <algorithm>
+
 namespace litefs::sim {
 namespace {
 
