@@ -182,6 +182,7 @@ class Guarded(ServeCase):
         node, = self.deploy(DAEMONS, earlier=earlier)
         workers = self.workers(node, "main", "session", "daemon")
         guard, supervisor = self.own_processes(node)
+        until(lambda: set(map(os.getpgid, workers)) <= groups_with_lifeline(supervisor))
         freeze(supervisor)
         (node.directory / "go").touch()
         return node, guard, supervisor, workers + self.workers(node, "late")
