@@ -1,4 +1,5 @@
-// How the primary is chosen: the keys below `lease` (docs/reference/configuration.md). Thread rule: plain values.
+// How the primary is chosen: the keys below `lease` and `cluster` (docs/reference/configuration.md).
+// Thread rule: plain values.
 #pragma once
 
 #include <algorithm>
@@ -41,8 +42,15 @@ struct BucketLeaseOptions {
   bool is_required = true;  // else a store without conditional writes gets the static lease
 };
 
+// The value of cluster.first-data that names no node.
+inline constexpr const char* kAnyFirstData = "any";
+
 struct LeaseOptions {
   LeaseType type = LeaseType::kStatic;
+  uint64_t cluster_id = 0;  // cluster.id; 0: it is not set
+  // cluster.first-data: kAnyFirstData, or the URL of the node that brings a new cluster's databases. Empty with an id:
+  // the cluster exists.
+  std::string first_data{};
   RaftOptions raft{};
   CoordinatorOptions coordinator{};
   BucketLeaseOptions bucket{};
