@@ -70,6 +70,7 @@ subdir('compat')
 subdir('sqlite_suite')
 subdir('examples')
 subdir('lint')
+subdir('model')
 # A sanitizer's figures would mean nothing.
 if get_option('b_sanitize') == 'none'
   subdir('bench')
