@@ -50,6 +50,16 @@ def strike(site, node, kind, times=1):
     return has_struck
 
 
+def cut_off(site, node, peers):
+    """Returns the function that heals the links."""
+    links = [(node.number, peer.number) for peer in peers]
+    return site.links.hinder(links + [link[::-1] for link in links])
+
+
+def with_quorum_of_three(story):
+    return story.durability in ("quorum", "response") and len(story.nodes) >= 3
+
+
 @act(words=("kill", "eio", "enospc"), weight=0)
 def fail_call(site, node, kind):
     """A process of the machine is killed in some system call, or calls on its disk fail. Also during the recovery."""
@@ -85,10 +95,6 @@ def depose_primaries(site, node, ending):
     def end(victim):
         victim.control("power") if ending == "power" else victim.halt(signal.SIGKILL)
 
-    def cut_off(victim, peers):
-        links = [(victim.number, peer.number) for peer in peers]
-        return site.links.hinder(links + [link[::-1] for link in links])
-
     with load(site, node) as writers:
         for each in site.nodes:
             each.may_be_killed = True
@@ -99,7 +105,7 @@ def depose_primaries(site, node, ending):
             others = [other for other in site.nodes if other is not primary]
             behind = site.dice.sample(others, site.dice.choice([1, len(others)]))
             time.sleep(site.dice.uniform(0, 0.4))
-            heal = cut_off(primary, behind)
+            heal = cut_off(site, primary, behind)
             if not last and site.durability != "quorum":  # so that the longest log is not the newest
                 writers.commit_in_burst(primary)
             time.sleep(site.dice.uniform(0.1, site.dice.choice([0.4, 2])))
@@ -109,7 +115,7 @@ def depose_primaries(site, node, ending):
                 site.start(last)
             last, heir = primary, last or behind[0]
             # The node that lacks most is to stand for the election, perhaps without an answer from the others.
-            heal = cut_off(heir, [other for other in others if other is not heir and site.dice.random() < 0.3])
+            heal = cut_off(site, heir, [other for other in others if other is not heir and site.dice.random() < 0.3])
             if heir.runs() and site.dice.random() < 0.6:
                 heir.does("promote")
             within(site.dice.uniform(0, 3), lambda: any(map(Machine.is_primary, site.nodes)))
@@ -118,6 +124,23 @@ def depose_primaries(site, node, ending):
             site.start(last)
             within(MOMENT_S, last.says_ready)
             end(last)
+
+
+@act(with_lease("bucket"), with_quorum_of_three, weight=0)
+def leave_stale_node_alone(site, node):
+    """A replica is cut off while the others confirm commits. They die, and the lease is free for it to take."""
+    with load(site, node):
+        if not (primary := site.primary()):
+            return
+        stale = site.nodes[node.number - 1] if node is primary else node
+        others = [other for other in site.nodes if other is not stale]
+        heal = cut_off(site, stale, others)
+        time.sleep(site.dice.uniform(0.3, 1.5))  # the backup lags by up to 2 s
+        for other in others:
+            other.may_be_killed = True
+            other.halt(signal.SIGKILL)
+        within(3 * MOMENT_S, stale.is_primary)  # several times the lease's ttl
+        heal()
 
 
 @act(with_peers, words=("from", "to", "both", "slow", "reset"), weight=0)
@@ -178,7 +201,8 @@ def pass_days(site):
                 raise Violation("the past is kept", f"{moment} had {rows}, and a restore gives {restored}")
 
 
-WEIGHTS = {"fail_call": 5, "cut_power": 6, "depose_primaries": 5, "disturb_links": 3, "disturb_time": 2, "pass_days": 1}
+WEIGHTS = {"fail_call": 5, "cut_power": 6, "depose_primaries": 5, "disturb_links": 3, "disturb_time": 2, "pass_days": 1,
+           "leave_stale_node_alone": 10}
 
 
 def draw(seed):
