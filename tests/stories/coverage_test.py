@@ -42,9 +42,12 @@ class Coverage(unittest.TestCase):
         self.assertLess(CHANGE_NOTHING, known)
         self.assertEqual(known - CHANGE_NOTHING - set(commands_in_acts()) - {*story.FRONT_ENDS, *ALIASES}, set())
 
-    def test_each_act_is_drawn_and_each_story_can_be_read_back(self):
+    def test_each_act_is_drawn_or_kept_and_each_story_can_be_read_back(self):
         drawn = [story.draw(seed) for seed in range(1000)]
-        self.assertEqual({step[0] for each in drawn for step in each.steps}, set(ACTS))
+        kept = [story.read(path) for path in (HERE / "kept").iterdir()]
+        weighted = {name for name in ACTS if ACTS[name].weight}
+        self.assertEqual({step[0] for each in drawn for step in each.steps}, weighted)
+        self.assertLessEqual(ACTS.keys() - weighted, {step[0] for each in kept for step in each.steps})
         self.assertEqual([story.parse(str(each)) for each in drawn], drawn)
 
     def test_a_story_shrinks_to_the_steps_that_matter(self):

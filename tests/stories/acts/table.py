@@ -10,7 +10,7 @@ class Act(NamedTuple):
     play: Callable
     needs: tuple  # conditions on the story
     words: tuple
-    weight: int  # how often it is drawn
+    weight: int  # how often it is drawn; 0: only in stories that are written by hand
 
     def __str__(self):
         line = " ".join(filter(None, [self.play.__name__, self.takes_node() and "NODE", "|".join(self.words)]))
