@@ -345,6 +345,12 @@ Status BackupKeys::set_url(const std::string& key, const YamlNode& value) {
   return {};
 }
 
+// An empty value is no seed, so production and its previews can share a file.
+Status BackupKeys::set_seed_url(const std::string& key, const YamlNode& value) {
+  if (!TRY(reader_.text(key, value)).empty()) backup_.seed_url = TRY(reader_.parsed(key, value, parse_backup_url));
+  return {};
+}
+
 Status BackupKeys::set_former_urls(const std::string& key, const YamlNode& value) {
   if (value.kind != YamlNode::Kind::kList) return reader_.at(value.line, key, "is a list of URLs");
   for (const YamlNode& item : value.items)
@@ -437,6 +443,7 @@ Status BackupKeys::take_cloud_key(const std::string& key, const YamlNode&) {
 const std::vector<BackupKeys::Key>& BackupKeys::keys() {
   static const std::vector<Key> kKeys = {
       {"backup.url", &BackupKeys::set_url},
+      {"backup.seed-from", &BackupKeys::set_seed_url},
       {"backup.former-urls", &BackupKeys::set_former_urls},
       {"backup.endpoint", &BackupKeys::set_text<&S3Options::endpoint, parse_s3_endpoint>},
       {"backup.region", &BackupKeys::set_text<&S3Options::region, parse_s3_region>},
@@ -486,6 +493,7 @@ void BackupKeys::finish(const std::map<std::string, std::string>& values) {
   const auto is_given = [&](const Key& key) { return has(key.name); };
   if (reader_.is_wrong("backup.type") || std::none_of(keys().begin(), keys().end(), is_given)) return;
   finish_place();
+  if (!backup_.seed_url.empty()) finish_seed();
   if (backup_.is_on()) note_idle_keys(values);
   if (store_kind_of(backup_.url) == StoreKind::kS3) finish_credentials();
   finish_key(values);
@@ -506,6 +514,15 @@ void BackupKeys::finish_place() {
     const std::string place = std::string(name) + ", " + other;
     wrong(key, (directory + " lies in ").append(place) + "; name a directory apart, best on another disk");
   }
+}
+
+void BackupKeys::finish_seed() {
+  if (backup_.seed_url == backup_.url)
+    wrong("backup.seed-from",
+          "is the same as backup.url, so this node would write there; give backup.url a new prefix");
+  if (has("backup.restore-if-empty") && !backup_.restores_if_empty)
+    wrong("backup.restore-if-empty", "is always true with backup.seed-from");
+  backup_.restores_if_empty = true;
 }
 
 void BackupKeys::note_idle_keys(const std::map<std::string, std::string>& values) {

@@ -105,7 +105,8 @@ void BucketFollower::followed(const Result<std::optional<Epoch>>& outcome, int64
   if (!std::exchange(has_followed_, true)) parts_.env.log.info("this replica follows the bucket");
   trouble_.clear();
   const std::optional<Epoch>& ahead = outcome.value();
-  has_own_commits_ = ahead && *ahead < machine_.lease_state().epoch;
+  // A node without peers has got nothing from the primary, so a commit of the present epoch is its own too.
+  has_own_commits_ = ahead && (*ahead < machine_.lease_state().epoch || !parts_.options.takes_peers);
   if (!ahead) machine_.tracker().caught_up_with_backup();
   machine_.replica()->had_all_at(began_ms - parts_.options.backup.interval_ms);
   look_whether_ready();

@@ -108,6 +108,60 @@ class FirstStart(FilesCase):
             self.assertEqual(list(node.data.glob("db/.litefs*")), [])
 
 
+class Seed(FilesCase):
+    def test_each_front_end_begins_with_all_databases_of_the_seed(self):
+        old = self.backed_up().start()
+        old.write("other.db", CREATE, insert(2))
+        old.stop()
+        seed = self.url
+        for way in WAYS:
+            self.new_store()
+            node = self.node(way, backup={"seed-from": seed}).start()
+            node.until_rows([2], "other.db")
+            self.assert_goes_on(node, [1])
+
+    def test_a_start_that_was_cut_off_among_its_moves_is_completed(self):
+        old = self.backed_up().start()
+        old.write("other.db", CREATE, insert(2))
+        old.stop()
+        seed, moved = self.url, self.restore("app.db")
+        self.new_store()
+        node = self.with_file(self.node(backup={"seed-from": seed}), moved)
+        (node.data / "seeding").touch()
+        node.start().until_rows([2], "other.db")
+        self.assert_goes_on(node, [1])
+
+    def test_a_raft_cluster_begins_with_the_seed(self):
+        self.backed_up()
+        seed = self.url
+        self.new_store()
+        nodes = start_all(self.cluster(2, "raft", start=False, backup={"seed-from": seed}))
+        write(nodes, "app.db", insert(2))
+        sync_elected(nodes)
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2])
+
+
+class PlacedFile(FilesCase):
+    def test_an_earlier_copy_is_a_write_for_each_front_end_and_its_replica(self):
+        for way in WAYS:
+            self.new_store()
+            primary, replica = self.cluster(2, start=False)
+            start_all([primary.use(way), replica])
+            primary.write("app.db", CREATE, insert(1))
+            sync(primary)
+            earlier = self.restore("app.db")
+            primary.write("app.db", insert(2))
+            replica.until_rows([1, 2])
+            primary.stop()
+            for path in primary.data.glob("db/app.db*"):
+                path.unlink()
+            shutil.copy(earlier, primary.data / "db/app.db")
+            self.assert_goes_on(primary.start(), [1])
+            replica.until_rows([1, 9])
+            self.assertEqual(replica.lost(), [])
+            replica.stop()
+
+
 class MissingFile(FilesCase):
     def test_it_comes_back_with_what_only_the_change_log_has(self):
         for way in WAYS:

@@ -56,6 +56,16 @@ TEST_CASE("each key of the backup is read") {
   CHECK(backup_of("url: file:////a/../b//c/").url == "file:///b/c");
 }
 
+TEST_CASE("a seed is another backup, and makes an empty node restore its own") {
+  const BackupOptions preview = backup_of("{url: 's3://b/preview', seed-from: 's3://b/production/'}");
+  CHECK(preview.seed_url == "s3://b/production");
+  CHECK(preview.restores_if_empty);
+  CHECK(!backup_of("{url: 's3://b/production', seed-from: ''}").restores_if_empty);
+  CHECK(backup_refusal("{url: 's3://b/p', seed-from: 's3://b/p/'}").find("is the same as") != std::string::npos);
+  CHECK(backup_refusal("{url: 's3://b/p', seed-from: 's3://b/q', restore-if-empty: false}").find("always true") !=
+        std::string::npos);
+}
+
 TEST_CASE("the URLs and keys of Google's and Azure's stores are read") {
   CHECK(backup_of("url: gcs://b/p/").url == "gs://b/p");
   const BackupOptions backup = backup_of("{url: 'abs://c/p', account-name: a, account-key: a+/=, sas-token: '?sig=s'}");

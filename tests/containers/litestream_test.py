@@ -132,16 +132,6 @@ class InADirectory(SetUpCase):
         """))
         self.assertEqual(sorted(path.name for path in self.file.parent.glob(".*")), [".app.db-litefs"])
 
-    def test_such_a_migration_is_refused_if_the_backup_has_moved(self):
-        self.write_config()
-        self.works(ENTRYPOINT)
-        self.wipe()
-        self.works('$PROGRAM restore $DB; sh -c "$APP"')
-        self.job(insert(7))
-        done = self.shell("$PROGRAM replicate -exec true")
-        self.assertEqual((done.returncode, self.rows_in(self.file), self.stored_rows()), (1, [1, 2], [1, 7]))
-        self.assertIn("was restored and then changed", done.stdout)
-
     def test_replicate_beside_the_application_with_metrics(self):
         port = new_port()
         self.write_config(f"addr: 127.0.0.1:{port}\ndbs:\n  - path: $DB\n    replicas:\n      - path: store\n")

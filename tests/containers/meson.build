@@ -1,5 +1,5 @@
-# One container and a bucket: chosen paths, the lease in the bucket, and Litestream's set-ups.
-foreach name : ['chosen', 'deploy', 'litestream']
+# One container and a bucket: chosen paths, the lease in the bucket, Litestream's set-ups, and placed files.
+foreach name : ['chosen', 'deploy', 'litestream', 'placed']
   test('containers-' + name, python, args: [files(name + '_test.py'), '--medium'], kwargs: web_settings)
 endforeach
 # Python cannot load an extension that is built with a sanitizer.

@@ -7,6 +7,8 @@
 #include "backup/bootstrap/local_data.h"
 #include "backup/bootstrap/missing_files.h"
 #include "backup/bootstrap/new_node.h"
+#include "backup/bootstrap/placed_files.h"
+#include "backup/bootstrap/seed.h"
 #include "backup/store/retrying_store.h"
 #include "node/cluster/identity.h"
 #include "node/cluster/start_checks.h"
@@ -73,11 +75,13 @@ Result<BootstrapOutcome> start_from_backup(const BootstrapParts& parts) {
   const std::optional<std::string> promoted =
       options.lease.elects() ? std::nullopt : TRY(parts.node.promoted(configured_role(options)));
   if (!(promoted ? promoted == kSelf : options.candidate)) return BootstrapOutcome::kSettled;
+  TRY(take_placed_files(parts.env, options, parts.node, parts.settings.is_cancelled));
   if (TRY(has_any_history(parts.env.files, options.data_dir))) {
     if (options.backup.restores_if_empty) TRY(start_known_node(parts));
     return BootstrapOutcome::kSettled;
   }
   if (!options.candidate) return BootstrapOutcome::kSettled;
+  TRY(seed_empty_node(parts.env, options, parts.settings.is_cancelled));
   const std::vector<std::string> files = TRY(find_sqlite_files(parts.env.files, options));
   if (!options.backup.restores_if_empty && (files.empty() || TRY(glance_at_store(parts)) == 0)) {
     return BootstrapOutcome::kSettled;

@@ -43,11 +43,23 @@ Status add_sqlite_files(FileSystem& files, const Options& options, const std::st
   return {};
 }
 
-Checksum masked_hash(Pgno pgno, ByteView page) {
-  if (pgno != 1) return page_hash(pgno, page);
-  Bytes masked(page.begin(), page.end());
-  mask_local_bytes(masked);
-  return page_hash(pgno, masked);
+// The first byte of a b-tree page, as in SQLite's file format.
+constexpr uint8_t kInteriorIndexPage = 0x02;
+constexpr uint8_t kInteriorTablePage = 0x05;
+constexpr uint8_t kLeafIndexPage = 0x0a;
+constexpr uint8_t kLeafTablePage = 0x0d;
+
+// Answers the page's hash, and enters what else the page tells into `content`.
+Checksum look_at_page(Pgno pgno, ByteView page, FileContent& content) {
+  if (pgno == 1) {
+    content.first_page.assign(page.begin(), page.end());
+    mask_local_bytes(content.first_page);
+    return page_hash(pgno, content.first_page);
+  }
+  const bool has_cells = page[3] != 0 || page[4] != 0;
+  if (has_cells && (page[0] == kLeafTablePage || page[0] == kLeafIndexPage)) content.has_rows = true;
+  if (has_cells && (page[0] == kInteriorTablePage || page[0] == kInteriorIndexPage)) content.has_large_table = true;
+  return page_hash(pgno, page);
 }
 
 struct CommittedFrames {
@@ -55,7 +67,7 @@ struct CommittedFrames {
   Pgno size_pages = 0;  // 0: there is no commit
 };
 
-Result<CommittedFrames> read_committed_frames(FileSystem& files, const std::string& path) {
+Result<CommittedFrames> read_committed_frames(FileSystem& files, const std::string& path, FileContent& content) {
   CommittedFrames committed;
   const std::unique_ptr<File> wal = TRY(files.open_if_there(path, OpenMode::kReadOnly));
   if (!wal) return committed;
@@ -65,7 +77,7 @@ Result<CommittedFrames> read_committed_frames(FileSystem& files, const std::stri
   if (!header) return committed;
   std::map<Pgno, Checksum> pending;
   const auto take = [&](uint32_t /*frame*/, const WalFrame& meaning, ByteView page) {
-    pending[meaning.pgno] = masked_hash(meaning.pgno, page);
+    pending[meaning.pgno] = look_at_page(meaning.pgno, page, content);
     if (meaning.commit_size == 0) return true;
     for (const auto& [pgno, hash] : pending) committed.hashes[pgno] = hash;
     pending.clear();
@@ -107,14 +119,26 @@ Result<std::vector<std::string>> find_sqlite_files(FileSystem& files, const Opti
   return names;
 }
 
+Result<bool> wal_reaches(FileSystem& files, const DatabasePaths& paths, const WalAnchor& anchor) {
+  const std::unique_ptr<File> wal = TRY(files.open_if_there(paths.wal(), OpenMode::kReadOnly));
+  if (!wal) return false;
+  uint8_t first[kWalHeaderBytes];
+  const size_t first_bytes = TRY(wal->read_at(0, first));
+  const std::optional<WalHeader> header = TRY(WalHeader::parse(ByteView(first, first_bytes)));
+  if (!header || header->salts != anchor.salts) return false;
+  const WalAnchor begin{header->salts, 0, header->checksum};
+  const auto go_on = [](uint32_t, const WalFrame&, ByteView) { return true; };
+  return TRY(scan_wal(*wal, *header, begin, go_on)).end.frame >= anchor.frame;
+}
+
 Result<FileContent> read_file_content(FileSystem& files, const std::string& path) {
   if (TRY(journal_is_hot(files, path + "-journal"))) return Error(ErrorCode::kInvalid, path + " has a hot journal");
   const std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kReadOnly));
   const FileInfo info = TRY(file->info());
   const DatabaseHeader header = TRY(header_of(*file));
-  const CommittedFrames frames = TRY(read_committed_frames(files, path + "-wal"));
-  const Pgno size_pages = frames.size_pages != 0 ? frames.size_pages : header.effective_size(info.size_bytes);
   FileContent content{Checksum(), header.change_counter, info.mtime_ns / 1'000'000};
+  const CommittedFrames frames = TRY(read_committed_frames(files, path + "-wal", content));
+  const Pgno size_pages = frames.size_pages != 0 ? frames.size_pages : header.effective_size(info.size_bytes);
   Bytes page(header.page_size);
   for (Pgno pgno = 1; pgno <= size_pages; ++pgno) {
     if (pgno == lock_page(header.page_size)) continue;
@@ -123,7 +147,7 @@ Result<FileContent> read_file_content(FileSystem& files, const std::string& path
       continue;
     }
     TRY(file->read_exactly(uint64_t{pgno - 1} * page.size(), page));
-    content.checksum ^= masked_hash(pgno, page);
+    content.checksum ^= look_at_page(pgno, page, content);
   }
   return content;
 }

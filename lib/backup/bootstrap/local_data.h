@@ -9,6 +9,7 @@
 #include "config/options.h"
 #include "db/state/paths.h"
 #include "env/file.h"
+#include "sqlite/wal.h"
 
 namespace litefs {
 
@@ -21,12 +22,17 @@ Result<bool> has_history(FileSystem& files, const DatabasePaths& paths);
 Result<bool> has_any_history(FileSystem& files, const std::string& data_dir);
 // The names of the SQLite files below DATA/db that the options choose.
 Result<std::vector<std::string>> find_sqlite_files(FileSystem& files, const Options& options);
+// Whether the WAL has the frames up to the anchor. What follows them are commits that nothing else has.
+Result<bool> wal_reaches(FileSystem& files, const DatabasePaths& paths, const WalAnchor& anchor);
 
 // What SQLite would read from a file and its WAL.
 struct FileContent {
   Checksum checksum;  // as a position's
   uint32_t change_counter = 0;
   int64_t written_ms = 0;
+  Bytes first_page{};  // without the bytes that differ between nodes
+  bool has_rows = false;
+  bool has_large_table = false;  // a table or an index takes more than one page
 };
 // Reads every page. kInvalid, kCorrupt: the file is not whole, or is in the middle of a transaction.
 Result<FileContent> read_file_content(FileSystem& files, const std::string& path);

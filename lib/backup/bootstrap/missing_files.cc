@@ -11,7 +11,6 @@
 #include "changelog/change_log.h"
 #include "db/state/directories.h"
 #include "env/process.h"
-#include "sqlite/wal.h"
 
 namespace litefs {
 namespace {
@@ -28,19 +27,6 @@ Result<std::shared_ptr<PastDatabase>> open_continued_state(const NodeEnvironment
   if (log->last() && log->read_after(stored).ok()) return newest;
   return Error(ErrorCode::kDiverged, "the backup ends at " + position_text(stored) +
                                          ", and the change log does not lead from there to " + position_text(own));
-}
-
-// Whether the WAL has the frames up to the anchor. What follows them are commits that nothing else has.
-Result<bool> wal_reaches(FileSystem& files, const DatabasePaths& paths, const WalAnchor& anchor) {
-  const std::unique_ptr<File> wal = TRY(files.open_if_there(paths.wal(), OpenMode::kReadOnly));
-  if (!wal) return false;
-  uint8_t first[kWalHeaderBytes];
-  const size_t first_bytes = TRY(wal->read_at(0, first));
-  const std::optional<WalHeader> header = TRY(WalHeader::parse(ByteView(first, first_bytes)));
-  if (!header || header->salts != anchor.salts) return false;
-  const WalAnchor begin{header->salts, 0, header->checksum};
-  const auto go_on = [](uint32_t, const WalFrame&, ByteView) { return true; };
-  return TRY(scan_wal(*wal, *header, begin, go_on)).end.frame >= anchor.frame;
 }
 
 Status put_companion_aside(const NodeEnvironment& env, const DatabasePaths& paths, const std::string& path) {

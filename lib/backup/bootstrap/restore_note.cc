@@ -22,17 +22,26 @@ std::optional<RestoreNote> RestoreNote::read(FileSystem& files, const std::strin
   std::istringstream in(text.substr(kRestoreNoteHead.size()));
   RestoreNote note;
   in >> std::hex >> note.newest.epoch.value >> note.newest.txid.value >> note.newest.checksum.value >> note.is_earlier;
-  return in ? std::optional(note) : std::nullopt;
+  if (!in) return std::nullopt;
+  in >> note.cluster >> note.restored_ms >> note.boot;
+  return note;
 }
 
 Status RestoreNote::write(FileSystem& files, const std::string& database) const {
   const std::string text = std::string(kRestoreNoteHead) + hex16(newest.epoch.value) + " " + hex16(newest.txid.value) +
-                           " " + hex16(newest.checksum.value) + (is_earlier ? " 1\n" : " 0\n");
+                           " " + hex16(newest.checksum.value) + (is_earlier ? " 1 " : " 0 ") + hex16(cluster) + " " +
+                           hex16(static_cast<uint64_t>(restored_ms)) + " " + boot + "\n";
   return files.write_atomically(restore_note_path(database), as_bytes(text));
 }
 
 void RestoreNote::remove(FileSystem& files, const std::string& database) {
   static_cast<void>(files.remove_if_there(restore_note_path(database)).ok());
+}
+
+bool RestoreNote::follows(const RestorableSpan& span, uint64_t own_cluster, Clock& clock) const {
+  if (cluster == 0 || cluster == own_cluster) return newest == span.last;
+  // A note of another boot may have come with an image, and its time from another clock.
+  return boot == clock.boot_id() && restored_ms >= span.last_ms;
 }
 
 }  // namespace litefs

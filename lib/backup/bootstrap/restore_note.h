@@ -1,13 +1,19 @@
-// What `litefs restore DB_PATH` leaves beside a file, for the node that starts on it. If the backup has not moved
-// since, that node takes the file as a commit on top of it, whatever a migration has made of the file meanwhile.
+// What `litefs restore DB_PATH` leaves beside a file, for the node that starts on it. The note proves when the file was
+// put there, whatever a migration has made of the file meanwhile.
 //
 // DIR/.NAME-restored is one line: "litefs-restored 1", then the epoch, TXID and checksum of the backup's newest state
-// in hex, then 1 if an earlier state was restored, else 0. Thread rule: plain values.
+// in hex, then 1 if an earlier state was restored, else 0. The backup's cluster and the time in ms follow in hex, and
+// then the machine's boot id. Release 0.3.0 writes and reads the line without these three.
+//
+// Thread rule: plain values.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 
+#include "backup/read/backup_reader.h"
+#include "env/clock.h"
 #include "env/file.h"
 
 namespace litefs {
@@ -15,12 +21,18 @@ namespace litefs {
 struct RestoreNote {
   Position newest;
   bool is_earlier = false;
+  uint64_t cluster = 0;  // 0: not known
+  int64_t restored_ms = 0;
+  std::string boot{};
 
   // `database` is the file's path. Nothing: there is no note, or it cannot be read.
   static std::optional<RestoreNote> read(FileSystem& files, const std::string& database);
   Status write(FileSystem& files, const std::string& database) const;
   // A note that stays counts only until the backup's next commit.
   static void remove(FileSystem& files, const std::string& database);
+
+  // Whether the file was restored after the last commit of `span`, which is the newest in the backup of `own_cluster`.
+  bool follows(const RestorableSpan& span, uint64_t own_cluster, Clock& clock) const;
 };
 
 }  // namespace litefs

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "backup/read/restore_command.h"
+
 namespace litefs {
 namespace {
 
@@ -123,10 +125,7 @@ Result<StagedRestore::Held> StagedRestore::fetch(const BackedUpDatabase& databas
   }));
   if (file != files_.end()) {
     TRY(staging_.allow_replacing(database.name, file->second.position.checksum));
-    env_.log.warning("a file has an earlier state of the backup, and gets the newest")
-        .kv("database", database.name)
-        .kv("to_go_back",
-            "litefs restore -into-cluster -txid " + position_text(file->second.position) + " " + database.name);
+    tell_outdated(env_.log, staging_.options(), database.name, file->second.position);
   }
   if (!info.caveat.empty()) {
     env_.log.warning("a restored database may lack transactions").kv("database", database.name).kv("why", info.caveat);

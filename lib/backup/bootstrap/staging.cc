@@ -136,6 +136,14 @@ Status Staging::put_present(const std::string& name, const FileMatch& file) {
   return write_control(paths, state, !file.is_changed);
 }
 
+Status Staging::move_control_alone(const std::string& name) {
+  const DatabasePaths to(options_.data_dir, name);
+  // These notes are about the file that has been replaced.
+  for (const std::string& path : {to.missing(), to.damaged(), to.diverged()}) TRY(files_.remove_if_there(path));
+  TRY(files_.rename(DatabasePaths(open_, name).control(), to.control()));
+  return files_.sync_directory(to.meta());
+}
+
 Status Staging::put_deleted(const std::string& name, DatabaseId id, const Position& deletion) {
   const DatabasePaths paths(open_, name);
   TRY(remove(name));

@@ -41,6 +41,7 @@ class Staging {
   // Removes a restore that is not committed, if there is one.
   Status discard();
 
+  const Options& options() const { return options_; }
   Status begin();
   std::string scratch_directory() const { return open_ + "/scratch"; }
   // kExists: something in DATA/db is in the way of this database.
@@ -54,6 +55,8 @@ class Staging {
   Status move_file_alone(const std::string& name);
   // For a database whose file is in its place already.
   Status put_present(const std::string& name, const FileMatch& file);
+  // After put_present(), in place of commit(): replaces the control file of a database that the node has, durably.
+  Status move_control_alone(const std::string& name);
   // So that the database's history goes on from its deletion, and no other node's older state wins.
   Status put_deleted(const std::string& name, DatabaseId id, const Position& deletion);
   Status remove(const std::string& name);

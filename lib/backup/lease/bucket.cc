@@ -5,6 +5,7 @@
 
 #include "backup/lease/bucket_coordinator.h"
 #include "backup/lease/database_catch_up.h"
+#include "backup/read/restore_command.h"
 #include "backup/store/retrying_store.h"
 #include "backup/write/run.h"
 #include "config/backup_keys.h"
@@ -24,6 +25,8 @@ Result<std::unique_ptr<Bucket>> Bucket::create(const BackupEnvironment& environm
   bucket->keys_ = TRY(load_backup_keys(environment.files, options.backup));
   bucket->store_ = retrying_store(environment.runtime, TRY(open_object_store(bucket->env_, options.backup)),
                                   {.time_max = kBucketRetriesMax});
+  const Result<std::vector<std::string>> databases = environment.files.list(options.data_dir + "/meta");
+  bucket->may_have_old_disk_ = !options.takes_peers && databases.ok() && !databases.value().empty();
   return bucket;
 }
 
@@ -111,6 +114,7 @@ Result<std::optional<Epoch>> Bucket::catch_up(Store& databases, const CatchUp& h
     if (outcome.ok()) outcome = is_ahead.error().with_context("'" + name + "'");
   }
   TRY(outcome);
+  may_have_old_disk_ = false;
   return ahead;
 }
 
@@ -134,6 +138,9 @@ Result<bool> Bucket::catch_up_one(Store& databases, const std::string& name, con
   if (database->state() == DatabaseState::kStopped) return false;  // nobody can write it, and the status says why
   TRY(started);
   if (!is_settled()) {
+    const Position found = database->info().received;
+    if (may_have_old_disk_ && database->exists() && has_state(catalog, name, found))
+      tell_outdated(env_.log, options_, name, found);
     TRY(catch_up_database(*database, catalog, *fetcher_));
     is_ahead = false;
   }

@@ -40,7 +40,9 @@ class Bucket final : public BucketControl {
   std::unique_ptr<ObjectStore> store_;
   std::unique_ptr<PieceFetcher> fetcher_;  // null: the backup's format is not known
   int64_t listed_ms_ = 0;                  // when the chain was last found by listing
-  Mutex mutex_;                            // a leaf
+  // The node has no peers, has started on a disk with databases, and has not compared all of them with the backup yet.
+  bool may_have_old_disk_ = false;
+  Mutex mutex_;  // a leaf
   std::shared_ptr<const BackupChain> chain_ GUARDED_BY(mutex_);
 };
 

@@ -136,6 +136,12 @@ bool is_ahead_of_backup(Database& database, const Timeline* stored) {
   return info.received.txid > last.txid && !database.history().went_elsewhere(info.received, last);
 }
 
+bool has_state(const BackupCatalog& catalog, const std::string& name, const Position& position) {
+  const auto stored = catalog.databases.find(name);
+  return stored != catalog.databases.end() &&
+         std::ranges::any_of(stored->second.timelines, [&](const Timeline& one) { return one.contains(position); });
+}
+
 Status catch_up_database(Database& database, const BackupCatalog& catalog, PieceFetcher& fetcher) {
   // A primary may have left something in part.
   database.snapshot().abort();

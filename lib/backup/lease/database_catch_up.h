@@ -11,6 +11,9 @@ namespace litefs {
 // Whether the database has all that the backup has of it, and more. `stored` is null if the backup has nothing.
 bool is_ahead_of_backup(Database& database, const Timeline* stored);
 
+// Whether the backup has this state of the database, by its epoch and TXID.
+bool has_state(const BackupCatalog& catalog, const std::string& name, const Position& position);
+
 // A state that the backup does not lead on from is kept under lost/.
 Status catch_up_database(Database& database, const BackupCatalog& catalog, PieceFetcher& fetcher);
 

@@ -7,6 +7,7 @@ backup_sources += files(
   'past_database.cc',
   'piece_fetcher.cc',
   'replay.cc',
+  'restore_command.cc',
   'restore_plan.cc',
   'scratch.cc',
 )

@@ -29,6 +29,18 @@
 #include "db/lifecycle/wal_commits.h"
 
 namespace litefs {
+namespace {
+
+// Records the files as an ordinary transaction, though the pages of the state before are unknown. A record that
+// replaces the database would take the file from under the connections of other nodes' applications.
+Status record_all_pages(CommittedState& state, Adoption& adoption, const OnDisk& disk) REQUIRES(capture_mutex) {
+  // If every page is recorded, the record's checksum needs only the combination of the former pages' hashes.
+  state.sums().shrink(0);
+  state.sums().set(1, state.current().position.checksum);
+  return adoption.record_content(disk, false);
+}
+
+}  // namespace
 
 Status Recovery::start_primary(Epoch epoch) {
   parts_.replica.set_shown(true);
@@ -408,6 +420,9 @@ bool Recovery::log_is_short() {
 // Which state the files are in is asked of their content. Known to the log: that position. Unknown: on a node that
 // captured last they become a transaction, on one that applied they have diverged.
 Status Recovery::recover_by_content(const OnDisk& disk) {
+  // So a start has noted a file that was put in the place of a backup's state (backup/bootstrap/staging.h).
+  const bool follows_position = state_.control().sums_in_doubt && !state_.log().last() &&
+                                state_.current().size_pages != 0 && state_.control().page_size == disk.page_size;
   Checksum sum = overlook_damage(state_, TRY(rehash(state_, disk)));
   ControlState state = state_.control();
   state.page_size = disk.page_size;
@@ -461,6 +476,7 @@ Status Recovery::recover_by_content(const OnDisk& disk) {
                  "the files of '" + paths_.name() + "' are in no state that its change log knows");
   }
   if (last && !state.applied_last && TRY(record_difference_to_log(disk))) return {};
+  if (follows_position) return record_all_pages(state_, parts_.adoption, disk);
   env_.log.warning("the files are in no state that the change log knows; recording them whole")
       .kv("database", paths_.name());
   if (last) {

@@ -6,6 +6,7 @@
 #include "base/error_cause.h"
 #include "base/text_table.h"
 #include "db/state/paths.h"
+#include "env/clock.h"
 #include "tools/backup/restore_target.h"
 
 namespace litefs {
@@ -103,8 +104,10 @@ Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request
   const bool is_of_all = request.name.empty();
   const std::string directory = is_of_all ? path : directory_of(path);
   if (request.is_for_node) TRY(files.make_directories(directory));
-  const std::unique_ptr<RestoreTarget> target =
-      TRY(RestoreTarget::open({.directory = directory, .makes_directory = is_of_all, .replaces = request.force}));
+  const std::unique_ptr<RestoreTarget> target = TRY(RestoreTarget::open({.directory = directory,
+                                                                         .makes_directory = is_of_all,
+                                                                         .replaces = request.force,
+                                                                         .clears_leftovers = request.is_for_node}));
   const auto file_of = [&](const std::string& name) { return is_of_all ? name : path.substr(path.rfind('/') + 1); };
   if (!is_of_all) TRY(target->check(file_of(request.name)));
   Result<std::unique_ptr<BackupSession>> opened =
@@ -135,8 +138,14 @@ Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request
       report.failed.push_back({staged[i].name, placed.error().message()});
     }
   }
-  if (newest && !report.restored.empty())
-    TRY((RestoreNote{*newest, report.restored[0].state.position != *newest}.write(files, path)));
+  if (newest && !report.restored.empty()) {
+    const std::unique_ptr<Clock> clock = system_clock();
+    const bool is_earlier = report.restored[0].state.position != *newest;
+    const RestoreNote note{*newest, is_earlier, session->summary().cluster, clock->wall_ms(), clock->boot_id()};
+    TRY(note.write(files, path));
+  }
+  for (const std::string& moved : target->moved_aside())
+    report.warnings.push_back("a file that the former database has left is now " + moved);
   if (const Status synced = target->finish(); !synced.ok()) report.error = synced.error().message();
   return std::move(report);
 }

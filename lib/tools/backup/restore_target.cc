@@ -8,6 +8,8 @@
 #include <cerrno>
 #include <filesystem>
 
+#include "env/process.h"
+
 namespace litefs {
 namespace {
 
@@ -67,11 +69,34 @@ Status RestoreTarget::check(const std::string& name) {
   for (const char* suffix : {"-wal", "-journal", "-shm"}) {
     const Result<bool> is_there = files_->exists(path + suffix);
     // The name with its suffix may be too long for a file.
-    if (!is_there.ok() || !is_there.value()) continue;
+    if (!is_there.ok() || !is_there.value() || is_leftover(path, suffix)) continue;
     return Error(ErrorCode::kExists, path + suffix + " exists, and SQLite would take it for a part of the restored " +
                                          "database: close the programs that use it, and remove it");
   }
   return {};
+}
+
+bool RestoreTarget::is_leftover(const std::string& path, const std::string& suffix) {
+  const Result<FileInfo> there = files_->info(path + suffix);
+  if (!settings_.clears_leftovers || !there.ok() || !S_ISREG(there.value().mode)) return false;
+  const bool has_no_commits = suffix == "-shm" || there.value().size_bytes == 0;
+  return (has_no_commits || !files_->info(path).ok()) && processes_with_open({path + suffix}).empty();
+}
+
+Status RestoreTarget::clear_leftovers(const std::string& path) {
+  for (const std::string& file : {path + "-wal", path + "-journal"}) {
+    const Result<FileInfo> there = files_->info(file);
+    if (!there.ok()) continue;
+    if (there.value().size_bytes == 0) {
+      TRY(files_->remove(file));
+      continue;
+    }
+    // It may have commits that nothing else has.
+    const std::string aside = file + "." + std::to_string(there.value().mtime_ns);
+    TRY(files_->rename(file, aside));
+    moved_aside_.push_back(aside);
+  }
+  return files_->info(path + "-shm").ok() ? files_->remove(path + "-shm") : Status();
 }
 
 Status RestoreTarget::check_folders(const std::string& name) {
@@ -113,6 +138,7 @@ Status RestoreTarget::stage(size_t number, BackupSession& session, PastDatabase&
 
 Status RestoreTarget::put_in_place(size_t number, const std::string& name) {
   TRY(check(name));
+  if (settings_.clears_leftovers) TRY(clear_leftovers(path_of(name)));
   changed_folders_.insert(settings_.directory);
   for (size_t end = name.find('/'); end != std::string::npos; end = name.find('/', end + 1)) {
     const std::string folder = path_of(name.substr(0, end));

@@ -7,6 +7,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "env/beneath.h"
 #include "tools/backup/backup_session.h"
@@ -21,6 +22,8 @@ class RestoreTarget {
     std::string directory;
     bool makes_directory = false;  // but not its parents. It is removed again if it stays empty
     bool replaces = false;
+    // A -wal, -shm or -journal that nobody has open is not in the way, if it is empty or its database is gone.
+    bool clears_leftovers = false;
   };
   // kInvalid: the directory belongs to a node.
   static Result<std::unique_ptr<RestoreTarget>> open(const Settings& settings);
@@ -37,6 +40,8 @@ class RestoreTarget {
   // Writes the state into the private directory, as the file with that number, and syncs it.
   Status stage(size_t number, BackupSession& session, PastDatabase& state, const RestoreProgress& progress);
   Status put_in_place(size_t number, const std::string& name);
+  // The new paths of leftovers that were not empty.
+  const std::vector<std::string>& moved_aside() const { return moved_aside_; }
   // Makes the names durable.
   Status finish();
 
@@ -44,6 +49,8 @@ class RestoreTarget {
   explicit RestoreTarget(const Settings& settings);
   Status check_folders(const std::string& name);
   Status check_replaced(const std::string& path);
+  bool is_leftover(const std::string& path, const std::string& suffix);
+  Status clear_leftovers(const std::string& path);
 
   const Settings settings_;
   const SharedDirectory shared_;
@@ -52,6 +59,7 @@ class RestoreTarget {
   TemporaryDirectory temporary_;
   std::string private_dir_;
   std::set<std::string> changed_folders_;
+  std::vector<std::string> moved_aside_;
 };
 
 // Gives an open file the permissions of a backed-up database, and its owner and group as far as this user may. A group

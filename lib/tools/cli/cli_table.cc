@@ -127,6 +127,7 @@ Without DB_PATH and URL it is 'litefs serve', which also reads litestream.yml.)"
                     {"-data DIR", "for the node's own files (.NAME-litefs, beside the database)"},
                     kEndpointFlag,
                     kRegionFlag,
+                    {"-seed-from URL", "begin with a copy of that backup, if this one is empty"},
                     {"-addr ADDRESS", "serve metrics, health checks and the status there"},
                     kConfigFlag,
                     {"-no-expand-env", "as in 'litefs mount'"},

@@ -136,6 +136,26 @@ def restore_to_new_disk(site, node, how):
         site.start(node)
 
 
+@act(with_backup, alone, weight=2)
+def put_earlier_file_back(site, node):
+    """The stopped node gets a file from before a DELETE, which brings the rows back."""
+    site.settle()
+    if not site.sync() or not (rows := site.store.restored_rows()) or not site.has_true_clocks:
+        return
+    saved = shutil.copy(site.store.restored, node.copy.with_name("earlier.db"))
+    if node.query("DELETE FROM t", ROWS) != set():
+        raise Violation("a node reads its own writes", "rows are left after DELETE")
+    site.until_primary_does("backup", "sync")
+    node.close_pool()
+    stop(site, node)
+    for path in node.file.parent.glob("app.db*"):
+        path.unlink()
+    shutil.copy(saved, node.file)
+    site.start(node)
+    site.until("a file that was put in place stays", lambda: node.query(ROWS) == rows)
+    site.settle()
+
+
 @act(with_backup, weight=2)
 def restore_by_time(site):
     """A moment after a sync has the commits up to the sync, or the command warns."""

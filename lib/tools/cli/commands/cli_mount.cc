@@ -39,7 +39,8 @@ ConfigSource source_of(const CliCall& call, bool serves) {
 
 Result<ConfigSource> source_of_replicate(CliCall& call) {
   const std::map<std::string, std::string> keys = {
-      {"data", "data.dir"}, {"endpoint", "backup.endpoint"}, {"region", "backup.region"}, {"addr", "http.addr"}};
+      {"data", "data.dir"}, {"endpoint", "backup.endpoint"}, {"region", "backup.region"}, {"addr", "http.addr"},
+      {"seed-from", "backup.seed-from"}};
   const size_t count = call.words().size() - call.words_behind_dashes();
   if (count != 0 && count != 2) return call.wrong("replicate takes a database's path and one URL, or neither");
   if (count == 2 && call.has("config")) return call.wrong("-config and a database's path exclude each other");
