@@ -17,7 +17,7 @@ if host_machine.cpu_family() == 'x86_64' and get_option('b_sanitize') == 'none'
       kwargs: simulator_settings + {'suite': ['slow', 'full'], 'timeout': 4 * test_seconds})
     if get_option('planted_bugs')
       planted = [files('planted_test.py'), meson.project_build_root()]
-      test('sim-planted', python, args: [planted, 'early-backup-sync'], kwargs: simulator_settings)
+      test('sim-planted', python, args: [planted, 'early-backup-sync', 'skipped-majority'], kwargs: simulator_settings)
       test('sim-planted-all', python, args: planted,
         kwargs: simulator_settings + {'suite': ['slow', 'full'], 'timeout': 4 * test_seconds})
     endif

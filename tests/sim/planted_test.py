@@ -25,6 +25,7 @@ BUGS = {
     "short-retention": "pass_days",
     "unsynced-replica-log": WAITS + ".*,.*,.*cut_power . all",
     "no-fetch-at-election": WAITS + ".*,.*,.*depose",
+    "skipped-majority": "leave_stale_node_alone",
     "ignored-epoch": "lease=raft durability=response.*,.*,.*depose",
     "unsynced-lost-state": "durability=(async|response).*depose_primaries . power",
     "unsynced-upload": "lease=bucket[^,]*nodes=serve[^,]*cut_power",
