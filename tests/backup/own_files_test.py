@@ -142,6 +142,11 @@ class Seed(FilesCase):
 
 
 class PlacedFile(FilesCase):
+    def put_in_place(self, node, file):
+        for path in node.data.glob("db/app.db*"):
+            path.unlink()
+        shutil.copy(file, node.data / "db/app.db")
+
     def test_an_earlier_copy_is_a_write_for_each_front_end_and_its_replica(self):
         for way in WAYS:
             self.new_store()
@@ -153,13 +158,34 @@ class PlacedFile(FilesCase):
             primary.write("app.db", insert(2))
             replica.until_rows([1, 2])
             primary.stop()
-            for path in primary.data.glob("db/app.db*"):
-                path.unlink()
-            shutil.copy(earlier, primary.data / "db/app.db")
+            self.put_in_place(primary, earlier)
             self.assert_goes_on(primary.start(), [1])
             replica.until_rows([1, 9])
             self.assertEqual(replica.lost(), [])
             replica.stop()
+
+    def test_it_is_a_write_on_the_last_elected_primary(self):
+        node, = nodes = self.cluster(1, "raft")
+        write(nodes, "app.db", CREATE, insert(1))
+        sync_elected(nodes)
+        earlier = self.restore("app.db")
+        write(nodes, "app.db", insert(2))
+        node.stop()
+        self.put_in_place(node, earlier)
+        write([node.start()], "app.db", insert(3)).until_rows([1, 3])
+
+    def test_it_is_no_write_on_a_replica(self):
+        primary, replica = self.cluster(2)
+        primary.write("app.db", CREATE, insert(1))
+        sync(primary)
+        earlier = self.restore("app.db")
+        primary.write("app.db", insert(2))
+        sync(primary)
+        replica.until_rows([1, 2])
+        replica.stop()
+        self.put_in_place(replica, earlier)
+        replica.start().until_rows([1, 2])
+        self.assertEqual(replica.logged("replaces the newest state"), 0)
 
 
 class MissingFile(FilesCase):

@@ -88,6 +88,7 @@ class PlacedFiles {
       : env_(env),
         files_(env.files),
         options_(options),
+        node_(node.node()),
         cluster_(node.cluster()),
         is_alone_(options.lease.is_in_bucket() && !options.takes_peers),
         is_copy_(node.last_place().is_copy),
@@ -108,6 +109,7 @@ class PlacedFiles {
   const NodeEnvironment& env_;
   FileSystem& files_;
   const Options& options_;
+  const NodeId node_;
   const uint64_t cluster_;
   const bool is_alone_;  // the backup is all that this node shares with others
   const bool is_copy_;   // the node's own files have been put back too
@@ -143,8 +145,7 @@ Result<std::optional<PlacedFile>> PlacedFiles::find(const DatabasePaths& paths) 
   if (!is_copy_ && file.ctime_ns < TRY(files_.info(paths.control())).mtime_ns) return none;
   const ControlState state = TRY(Control::open_closed(files_, paths.control()))->state();
   const bool is_settled = state.planned_kind == PlannedKind::kNone && !state.log_uncommitted;
-  // A replica's file gives way to its primary's.
-  if (state.current.size_pages == 0 || !is_settled || (state.applied_last != 0 && !is_alone_)) return none;
+  if (state.current.size_pages == 0 || !is_settled) return none;
   if (!is_copy_ && !TRY(was_replaced(paths, state, file))) return none;
   PlacedFile placed{paths.name(), state.current.position, birth_of_path_ns(files_, paths.database()),
                     TRY(read_file_content(files_, paths.database()))};
@@ -196,6 +197,8 @@ Status PlacedFiles::take_all(const std::vector<PlacedFile>& placed, const std::f
     return {};
   }));
   if (!summary || summary->cluster != cluster_) return {};
+  // A replica's file gives way to its primary's.
+  if (!is_alone_ && summary->node != node_) return {};
   int64_t last_commit_ms = 0;
   for (const BackedUpDatabase& database : summary->databases) {
     if (!database.spans.empty()) last_commit_ms = std::max(last_commit_ms, database.spans.back().last_ms);
