@@ -39,9 +39,7 @@ Status PlainStart::run() {
   write_lock_.reset();
   // The file was unlinked during this start, so the pin is the last way to its content.
   const Result<bool> has_name = files_.pin ? files_.pin->database().has_name() : Result<bool>(true);
-  if (has_name.ok() && !has_name.value() && state_.current().size_pages != 0) {
-    static_cast<void>(parts_.checkpointer.let_go().ok());
-  }
+  if (has_name.ok() && !has_name.value() && state_.current().size_pages != 0) parts_.checkpointer.let_go_unshared();
   files_.close();
   return start_without_file(started.error());
 }

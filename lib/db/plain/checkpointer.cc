@@ -362,6 +362,12 @@ Result<bool> Checkpointer::finish_primary(WalPin& pin) {
 
 Status Checkpointer::let_go() NO_THREAD_SAFETY_ANALYSIS {
   if (!mutex_.try_lock()) return Error(ErrorCode::kBusy, "a checkpoint is under way");
+  let_go_unshared();
+  mutex_.unlock();
+  return {};
+}
+
+void Checkpointer::let_go_unshared() {
   WalPin& pin = *files_.pin;
   const auto is_unlinked = [](File& file) {
     const Result<bool> has_name = file.has_name();
@@ -374,8 +380,6 @@ Status Checkpointer::let_go() NO_THREAD_SAFETY_ANALYSIS {
       .dispose([&pin] { pin.release(); }, may_go ? &last : nullptr);
   if (may_go && is_unlinked(pin.database())) last.keep_copy(pin.database());
   files_.pin.reset();
-  mutex_.unlock();
-  return {};
 }
 
 }  // namespace litefs

@@ -33,6 +33,8 @@ class Checkpointer {
   Result<bool> finish(bool lets_go) REQUIRES(capture_mutex);
   // Ends the pin of a file that another program has changed (orphaned_wal.h). kBusy: a step is under way.
   Status let_go() REQUIRES(capture_mutex);
+  // The same for a pin that was taken since the capture mutex was locked. A step may be waiting, but does not have it.
+  void let_go_unshared() REQUIRES(capture_mutex);
 
  private:
   static constexpr std::chrono::milliseconds kBusyPause{10};
