@@ -10,6 +10,7 @@
 #include "env/process.h"
 #include "node/cluster/start_checks.h"
 #include "node/core/backup_control.h"
+#include "node/core/data_formats.h"
 #include "preload/protocol.h"
 
 namespace litefs {
@@ -84,6 +85,10 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
   environment.locked_elsewhere = !options.fuse_dir.empty();
   environment.shares_directory = {.now = options.fuse_dir.empty(), .until_this_start = was_served};
   environment.deleted = std::make_shared<DeletedStates>(env.files, env.clock, env.log, options.data_dir);
+  environment.raise_lost_format = [&files = env.files, dir = options.data_dir, mutex = std::make_shared<Mutex>()] {
+    MutexLock lock(*mutex);
+    return raise_lost_format(files, dir);
+  };
   if (const ServeOptions& serve = options.program.serve; serve.is_on) {
     environment.plain = std::make_shared<PlainFiles>();
     environment.plain->switches_to_wal = serve.switches_to_wal;

@@ -47,7 +47,7 @@ class LaterData(ReleaseCase):
         self.assertLessEqual(set(FORMATS), set(versions))
         for name in [*versions, "unheard-of"]:
             with self.subTest(name):
-                later = versions | {name: versions.get(name, 0) + 1}
+                later = versions | {name: versions.get(name, 0) + (2 if name == "lost" else 1)}  # 2 is known too
                 formats.write_text("".join(f"{key} {version}\n" for key, version in later.items()))
                 self.check_directory_is_refused(node, f"(format '{name}', version {later[name]})")
 

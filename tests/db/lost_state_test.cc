@@ -34,6 +34,9 @@ TEST_CASE("a lost state's manifest reads back as it was written") {
   CHECK_FALSE(again.diverged_at.has_value());
   CHECK_FALSE(again.transactions.has_value());
   CHECK(again.why == "two lines");
+  CHECK_FALSE(again.shares_pages);
+  state.shares_pages = true;
+  CHECK(LostState::parse(state.encode()).value().shares_pages);
 }
 
 TEST_CASE("a manifest cut anywhere, or with a bit that has turned, is refused") {

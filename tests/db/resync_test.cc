@@ -1,5 +1,7 @@
 // Resync by difference, both sides in one process without a network (repl and system tests have that).
+#include <filesystem>
 #include <functional>
+#include <set>
 
 #include "db/apply/lost_state.h"
 #include "db/page_copier.h"
@@ -417,6 +419,46 @@ TEST_CASE("a replica killed at any operation on its files has its old state or t
     CHECK(lost.position == old_position);
     CHECK(pair.lost_content(lost.id()) == old);
     std::filesystem::remove(lost_image_path(pair.copy->paths().lost(), lost.id()));  // room
+  }
+}
+
+TEST_CASE("a lost state that shares pages is whole and synced after a kill at any operation") {
+  ResyncPair pair;
+  for (int first = 10000; first < 11200; first += 200) pair.write(rows(first, first + 199, "randomblob(3500)"));
+  pair.replicate();
+  std::set<std::string> synced;
+  pair.faults.synced = [&](const std::string& path) { synced.insert(std::filesystem::path(path).extension()); };
+  constexpr FaultAction kActions[] = {FaultAction::kKillBefore, FaultAction::kKillHalf, FaultAction::kKillAfter};
+  bool was_killed = true;
+  for (uint64_t at = static_cast<uint64_t>(first_step()); was_killed; at += static_cast<uint64_t>(test_share())) {
+    CAPTURE(at);
+    const std::string mark = std::to_string(at);
+    pair.diverge({"UPDATE t SET a = 'alone " + mark + "' WHERE id = 5;"});
+    const std::string old = pair.replica_content();
+    pair.write("UPDATE t SET a = '" + mark + "' WHERE id = 2000;");
+    const std::string later = "UPDATE t SET a = 'later " + mark + "' WHERE id IN (1000, 10500);";
+    synced.clear();
+    pair.faults.plan({.at = at, .action = kActions[at % 3]});
+    try {
+      static_cast<void>(pair.resync(kDiverged).ok());
+      pair.write(later);
+      static_cast<void>(pair.copy->records().apply(pair.take_records()).ok());
+    } catch (const Killed&) {
+    }
+    was_killed = pair.faults.dead();
+    // A file system that clones has a whole image.
+    if (!was_killed && pair.lost().entries.at(0).state.shares_pages) {
+      CHECK((synced.contains(".sums") && synced.contains(".pages") && synced.contains(".base")));
+    }
+    pair.faults.revive();
+    pair.restart_replica();
+    const bool has_rejoined = pair.copy->position().epoch == pair.source->position().epoch;
+    pair.write(later);
+    REQUIRE_OK(pair.resync(has_rejoined ? "" : kDiverged));
+    CHECK(pair.source->position() == pair.copy->position());
+    REQUIRE(pair.lost().entries.size() == 1);
+    CHECK(pair.lost_content(pair.lost().entries[0].state.id()) == old);
+    std::filesystem::remove_all(pair.copy->paths().lost());
   }
 }
 

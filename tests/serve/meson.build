@@ -1,5 +1,5 @@
 # `litefs serve`, seen from outside.
-foreach name : ['node', 'files', 'downtime', 'programs', 'orphans', 'outgoing']
+foreach name : ['node', 'files', 'downtime', 'programs', 'orphans', 'outgoing', 'lost']
   test('serve-' + name, python, args: [files(name + '_test.py'), '--medium'], kwargs: web_settings)
 endforeach
 test('serve-roles', python, args: files('roles_test.py'), kwargs: web_settings)

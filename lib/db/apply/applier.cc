@@ -278,6 +278,12 @@ Status Applier::add_page(Pgno pgno, MutableByteView page, Pgno size_after) {
   return files_.writer->add_page(pgno, page);
 }
 
+void Applier::save_shared_pages(std::vector<std::pair<Pgno, Checksum>> pages, Pgno size_after) {
+  state_.shared_pages.save({state_.control().page_size, std::move(pages), state_.current().size_pages, size_after},
+                           std::bind_front(&WalWriter::read_page, files_.writer.get()));
+  state_.shared_pages.sync();
+}
+
 Status Applier::publish_change(Change& change) {
   const ControlPoint before = state_.current();
   CHECK(files_.writer != nullptr);
@@ -299,6 +305,9 @@ Status Applier::publish_change(Change& change) {
     TRY(add_page(1, page_, change.after.size_pages));
   }
   TRY(state_.sums().reserve(std::max(change.after.size_pages, before.size_pages)));
+  if (state_.shared_pages.any()) {
+    save_shared_pages({change.hashes.begin(), change.hashes.end()}, change.after.size_pages);
+  }
   change.after.anchor = TRY(files_.writer->prepare(change.after.size_pages));
   ControlState state = state_.control();
   state.planned_kind = PlannedKind::kWal;

@@ -8,6 +8,8 @@
 
 #include <atomic>
 #include <memory>
+#include <utility>
+#include <vector>
 
 #include "changelog/page_codec.h"
 #include "changelog/record.h"
@@ -35,6 +37,8 @@ class Applier {
   Status check_follows(const RecordReader& reader, const Position& position) REQUIRES(capture_mutex);
   // Hands a masked page to the writer, page 1 with this node's own bytes.
   Status add_page(Pgno pgno, MutableByteView page, Pgno size_after) REQUIRES(capture_mutex);
+  // For lost states, before a transaction is published that gives pages these hashes (db/state/shared_pages.h).
+  void save_shared_pages(std::vector<std::pair<Pgno, Checksum>> pages, Pgno size_after) REQUIRES(capture_mutex);
   // Of the writer's WAL. The log reaches the device first, so that the database file is never ahead of it: a power cut
   // would leave a state that is no position.
   Result<CheckpointOutcome> checkpoint() REQUIRES(capture_mutex);

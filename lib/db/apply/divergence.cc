@@ -1,22 +1,44 @@
 #include "db/apply/divergence.h"
 
 #include <algorithm>
+#include <memory>
 
 #include "base/planted_bug.h"
-#include "db/apply/lost_state.h"
 #include "db/capture/lineage.h"
 #include "db/capture/on_disk.h"
 #include "db/state/last_loss.h"
+#include "sqlite/schema_tree.h"
 
 namespace litefs {
 namespace {
 // Pages are written in runs of so many bytes.
 constexpr size_t kRunBytes = 1u << 20;
 constexpr Pgno kCopyProgressPages = 4096;
+// A database up to this size is kept whole, whatever differs.
+constexpr uint64_t kSmallBytesMax = 4u << 20;
+
+Status remove_content(FileSystem& files, const std::string& lost_dir, const std::string& id) {
+  const SharedStatePaths shared(lost_dir, id);
+  for (const std::string& path : {lost_image_path(lost_dir, id), shared.sums(), shared.pages(), shared.base()}) {
+    TRY(files.remove_if_there(path));
+  }
+  return {};
+}
+
+// Keeping a state is tried again and again, and each try would fill the disk for the applications.
+Error no_room_error(const LostState& state, uint64_t size_bytes) {
+  return Error(ErrorCode::kNoSpace,
+               "keeping '" + state.database + "' aside needs " + std::to_string(size_bytes) + " bytes");
+}
+
+Status check_checksum(const LostState& state, Checksum content) {
+  if (content == state.position.checksum) return {};
+  return Error(ErrorCode::kDiverged, "'" + state.database + "' has the checksum " + hex16(content.value) +
+                                         ", not that of its position " + position_text(state.position));
+}
 }  // namespace
 
-// Of the present state, at its position.
-Status Divergence::keep(const std::string& why) {
+Status Divergence::keep(const std::string& why, const HashOfPage& after) {
   const ControlPoint& current = state_.current();
   if (current.size_pages == 0) return {};
   Lost lost;
@@ -24,11 +46,13 @@ Status Divergence::keep(const std::string& why) {
   lost.position = current.position;
   lost.size_pages = current.size_pages;
   // The state is whole without them, and its log may be damaged.
-  if (!find_own_transactions(lost).ok()) {
+  if (!why.empty() && !find_own_transactions(lost).ok()) {
     lost.diverged_at.reset();
     lost.transactions.reset();
   }
-  return write_lost(lost);
+  TRY(write_lost(lost, after));
+  if (!files_.writer) files_.file.reset();
+  return {};
 }
 
 // The log's last transactions that were written by this node are those that others may not have.
@@ -54,7 +78,7 @@ Status Divergence::find_own_transactions(Lost& lost) {
   return {};
 }
 
-Status Divergence::write_lost(const Lost& lost) {
+Status Divergence::write_lost(const Lost& lost, const HashOfPage& after) {
   LostState state;
   state.database = paths_.name();
   state.database_id = state_.control().id;
@@ -66,44 +90,108 @@ Status Divergence::write_lost(const Lost& lost) {
   state.page_size = state_.control().page_size;
   state.size_pages = lost.size_pages;
   const std::string manifest = lost_manifest_path(paths_.lost(), state.id());
-  if (PLANTED("no-lost-state") || TRY(env_.files.exists(manifest))) return {};
+  if (PLANTED("no-lost-state")) return {};
+  PageSet kept;
+  if (TRY(env_.files.exists(manifest))) {
+    if (!TRY(env_.files.exists(SharedStatePaths(paths_.lost(), state.id()).pages()))) return {};
+    TRY(write_own_pages(state, after, kept));
+    state_.shared_pages.add(state.id(), std::move(kept));
+    return {};
+  }
+  if (lost.why.empty()) return {};
   TRY(env_.files.make_directories(paths_.lost()));
   const int64_t started_ns = env_.clock.monotonic_ns();
-  const std::string image = lost_image_path(paths_.lost(), state.id());
-  const Result<Checksum> written = write_lost_image(image, state.size_pages);
-  if (!written.ok()) static_cast<void>(env_.files.remove_if_there(image).ok());  // it would keep the disk full
-  const Checksum content = TRY(written);
-  if (content != state.position.checksum) {
-    return Error(ErrorCode::kDiverged, "'" + paths_.name() + "' has the checksum " + hex16(content.value) +
-                                           ", not that of its position " + position_text(state.position));
-  }
+  const Status written = write_content(state, after, kept);
+  if (!written.ok()) static_cast<void>(remove_content(env_.files, paths_.lost(), state.id()).ok());  // for its room
+  TRY(written);
   TRY(env_.files.write_atomically(manifest, state.encode()));
   TRY(env_.files.sync_directory(paths_.meta()));
+  if (state.shares_pages) state_.shared_pages.add(state.id(), std::move(kept));
   env_.observer.state_kept();
   env_.log.warning("state kept aside before it is overwritten; 'litefs lost' lists it")
       .kv("database", paths_.name())
       .kv("id", state.id())
       .kv("why", lost.why)
       .kv("bytes", state.size_bytes())
+      .kv("form", state.shares_pages ? "difference" : "whole")
       .kv("ms", (env_.clock.monotonic_ns() - started_ns) / 1000000);
   return {};
 }
 
-// Writes every page, in rollback format, so that it opens anywhere, read-only media included. The answer is the
-// checksum of what was written.
-Result<Checksum> Divergence::write_lost_image(const std::string& path, Pgno size_pages) {
-  const uint32_t page_size = state_.control().page_size;
-  const uint64_t size_bytes = uint64_t{size_pages} * page_size;
-  OnDisk disk;
-  if (!files_.writer) disk = TRY(look_at_files(state_, files_));
-  std::unique_ptr<File> image = TRY(env_.files.open(path, OpenMode::kCreate));
-  TRY(image->truncate(0));
+// Writes all files but the manifest, and notes in `state` which form they have. `kept` gets the pages of ID.pages.
+Status Divergence::write_content(LostState& state, const HashOfPage& after, PageSet& kept) {
+  TRY(remove_content(env_.files, paths_.lost(), state.id()));  // of a try that a crash has ended
+  if (TRY(write_image(state, after))) return {};
+  TRY(env_.files.remove(lost_image_path(paths_.lost(), state.id())));
+  state.shares_pages = true;
+  TRY(check_checksum(state, state_.sums().combined(state.size_pages)));
+  TRY(create_shared_state(env_.files, {paths_.lost(), state.id()}, state.page_size, state.size_pages,
+                          std::bind_front(&PageSums::get, &state_.sums())));
+  TRY(write_own_pages(state, after, kept));
+  // Else a power cut may leave the manifest without its files.
+  TRY(env_.files.sync_directory(paths_.lost()));
+  return env_.raise_lost_format ? env_.raise_lost_format() : Status();
+}
+
+Pgno Divergence::count_differing(Pgno size_pages, const HashOfPage& after) {
+  Pgno count = 0;
+  for (Pgno pgno = 1; pgno <= size_pages; ++pgno) count += state_.sums().get(pgno) != after(pgno);
+  return count;
+}
+
+Result<SharedPages::ReadPage> Divergence::open_pages() {
+  if (files_.writer) return SharedPages::ReadPage(std::bind_front(&WalWriter::read_page, files_.writer.get()));
+  return SharedPages::ReadPage(
+      std::bind_front(&OnDisk::read, std::make_shared<OnDisk>(TRY(look_at_files(state_, files_)))));
+}
+
+// Adds the schema and the pages that differ from `after` to ID.pages.
+Status Divergence::write_own_pages(const LostState& state, const HashOfPage& after, PageSet& kept) {
+  const SharedPages::ReadPage read = TRY(open_pages());
+  const std::unique_ptr<File> file =
+      TRY(env_.files.open(SharedStatePaths(paths_.lost(), state.id()).pages(), OpenMode::kReadWrite));
+  const auto read_schema = [&](Pgno pgno, MutableByteView page) {
+    if (pgno != lock_page(state.page_size)) kept.add(pgno);
+    return read(pgno, page);
+  };
+  TRY(is_same_schema(state.page_size, state.size_pages, read_schema, read));
+  Bytes page(state.page_size);
+  PageFinder earlier;
+  earlier.add_file(*file);
+  std::vector<Pgno> wanted;
+  for (Pgno pgno = 1; pgno <= state.size_pages; ++pgno) {
+    const Checksum hash = state_.sums().get(pgno);
+    if (hash != Checksum() && hash != after(pgno)) kept.add(pgno);
+    if (kept.has(pgno) && !earlier.find(pgno, hash, page)) wanted.push_back(pgno);
+  }
+  const uint64_t size_bytes = wanted.size() * uint64_t{state.page_size};
+  if (TRY(file->free_bytes()) < size_bytes) return no_room_error(state, size_bytes);
+  for (const Pgno pgno : wanted) {
+    TRY(read(pgno, page));
+    if (!state_.agrees(pgno, page)) {
+      return Error(ErrorCode::kDiverged,
+                   "page " + std::to_string(pgno) + " of '" + state.database + "' is not what its page hash says");
+    }
+    TRY(file->write_at(uint64_t{pgno - 1} * state.page_size, page));
+  }
+  return file->sync();
+}
+
+// Writes every page to ID.db, in rollback format, so that it opens anywhere, read-only media included. False: that
+// would cost much more than the pages that differ from `after`, and the file is empty.
+Result<bool> Divergence::write_image(const LostState& state, const HashOfPage& after) {
+  const uint32_t page_size = state.page_size;
+  const Pgno size_pages = state.size_pages;
+  const uint64_t size_bytes = state.size_bytes();
+  const SharedPages::ReadPage read = TRY(open_pages());
+  std::unique_ptr<File> image = TRY(env_.files.open(lost_image_path(paths_.lost(), state.id()), OpenMode::kCreate));
   File& database = files_.writer ? files_.writer->database_file() : *files_.file;
   const bool cloned = image->clone_from(database).ok();
-  // This is tried again and again, and each try would fill the disk for the applications.
-  if (!cloned && TRY(image->free_bytes()) < size_bytes) {
-    return Error(ErrorCode::kNoSpace,
-                 "keeping '" + paths_.name() + "' aside needs " + std::to_string(size_bytes) + " bytes");
+  if (!cloned) {
+    const bool has_room = TRY(image->free_bytes()) >= size_bytes;
+    const bool most_differ = count_differing(size_pages, after) > size_pages / 2;
+    if (size_bytes > kSmallBytesMax && !(has_room && most_differ)) return false;
+    if (!has_room) return no_room_error(state, size_bytes);
   }
   Bytes there(page_size);
   Bytes run;
@@ -113,9 +201,6 @@ Result<Checksum> Divergence::write_lost_image(const std::string& path, Pgno size
     if (!run.empty()) TRY(image->write_at(end_bytes - run.size(), run));
     run.clear();
     return {};
-  };
-  const auto read = [&](Pgno pgno, MutableByteView page) NO_THREAD_SAFETY_ANALYSIS {
-    return files_.writer ? files_.writer->read_page(pgno, page) : disk.read(pgno, page);
   };
   const auto write = [&](Pgno pgno, Bytes& page, Checksum) -> Status {
     if (pgno == 1) set_local_bytes(page, false, 1, size_pages);
@@ -135,8 +220,8 @@ Result<Checksum> Divergence::write_lost_image(const std::string& path, Pgno size
   TRY(image->truncate(size_bytes));
   if (!PLANTED("unsynced-lost-state")) TRY(image->sync());
   state_.status.set_progress(0, 0);
-  if (!files_.writer) files_.file.reset();
-  return sum;
+  TRY(check_checksum(state, sum));
+  return true;
 }
 
 Status Divergence::mark_diverged(const std::string& why, Cause cause) {
@@ -165,8 +250,11 @@ Status Divergence::mark_diverged(const std::string& why, Cause cause) {
   env_.log.error("the database is in no state of its history; it will be compared with its primary's")
       .kv("database", paths_.name())
       .kv("why", why);
+  // Which pages differ from the primary's is not known until keep().
   TRY(write_lost(
-      {.why = why, .position = point.position, .diverged_at = note.last_real, .size_pages = point.size_pages}));
+      {.why = why, .position = point.position, .diverged_at = note.last_real, .size_pages = point.size_pages},
+      std::bind_front(&PageSums::get, &state_.sums())));
+  if (!files_.writer) files_.file.reset();
   point.position.epoch = Epoch();  // so that no candidate takes the stray writes for the newest commits
   note.state = point.position;
   TRY(note.write(env_.files, paths_.diverged()));
@@ -181,7 +269,7 @@ Status Divergence::mark_diverged(const std::string& why, Cause cause) {
 }
 
 Status Divergence::archive_and_remove_locked(const std::string& why) {
-  TRY(keep(why));
+  TRY(keep(why, [](Pgno) { return Checksum(); }));
   if (state_.current().size_pages != 0) TRY(note_loss(env_, paths_.name()));
   TRY(replica_.remove_files(Position()));
   TRY(applier_.clear_log());

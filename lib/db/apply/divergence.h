@@ -8,6 +8,7 @@
 #include <string>
 
 #include "db/apply/applier.h"
+#include "db/apply/lost_state.h"
 
 namespace litefs {
 
@@ -29,8 +30,9 @@ class Divergence {
 
   // The primary does not know this database: keeps it under lost/ and removes it.
   Status archive_and_remove(const std::string& why);
-  // Keeps the present state, at its position.
-  Status keep(const std::string& why) REQUIRES(capture_mutex);
+  // Keeps the present state, at its position, before the database gets the page hashes `after`. With an empty `why` it
+  // only completes a state that mark_diverged() has kept.
+  Status keep(const std::string& why, const HashOfPage& after) REQUIRES(capture_mutex);
   // The files hold something that is not what the log and the page sums say. They stay, readable, under a position that
   // names their true content and that no primary knows, so that the next one it meets compares with it page by page.
   // The last real position is noted (db/state/divergence_note.h).
@@ -46,8 +48,12 @@ class Divergence {
   };
   Status archive_and_remove_locked(const std::string& why) REQUIRES(capture_mutex);
   Status find_own_transactions(Lost& lost) REQUIRES(capture_mutex);
-  Status write_lost(const Lost& lost) REQUIRES(capture_mutex);
-  Result<Checksum> write_lost_image(const std::string& path, Pgno size_pages) REQUIRES(capture_mutex);
+  Status write_lost(const Lost& lost, const HashOfPage& after) REQUIRES(capture_mutex);
+  Status write_content(LostState& state, const HashOfPage& after, PageSet& kept) REQUIRES(capture_mutex);
+  Status write_own_pages(const LostState& state, const HashOfPage& after, PageSet& kept) REQUIRES(capture_mutex);
+  Result<bool> write_image(const LostState& state, const HashOfPage& after) REQUIRES(capture_mutex);
+  Result<SharedPages::ReadPage> open_pages() REQUIRES(capture_mutex);
+  Pgno count_differing(Pgno size_pages, const HashOfPage& after) REQUIRES(capture_mutex);
   Result<Checksum> rehash_live() REQUIRES(capture_mutex);
 
   CommittedState& state_;

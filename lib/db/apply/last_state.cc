@@ -18,7 +18,8 @@ Status clone_or_copy(File& from, File& to) { return to.clone_from(from).ok() ? S
 
 }  // namespace
 
-LastState::LastState(CommittedState& state, const char* why) : env_(state.env), paths_(state.paths) {
+LastState::LastState(CommittedState& state, const char* why)
+    : env_(state.env), paths_(state.paths), shared_pages_(state.shared_pages) {
   if (!env_.deleted || !env_.deleted->is_on() || !state.is_open()) return;
   const ControlState& control = state.control();
   manifest_.database = paths_.name();
@@ -66,7 +67,7 @@ void LastState::keep_file(Keep keep) {
       TRY(env_.deleted->admit(written_bytes_ + info.size_bytes, 0));
       is_moved_ = publish(paths_.database()).ok();
     }
-    if (!is_moved_) keep_copy(*file);
+    if (!is_moved_) copy_file(*file);
     return {};
   });
 }
@@ -89,6 +90,11 @@ void LastState::empty_for_writers() {
 }
 
 void LastState::add_wal(File& wal, const WalAnchor& end, bool with_rest) {
+  if (shared_pages_.any()) {
+    PageFinder finder;
+    finder.add_wal(wal);
+    shared_pages_.save_all_from(finder);
+  }
   attempt([&]() -> Status {
     uint8_t bytes[kWalHeaderBytes];
     const std::optional<WalHeader> header = TRY(WalHeader::parse(ByteView(bytes, TRY(wal.read_at(0, bytes)))));
@@ -101,6 +107,13 @@ void LastState::add_wal(File& wal, const WalAnchor& end, bool with_rest) {
 }
 
 void LastState::keep_copy(File& file) {
+  PageFinder finder;
+  finder.add_file(file);
+  shared_pages_.save_all_from(finder);
+  copy_file(file);
+}
+
+void LastState::copy_file(File& file) {
   attempt([&]() -> Status {
     const FileInfo info = TRY(file.info());
     return write_image(info.size_bytes, info.permissions(), [&](File& to) { return clone_or_copy(file, to); });
@@ -109,6 +122,8 @@ void LastState::keep_copy(File& file) {
 
 void LastState::keep_content(ByteView content, const Permissions& permissions) {
   attempt([&] { return write_image(content.size(), permissions, [&](File& to) { return to.write_at(0, content); }); });
+  PageFinder finder;
+  if (!image_path_.empty() && finder.open_file(env_.files, image_path_).ok()) shared_pages_.save_all_from(finder);
 }
 
 Status LastState::write(const char* suffix, uint64_t size_bytes, const Writer& writer) {

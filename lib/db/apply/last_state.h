@@ -41,7 +41,7 @@ class LastState {
   // After a move: if processes still have the file open for writing, keeps a copy instead, and empties their file.
   void empty_for_writers();
 
-  // ---- of files that are unlinked ----
+  // ---- of files that are unlinked; lost states get the pages that they shared with them, too ----
 
   // Adds the frames through `end`, if the WAL is of that generation. `with_rest`: the later frames too.
   void add_wal(File& wal, const WalAnchor& end, bool with_rest = false);
@@ -53,6 +53,7 @@ class LastState {
   using Writer = std::function<Status(File&)>;
   // Runs the step, unless the state is not to be kept or an earlier step has failed.
   void attempt(const std::function<Status()>& step);
+  void copy_file(File& file);
   Status write(const char* suffix, uint64_t size_bytes, const Writer& writer);
   Status write_image(uint64_t size_bytes, const Permissions& permissions, const Writer& writer);
   // Gives the file at `path` its place, which completes the state.
@@ -60,6 +61,7 @@ class LastState {
 
   const DatabaseEnvironment& env_;
   const DatabasePaths& paths_;
+  SharedPages& shared_pages_;
   LostState manifest_;
   std::string image_path_;
   uint64_t written_bytes_ = 0;

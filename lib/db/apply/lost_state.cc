@@ -3,13 +3,16 @@
 #include <algorithm>
 
 #include "base/stored_format.h"
+#include "db/apply/lost_pages.h"
 #include "db/state/page_hashes.h"
 #include "db/state/paths.h"
+#include "db/state/shared_pages.h"
 
 namespace litefs {
 namespace {
 
 constexpr const char* kFirstLine = "litefs-lost 1\n";
+constexpr const char* kSharingFirstLine = "litefs-lost 2\n";
 constexpr const char* kManifestSuffix = ".manifest";
 constexpr size_t kManifestBytesMax = 64u << 10;
 constexpr const char* kUnknown = "unknown";
@@ -90,10 +93,24 @@ Result<LostState> read_manifest(FileSystem& files, const std::string& path) {
   return state.ok() ? state : state.error().with_context(path);
 }
 
-Status copy_image(File& from, File& to, uint64_t size_bytes) {
-  if (!to.clone_from(from).ok()) TRY(copy_content(from, to));
-  TRY(to.truncate(size_bytes));
-  return to.sync();
+// Answers the number of missing pages.
+Result<Pgno> write_export(FileSystem& files, const std::string& data_dir, const LostStates::Entry& entry,
+                          const LostExportOptions& options, File& to) {
+  const LostState& state = entry.state;
+  if (state.shares_pages) {
+    const Pgno missing = TRY(assemble_lost_state(files, data_dir, state, options.bases, to));
+    if (missing == 0 || options.allows_missing) return missing;
+    return Error(ErrorCode::kCorrupt,
+                 "the state lacks " + std::to_string(missing) + " of its " + std::to_string(state.size_pages) +
+                     " pages, which it shared with '" + state.database +
+                     "': name a copy of that database from that time with -base, or export the rest with --force");
+  }
+  const std::unique_ptr<File> image = TRY(files.open(entry.image_path, OpenMode::kReadOnly));
+  TRY(check_image(*image, state));
+  if (!to.clone_from(*image).ok()) TRY(copy_content(*image, to));
+  TRY(to.truncate(state.size_bytes()));
+  TRY(to.sync());
+  return Pgno{0};
 }
 
 }  // namespace
@@ -106,7 +123,7 @@ std::string lost_manifest_path(const std::string& lost_dir, const std::string& i
 }
 
 Bytes LostState::encode() const {
-  std::string text = kFirstLine;
+  std::string text = shares_pages ? kSharingFirstLine : kFirstLine;
   text += "database " + one_line(database) + "\n";
   text += "database-id " + hex16(database_id.value) + "\n";
   text += "kept-at " + std::to_string(std::max<int64_t>(kept_wall_ms, 0)) + "\n";
@@ -122,12 +139,13 @@ Bytes LostState::encode() const {
 
 Result<LostState> LostState::parse(ByteView manifest) {
   std::string_view text(reinterpret_cast<const char*>(manifest.data()), manifest.size());
-  TRY(check_not_later(manifest, "litefs-lost 1", "the manifest"));
-  if (text.substr(0, std::string_view(kFirstLine).size()) != kFirstLine) {
-    return Error(ErrorCode::kCorrupt, "manifest: it does not begin with 'litefs-lost 1'");
+  TRY(check_not_later(manifest, "litefs-lost 2", "the manifest"));
+  if (!text.starts_with(kFirstLine) && !text.starts_with(kSharingFirstLine)) {
+    return Error(ErrorCode::kCorrupt, "manifest: it does not begin with 'litefs-lost' and a version");
   }
   Lines lines(text.substr(std::string_view(kFirstLine).size()));
   LostState s;
+  s.shares_pages = text.starts_with(kSharingFirstLine);
   s.database = TRY(lines.value("database"));
   s.database_id.value = TRY(lines.hex("database-id"));
   s.kept_wall_ms = static_cast<int64_t>(TRY(lines.number("kept-at", INT64_MAX)));
@@ -162,7 +180,9 @@ Status read_manifests(FileSystem& files, const std::string& directory, LostState
       out.unreadable.push_back(state.error());
       continue;
     }
-    std::string image = path.substr(0, path.size() - std::string_view(kManifestSuffix).size()) + ".db";
+    const std::string id = file.substr(0, file.size() - std::string_view(kManifestSuffix).size());
+    std::string image =
+        state.value().shares_pages ? SharedStatePaths(directory, id).pages() : lost_image_path(directory, id);
     out.entries.push_back({std::move(state).value(), std::move(image)});
   }
   return {};
@@ -187,8 +207,8 @@ Result<LostStates> list_lost_states(FileSystem& files, const std::string& data_d
   return out;
 }
 
-Status export_lost_state(FileSystem& files, const std::string& data_dir, const std::string& database,
-                         const std::string& id, const std::string& to) {
+Result<Pgno> export_lost_state(FileSystem& files, const std::string& data_dir, const std::string& database,
+                               const std::string& id, const std::string& to, const LostExportOptions& options) {
   const LostStates all = TRY(list_lost_states(files, data_dir));
   auto found = std::find_if(all.entries.begin(), all.entries.end(), [&](const LostStates::Entry& e) {
     return e.state.database == database && e.state.id() == id;
@@ -199,15 +219,14 @@ Status export_lost_state(FileSystem& files, const std::string& data_dir, const s
     if (!unlisted.ok() && unlisted.error().code() != ErrorCode::kNotFound) return unlisted.error();
     return Error(ErrorCode::kNotFound, "no lost state " + id + " of '" + database + "' in " + data_dir);
   }
-  std::unique_ptr<File> image = TRY(files.open(found->image_path, OpenMode::kReadOnly));
-  TRY(check_image(*image, found->state));
+  for (const std::string& base : options.bases) TRY(files.info(base));
   std::unique_ptr<File> copy = TRY(files.open(to, OpenMode::kCreateNew));
-  Status copied = copy_image(*image, *copy, found->state.size_bytes());
-  if (copied.ok()) copied = files.sync_directory(directory_of(to));
-  if (copied.ok()) return {};
+  const Result<Pgno> missing = write_export(files, data_dir, *found, options, *copy);
+  const Status copied = missing.ok() ? files.sync_directory(directory_of(to)) : Status(missing.error());
+  if (copied.ok()) return missing;
   copy.reset();
   Status removed = files.remove(to);
-  return removed.ok() ? copied : Status(copied.error().with_context(removed.error().message()));
+  return removed.ok() ? copied.error() : copied.error().with_context(removed.error().message());
 }
 
 }  // namespace litefs

@@ -1,24 +1,23 @@
 // What a node keeps of a database before a resync, or a removal, overwrites what only it may have
 // (docs/internals/architecture.md section 7).
 //
-// DATA/meta/NAME/lost/ has two files for each lost state; ID is its position, TXID-CHECKSUM, 16 hex digits each:
+// DATA/meta/NAME/lost/ has the files of each lost state; ID is its position, TXID-CHECKSUM, 16 hex digits each:
 //
-//   ID.db        the whole database as it was, as a SQLite database in rollback format
-//   ID.manifest  says what it is; written last, so a state without one is an unfinished copy
+//   ID.manifest  says what it is; written last, so a state without one is unfinished
+//   ID.db        version 1: the whole database as it was, as a SQLite database in rollback format
+//   ID.sums, ID.pages, ID.base   version 2: the pages that the live database does not have (db/state/shared_pages.h)
 //
-// The image is whole, because later transactions change pages in which the two histories agreed, and a state put
-// together from the differing pages and those would be one that never was. Where the file system can share blocks
-// (FICLONE: btrfs, XFS) it is a clone, and takes only the room of what the database changes afterwards. Nothing removes
-// a lost state but people.
+// Version 1 depends on nothing, so it is used where it costs little: for a small database, where most pages differ,
+// and where the file system can share blocks (FICLONE: btrfs, XFS). Nothing removes a lost state but people.
 //
 // MANIFEST: text, a line each, "KEY VALUE\n", in this order:
 //
-//   litefs-lost 1
+//   litefs-lost VERSION
 //   database NAME
 //   database-id HEX16
 //   kept-at MS               wall clock, milliseconds since 1970
 //   why TEXT                 control characters replaced by spaces
-//   position EPOCH TXID CHECKSUM      HEX16 each: the state that the image holds
+//   position EPOCH TXID CHECKSUM      HEX16 each: the state that is kept
 //   diverged-at EPOCH TXID CHECKSUM   where this node began to be alone, as far as its log tells; or "unknown"
 //   transactions N           from there to the position; or "unknown"
 //   page-size BYTES
@@ -47,6 +46,7 @@ struct LostState {
   std::optional<uint64_t> transactions;
   uint32_t page_size = 0;
   Pgno size_pages = 0;
+  bool shares_pages = false;  // version 2
 
   std::string id() const;
   uint64_t size_bytes() const { return static_cast<uint64_t>(size_pages) * page_size; }
@@ -65,7 +65,7 @@ std::string lost_manifest_path(const std::string& lost_dir, const std::string& i
 struct LostStates {
   struct Entry {
     LostState state;
-    std::string image_path;
+    std::string image_path;  // ID.db, or ID.pages
   };
   std::vector<Entry> entries;
   std::vector<Error> unreadable;
@@ -74,10 +74,15 @@ Result<LostStates> list_lost_states(FileSystem& files, const std::string& data_d
 // Adds the states of one directory, which need not exist.
 Status read_manifests(FileSystem& files, const std::string& directory, LostStates& out);
 
+// For a state that shares pages.
+struct LostExportOptions {
+  std::vector<std::string> bases{};  // further databases in which to look for its pages
+  bool allows_missing = false;       // pages that are nowhere become zeros
+};
 // Writes the state `id` of a database to a new file, a SQLite database in rollback format, after checking that it has
-// exactly the pages of its position. kNotFound: there is no such state; kExists: the file exists; kCorrupt: the image
-// is not that state any more. After an error there is no new file.
-Status export_lost_state(FileSystem& files, const std::string& data_dir, const std::string& database,
-                         const std::string& id, const std::string& to);
+// exactly the pages of its position. Answers the number of missing pages. kNotFound: there is no such state; kExists:
+// the file exists; kCorrupt: what is kept is not that state any more. After an error there is no new file.
+Result<Pgno> export_lost_state(FileSystem& files, const std::string& data_dir, const std::string& database,
+                               const std::string& id, const std::string& to, const LostExportOptions& options = {});
 
 }  // namespace litefs

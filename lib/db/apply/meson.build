@@ -4,6 +4,7 @@ db_sources += files(
   'divergence.cc',
   'incoming_records.cc',
   'last_state.cc',
+  'lost_pages.cc',
   'lost_state.cc',
   'page_repair.cc',
   'proposals.cc',

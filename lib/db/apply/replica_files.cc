@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <functional>
 #include <optional>
 #include <utility>
 
@@ -78,6 +79,7 @@ Status ReplicaFiles::rename_into_place(SnapshotLoad& copy) {
   TRY(copy.file().truncate(static_cast<uint64_t>(copy.size_pages()) * copy.page_size()));
   TRY(copy.file().sync());
   TRY(state_.sums().reserve(copy.size_pages()));
+  state_.shared_pages.save_all(std::bind_front(&SnapshotLoad::hash, &copy));
   ControlState state = state_.control();
   state.planned_kind = PlannedKind::kRename;
   state.planned = ControlPoint{copy.position(), copy.size_pages(), WalAnchor()};
@@ -215,6 +217,7 @@ Status ReplicaFiles::remove_companions() {
 }
 
 Status ReplicaFiles::remove_files(const Position& after) {
+  state_.shared_pages.save_all();
   ControlState state = state_.control();
   state.planned_kind = PlannedKind::kRemove;
   state.planned = ControlPoint{after, 0, WalAnchor()};

@@ -1,6 +1,7 @@
 #include "db/apply/snapshot_receiver.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "base/check.h"
 #include "db/apply/deleted_states.h"
@@ -117,7 +118,7 @@ Status SnapshotReceiver::publish_when_complete() {
   const ControlPoint& current = state_.current();
   // The same checksum is the same content: then nothing is lost, whatever the two histories were.
   if (current.position.checksum != load_->position().checksum) {
-    if (!preserve_reason_.empty()) TRY(divergence_.keep(preserve_reason_));
+    TRY(divergence_.keep(preserve_reason_, std::bind_front(&SnapshotLoad::hash, load_.get())));
     // A deletion is lost without a state to keep, and a state without an epoch has been kept before.
     const bool is_unknown_to_primary = !preserve_reason_.empty() || current.position.epoch.value == 0;
     if (is_unknown_to_primary && current.position.txid.value != 0) TRY(note_loss(env_, paths_.name()));
@@ -206,12 +207,15 @@ Status SnapshotReceiver::write() {
   ControlState state = state_.control();
   Bytes page(state.page_size);
   const Pgno size_after = load_->size_pages();
+  std::vector<std::pair<Pgno, Checksum>> changed;
   for (Pgno pgno = 1; pgno <= size_after; ++pgno) {
     if (pgno == lock_page(state.page_size)) continue;
     if (pgno != 1 && state_.sums().get(pgno) == load_->hash(pgno)) continue;
     TRY(load_->read_page(pgno, page));
     TRY(applier_.add_page(pgno, page, size_after));
+    if (state_.shared_pages.any()) changed.emplace_back(pgno, load_->hash(pgno));
   }
+  applier_.save_shared_pages(std::move(changed), size_after);
   state.planned_kind = PlannedKind::kLoad;
   state.planned = ControlPoint{load_->position(), size_after, TRY(files_.writer->prepare(size_after))};
   state.planned_id = load_->id();

@@ -201,6 +201,7 @@ Result<bool> WriterLoan::accept(const Position& after) {
 
 Status WriterLoan::plan(const Position& after) {
   TRY(state_.sums().reserve(std::max(proposed_->size_after, state_.current().size_pages)));
+  applier_.save_shared_pages(hashes_, proposed_->size_after);
   ControlState state = state_.control();
   state.planned_kind = PlannedKind::kWal;
   state.planned = {after, proposed_->size_after, proposed_->end};

@@ -96,12 +96,17 @@ Result<Checksum> rehash(CommittedState& state, const OnDisk& disk) {
   state.sums().shrink(0);
   TRY(state.sums().reserve(disk.size_pages));
   const uint64_t size_bytes = uint64_t{disk.size_pages} * disk.page_size;
+  // Under frames that the node has not seen, the file may still have pages of a lost state.
+  SharedPages::Change in_wal{.page_size = disk.page_size};
   const auto enter = [&](Pgno pgno, ByteView page, Checksum hash) NO_THREAD_SAFETY_ANALYSIS {
+    if (disk.frames.get(pgno) != 0) in_wal.pages.emplace_back(pgno, hash);
     state.sums().set(pgno, hash);
     if (pgno % kHashProgressPages == 0) state.status.set_progress(pgno * uint64_t{page.size()}, size_bytes);
     return Status();
   };
   const Checksum sum = TRY(hash_pages(disk.page_size, disk.size_pages, std::bind_front(&OnDisk::read, &disk), enter));
+  state.shared_pages.save(in_wal, std::bind_front(&OpenFiles::read_file_page, disk.files));
+  state.shared_pages.sync();
   state.status.set_progress(0, 0);
   return sum;
 }

@@ -8,10 +8,12 @@
 #include "db/capture/transaction_recorder.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "base/check.h"
 #include "changelog/record_hints.h"
 #include "db/capture/page_encoders.h"
+#include "sqlite/free_list.h"
 
 namespace litefs {
 namespace {
@@ -135,6 +137,7 @@ Status TransactionRecorder::record(const ChangedPages& pages, PageSource& source
     if (!pages.replaces) after ^= pending_sum(pgno);
     changed.emplace_back(pgno, Checksum{});
   }
+  save_shared_pages(pages, source, changed);
   if (!encoder && pages.size_after == batch_.size_pages && !pages.is_forced) {
     batch_.anchor = anchor;  // nothing but local bytes: no transaction
     return {};
@@ -146,6 +149,27 @@ Status TransactionRecorder::record(const ChangedPages& pages, PageSource& source
   if (group_.id != 0 && !large) TRY(write_in_pieces());
   measure_capture(began_ns);
   return commit_record(*encoder, header, after, changed, anchor, large);
+}
+
+// Gives lost states the pages that the transaction takes from them (db/state/shared_pages.h).
+void TransactionRecorder::save_shared_pages(const ChangedPages& pages, PageSource& source,
+                                            const std::vector<std::pair<Pgno, Checksum>>& changed) {
+  if (batch_.size_pages == 0 || !state_.shared_pages.any()) return;
+  if (pages.size_after == 0 || pages.page_size != batch_.page_size) return state_.shared_pages.save_all();
+  if (!files_.file) return;
+  const auto read_file = std::bind_front(&OpenFiles::read_file_page, &files_);
+  SharedPages::Change change{.page_size = pages.page_size, .pages = changed};
+  if (!env_.plain && !pages.pgnos.empty() && !files_.in_wal_mode()) {
+    // A later transaction overwrites a free page without journaling it, so that is saved now.
+    const auto add = [&](Pgno pgno) { change.pages.emplace_back(pgno, Checksum()); };
+    static_cast<void>(visit_free_leaves(pages.page_size, pages.size_after, read_file, add).ok());
+  }
+  state_.shared_pages.save(change, [&](Pgno pgno, MutableByteView page) NO_THREAD_SAFETY_ANALYSIS -> Status {
+    const ByteView previous = pending_sum(pgno).value == 0 ? ByteView() : TRY(source.previous(pgno, pending_sum(pgno)));
+    if (previous.empty()) return read_file(pgno, page);
+    std::copy(previous.begin(), previous.end(), page.begin());
+    return {};
+  });
 }
 
 void TransactionRecorder::measure_capture(int64_t began_ns) {
@@ -175,6 +199,7 @@ Status TransactionRecorder::commit_record(RecordEncoder& encoder, const RecordHe
   info.note = note_of(anchor);
   // Before the batch moves: after an error a drain still publishes the batch.
   if (large) TRY(state_.log().append_large(encoder.take()));
+  if (large) state_.shared_pages.sync();
   if (large && group_.id == 0) TRY(state_.log().commit_large(info));
   batch_.steps.push_back(TransactionInfo::of(header, info.position));
   batch_.position = info.position;
@@ -196,6 +221,7 @@ Status TransactionRecorder::commit_record(RecordEncoder& encoder, const RecordHe
 }
 
 Status TransactionRecorder::flush() {
+  state_.shared_pages.sync();  // what the log has is not captured again after a power cut
   if (!batch_.commits.records.empty()) {
     std::vector<ChangeLog::Entry> entries;
     entries.reserve(batch_.commits.records.size());

@@ -121,6 +121,8 @@ class TransactionRecorder {
   Status commit_record(RecordEncoder& encoder, const RecordHeader& header, Checksum after,
                        const std::vector<std::pair<Pgno, Checksum>>& changed, const WalAnchor& anchor, bool large)
       REQUIRES(capture_mutex);
+  void save_shared_pages(const ChangedPages& pages, PageSource& source,
+                         const std::vector<std::pair<Pgno, Checksum>>& changed) REQUIRES(capture_mutex);
   void measure_capture(int64_t began_ns) REQUIRES(capture_mutex);
   void measure_commits() REQUIRES(capture_mutex);
   Checksum pending_sum(Pgno pgno) REQUIRES(capture_mutex);

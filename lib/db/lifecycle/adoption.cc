@@ -243,6 +243,7 @@ Status Adoption::record_copy_of(const std::string& path) {
     return Error(ErrorCode::kExists, paths_.database() + " is no database, and in the way");
   }
   TRY(copy_to_load(path));
+  state_.shared_pages.save_all();
   if (replaces) LastState(state_, LastState::kReplaced).keep_named(Keep::kCopy);
   TRY(move_file(env_.files, paths_.load(), paths_.database()));
   files_.end_guard();

@@ -79,6 +79,7 @@ Status Removal::drop_stopped_locked() {
     return Error(ErrorCode::kUnavailable, "'" + paths_.name() + "' is not deleted, as the mount has lost " +
                                               paths_.root() + ": start the node again first");
   }
+  state_.shared_pages.save_all();
   // What stopped it may have left the log refusing to write.
   TRY(LogRepair(state_, files_, applier_).open_log(std::nullopt));
   // It may have been stopped while it rested, or before it held any file.

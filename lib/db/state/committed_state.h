@@ -27,6 +27,7 @@
 #include "db/state/page_hashes.h"
 #include "db/state/page_sums.h"
 #include "db/state/paths.h"
+#include "db/state/shared_pages.h"
 #include "db/state/status_board.h"
 
 namespace litefs {
@@ -43,6 +44,7 @@ class CommittedState {
   CaptureMutex mutex;
   const uint64_t boot_hash;
   KnownDamage known_damage GUARDED_BY(capture_mutex){env.files, paths.damaged()};
+  SharedPages shared_pages GUARDED_BY(capture_mutex){env.files, env.log, paths};
   // Keeps the whole database alive, for jobs that outlast a call. Set by its owner.
   std::weak_ptr<CommittedState> self;
 

@@ -121,6 +121,8 @@ struct DatabaseEnvironment {
   } shares_directory{};
   // Keeps the last states of deleted databases (db/apply/deleted_states.h). Null: none are kept.
   std::shared_ptr<DeletedStates> deleted{};
+  // Keeps earlier releases from the directory, before a lost state that shares pages is complete. May be null.
+  std::function<Status()> raise_lost_format{};
   // The node can open files whatever their mode.
   bool is_root = true;
   // Applications use the real files with their own SQLite, and tell the node nothing (docs/internals/serve.md). Null:

@@ -9,10 +9,12 @@ db_sources += files(
   'last_loss.cc',
   'life.cc',
   'litefs_layout.cc',
+  'page_finder.cc',
   'page_sums.cc',
   'past_positions.cc',
   'paths.cc',
   'rejected_files.cc',
   'reserve.cc',
+  'shared_pages.cc',
   'status_board.cc',
 )

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "base/stored_format.h"
+#include "db/apply/lost_state.h"
 #include "db/state/control.h"
 
 namespace litefs {
@@ -28,19 +29,29 @@ constexpr std::array kStoredFormats = {
     StoredFormat{"past", 1},     // db/state/past_positions.h
     StoredFormat{"segment", 1},  // changelog/change_log.h
     StoredFormat{"record", 1},   // changelog/record.h
-    StoredFormat{"lost", 1},     // db/apply/lost_state.h
+    StoredFormat{"lost", 2},     // db/apply/lost_state.h
 };
 
 constexpr size_t kStoredTextBytesMax = 64u << 10;
 
 std::string formats_path(const std::string& data_dir) { return data_dir + "/formats"; }
 
-std::string formats_text() {
+std::string formats_text(bool shares_pages) {
   std::string text;
   for (const StoredFormat& format : kStoredFormats) {
-    text.append(format.name).append(" ").append(std::to_string(format.version)).append("\n");
+    const uint64_t version = format.name == "lost" && !shares_pages ? 1 : format.version;
+    text.append(format.name).append(" ").append(std::to_string(version)).append("\n");
   }
   return text;
+}
+
+// What cannot be read may be such a state.
+bool may_have_shared_state(FileSystem& files, const std::string& data_dir) {
+  const Result<LostStates> lost = list_lost_states(files, data_dir);
+  if (!lost.ok()) return lost.error().code() != ErrorCode::kNotFound;
+  const auto& [entries, unreadable] = lost.value();
+  return !unreadable.empty() ||
+         std::any_of(entries.begin(), entries.end(), [](const auto& entry) { return entry.state.shares_pages; });
 }
 
 // Empty if there is no such file.
@@ -100,11 +111,18 @@ Status upgrade_data_formats(FileSystem& files, const std::string& data_dir) {
   const bool is_of_first_release = TRY(stored_text(files, data_dir + "/node")).find("epoch-of") == std::string::npos;
   const std::string stored = TRY(stored_text(files, formats_path(data_dir)));
   if (stored.empty() && is_of_first_release) TRY(mark_replicas_as_served(files, data_dir));
-  const std::string text = formats_text();
+  if (stored == formats_text(false)) return {};
+  const std::string text = formats_text(may_have_shared_state(files, data_dir));
   if (stored == text) return {};
   const Status written = files.write_atomically(formats_path(data_dir), as_bytes(text));
   // A missing file means the same versions, so a node can start on a full disk.
   return written.ok() || written.error().code() == ErrorCode::kNoSpace ? Status() : written;
+}
+
+Status raise_lost_format(FileSystem& files, const std::string& data_dir) {
+  const std::string text = formats_text(true);
+  if (TRY(stored_text(files, formats_path(data_dir))) == text) return {};
+  return files.write_atomically(formats_path(data_dir), as_bytes(text));
 }
 
 }  // namespace litefs

@@ -7,7 +7,9 @@
 //
 // A directory without the file is new, or of a release before 0.2.0. All of its formats have the versions of 0.2.0.
 //
-// Thread rule: the thread that starts the node, which holds DATA/lock.
+// "lost" is 2 only while a lost state shares pages with its database, which an earlier release would overwrite.
+//
+// Thread rule: one thread at a time, of the process that holds DATA/lock.
 #pragma once
 
 #include <string>
@@ -22,5 +24,8 @@ Status check_data_formats(FileSystem& files, const std::string& data_dir);
 // Migrates what earlier releases have stored, then writes DATA/formats. A crash leaves either step to the next start.
 // It comes before DATA/node is changed, which tells the earliest release from the others.
 Status upgrade_data_formats(FileSystem& files, const std::string& data_dir);
+
+// Before the manifest of a lost state that shares pages is written. The first start without such a state takes it back.
+Status raise_lost_format(FileSystem& files, const std::string& data_dir);
 
 }  // namespace litefs

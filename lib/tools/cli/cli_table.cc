@@ -327,6 +327,8 @@ that it had before it takes the primary's. 'lost' lists those states; 'export' w
 SQLite database. The node may run or not.)",
           .terms = {{"export NAME ID FILE",
                      "write the state ID of the database NAME, as listed, to FILE, which must not exist"},
+                    {"-base FILE", "take missing pages from this copy of the database, such as a restored backup"},
+                    {"--force", "write zeros for pages that are missing"},
                     kConfigFlag,
                     kDataFlag,
                     kJsonFlag},

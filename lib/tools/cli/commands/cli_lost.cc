@@ -1,10 +1,14 @@
 #include "tools/cli/commands/cli_lost.h"
 
 #include <ctime>
+#include <string>
+#include <vector>
 
 #include "base/json_writer.h"
 #include "base/text_table.h"
 #include "db/apply/deleted_states.h"
+#include "db/apply/lost_pages.h"
+#include "db/apply/lost_state.h"
 #include "node/status/status.h"
 
 namespace litefs {
@@ -24,6 +28,13 @@ std::string transactions_text(const LostState& state) {
   return "up to " + std::to_string(*state.transactions) + (*state.transactions == 1 ? " transaction" : " transactions");
 }
 
+std::string pages_text(const LostPages& pages) {
+  std::string text = std::to_string(pages.kept) + " kept here, " + std::to_string(pages.shared) +
+                     " shared with the live database";
+  if (pages.missing != 0) text += ", " + std::to_string(pages.missing) + " missing: an export needs -base or --force";
+  return text;
+}
+
 // The directories in which the node has put files aside that it could not take for their database.
 Result<std::string> salvaged_as_text(FileSystem& files, const std::string& data_dir) {
   std::string out;
@@ -39,13 +50,12 @@ Result<std::string> salvaged_as_text(FileSystem& files, const std::string& data_
   return out.empty() ? out : escape_for_terminal("files of missing or unreadable databases were put aside in:\n" + out);
 }
 
-}  // namespace
-
-std::string lost_as_text(const LostStates& lost) {
+// A paragraph for each state. `pages` has an element for each.
+std::string lost_as_text(const LostStates& lost, const std::vector<LostPages>& pages) {
   if (lost.entries.empty()) return "nothing is lost: no state was overwritten that only this node had\n";
   std::string out;
-  for (const LostStates::Entry& entry : lost.entries) {
-    const LostState& s = entry.state;
+  for (size_t i = 0; i < lost.entries.size(); ++i) {
+    const LostState& s = lost.entries[i].state;
     if (!out.empty()) out += "\n";
     out += s.database + "  " + s.id() + "\n";
     out += "  kept          " + utc(s.kept_wall_ms) + ", because " + s.why + "\n";
@@ -56,15 +66,17 @@ std::string lost_as_text(const LostStates& lost) {
                 : std::string("not known")) +
            "; " + transactions_text(s) + "\n";
     out += "  size          " + size_text(s.size_bytes()) + "\n";
+    if (s.shares_pages) out += "  pages         " + pages_text(pages[i]) + "\n";
   }
   return escape_for_terminal(out);
 }
 
-std::string lost_as_json(const LostStates& lost) {
+// Null for what is not known. diverged_at is the earliest that it can be, and transactions the most.
+std::string lost_as_json(const LostStates& lost, const std::vector<LostPages>& pages) {
   JsonWriter json;
   json.begin_object().key("lost").begin_array();
-  for (const LostStates::Entry& entry : lost.entries) {
-    const LostState& s = entry.state;
+  for (size_t i = 0; i < lost.entries.size(); ++i) {
+    const LostState& s = lost.entries[i].state;
     json.begin_object();
     json.key("database").value(s.database);
     json.key("database_id").value(hex16(s.database_id.value));
@@ -82,27 +94,47 @@ std::string lost_as_json(const LostStates& lost) {
     json.key("page_size").value(s.page_size);
     json.key("pages").value(s.size_pages);
     json.key("bytes").value(s.size_bytes());
-    json.key("image").value(entry.image_path);
+    json.key("image");
+    s.shares_pages ? json.null() : json.value(lost.entries[i].image_path);
+    json.key("kept_pages").value(pages[i].kept);
+    json.key("shared_pages").value(pages[i].shared);
+    json.key("missing_pages").value(pages[i].missing);
     json.end_object();
   }
   return json.end_array().end_object().take();
 }
 
+Result<int> export_lost(CliCall& call, FileSystem& files, const std::string& data_dir) {
+  const std::vector<std::string>& words = call.words();
+  LostExportOptions options{.allows_missing = call.has("force")};
+  if (call.has("base")) options.bases = {call.value("base")};
+  const Pgno missing = TRY(export_lost_state(files, data_dir, words[1], words[2], words[3], options));
+  std::string done = words[3] + " holds '" + words[1] + "' as it was";
+  if (missing != 0) done += ", but for " + std::to_string(missing) + " pages of zeros: read it with sqlite3's .recover";
+  call.show_done(call.out(), done);
+  return 0;
+}
+
+}  // namespace
+
 Result<int> lost_command(CliCall& call) {
   const std::vector<std::string>& words = call.words();
   if (!words.empty() && words[0] != "export") return call.wrong("unexpected '" + words[0] + "'");
   if (!words.empty() && words.size() != 4) return call.wrong("lost export needs NAME, ID and FILE");
+  if (words.empty() && (call.has("base") || call.has("force"))) return call.wrong("-base and --force are for export");
   const std::string data_dir = TRY(call.data_dir());
   std::unique_ptr<FileSystem> files = posix_file_system();
-  if (!words.empty()) {
-    TRY(export_lost_state(*files, data_dir, words[1], words[2], words[3]));
-    call.show_done(call.out(), words[3] + " holds '" + words[1] + "' as it was");
-    return 0;
+  if (!words.empty()) return export_lost(call, *files, data_dir);
+  LostStates states = TRY(list_lost_states(*files, data_dir));
+  std::vector<LostPages> pages;
+  for (const LostStates::Entry& entry : states.entries) {
+    const Result<LostPages> counted = count_lost_pages(*files, data_dir, entry.state);
+    pages.push_back(counted.ok() ? counted.value() : LostPages{.missing = entry.state.size_pages});
+    if (!counted.ok()) states.unreadable.push_back(counted.error());
   }
-  const LostStates states = TRY(list_lost_states(*files, data_dir));
   std::string text = TRY(salvaged_as_text(*files, data_dir));
-  if (text.empty() || !states.entries.empty()) text = lost_as_text(states) + text;
-  call.out() << (call.has("json") ? lost_as_json(states) : text) << std::flush;
+  if (text.empty() || !states.entries.empty()) text = lost_as_text(states, pages) + text;
+  call.out() << (call.has("json") ? lost_as_json(states, pages) : text) << std::flush;
   for (const Error& error : states.unreadable) call.err() << "litefs: " << error.message() << std::endl;
   return states.unreadable.empty() ? 0 : kExitFailure;
 }
