@@ -1,4 +1,5 @@
-// Bugs that a test can switch on, to show that it notices them. tests/sim/planted_test.py lists them.
+// Bugs that a test can switch on, to show that it notices them. planted_test.py in tests/sim and
+// tests/node lists them.
 //
 // Only a build with -Dplanted_bugs=true has them. There LITEFS_PLANTED_BUG names one. Thread rule: any thread.
 #pragma once

@@ -21,6 +21,8 @@ constexpr int64_t kTtlMaxMs = 86'400'000;
 
 const std::vector<ClusterKeys::Key>& ClusterKeys::keys() {
   static const std::vector<Key> kKeys = {
+      {"cluster.id", &ClusterKeys::set_cluster_id},
+      {"cluster.first-data", &ClusterKeys::set_first_data},
       {"lease.type", &ClusterKeys::set_type},
       {"lease.promote", &ClusterKeys::set_promote},
       {"lease.reconnect-delay", &ClusterKeys::set_delay},
@@ -76,6 +78,21 @@ Result<std::vector<std::string>> ClusterKeys::list(const std::string& key, const
 Status ClusterKeys::set_type(const std::string& key, const YamlNode& value) {
   const std::vector<std::string> names(std::begin(kLeaseTypeNames), std::end(kLeaseTypeNames));
   options_.lease.type = static_cast<LeaseType>(TRY(reader_.one_of(key, value, names)));
+  return {};
+}
+
+Status ClusterKeys::set_cluster_id(const std::string& key, const YamlNode& value) {
+  const Result<uint64_t> id = parse_hex16(TRY(reader_.text(key, value)));
+  if (!id.ok() || id.value() == 0) return wrong(key, "is 16 hexadecimal digits, as 'litefs status' shows them");
+  options_.lease.cluster_id = id.value();
+  return {};
+}
+
+Status ClusterKeys::set_first_data(const std::string& key, const YamlNode& value) {
+  const std::string word = TRY(reader_.text(key, value));
+  const Result<HostPort> address = parse_http_url(word);
+  if (word != kAnyFirstData && !address.ok()) return wrong(key, "is 'any', or a node's URL, as http://db1:20202");
+  options_.lease.first_data = address.ok() ? "http://" + address.value().text() : word;
   return {};
 }
 
@@ -341,6 +358,10 @@ void ClusterKeys::finish() {
   if (options_.durability.refuses_unguarded && options_.durability.is_all_async() && !reader_.is_wrong("durability.level"))
     reader_.remark(ConfigFinding::Severity::kWarning, "durability.unguarded-writers", "has no effect, as no commit waits");
   reader_.report(check_replica_writes());
+  if (!lease.first_data.empty() && reader_.line_of("cluster.id") == 0)
+    reader_.report(wrong("cluster.first-data", "needs cluster.id"));
+  if (lease.first_data.starts_with("http") && (!lease.elects() || lease.raft.leaves_out(lease.first_data)))
+    reader_.report(wrong("cluster.first-data", "names a node only with an elected lease; with raft, one of its peers"));
   if (lease.type == LeaseType::kEtcd) read_coordinator("lease.etcd");
   if (lease.type == LeaseType::kConsul) read_coordinator("lease.consul");
   // Else each node would be a primary by itself.

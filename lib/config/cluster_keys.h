@@ -23,6 +23,8 @@ class ClusterKeys {
 
  private:
   Status set_type(const std::string& key, const YamlNode& value);
+  Status set_cluster_id(const std::string& key, const YamlNode& value);
+  Status set_first_data(const std::string& key, const YamlNode& value);
   Status set_promote(const std::string& key, const YamlNode& value);
   Status set_delay(const std::string& key, const YamlNode& value);
   Status set_filter(const std::string& key, const YamlNode& value);

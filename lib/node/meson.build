@@ -19,6 +19,7 @@ node_sources = files(
   'status_reporter.cc',
   'verify_work.cc',
 )
+subdir('authority')
 subdir('core')
 subdir('status')
 subdir('cluster')

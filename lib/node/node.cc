@@ -141,16 +141,6 @@ Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, c
       static_cast<void>(environment.files.remove_if_there(options.data_dir + name).ok());
   }
   static_cast<void>(environment.files.remove_if_there(options.data_dir + "/" + kMountLinkName).ok());
-  if (now.candidate && !now.lease.elects()) {
-    // The epoch of this run is stored before anything can be written in it.
-    const Epoch next{node_file->epoch().value + 1};
-    Status raised = reserve.lend([&] { return node_file->raise_epoch(next, node_file->node()); }, false);
-    if (!raised.ok() && raised.error().code() == ErrorCode::kNoSpace) {
-      return Error(ErrorCode::kNoSpace, raised.error().message() + ": make room, then start again");
-    }
-    TRY(raised);
-    if (node_file->cluster() == 0) TRY(node_file->set_cluster(environment.random.nonzero_u64()));
-  }
   std::unique_ptr<DeadMounts> dead_mounts =
       TRY(DeadMounts::open(environment.files, environment.clock, options.data_dir + "/mounts"));
   auto node =

@@ -166,7 +166,8 @@ LeaseStatus StatusReporter::lease_status() {
           .fallbacks = parts_.gate.counts().fallbacks,
           .forwarding = forwarding_status(parts_),
           .can_lose = what_can_be_lost(parts_.options),
-          .unguarded_writers = front_end ? front_end->unguarded_writers() : std::vector<std::string>()};
+          .unguarded_writers = front_end ? front_end->unguarded_writers() : std::vector<std::string>(),
+          .leads_because = roles_.reason()};
 }
 
 void StatusReporter::add_databases(NodeStatus& status, const std::vector<std::shared_ptr<Database>>& databases,

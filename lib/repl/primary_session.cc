@@ -127,7 +127,9 @@ Status PrimarySession::on_databases_held(wire::DatabasesHeld page) {
       return Error(ErrorCode::kCorrupt, "DATABASES_HELD: " + name + " is named twice");
     }
   }
-  if (page.last) begin_streaming();
+  if (!page.last) return {};
+  const Status admitted = source_.check_replica(link_.peer(), held_);
+  admitted.ok() ? begin_streaming() : handshake_.refuse(RefuseCode::kWrongCluster, admitted.error().message(), "");
   return {};
 }
 

@@ -51,7 +51,8 @@ void ReplicaSession::start(int64_t now_ms) {
                    .url = self.url,
                    .is_candidate = self.is_candidate,
                    .takes_replica = self.takes_replica,
-                   .filter = self.filter});
+                   .filter = self.filter,
+                   .promoted = self.promoted});
   std::vector<wire::DatabaseHeld> held = sink_.databases();
   std::erase_if(held, [this](const wire::DatabaseHeld& d) {
     bool bad = d.name.empty() || d.name.size() > wire::kNameBytesMax;

@@ -37,6 +37,7 @@ struct NodeIdentity {
   bool takes_replica = false;
   DatabaseFilter filter{};
   wire::Software software{};
+  std::string promoted{};
 };
 
 // What a node has stored of epochs, as wire::Welcome has it.
@@ -180,6 +181,8 @@ class PrimarySource {
   // sums. kNotFound: there is no such database (any more).
   virtual void start_snapshot(const std::string& name, bool compares, SnapshotDone done) = 0;
 
+  // Before replica_joined(). An error: a replica that holds these databases is refused.
+  virtual Status check_replica(const NodeIdentity&, const std::map<std::string, wire::DatabaseHeld>&) { return {}; }
   // Behind replica_joined(): what the replica is to get, and what it holds, by name.
   virtual void replica_compared(NodeId /*replica*/, const std::vector<PrimaryDatabase>& /*listed*/,
                                 const std::map<std::string, wire::DatabaseHeld>& /*held*/) {}

@@ -87,6 +87,7 @@ void Hello::append_to(Bytes& out) const {
   w.u8((is_candidate ? kHelloCandidate : 0) | (takes_replica ? kHelloTakesReplica : 0));
   w.varint(filter.globs.size());
   for (const std::string& glob : filter.globs) w.string(glob);
+  if (!promoted.empty()) w.string(bounded(promoted));
 }
 
 Result<Hello> Hello::parse(ByteView payload) {
@@ -112,6 +113,8 @@ Result<Hello> Hello::parse(ByteView payload) {
   const uint64_t globs = TRY(r.varint());
   if (globs > DatabaseFilter::kGlobsMax) return bad("HELLO", "too many globs");
   for (uint64_t i = 0; i < globs; ++i) h.filter.globs.push_back(TRY(r.string(DatabaseFilter::kGlobBytesMax)));
+  const Result<std::string> promoted = r.string(kTextBytesMax);
+  if (promoted.ok() && promoted.value().starts_with("http://")) h.promoted = promoted.value();
   return h;
 }
 

@@ -21,7 +21,8 @@
 //        primary, 4 = survey, 5 = fetch), u64 cluster id (0: none yet), u64 node id, v highest epoch seen (from
 //        kind 3 on: its own), str host name, str url where the sender is reached ("http://:PORT": at the address
 //        that it comes from), u8 flags (1 = a candidate, 2 = a replica may feed it), v count, count × str glob of
-//        the databases that it wants (0: all)
+//        the databases that it wants (0: all); and only from a replica of the static lease that follows another node
+//        than the configured primary: str that node's url
 //   02 DATABASES_HELD both ways
 //        u8 flags (1 = the last page), v count, count × (str name, u64 database id, pos)
 //   03 WELCOME (+) p→r
@@ -241,6 +242,7 @@ struct Hello {
   bool is_candidate = false;
   bool takes_replica = false;  // as its source
   DatabaseFilter filter{};
+  std::string promoted{};
 
   void append_to(Bytes& out) const;
   static Result<Hello> parse(ByteView payload);

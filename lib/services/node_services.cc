@@ -20,9 +20,16 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
                           environment.log,   environment.metrics, services->security_.get()};
   BootstrapSettings start{settings.predecessor_max, settings.is_cancelled};
   const Options options = TRY(with_possible_lease(secured, given, start));
+  const BackupEnvironment of_backup{secured.files,   secured.clock, secured.random,
+                                    secured.runtime, secured.log,   options.data_dir};
+  if (options.backup.is_on()) {
+    secured.open_bucket =
+        [of_backup, options = std::make_shared<const Options>(options)]() -> Result<std::unique_ptr<BucketControl>> {
+      return std::unique_ptr<BucketControl>(TRY(Bucket::create(of_backup, *options)));
+    };
+  }
   if (options.lease.is_in_bucket()) {
-    services->bucket_ = TRY(Bucket::create(
-        {secured.files, secured.clock, secured.random, secured.runtime, secured.log, options.data_dir}, options));
+    services->bucket_ = TRY(Bucket::create(of_backup, options));
     secured.bucket = services->bucket_.get();
     start.fetched = std::bind_front(&Bucket::start_from, services->bucket_.get());
   }
@@ -31,11 +38,8 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
   const bool has_proxy = settings.runs_proxy && options.proxy.is_wanted();
   if (has_proxy) services->proxied_writes_ = std::make_unique<RequestGate>(environment.runtime);
   secured.proxied_writes = services->proxied_writes_.get();
-  const BootstrapOutcome found = TRY(bootstrap(secured, options, start));
-  // For the node the option means that it must not become a primary while it is empty (node/failover/candidacy.cc).
-  Options started = options;
-  started.backup.restores_if_empty = found == BootstrapOutcome::kLeftToPeers;
-  services->node_ = TRY(Node::create(secured, started, settings.predecessor_max));
+  TRY(bootstrap(secured, options, start));
+  services->node_ = TRY(Node::create(secured, options, settings.predecessor_max));
   services->security_->announce();
   services->web_ = TRY(WebService::create(services->node(), settings.importer));
   if (has_proxy) services->proxy_ = TRY(Proxy::create(services->node()));

@@ -71,14 +71,12 @@ class OneNode(BootstrapCase):
 
     def test_nothing_is_restored_without_the_key(self):
         self.backed_up()
-        unasked = self.node(backup={"restore-if-empty": False})
+        self.assert_refuses(self.node(backup={"restore-if-empty": False}), "would begin a second cluster")
         seeded = self.node(backup={"restore-if-empty": False})
         (seeded.data / "db").mkdir(parents=True)
         self.plain_file(CREATE, insert(5)).rename(seeded.data / "db/app.db")
-        for node in unasked, seeded:
-            node.start()
-            until(lambda: "another cluster" in node.json("/backup")["error"])
-        self.assertEqual(unasked.names(), [])
+        seeded.start()
+        until(lambda: "another cluster" in seeded.json("/backup")["error"])
         seeded.until_rows([5])
         seeded.kill()
 
@@ -298,7 +296,7 @@ class ElectedCluster(BootstrapCase):
             first.freeze()
         holder.kill()
         first.process.send_signal(signal.SIGCONT)
-        until(lambda: any("so that it restores the backup" in node.log.read_text() for node in (first, second)))
+        until(lambda: any("no node with data answers" in node.log.read_text() for node in (first, second)))
         first.stop()
         first.start()
         second.until_rows([1])

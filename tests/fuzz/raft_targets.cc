@@ -6,7 +6,7 @@
 #include "lease/raft/raft_file.h"
 #include "lease/raft/raft_links.h"
 #include "lease/raft/raft_node.h"
-#include "node/cluster/roster.h"
+#include "node/authority/roster.h"
 
 namespace litefs::fuzz {
 namespace {

@@ -1,6 +1,5 @@
 // Which nodes may stand in for those whose data directories they have.
-#include "node/cluster/identity.h"
-
+#include "node/authority/lineage.h"
 #include "test.h"
 
 namespace litefs {

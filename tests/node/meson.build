@@ -1,9 +1,12 @@
 test_node = executable('test_node',
-  files('export_stream_test.cc', 'identity_test.cc', 'live_open_test.cc', 'poll_pace_test.cc',
+  files('decide_test.cc', 'export_stream_test.cc', 'identity_test.cc', 'live_open_test.cc', 'poll_pace_test.cc',
     'role_transitions_test.cc', 'status_test.cc', 'survey_test.cc'),
   dependencies: [node_dep, sqlite_dep, test_main_dep], override_options: test_options,
   cpp_args: test_args)
 test('node', test_node, timeout: test_seconds)
+if get_option('planted_bugs')
+  test('node-planted', python, args: [files('planted_test.py'), test_node], env: python_env, timeout: test_seconds)
+endif
 
 # The library as others see it.
 test('exports', find_program('exports_test.sh'), args: liblitefs_shared,

@@ -1,6 +1,5 @@
 // What a candidate makes of the answers of other nodes, and what a commit makes of their acknowledgements.
-#include "node/cluster/survey.h"
-
+#include "node/authority/ranking.h"
 #include "node/primary/followers.h"
 #include "node/replica/catch_up.h"
 #include "test.h"
@@ -16,13 +15,38 @@ wire::DatabaseHeld held_at(const std::string& name, uint64_t epoch, uint64_t txi
   return held;
 }
 
-SurveyAnswer answer_of(uint64_t node, uint64_t synced, std::vector<wire::DatabaseHeld> databases) {
-  return {NodeId{node}, "http://n" + std::to_string(node), Epoch{synced}, std::move(databases)};
+// A node that has promised the candidate's epoch.
+Witness answer_of(uint64_t node, uint64_t synced, const std::vector<wire::DatabaseHeld>& databases) {
+  wire::Welcome said;
+  said.cluster_id = 1;
+  said.node = NodeId{node};
+  said.seen = Epoch{9};
+  said.synced = Epoch{synced};
+  return {"http://n" + std::to_string(node), said, holdings_of(databases), databases};
+}
+
+// The first answer is the candidate's. Raft needs a majority also where no commit has waited for one.
+bool leads(const Roster& roster, const std::vector<Witness>& answers, LeaseType type) {
+  Options options;
+  options.lease.type = type;
+  Evidence evidence{Occasion::kElection, options, answers[0]};
+  evidence.epoch = Epoch{9};
+  evidence.peers.assign(answers.begin() + 1, answers.end());
+  for (Witness& peer : evidence.peers) peer.answer->seen_of = answers[0].answer->node;
+  evidence.has_asked = true;
+  evidence.lease = {.cluster = 1, .roster = roster};
+  return decide(evidence).verb == Decision::Verb::kLead;
+}
+
+std::map<std::string, Positions> fetches(const Roster& roster, const std::vector<Witness>& answers) {
+  std::vector<const Witness*> witnesses;
+  for (const Witness& answer : answers) witnesses.push_back(&answer);
+  return rank_copies(roster, witnesses, nullptr).fetches;
 }
 
 // Node 1 was the primary, and node 3 was behind.
 Roster three_voters(bool has_quorum_commits) {
-  Roster roster{.epoch = Epoch{2}, .primary = NodeId{1}, .has_quorum_commits = has_quorum_commits};
+  Roster roster{.epoch = Epoch{1}, .primary = NodeId{1}, .has_quorum_commits = has_quorum_commits};
   for (uint64_t id = 1; id <= 3; ++id) {
     roster.voters.push_back(NodeId{id});
     roster.nodes.push_back({{NodeId{id}, "n" + std::to_string(id), "http://n" + std::to_string(id)}, id != 3});
@@ -31,7 +55,9 @@ Roster three_voters(bool has_quorum_commits) {
 }
 
 TEST_CASE("a roster is read as it was written, and a damaged line is named") {
-  const Roster roster = three_voters(true);
+  Roster roster = three_voters(true);
+  roster.latecomers = {{"http://n4", true}};
+  roster.first_data = Checksum{0xabc};
   CHECK((Roster::parse(roster.text() + "later 1\n").value() == roster));
   CHECK(Roster::parse("epoch 2 1\n").value().epoch == Epoch{2});
   CHECK(Roster::parse("litefs-roster 2\nepoch 2 1\n").error().code() == ErrorCode::kUnsupported);
@@ -39,38 +65,37 @@ TEST_CASE("a roster is read as it was written, and a damaged line is named") {
 }
 
 TEST_CASE("each database is fetched from the node that has come furthest with it") {
-  const Survey survey(three_voters(true), {answer_of(3, 1, {held_at("a", 1, 9), held_at("c", 1, 5)}),
-                                           answer_of(2, 1, {held_at("a", 2, 4), held_at("c", 1, 4)}),
-                                           answer_of(1, 1, {held_at("a", 1, 20), held_at("b", 1, 1)})});
+  const auto found = fetches(three_voters(true), {answer_of(3, 1, {held_at("a", 1, 9), held_at("c", 1, 5)}),
+                                                  answer_of(2, 1, {held_at("a", 2, 4), held_at("c", 1, 4)}),
+                                                  answer_of(1, 1, {held_at("a", 1, 20), held_at("b", 1, 1)})});
   const std::map<std::string, Positions> wanted = {{"http://n2", {{"a", held_at("a", 2, 4).position}}},
                                                    {"http://n1", {{"b", held_at("b", 1, 1).position}}}};
-  CHECK((survey.to_fetch() == wanted));
+  CHECK((found == wanted));
 }
 
 TEST_CASE("what a later primary has shown comes before a record that no majority had") {
-  const std::vector<SurveyAnswer> answers = {answer_of(2, 3, {held_at("a", 1, 5)}),
-                                             answer_of(3, 2, {held_at("a", 2, 5)})};
-  CHECK(Survey(three_voters(true), answers).to_fetch().empty());
-  CHECK_FALSE(Survey(three_voters(false), answers).to_fetch().empty());
+  const std::vector<Witness> answers = {answer_of(2, 3, {held_at("a", 1, 5)}), answer_of(3, 2, {held_at("a", 2, 5)})};
+  CHECK(fetches(three_voters(true), answers).empty());
+  CHECK_FALSE(fetches(three_voters(false), answers).empty());
 }
 
 TEST_CASE("a candidate needs a majority with quorum commits, and else a node that was in sync") {
-  const SurveyAnswer in_sync = answer_of(2, 1, {held_at("a", 1, 5)}), behind = answer_of(3, 1, {held_at("a", 1, 1)});
-  CHECK_FALSE(Survey(three_voters(true), {in_sync}).check_enough(false).ok());
-  CHECK(Survey(three_voters(true), {behind, in_sync}).check_enough(false).ok());
-  CHECK(Survey(three_voters(false), {in_sync}).check_enough(false).ok());
-  CHECK_FALSE(Survey(three_voters(false), {in_sync}).check_enough(true).ok());
-  CHECK_FALSE(Survey(three_voters(false), {behind}).check_enough(false).ok());
-  const SurveyAnswer unreadable = answer_of(2, 1, {held_at("a", 1, 5, false)});
-  CHECK_FALSE(Survey(three_voters(true), {behind, unreadable}).check_enough(false).ok());
+  const Witness in_sync = answer_of(2, 1, {held_at("a", 1, 5)}), behind = answer_of(3, 1, {held_at("a", 1, 1)});
+  CHECK_FALSE(leads(three_voters(true), {in_sync}, LeaseType::kEtcd));
+  CHECK(leads(three_voters(true), {behind, in_sync}, LeaseType::kEtcd));
+  CHECK(leads(three_voters(false), {in_sync}, LeaseType::kEtcd));
+  CHECK_FALSE(leads(three_voters(false), {in_sync}, LeaseType::kRaft));
+  CHECK_FALSE(leads(three_voters(false), {behind}, LeaseType::kEtcd));
+  const Witness unreadable = answer_of(2, 1, {held_at("a", 1, 5, false)});
+  CHECK_FALSE(leads(three_voters(true), {behind, unreadable}, LeaseType::kEtcd));
 }
 
 TEST_CASE("a voter that has lost a database is no part of a majority") {
-  const SurveyAnswer behind = answer_of(3, 1, {held_at("a", 1, 1)}), damaged = answer_of(2, 1, {held_at("a", 0, 1)});
-  CHECK_FALSE(Survey(three_voters(true), {behind, damaged}).check_enough(true).ok());
-  const SurveyAnswer fenced = answer_of(1, 1, {held_at("a", 1, 5, false)});
-  CHECK_FALSE(Survey(three_voters(true), {behind, damaged, fenced}).check_enough(true).ok());
-  CHECK(Survey(three_voters(true), {behind, damaged, answer_of(1, 1, {held_at("a", 0, 1)})}).check_enough(true).ok());
+  const Witness behind = answer_of(3, 1, {held_at("a", 1, 1)}), damaged = answer_of(2, 1, {held_at("a", 0, 1)});
+  CHECK_FALSE(leads(three_voters(true), {behind, damaged}, LeaseType::kRaft));
+  const Witness fenced = answer_of(1, 1, {held_at("a", 1, 5, false)});
+  CHECK_FALSE(leads(three_voters(true), {behind, damaged, fenced}, LeaseType::kRaft));
+  CHECK(leads(three_voters(true), {behind, damaged, answer_of(1, 1, {held_at("a", 0, 1)})}, LeaseType::kRaft));
 }
 
 // What a node says of the database "a", which has stray writes on top of this transaction.
@@ -79,23 +104,23 @@ std::vector<wire::DatabaseHeld> strayed_from(uint64_t txid) {
 }
 
 TEST_CASE("stray writes are given up for the same commits, and kept rather than lose one") {
-  const SurveyAnswer behind = answer_of(3, 1, {held_at("a", 1, 1)}), strayed = answer_of(2, 2, strayed_from(5));
-  const SurveyAnswer clean = answer_of(1, 1, {held_at("a", 1, 5)});
+  const Witness behind = answer_of(3, 1, {held_at("a", 1, 1)}), strayed = answer_of(2, 2, strayed_from(5));
+  const Witness clean = answer_of(1, 1, {held_at("a", 1, 5)});
   for (const bool has_quorum_commits : {false, true}) {
     const Roster roster = three_voters(has_quorum_commits);
-    CHECK(Survey(roster, {behind, strayed}).to_fetch().at("http://n2").at("a") == held_at("a", 0, 6).position);
-    CHECK(Survey(roster, {strayed, behind}).to_fetch().empty());
-    CHECK(Survey(roster, {strayed, clean}).to_fetch().contains("http://n1"));
-    CHECK(Survey(roster, {strayed, clean}).check_enough(true).ok());
-    CHECK(Survey(roster, {clean, strayed}).to_fetch().empty());
-    CHECK(Survey(roster, {behind, strayed}).check_enough(true).ok() == !has_quorum_commits);
-    CHECK(Survey(roster, {behind, strayed, answer_of(1, 1, strayed_from(5))}).check_enough(true).ok());
+    CHECK(fetches(roster, {behind, strayed}).at("http://n2").at("a") == held_at("a", 0, 6).position);
+    CHECK(fetches(roster, {strayed, behind}).empty());
+    CHECK(fetches(roster, {strayed, clean}).contains("http://n1"));
+    CHECK(leads(roster, {strayed, clean}, LeaseType::kRaft));
+    CHECK(fetches(roster, {clean, strayed}).empty());
+    CHECK(leads(roster, {behind, strayed}, LeaseType::kRaft) == !has_quorum_commits);
+    CHECK(leads(roster, {behind, strayed, answer_of(1, 1, strayed_from(5))}, LeaseType::kRaft));
   }
 }
 
 TEST_CASE("a node whose stray writes came before the end of its log cannot vouch for that end") {
-  const SurveyAnswer strayed = answer_of(2, 1, {held_at("a", 1, 5, false), held_at("a", 0, 9)});
-  CHECK_FALSE(Survey(three_voters(false), {answer_of(3, 1, {held_at("a", 1, 5)}), strayed}).check_enough(true).ok());
+  const Witness strayed = answer_of(2, 1, {held_at("a", 1, 5, false), held_at("a", 0, 9)});
+  CHECK_FALSE(leads(three_voters(false), {answer_of(3, 1, {held_at("a", 1, 5)}), strayed}, LeaseType::kRaft));
 }
 
 TEST_CASE("a replica that has caught up without one database knows that") {

@@ -1,5 +1,5 @@
 # What operators do to a running cluster, with whole nodes.
-foreach name : ['unknown_databases', 'lease_change', 'commit_outcome', 'busy_neighbour']
+foreach name : ['authority', 'unknown_databases', 'lease_change', 'commit_outcome', 'busy_neighbour']
   test(name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: web_settings)
 endforeach
 

@@ -26,7 +26,7 @@ const std::map<std::string, std::vector<std::string>> kFolders = {
     {"config", {"", "litestream"}},
     {"db", {"state", "files", "capture", "apply", "plain", "lifecycle", ""}},
     {"lease", {"", "raft", "coordinator"}},
-    {"node", {"core", "status", "cluster", "primary", "replica", "failover", "forward", "admin", ""}},
+    {"node", {"authority", "core", "status", "cluster", "primary", "replica", "failover", "forward", "admin", ""}},
     {"backup", {"store", "format", "read", "write", "lease", "service", "bootstrap"}},
     {"embed", {"", "guests"}},
     {"web", {"peers", ""}},

@@ -37,7 +37,7 @@ class Cluster(list):
 
 
 def voters_of(node):
-    """Whether each voter is in sync, by its id, as the node's roster has it (lib/node/cluster/roster.h)."""
+    """Whether each voter is in sync, by its id, as the node's roster has it (lib/node/authority/roster.h)."""
     try:
         lines = [line.split() for line in (node.data / "roster").read_text().splitlines() if line]
     except FileNotFoundError:

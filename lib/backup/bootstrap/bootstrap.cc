@@ -10,7 +10,9 @@
 #include "backup/bootstrap/placed_files.h"
 #include "backup/bootstrap/seed.h"
 #include "backup/store/retrying_store.h"
+#include "node/authority/decide.h"
 #include "node/cluster/identity.h"
+#include "node/cluster/other_nodes.h"
 #include "node/cluster/start_checks.h"
 #include "node/cluster/start_role.h"
 
@@ -20,18 +22,24 @@ namespace {
 // A store that is away delays a node that has data by this much.
 constexpr std::chrono::milliseconds kStoreGlanceMax{3000};
 
-// Whose backup the store has. 0: it has none, or does not tell now. The uploader reports why.
-Result<uint64_t> glance_at_store(const BootstrapParts& parts) {
+// What the store shows within that time. One small object tells whose backup it is; the rest is read only if that is
+// not `expected`. The uploader reports a store that refuses.
+Result<BackupEvidence> glance_at_store(const BootstrapParts& parts, uint64_t expected) {
   const Result<std::unique_ptr<StoreAccess>> store = StoreAccess::open(parts.env, parts.options.backup, "");
-  uint64_t cluster = 0;
-  if (!store.ok()) return cluster;
-  const Status asked = store.value()->run({parts.settings.is_cancelled, kStoreGlanceMax},
-                                          "the start cannot read the backup", [&]() -> Status {
-                                            cluster = TRY(store.value()->cluster());
-                                            return {};
-                                          });
+  BackupEvidence backup;
+  const auto glance = [&]() -> Status {
+    const uint64_t cluster = TRY(store.value()->cluster());
+    backup = {.presence = cluster != 0 ? Presence::kPresent : Presence::kAbsent, .cluster = cluster};
+    backup.has_databases = cluster != 0;
+    if (cluster != 0 && cluster != expected) backup = evidence_of(TRY(store.value()->summary()));
+    return {};
+  };
+  const Status asked = store.ok() ? store.value()->run({parts.settings.is_cancelled, kStoreGlanceMax},
+                                                       "the start cannot read the backup", glance)
+                                  : store.error();
   if (!asked.ok() && asked.error().code() == ErrorCode::kCancelled) return asked.error();
-  return cluster;
+  backup.is_damaged = !asked.ok() && !is_transient(asked.error());
+  return backup;
 }
 
 // A database that cannot be restored stays missing, and does not keep the others from starting.
@@ -53,14 +61,14 @@ Status restore_missing_files(const BootstrapParts& parts, std::vector<std::strin
 
 Status start_known_node(const BootstrapParts& parts) {
   const Options& options = parts.options;
-  const uint64_t own = parts.node.cluster(), stored = TRY(glance_at_store(parts));
-  if (own != 0 && stored != 0 && own != stored) {
-    return cannot_continue_backup(
-        "the backup is of cluster " + hex16(stored) + ", and this node's data of cluster " + hex16(own),
-        "the content of " + options.data_dir + (options.lease.elects() ? " on each node with this error" : ""));
-  }
+  Evidence evidence{Occasion::kRestore, options, own_witness(parts.node, "")};
+  evidence.self.holdings = Holdings::kHistory;
+  evidence.backup = TRY(glance_at_store(parts, parts.node.cluster()));
+  const Decision decision = decide(evidence);
+  if (decision.verb == Decision::Verb::kRefuse) return decision.error();
+  if (decision.replaces != 0) TRY(parts.node.set_restored(parts.node.restored_epoch(), decision.replaces));
   // The other nodes may need this one's vote, and have the database.
-  if (options.lease.elects() && !options.lease.is_in_bucket() && stored == 0) return {};
+  if (options.lease.elects() && !options.lease.is_in_bucket() && evidence.backup.cluster == 0) return {};
   std::vector<std::string> missing = TRY(find_missing_files(parts.env.files, options.data_dir));
   std::erase_if(missing, [&](const std::string& name) { return !options.program.serve.choice.takes(name); });
   Status restored = missing.empty() ? Status() : restore_missing_files(parts, missing);
@@ -69,22 +77,24 @@ Status start_known_node(const BootstrapParts& parts) {
   return {};
 }
 
-Result<BootstrapOutcome> start_from_backup(const BootstrapParts& parts) {
+Status start_from_backup(const BootstrapParts& parts) {
   const Options& options = parts.options;
-  if (!options.backup.is_on()) return BootstrapOutcome::kSettled;
+  if (!options.backup.is_on()) return {};
   const std::optional<std::string> promoted =
       options.lease.elects() ? std::nullopt : TRY(parts.node.promoted(configured_role(options)));
-  if (!(promoted ? promoted == kSelf : options.candidate)) return BootstrapOutcome::kSettled;
+  if (!(promoted ? promoted == kSelf : options.candidate)) return {};
   TRY(take_placed_files(parts.env, options, parts.node, parts.settings.is_cancelled));
-  if (TRY(has_any_history(parts.env.files, options.data_dir))) {
-    if (options.backup.restores_if_empty) TRY(start_known_node(parts));
-    return BootstrapOutcome::kSettled;
-  }
-  if (!options.candidate) return BootstrapOutcome::kSettled;
+  if (TRY(has_any_history(parts.env.files, options.data_dir)))
+    return options.backup.restores_if_empty ? start_known_node(parts) : Status();
+  if (!options.candidate) return {};
   TRY(seed_empty_node(parts.env, options, parts.settings.is_cancelled));
   const std::vector<std::string> files = TRY(find_sqlite_files(parts.env.files, options));
-  if (!options.backup.restores_if_empty && (files.empty() || TRY(glance_at_store(parts)) == 0)) {
-    return BootstrapOutcome::kSettled;
+  if (!options.backup.restores_if_empty) {
+    // An empty node that is elected reads the backup before it begins a cluster.
+    if (files.empty() && options.lease.elects()) return {};
+    const BackupEvidence backup = TRY(glance_at_store(parts, 0));
+    const bool is_blank = backup.presence == Presence::kPresent && !backup.has_databases && files.empty();
+    if (backup.presence == Presence::kAbsent || backup.is_damaged || is_blank) return {};
   }
   TRY(parts.staging.begin());
   return start_new_node(parts, files);
@@ -92,10 +102,9 @@ Result<BootstrapOutcome> start_from_backup(const BootstrapParts& parts) {
 
 }  // namespace
 
-Result<BootstrapOutcome> bootstrap(const NodeEnvironment& environment, const Options& options,
-                                   const BootstrapSettings& settings) {
+Status bootstrap(const NodeEnvironment& environment, const Options& options, const BootstrapSettings& settings) {
   FileSystem& files = environment.files;
-  if (!options.backup.is_on() && !is_restoring(files, options.data_dir)) return BootstrapOutcome::kSettled;
+  if (!options.backup.is_on() && !is_restoring(files, options.data_dir)) return {};
   TRY(check_data_path(files, options));
   const std::unique_ptr<NodeFile> node = TRY(take_from_predecessor(environment.runtime, settings.predecessor_max, [&] {
     return NodeFile::open(files, options.data_dir, environment.random);
@@ -103,11 +112,11 @@ Result<BootstrapOutcome> bootstrap(const NodeEnvironment& environment, const Opt
   Staging staging(environment, options);
   if (TRY(staging.finish_committed())) {
     environment.log.info("a restore that was cut off is completed");
-    return BootstrapOutcome::kSettled;
+    return {};
   }
   TRY(staging.discard());
   TRY(settle_identity(environment, options, *node));  // once DATA/node is written, a copy cannot be told
-  Result<BootstrapOutcome> outcome = start_from_backup({environment, options, settings, *node, staging});
+  Status outcome = start_from_backup({environment, options, settings, *node, staging});
   static_cast<void>(staging.discard().ok());  // the next start tries again
   if (outcome.ok()) return outcome;
   const bool is_by_key = options.backup.restores_if_empty && !options.lease.is_in_bucket();

@@ -1,14 +1,14 @@
 // Brings a data directory and its backup together, before a node that may become the primary is made on it.
 //
 //   the directory has                       with backup.restore-if-empty        without
-//   nothing                                 all is restored (new_node.h)        a new cluster begins
+//   nothing                                 all is restored (new_node.h)        a new cluster, if there is no backup
 //   only files that the backup has too      the backup is continued             the same
 //   other files, or another cluster's data  the node does not start             the uploader is refused
 //   a database whose file is gone           it is put back (missing_files.h)    it stays missing
 //
 // After a restore the directory is as a replica's that has stopped in order: it has the backup's cluster id, and each
-// database has its id and position. No content is replaced that the backup lacks, and with restore-if-empty a store
-// that gives no answer is never taken for an empty one.
+// database has its id and position. No content is replaced that the backup lacks, and a store that gives no answer
+// is never taken for an empty one.
 //
 // Thread rule: the thread that makes the node.
 #pragma once
@@ -34,16 +34,10 @@ struct BootstrapSettings {
   std::function<void(std::shared_ptr<const BackupChain>)> fetched{};
 };
 
-enum class BootstrapOutcome {
-  kSettled,      // the node goes on from what its directory holds, even if that is nothing
-  kLeftToPeers,  // it is empty, and must not become a primary before it has another node's data
-};
-
 // To be called at each start, whatever the options say: it also completes a restore that was cut off. Waits for as long
 // as the store or the lease's coordinator cannot be reached. kBusy: another process has the data directory or the port.
 // kCancelled. After any error the node must not start.
-Result<BootstrapOutcome> bootstrap(const NodeEnvironment& environment, const Options& options,
-                                   const BootstrapSettings& settings);
+Status bootstrap(const NodeEnvironment& environment, const Options& options, const BootstrapSettings& settings);
 
 // Answers the options to go on with: those given, or with the static lease if lease.bucket.required allows that and the
 // store cannot hold a lease. Before bootstrap(). Errors as there.

@@ -9,7 +9,7 @@
 namespace litefs {
 
 Result<std::unique_ptr<Callers>> Callers::listen(const NodeEnvironment& environment, const Options& options) {
-  std::unique_ptr<Callers> callers(new Callers(environment));
+  std::unique_ptr<Callers> callers(new Callers(environment, options));
   Callers* const self = callers.get();
   self->listener_ = TRY(self->loop_->listen_as_node(
       options.listen.text(), [self](std::unique_ptr<Stream> stream) { self->accepted(std::move(stream)); }));
@@ -22,14 +22,9 @@ Callers::~Callers() {
   thread_.reset();
 }
 
-std::vector<Callers::Replica> Callers::replicas() {
+std::vector<Witness> Callers::witnesses() {
   MutexLock lock(mutex_);
-  return replicas_;
-}
-
-std::string Callers::promoted_url() {
-  MutexLock lock(mutex_);
-  return promoted_url_;
+  return witnesses_;
 }
 
 void Callers::accepted(std::unique_ptr<Stream> stream) {
@@ -58,15 +53,22 @@ bool Callers::take(Call& call, ByteView data) {
 }
 
 void Callers::note(const wire::Hello& hello, const std::string& url) {
+  const bool leads = hello.kind == wire::kKindPrimary && !url.empty();
+  if (!leads && hello.kind != wire::kKindReplication) return;
+  wire::Welcome said;
+  said.cluster_id = hello.cluster_id;
+  said.node = hello.node;
+  said.hostname = hello.hostname;
+  said.seen = hello.epoch;
+  if (leads) said.epoch = hello.epoch;
   // A replica without databases names no cluster.
-  if (hello.cluster_id == 0 || url.empty()) return;
+  Witness caller{url, said, hello.cluster_id != 0 ? Holdings::kHistory : Holdings::kNothing};
+  if (hello.cluster_id != 0 && std::ranges::count(own_urls_, hello.promoted) == 0) caller.promoted = hello.promoted;
   MutexLock lock(mutex_);
-  if (hello.kind == wire::kKindPrimary) promoted_url_ = url;
-  const bool is_known =
-      std::any_of(replicas_.begin(), replicas_.end(), [&](const auto& one) { return one.url == url; });
-  if (hello.kind != wire::kKindReplication || is_known || replicas_.size() >= NodeFile::kReplicasMax) return;
-  replicas_.push_back({url, hello.cluster_id});
-  log_.info("a replica with data calls").kv("url", url).kv("cluster", hex16(hello.cluster_id));
+  const bool is_known = std::erase_if(witnesses_, [&](const Witness& one) { return one.url == url; }) != 0;
+  if (witnesses_.size() < NodeFile::kReplicasMax) witnesses_.push_back(caller);
+  if (!is_known && !leads && hello.cluster_id != 0)
+    log_.info("a replica with data calls").kv("url", url).kv("cluster", hex16(hello.cluster_id));
 }
 
 }  // namespace litefs

@@ -4,11 +4,13 @@
 // Thread rule: the thread that makes the node.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "backup/bootstrap/bootstrap.h"
 #include "backup/bootstrap/staging.h"
+#include "node/authority/evidence.h"
 #include "node/core/node_file.h"
 
 namespace litefs {
@@ -22,10 +24,9 @@ struct BootstrapParts {
 };
 
 // `files` names the SQLite files in DATA/db. The staging has begun.
-Result<BootstrapOutcome> start_new_node(const BootstrapParts& parts, const std::vector<std::string>& files);
+Status start_new_node(const BootstrapParts& parts, const std::vector<std::string>& files);
 
-// Why a node with backup.restore-if-empty does not start on data that the backup cannot go on from. `data` is what the
-// operator would have to move away.
-Error cannot_continue_backup(const std::string& why, const std::string& data);
+// `summary`: nothing if the store has answered, and has no backup.
+BackupEvidence evidence_of(const std::optional<BackupSummary>& summary);
 
 }  // namespace litefs

@@ -1,11 +1,10 @@
 #include "backup/bootstrap/peer_search.h"
 
-#include <algorithm>
 #include <set>
 
 #include "lease/coordinator/coordinator_lease.h"
+#include "node/authority/decide.h"
 #include "node/cluster/other_nodes.h"
-#include "node/cluster/roster.h"
 
 namespace litefs {
 namespace {
@@ -37,8 +36,9 @@ struct LeaseOnlooker final : LeaseListener {
   LeaseState seen;
 };
 
-Result<LeaseState> read_coordinator(const NodeEnvironment& env, const Options& options, const std::string& own_url,
-                                    const std::atomic<bool>& is_cancelled) {
+Status read_coordinator(const NodeEnvironment& env, const std::atomic<bool>& is_cancelled, Evidence& evidence) {
+  const Options& options = evidence.options;
+  const std::string& own_url = evidence.self.url;
   const std::unique_ptr<EventLoop> loop = env.runtime.make_loop(env.log);
   // Under an id of its own, to which no holder can have released the lease.
   const LeasePeer self{NodeId{env.random.nonzero_u64()}, options.hostname, own_url};
@@ -51,69 +51,31 @@ Result<LeaseState> read_coordinator(const NodeEnvironment& env, const Options& o
   TRY(run_search_loop(*loop, kAnswerMaxMs, is_cancelled, [&, until_ms = loop->now_ms() + kCoordinatorAnswerMaxMs] {
     return lease->has_been_read() || loop->now_ms() >= until_ms;
   }));
-  if (!lease->has_been_read()) return Error(ErrorCode::kUnavailable, "the lease cannot be read: " + lease->trouble());
-  return onlooker.seen;
-}
-
-// The node that had this one's URL, where that one counts; else the last primary.
-NodeId replaced_node(const Roster& roster, const std::string& own_url) {
-  for (const Roster::Node& node : roster.nodes) {
-    const bool counts = roster.has_quorum_commits ? roster.is_voter(node.peer.node) : node.is_in_sync;
-    if (node.peer.url == own_url && counts) return node.peer.node;
-  }
-  return roster.primary;
-}
-
-bool has_live_data(const OtherNode& node) {
-  return node.answer && !node.databases.empty() && (node.answer->epoch.value != 0 || node.answer->synced.value != 0);
-}
-
-Status ask_peers(const NodeEnvironment& env, NodeFile& self, const std::set<std::string>& urls,
-                 const std::atomic<bool>& is_cancelled, PeerSearch& search) {
-  const std::unique_ptr<EventLoop> loop = env.runtime.make_loop(env.log);
-  const Inquiry inquiry(*loop, {urls.begin(), urls.end()}, question_of(self, wire::kKindSurvey), [] {});
-  const std::vector<OtherNode>& nodes = inquiry.nodes();
-  const auto has_found = [&] { return std::any_of(nodes.begin(), nodes.end(), has_live_data); };
-  TRY(run_search_loop(*loop, kAnswerMaxMs, is_cancelled, [&] { return inquiry.is_complete() || has_found(); }));
-  for (const OtherNode& node : nodes) {
-    if (!node.refusal.empty() && !has_found()) {
-      return Error(ErrorCode::kUnavailable, node.url + " runs, and does not tell what it has: " + node.refusal);
-    }
-    if (!node.answer) continue;
-    if (node.url == search.silent_primary) search.silent_primary.clear();
-    if (!node.databases.empty()) {
-      search.holders.push_back({node.url, node.answer->cluster_id, has_live_data(node)});
-    } else if (node.answer->cluster_id != 0) {
-      search.empty_cluster = node.answer->cluster_id;
-    }
-  }
+  const LeaseState& seen = onlooker.seen;
+  evidence.lease.cluster = seen.note.cluster_id;
+  if (!lease->has_been_read()) evidence.lease.trouble = lease->trouble().empty() ? "no answer" : lease->trouble();
+  if (seen.holder && seen.holder->url != own_url) evidence.lease.holder = seen.holder->url;
+  if (seen.note.cluster_id != 0) evidence.lease.roster = TRY(Roster::parse(seen.note.text));
   return {};
 }
 
 }  // namespace
 
-Result<PeerSearch> search_peers(const NodeEnvironment& environment, const Options& options, NodeFile& node,
-                                const std::atomic<bool>& is_cancelled) {
-  const HostPort& given = options.primary;
-  const std::string own_url =
-      "http://" + HostPort{given.host, given.port != 0 ? given.port : options.listen.port}.text();
-  PeerSearch search;
-  std::set<std::string> urls;
-  if (options.lease.type == LeaseType::kRaft) {
-    urls.insert(options.lease.raft.peers.begin(), options.lease.raft.peers.end());
-  } else {
-    const LeaseState lease = TRY(read_coordinator(environment, options, own_url, is_cancelled));
-    if (lease.holder) urls.insert(lease.holder->url);
-    if (lease.holder && lease.holder->url != own_url) search.silent_primary = lease.holder->url;
-    search.lease_cluster = lease.note.cluster_id;
-    const Roster roster = search.lease_cluster == 0 ? Roster() : TRY(Roster::parse(lease.note.text));
-    for (const Roster::Node& listed : roster.nodes) urls.insert(listed.peer.url);
-    search.replaced = replaced_node(roster, own_url);
-  }
-  // Its own URL is asked too: a predecessor may still answer there.
+Status search_peers(const NodeEnvironment& environment, NodeFile& node, const std::atomic<bool>& is_cancelled,
+                    Evidence& evidence) {
+  const LeaseOptions& lease = evidence.options.lease;
+  if (lease.type != LeaseType::kRaft) TRY(read_coordinator(environment, is_cancelled, evidence));
+  std::set<std::string> urls(lease.raft.peers.begin(), lease.raft.peers.end());
+  urls.insert(evidence.lease.holder);
+  // This node's own URL is asked too: a predecessor may still answer there.
+  for (const Roster::Node& listed : evidence.lease.roster.nodes) urls.insert(listed.peer.url);
   urls.erase("");
-  TRY(ask_peers(environment, node, urls, is_cancelled, search));
-  return search;
+  const std::unique_ptr<EventLoop> loop = environment.runtime.make_loop(environment.log);
+  const Inquiry inquiry(*loop, {urls.begin(), urls.end()}, question_of(node, wire::kKindSurvey), [] {});
+  return run_search_loop(*loop, kAnswerMaxMs, is_cancelled, [&] {
+    evidence.peers = inquiry.nodes();
+    return inquiry.is_complete() || decide(evidence).verb == Decision::Verb::kFollow;
+  });
 }
 
 }  // namespace litefs

@@ -59,7 +59,8 @@ Result<bool> Bucket::has_next_pack(const BackupChain& chain) {
 Result<BucketControl::Uploader> Bucket::refresh() {
   const int64_t now_ms = env_.clock.boottime_ms();
   std::shared_ptr<const BackupChain> known = chain();
-  if (!fetcher_ || !known || now_ms - listed_ms_ >= kListAgainMs) {
+  // A backup without databases may have passed to another cluster.
+  if (!fetcher_ || !known || known->catalog.databases.empty() || now_ms - listed_ms_ >= kListAgainMs) {
     Result<BackupFormat> format = fetch_format(*store_, keys_);
     if (!format.ok() && format.error().code() == ErrorCode::kNotFound) return Uploader();
     fetcher_ = std::make_unique<PieceFetcher>(env_, *store_, TRY(std::move(format)));
@@ -70,11 +71,14 @@ Result<BucketControl::Uploader> Bucket::refresh() {
     start_from(known);
     listed_ms_ = now_ms;
   }
-  return Uploader{fetcher_->format().cluster, known->catalog.run.epoch, known->catalog.run.node};
+  return Uploader{fetcher_->format().cluster, known->catalog.run.epoch, known->catalog.run.node,
+                  !known->catalog.databases.empty()};
 }
 
 Result<BucketControl::Uploader> Bucket::seal(const Uploader& self, bool passes_over_damage) {
   const std::shared_ptr<const BackupChain> known = chain();
+  if (known && known->catalog.databases.empty() && known->damage.empty() && fetcher_)
+    TRY(give_to_cluster(env_, *store_, keys_, fetcher_->format(), self.cluster));
   std::optional<RunInfo> later;
   const BackupRun::Start start{
       .owner = {self.cluster, self.epoch, self.node}, .known = known.get(), .refuses_damage = !passes_over_damage};
@@ -86,6 +90,8 @@ Result<BucketControl::Uploader> Bucket::seal(const Uploader& self, bool passes_o
   listed_ms_ = env_.clock.boottime_ms();
   return self;
 }
+
+bool Bucket::may_pass(const Error& error) const { return is_transient(error); }
 
 bool Bucket::is_followed(const std::string& name) const {
   return check_database_name(name).ok() && options_.program.serve.choice.takes(name) && options_.filter.takes(name);

@@ -1,4 +1,4 @@
-// The backup's bucket, for a node whose lease is there too. Thread rule: as BucketControl.
+// The backup's bucket, for a node that takes data from it. Thread rule: as BucketControl.
 #pragma once
 
 #include <memory>
@@ -23,6 +23,7 @@ class Bucket final : public BucketControl {
   Result<Uploader> refresh() override;
   Result<Uploader> seal(const Uploader& self, bool passes_over_damage) override;
   Result<std::optional<Epoch>> catch_up(Store& databases, const CatchUp& how) override;
+  bool may_pass(const Error& error) const override;
   void cancel() override { store_->cancel(); }
 
  private:

@@ -12,8 +12,9 @@
 #include "base/backoff.h"
 #include "base/planted_bug.h"
 #include "config/backup_keys.h"
+#include "node/authority/decide.h"
+#include "node/authority/lineage.h"
 #include "node/node.h"
-#include "repl/wire.h"
 
 namespace litefs {
 namespace {
@@ -309,8 +310,8 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       queue_.open();
     }
     start.admit = [&](uint64_t backup, const BackupCatalog& catalog) {
-      if (setup_.bucket) return Status();  // the node has caught up with it
-      return is_forced ? Status() : check_not_stale(*node_, start.owner, catalog, record_->next_pack(backup));
+      return admit_uploader(*node_, upload_evidence(*node_, start.owner, catalog.run, is_forced), catalog,
+                            record_->next_pack(backup));
     };
     std::optional<RunInfo> later;
     Result<std::unique_ptr<BackupRun>> run = BackupRun::begin(env_, *store, setup_.keys, start, later);
@@ -328,15 +329,13 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   // Answers the error to report.
   Error meet_later_run(const RunInfo& later, const BackupOwner& owner, bool is_forced, const Error& refusal) {
     const bool elects = node_.load()->options().lease.elects();
-    const bool overrules = elects && is_forced;
-    const Epoch epoch{later.epoch.value + (overrules ? 1 : 0)};
-    // With the epoch of a restored cluster, the next election on disks from before the restore would outrank it.
-    const bool is_replaced = elects && !is_forced && wire::was_promoted_since(later.epoch, owner.epoch);
-    if (superseded_ && !is_replaced) superseded_(epoch, later.node);
+    const Decision decision = decide(upload_evidence(*node_, owner, later, is_forced));
+    const bool overrules = decision.verb == Decision::Verb::kLead;
+    if (superseded_ && decision.verb != Decision::Verb::kRefuse) superseded_(decision.epoch, later.node);
     MutexLock lock(mutex_);
     if (term_.owner.epoch != owner.epoch) return refusal;
     if (overrules) {
-      term_.owner.epoch = epoch;
+      term_.owner.epoch = decision.epoch;
       retries_now_ = true;
     } else {
       term_.successor = later;
@@ -420,7 +419,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     });
     const std::optional<RunInfo> later = successor();
     if (stored.ok() || !later) return stored;
-    const bool is_peer = node.options().lease.elects() ? !wire::was_promoted_since(later->epoch, epoch)
+    const bool is_peer = node.options().lease.elects() ? !is_later_generation(later->epoch, epoch)
                                                        : !node.is_primary() && !node.node_file().is_superseded();
     SuccessorWait wait{.commits = {}, .successor = later->id, .is_peer = is_peer, .deadline = until};
     for (const auto& [name, position] : positions) {

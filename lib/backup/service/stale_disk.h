@@ -1,20 +1,21 @@
-// Keeps a node from taking the backup over with a data directory that was copied, or put back to a snapshot.
-//
-// Such a node lacks commits that it, or the node that it is a copy of, has uploaded. Another node may lack them with
-// good right: that is a failover. A copy that lacks nothing cannot be told from a disk that has moved.
+// Gathers the evidence by which a primary decides whether it takes the backup over (node/authority/decide.h).
 //
 // Thread rule: any thread that may block.
 #pragma once
 
 #include "backup/format/catalog.h"
 #include "backup/write/claim.h"
+#include "node/authority/evidence.h"
 
 namespace litefs {
 
 class Node;
 
-// `unsent`: see UploadRecord::next_pack(). kDiverged: the disk is stale.
-Status check_not_stale(Node& node, const BackupOwner& owner, const BackupCatalog& catalog,
-                       const std::optional<ObjectId>& unsent);
+// For a backup whose last uploader is `last`.
+Evidence upload_evidence(Node& node, const BackupOwner& owner, const RunInfo& last, bool is_forced);
+
+// `unsent`: see UploadRecord::next_pack(). kDiverged: the node may not take the backup over.
+Status admit_uploader(Node& node, Evidence evidence, const BackupCatalog& catalog,
+                      const std::optional<ObjectId>& unsent);
 
 }  // namespace litefs

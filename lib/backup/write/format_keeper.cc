@@ -1,5 +1,7 @@
 #include "backup/write/format_keeper.h"
 
+#include <utility>
+
 #include "backup/read/chain.h"
 #include "backup/store/retrying_store.h"
 
@@ -38,6 +40,15 @@ Result<BackupFormat> establish_format(const BackupEnvironment& environment, Obje
                    "; this one is " + hex16(cluster) +
                    "): give this cluster its own prefix. Only to replace that cluster, start empty with "
                    "backup.restore-if-empty");
+}
+
+Status give_to_cluster(const BackupEnvironment& environment, ObjectStore& store, const std::vector<std::string>& keys,
+                       BackupFormat format, uint64_t cluster) {
+  if (std::exchange(format.cluster, cluster) == cluster) return {};
+  format.wrapped_keys.clear();  // they are bound to the cluster's id
+  format.add_keys(keys, environment.random);
+  TRY(store.put(kFormatCopyKey, as_bytes(format.encode()), ObjectStore::Put::kReplace));
+  return store.put(kFormatKey, as_bytes(format.encode()), ObjectStore::Put::kReplace);
 }
 
 Status FormatKeeper::repair() const {

@@ -12,6 +12,10 @@ namespace litefs {
 Result<BackupFormat> establish_format(const BackupEnvironment& environment, ObjectStore& store,
                                       const std::vector<std::string>& keys, uint64_t cluster);
 
+// Stores `format` again as that of `cluster`, if it is another one's. Only for a backup without databases.
+Status give_to_cluster(const BackupEnvironment& environment, ObjectStore& store, const std::vector<std::string>& keys,
+                       BackupFormat format, uint64_t cluster);
+
 class FormatKeeper {
  public:
   // `format` has a wrapped key for each of `keys`. The store outlives the keeper.

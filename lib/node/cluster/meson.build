@@ -2,10 +2,8 @@ node_sources += files(
   'address_check.cc',
   'identity.cc',
   'other_nodes.cc',
-  'roster.cc',
   'start_checks.cc',
   'start_role.cc',
   'static_lease.cc',
   'succession.cc',
-  'survey.cc',
 )

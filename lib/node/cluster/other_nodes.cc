@@ -8,11 +8,12 @@ Inquiry::Inquiry(EventLoop& loop, const std::vector<std::string>& urls, const wi
                  std::function<void()> heard)
     : left_(urls.size()) {
   for (size_t i = 0; i < urls.size(); ++i) {
-    nodes_.push_back({.url = urls[i]});
+    nodes_.push_back({.url = urls[i], .is_waited_for = true});
     const auto answered = [this, i, heard](const Result<wire::Welcome>& there, const std::string&) {
       nodes_[i].is_waited_for = false;
       if (there.ok()) nodes_[i].answer = there.value();
       if (there.ok()) nodes_[i].databases = questions_[i]->take_databases();
+      nodes_[i].holdings = holdings_of(nodes_[i].databases);
       if (!there.ok() && there.error().code() == ErrorCode::kInvalid) nodes_[i].refusal = there.error().message();
       --left_;
       heard();
@@ -25,8 +26,19 @@ wire::Hello question_of(NodeFile& self, uint8_t kind) {
   return {.kind = kind, .cluster_id = self.cluster(), .node = self.node(), .epoch = Epoch(), .hostname = "", .url = ""};
 }
 
-std::vector<OtherNode> ask_nodes(const NodeEnvironment& environment, NodeFile& self,
-                                 const std::vector<std::string>& urls, int64_t max_ms, uint8_t kind) {
+Witness own_witness(NodeFile& self, const std::string& url) {
+  const EpochsSeen epochs = self.epochs();
+  wire::Welcome said;
+  said.cluster_id = self.cluster();
+  said.node = self.node();
+  said.seen = epochs.seen;
+  said.seen_of = epochs.seen_of;
+  said.synced = epochs.synced;
+  return {.url = url, .answer = said};
+}
+
+std::vector<Witness> ask_nodes(const NodeEnvironment& environment, NodeFile& self, const std::vector<std::string>& urls,
+                               int64_t max_ms, uint8_t kind) {
   if (urls.empty()) return {};
   const std::unique_ptr<EventLoop> loop = environment.runtime.make_loop(environment.log);
   Inquiry inquiry(*loop, urls, question_of(self, kind), [&] {
@@ -35,11 +47,8 @@ std::vector<OtherNode> ask_nodes(const NodeEnvironment& environment, NodeFile& s
   const std::unique_ptr<Timer> deadline = loop->timer([&] { loop->stop(); });
   deadline->start(max_ms);
   loop->run();
-  std::vector<OtherNode> nodes = inquiry.nodes();
-  for (OtherNode& node : nodes) {
-    if (node.answer && node.answer->cluster_id != self.cluster()) node.answer.reset();
-  }
-  std::erase_if(nodes, [&](const OtherNode& node) { return node.answer && node.answer->node == self.node(); });
+  std::vector<Witness> nodes = inquiry.nodes();
+  std::erase_if(nodes, [&](const Witness& node) { return node.answer && node.answer->node == self.node(); });
   return nodes;
 }
 

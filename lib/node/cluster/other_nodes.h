@@ -1,10 +1,10 @@
 // Asks other nodes of the cluster who they are, or what they have, all at once.
 #pragma once
 
-#include <optional>
 #include <string>
 #include <vector>
 
+#include "node/authority/evidence.h"
 #include "node/core/node_environment.h"
 #include "node/core/node_file.h"
 #include "repl/introduction.h"
@@ -14,24 +14,16 @@ namespace litefs {
 // How long other nodes may take to answer where that decides who is the primary.
 inline constexpr int64_t kAnswerMaxMs = 10'000;
 
-struct OtherNode {
-  std::string url;
-  bool is_waited_for = true;
-  std::optional<wire::Welcome> answer{};        // nothing: it does not answer
-  std::vector<wire::DatabaseHeld> databases{};  // of a survey
-  std::string refusal{};                        // why it gives no answer although it runs
-};
-
 // Thread rule: the loop's thread.
 class Inquiry {
  public:
   // `heard` is called for each node, when it has answered or cannot be reached.
   Inquiry(EventLoop& loop, const std::vector<std::string>& urls, const wire::Hello& hello, std::function<void()> heard);
-  const std::vector<OtherNode>& nodes() const { return nodes_; }
+  const std::vector<Witness>& nodes() const { return nodes_; }
   bool is_complete() const { return left_ == 0; }
 
  private:
-  std::vector<OtherNode> nodes_;
+  std::vector<Witness> nodes_;
   std::vector<std::unique_ptr<Introduction>> questions_;
   size_t left_;
 };
@@ -39,10 +31,12 @@ class Inquiry {
 // A HELLO of this node's that asks for no promise.
 wire::Hello question_of(NodeFile& self, uint8_t kind);
 
-// In the order of `urls`. A node of another cluster, and one that has not answered after `max_ms`, has no answer. This
-// node itself is left out. Thread rule: any thread but the loop's: it runs a loop of its own.
-std::vector<OtherNode> ask_nodes(const NodeEnvironment& environment, NodeFile& self,
-                                 const std::vector<std::string>& urls, int64_t max_ms,
-                                 uint8_t kind = wire::kKindWhoIsThere);
+// What this node would answer, without its databases. `url` is its own.
+Witness own_witness(NodeFile& self, const std::string& url);
+
+// In the order of `urls`. A node that has not answered after `max_ms` has no answer. This node itself is left out.
+// Thread rule: any thread but the loop's: it runs a loop of its own.
+std::vector<Witness> ask_nodes(const NodeEnvironment& environment, NodeFile& self, const std::vector<std::string>& urls,
+                               int64_t max_ms, uint8_t kind = wire::kKindWhoIsThere);
 
 }  // namespace litefs

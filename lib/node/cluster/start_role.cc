@@ -1,48 +1,70 @@
 #include "node/cluster/start_role.h"
 
-#include <optional>
-#include <set>
+#include <algorithm>
 #include <vector>
 
 #include "config/values.h"
+#include "node/authority/decide.h"
+#include "node/authority/lineage.h"
 #include "node/cluster/identity.h"
 #include "node/cluster/other_nodes.h"
-#include "node/cluster/static_lease.h"
 
 namespace litefs {
 namespace {
 
 constexpr std::chrono::milliseconds kFormerVotersPause{200};
 
-// The other nodes may have elected primaries since this one stopped. So its first static epoch is a promotion's, and it
-// must hear enough of them to fetch what it lacks (RoleMachine::look_for_lost_transactions).
-Status leave_elected_lease(const NodeEnvironment& env, const Options& options, NodeFile& node) {
-  if (!TRY(env.files.exists(roster_path(options)))) return {};
-  const Roster roster = TRY(Roster::read(env.files, roster_path(options)));
-  std::vector<std::string> urls;
-  for (const Roster::Node& other : roster.nodes) {
+Result<Decision> deliberate_at_start(const NodeEnvironment& env, Evidence& evidence, NodeFile& node) {
+  const Options& options = evidence.options;
+  std::vector<std::string> urls = node.replicas();
+  if (TRY(env.files.exists(roster_path(options)))) {
+    evidence.lease.roster = TRY(Roster::read(env.files, roster_path(options)));
+    if (!evidence.lease.roster.nodes.empty()) urls.clear();
+  }
+  for (const Roster::Node& other : evidence.lease.roster.nodes) {
     if (other.peer.node != node.node()) urls.push_back(other.peer.url);
   }
-  if (urls.empty()) return {};
-  const auto until = env.runtime.now() + std::chrono::milliseconds(kAnswerMaxMs);
-  while (node.epochs().seen_of != node.node()) {
-    std::set<NodeId> heard{node.node()};
-    for (const OtherNode& other : ask_nodes(env, node, urls, kAnswerMaxMs)) {
-      if (other.answer) heard.insert(other.answer->node);
-    }
-    const bool is_late = env.runtime.now() >= until;
-    const auto is_heard = [&](NodeId voter) { return heard.contains(voter); };
-    if (heard.size() > urls.size() || (is_late && is_majority(roster.voters, is_heard))) break;
-    if (is_late) {
-      return Error(ErrorCode::kUnavailable,
-                   "this node was not the last elected primary, and may lack commits. Start the other nodes first; or "
-                   "remove " +
-                       roster_path(options) + " to go on from what is here");
-    }
+  // The original of a copy may still run where replicas look for the primary.
+  if (is_derived_from(node.node(), node.epochs().seen_of) && options.primary.port != 0 && options.candidate)
+    urls.push_back("http://" + options.primary.text());
+  for (const auto until = env.runtime.now() + std::chrono::milliseconds(kAnswerMaxMs);;) {
+    evidence.peers = ask_nodes(env, node, urls, kAnswerMaxMs);
+    evidence.has_waited = env.runtime.now() >= until;
+    Decision decision = decide(evidence);
+    if (decision.verb != Decision::Verb::kWait || evidence.has_waited) return decision;
     env.runtime.sleep_for(kFormerVotersPause);
   }
-  TRY(node.set_replicas(urls));
-  return node.raise_epoch(promotion_epoch(node.epoch(), env.clock, env.random), node.node());
+}
+
+// For a node that would start as the static primary. Answers whom it follows, or kSelf.
+Result<std::string> find_static_primary(const NodeEnvironment& env, Evidence& evidence, NodeFile& node) {
+  const Decision decision = TRY(deliberate_at_start(env, evidence, node));
+  if (decision.verb == Decision::Verb::kWait || decision.verb == Decision::Verb::kRefuse) return decision.error();
+  // A replica that is gone would be waited for at each start. Those that come back are noted again.
+  std::vector<std::string> known;
+  for (const Witness& peer : evidence.peers) {
+    if (!peer.refusal.empty()) {
+      env.log.warning("a known node refuses this one, so it is not known whether it has been promoted")
+          .kv("url", peer.url)
+          .kv("why", peer.refusal);
+    }
+    if (!peer.refusal.empty() || (peer.answer && peer.answer->cluster_id == node.cluster())) known.push_back(peer.url);
+  }
+  TRY(node.set_replicas(known));
+  if (decision.verb == Decision::Verb::kFollow) {
+    env.log.info("another node has been made the primary").kv("why", decision.reason);
+    TRY(node.set_promoted(decision.leader.url, configured_role(evidence.options), node.epoch()));
+    return decision.leader.url;
+  }
+  // The epoch of this run is stored before anything can be written in it.
+  const Epoch next = decision.begins_generation ? first_epoch_of_generation(node.epoch(), env.clock, env.random)
+                                                : Epoch{node.epoch().value + 1};
+  const Status raised = node.raise_epoch(next, node.node());
+  if (!raised.ok() && raised.error().code() == ErrorCode::kNoSpace)
+    return Error(ErrorCode::kNoSpace, raised.error().message() + ": make room, then start again");
+  TRY(raised);
+  if (node.cluster() == 0) TRY(node.set_cluster(decision.cluster != 0 ? decision.cluster : env.random.nonzero_u64()));
+  return std::string(kSelf);
 }
 
 }  // namespace
@@ -57,40 +79,17 @@ std::string configured_primary(const Options& options) {
 
 Result<Options> with_start_role(const NodeEnvironment& environment, const Options& options, NodeFile& node) {
   TRY(settle_identity(environment, options, node));
+  Evidence evidence{.occasion = Occasion::kStart, .options = options, .self = own_witness(node, "")};
+  if (node.epoch() != Epoch()) evidence.self.holdings = Holdings::kHistory;
   if (options.lease.elects()) {
     TRY(node.promoted(""));  // forgets one of the static lease
+    const Decision decision = decide(evidence);
+    if (decision.verb != Decision::Verb::kFollow) return decision.error();
     return options;
   }
-  const std::string role = configured_role(options);
   const std::string configured = options.candidate ? kSelf : configured_primary(options);
-  std::string primary = TRY(node.promoted(role)).value_or(configured);
-  if (primary == kSelf) TRY(leave_elected_lease(environment, options, node));
-  const std::vector<std::string> replicas = node.replicas();
-  if (primary == kSelf && !replicas.empty()) {
-    std::vector<std::string> there;
-    Epoch epoch = node.epoch();
-    std::string successor;
-    for (const OtherNode& other : ask_nodes(environment, node, replicas, kAnswerMaxMs)) {
-      if (!other.refusal.empty()) {
-        environment.log.warning("a known node refuses this one, so it is not known whether it has been promoted")
-            .kv("url", other.url)
-            .kv("why", other.refusal);
-        there.push_back(other.url);
-      }
-      if (!other.answer) continue;
-      there.push_back(other.url);
-      // Not one that was only started with the wrong configuration for a while.
-      if (!wire::was_promoted_since(other.answer->epoch, node.epoch()) || other.answer->epoch <= epoch) continue;
-      epoch = other.answer->epoch;
-      successor = other.url;
-    }
-    // One that is gone would be waited for at each start. Those that come back are noted again.
-    TRY(node.keep_replicas(there));
-    if (!successor.empty()) {
-      TRY(node.set_promoted(successor, role, node.epoch()));
-      primary = successor;
-    }
-  }
+  std::string primary = TRY(node.promoted(configured_role(options))).value_or(configured);
+  if (primary == kSelf) primary = TRY(find_static_primary(environment, evidence, node));
   if (primary == configured) return options;
   if (node.is_superseded()) {
     environment.log.warning("this node is not the primary any more").kv("why", kSupersededText);

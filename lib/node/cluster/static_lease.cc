@@ -2,14 +2,9 @@
 
 #include <algorithm>
 
-#include "repl/wire.h"
+#include "node/authority/lineage.h"
 
 namespace litefs {
-
-Epoch promotion_epoch(Epoch known, Clock& clock, Random& random) {
-  const uint64_t now_us = static_cast<uint64_t>(clock.wall_ms()) * 1000 + random.u64() % 1000;
-  return Epoch{std::max(known.value + wire::kPromotionEpochs, now_us)};
-}
 
 void StaticLease::tell(std::function<void()> call) {
   env_.loop.post([alive = std::weak_ptr<char>(alive_), call = std::move(call)] {
@@ -50,7 +45,7 @@ void StaticLease::release(const std::optional<LeasePeer>& successor, LeaseDone d
 }
 
 void StaticLease::take(Epoch above, LeaseDone done) {
-  const Epoch epoch = promotion_epoch(std::max(above, listener_->highest_epoch()), env_.clock, env_.random);
+  const Epoch epoch = first_epoch_of_generation(std::max(above, listener_->highest_epoch()), env_.clock, env_.random);
   note(kSelf, epoch, [=, this](const Status& noted) {
     done(noted);
     if (noted.ok()) listener_->lease_acquired({env_.self, epoch}, kLeaseForEver);

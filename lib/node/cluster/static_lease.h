@@ -12,10 +12,6 @@
 
 namespace litefs {
 
-// The epoch with which a promotion by hand, or a restore, begins. Where two of them know nothing of each other the
-// later one is to win: so it is far above `known`, and not less than the time in microseconds since 1970.
-Epoch promotion_epoch(Epoch known, Clock& clock, Random& random);
-
 class StaticLease final : public Lease {
  public:
   struct Parts {

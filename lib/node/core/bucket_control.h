@@ -1,4 +1,4 @@
-// What a node with lease.type: bucket may ask of that bucket, which lib/backup/lease implements.
+// What a node may ask of the backup as a source of data, and of the lease beside it. lib/backup/lease implements it.
 //
 // Thread rule: one thread at a time that may block, where a function does not say otherwise.
 #pragma once
@@ -19,6 +19,7 @@ class BucketControl {
     uint64_t cluster = 0;  // 0: there is no backup
     Epoch epoch{};
     NodeId node{};
+    bool has_databases = false;
   };
 
   struct CatchUp {
@@ -37,11 +38,15 @@ class BucketControl {
   // Reads what is new in the backup. That takes one request if nothing is.
   virtual Result<Uploader> refresh() = 0;
   // Makes the backup take nothing more from earlier uploaders, and reads what it has then. Answers `self`, or an
-  // uploader of the same or a later epoch, who keeps the backup. kCorrupt: its newest part is damaged.
+  // uploader of the same or a later epoch, who keeps the backup. kCorrupt: its newest part is damaged. A backup of
+  // another cluster becomes this one's if it has no database.
   virtual Result<Uploader> seal(const Uploader& self, bool passes_over_damage) = 0;
   // Brings a replica's databases to what was read last. Answers the lowest epoch of those that are ahead of that. After
   // an error the other databases have been brought there.
   virtual Result<std::optional<Epoch>> catch_up(Store& databases, const CatchUp& how) = 0;
+
+  // Whether an error of the calls above may pass by itself.
+  virtual bool may_pass(const Error& error) const = 0;
 
   // Ends the work under way, and refuses further work. The lease goes on. Any thread.
   virtual void cancel() = 0;

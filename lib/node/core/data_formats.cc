@@ -22,7 +22,7 @@ constexpr std::array kStoredFormats = {
     StoredFormat{"formats", 1},  // node/core/data_formats.h
     StoredFormat{"node", 1},     // node/core/node_file.h
     StoredFormat{"mounts", 1},   // env/dead_mounts.h
-    StoredFormat{"roster", 1},   // node/cluster/roster.h
+    StoredFormat{"roster", 1},   // node/authority/roster.h
     StoredFormat{"raft", 1},     // lease/raft/raft_file.h
     StoredFormat{"control", 3},  // db/state/control.h
     StoredFormat{"sums", 1},     // db/state/page_sums.h

@@ -2,6 +2,8 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
+#include <memory>
 
 #include "base/log.h"
 #include "base/metrics.h"
@@ -29,6 +31,8 @@ struct NodeEnvironment {
   BackupControl* backup = nullptr;  // set by NodeServices if backup.url is
   RequestGate* proxied_writes = nullptr;  // set by NodeServices
   BucketControl* bucket = nullptr;        // set by NodeServices if the lease is there
+  // Set by NodeServices if backup.url is. For a candidate with another lease.
+  std::function<Result<std::unique_ptr<BucketControl>>()> open_bucket{};
 };
 
 // How far the node's run has come. The node sets each flag once, and any thread reads it.

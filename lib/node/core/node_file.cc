@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/stored_format.h"
+#include "changelog/page_codec.h"
 #include "env/birth_time.h"
 #include "env/process.h"
 #include "node/core/data_formats.h"
@@ -28,6 +29,8 @@ std::string holder_of(File& lock) {
 bool may_be_noted(const std::string& url) {
   return !url.empty() && url.size() <= kReplicaUrlBytesMax && url.find_first_of(" \t\r\n") == std::string::npos;
 }
+
+std::string sum_of(const std::string& lines) { return hex16(page_hash(0, as_bytes(lines)).value); }
 
 std::string born_line(const File& file) { return "\nborn " + std::to_string(birth_time_ns(file)) + "\n"; }
 Result<std::string> inode_line(File& file) {
@@ -96,21 +99,25 @@ Status NodeFile::read() {
 Result<NodeFile::Identity> NodeFile::parse(const std::string& text, const std::string& path) {
   Identity identity;
   std::istringstream in(text);
-  std::string key, value;
+  std::string key, value, sum;
   bool known = false;
-  auto corrupt = [&](const std::string& why) { return Error(ErrorCode::kCorrupt, path + ": " + why); };
+  auto corrupt = [&](const std::string& why) {
+    return Error(ErrorCode::kCorrupt,
+                 path + ": " + why + ". Without the file, the node keeps its databases and joins under a new id");
+  };
   while (in >> key >> value) {
     if (key == "litefs-node") {
       if (value != "1") return written_by_later_release(path + " (format version " + value + ")");
       known = true;
-    } else if (key == "node") {
-      identity.node.value = TRY(parse_hex16(value));
-    } else if (key == "cluster") {
-      identity.cluster = TRY(parse_hex16(value));
-    } else if (key == "epoch-of") {
-      identity.epoch_of.value = TRY(parse_hex16(value));
-    } else if (key == "replaces") {
-      identity.replaced_cluster = TRY(parse_hex16(value));
+    } else if (key == "sum") {
+      sum = value;
+    } else if (key == "node" || key == "cluster" || key == "epoch-of" || key == "replaces") {
+      const Result<uint64_t> id = parse_hex16(value);
+      if (!id.ok()) return corrupt(id.error().message());
+      (key == "node"       ? identity.node.value
+       : key == "cluster"  ? identity.cluster
+       : key == "epoch-of" ? identity.epoch_of.value
+                           : identity.replaced_cluster) = id.value();
     } else if (key == "epoch" || key == "synced" || key == "restored") {
       if (value.find_first_not_of("0123456789") != std::string::npos || value.size() > 18)
         return corrupt(key + " '" + value + "'");
@@ -131,7 +138,13 @@ Result<NodeFile::Identity> NodeFile::parse(const std::string& text, const std::s
     }
   }
   if (!known || identity.node.value == 0) return corrupt("it does not say which node this is");
+  if (!sum.empty() && sum != sum_of(identity.promises())) return corrupt("it does not fit its checksum");
   return identity;
+}
+
+std::string NodeFile::Identity::promises() const {
+  return "node " + hex16(node.value) + "\ncluster " + hex16(cluster) + "\nepoch " + std::to_string(epoch.value) +
+         "\nepoch-of " + hex16(epoch_of.value) + "\nsynced " + std::to_string(synced.value) + "\n";
 }
 
 Status NodeFile::change(const std::function<void(Identity&)>& edit) {
@@ -145,9 +158,7 @@ Status NodeFile::change(const std::function<void(Identity&)>& edit) {
   }
   if (identity.epoch.value > kEpochMax)
     return Error(ErrorCode::kInvalid, "an epoch of " + std::to_string(identity.epoch.value));
-  std::string text = "litefs-node 1\nnode " + hex16(identity.node.value) + "\ncluster " + hex16(identity.cluster) +
-                     "\nepoch " + std::to_string(identity.epoch.value) + "\nepoch-of " +
-                     hex16(identity.epoch_of.value) + "\nsynced " + std::to_string(identity.synced.value) + "\n";
+  std::string text = "litefs-node 1\nsum " + sum_of(identity.promises()) + "\n" + identity.promises();
   if (!identity.promoted.empty()) {
     text += "primary " + identity.promoted + "\nconfigured " + identity.configured + "\n";
   }
@@ -239,6 +250,11 @@ Epoch NodeFile::restored_epoch() {
   return identity_.restored;
 }
 
+uint64_t NodeFile::replaced_cluster() {
+  MutexLock lock(mutex_);
+  return identity_.replaced_cluster;
+}
+
 uint64_t NodeFile::cluster_of_lease(uint64_t cluster) {
   MutexLock lock(mutex_);
   return cluster != 0 && cluster == identity_.replaced_cluster ? identity_.cluster : cluster;
@@ -288,13 +304,6 @@ Status NodeFile::set_replicas(std::vector<std::string> urls) {
   std::erase_if(urls, [](const std::string& url) { return !may_be_noted(url); });
   if (urls.size() > kReplicasMax) urls.resize(kReplicasMax);
   return change([&](Identity& identity) { identity.replicas = urls; });
-}
-
-Status NodeFile::keep_replicas(const std::vector<std::string>& urls) {
-  return change([&](Identity& identity) {
-    std::erase_if(identity.replicas,
-                  [&](const std::string& url) { return std::find(urls.begin(), urls.end(), url) == urls.end(); });
-  });
 }
 
 Status NodeFile::note_replica(const std::string& url) {

@@ -7,15 +7,16 @@
 // DATA/node is text, one "key value" a line, replaced atomically:
 //
 //   litefs-node  1
+//   sum          16 hex digits: a hash of the next five values; missing before 0.4.0
 //   node         16 hex digits
 //   cluster      16 hex digits; 0: it has joined none yet
 //   epoch        decimal: the highest seen or promised
 //   epoch-of     16 hex digits: the node whose epoch that is; 0: not known
-//   synced       decimal: the last epoch of whose primary this node had all that it began with (node/cluster/survey.h)
-//   restored     decimal: the data is from a backup, and a primary that begins with it must pass this epoch. Missing
-//   once
+//   synced       decimal: the last epoch of whose primary this node had all that it began with
+//   (node/authority/ranking.h) restored     decimal: a primary that begins with this data begins a generation, above
+//   this epoch. Missing once
 //                the node has had all of a primary
-//   replaces     16 hex digits: a cluster without data, whose lease the restored cluster takes; may be missing
+//   replaces     16 hex digits: a cluster without data, whose lease this cluster takes; may be missing
 //   primary      "self" or a URL: who is the primary since a promotion; missing: the one that the configuration names
 //   configured   what the configuration said of the primary then (start_role.h)
 //   superseded   1: this node was the primary, and has found in its backup that another one is; else missing
@@ -88,6 +89,7 @@ class NodeFile {
   // only because nobody answered follows a living cluster as any replica does.
   Status set_restored(Epoch epoch, uint64_t replaced_cluster);
   Epoch restored_epoch();
+  uint64_t replaced_cluster();
   // Which cluster a lease is of, for this node, if its note names `cluster`.
   uint64_t cluster_of_lease(uint64_t cluster);
 
@@ -102,8 +104,6 @@ class NodeFile {
   std::vector<std::string> replicas();
   Status note_replica(const std::string& url);
   Status set_replicas(std::vector<std::string> urls);
-  // Forgets all but these.
-  Status keep_replicas(const std::vector<std::string>& urls);
 
  private:
   struct Identity {
@@ -123,6 +123,8 @@ class NodeFile {
 
     bool operator==(const Identity&) const = default;
     void raise(Epoch to, NodeId of);
+    // The lines that say who the node is, and what it has promised.
+    std::string promises() const;
   };
   NodeFile(FileSystem& files, const std::string& data_dir) : files_(files), path_(data_dir + "/node") {}
   // Stores what `edit` makes of the identity, if that is another one.

@@ -34,6 +34,7 @@ class Election {
   const LeaseFitness& fitness_;
   int64_t competes_from_ms_ = 0;
   bool is_competing_ = false;
+  bool is_replacing_ = false;
   bool is_forced_ = false;
 };
 

@@ -2,9 +2,9 @@
 
 #include "lease/coordinator/coordinator_lease.h"
 #include "lease/raft/raft_lease.h"
+#include "node/authority/decide.h"
 #include "node/cluster/identity.h"
 #include "node/core/bucket_control.h"
-#include "node/failover/candidacy.h"
 
 namespace litefs {
 
@@ -33,10 +33,11 @@ Status LeaseClient::open_elected() {
   const auto make = type == LeaseType::kRaft ? raft_lease : type == LeaseType::kEtcd ? etcd_lease : consul_lease;
   backend_ = TRY(env.bucket ? env.bucket->make_lease(environment()) : make(environment(), options.lease));
   if (!TRY(env.files.exists(roster_path(options)))) {
-    // The lease was static. The first candidate overwrites what DATA/node says of its last primary.
+    // The lease was static, and its last primary may have the last commits alone. The first candidate overwrites what
+    // DATA/node says of that node.
     const NodeId last = parts_.node.epochs().seen_of;
     if (last == NodeId() || last == parts_.node.node()) return {};
-    const std::string text = roster_after_static_lease(last).text();
+    const std::string text = Roster{.primary = last}.text();
     TRY(parts_.reserve.lend([&] { return env.files.write_atomically(roster_path(options), as_bytes(text)); }));
   }
   roster_ = TRY(Roster::read(env.files, roster_path(options)));
@@ -55,10 +56,12 @@ bool LeaseClient::is_of_other_cluster() const {
 
 void LeaseClient::take_note(const LeaseNote& found) {
   const LeaseNote note{parts_.node.cluster_of_lease(found.cluster_id), found.text};
-  if (note.cluster_id == 0) return;
-  const Result<Roster> roster = parts_.may_join(note.cluster_id)
-                                    ? Roster::parse(note.text)
-                                    : other_cluster(parts_.node.cluster(), note.cluster_id);
+  // A bucket's empty cluster tells nothing of where this node's data may be.
+  if (note.cluster_id == 0 || (parts_.env.bucket && note.cluster_id != found.cluster_id)) return;
+  const Result<Roster> roster =
+      parts_.may_join(note.cluster_id)
+          ? Roster::parse(note.text)
+          : Error(ErrorCode::kInvalid, other_cluster_text(parts_.node.cluster(), note.cluster_id));
   if (!roster.ok()) {
     repeats_.line(LogLevel::kError, "the lease is not for this node", "note", "other", parts_.threads.loop.now_ms())
         .error(roster.error());

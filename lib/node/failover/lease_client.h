@@ -9,7 +9,7 @@
 #include <memory>
 
 #include "base/repeat_log.h"
-#include "node/cluster/roster.h"
+#include "node/authority/roster.h"
 #include "node/cluster/static_lease.h"
 #include "node/core/retried_writes.h"
 #include "node/failover/role_parts.h"

@@ -7,7 +7,7 @@
 // Before step 4 the handoff can be taken back.
 #include "node/failover/lease_handoff.h"
 
-#include "node/cluster/roster.h"
+#include "node/authority/roster.h"
 #include "node/core/backup_control.h"
 #include "node/core/request_gate.h"
 

@@ -1,5 +1,7 @@
 #include "node/failover/peer_events.h"
 
+#include "node/authority/decide.h"
+#include "node/authority/lineage.h"
 #include "node/failover/lease_handoff.h"
 
 namespace litefs {
@@ -22,7 +24,7 @@ bool PeerEvents::heard_of_primary(const NodeIdentity& primary) {
   if (const std::shared_ptr<PrimaryTerm> term = state_.term()) {
     // Not by a static one that was only started with the wrong configuration for a while.
     const bool is_newer =
-        parts_.elects() ? primary.epoch > term->epoch() : wire::was_promoted_since(primary.epoch, term->epoch());
+        parts_.elects() ? primary.epoch > term->epoch() : is_later_generation(primary.epoch, term->epoch());
     if (is_newer) replaced_by(primary);
     return true;
   }
@@ -66,7 +68,7 @@ void PeerEvents::promise(const NodeIdentity& candidate, std::function<void(const
     // epoch.
     const Epoch restored = parts_.node.restored_epoch();
     const bool outbids =
-        parts_.elects() && restored > candidate.epoch && !wire::was_promoted_since(candidate.epoch, own.seen);
+        parts_.elects() && restored > candidate.epoch && !is_later_generation(candidate.epoch, own.seen);
     const Status stored = outbids ? parts_.join(candidate.cluster_id, restored, NodeId())
                                   : parts_.join(candidate.cluster_id, candidate.epoch, candidate.node);
     parts_.wait_applied(*tracker_.replica());
@@ -107,6 +109,16 @@ Result<NodeIdentity> PeerEvents::feeds_as(const NodeIdentity& replica) {
   return NodeIdentity{primary.cluster_id, primary.node, primary.epoch, primary.hostname, primary.url};
 }
 
+Status PeerEvents::check_replica(const NodeIdentity& replica, const std::map<std::string, wire::DatabaseHeld>& held) {
+  RosterKeeper* const keeper = state_.keeper();
+  if (!keeper || !keeper->roster().latecomer_at(replica.url)) return {};
+  std::vector<wire::DatabaseHeld> databases;
+  for (const auto& [name, database] : held) databases.push_back(database);
+  if (!is_late_with_files(keeper->roster(), replica.url, databases)) return {};
+  keeper->note_late_files(replica.url);
+  return Error(ErrorCode::kInvalid, late_files_text(replica.url));
+}
+
 void PeerEvents::followers_changed() {
   if (RosterKeeper* keeper = state_.keeper()) keeper->look();
   parts_.access.notify();
@@ -130,7 +142,7 @@ void PeerEvents::handoff_wanted(NodeId replica) {
 
 void PeerEvents::higher_epoch_seen(Epoch epoch, NodeId seen_by) {
   const std::shared_ptr<PrimaryTerm> term = state_.term();
-  if (!term || (!parts_.elects() && wire::was_promoted_since(epoch, term->epoch()))) return;
+  if (!term || (!parts_.elects() && is_later_generation(epoch, term->epoch()))) return;
   jobs_.post([this, epoch] {
     const Status noted = parts_.join(parts_.node.cluster(), epoch, NodeId());
     if (!noted.ok()) parts_.env.log.error("cannot note the epoch that was seen").error(noted.error());

@@ -39,6 +39,7 @@ class PeerEvents final : public PrimaryRole::Owner {
   bool told_of_primary(const NodeIdentity& primary) override;
   void promise(const NodeIdentity& candidate, std::function<void(const Status&)> done) override;
   Result<NodeIdentity> feeds_as(const NodeIdentity& replica) override;
+  Status check_replica(const NodeIdentity& replica, const std::map<std::string, wire::DatabaseHeld>& held) override;
   void followers_changed() override;
   void acknowledged(const std::string& name, TxId to_sync) override;
   void handoff_wanted(NodeId replica) override;

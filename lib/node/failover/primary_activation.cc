@@ -21,16 +21,18 @@ Status PrimaryActivation::run() {
     terms.epoch = term_->epoch();
     terms.cluster_id = parts_.node.cluster_of_lease(term_->lease().note.cluster_id);
     terms.roster = machine_.lease.roster();
-    terms.url = term_->is_promoted() ? machine_.settings.url : "";
-    terms.is_forced = machine_.election.is_forced() || !parts_.elects();
+    terms.url = machine_.settings.url;
+    terms.is_promoted = term_->is_promoted();
+    terms.is_forced = machine_.election.is_forced();
   };
   if (!term_->run(read_terms)) return term_is_over();
   parts_.gate.forget_doubts();
   // One that still captures stands where it does, and can fetch nothing.
   if (parts_.databases.is_due()) static_cast<void>(machine_.jobs.align_for(RoleJobs::kAlignMs).ok());
-  const Roster roster = TRY(Candidacy(parts_, machine_.replica, std::move(terms)).run());
+  const Decision decision = TRY(Candidacy(parts_, machine_.replica, std::move(terms)).run());
+  term_->run([&] { calls_.decided(decision.reason); });
   TRY(machine_.settings.before_writes());
-  if (parts_.elects()) TRY(establish(roster));
+  if (parts_.elects()) TRY(establish(decision.roster));
   return take_writes();
 }
 

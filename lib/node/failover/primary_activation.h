@@ -25,7 +25,8 @@ class PrimaryActivation {
   struct Calls {
     std::function<std::vector<std::string>()> others;   // the nodes to ask for their positions
     std::function<void(const std::string& why)> waits;  // for people
-    std::function<void()> announce;                     // makes this node the primary; called within the term
+    std::function<void(const std::string& why)> decided;
+    std::function<void()> announce;  // makes this node the primary; called within the term
   };
 
   PrimaryActivation(const RoleParts& parts, const Parts& machine, Calls calls, std::shared_ptr<PrimaryTerm> term)

@@ -3,6 +3,7 @@
 #include <future>
 
 #include "base/check.h"
+#include "node/authority/decide.h"
 #include "node/cluster/identity.h"
 #include "node/cluster/start_role.h"
 #include "node/failover/candidacy.h"
@@ -46,32 +47,28 @@ Status RoleMachine::open() {
   is_promoted_ = TRY(parts_.node.promoted(settings_.configured_role)) == kSelf;
   if (options.candidate) parts_.databases.set_epoch(parts_.node.epoch());
   if (options.candidate) parts_.gate.set_lease_end(kLeaseForEver);
-  was_elected_ = TRY(parts_.env.files.exists(roster_path(options)));
+  former_roster_ = stored_roster(parts_.env.files, options);
   return lease_.open_static(tracker_.primary().url);
 }
 
 void RoleMachine::look_for_lost_transactions() {
   if (parts_.elects() || !parts_.options.candidate) return;
-  std::vector<SurveyAnswer> answers = {parts_.own_answer()};
+  Evidence evidence = parts_.own_evidence(Occasion::kStart, settings_.url);
+  evidence.lease.roster = former_roster_;
+  evidence.peers = ask_nodes(parts_.env, parts_.node, parts_.node.replicas(), kAnswerMaxMs, wire::kKindSurvey);
   Epoch seen;
-  for (const OtherNode& other :
-       ask_nodes(parts_.env, parts_.node, parts_.node.replicas(), kAnswerMaxMs, wire::kKindSurvey)) {
-    if (!other.answer) continue;
-    // Not one that has been a primary itself since, or has followed another. A restored primary has a derived id.
-    const NodeId followed = other.answer->seen_of;
-    if (!was_elected_ && followed != parts_.node.node() && !is_derived_from(parts_.node.node(), followed)) continue;
-    answers.push_back({other.answer->node, other.url, Epoch(), other.databases});
-    seen = std::max(seen, other.answer->seen);
-  }
-  const Survey survey(Roster(), answers);
+  const Decision decision = decide(evidence);
+  parts_.access.run([&] { reason_ = decision.reason; });
   std::vector<std::string> ahead;
-  for (const auto& [url, positions] : survey.to_fetch()) {
+  for (const auto& [url, positions] : decision.fetches) {
     // One that is not started may have more than its log says, and takes nothing now.
     const auto takes = [this](const auto& wanted) {
       const std::shared_ptr<Database> database = parts_.store.find(wanted.first);
       return !database || database->state() == DatabaseState::kReady || database->info().is_missing;
     };
-    if (std::any_of(positions.begin(), positions.end(), takes)) ahead.push_back(url);
+    if (std::none_of(positions.begin(), positions.end(), takes)) continue;
+    ahead.push_back(url);
+    seen = std::max(seen, std::ranges::find(evidence.peers, url, &Witness::url)->answer->seen);
   }
   if (ahead.empty() || !parts_.join(parts_.node.cluster(), Epoch{seen.value + 1}, parts_.node.node()).ok()) return;
   parts_.env.log.warning("this primary is behind its replicas, and takes their transactions back before it writes");
@@ -145,9 +142,11 @@ void RoleMachine::stop(bool has_users) {
 // ---- what others may ask ----
 
 std::string RoleMachine::trouble() {
-  if (lease_.is_of_other_cluster())
-    return other_cluster(parts_.node.cluster(), lease_.observed().note.cluster_id).message();
+  if (lease_.is_of_other_cluster()) return other_cluster_text(parts_.node.cluster(), lease_.observed().note.cluster_id);
   if (parts_.node.is_superseded()) return kSupersededText;
+  for (const Roster::Latecomer& late : roster().latecomers) {
+    if (late.has_files && trouble_.empty()) return late_files_text(late.url);
+  }
   const std::string lease = replica() ? lease_.backend().trouble() : "";
   return trouble_.empty() || lease.empty() ? trouble_ + lease : trouble_ + "; " + lease;
 }
@@ -155,6 +154,8 @@ std::string RoleMachine::trouble() {
 std::vector<std::string> RoleMachine::other_nodes() {
   std::vector<std::string> urls;
   if (roster().nodes.empty()) urls = parts_.node.replicas();
+  const std::string& first_data = parts_.options.lease.first_data;
+  if (roster().nodes.empty() && parts_.elects() && first_data != kAnyFirstData) urls.push_back(first_data);
   if (!parts_.elects()) urls.insert(urls.end(), {settings_.configured_primary, tracker_.primary().url});
   // They may have other addresses than the roster knows.
   for (const std::string& url : parts_.server.waiting_urls()) urls.push_back(url);
@@ -308,6 +309,7 @@ PrimaryActivation RoleMachine::activation(const std::shared_ptr<PrimaryTerm>& te
   PrimaryActivation::Calls calls;
   calls.others = [this] { return ahead_.empty() ? other_nodes() : ahead_; };
   calls.waits = [this](const std::string& why) { trouble_ = why; };
+  calls.decided = [this](const std::string& why) { reason_ = why; };
   calls.announce = [this] { announce(); };
   return {parts_, {settings_, state_, election_, lease_, *replica(), jobs_}, std::move(calls), term};
 }
@@ -315,7 +317,7 @@ PrimaryActivation RoleMachine::activation(const std::shared_ptr<PrimaryTerm>& te
 void RoleMachine::announce() {
   CHECK(state_.holds_lease());
   const std::shared_ptr<PrimaryTerm> term = state_.term();
-  parts_.env.log.info("primary").kv("epoch", term->epoch()).kv("addr", parts_.server.address());
+  parts_.env.log.info("primary").kv("epoch", term->epoch()).kv("addr", parts_.server.address()).kv("why", reason_);
   const std::vector<std::string> others = other_nodes();
   ahead_.clear();
   trouble_.clear();

@@ -69,6 +69,8 @@ class RoleMachine final : private LeaseListener {
   const LeaseState& lease_state() const { return state_.holds_lease() ? state_.term()->lease() : lease_.observed(); }
   // Why this node is not the primary, or has none; empty: nothing is known to be wrong.
   std::string trouble();
+  // Why this node is the primary. Empty: it is not.
+  std::string reason() const { return role() == NodeRole::kPrimary ? reason_ : ""; }
   std::vector<std::string> other_nodes();
   std::vector<LeaseMemberStatus> members();
 
@@ -121,11 +123,12 @@ class RoleMachine final : private LeaseListener {
 
   std::vector<std::string> ahead_;  // replicas of a static primary that starts behind them
   std::string trouble_;
+  std::string reason_;
   int64_t announced_ms_ = 0;
   bool keeps_capturing_ = false;  // to the end of the stop
   bool must_release_ = false;  // the term is over, and the lease does not know
   bool is_promoted_ = false;   // and not only configured as the primary
-  bool was_elected_ = false;   // the lease is static since this start
+  Roster former_roster_;       // of an elected lease, if the lease is static since this start
 
   RoleJobs jobs_{parts_, settings_, state_};
 };

@@ -2,6 +2,8 @@
 
 #include <future>
 
+#include "node/cluster/other_nodes.h"
+
 namespace litefs {
 
 void LoopAccess::run(const std::function<void()>& job) {
@@ -54,10 +56,11 @@ Positions RoleParts::positions() const {
   return positions;
 }
 
-SurveyAnswer RoleParts::own_answer() const {
-  SurveyAnswer own{.node = node.node(), .synced = node.epochs().synced};
-  for (const PrimaryDatabase& database : primary.databases()) database.add_to_survey(own.databases);
-  return own;
+Evidence RoleParts::own_evidence(Occasion occasion, const std::string& url) const {
+  Evidence evidence{occasion, options, own_witness(node, url), node.restored_epoch() != Epoch()};
+  for (const PrimaryDatabase& database : primary.databases()) database.add_to_survey(evidence.self.databases);
+  evidence.self.holdings = holdings_of(evidence.self.databases);
+  return evidence;
 }
 
 bool RoleParts::may_join(uint64_t cluster_id) const {

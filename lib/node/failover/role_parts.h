@@ -64,8 +64,8 @@ struct RoleParts {
   bool elects() const { return options.lease.elects(); }
   // Of the logs of all databases, also of those that cannot be read now. Any thread.
   Positions positions() const;
-  // What this node would answer to a survey. Any thread.
-  SurveyAnswer own_answer() const;
+  // What this node knows of its own disk. `url` is its own. Any thread.
+  Evidence own_evidence(Occasion occasion, const std::string& url) const;
   // Whether this node is of that cluster, or has nothing that keeps it from becoming so. Any thread.
   bool may_join(uint64_t cluster_id) const;
   // Makes it so, and stores the epoch as that node's (NodeFile::raise_epoch). Writes to the disk.

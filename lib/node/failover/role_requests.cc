@@ -1,6 +1,7 @@
 #include "node/failover/role_requests.h"
 
 #include "base/error_cause.h"
+#include "node/authority/decide.h"
 #include "node/cluster/other_nodes.h"
 #include "node/core/backup_control.h"
 #include "tls/security.h"
@@ -167,48 +168,39 @@ Status RoleRequests::take_static_lease(bool force) {
     others = machine_.other_nodes();
   });
   if (holds) return wait_taken_over();
-  if (!force) TRY(check_has_all());
+  Evidence evidence = parts_.own_evidence(Occasion::kPromotion, machine_.settings().url);
+  evidence.is_forced = force;
+  evidence.lease.holder = machine_.primary_url();
+  if (!force) {
+    others = parts_.node.replicas();
+    others.push_back(evidence.lease.holder);
+  }
+  evidence.peers = ask_nodes(parts_.env, parts_.node, others, force ? kEpochsMaxMs : kAnswerMaxMs);
+  evidence.has_last_primarys_end = !force && has_last_primarys_end();
+  if (const Decision decision = decide(evidence); decision.verb != Decision::Verb::kLead) return decision.error();
   Epoch known;
-  for (const OtherNode& other : ask_nodes(parts_.env, parts_.node, others, kEpochsMaxMs)) {
-    if (other.answer) known = std::max({known, other.answer->seen, other.answer->epoch});
+  for (const Witness& peer : evidence.peers) {
+    if (peer.answer) known = std::max({known, peer.answer->seen, peer.answer->epoch});
   }
   if (is_stopping_) return node_stops();
-  TRY(wait_for([&](LeaseDone done) { machine_.lease().static_lease()->take(known, std::move(done)); }));
-  return wait_taken_over();
+  Status taken = wait_for([&](LeaseDone done) {
+    machine_.election().compete_now(force);
+    machine_.lease().static_lease()->take(known, std::move(done));
+  });
+  if (taken.ok()) taken = wait_taken_over();
+  parts_.access.run([this] { machine_.election().compete_now(false); });
+  return taken;
 }
 
-// Whether the primary has stopped in order, this node has all that it had, and no other one has been promoted since.
-Status RoleRequests::check_has_all() {
+// Whether the primary has stopped in order, and this node has all that it had.
+bool RoleRequests::has_last_primarys_end() {
   std::optional<Positions> ends;
   parts_.access.run([&] { ends = machine_.replica()->stopped_at(); });
-  const std::string primary = machine_.primary_url();
-  std::vector<std::string> urls = parts_.node.replicas();
-  urls.push_back(primary);
-  for (const OtherNode& other : ask_nodes(parts_.env, parts_.node, urls, kAnswerMaxMs)) {
-    if (other.answer && other.answer->epoch.value != 0) {
-      return Error(ErrorCode::kBusy, "the primary, " + other.url +
-                                         ", answers, but this node does not follow it: 'litefs status' says why. "
-                                         "'litefs promote --force' takes over at once");
-    }
-    if (other.url == primary || (other.answer && other.answer->seen <= parts_.node.epoch())) continue;
-    return Error(ErrorCode::kUnavailable,
-                 "the replica at " + other.url +
-                     (other.answer ? " has followed a newer primary than this node"
-                                   : " cannot be reached, and may have been made the primary") +
-                     ". Start the newest primary; or go on from what is here by 'litefs promote --force'");
-  }
   parts_.wait_applied(*machine_.replica());
-  const bool has_all = ends && std::all_of(ends->begin(), ends->end(), [this](const auto& end) {
-                         const std::shared_ptr<Database> database = parts_.store.find(end.first);
-                         return database && database->info().received == end.second;
-                       });
-  if (has_all) return {};
-  return Error(
-      ErrorCode::kUnavailable,
-      "the primary, " + primary +
-          ", cannot be reached, and may have committed what this node does not have, as where applications had "
-          "databases open when it stopped. Start it, and promote this node when it follows; or go on from what "
-          "is here by 'litefs promote --force'");
+  return ends && std::all_of(ends->begin(), ends->end(), [this](const auto& end) {
+           const std::shared_ptr<Database> database = parts_.store.find(end.first);
+           return database && database->info().received == end.second;
+         });
 }
 
 Status RoleRequests::win_election(bool force) {
@@ -220,8 +212,8 @@ Status RoleRequests::win_election(bool force) {
     machine_.lease().backend().request(true);
   });
   Status won = node_stops();
-  // An attempt that is under way may not be a forced one, and the next may be outbid.
-  for (int attempts = force ? 3 : 1; attempts > 0 && !won.ok(); --attempts) {
+  // An attempt that is under way may not be a forced one, the next may begin a generation, and one may be outbid.
+  for (int attempts = force ? 4 : 1; attempts > 0 && !won.ok(); --attempts) {
     bool follows = false;
     const bool is_decided = wait(2 * expiry_ms + kPassMaxMs, [&] {
       follows = !machine_.state().holds_lease() && machine_.replica()->connected();

@@ -42,7 +42,7 @@ class RoleRequests {
   Status become_primary(bool force);
   Status ask_for_handoff(int64_t max_ms);
   Status take_static_lease(bool force);
-  Status check_has_all();
+  bool has_last_primarys_end();
   Status win_election(bool force);
   Status wait_taken_over();
   Result<std::string> pass_lease(const std::string& name);

@@ -1,6 +1,6 @@
 #include "node/failover/roster_keeper.h"
 
-#include "node/cluster/identity.h"
+#include "node/authority/lineage.h"
 
 namespace litefs {
 namespace {
@@ -26,6 +26,8 @@ void RosterKeeper::look() {
   next.has_quorum_commits = is_inherited || parts_.wants_quorum();
   next.voters = next_voters(wanted_voters(followers));
   next.nodes = next_nodes(next, followers);
+  next.latecomers = next_latecomers(followers);
+  if (!next.latecomers.empty()) next.first_data = roster_.first_data;
   if (next == roster_) return;
   storing_ = std::move(next);
   tell_voters();
@@ -125,6 +127,19 @@ std::vector<Roster::Node> RosterKeeper::next_nodes(const Roster& next,
   std::vector<Roster::Node> nodes;
   for (const auto& [id, peer] : peers) nodes.push_back({peer, id == parts_.self.node || had_all_ms_.contains(id)});
   return nodes;
+}
+
+// One that has joined, or is no member any more, is not waited for.
+std::vector<Roster::Latecomer> RosterKeeper::next_latecomers(const std::vector<Followers::Follower>& followers) {
+  Membership* const membership = parts_.lease.membership();
+  std::vector<Roster::Latecomer> left;
+  for (const Roster::Latecomer& late : roster_.latecomers) {
+    const auto is_it = [&](const auto& one) { return one.peer.url == late.url; };
+    if (late.url == parts_.self.url || std::ranges::any_of(followers, is_it)) continue;
+    if (membership && std::ranges::any_of(membership->members(), is_it))
+      left.push_back({late.url, late.has_files || late_files_.contains(late.url)});
+  }
+  return left;
 }
 
 void RosterKeeper::tell_voters() {

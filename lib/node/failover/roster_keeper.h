@@ -44,6 +44,8 @@ class RosterKeeper {
   const Roster& roster() const { return roster_; }
   // Takes a node that is gone for good out of the voters, and the roster.
   void forget(NodeId node) { forgotten_.insert(node); }
+  // The latecomer at `url` has come with databases of its own.
+  void note_late_files(const std::string& url) { late_files_.insert(url); }
 
  private:
   struct Change {
@@ -54,6 +56,7 @@ class RosterKeeper {
   Voters wanted_voters(const std::vector<Followers::Follower>& followers);
   Voters next_voters(const Voters& wanted);
   std::vector<Roster::Node> next_nodes(const Roster& next, const std::vector<Followers::Follower>& followers);
+  std::vector<Roster::Latecomer> next_latecomers(const std::vector<Followers::Follower>& followers);
   void tell_voters();
   void store();
 
@@ -66,6 +69,7 @@ class RosterKeeper {
   bool is_closed_ = false;
   std::optional<Change> change_;
   std::set<NodeId> forgotten_;
+  std::set<std::string> late_files_;
   std::map<NodeId, int64_t> had_all_ms_;
   std::set<NodeId> synced_;
   Positions marked_;  // at marked_ms_

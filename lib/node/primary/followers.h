@@ -10,7 +10,7 @@
 
 #include "base/mutex.h"
 #include "config/durability.h"
-#include "node/cluster/survey.h"
+#include "node/authority/ranking.h"
 #include "repl/session_interfaces.h"
 
 namespace litefs {

@@ -20,8 +20,8 @@ class DatabaseLogHold final : public LogHold {
 };
 
 // Nothing: a database without a transaction, which replicas need not know. One that is not ready is there whatever it
-// says of itself. A stopped one without its file, or without a position, gets that of a lost database (survey.h), since
-// position zero would say that the node has never had it.
+// says of itself. A stopped one without its file, or without a position, gets that of a lost database (ranking.h),
+// since position zero would say that the node has never had it.
 std::optional<PrimaryDatabase> describe(const DatabaseInfo& info) {
   const bool readable = info.state == DatabaseState::kReady;
   if (readable && (info.id.value == 0 || info.received.txid.value == 0)) return std::nullopt;

@@ -33,6 +33,8 @@ class PrimaryRole final : public PrimarySource {
     virtual bool told_of_primary(const NodeIdentity& primary) = 0;
     virtual void promise(const NodeIdentity& candidate, std::function<void(const Status&)> done) = 0;
     virtual Result<NodeIdentity> feeds_as(const NodeIdentity& replica) = 0;
+    virtual Status check_replica(const NodeIdentity& replica,
+                                 const std::map<std::string, wire::DatabaseHeld>& held) = 0;
     virtual void handoff_wanted(NodeId replica) = 0;
     virtual void higher_epoch_seen(Epoch epoch, NodeId seen_by) = 0;
     // One has come, has gone, or is synced.
@@ -65,6 +67,9 @@ class PrimaryRole final : public PrimarySource {
   std::unique_ptr<LogHold> hold_log(const std::string& name, DatabaseId id, TxId after) override;
   void open_feed(const std::string& name, DatabaseId id, const Position& position, FeedDone done) override;
   void start_snapshot(const std::string& name, bool compares, SnapshotDone done) override;
+  Status check_replica(const NodeIdentity& replica, const std::map<std::string, wire::DatabaseHeld>& held) override {
+    return owner_->check_replica(replica, held);
+  }
   void replica_joined(const NodeIdentity& replica) override;
   void replica_compared(NodeId replica, const std::vector<PrimaryDatabase>& listed,
                         const std::map<std::string, wire::DatabaseHeld>& held) override;

@@ -14,7 +14,7 @@
 #include <string>
 
 #include "env/clock.h"
-#include "node/cluster/survey.h"
+#include "node/authority/ranking.h"
 #include "node/replica/apply_queue.h"
 #include "node/replica/replica_source.h"
 

@@ -109,6 +109,8 @@ NodeIdentity ReplicaRole::identity() {
   self.cluster_id = has_nothing ? 0 : node_.cluster();
   self.node = node_.node();
   self.epoch = has_nothing ? Epoch() : node_.epoch();
+  if (!options_.configured_url.empty() && source_.primary_url() != options_.configured_url)
+    self.promoted = source_.primary_url();
   if (source_.is_fetch()) self.kind = wire::kKindFetch;
   return self;
 }
@@ -174,7 +176,7 @@ void ReplicaRole::look_whether_caught_up() {
   if (!connected() || !catch_up_.take_done()) return;
   options_.changed();
   if (source_.is_fetch()) return;
-  // The stored epoch speaks for every database: by it an old state would come before a newer one (survey.h).
+  // The stored epoch speaks for every database: by it an old state would come before a newer one (ranking.h).
   if (!options_.is_elected || !options_.self.filter.takes_all() || catch_up_.has_skipped())
     return source_.session()->tell_synced();
   threads_.workers.post([this, epoch = primary_->epoch, session = source_.session_number()] {

@@ -14,7 +14,7 @@
 #include "db/store.h"
 #include "env/net/loop.h"
 #include "env/worker_pool.h"
-#include "node/cluster/survey.h"
+#include "node/authority/ranking.h"
 #include "node/core/node_file.h"
 #include "node/core/retried_writes.h"
 #include "node/replica/catch_up.h"

@@ -20,6 +20,7 @@ void write_lease(JsonWriter& json, const LeaseStatus& lease) {
     json.key("refused").value(counts->refused).key("unknown").value(counts->unknown);
     json.key("taken").value(counts->taken).end_object();
   }
+  json.key("leads_because").value(lease.leads_because);
   json.key("can_lose").value(lease.can_lose).key("unguarded_writers").begin_array();
   for (const std::string& program : lease.unguarded_writers) json.value(program);
   json.end_array().end_object();
@@ -30,6 +31,7 @@ std::string lease_text(const LeaseStatus& lease) {
   if (lease.type != LeaseType::kStatic || lease.durability != "async") {
     out = std::string("  lease ") + kLeaseTypeNames[static_cast<int>(lease.type)] + "   durability " +
           lease.durability + "\n";
+    if (!lease.leads_because.empty()) out += "  leads because " + printable(lease.leads_because) + "\n";
   }
   if (!lease.can_lose.empty()) out += "  " + printable(lease.can_lose) + "\n";
   for (const std::string& program : lease.unguarded_writers) {

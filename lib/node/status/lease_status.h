@@ -3,7 +3,7 @@
 //   {"type": "static" | "raft" | "etcd" | "consul" | "bucket", "holder": host name or "",
 //    "durability": as the PRAGMA has it,
 //    "members": [{"node_id", "hostname", "url", "voter", "in_sync"}], "unknown_outcomes", "fallbacks",
-//    "can_lose": a sentence, "unguarded_writers": [names of programs]}
+//    "can_lose": a sentence, "leads_because": on the primary, a clause, "unguarded_writers": [names of programs]}
 //
 // "unknown_outcomes" and "fallbacks" count commits since the node's start (commit_gate.h).
 // Thread rule: plain values, any thread.
@@ -46,6 +46,7 @@ struct LeaseStatus {
   std::optional<ForwardingStatus> forwarding{};  // nothing: replicas refuse writes
   std::string can_lose{};                        // loss.h
   std::vector<std::string> unguarded_writers{};  // FrontEnd::unguarded_writers()
+  std::string leads_because{};                   // Decision::reason
 };
 
 void write_lease(JsonWriter& json, const LeaseStatus& lease);

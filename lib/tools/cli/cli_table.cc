@@ -53,6 +53,9 @@ COMMAND, only programs that 'litefs run' has started can write in a cluster. No 
                     {"COMMAND ...", "an application that 'litefs serve' is to run on the primary, behind the proxy"},
                     {"-listen ADDRESS", "with COMMAND: where clients connect (:8080)"},
                     {"-target ADDRESS", "with COMMAND: where it listens (localhost:3000)"},
+                    {"-first-data NODE",
+                     "the node whose databases the cluster begins with; without it, the cluster begins when every node "
+                     "has started"},
                     {"-backup URL", "back up there: s3://BUCKET/PREFIX, gs://..., abs://... or file:///PATH"},
                     kJsonFlag},
           .notes = R"(For a trial of a cluster on this machine:

@@ -56,6 +56,8 @@ struct InitPlan {
   HostPort listen{"", 8080};           // the proxy; on one machine, the first node's
   HostPort target{"localhost", 3000};
   std::string backup_url{};
+  uint64_t cluster_id = system_random()->nonzero_u64();
+  std::string first_data = kAnyFirstData;
 
   bool is_local() const { return layout != InitLayout::kMachines; }
   std::string data_dir(const InitNode& node) const {
@@ -152,6 +154,7 @@ Result<InitPlan> plan_init(CliCall& call) {
   TRY(plan_application(call, plan));
   const std::vector<std::string> words(call.words().begin(), call.words().end() - std::ssize(plan.command));
   if (words.empty()) {
+    if (call.has("first-data")) return call.wrong("-first-data is for a cluster");
     plan.nodes.push_back({.directory = top, .address = {"", kInitPort}});
     return plan;
   }
@@ -176,7 +179,10 @@ Result<InitPlan> plan_init(CliCall& call) {
       return call.wrong(is_trial ? node.address.text() + " is named twice; give each node its own port"
                                  : node.name + " is named twice; a trial on one machine names localhost");
     }
+    if (node.name == call.value("first-data")) plan.first_data = "http://" + node.address.text();
   }
+  if (call.has("first-data") && plan.first_data == kAnyFirstData)
+    return call.wrong_value("-first-data names one of the nodes, such as " + plan.nodes[0].name);
   return plan;
 }
 
@@ -238,6 +244,11 @@ std::string init_config_text(const InitPlan& plan, const InitNode& node) {
                : "backup:\n  url: " + init_yaml_string(plan.backup_url) + "\n  restore-if-empty: true\n\n");
   const std::string last = init_durability_text(plan) + init_application_text(plan, node);
   if (plan.layout == InitLayout::kOneNode) return text.str() + "lease:\n  type: static\n  candidate: true\n" + last;
+  text << (plan.first_data == kAnyFirstData
+               ? "# The cluster begins when every node has started once, with the databases that they bring.\n"
+               : "# The cluster begins with the databases of this node.\n")
+       << "cluster:\n  id: " << init_yaml_string(hex16(plan.cluster_id))
+       << "\n  first-data: " << init_yaml_string(plan.first_data) << "\n\n";
   text << "lease:\n  type: raft\n  hostname: " << init_yaml_string(node.name) << "\n  advertise-url: " << url_of(node)
        << "\n  raft:\n    peers:\n";
   for (const InitNode& peer : plan.nodes) text << "      - " << url_of(peer) << "\n";

@@ -1,4 +1,4 @@
-#include "node/cluster/roster.h"
+#include "node/authority/roster.h"
 
 #include <sstream>
 
@@ -26,6 +26,11 @@ const Roster::Node* Roster::find(NodeId node) const {
   return found == nodes.end() ? nullptr : &*found;
 }
 
+const Roster::Latecomer* Roster::latecomer_at(const std::string& url) const {
+  const auto found = std::ranges::find(latecomers, url, &Latecomer::url);
+  return found == latecomers.end() ? nullptr : &*found;
+}
+
 std::string Roster::text() const {
   std::string out = "litefs-roster 1\nepoch " + std::to_string(epoch.value) + " " + hex16(primary.value) + "\nquorum " +
                     (has_quorum_commits ? "1" : "0") + "\n";
@@ -34,6 +39,8 @@ std::string Roster::text() const {
     out += "node " + hex16(node.peer.node.value) + (node.is_in_sync ? " 1 " : " 0 ") + roster_word(node.peer.url) +
            " " + roster_word(node.peer.hostname) + "\n";
   }
+  for (const Latecomer& late : latecomers) out += "late " + roster_word(late.url) + (late.has_files ? " 1\n" : " 0\n");
+  if (first_data != Checksum()) out += "first " + hex16(first_data.value) + "\n";
   return out;
 }
 
@@ -48,6 +55,11 @@ Result<Roster> Roster::parse(const std::string& text) {
     if (key == "epoch") in >> roster.epoch.value >> std::hex >> roster.primary.value;
     if (key == "quorum") in >> roster.has_quorum_commits;
     if (key == "voter") in >> std::hex >> roster.voters.emplace_back().value;
+    if (key == "first") in >> std::hex >> roster.first_data.value;
+    if (key == "late") {
+      Latecomer& late = roster.latecomers.emplace_back();
+      in >> late.url >> late.has_files;
+    }
     if (key == "node") {
       Node& node = roster.nodes.emplace_back();
       in >> std::hex >> node.peer.node.value >> node.is_in_sync >> node.peer.url >> node.peer.hostname;

@@ -8,6 +8,9 @@
 //   quorum  1: commits may have waited for a majority of the voters, and rely on that
 //   voter   16 hex digits: a node's id; 0 stands for a voter that has not been seen yet
 //   node    id, then 1 where it had everything a few seconds ago (else 0), URL ("-": none), host name
+//   late    the URL of a first voter without which the cluster has begun, and which has not joined since; then 1 if it
+//           has come with databases of its own (else 0)
+//   first   16 hex digits: the digest of the databases that the cluster has begun with (evidence.h). Only with `late`
 //
 // Thread rule: plain values.
 #pragma once
@@ -38,16 +41,25 @@ struct Roster {
     bool operator==(const Node&) const = default;
   };
 
+  struct Latecomer {
+    std::string url{};
+    bool has_files = false;
+    bool operator==(const Latecomer&) const = default;
+  };
+
   Epoch epoch{};
   NodeId primary{};
   bool has_quorum_commits = false;
   Voters voters{};
   std::vector<Node> nodes{};
+  std::vector<Latecomer> latecomers{};
+  Checksum first_data{};
 
   bool operator==(const Roster&) const = default;
   bool is_voter(NodeId node) const { return std::binary_search(voters.begin(), voters.end(), node); }
   // Null: there is none.
   const Node* find(NodeId node) const;
+  const Latecomer* latecomer_at(const std::string& url) const;
 
   std::string text() const;
   // kCorrupt names the line.

@@ -1,0 +1,59 @@
+// The one rule that decides who leads and whose data wins. docs/operate/authority.md explains it to users.
+//
+// 1. A disk that may have forgotten its promises offers data, but has no vote (lineage.h, ranking.h).
+// 2. A node leads only after it has fenced and read enough sources to find every confirmed write. The backup is one
+//    more source. A source that is unknown is waited for.
+// 3. The highest generation wins, then the latest synced epoch, then the position (ranking.h). Other states are kept.
+// 4. Only a forced promotion, a restore or a move of all nodes skips rule 2. The first two begin a new generation.
+//
+// A caller gathers evidence, decides, and acts. If the decision is to wait for a source that the caller has not asked
+// yet, it asks that source and decides again. So no source is read before it is needed.
+//
+// Thread rule: plain functions, without I/O or a clock.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "node/authority/evidence.h"
+#include "node/authority/ranking.h"
+
+namespace litefs {
+
+struct Decision {
+  enum class Verb { kFollow, kLead, kWait, kRefuse };
+  enum class Source { kNodes, kLease, kBackup };
+
+  Verb verb = Verb::kLead;
+  std::string reason{};  // for people. It names what is waited for, and gives advice
+  uint64_t cluster = 0;  // in which the node goes on. 0: a new one, with an id of the caller's choice
+
+  Source awaited = Source::kNodes;  // of kWait
+  LeasePeer leader{};               // of kFollow. Empty: the lease will tell
+  Epoch epoch{};                    // of kFollow, the leader's; of kLead at an upload, the one to upload in
+
+  // What the node has to do before it goes on.
+  bool restores = false;  // it may begin with that while it waits
+  bool begins_generation = false;
+  uint64_t replaces = 0;  // a cluster without data, whose lease and backup it takes
+  NodeId stands_for{};    // the node from whose id it derives its own
+  std::map<std::string, Positions> fetches{};
+  Roster roster{};  // to go on with
+
+  bool awaits(Source source) const { return verb == Verb::kWait && awaited == source; }
+  // For a caller that cannot go on. kUnavailable: it waits. kInvalid: it refuses. kBusy: another node leads.
+  Error error() const;
+};
+
+Decision decide(const Evidence& evidence);
+
+// Whether the node at `url` brings files that a cluster which began without it would overwrite.
+bool is_late_with_files(const Roster& roster, const std::string& url, const std::vector<wire::DatabaseHeld>& databases);
+
+// Sentences of decisions, for those who repeat them.
+std::string other_cluster_text(uint64_t here, uint64_t there);
+std::string late_files_text(const std::string& url);
+// `data` is what the operator would have to move away.
+std::string cannot_continue_backup_text(const std::string& why, const std::string& data);
+
+}  // namespace litefs

@@ -1,0 +1,92 @@
+// What a node knows when it has to decide who leads and whose data wins (decide.h).
+//
+// Whoever gathers evidence draws no conclusion from it. A source that has not been asked, or has not answered, is
+// unknown, which is never the same as empty.
+//
+// Thread rule: plain values.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "config/options.h"
+#include "node/authority/roster.h"
+#include "repl/wire.h"
+
+namespace litefs {
+
+enum class Presence { kUnknown, kAbsent, kPresent };
+
+// Of a database that a node has had, and of which it knows nothing now. Epoch 0 is of no primary.
+inline constexpr Position kUnknownPosition{Epoch{0}, TxId{1}, Checksum{0}};
+
+// What a disk holds.
+enum class Holdings {
+  kNothing,
+  kFiles,    // databases that no primary has had
+  kHistory,  // a database of a cluster
+};
+Holdings holdings_of(const std::vector<wire::DatabaseHeld>& databases);
+// The same for equal names with equal contents, in any order.
+Checksum digest_of(const std::vector<wire::DatabaseHeld>& databases);
+
+// What one node says of its disk.
+struct Witness {
+  std::string url{};
+  std::optional<wire::Welcome> answer{};  // nothing: it is unknown
+  Holdings holdings = Holdings::kNothing;
+  std::vector<wire::DatabaseHeld> databases{};  // of a survey. Id zero: it cannot be read there now
+  std::string refusal{};                        // why it gives no answer although it runs
+  std::string promoted{};                       // as wire::Hello has it
+  bool is_waited_for = false;                   // its answer may still come
+};
+
+struct LeaseEvidence {
+  uint64_t cluster = 0;   // that its note names; 0: no primary has left one
+  Roster roster{};        // from the note, or this node's copy
+  std::string holder{};   // the URL of another node that holds it
+  std::string trouble{};  // why it is unknown; empty: it has been read
+};
+
+struct BackupEvidence {
+  Presence presence = Presence::kUnknown;
+  uint64_t cluster = 0;
+  Epoch epoch{};  // of the last uploader
+  NodeId node{};  // that uploader
+  bool has_databases = false;
+  Presence later_commits = Presence::kUnknown;  // whether it has commits that this node lacks
+  std::string later_commit{};                   // one of them, for people
+  // Why an attempt to learn more has failed. Empty: there has been none.
+  std::string trouble{};
+  bool is_damaged = false;  // the trouble lasts: waiting does not help
+};
+
+enum class Occasion {
+  kRestore,    // a data directory meets the backup, before the node runs
+  kStart,      // the node chooses its first role
+  kPromotion,  // an operator wants the static lease for this node, whose primary is not connected
+  kElection,   // the node has got the lease
+  kUpload,     // the primary takes the backup over
+};
+
+struct Evidence {
+  Occasion occasion;
+  const Options& options;
+  Witness self{};            // always has an answer
+  bool is_restored = false;  // the disk is from a backup, and has followed no primary since
+  bool is_forced = false;    // by `litefs promote --force`
+  // In which the node would lead. In an election the peers have been asked to promise it; 0: for no promise.
+  Epoch epoch{};
+
+  std::vector<Witness> peers{};
+  bool has_asked = false;   // the peers
+  bool has_waited = false;  // the short wait for silent peers is over
+  // Whether the last primary has stopped in order, and has sent this node everything.
+  bool has_last_primarys_end = false;
+
+  LeaseEvidence lease{};
+  BackupEvidence backup{};
+};
+
+}  // namespace litefs

@@ -1,0 +1,7 @@
+node_sources += files(
+  'decide.cc',
+  'evidence.cc',
+  'lineage.cc',
+  'ranking.cc',
+  'roster.cc',
+)

@@ -1,0 +1,113 @@
+#include "node/authority/ranking.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include "base/planted_bug.h"
+#include "node/authority/lineage.h"
+
+namespace litefs {
+namespace {
+
+using Rank = std::tuple<bool, Epoch, Epoch, TxId>;
+
+// Epoch 0 is of a state that no primary has had (Divergence::mark_diverged).
+Rank rank_of(const Roster& roster, Epoch synced, const Position& position, Epoch newest_synced) {
+  if (PLANTED("ignored-epoch")) return {true, Epoch(), Epoch(), position.txid};
+  const bool synced_counts = roster.has_quorum_commits && position.epoch.value != 0 && !PLANTED("ignored-synced");
+  const bool is_of_last_generation =
+      position.epoch.value != 0 && !is_later_generation(newest_synced, std::max(position.epoch, synced));
+  return {is_of_last_generation, std::max(position.epoch, synced_counts ? synced : Epoch()), position.epoch,
+          position.txid};
+}
+
+// One node's copy of a database.
+struct SurveyedCopy {
+  const Witness* at = nullptr;
+  Position position{};
+  Position real{};  // `position` without its stray writes
+  Rank rank{};
+  bool can_be_had = false;
+
+  // A diverged state has the TXID behind its log's end, and its files may not have reached that end.
+  bool is_lost() const {
+    if (position != real) return position.txid.value > real.txid.value + 1;
+    return position.epoch.value == 0 && position.txid.value != 0;
+  }
+  bool is_file() const { return can_be_had && real.epoch.value == 0 && position.checksum != Checksum(); }
+};
+
+std::map<std::string, std::vector<SurveyedCopy>> copies_by_name(const Roster& roster,
+                                                                const std::vector<const Witness*>& witnesses) {
+  std::map<std::string, std::vector<SurveyedCopy>> all;
+  Epoch newest_synced;
+  for (const Witness* witness : witnesses) newest_synced = std::max(newest_synced, witness->answer->synced);
+  for (const Witness* witness : witnesses) {
+    if (roster.latecomer_at(witness->url) && witness->holdings == Holdings::kFiles) continue;
+    for (const wire::DatabaseHeld& held : witness->databases) {
+      std::vector<SurveyedCopy>& copies = all[held.name];
+      if (copies.empty() || copies.back().at != witness) copies.push_back({.at = witness, .real = held.position});
+      SurveyedCopy& copy = copies.back();
+      copy.position = held.position;
+      copy.rank = rank_of(roster, witness->answer->synced, copy.real.epoch.value != 0 ? copy.real : copy.position,
+                          newest_synced);
+      copy.can_be_had = witness == witnesses.front() || held.id.value != 0;
+    }
+  }
+  return all;
+}
+
+// Stray writes are given up if another node has the same commits without them.
+SurveyedCopy best_of(const std::vector<SurveyedCopy>& copies, const Witness* chosen) {
+  SurveyedCopy best;
+  for (const SurveyedCopy& copy : copies) {
+    if (copy.can_be_had && copy.rank > best.rank) best = copy;
+  }
+  for (const SurveyedCopy& copy : copies) {
+    if (copy.at == chosen && copy.is_file() && best.is_file()) return copy;
+    if (best.position == best.real || !copy.can_be_had || copy.position != best.real || best.real == Position())
+      continue;
+    best.at = copy.at;
+    best.position = copy.position;
+  }
+  return best;
+}
+
+// A primary stores its epoch as synced before the roster names it, so one that says less has gone back in time.
+bool has_gone_back(const Roster& roster, const wire::Welcome& said) {
+  return said.node == roster.primary && said.synced != Epoch() && said.synced < roster.epoch;
+}
+
+}  // namespace
+
+Ranking rank_copies(const Roster& roster, const std::vector<const Witness*>& witnesses, const Witness* chosen) {
+  Ranking ranking;
+  std::set<const Witness*> beyond, unsure;
+  for (const auto& [name, copies] : copies_by_name(roster, witnesses)) {
+    const SurveyedCopy best = best_of(copies, chosen);
+    const Position here = copies.front().at == witnesses.front() ? copies.front().position : Position();
+    if (best.at && best.position != here) ranking.fetches[best.at->url][name] = best.position;
+    if (best.at) ranking.winners.push_back({name, DatabaseId(), best.position});
+    // Damage looks like a stray write. Where commits wait for a quorum, another voter has a sound copy.
+    const bool wants_sound_copy = roster.has_quorum_commits && best.position != best.real;
+    for (const SurveyedCopy& copy : copies) {
+      if (copy.real != best.real && copy.position != best.position && copy.rank > best.rank) beyond.insert(copy.at);
+      if (copy.is_lost() || (wants_sound_copy && copy.position != copy.real)) unsure.insert(copy.at);
+      const bool is_rival = best.is_file() && copy.is_file() && copy.position.checksum != best.position.checksum;
+      if (is_rival && best.at != chosen)
+        ranking.rival_files = "'" + name + "' differs on " + best.at->url + " and " + copy.at->url;
+    }
+  }
+  std::set<NodeId> with_unsure;
+  for (const Witness* witness : witnesses) {
+    if (beyond.contains(witness)) continue;
+    with_unsure.insert(witness->answer->node);
+    const bool vouches = !unsure.contains(witness) && !has_gone_back(roster, *witness->answer);
+    if (vouches || PLANTED("unsure-voter")) ranking.counted.insert(witness->answer->node);
+  }
+  if (std::includes(with_unsure.begin(), with_unsure.end(), roster.voters.begin(), roster.voters.end()))
+    ranking.counted = with_unsure;
+  return ranking;
+}
+
+}  // namespace litefs

@@ -1,0 +1,260 @@
+// Enumerates the evidence of three nodes, and judges each decision by what really happened in that world.
+// planted_test.py shows that these cases notice a mistake in the rule.
+#include "node/authority/decide.h"
+
+#include <algorithm>
+#include <array>
+#include <string>
+#include <vector>
+
+#include "node/authority/lineage.h"
+#include "test.h"
+
+namespace litefs {
+namespace {
+
+using Verb = Decision::Verb;
+
+constexpr uint64_t kEnumeratedCluster = 7;
+constexpr Epoch kCandidatesEpoch{9};
+
+std::string url_of_node(size_t node) { return "http://n" + std::to_string(node + 1); }
+NodeId id_of_node(size_t node) { return NodeId{(node + 1) * 0x0101'0101'0101'0101}; }
+
+Options options_with_lease(LeaseType type) {
+  Options options;
+  options.lease.type = type;
+  return options;
+}
+
+Witness witness_of(size_t node, const std::vector<wire::DatabaseHeld>& databases) {
+  wire::Welcome said;
+  said.cluster_id = kEnumeratedCluster;
+  said.node = id_of_node(node);
+  return {url_of_node(node), said, holdings_of(databases), databases};
+}
+
+// The first node was the primary, in epoch 3.
+Roster roster_of_three(bool has_quorum_commits) {
+  Roster roster{.epoch = Epoch{3}, .primary = id_of_node(0), .has_quorum_commits = has_quorum_commits};
+  for (size_t node = 0; node < 3; ++node) {
+    roster.voters.push_back(id_of_node(node));
+    roster.nodes.push_back({{id_of_node(node), "n" + std::to_string(node + 1), url_of_node(node)}, true});
+  }
+  return roster;
+}
+
+// Where the database stands when the candidate has fetched.
+Position position_after(const Evidence& evidence, const Decision& decision) {
+  for (const auto& [url, positions] : decision.fetches) return positions.at("a");
+  return evidence.self.databases.empty() ? Position() : evidence.self.databases.back().position;
+}
+
+// Calls `use` with each choice of three numbers below `count`.
+template <class Use>
+void for_each_triple(size_t count, const Use& use) {
+  for (size_t all = 0; all < count * count * count; ++all)
+    use(std::array{all % count, all / count % count, all / count / count});
+}
+
+// The primary of epoch 3 began with transaction 1 of epoch 1, and wrote two more. The one of epoch 2 wrote a
+// transaction that only one node got.
+struct LogState {
+  uint64_t epoch, txid, synced;
+  int progress;  // in the history of epoch 3; negative: it is not of that history
+  Position position() const { return {Epoch{epoch}, TxId{txid}, Checksum{epoch * 100 + txid}}; }
+};
+constexpr std::array kLogStates = {LogState{2, 2, 2, -1}, LogState{1, 1, 3, 0}, LogState{3, 2, 3, 1},
+                                   LogState{3, 3, 3, 2}};
+
+enum class DiskFault { kNone, kWiped, kOlderCopy, kDatabaseLost, kUnreadable, kPrimaryRolledBack };
+enum class Reply { kSilent, kPromises, kDoesNotPromise };
+
+struct ElectionWorld {
+  std::array<size_t, 3> logs;
+  size_t faulty;
+  DiskFault fault;
+  size_t candidate;
+  std::array<Reply, 3> replies;
+
+  // What a majority has acknowledged in the end. A node that has not promised may go on to acknowledge everything.
+  int confirmed() const {
+    std::array<int, 3> had{};
+    for (size_t node = 0; node < 3; ++node)
+      had[node] =
+          replies[node] == Reply::kDoesNotPromise ? kLogStates[logs[0]].progress : kLogStates[logs[node]].progress;
+    std::ranges::sort(had);
+    return had[1];
+  }
+
+  Witness witness(size_t node, Random& random) const {
+    if (replies[node] == Reply::kSilent) return {url_of_node(node)};
+    const DiskFault own = node == faulty ? fault : DiskFault::kNone;
+    const bool is_older = own == DiskFault::kOlderCopy || own == DiskFault::kPrimaryRolledBack;
+    const LogState log = is_older ? LogState{1, 1, 1, 0} : kLogStates[logs[node]];
+    wire::DatabaseHeld held{"a", DatabaseId{1}, own == DiskFault::kDatabaseLost ? kUnknownPosition : log.position()};
+    if (own == DiskFault::kDatabaseLost || own == DiskFault::kUnreadable) held.id = DatabaseId();
+    Witness said = witness_of(node, own == DiskFault::kWiped ? std::vector<wire::DatabaseHeld>() : std::vector{held});
+    if (own == DiskFault::kWiped) said.answer->node = NodeId{99};
+    if (own == DiskFault::kOlderCopy) said.answer->node = derived_node_id(id_of_node(node), random);
+    if (own != DiskFault::kWiped) said.answer->synced = Epoch{log.synced};
+    return said;
+  }
+
+  Evidence evidence(const Options& options, Random& random) const {
+    Evidence evidence{Occasion::kElection, options, witness(candidate, random)};
+    evidence.epoch = kCandidatesEpoch;
+    evidence.has_asked = evidence.has_waited = true;
+    evidence.lease = {.cluster = kEnumeratedCluster, .roster = roster_of_three(true)};
+    evidence.backup = {Presence::kAbsent};
+    for (size_t node = 0; node < 3; ++node) {
+      if (node == candidate) continue;
+      Witness& peer = evidence.peers.emplace_back(witness(node, random));
+      if (replies[node] != Reply::kPromises) continue;
+      peer.answer->seen = kCandidatesEpoch;
+      peer.answer->seen_of = evidence.self.answer->node;
+    }
+    return evidence;
+  }
+};
+
+void judge_election(const ElectionWorld& world, const Options& options, Random& random, size_t& leads) {
+  Evidence evidence = world.evidence(options, random);
+  const Decision decision = decide(evidence);
+  size_t sound_promises = 0;
+  for (size_t node = 0; node < 3; ++node) {
+    if (world.replies[node] == Reply::kPromises && (node != world.faulty || world.fault == DiskFault::kNone))
+      ++sound_promises;
+  }
+  if (sound_promises >= 2) REQUIRE(decision.verb == Verb::kLead);
+  if (decision.verb != Verb::kLead) {
+    REQUIRE(decision.awaits(Decision::Source::kNodes));
+    evidence.is_forced = true;
+    const Decision forced = decide(evidence);
+    REQUIRE((forced.verb == Verb::kLead && forced.begins_generation));
+    return;
+  }
+  ++leads;
+  const auto reached = std::ranges::find(kLogStates, position_after(evidence, decision), &LogState::position);
+  REQUIRE((reached == kLogStates.end() ? -1 : reached->progress) >= world.confirmed());
+  REQUIRE_FALSE(decision.begins_generation);
+}
+
+TEST_CASE("with quorum commits no election passes a confirmed write over, and a sound majority elects") {
+  const std::unique_ptr<Random> random = system_random();
+  const std::array all_options = {options_with_lease(LeaseType::kRaft), options_with_lease(LeaseType::kEtcd),
+                                  options_with_lease(LeaseType::kBucket)};
+  size_t worlds = 0, leads = 0;
+  for_each_triple(kLogStates.size(), [&](const std::array<size_t, 3>& logs) {
+    // The primary has all that it has sent, and has shown its start to a majority.
+    if (logs[0] < std::max(logs[1], logs[2]) || std::max(logs[1], logs[2]) == 0) return;
+    for_each_triple(3, [&](const std::array<size_t, 3>& said) {
+      const std::array replies = {Reply(said[0]), Reply(said[1]), Reply(said[2])};
+      for (size_t choice = 0; choice < size_t{3} * 3 * 6; ++choice) {
+        const ElectionWorld world{logs, choice % 3, DiskFault(choice / 9), choice / 3 % 3, replies};
+        if (replies[world.candidate] != Reply::kPromises) continue;
+        if (world.faulty != 0 && (world.fault == DiskFault::kNone || world.fault == DiskFault::kPrimaryRolledBack))
+          continue;
+        ++worlds;
+        judge_election(world, all_options[worlds % all_options.size()], *random, leads);
+      }
+    });
+  });
+  CHECK(worlds > 9000);
+  CHECK(leads > worlds / 4);
+}
+
+TEST_CASE("at the level backup a node leads only with the backup, or with every voter") {
+  Options options = options_with_lease(LeaseType::kBucket);
+  options.durability.otherwise.in_backup = true;
+  const BackupEvidence unread{Presence::kPresent, kEnumeratedCluster, Epoch{3}, id_of_node(0), true};
+  BackupEvidence read = unread, failing = unread, damaged = unread, unfilled = unread;
+  read.later_commits = Presence::kAbsent;
+  failing.trouble = damaged.trouble = "it fails";
+  damaged.is_damaged = true;
+  unfilled.has_databases = false;
+  const std::vector<BackupEvidence> backups = {
+      {}, {.trouble = "it is slow"}, {Presence::kAbsent}, unread, read, failing, damaged, unfilled};
+  const std::unique_ptr<Random> random = system_random();
+  for (const BackupEvidence& backup : backups) {
+    for (size_t silent = 0; silent < 4; ++silent) {
+      const auto reply = [&](size_t bit) { return (silent & bit) != 0 ? Reply::kSilent : Reply::kPromises; };
+      const ElectionWorld world{{3, 1, 2}, 0, DiskFault::kNone, 1, {reply(1), Reply::kPromises, reply(2)}};
+      Evidence evidence = world.evidence(options, *random);
+      evidence.lease.roster.has_quorum_commits = false;
+      evidence.backup = backup;
+      const bool is_gone = backup.presence == Presence::kAbsent || (backup.cluster != 0 && !backup.has_databases);
+      const bool may_lead = backup.later_commits == Presence::kAbsent || (is_gone && silent == 0) ||
+                            (backup.is_damaged && reply(1) == Reply::kPromises);
+      CHECK(decide(evidence).verb == (may_lead ? Verb::kLead : Verb::kWait));
+    }
+  }
+}
+
+// `brings`: for each node 0 for nothing, or which of two files. `silent` has a bit for each of the last two nodes.
+void judge_first_start(const Options& options, const std::array<size_t, 3>& brings, size_t silent) {
+  const auto files_of = [&](size_t node) {
+    const wire::DatabaseHeld file{"a", DatabaseId{node + 1}, {Epoch(), TxId{1}, Checksum{brings[node]}}};
+    return brings[node] == 0 ? std::vector<wire::DatabaseHeld>() : std::vector{file};
+  };
+  const auto is_silent = [&](size_t node) { return (silent << 1 >> node & 1) != 0; };
+  Evidence evidence{Occasion::kElection, options, witness_of(0, files_of(0))};
+  for (size_t node = 1; node < 3; ++node)
+    evidence.peers.push_back(is_silent(node) ? Witness{url_of_node(node)} : witness_of(node, files_of(node)));
+  const bool has_source = options.lease.first_data == url_of_node(1) && !is_silent(1) && brings[1] != 0;
+  CHECK(decide(evidence).verb == Verb::kWait);
+  evidence.has_asked = true;
+  if (silent != 0 && !has_source) CHECK(decide(evidence).verb == Verb::kWait);
+  evidence.has_waited = true;
+  const Decision decision = decide(evidence);
+  const bool is_on_purpose =
+      options.lease.cluster_id == 0 || has_source || (options.lease.first_data == kAnyFirstData && silent == 0);
+  REQUIRE((decision.verb != Verb::kWait) == is_on_purpose);
+  if (!is_on_purpose) return;
+  const auto is_brought = [&](size_t file) {
+    return brings[0] == file || (brings[1] == file && !is_silent(1)) || (brings[2] == file && !is_silent(2));
+  };
+  REQUIRE((decision.verb == Verb::kRefuse) == (is_brought(1) && is_brought(2) && !has_source));
+  if (decision.verb == Verb::kRefuse) {
+    evidence.is_forced = true;
+    if (brings[0] != 0) CHECK(position_after(evidence, decide(evidence)).checksum.value == brings[0]);
+    return;
+  }
+  const uint64_t begun_with = position_after(evidence, decision).checksum.value;
+  for (size_t node = 0; node < 3; ++node) {
+    const bool would_lose = brings[node] != 0 && brings[node] != begun_with;
+    if (is_silent(node)) CHECK(is_late_with_files(decision.roster, url_of_node(node), files_of(node)) == would_lose);
+    if (!is_silent(node) && (!has_source || node == 1)) CHECK_FALSE(would_lose);
+  }
+}
+
+TEST_CASE("a first start overwrites no file but those that the owner has chosen against") {
+  Options options = options_with_lease(LeaseType::kRaft);
+  for (const std::string& first_data : {std::string("unset"), std::string(), std::string("any"), url_of_node(1)}) {
+    options.lease.cluster_id = first_data == "unset" ? 0 : kEnumeratedCluster;
+    options.lease.first_data = first_data == "unset" ? "" : first_data;
+    for_each_triple(3, [&](const std::array<size_t, 3>& brings) {
+      for (size_t silent = 0; silent < 4; ++silent) judge_first_start(options, brings, silent);
+    });
+  }
+}
+
+TEST_CASE("an empty node goes on without the backup only if that is known to be absent") {
+  for (const LeaseType type : {LeaseType::kStatic, LeaseType::kRaft, LeaseType::kEtcd, LeaseType::kBucket}) {
+    Options options = options_with_lease(type);
+    options.backup.restores_if_empty = true;
+    Evidence evidence{Occasion::kRestore, options, witness_of(0, {})};
+    evidence.has_waited = true;
+    CHECK(decide(evidence).awaits(Decision::Source::kBackup));
+    evidence.backup = {Presence::kAbsent};
+    CHECK((decide(evidence).verb != Verb::kWait && !decide(evidence).restores));
+    evidence.backup = {Presence::kPresent, kEnumeratedCluster, Epoch{3}, id_of_node(1), true};
+    CHECK((decide(evidence).verb != Verb::kWait && decide(evidence).restores));
+    CHECK(decide(evidence).begins_generation == (type != LeaseType::kBucket));
+    options.backup.restores_if_empty = false;
+    CHECK(decide(evidence).verb == Verb::kRefuse);
+  }
+}
+
+}  // namespace
+}  // namespace litefs

@@ -1,0 +1,215 @@
+"""Who leads and whose data wins (lib/node/authority/decide.h), with whole nodes."""
+
+import shutil
+
+from support.backed_up import BackupCase, sync
+from support.case import main
+from support.cluster import Cluster, make_primary, primary_of, start_all, write
+from support.node import CREATE, ROWS, WAL, insert, until
+
+ID = "00000000000000c1"
+QUORUM = {"level": "quorum", "at": "response"}
+BUCKET = {"type": "bucket", "bucket": {"ttl": "3s", "poll-interval": "100ms"}}
+LATE = "has databases of its own"
+
+
+class AuthorityCase(BackupCase):
+    way = "serve"
+
+    def bring(self, node, row):
+        (node.data / "db").mkdir(parents=True)
+        self.plain_file(CREATE, insert(row)).rename(node.data / "db/app.db")
+
+    def launch(self, *nodes):
+        for node in nodes:
+            node.start(wait=False)
+
+    def until_told(self, nodes, text):
+        until(lambda: any(text in node.status().get("detail", "") for node in nodes))
+
+    def wipe(self, node):
+        node.kill()
+        shutil.rmtree(node.data)
+
+
+class FirstStart(AuthorityCase):
+    def three(self, first_data=None):
+        nodes = self.cluster(3, "raft", start=False, durability=QUORUM)
+        for node in nodes if first_data else ():
+            node.configure(cluster={"id": ID, "first-data": first_data if first_data == "any" else nodes[0].url})
+        return nodes
+
+    def test_empty_nodes_wait_for_the_one_with_the_data(self):
+        nodes = self.three("any")
+        self.bring(nodes[0], 1)
+        self.launch(*nodes[1:])
+        self.until_told(nodes[1:], nodes[0].url + " alone")
+        self.launch(nodes[0])
+        for node in nodes:
+            node.until_rows([1])
+        self.assertEqual(primary_of(nodes).status()["cluster_id"], ID)
+        self.assertIn("leads because it has", primary_of(nodes).litefs("status").stdout)
+
+    def test_the_named_node_needs_only_a_majority_and_its_files_win(self):
+        nodes = self.three("the first")
+        self.bring(nodes[0], 1)
+        self.bring(nodes[1], 2)
+        self.launch(*nodes[:2])
+        write(nodes[:2], "app.db", "CREATE TABLE IF NOT EXISTS more(x)")
+        nodes[1].until_rows([1])
+        self.assertEqual(self.lost_rows(nodes[1]), [[2]])
+        nodes[2].start().until_rows([1])
+
+    def test_different_files_are_refused_until_the_owner_chooses(self):
+        nodes = self.three()
+        for node, row in zip(nodes, (1, 2, 1)):
+            self.bring(node, row)
+        self.launch(*nodes)
+        self.until_told(nodes, "'app.db' differs on")
+        until(lambda: nodes[1].litefs("promote", "--force").returncode == 0)
+        for node in nodes:
+            node.until_rows([2])
+        self.assertEqual(self.lost_rows(nodes[0]), [[1]])
+
+    def test_a_node_that_comes_late_keeps_its_files_and_every_node_says_so(self):
+        late, *early = nodes = self.three()
+        self.bring(late, 1)
+        self.launch(*early)
+        write(early, "app.db", CREATE, insert(2))
+        self.launch(late)
+        for node in nodes:
+            self.until_told([node], LATE)
+        write(early, "app.db", insert(3))
+        self.assertEqual(late.sql("app.db", ROWS), [(1,)])
+        self.wipe(late)
+        late.start().until_rows([2, 3])
+        until(lambda: all(LATE not in node.status()["detail"] for node in nodes))
+
+    def test_a_node_that_comes_late_with_the_same_files_joins(self):
+        late, *early = self.three()
+        self.bring(late, 1)
+        shutil.copytree(late.data, early[0].data)
+        self.launch(*early)
+        write(early, "app.db", insert(2))
+        late.start().until_rows([1, 2])
+
+    def test_an_id_without_first_data_lets_no_empty_node_begin(self):
+        alone = self.node(cluster={"id": ID})
+        self.assertEqual(alone.start(wait=False).end(), 1)
+        self.assertIn("cluster.id says that the cluster exists", alone.log.read_text())
+        elected = self.back_up(self.node(cluster={"id": ID})).configure(lease=BUCKET).start(wait=False)
+        self.until_told([elected], "cluster.id says that the cluster exists")
+        until(lambda: elected.litefs("promote", "--force").returncode == 0)
+        self.assertEqual(elected.status()["cluster_id"], ID)
+
+
+class ForgetfulDisks(AuthorityCase):
+    def test_a_node_that_has_lost_its_databases_has_no_vote(self):
+        first, second, behind = nodes = self.cluster(3, "raft", durability=QUORUM)
+        write(nodes, "app.db", WAL, CREATE, insert(1))
+        behind.until_rows([1])
+        make_primary(first)
+        behind.stop()
+        until(lambda: write(nodes, "app.db", insert(2)).litefs("sync").returncode == 0)
+        former_id = first.status()["node_id"]
+        second.kill()
+        first.kill()
+        for folder in "meta", "db":
+            shutil.rmtree(first.data / folder)
+        self.launch(first, behind)
+        self.assertNotEqual(until(first.status)["node_id"], former_id)
+        self.launch(second)
+        write(nodes, "app.db", insert(3))
+        for node in nodes:
+            node.until_rows([1, 2, 3])
+
+    def test_a_changed_epoch_in_the_node_file_is_refused_with_advice_that_works(self):
+        _, replica = self.pair()
+        replica.stop()
+        file = replica.data / "node"
+        file.write_text(file.read_text().replace("\nepoch ", "\nepoch 4"))
+        self.assertEqual(replica.start(wait=False).end(), 1)
+        self.assertIn("does not fit its checksum. Without the file", replica.log.read_text())
+        file.unlink()
+        replica.start().until_rows([1])
+
+
+class StaticLease(AuthorityCase):
+    def backed_up_cluster(self, count, **sections):
+        nodes = Cluster([self.back_up(self.node(**sections), restore_if_empty=True) for _ in range(count)])
+        start_all(nodes)[0].write("app.db", WAL, CREATE, insert(1))
+        for node in nodes:
+            node.until_rows([1])
+        for node in nodes:
+            until(lambda: all(other is node or other.url in (node.data / "node").read_text() for other in nodes[1:]))
+        sync(nodes[0])
+        return nodes
+
+    def test_a_primary_on_a_new_disk_follows_the_promoted_node_while_that_is_down(self):
+        first, promoted, _ = nodes = self.backed_up_cluster(3, durability={"replicas": 1, "at": "response"})
+        self.wipe(first)
+        self.succeeds(promoted, "promote", "--force")
+        promoted.write("app.db", insert(2))
+        self.succeeds(promoted, "sync")
+        promoted.kill()
+        first.start(wait=False).until_logged("another node has been made the primary")
+        promoted.start().write("app.db", insert(3))
+        for node in nodes:
+            node.until_rows([1, 2, 3])
+
+    def test_a_former_primary_learns_of_its_successor_from_a_replica(self):
+        first, promoted, other = self.backed_up_cluster(3)
+        first.kill()
+        self.succeeds(promoted, "promote", "--force")
+        promoted.write("app.db", insert(2))
+        other.until_rows([1, 2])
+        promoted.kill()
+        first.start(wait=False).until_logged("another node has been made the primary")
+        self.assertNotEqual(until(first.status)["role"], "primary")
+        promoted.start()
+        first.until_rows([1, 2])
+
+    def test_a_forced_promotion_takes_what_the_backup_has_confirmed(self):
+        first, second = self.backed_up_cluster(2, durability={"level": "backup"})
+        second.stop()
+        first.write("app.db", insert(2))
+        self.succeeds(first, "sync")
+        first.kill()
+        until(second.start(wait=False).status)
+        until(lambda: second.litefs("promote", "--force").returncode == 0)
+        self.assertEqual(second.sql("app.db", ROWS), [(1,), (2,)])
+
+
+class Backups(AuthorityCase):
+    def member(self):
+        return self.back_up(self.node(durability={"level": "backup"})).configure(lease=BUCKET)
+
+    def test_a_cluster_without_databases_gives_way_to_one_with_data(self):
+        holder, empty = self.member().start(), self.member()
+        holder.write("app.db", WAL, CREATE, insert(1))
+        cluster = holder.status()["cluster_id"]
+        holder.stop()
+        shutil.rmtree(self.store)
+        empty.start()
+        self.launch(holder)
+        empty.until_rows([1])
+        self.assertEqual(empty.status()["cluster_id"], cluster)
+        until(lambda: write([holder, empty], "app.db", insert(2)).litefs("sync").returncode == 0)
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2])
+
+    def test_empty_elected_nodes_begin_no_cluster_beside_a_backup(self):
+        old = self.back_up(self.node()).start()
+        old.write("app.db", CREATE, insert(1))
+        old.stop()
+        nodes = Cluster([self.back_up(self.node()) for _ in range(3)], "raft")
+        self.launch(*nodes)
+        self.until_told(nodes, "start this one again with backup.restore-if-empty")
+        for node in nodes:
+            node.stop()
+        for node in nodes:
+            self.launch(node.configure(backup={"restore-if-empty": True}))
+        write(nodes, "app.db", insert(2)).until_rows([1, 2])
+
+
+if __name__ == "__main__":
+    main()
