@@ -130,10 +130,11 @@ bool is_ahead_of_backup(Database& database, const Timeline* stored) {
   const Position& last = stored->last();
   if (info.diverged) {
     const Position& real = info.diverged->last_real;
-    return info.diverged->has_commits && (real == last || last.before(real));
+    return info.diverged->has_commits && (real == last || (last.before(real) && last.txid < real.txid));
   }
-  if (info.received.epoch != last.epoch) return info.received.epoch > last.epoch;
-  return info.received.txid > last.txid && !database.history().went_elsewhere(info.received, last);
+  // A later epoch alone does not do: a primary after that one may have uploaded what an earlier one had left to it.
+  return info.received.epoch >= last.epoch && info.received.txid > last.txid &&
+         !database.history().went_elsewhere(info.received, last);
 }
 
 bool has_state(const BackupCatalog& catalog, const std::string& name, const Position& position) {

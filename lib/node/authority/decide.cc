@@ -248,8 +248,12 @@ Objection Deliberation::check_first_sources() {
   const bool has_source = names_source && source != heard_.end() && (*source)->holdings != Holdings::kNothing &&
                           std::ranges::count(silent, *source) == 0;
   const bool needs_all = lease.cluster_id != 0 ? !has_source : found_history && !e_.is_restored;
+  const auto knows_voters = [](const Witness* peer) { return peer->answer->synced != Epoch(); };
+  const auto veteran = std::find_if(heard_.begin() + 1, heard_.end(), knows_voters);
   std::string missing;
-  if (must_exist() && !found_history) {
+  if (!knows_all && veteran != heard_.end()) {
+    missing = "the lease has lost the list of voters, which " + (*veteran)->url + " still has. Let such a node lead";
+  } else if (must_exist() && !found_history) {
     missing = std::string(kMustExist) + ". Start a node that has it";
   } else if (names_source && !has_source) {
     missing = "the first data is to come from " + lease.first_data +

@@ -86,8 +86,9 @@ Status Candidacy::act(const Decision& decision) {
   }
   if (!backup_.trouble.empty())
     parts_.env.log.warning("this node goes on from what the nodes have").kv("why", backup_.trouble);
-  // A backup that is not there is begun only now, so that a failed attempt leaves none.
-  if (parts_.env.bucket && backup_.later_commits != Presence::kAbsent) {
+  // A backup that is not there is begun only now, so that a failed attempt leaves none. And what was fetched stays
+  // only if it leads on from the backup.
+  if (parts_.env.bucket && (backup_.later_commits != Presence::kAbsent || !decision.fetches.empty())) {
     TRY(read_backup(backup_.is_damaged));
     if (backup_.epoch >= terms_.epoch && backup_.node != node.node()) {
       TRY(parts_.join(terms_.cluster_id, backup_.epoch, backup_.node));
@@ -124,7 +125,7 @@ Status Candidacy::gather_backup() {
 
 // The former primary may be frozen, and not dead. After the seal the store takes nothing from it.
 Status Candidacy::read_backup(bool passes_over_damage) {
-  if (parts_.env.bucket) {
+  if (parts_.env.bucket && backup_.later_commits != Presence::kAbsent) {
     const BucketControl::Uploader self{terms_.cluster_id, terms_.epoch, parts_.node.node()};
     const BucketControl::Uploader last = TRY(bucket_->seal(self, passes_over_damage));
     backup_.epoch = last.epoch;

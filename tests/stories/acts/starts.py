@@ -4,10 +4,11 @@ import shutil
 
 from machine import MOMENT_S, shell, within
 from model import Violation
+from support.node import insert
 
 from .disks import damage, gives_up_files, wipe
-from .processes import kill_all, stop, stop_all
-from .table import act, with_backup, with_confirmation, with_peers
+from .processes import kill, kill_all, stop, stop_all
+from .table import act, with_backup, with_confirmation, with_lease, with_peers
 
 
 def check_does_not_lead_without(node, rows):
@@ -81,3 +82,27 @@ def elect_while_store_fails(site, node):
         site.start(node)
         check_does_not_lead_without(node, rows)
     site.settle()
+
+
+@act(with_peers, with_lease("bucket"), weight=0)
+def confirm_inherited_write(site):
+    """Two primaries in turn die with a write that no one else has. The first returns, uploads its write, and dies."""
+    site.settle()
+    first = site.until("there is a primary", site.primary)
+    second = site.nodes[first.number - 1]
+    for node in site.nodes:
+        if node is not first:
+            stop(site, node)
+    for node in first, second:
+        site.start(node)
+        site.until("a node takes the free lease", node.is_primary)
+        site.store.reach(False)
+        node.query(insert(site.model.new_row()))
+        kill(site, node)
+        site.store.reach(True)
+    site.start(first)
+    site.until("the backup goes on", site.sync)
+    rows = site.model.stored
+    kill(site, first)
+    site.start(second)
+    check_does_not_lead_without(second, rows)
