@@ -154,17 +154,16 @@ class LivingCluster(DisasterCase):
 
 
 class LateRestore(DisasterCase):
-    """The nodes have begun a cluster without data before the operator follows the advice of its backup."""
+    """The nodes have begun a cluster without data before the operator gives them their backup."""
 
     def begin_empty(self, nodes):
         self.end_uploads(nodes)
         self.lose(nodes)
+        sections = [node.config.pop("backup") for node in nodes]
         for node in nodes:
-            node.configure(backup={"restore-if-empty": False})
             node.config["lease"].get("etcd", {})["key"] = "another"
         start_all(nodes)
-        until(lambda: "restore-if-empty" in primary_of(nodes).json("/backup")["error"])
-        return [node.configure(backup={"restore-if-empty": True}) for node in nodes]
+        return [node.configure(backup=section) for node, section in zip(nodes, sections)]
 
     def assert_goes_on(self, nodes):
         for node in nodes:

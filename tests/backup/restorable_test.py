@@ -267,7 +267,7 @@ class Stores(RestorableCase):
         self.relay.up()
 
     def test_a_database_that_is_deleted_before_its_first_upload_is_stored(self):
-        held = self.relay.hold()
+        held = self.relay.hold("PUT")
         node = self.backed_up_node().use("mount").start()
         node.write("app.db", CREATE, insert(1))
         position = node.position("app.db")
@@ -282,7 +282,7 @@ class StaleDisks(RestorableCase):
         shutil.rmtree(target, ignore_errors=True)
         shutil.copytree(source, target, ignore=shutil.ignore_patterns("*.sock", "mounts*"))
 
-    def rolled_back(self, node):
+    def rolled_back(self, node, keeps_identity=False):
         """The backup has the rows 1 and 2, and the stopped node only 1. Returns the last DATA/uploaded."""
         write([node.start()], "app.db", WAL, CREATE, insert(1))
         node.stop()
@@ -290,7 +290,10 @@ class StaleDisks(RestorableCase):
         write([node.start()], "app.db", insert(2))
         node.stop()
         uploaded = (node.data / "uploaded").read_bytes()
+        (node.data / "node").rename(self.top / "identity")
         self.copy_disk(self.top / "snapshot", node.data)
+        if keeps_identity:
+            (self.top / "identity").replace(node.data / "node")
         return uploaded
 
     def test_a_clone_is_refused_with_each_front_end_however_often_it_starts(self):
@@ -299,6 +302,9 @@ class StaleDisks(RestorableCase):
         self.copy_disk(original.data, clone.data)
         original.start().write("app.db", insert(2))
         sync(original)
+        section = clone.config.pop("backup")
+        clone.start().stop()  # so that its epoch is the higher one
+        clone.configure(backup=section)
         for way in "serve", "vfs", "mount":
             clone.use(way).start().write("app.db", insert(way))
             self.assertIn(STALE, clone.litefs("backup", "sync").stderr)
@@ -306,6 +312,13 @@ class StaleDisks(RestorableCase):
         original.write("app.db", insert(3))
         sync(original)
         self.assert_stored(1, 2, 3)
+
+    def test_an_older_copy_of_a_static_primary_takes_no_writes(self):
+        node = self.backed_up_node()
+        self.rolled_back(node)
+        node.start(wait=False).until_logged("has taken this node's backup over")
+        node.kill()
+        self.assert_stored(1, 2)
 
     def test_a_disk_that_was_put_back_goes_on_only_by_force(self):
         node = self.back_up(self.cluster(1, "raft", start=False)[0])
@@ -321,7 +334,7 @@ class StaleDisks(RestorableCase):
 
     def test_a_disk_that_has_lost_uploaded_commits_in_a_power_cut_goes_on(self):
         node = self.backed_up_node()
-        (node.data / "uploaded").write_bytes(self.rolled_back(node))
+        (node.data / "uploaded").write_bytes(self.rolled_back(node, keeps_identity=True))
         node.start().write("app.db", insert(3))
         node.stop()
         self.assert_stored(1, 3)

@@ -7,7 +7,7 @@ import shutil
 import signal
 import time
 
-from support.backed_up import backup_of, dump, sync, sync_elected
+from support.backed_up import backup_of, begin_without_backup, dump, sync, sync_elected
 from support.case import main
 from support.cluster import make_primary, write
 from support.mounted import BLOBS, MountCase, blobs, content_of, now_text
@@ -169,8 +169,9 @@ class Requests(MountCase):
         self.assertEqual(len(self.objects("catalog")), 1)
 
     def test_commits_do_not_wait_for_the_store(self):
+        node = begin_without_backup(self.backed_up_node())
         held = self.relay.hold()
-        node = self.backed_up_node().start()
+        node.start()
         node.sql("app.db", WAL, CREATE, *map(insert, range(100)))
         until(lambda: backup_of(node)["databases_behind"] == 1 and held.hits)
         held.release()
@@ -272,7 +273,7 @@ class Owners(MountCase):
         first.sql("app.db", CREATE, insert(1))
         sync(first)
         before = self.objects()
-        second = self.backed_up_node().start()
+        second = begin_without_backup(self.backed_up_node()).start()
         second.sql("app.db", CREATE, insert(2))
         until(lambda: backup_of(second)["state"] == "refused")
         self.assertIn("another cluster", backup_of(second)["error"])

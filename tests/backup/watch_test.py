@@ -250,8 +250,8 @@ class Trouble(WatchCase):
     def test_a_second_cluster_on_the_same_prefix_is_refused(self):
         first, second = self.primary(), self.node(backup={**self.backup, "stop-timeout": "10ms"})
         second.write_config()
-        self.assertIn("a new cluster cannot upload there", doctor(second))
-        second.start().sql("other.db", TABLE)
+        self.assertIn("no new cluster begins beside it", doctor(second))
+        begin_without_backup(second).start().sql("other.db", TABLE)
         self.addCleanup(second.kill)
         refused = until_backup(second, lambda now: now["state"] == "refused" and now["lag_ms"] > 0)
         self.assertIn("cluster", refused["error"])

@@ -48,6 +48,15 @@ def sync_elected(nodes):
     return until(attempt)
 
 
+def begin_without_backup(node):
+    """Gives a new node a cluster and a database, and stops it. An empty one would not start beside a backup."""
+    section = node.config.pop("backup")
+    node.start().write("app.db", "PRAGMA user_version=1")
+    until(lambda: node.position("app.db"))
+    node.stop()
+    return node.configure(backup=section)
+
+
 def txid_of(node, database="app.db"):
     return int(node.position(database).split("/")[0], 16)
 

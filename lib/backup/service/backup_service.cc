@@ -457,7 +457,8 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     bool was_primary = false;
     {
       MutexLock lock(mutex_);
-      epoch = term_.owner.epoch;
+      // A cluster that has given way to another one had no data.
+      if (term_.owner.cluster == node.node_file().cluster()) epoch = term_.owner.epoch;
       was_primary = wants_run_;
     }
     if (epoch == Epoch() || (!was_primary && is_relieved(node, epoch))) return {};

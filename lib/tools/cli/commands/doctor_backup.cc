@@ -55,7 +55,7 @@ void examine_backup_summary(Examination& exam, FileSystem& files, const BackupSu
         kOwnPrefixAdvice);
   }
   if (own.ok() && own.value() == 0 && may_be_primary(options) && !options.backup.restores_if_empty) {
-    exam.warning(kBackupCheck, "data.dir is new, and " + url + " has a backup: a new cluster cannot upload there",
+    exam.warning(kBackupCheck, "data.dir is new, and " + url + " has a backup: no new cluster begins beside it",
                  "unless this node joins that cluster, set backup.restore-if-empty, or name another backup.url");
   }
   if (!summary.damage.empty()) return exam.problem(kBackupCheck, summary.damage, kDamageAdvice);
