@@ -8,6 +8,7 @@ import socket
 import time
 
 from support import openapi
+from support.backed_up import begin_without_backup
 from support.case import Case, main
 from support.node import new_port, until
 
