@@ -100,7 +100,7 @@ class Guide(unittest.TestCase):
             position = db1.run("litefs position app.db").strip()
             db3.run(f"litefs wait -timeout 5m app.db {position}")
             db1.run("systemctl stop litefs")
-            db2.run("until /usr/bin/litefs run -promote -- true; do sleep 1; done")
+            db2.run("until litefs promote; do sleep 1; done")
             self.assertEqual(db2.run("""runuser -u litefs -- litefs run -data /var/lib/litefs -- \\
                 sqlite3 -cmd '.timeout 30000' /var/lib/litefs/db/app.db \\
                 "INSERT INTO notes VALUES ('again'); SELECT text FROM notes"; litefs backup sync > /dev/null"""),
