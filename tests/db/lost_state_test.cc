@@ -1,5 +1,6 @@
 #include "db/apply/lost_state.h"
 
+#include "db/apply/lost_pages.h"
 #include "node_fixture.h"
 
 using namespace litefs;

@@ -3,6 +3,7 @@
 #include <functional>
 #include <set>
 
+#include "db/apply/lost_pages.h"
 #include "db/apply/lost_state.h"
 #include "db/page_copier.h"
 #include "db/page_difference.h"

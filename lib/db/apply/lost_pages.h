@@ -1,4 +1,5 @@
-// Puts a lost state together that shares pages with the live database (db/state/shared_pages.h).
+// Reads the pages of a lost state: from its image, or from its own files and the live database, with which it shares
+// the rest (db/state/shared_pages.h).
 //
 // Thread rule: pure functions. The node may run meanwhile.
 #pragma once
@@ -21,9 +22,15 @@ struct LostPages {
 // has not seen yet.
 Result<LostPages> count_lost_pages(FileSystem& files, const std::string& data_dir, const LostState& state);
 
-// Writes the state to `to`, which is empty, as a SQLite database in rollback format. `bases` are further databases in
-// which to look for pages. Answers the number of pages that are nowhere; they are zeros.
-Result<Pgno> assemble_lost_state(FileSystem& files, const std::string& data_dir, const LostState& state,
-                                 const std::vector<std::string>& bases, File& to);
+// For a state that shares pages.
+struct LostExportOptions {
+  std::vector<std::string> bases{};  // further databases in which to look for its pages
+  bool allows_missing = false;       // pages that are nowhere become zeros
+};
+// Writes the state `id` of a database to a new file, a SQLite database in rollback format, after checking that it has
+// exactly the pages of its position. Answers the number of missing pages. kNotFound: there is no such state; kExists:
+// the file exists; kCorrupt: what is kept is not that state any more. After an error there is no new file.
+Result<Pgno> export_lost_state(FileSystem& files, const std::string& data_dir, const std::string& database,
+                               const std::string& id, const std::string& to, const LostExportOptions& options = {});
 
 }  // namespace litefs

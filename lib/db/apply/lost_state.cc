@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/stored_format.h"
-#include "db/apply/lost_pages.h"
 #include "db/state/page_hashes.h"
 #include "db/state/paths.h"
 #include "db/state/shared_pages.h"
@@ -76,43 +75,6 @@ class Lines {
   std::string_view rest_;
 };
 
-// The image's pages have exactly the state's checksum.
-Status check_image(File& image, const LostState& state) {
-  const auto read = [&](Pgno pgno, MutableByteView page) {
-    return image.read_exactly(uint64_t{pgno - 1} * page.size(), page);
-  };
-  const Checksum sum = TRY(hash_pages(state.page_size, state.size_pages, read, [](auto&&...) { return Status(); }));
-  if (sum == state.position.checksum) return {};
-  return Error(ErrorCode::kCorrupt, image.path() + " has changed since it was kept: its checksum is " +
-                                        hex16(sum.value) + ", not " + hex16(state.position.checksum.value));
-}
-
-Result<LostState> read_manifest(FileSystem& files, const std::string& path) {
-  Result<Bytes> manifest = files.read_all(path, kManifestBytesMax);
-  Result<LostState> state = manifest.ok() ? LostState::parse(manifest.value()) : Result<LostState>(manifest.error());
-  return state.ok() ? state : state.error().with_context(path);
-}
-
-// Answers the number of missing pages.
-Result<Pgno> write_export(FileSystem& files, const std::string& data_dir, const LostStates::Entry& entry,
-                          const LostExportOptions& options, File& to) {
-  const LostState& state = entry.state;
-  if (state.shares_pages) {
-    const Pgno missing = TRY(assemble_lost_state(files, data_dir, state, options.bases, to));
-    if (missing == 0 || options.allows_missing) return missing;
-    return Error(ErrorCode::kCorrupt,
-                 "the state lacks " + std::to_string(missing) + " of its " + std::to_string(state.size_pages) +
-                     " pages, which it shared with '" + state.database +
-                     "': name a copy of that database from that time with -base, or export the rest with --force");
-  }
-  const std::unique_ptr<File> image = TRY(files.open(entry.image_path, OpenMode::kReadOnly));
-  TRY(check_image(*image, state));
-  if (!to.clone_from(*image).ok()) TRY(copy_content(*image, to));
-  TRY(to.truncate(state.size_bytes()));
-  TRY(to.sync());
-  return Pgno{0};
-}
-
 }  // namespace
 
 std::string LostState::id() const { return hex16(position.txid.value) + "-" + hex16(position.checksum.value); }
@@ -169,6 +131,12 @@ Result<LostState> LostState::parse(ByteView manifest) {
   return s;
 }
 
+Result<LostState> read_manifest(FileSystem& files, const std::string& path) {
+  Result<Bytes> manifest = files.read_all(path, kManifestBytesMax);
+  Result<LostState> state = manifest.ok() ? LostState::parse(manifest.value()) : Result<LostState>(manifest.error());
+  return state.ok() ? state : state.error().with_context(path);
+}
+
 Status read_manifests(FileSystem& files, const std::string& directory, LostStates& out) {
   Result<std::vector<std::string>> names = files.list(directory);
   if (!names.ok() && names.error().code() == ErrorCode::kNotFound) return {};
@@ -205,28 +173,6 @@ Result<LostStates> list_lost_states(FileSystem& files, const std::string& data_d
     return a.state.kept_wall_ms < b.state.kept_wall_ms;
   });
   return out;
-}
-
-Result<Pgno> export_lost_state(FileSystem& files, const std::string& data_dir, const std::string& database,
-                               const std::string& id, const std::string& to, const LostExportOptions& options) {
-  const LostStates all = TRY(list_lost_states(files, data_dir));
-  auto found = std::find_if(all.entries.begin(), all.entries.end(), [&](const LostStates::Entry& e) {
-    return e.state.database == database && e.state.id() == id;
-  });
-  if (found == all.entries.end()) {
-    const Result<LostState> unlisted =
-        read_manifest(files, lost_manifest_path(DatabasePaths(data_dir, database).lost(), id));
-    if (!unlisted.ok() && unlisted.error().code() != ErrorCode::kNotFound) return unlisted.error();
-    return Error(ErrorCode::kNotFound, "no lost state " + id + " of '" + database + "' in " + data_dir);
-  }
-  for (const std::string& base : options.bases) TRY(files.info(base));
-  std::unique_ptr<File> copy = TRY(files.open(to, OpenMode::kCreateNew));
-  const Result<Pgno> missing = write_export(files, data_dir, *found, options, *copy);
-  const Status copied = missing.ok() ? files.sync_directory(directory_of(to)) : Status(missing.error());
-  if (copied.ok()) return missing;
-  copy.reset();
-  Status removed = files.remove(to);
-  return removed.ok() ? copied.error() : copied.error().with_context(removed.error().message());
 }
 
 }  // namespace litefs

@@ -71,18 +71,8 @@ struct LostStates {
   std::vector<Error> unreadable;
 };
 Result<LostStates> list_lost_states(FileSystem& files, const std::string& data_dir);
+Result<LostState> read_manifest(FileSystem& files, const std::string& path);
 // Adds the states of one directory, which need not exist.
 Status read_manifests(FileSystem& files, const std::string& directory, LostStates& out);
-
-// For a state that shares pages.
-struct LostExportOptions {
-  std::vector<std::string> bases{};  // further databases in which to look for its pages
-  bool allows_missing = false;       // pages that are nowhere become zeros
-};
-// Writes the state `id` of a database to a new file, a SQLite database in rollback format, after checking that it has
-// exactly the pages of its position. Answers the number of missing pages. kNotFound: there is no such state; kExists:
-// the file exists; kCorrupt: what is kept is not that state any more. After an error there is no new file.
-Result<Pgno> export_lost_state(FileSystem& files, const std::string& data_dir, const std::string& database,
-                               const std::string& id, const std::string& to, const LostExportOptions& options = {});
 
 }  // namespace litefs
