@@ -192,7 +192,9 @@ class NewContainer(PlacedCase):
         self.succeeds(old, "backup", "sync")
         self.assertTrue(new.run().add(3))
         self.assertEqual((new.rows(), new.logged("ERROR the changes in a restored file")), ([1, 2, 3], 1))
-        self.assertEqual([tables_of(path) for path in new.data.glob("meta/app.db/lost/*.db")], [{"t", "added"}])
+        state, = new.lost()
+        new.output("lost", "export", "app.db", state["id"], self.top / "migrated.db")
+        self.assertEqual(tables_of(self.top / "migrated.db"), {"t", "added"})
 
     def test_a_restore_from_another_backup_is_a_write_unless_an_image_brings_it_again(self):
         production, production_url = self.stopped_with(1), self.url
