@@ -169,6 +169,38 @@ class StaticLease(AuthorityCase):
         promoted.start()
         first.until_rows([1, 2])
 
+    def test_a_primary_that_was_promoted_back_restores_on_a_new_disk(self):
+        first, second = nodes = Cluster([self.back_up(self.node(), restore_if_empty=True) for _ in range(2)])
+        for node in nodes:
+            node.configure(lease={"advertise-url": f"http://localhost:{first.port}"})
+        first.configure(http={"addr": f"0.0.0.0:{first.port}"})
+        start_all(nodes)[0].write("app.db", WAL, CREATE, insert(1))
+        second.until_rows([1])
+        for node in second, first:
+            make_primary(node)
+        sync(first)
+        self.wipe(first)
+        first.start().write("app.db", insert(2))
+        second.until_rows([1, 2])
+
+    def test_a_primary_takes_back_what_its_disk_has_lost(self):
+        first, second = self.backed_up_cluster(2)
+        first.stop()
+        shutil.copytree(first.data, self.top / "older", ignore=shutil.ignore_patterns("*.sock"))
+        first.start()
+        for node in second, first:
+            make_primary(node)
+        first.write("app.db", insert(2))
+        second.until_rows([1, 2])
+        self.wipe(first)
+        (self.top / "older").rename(first.data)
+        first.start().write("app.db", insert(3))
+        second.until_rows([1, 2, 3])
+        first.kill()
+        for folder in first.data / "meta", first.data / "db", self.store:
+            shutil.rmtree(folder)
+        first.configure(backup={"restore-if-empty": False}).start().until_rows([1, 2, 3])
+
     def test_a_forced_promotion_takes_what_the_backup_has_confirmed(self):
         first, second = self.backed_up_cluster(2, durability={"level": "backup"})
         second.stop()
@@ -182,7 +214,8 @@ class StaticLease(AuthorityCase):
 
 class Backups(AuthorityCase):
     def member(self):
-        return self.back_up(self.node(durability={"level": "backup"})).configure(lease=BUCKET)
+        node = self.node(durability={"level": "backup"}, cluster={"id": ID, "first-data": "any"})
+        return self.back_up(node).configure(lease=BUCKET)
 
     def test_a_cluster_without_databases_gives_way_to_one_with_data(self):
         holder, empty = self.member().start(), self.member()

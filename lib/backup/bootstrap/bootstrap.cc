@@ -94,7 +94,8 @@ Status start_from_backup(const BootstrapParts& parts) {
     if (files.empty() && options.lease.elects()) return {};
     const BackupEvidence backup = TRY(glance_at_store(parts, 0));
     const bool is_blank = backup.presence == Presence::kPresent && !backup.has_databases && files.empty();
-    if (backup.presence == Presence::kAbsent || backup.is_damaged || is_blank) return {};
+    const bool is_shut = backup.is_damaged && backup.presence == Presence::kUnknown;
+    if (backup.presence == Presence::kAbsent || is_shut || is_blank) return {};
   }
   TRY(parts.staging.begin());
   return start_new_node(parts, files);

@@ -2,14 +2,15 @@
 
 #include <algorithm>
 
-#include "node/core/node_file.h"
+#include "node/cluster/other_nodes.h"
 #include "repl/peer_server.h"
 #include "repl/primary_handshake.h"
 
 namespace litefs {
 
-Result<std::unique_ptr<Callers>> Callers::listen(const NodeEnvironment& environment, const Options& options) {
-  std::unique_ptr<Callers> callers(new Callers(environment, options));
+Result<std::unique_ptr<Callers>> Callers::listen(const NodeEnvironment& environment, const Options& options,
+                                                 NodeFile& node) {
+  std::unique_ptr<Callers> callers(new Callers(environment, node));
   Callers* const self = callers.get();
   self->listener_ = TRY(self->loop_->listen_as_node(
       options.listen.text(), [self](std::unique_ptr<Stream> stream) { self->accepted(std::move(stream)); }));
@@ -23,8 +24,23 @@ Callers::~Callers() {
 }
 
 std::vector<Witness> Callers::witnesses() {
-  MutexLock lock(mutex_);
-  return witnesses_;
+  std::vector<Witness> witnesses;
+  {
+    MutexLock lock(mutex_);
+    witnesses = witnesses_;
+  }
+  for (Witness& caller : witnesses) {
+    if (!caller.promoted.empty() && leads_here(caller.promoted)) caller.promoted.clear();
+  }
+  return witnesses;
+}
+
+// After a promotion of this node itself, its replicas may know it by another spelling of its URL.
+bool Callers::leads_here(const std::string& url) {
+  constexpr int64_t kOwnCallMaxMs = 1000;
+  const int before = own_calls_;
+  ask_nodes(env_, node_, {url}, kOwnCallMaxMs);
+  return own_calls_ != before;
 }
 
 void Callers::accepted(std::unique_ptr<Stream> stream) {
@@ -53,6 +69,7 @@ bool Callers::take(Call& call, ByteView data) {
 }
 
 void Callers::note(const wire::Hello& hello, const std::string& url) {
+  if (hello.node == node_.node()) ++own_calls_;
   const bool leads = hello.kind == wire::kKindPrimary && !url.empty();
   if (!leads && hello.kind != wire::kKindReplication) return;
   wire::Welcome said;
@@ -63,12 +80,12 @@ void Callers::note(const wire::Hello& hello, const std::string& url) {
   if (leads) said.epoch = hello.epoch;
   // A replica without databases names no cluster.
   Witness caller{url, said, hello.cluster_id != 0 ? Holdings::kHistory : Holdings::kNothing};
-  if (hello.cluster_id != 0 && std::ranges::count(own_urls_, hello.promoted) == 0) caller.promoted = hello.promoted;
+  if (hello.cluster_id != 0) caller.promoted = hello.promoted;
   MutexLock lock(mutex_);
   const bool is_known = std::erase_if(witnesses_, [&](const Witness& one) { return one.url == url; }) != 0;
   if (witnesses_.size() < NodeFile::kReplicasMax) witnesses_.push_back(caller);
   if (!is_known && !leads && hello.cluster_id != 0)
-    log_.info("a replica with data calls").kv("url", url).kv("cluster", hex16(hello.cluster_id));
+    env_.log.info("a replica with data calls").kv("url", url).kv("cluster", hex16(hello.cluster_id));
 }
 
 }  // namespace litefs

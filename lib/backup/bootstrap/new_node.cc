@@ -76,8 +76,8 @@ class NewNode {
 Status NewNode::run(const BootstrapSettings& settings) {
   if (!options_.lease.elects() && options_.takes_peers) {
     // So a start that cannot have the port fails before it ends its predecessor's writes.
-    callers_ = TRY(
-        take_from_predecessor(env_.runtime, settings.predecessor_max, [&] { return Callers::listen(env_, options_); }));
+    callers_ = TRY(take_from_predecessor(env_.runtime, settings.predecessor_max,
+                                         [&] { return Callers::listen(env_, options_, node_); }));
     const int64_t listen_ms = std::min(options_.lease.reconnect_delay_ms + kCallMarginMs, kListenMaxMs);
     listens_until_ = env_.runtime.now() + std::chrono::milliseconds(options_.listen.port == 0 ? 0 : listen_ms);
   }
@@ -89,7 +89,7 @@ Status NewNode::run(const BootstrapSettings& settings) {
   if (decided.ok() && settings.fetched) settings.fetched(store_.reader().chain());
   if (decided.ok() || options_.backup.restores_if_empty || restore_.has_begun() || store_.is_cancelled())
     return decided;
-  if (is_refused_ && files_.empty()) return decided;
+  if (files_.empty() && (is_refused_ || decided.error().code() == ErrorCode::kCorrupt)) return decided;
   env_.log.warning("this new node does not continue the backup").error(decided.error());
   return {};
 }

@@ -47,7 +47,7 @@ class Deliberation {
     }
     // With an elected lease every node starts as a replica.
     if (elects_ && (is(Occasion::kRestore) || is(Occasion::kStart))) return answer(Verb::kFollow, plan_.reason);
-    plan_.fetches = rank(plan_.roster).fetches;
+    plan_.fetches = rank(e_.lease.roster).fetches;
     return plan_;
   }
 
@@ -135,7 +135,10 @@ uint64_t Deliberation::find_cluster() const {
     if (has_cluster && is(Occasion::kElection)) return peer.answer->cluster_id;
   }
   if (is_in_bucket_ && backup_.cluster != 0) return backup_.cluster;
-  return options_.lease.cluster_id != 0 ? options_.lease.cluster_id : self_.cluster_id;
+  // Only raft knows all nodes. Another lease may begin unseen beside a node with data, which then must not take the
+  // new cluster for its own.
+  const bool is_named = must_exist() || (options_.lease.cluster_id != 0 && options_.lease.type == LeaseType::kRaft);
+  return is_named ? options_.lease.cluster_id : self_.cluster_id;
 }
 
 bool Deliberation::offers_data(const Witness& peer) const {
@@ -180,10 +183,12 @@ bool Deliberation::knows_later_primary(const Witness& peer) const {
   }
   if (there.cluster_id != plan_.cluster || there.node == self_.node) return false;
   if (is(Occasion::kElection)) return elects_ && e_.epoch != Epoch() && there.seen >= e_.epoch && !offers_data(peer);
-  // The static primary's epoch rises at each of its starts, so only a new generation shows a successor. Without one, a
-  // primary on the same disk is the original of this copy.
-  return is(Occasion::kStart) && (is_later_generation(leaves_elections() ? there.epoch : there.seen, self_.seen) ||
-                                  (there.epoch >= self_.seen && leads && is_derived_from(self_.node, there.node)));
+  if (!is(Occasion::kStart)) return false;
+  // The static primary's epoch rises at each of its starts, so only a new generation shows a successor. A replica may
+  // have followed this very node in it, whose disk has gone back since.
+  if (!leads) return !leaves_elections() && !offers_data(peer) && is_later_generation(there.seen, self_.seen);
+  const bool is_original = is_derived_from(self_.node, there.node) && there.epoch >= self_.seen;
+  return is_original || is_later_generation(there.epoch, self_.seen);
 }
 
 Objection Deliberation::find_leader() {
@@ -213,9 +218,8 @@ Objection Deliberation::find_leader() {
 }
 
 Objection Deliberation::check_beginning() {
-  if (is(Occasion::kStart) && !elects_ && self_.cluster_id == 0 && must_exist())
-    return answer(Verb::kRefuse,
-                  std::string(kMustExist) + ". Restore its backup, or set cluster.first-data: any to begin anew");
+  if (is(Occasion::kStart) && !elects_ && self_.cluster_id == 0 && !has_history() && must_exist())
+    return answer(Verb::kRefuse, std::string(kMustExist) + ". Restore its backup, or remove cluster.id to begin anew");
   if (!is(Occasion::kElection)) return {};
   if (!elects_) return plan_.cluster != 0 || e_.has_asked ? Objection() : wait_for(Source::kNodes, kMayHaveData);
   if (is_in_bucket_ && backup_.presence == Presence::kUnknown) return wait_for_backup();
@@ -316,14 +320,14 @@ Objection Deliberation::check_restore() {
                                      "start this node as its replica. To begin without any data, stop that replica");
   }
   const bool is_wanted = options_.backup.restores_if_empty || e_.self.holdings == Holdings::kFiles;
+  plan_.restores = is_there && is_wanted;
+  if (!elects_ && !e_.has_waited) return wait_for(Source::kNodes, "replicas may call");
   if (backup_.has_databases && !is_wanted) {
     return answer(Verb::kRefuse, "this node is empty, and would begin a second cluster beside the backup of cluster " +
                                      hex16(backup_.cluster) +
                                      ". To go on from the backup, set backup.restore-if-empty. To begin without data, "
                                      "give backup.url a new prefix");
   }
-  plan_.restores = is_there && is_wanted;
-  if (!elects_ && !e_.has_waited) return wait_for(Source::kNodes, "replicas may call");
   if (!plan_.restores || is_in_bucket_) return {};
   plan_.begins_generation = true;
   if (!elects_) {
@@ -410,7 +414,7 @@ Objection Deliberation::check_election() {
       return wait_for_backup();
   }
   if (!e_.has_asked) return wait_for(Source::kNodes, "the other nodes have not promised the epoch yet");
-  const bool is_empty = !anybody(Holdings::kFiles) && options_.backup.is_on() && !is_in_bucket_;
+  const bool is_empty = !anybody(Holdings::kFiles) && options_.backup.is_on() && elects_ && !is_in_bucket_;
   if (plan_.reason.empty()) plan_.reason = elects_ ? "it has every confirmed write" : kIsNamed;
   if (const std::string missing = elects_ ? missing_nodes(plan_.roster) : ""; !missing.empty()) {
     std::vector<NodeId> answering;
@@ -428,8 +432,10 @@ Objection Deliberation::check_election() {
     }
   }
   // Nodes without data do not go on beside a backup that has some.
-  if (!is_empty || (e_.is_forced && !options_.backup.restores_if_empty) || (!elects_ && !e_.is_forced)) return {};
-  if (backup_.presence == Presence::kUnknown && !backup_.is_damaged) return wait_for_backup();
+  if (!is_empty || (e_.is_forced && !options_.backup.restores_if_empty)) return {};
+  // An unreadable backup is safe from a new cluster only if that has another id.
+  if (backup_.is_damaged ? options_.lease.cluster_id != 0 : backup_.presence == Presence::kUnknown)
+    return wait_for_backup();
   if (!backup_.has_databases) return {};
   return answer(Verb::kRefuse,
                 "this node is empty, no node with data answers, and the backup has databases. Start "

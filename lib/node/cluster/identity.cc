@@ -2,6 +2,7 @@
 
 #include <memory>
 
+#include "db/state/directories.h"
 #include "node/authority/lineage.h"
 #include "node/cluster/other_nodes.h"
 #include "node/cluster/start_role.h"
@@ -82,6 +83,9 @@ Status settle_identity(const NodeEnvironment& environment, const Options& option
   const NodeId original = voter_behind(former, stored_roster(environment.files, options));
   const NodeId id = derived_node_id(original, environment.random);
   TRY(node.set_place(id, url, environment.clock.boot_id()));
+  // A start settles the id twice if there is a backup.
+  const std::string meta = options.data_dir + "/meta";
+  if (!TRY(environment.files.exists(meta))) TRY(make_private_directory(environment.files, meta));
   environment.log.info("this node joins under a new id, and keeps its databases")
       .kv("why", why)
       .kv("node", id)

@@ -80,7 +80,8 @@ std::string configured_primary(const Options& options) {
 Result<Options> with_start_role(const NodeEnvironment& environment, const Options& options, NodeFile& node) {
   TRY(settle_identity(environment, options, node));
   Evidence evidence{.occasion = Occasion::kStart, .options = options, .self = own_witness(node, "")};
-  if (node.epoch() != Epoch()) evidence.self.holdings = Holdings::kHistory;
+  const Result<std::vector<std::string>> known = environment.files.list(options.data_dir + "/meta");
+  if (known.ok() && !known.value().empty()) evidence.self.holdings = Holdings::kHistory;
   if (options.lease.elects()) {
     TRY(node.promoted(""));  // forgets one of the static lease
     const Decision decision = decide(evidence);
