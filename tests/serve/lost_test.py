@@ -82,8 +82,13 @@ class LostStates:
         self.assertLess(room_of(old), 100_000)
         self.assert_whole(old)
 
+    def test_stray_writes_are_kept_whole_if_there_is_room(self):
+        old, _ = self.diverged(stray=True)
+        self.assertIsNotNone(old.lost()[0]["image"])
+        self.assert_whole(old)
+
     def test_the_state_stays_whole_and_costs_what_has_changed(self):
-        old, new = self.diverged(stray=True)
+        old, new = self.diverged(stray=True, disk_mb=16)
         new.write("app.db", change(1, 100))
         self.catch_up(old, new)
         old.kill()
@@ -95,6 +100,7 @@ class LostStates:
         self.assertIn(state["kept_pages"], range(200, 210))
         self.assertLess(room_of(old), 1_000_000)
         self.assert_whole(old)
+        sandbox.command("mount", "-o", "remount,size=64m", old.data)
         new.write("app.db", "DELETE FROM big WHERE id > 1000", "VACUUM")
         self.catch_up(old, new)
         old.stop()
@@ -150,6 +156,24 @@ class Served(LostStates, Case):
         (old.mount / "app.db").unlink()
         until(lambda: not (new.mount / "app.db").exists())
         self.assert_whole(old)
+
+    def test_the_state_outlasts_a_move_of_the_primarys_file(self):
+        old, new = self.diverged(data={"deleted-retention": "0s"})
+        make_primary(old)
+        (old.mount / "app.db").rename(old.data / "moved")
+        until(lambda: not (new.mount / "app.db").exists())
+        self.assert_whole(old)
+
+    def test_saved_pages_give_way_to_a_database_that_only_grows(self):
+        old, new = self.diverged()
+        new.write("app.db", change(1, 300), "CREATE TABLE more(x)", "INSERT INTO more VALUES(0)")
+        self.catch_up(old, new)
+        self.assertGreater(room_of(old), 1_000_000)
+        room = os.statvfs(old.data)
+        (old.data / "filler").write_bytes(bytes(room.f_bavail * room.f_frsize - 2_000_000))
+        new.write("app.db", "INSERT INTO more VALUES(1)")
+        self.catch_up(old, new)
+        self.assertLess(room_of(old), 100_000)
 
     def test_on_a_full_disk_the_node_goes_on_and_keeps_what_only_it_had(self):
         old, new = self.diverged(disk_mb=16)

@@ -250,10 +250,13 @@ Status Divergence::mark_diverged(const std::string& why, Cause cause) {
   env_.log.error("the database is in no state of its history; it will be compared with its primary's")
       .kv("database", paths_.name())
       .kv("why", why);
-  // Which pages differ from the primary's is not known until keep().
-  TRY(write_lost(
-      {.why = why, .position = point.position, .diverged_at = note.last_real, .size_pages = point.size_pages},
-      std::bind_front(&PageSums::get, &state_.sums())));
+  // Which pages differ from the primary's is not known until keep(), so all are kept if there is room.
+  const Lost lost{
+      .why = why, .position = point.position, .diverged_at = note.last_real, .size_pages = point.size_pages};
+  Status kept = write_lost(lost, [](Pgno) { return Checksum(); });
+  if (!kept.ok() && kept.error().code() == ErrorCode::kNoSpace)
+    kept = write_lost(lost, std::bind_front(&PageSums::get, &state_.sums()));
+  TRY(kept);
   if (!files_.writer) files_.file.reset();
   point.position.epoch = Epoch();  // so that no candidate takes the stray writes for the newest commits
   note.state = point.position;

@@ -373,8 +373,19 @@ void Checkpointer::let_go_unshared() {
     const Result<bool> has_name = file.has_name();
     return has_name.ok() && !has_name.value();
   };
+  const auto is_at = [](File& file, CommittedState& state) {
+    const Result<FileInfo> open = file.info(), named = state.env.files.info(state.paths.database());
+    return open.ok() && named.ok() && open.value().inode == named.value().inode;
+  };
   // The file may follow the other two at any moment.
   const bool may_go = is_unlinked(pin.database()) || is_unlinked(pin.wal()) || is_unlinked(pin.shm());
+  if (state_.shared_pages.any() && !is_unlinked(pin.database()) && !is_at(pin.database(), state_)) {
+    // The file has been moved away, and lost states share pages with it.
+    PageFinder finder;
+    finder.add_wal(pin.wal());
+    finder.add_file(pin.database());
+    state_.shared_pages.save_all_from(finder);
+  }
   LastState last(state_, LastState::cause_of_unlink(state_));
   OrphanedWal(state_, {.wal = pin.wal(), .shm = pin.shm(), .database = &pin.database(), .as_left = pin.file_as_left()})
       .dispose([&pin] { pin.release(); }, may_go ? &last : nullptr);

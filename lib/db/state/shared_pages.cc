@@ -81,6 +81,14 @@ class SharedPages::Writer {
     return is_interior(page) ? write_own(offset_bytes, page) : Status();
   }
 
+  // The database may grow without changing a page of the state, and needs the room then too.
+  Status keep_room() {
+    has_looked_for_base_ = true;
+    base_ = TRY(files_.open_if_there(state_.paths.base(), OpenMode::kReadWrite));
+    const Status spare = base_ && TRY(base_->info()).size_bytes != 0 ? check_spare_room(*base_) : Status();
+    return spare.ok() || spare.error().code() != ErrorCode::kNoSpace ? spare : give_up_base(spare.error());
+  }
+
  private:
   Status write_own(uint64_t offset_bytes, ByteView page) {
     if (!own_) own_ = TRY(files_.open(state_.paths.pages(), OpenMode::kReadWrite));
@@ -179,6 +187,7 @@ void SharedPages::save(const Change& change, const ReadPage& read) {
   for_each_state([&](State& state) -> Status {
     if (state.page_size != change.page_size) return {};
     Writer writer(files_, log_, state);
+    TRY(writer.keep_room());
     const auto save_page = [&](Pgno pgno, Checksum after) -> Status {
       const Checksum hash = TRY(writer.wanted(pgno, after));
       if (hash == Checksum() || !read(pgno, page).ok()) return {};
