@@ -141,6 +141,9 @@ class Seed(FilesCase):
         self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2])
 
 
+SECOND_ROW = "CREATE TABLE IF NOT EXISTS more AS SELECT 1"  # a file with one row may be an application's new one
+
+
 class PlacedFile(FilesCase):
     def put_in_place(self, node, file):
         for path in node.data.glob("db/app.db*"):
@@ -152,7 +155,7 @@ class PlacedFile(FilesCase):
             self.new_store()
             primary, replica = self.cluster(2, start=False)
             start_all([primary.use(way), replica])
-            primary.write("app.db", CREATE, insert(1))
+            primary.write("app.db", CREATE, insert(1), SECOND_ROW)
             sync(primary)
             earlier = self.restore("app.db")
             primary.write("app.db", insert(2))
@@ -166,7 +169,7 @@ class PlacedFile(FilesCase):
 
     def test_it_is_a_write_on_the_last_elected_primary(self):
         node, = nodes = self.cluster(1, "raft")
-        write(nodes, "app.db", CREATE, insert(1))
+        write(nodes, "app.db", CREATE, insert(1), SECOND_ROW)
         sync_elected(nodes)
         earlier = self.restore("app.db")
         write(nodes, "app.db", insert(2))
@@ -176,7 +179,7 @@ class PlacedFile(FilesCase):
 
     def test_it_is_no_write_on_a_replica(self):
         primary, replica = self.cluster(2)
-        primary.write("app.db", CREATE, insert(1))
+        primary.write("app.db", CREATE, insert(1), SECOND_ROW)
         sync(primary)
         earlier = self.restore("app.db")
         primary.write("app.db", insert(2))

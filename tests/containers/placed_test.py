@@ -72,7 +72,7 @@ class PlacedCase(ContainerCase):
 
 class LastingDisk(PlacedCase):
     def test_an_earlier_copy_stays_and_what_it_replaces_can_be_brought_back(self):
-        for statement, way in (MIGRATION, ".backup {}"), (LARGE_TABLE, "VACUUM INTO '{}'"):
+        for statement, way in (LARGE_TABLE, ".backup {}"), ("CREATE TABLE small AS SELECT 1", ".backup {}"):
             self.url += "-next"
             container = self.stopped_with(1)
             saved = container.directory / "saved.db"
@@ -95,10 +95,17 @@ class LastingDisk(PlacedCase):
         self.assert_advice_gives(container, REPLACES, [1, 2])
 
     def test_a_file_that_an_application_has_made_anew_is_no_write(self):
-        container = self.stopped_with(1)
-        self.remove_database(container)
-        sqlite(container.file, CREATE, "CREATE TABLE migrations AS SELECT 1")
-        self.assert_starts_with(container, [1])
+        schema = [CREATE, *(f"CREATE TABLE t{n}({'x' * 200})" for n in range(50)), "CREATE TABLE version AS SELECT 1"]
+        container = self.container()
+        container.volume.mkdir(parents=True, exist_ok=True)
+        sqlite(container.file, *schema)
+        self.commit_and_stop(container, 1)
+        for statements in schema, [CREATE, LARGE_TABLE]:
+            self.remove_database(container)
+            self.restore_in_place(container)
+            self.remove_database(container)
+            sqlite(container.file, *statements)
+            self.assert_starts_with(container, [1])
 
     def test_a_file_from_an_image_beside_a_lasting_data_directory_is_no_write(self):
         container = self.container()

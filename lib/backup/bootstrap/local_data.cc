@@ -2,9 +2,11 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 
 #include "changelog/page_codec.h"
 #include "db/state/control.h"
@@ -44,26 +46,42 @@ Status add_sqlite_files(FileSystem& files, const Options& options, const std::st
 }
 
 // The first byte of a b-tree page, as in SQLite's file format.
-constexpr uint8_t kInteriorIndexPage = 0x02;
 constexpr uint8_t kInteriorTablePage = 0x05;
-constexpr uint8_t kLeafIndexPage = 0x0a;
 constexpr uint8_t kLeafTablePage = 0x0d;
 
-// Answers the page's hash, and enters what else the page tells into `content`.
-Checksum look_at_page(Pgno pgno, ByteView page, FileContent& content) {
+struct PageFacts {
+  Checksum hash;
+  uint32_t cells = 0;  // of a leaf page
+};
+
+// Enters page 1 into `content`.
+PageFacts look_at_page(Pgno pgno, ByteView page, FileContent& content) {
   if (pgno == 1) {
     content.first_page.assign(page.begin(), page.end());
     mask_local_bytes(content.first_page);
-    return page_hash(pgno, content.first_page);
+    return {page_hash(pgno, content.first_page)};
   }
-  const bool has_cells = page[3] != 0 || page[4] != 0;
-  if (has_cells && (page[0] == kLeafTablePage || page[0] == kLeafIndexPage)) content.has_rows = true;
-  if (has_cells && (page[0] == kInteriorTablePage || page[0] == kInteriorIndexPage)) content.has_large_table = true;
-  return page_hash(pgno, page);
+  return {page_hash(pgno, page), page[0] == kLeafTablePage ? uint32_t{page[3]} << 8U | page[4] : 0};
+}
+
+// The pages to which page 1 points, if the schema has outgrown it.
+std::set<Pgno> schema_children(ByteView first_page) {
+  constexpr size_t kCellPointersOffset = 12;
+  std::set<Pgno> children;
+  if (first_page.size() <= kDatabaseHeaderBytes || first_page[kDatabaseHeaderBytes] != kInteriorTablePage)
+    return children;
+  const ByteView tree = first_page.subspan(kDatabaseHeaderBytes);
+  children.insert(load_be32(tree.data() + 8));
+  const size_t end = std::min(tree.size(), kCellPointersOffset + 2 * (size_t{tree[3]} << 8U | tree[4]));
+  for (size_t at = kCellPointersOffset; at + 2 <= end; at += 2) {
+    const size_t cell = size_t{tree[at]} << 8U | tree[at + 1];
+    if (cell + sizeof(Pgno) <= first_page.size()) children.insert(load_be32(first_page.data() + cell));
+  }
+  return children;
 }
 
 struct CommittedFrames {
-  std::map<Pgno, Checksum> hashes;
+  std::map<Pgno, PageFacts> pages;
   Pgno size_pages = 0;  // 0: there is no commit
 };
 
@@ -75,11 +93,11 @@ Result<CommittedFrames> read_committed_frames(FileSystem& files, const std::stri
   const size_t first_bytes = TRY(wal->read_at(0, first));
   const std::optional<WalHeader> header = TRY(WalHeader::parse(ByteView(first, first_bytes)));
   if (!header) return committed;
-  std::map<Pgno, Checksum> pending;
+  std::map<Pgno, PageFacts> pending;
   const auto take = [&](uint32_t /*frame*/, const WalFrame& meaning, ByteView page) {
     pending[meaning.pgno] = look_at_page(meaning.pgno, page, content);
     if (meaning.commit_size == 0) return true;
-    for (const auto& [pgno, hash] : pending) committed.hashes[pgno] = hash;
+    for (const auto& [pgno, facts] : pending) committed.pages[pgno] = facts;
     pending.clear();
     return true;
   };
@@ -140,14 +158,15 @@ Result<FileContent> read_file_content(FileSystem& files, const std::string& path
   const CommittedFrames frames = TRY(read_committed_frames(files, path + "-wal", content));
   const Pgno size_pages = frames.size_pages != 0 ? frames.size_pages : header.effective_size(info.size_bytes);
   Bytes page(header.page_size);
+  std::set<Pgno> schema;
   for (Pgno pgno = 1; pgno <= size_pages; ++pgno) {
     if (pgno == lock_page(header.page_size)) continue;
-    if (const auto frame = frames.hashes.find(pgno); frame != frames.hashes.end()) {
-      content.checksum ^= frame->second;
-      continue;
-    }
-    TRY(file->read_exactly(uint64_t{pgno - 1} * page.size(), page));
-    content.checksum ^= look_at_page(pgno, page, content);
+    const auto frame = frames.pages.find(pgno);
+    if (frame == frames.pages.end()) TRY(file->read_exactly(uint64_t{pgno - 1} * page.size(), page));
+    const PageFacts facts = frame != frames.pages.end() ? frame->second : look_at_page(pgno, page, content);
+    if (pgno == 1) schema = schema_children(content.first_page);
+    content.checksum ^= facts.hash;
+    if (!schema.contains(pgno)) content.rows += facts.cells;
   }
   return content;
 }

@@ -31,8 +31,7 @@ struct FileContent {
   uint32_t change_counter = 0;
   int64_t written_ms = 0;
   Bytes first_page{};  // without the bytes that differ between nodes
-  bool has_rows = false;
-  bool has_large_table = false;  // a table or an index takes more than one page
+  uint64_t rows = 0;   // in all tables but the schema
 };
 // Reads every page. kInvalid, kCorrupt: the file is not whole, or is in the middle of a transaction.
 Result<FileContent> read_file_content(FileSystem& files, const std::string& path);

@@ -37,6 +37,7 @@ namespace {
 constexpr int64_t kFileTimeNsPerMs = 1'000'000;
 // A store that is away delays the start by this much.
 constexpr std::chrono::milliseconds kPlacedFileStoreMax{5000};
+constexpr std::chrono::milliseconds kPlacedFileCatalogMax{60'000};
 constexpr size_t kSchemaCookieOffset = 40;
 constexpr uint32_t kSchemaCookiesTriedMax = 4096;
 
@@ -183,7 +184,7 @@ Result<bool> PlacedFiles::was_replaced(const DatabasePaths& paths, const Control
 
 Status PlacedFiles::take_all(const std::vector<PlacedFile>& placed, const std::function<bool()>& is_cancelled) {
   constexpr const char* kWaits = "this node waits for the backup, to compare a file that was put in place";
-  // The catalog may take long to read, so only the first answer has a deadline.
+  // The catalog may take long to read, so only the first answer has a short deadline.
   const std::unique_ptr<StoreAccess> glance = TRY(StoreAccess::open(env_, options_.backup, ""));
   TRY(glance->run({is_cancelled, kPlacedFileStoreMax}, kWaits, [&]() -> Status {
     TRY(glance->cluster());
@@ -192,7 +193,7 @@ Status PlacedFiles::take_all(const std::vector<PlacedFile>& placed, const std::f
   const std::unique_ptr<StoreAccess> store =
       TRY(StoreAccess::open(env_, options_.backup, staging_.scratch_directory()));
   std::optional<BackupSummary> summary;
-  TRY(store->run({is_cancelled}, kWaits, [&]() -> Status {
+  TRY(store->run({is_cancelled, kPlacedFileCatalogMax}, kWaits, [&]() -> Status {
     summary = TRY(store->summary());
     return {};
   }));
@@ -220,11 +221,14 @@ Status PlacedFiles::take(const PlacedFile& file, const BackupCatalog& catalog, c
   const std::unique_ptr<ChangeLog> log = TRY(open_log(paths));
   const std::vector<Position> logged = TRY(logged_positions(*log));
   const std::optional<RestoreNote> note = RestoreNote::read(files_, paths.database());
-  const bool is_restored = note && note->follows(newest, cluster_, env_.clock);
+  // A note outlives the file that it was written for.
+  const bool is_restored =
+      note && note->follows(newest, cluster_, env_.clock) && file.birth_ns / kFileTimeNsPerMs <= note->restored_ms;
   const bool is_behind = is_alone_ && file.position.before(newest.last) && has_state(catalog, file.name, file.position);
-  // An application that finds no file makes one, with its schema and perhaps a few rows. Nobody has chosen that file.
+  // An application that finds no file makes one, with its schema and perhaps a row for its version. Nobody has chosen
+  // that file, though the database has once been the same.
   const FileContent& content = file.content;
-  const bool has_data = content.has_large_table || (content.has_rows && is_known_state(content, logged, stored));
+  const bool has_data = content.rows > 1 && is_known_state(content, logged, stored);
   const bool is_current = file.position == newest.last && !is_copy_;
   if (!(is_current && (is_restored || has_data)) && !(is_behind && (is_restored || is_copy_))) return {};
 
