@@ -140,7 +140,7 @@ def restore_to_new_disk(site, node, how):
 def put_earlier_file_back(site, node):
     """The stopped node gets a file from before a DELETE, which brings the rows back."""
     site.settle()
-    if not site.sync() or not (rows := site.store.restored_rows()) or not site.has_true_clocks:
+    if not site.sync() or len(rows := site.store.restored_rows() or ()) < 2 or not site.has_true_clocks:
         return
     saved = shutil.copy(site.store.restored, node.copy.with_name("earlier.db"))
     if node.query("DELETE FROM t", ROWS) != set():
