@@ -125,6 +125,7 @@ class FarStore(BootstrapCase):
         self.relay.down()
         new = self.node(exec=f"touch {self.top}/ran").start(wait=False)
         new.until_logged(WAITS)
+        self.assertRegex(new.litefs("status").stderr, "has had to wait: .*s3://")
         self.assertEqual(new.end(signal.SIGTERM), 0)
         self.assertFalse((self.top / "ran").exists())
 

@@ -85,7 +85,15 @@ Status NewNode::run(const BootstrapSettings& settings) {
                                : "this node is new, and compares its files with the backup");
   const char* waits = files_.empty() ? "this empty node waits until it can tell what to start with"
                                      : "this new node waits until it can tell what to start with";
-  Status decided = store_.run({settings.is_cancelled}, waits, [this] { return attempt(); });
+  Status decided = store_.run({settings.is_cancelled}, waits, [this] {
+    Status attempted = attempt();
+    // The node has no socket yet, so commands read the reason from a file.
+    const std::string why = options_.data_dir + "/restoring/waits";
+    const Status told = attempted.ok() ? env_.files.remove_if_there(why)
+                                       : env_.files.write_atomically(why, as_bytes(attempted.error().message()));
+    static_cast<void>(told.ok());
+    return attempted;
+  });
   if (decided.ok() && settings.fetched) settings.fetched(store_.reader().chain());
   if (decided.ok() || options_.backup.restores_if_empty || restore_.has_begun() || store_.is_cancelled())
     return decided;

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "base/text_table.h"
 #include "config/options.h"
+#include "env/file.h"
 #include "env/net/unix_client.h"
 #include "node/admin/local_requests.h"
 #include "node/status/status.h"
@@ -13,6 +15,7 @@ namespace {
 constexpr int kAnswerMs = 30'000;
 // A node that copies a database may have to wait for its disk, or for a long transaction's end.
 constexpr int kSilenceMs = 90'000;
+constexpr size_t kReasonBytesMax = 4096;
 constexpr size_t kAnswerBytesMax = 64 << 20;
 
 }  // namespace
@@ -24,7 +27,12 @@ Error NodeClient::explained(const Error& error) const {
     return Error(error.code(), error.message() + " (users other than the node's need -url)");
   }
   if (error.code() != ErrorCode::kNotFound) return error;
-  return Error(ErrorCode::kNotFound, "no node runs with the data directory " + data_dir_);
+  // A new node notes why it waits (backup/bootstrap/new_node.cc).
+  const Result<Bytes> why = posix_file_system()->read_all(data_dir_ + "/restoring/waits", kReasonBytesMax);
+  const std::string waits =
+      why.ok() ? "; its last start has had to wait: " + printable(std::string(why.value().begin(), why.value().end()))
+               : "";
+  return Error(ErrorCode::kNotFound, "no node runs with the data directory " + data_dir_ + waits);
 }
 
 Error NodeClient::stopping() const {
