@@ -14,7 +14,7 @@ import time
 import unittest
 from pathlib import Path
 
-from support.backed_up import sync
+from support.backed_up import begin_without_backup, sync
 from support.case import Case, main
 from support.node import until
 from support.sandbox import NOBODY, without_capabilities
@@ -327,8 +327,9 @@ class OnTheMount(PastCase):
     def test_a_silent_store_holds_up_neither_commits_nor_signals_nor_the_stop(self):
         silent = self.enterContext(socket.create_server(("127.0.0.1", 0), backlog=128))
         endpoint = f"http://127.0.0.1:{silent.getsockname()[1]}"
-        node = self.started(backup={"url": "s3://bucket/prefix", "endpoint": endpoint, "region": "here",
-                                    "access-key-id": "a", "secret-access-key": "b", "stop-timeout": "10ms"})
+        node = self.node(backup={"url": "s3://bucket/prefix", "endpoint": endpoint, "region": "here",
+                                 "access-key-id": "a", "secret-access-key": "b", "stop-timeout": "10ms"})
+        begin_without_backup(node).start()
         # More than the mount has threads.
         readers = [subprocess.Popen(["cat", node.mount / f".at/{seconds}s ago/app.db"], stderr=subprocess.DEVNULL)
                    for seconds in range(40)]

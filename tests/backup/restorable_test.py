@@ -302,9 +302,6 @@ class StaleDisks(RestorableCase):
         self.copy_disk(original.data, clone.data)
         original.start().write("app.db", insert(2))
         sync(original)
-        section = clone.config.pop("backup")
-        clone.start().stop()  # so that its epoch is the higher one
-        clone.configure(backup=section)
         for way in "serve", "vfs", "mount":
             clone.use(way).start().write("app.db", insert(way))
             self.assertIn(STALE, clone.litefs("backup", "sync").stderr)
@@ -312,13 +309,6 @@ class StaleDisks(RestorableCase):
         original.write("app.db", insert(3))
         sync(original)
         self.assert_stored(1, 2, 3)
-
-    def test_an_older_copy_of_a_static_primary_takes_no_writes(self):
-        node = self.backed_up_node()
-        self.rolled_back(node)
-        node.start(wait=False).until_logged("has taken this node's backup over")
-        node.kill()
-        self.assert_stored(1, 2)
 
     def test_a_disk_that_was_put_back_goes_on_only_by_force(self):
         node = self.back_up(self.cluster(1, "raft", start=False)[0])

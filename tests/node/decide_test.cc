@@ -131,7 +131,8 @@ void judge_election(const ElectionWorld& world, const Options& options, Random& 
     REQUIRE(decision.awaits(Decision::Source::kNodes));
     evidence.is_forced = true;
     const Decision forced = decide(evidence);
-    REQUIRE((forced.verb == Verb::kLead && forced.begins_generation));
+    REQUIRE(forced.verb == Verb::kLead);
+    REQUIRE(forced.begins_generation == (evidence.options.lease.type == LeaseType::kRaft));
     return;
   }
   ++leads;

@@ -340,6 +340,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     } else {
       term_.successor = later;
     }
+    if (!elects && decision.verb == Decision::Verb::kRefuse) return {refusal.code(), decision.reason};
     if (!elects || overrules) return refusal;
     return {refusal.code(), refusal.message() +
                                 ". To go on from this cluster's data instead, stop that node's cluster "

@@ -25,6 +25,10 @@ constexpr const char* kOrForce = ", or go on from what is here by 'litefs promot
 constexpr const char* kMayHaveData = "other nodes may have data";
 constexpr const char* kIsNamed = "the configuration, or the last promotion, names it";
 constexpr const char* kMustExist = "cluster.id says that the cluster exists, and no data of it is found";
+constexpr const char* kIsOlderCopy =
+    "its data.dir is an older copy. Give a clone its own backup.url. To go on from the backup, start with an empty "
+    "data.dir and backup.restore-if-empty. To go on from this node's data, stop the original and run 'litefs promote "
+    "--force' here";
 
 void add_name(std::string& names, const std::string& name) { names += (names.empty() ? "" : ", ") + name; }
 
@@ -85,7 +89,8 @@ class Deliberation {
   Objection wait_unless_forced(const std::string& reason) {
     if (!e_.is_forced || !e_.has_waited) return wait_for(Source::kNodes, reason);
     plan_.reason = "it was forced to, although " + reason.substr(0, reason.find(". "));
-    plan_.begins_generation = elects_;
+    // Any other lease stores its last epoch, so the next one is the highest anyway.
+    plan_.begins_generation = options_.lease.type == LeaseType::kRaft;
     plan_.roster = Roster();
     return {};
   }
@@ -203,6 +208,8 @@ Objection Deliberation::find_leader() {
     // With that epoch, the next election on disks of an earlier generation would outrank the later one.
     if (is(Occasion::kUpload) && elects_ && is_later_generation(backup_.epoch, e_.epoch))
       return answer(Verb::kRefuse, reason);
+    if (!elects_ && backup_.epoch == e_.epoch && share_a_disk(self_.node, backup_.node))
+      return answer(Verb::kRefuse, reason + " of another run of this node: " + kIsOlderCopy);
     return follow({.node = backup_.node}, backup_.epoch, reason);
   }
   const Witness* latest = nullptr;
@@ -508,11 +515,7 @@ Objection Deliberation::check_upload() {
   if (!share_a_disk(self_.node, backup_.node) && !has_its_copy) return {};
   if (backup_.later_commits == Presence::kUnknown) return wait_for_backup();
   if (backup_.later_commits == Presence::kAbsent) return {};
-  return answer(Verb::kRefuse,
-                "the backup has " + backup_.later_commit +
-                    ", which this node lacks: its data.dir is an older copy. Give a clone its own backup.url. To go on "
-                    "from the backup, start with an empty data.dir and backup.restore-if-empty. To go on from this "
-                    "node's data, stop the original and run 'litefs promote --force' here");
+  return answer(Verb::kRefuse, "the backup has " + backup_.later_commit + ", which this node lacks: " + kIsOlderCopy);
 }
 
 }  // namespace
