@@ -29,7 +29,6 @@
  * ROLLBACK          such a set. One disk may be replaced by an earlier copy of itself
  * MOVES             such a set. Each disk may be copied to a new machine, which loses nothing but changes the id
  * SILENT_ROLLBACK   the node does not notice the ROLLBACK, and keeps its id
- * NO_ROSTER         an emptied node may get an emptied lease, so that nothing names the voters
  * NOTE_GOES_BACK    an emptied lease takes new voters from a holder whose epoch is lower than an earlier holder's
  *
  * Macros that begin with BUG_ plant a mistake.
@@ -74,7 +73,7 @@ typedef Term {
   byte heard;  /* ids: of those that have promised, and from WON on of those that have said that they are synced */
   byte best_rank;
   byte best_at;
-  byte began_with;
+  byte began_with; /* with BACKUP: what the candidate has read there */
   byte acknowledged[2 * NODES] /* a log for each id */
 }
 Term term[NODES];
@@ -230,10 +229,15 @@ inline promise(m) {
 #define CAN_FETCH (term[n].role == SURVEYING && HAS_PROMISED(term[n].best_at) && \
                    RANK(term[n].best_at) == term[n].best_rank)
 
+/* Whether this node's log leads on from the backup's. The product asks the database's history. */
+#define IS_AHEAD_OF(stored) (HAS_ALL(disk[n].log, stored) || \
+                             BUG_EPOCH_OUTRANKS_BACKUP && EPOCH_OF(disk[n].log) > EPOCH_OF(stored))
+
 inline win() {
   printf("node %d wins epoch %d, with the log %d of node %d\n", n, disk[n].seen, disk[term[n].best_at].log,
          term[n].best_at);
   disk[n].log = disk[term[n].best_at].log;
+  disk[n].log = (!BACKUP || IS_AHEAD_OF(term[n].began_with) -> disk[n].log : term[n].began_with);
   disk[n].synced = (NEEDS_SYNCED -> disk[n].seen : 1);
   term[n].role = WON;
   term[n].heard = (BACKUP -> 0 : BIT(ID(n)));
@@ -258,8 +262,8 @@ inline take_stand_ins() {
   win()
 }
 
-/* A candidate without a roster learns the cluster's id from a peer, and cannot tell who else is missing. */
-#define LACKS_ROSTER (NO_ROSTER && emptied == n && CAN_FETCH && term[n].heard != BIT(ID(n)))
+/* An emptied node that gets an emptied lease cannot tell who is missing, so it must leave the lease to a peer. */
+#define LACKS_ROSTER (BUG_LEADS_WITHOUT_ROSTER && emptied == n && CAN_FETCH && term[n].heard != BIT(ID(n)))
 byte emptied = NOBODY;
 
 /* ---- the backup: lib/backup/lease/database_catch_up.cc ---- */
@@ -267,11 +271,10 @@ byte emptied = NOBODY;
 #define OWNS_BACKUP (sealed_epoch == disk[n].seen && sealed_by == ID(n))
 #define MAY_READ_BACKUP (term[n].role == UNREAD)
 
-#define IS_AHEAD_OF(stored) (EPOCH_OF(disk[n].log) > EPOCH_OF(stored) || HAS_ALL(disk[n].log, stored))
-
 inline read_backup(found) {
   printf("node %d finds the log %d in the backup\n", n, found);
   disk[n].log = (IS_AHEAD_OF(found) -> disk[n].log : found);
+  term[n].began_with = found;
   term[n].role = SURVEYING;
   term[n].best_rank = RANK(n)
 }
@@ -375,7 +378,7 @@ inline replace_disk(keeps_id, is_own_copy) {
 inline forget(kept_log) {
   printf("node %d loses DATA/node, and is left with the log %d\n", n, kept_log);
   has_lost_disk = true;
-  emptied = (NO_ROSTER && kept_log == 0 -> n : NOBODY);
+  emptied = (BUG_LEADS_WITHOUT_ROSTER && kept_log == 0 -> n : NOBODY);
   disk[n].seen = 0;
   disk[n].seen_of = NOBODY;
   disk[n].synced = 0;

@@ -12,7 +12,7 @@ import tempfile
 from pathlib import Path
 
 MODEL = Path(__file__).with_name("authority.pml")
-OPTIONS = {"BACKUP", "FORCE", "WIPE", "ROLLBACK", "MOVES", "SILENT_ROLLBACK", "NO_ROSTER", "NOTE_GOES_BACK",
+OPTIONS = {"BACKUP", "FORCE", "WIPE", "ROLLBACK", "MOVES", "SILENT_ROLLBACK", "NOTE_GOES_BACK",
            *re.findall(r"\bBUG_\w+", MODEL.read_text())}
 PROPERTIES = ("ONE_PRIMARY", "NO_LOSS")
 
@@ -34,20 +34,18 @@ MISTAKES = {
     "mistake: a wiped disk keeps its vote": ("EPOCHS=2 WRITES=1 WIPE=3 BUG_WIPED_DISK_VOTES", "NO_LOSS"),
     "mistake: a node leads without the seal": ("EPOCHS=2 WRITES=1 BACKUP BUG_SKIPS_SEAL", "NO_LOSS"),
     "mistake: an unknown backup counts as empty": ("EPOCHS=2 WRITES=1 BACKUP BUG_UNKNOWN_IS_EMPTY", "NO_LOSS"),
+    "mistake: a later epoch outranks the backup": ("EPOCHS=4 WRITES=2 BACKUP BUG_EPOCH_OUTRANKS_BACKUP", "NO_LOSS"),
+    "mistake: an empty node takes an empty lease": ("EPOCHS=2 WRITES=1 WIPE=3 BUG_LEADS_WITHOUT_ROSTER", "NO_LOSS"),
 }
 # The product has these faults. If you mend one, change the model likewise, and move the case to SAFE.
 HOLES = {
     # A block device that is put back to a snapshot looks like a restart, so the node votes with what it has forgotten.
     "hole: an unnoticed rollback loses a write": ("EPOCHS=2 WRITES=1 ROLLBACK=3 SILENT_ROLLBACK", "NO_LOSS"),
     "hole: an unnoticed rollback repeats a promise": ("EPOCHS=2 WRITES=1 ROLLBACK=3 SILENT_ROLLBACK", "ONE_PRIMARY"),
-    # Nothing tells the candidate that there are voters, so one peer that is behind is enough for it.
-    "hole: an empty node gets an empty lease": ("EPOCHS=2 WRITES=1 WIPE=3 NO_ROSTER", "NO_LOSS"),
     # A voter is replaced without a majority of the old voters, so a promise that it has made is overlooked.
     "hole: an emptied lease lets a lower epoch replace a voter": ("EPOCHS=3 WRITES=1 WIPE=3 NOTE_GOES_BACK", "NO_LOSS"),
     # The note names the stand-ins as voters before they have caught up, and then they are a majority by themselves.
     "hole: stand-ins vote before they have caught up": ("EPOCHS=3 WRITES=1 ROLLBACK=2 MOVES=4", "NO_LOSS"),
-    # A primary has uploaded a write that it inherited. An unconfirmed write of a later epoch counts as ahead of that.
-    "hole: a former primary outranks the backup": ("EPOCHS=4 WRITES=2 BACKUP", "NO_LOSS"),
 }
 DEEP = {
     "a quorum": ("EPOCHS=5 WRITES=2", None),
@@ -55,6 +53,7 @@ DEEP = {
     "a quorum and force": ("EPOCHS=4 WRITES=2 FORCE", None),
     "a quorum and a wiped disk": ("EPOCHS=3 WRITES=2 WIPE=3", None),
     "a quorum and a rollback": ("EPOCHS=3 WRITES=2 ROLLBACK=3", None),
+    "the backup": ("EPOCHS=4 WRITES=2 BACKUP", None),
     "a quorum and two moves": ("EPOCHS=3 WRITES=1 MOVES=6", None),
 }
 
