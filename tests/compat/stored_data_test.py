@@ -82,6 +82,8 @@ class Stored(ReleaseCase):
             primary = self.write(nodes, name)
             until(lambda: primary.position(name))
             for node in nodes:
+                # Under serve, the position moves a moment after the commit.
+                until(lambda: node.read(name, "SELECT 1 FROM t WHERE n = 1000"))
                 node.reach(primary, name)
                 self.assertEqual(rows_of(node, name), rows[name] + [[1000, "today"]], (node.name, name))
         for (node, name), before in logged.items():
