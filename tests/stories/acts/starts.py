@@ -8,7 +8,7 @@ from support.node import insert
 
 from .disks import damage, gives_up_files, wipe
 from .processes import kill, kill_all, stop, stop_all
-from .table import act, with_backup, with_confirmation, with_lease, with_peers
+from .table import act, with_backup, with_confirmation, with_lease, with_peers, without_quorum
 
 
 def check_does_not_lead_without(node, rows):
@@ -17,7 +17,7 @@ def check_does_not_lead_without(node, rows):
         raise Violation("a primary has every confirmed row", f"{node.name} lacks {rows - own}")
 
 
-@act(with_peers, words=("one", "all"), weight=0)
+@act(with_peers, words=("one", "all"))
 def begin_with_existing_file(site, node, extent):
     """A new cluster begins with a plain database file, which this node has, or all of them."""
     site.settle()
@@ -35,7 +35,7 @@ def begin_with_existing_file(site, node, extent):
     site.settle()
 
 
-@act(with_peers, words=("removed", "damaged"), weight=0)
+@act(with_peers, words=("removed", "damaged"))
 def lose_node_file(site, node, how):
     """The stopped node loses data.dir/node. If the file is damaged, the node must refuse it until it is removed."""
     site.settle()
@@ -54,7 +54,7 @@ def lose_node_file(site, node, how):
     path.unlink()
 
 
-@act(with_peers, with_backup, words=("restoring", "plain"), weight=0)
+@act(with_peers, with_backup, words=("restoring", "plain"))
 def start_empty_node_first(site, node, how):
     """All nodes die, and this one comes back first with an empty disk, with or without backup.restore-if-empty."""
     site.settle()
@@ -68,7 +68,7 @@ def start_empty_node_first(site, node, how):
     site.settle()
 
 
-@act(with_peers, with_backup, with_confirmation, weight=0)
+@act(with_peers, with_backup, with_confirmation)
 def elect_while_store_fails(site, node):
     """This node misses a write, and then stands for the election alone while the store cannot be reached."""
     site.settle()
@@ -84,7 +84,7 @@ def elect_while_store_fails(site, node):
     site.settle()
 
 
-@act(with_peers, with_lease("bucket"), weight=0)
+@act(with_peers, with_lease("bucket"), without_quorum)
 def confirm_inherited_write(site):
     """Two primaries in turn die with a write that no one else has. The first returns, uploads its write, and dies."""
     site.settle()

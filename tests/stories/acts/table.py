@@ -53,6 +53,10 @@ def with_confirmation(story):
     return story.durability != "async"
 
 
+def without_quorum(story):
+    return story.durability in ("async", "backup")
+
+
 def with_forwarding(story):
     return story.writes == "forward"
 
