@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <sstream>
 
+#include "base/types.h"
+
 namespace litefs {
 namespace {
 
