@@ -1,4 +1,5 @@
 // What a candidate makes of the answers of other nodes, and what a commit makes of their acknowledgements.
+#include "node/authority/decide.h"
 #include "node/authority/ranking.h"
 #include "node/primary/followers.h"
 #include "node/replica/catch_up.h"
