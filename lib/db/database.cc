@@ -9,8 +9,8 @@ namespace litefs {
 namespace {
 
 std::unique_ptr<FileSharing> make_sharing(DatabaseParts& parts) {
-  if (parts.state.env.plain) return std::make_unique<PlainSharing>(parts);
-  if (parts.state.env.locked_elsewhere) return std::make_unique<MountSharing>(parts);
+  if (parts.state.env.sharing.front_end == SharingTraits::kPlain) return std::make_unique<PlainSharing>(parts);
+  if (parts.state.env.sharing.front_end == SharingTraits::kMount) return std::make_unique<MountSharing>(parts);
   return std::make_unique<VfsSharing>(parts);
 }
 
@@ -26,7 +26,8 @@ Result<std::shared_ptr<Database>> Database::open(const DatabaseEnvironment& envi
   database->state_.self = std::shared_ptr<CommittedState>(database, &database->state_);
   CaptureLock lock(database->state_.mutex);
   // The front end comes back to a plain file that the node does not know, as when the disk has room again.
-  const Result<bool> is_known = environment.plain ? environment.files.exists(database->paths().meta()) : true;
+  const Result<bool> is_known =
+      environment.sharing.finds_databases ? environment.files.exists(database->paths().meta()) : true;
   Status opened = LogRepair(database->state_, database->parts_.files, database->parts_.applier).open_own_files();
   const bool is_new = how == How::kNew || (is_known.ok() && !is_known.value());
   if (opened.ok() && (how != How::kClosed || is_new)) {

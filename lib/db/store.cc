@@ -23,7 +23,7 @@ Status capture_together(const std::vector<std::shared_ptr<Database>>& databases,
 
 Store::Store(const DatabaseEnvironment& environment) : env_(environment), open_(environment.clock) {
   env_.capture_with_others = [this](const std::string& name) { capture_with_others(name); };
-  if (!env_.evicts()) return;  // none ever rests
+  if (!env_.sharing.evicts) return;  // none ever rests
   env_.holds_files = [this](const std::string& name, bool open) {
     std::shared_ptr<Database> database = open ? find(name) : nullptr;
     if (database) open_.opened(std::move(database));
@@ -57,7 +57,7 @@ Status Store::open() {
 void Store::enter_all(const std::vector<std::string>& names) {
   MutexLock opening(opening_);
   share_out(*env_.runtime, names.size(), [&](size_t i) {
-    Result<std::shared_ptr<Database>> opened = enter(names[i], env_.evicts());
+    Result<std::shared_ptr<Database>> opened = enter(names[i], env_.sharing.evicts);
     if (!opened.ok()) env_.log.error("cannot open a database").kv("database", names[i]).error(opened.error());
   });
 }
@@ -83,7 +83,7 @@ Status Store::find_files(const std::string& directory, std::set<std::string>& na
     if (S_ISDIR(modes[i])) {
       Status found = choice().may_contain(name) ? find_files(name, names) : Status();
       // Such as a volume's lost+found.
-      if (!found.ok() && !(env_.plain && found.error().code() == ErrorCode::kReadOnly)) return found;
+      if (!found.ok() && !(env_.sharing.finds_databases && found.error().code() == ErrorCode::kReadOnly)) return found;
     } else if (names.contains(name) || !choice().takes(name)) {
       continue;
     } else if (is_database_file(root + name)) {
@@ -101,7 +101,7 @@ const FileChoice& Store::choice() const {
 }
 
 void Store::leave_alone(const std::string& name, const char* why) {
-  if (env_.plain) return;  // ordinary files lie beside the databases
+  if (env_.sharing.finds_databases) return;  // ordinary files lie beside the databases
   MutexLock lock(mutex_);
   foreign_.insert(name);
   env_.log.warning("left alone and not shown").kv("file", env_.data_dir + "/db/" + name).kv("why", why);
@@ -110,11 +110,11 @@ void Store::leave_alone(const std::string& name, const char* why) {
 bool Store::is_database_file(const std::string& path) {
   Result<FileInfo> info = env_.files.info(path);
   if (!info.ok() || !S_ISREG(info.value().mode)) return false;
-  if (info.value().size_bytes == 0) return !env_.plain;  // SQLite takes an empty file for an empty database
+  if (info.value().size_bytes == 0) return !env_.sharing.finds_databases;  // to SQLite it is an empty database
   Result<std::unique_ptr<File>> file = env_.files.open(path, OpenMode::kReadOnly);
   const Result<DatabaseHeader> header = file.ok() ? read_database_header(*file.value()) : file.error();
   // Its start tells of an error of the disk. `litefs serve` comes back to a file that it does not know.
-  return header.ok() || (header.error().code() == ErrorCode::kIo && !env_.plain);
+  return header.ok() || (header.error().code() == ErrorCode::kIo && !env_.sharing.finds_databases);
 }
 
 bool Store::is_foreign(const std::string& name) {
@@ -219,7 +219,7 @@ void Store::resolve_groups() {
   }
   // Where applications go on meanwhile, its writer unlinks it, or all members are played back. SQLite may have begun
   // that with one member: without the super-journal it would leave the others committed.
-  if (env_.plain || (env_.has_clients && env_.has_clients())) return;
+  if (env_.sharing.writes_unasked || (env_.has_clients && env_.has_clients())) return;
   for (const std::string& super : committed) {
     Status removed = env_.files.remove_if_there(super);
     if (!removed.ok()) env_.log.error("a transaction's super-journal stays").kv("file", super).error(removed.error());

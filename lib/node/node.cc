@@ -82,7 +82,7 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
   environment.metrics = &env.metrics;
   environment.dead_mounts = &dead_mounts;
   environment.run_later = [&jobs](std::function<void()> job) { jobs.post(std::move(job)); };
-  environment.locked_elsewhere = !options.fuse_dir.empty();
+  if (!options.fuse_dir.empty()) environment.sharing = {SharingTraits::kMount};
   environment.shares_directory = {.now = options.fuse_dir.empty(), .until_this_start = was_served};
   environment.deleted = std::make_shared<DeletedStates>(env.files, env.clock, env.log, options.data_dir);
   environment.raise_lost_format = [&files = env.files, dir = options.data_dir, mutex = std::make_shared<Mutex>()] {
@@ -90,6 +90,7 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
     return raise_lost_format(files, dir);
   };
   if (const ServeOptions& serve = options.program.serve; serve.is_on) {
+    environment.sharing = {SharingTraits::kPlain};
     environment.plain = std::make_shared<PlainFiles>();
     environment.plain->switches_to_wal = serve.switches_to_wal;
     environment.plain->wal_bytes_max = serve.wal_bytes_max;

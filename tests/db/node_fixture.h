@@ -139,7 +139,7 @@ class TestNode : private DatabaseObserver, private LockProvider {
     environment.segment_bytes = outside_.segment_bytes;
     environment.run_later = run_later;
     environment.has_clients = [this] { return has_clients_; };
-    environment.locked_elsewhere = outside_.mounted;
+    if (outside_.mounted) environment.sharing = {SharingTraits::kMount};
     store_ = std::make_unique<Store>(environment);
     Status opened = store_->open();
     REQUIRE(opened.ok());

@@ -102,7 +102,7 @@ Status PageRepair::write() {
     }
   }
   Status dropped = state_.env.observer.file_written(state_.paths.name());
-  if (locks.mode != PageReader::Mode::kWal || !state_.env.locked_elsewhere) return dropped;
+  if (locks.mode != PageReader::Mode::kWal || state_.env.sharing.uses_real_files) return dropped;
   // Readers are not locked out, and until now could take the damaged page from the kernel's cache again.
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
@@ -152,7 +152,7 @@ Status PageRepair::check_quiet(const Locks& locks) {
   if (state_.life.is_replica()) return Error(ErrorCode::kReadOnly, "this node is not the primary any more");
   const Error busy(ErrorCode::kBusy, "'" + state_.paths.name() + "' is being written");
   if (locks.mode != reader_.mode()) return busy;
-  if (state_.env.plain && (!files_.pin || TRY(files_.pin->check_file()) != FileChange::kNone)) return busy;
+  if (TRY(files_.lacks_pinned_file())) return busy;
   if (files_.tail.has_wal()) {
     if (!locks.has_index && !locks.is_exclusive && wal_.is_wal_open()) return busy;
     TRY(wal_.drain_locked(true));

@@ -18,7 +18,7 @@ namespace litefs {
 Status ReplicaFiles::attach_writer() {
   if (files_.writer) return {};
   std::unique_ptr<WalWriter> writer = TRY(open_writer(state_.control().page_size));
-  if (env_.plain && writer->end().frame != 0 && writer->end() != state_.current().anchor) {
+  if (env_.sharing.writes_unasked && writer->end().frame != 0 && writer->end() != state_.current().anchor) {
     env_.observer.changed(paths_.name());
     return Error(ErrorCode::kBusy,
                  "an application has written '" + paths_.name() + "' while the node had no lock on it");
@@ -70,7 +70,7 @@ void ReplicaFiles::use_writer() {
 
 Status ReplicaFiles::rename_into_place(SnapshotLoad& copy) {
   TRY(check_beginners());
-  if (env_.plain && state_.current().size_pages == 0) TRY(keep_stray_file());
+  if (env_.sharing.writes_unasked && state_.current().size_pages == 0) TRY(keep_stray_file());
   Bytes page(copy.page_size());
   TRY(copy.read_page(1, page));
   mask_local_bytes(page);
@@ -148,7 +148,7 @@ Status ReplicaFiles::try_put_file_in_place(const FileInfo* like) {
   // After a crash the primary has not told yet who may read a new one.
   TRY(files_.permissions.give_to(paths_.load(), like ? like->permissions() : Permissions{above.uid, above.gid, 0600}));
   TRY(make_parents(files_.directories(), paths_.name(), TRY(env_.files.info(paths_.load())).uid));
-  if (env_.plain) return put_plain_file_in_place();
+  if (env_.sharing.writes_unasked) return put_plain_file_in_place();
   TRY(move_file(env_.files, paths_.load(), paths_.database()));
   files_.end_guard();
   return {};
@@ -209,7 +209,7 @@ Status ReplicaFiles::keep_stray_file() {
 
 Status ReplicaFiles::remove_companions() {
   // In a plain file a writer that waits for the lock would commit between the two.
-  if (!env_.plain) end_writer();
+  if (!env_.sharing.writes_unasked) end_writer();
   Result<std::unique_ptr<File>> shm = open_shared_index(state_);
   if (shm.ok()) TRY(poison_wal_index(*shm.value(), *env_.runtime));
   end_writer();

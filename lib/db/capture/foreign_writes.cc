@@ -68,7 +68,7 @@ std::optional<ForeignWrites::OutsideChange> ForeignWrites::report_outside_change
 
 // The file is being written, or cut. Each checkpoint says so in the index before.
 Status ForeignWrites::note_unless_checkpoint() {
-  if (!env_.locked_elsewhere || noted_ns_ != 0) return {};
+  if (!env_.sharing.finds_writes_past_wal || noted_ns_ != 0) return {};
   if (files_.tail.follows_chain()) {
     if (!wal_.is_wal_open()) note();
     return {};
@@ -89,7 +89,7 @@ Result<bool> ForeignWrites::ends_unjournaled(uint64_t size_bytes) {
 }
 
 Result<bool> ForeignWrites::says_size(uint64_t size_bytes) {
-  if (!env_.locked_elsewhere || journal_.is_active()) return false;
+  if (!env_.sharing.finds_writes_past_wal || journal_.is_active()) return false;
   const std::optional<DatabaseHeader> header = TRY(files_.read_file_header());
   return header && size_bytes == static_cast<uint64_t>(header->size_pages) * header->page_size;
 }
@@ -97,11 +97,12 @@ Result<bool> ForeignWrites::says_size(uint64_t size_bytes) {
 void ForeignWrites::begin() {
   trace_.reset();
   // A look without one to compare with only remembers what there is.
-  if (env_.locked_elsewhere && files_.tail.has_wal()) static_cast<void>(written_past_wal().ok());
+  if (files_.tail.has_wal()) static_cast<void>(written_past_wal().ok());
 }
 
 // Beside a WAL.
 Result<ForeignWrites::PastWal> ForeignWrites::written_past_wal() {
+  if (!env_.sharing.finds_writes_past_wal) return PastWal::kNo;
   if (noted_ns_ != 0) return PastWal::kYes;
   const bool uses_index = !files_.tail.follows_chain();
   if (!uses_index && wal_.is_wal_open()) {
@@ -134,7 +135,7 @@ Result<ForeignWrites::PastWal> ForeignWrites::written_past_wal() {
 }
 
 Status ForeignWrites::note_checkpoint() {
-  if (!env_.locked_elsewhere || state_.life.is_replica()) return {};
+  if (!env_.sharing.finds_writes_past_wal || state_.life.is_replica()) return {};
   // A checkpoint that is complete writes the file no more: any other write from here on is not part of it.
   const std::optional<WalTail::Index> index = TRY(files_.tail.index());
   if (!index || !index->checkpointed.is_open() || index->checkpointed.attempted != index->header.max_frame) return {};
@@ -145,7 +146,6 @@ Status ForeignWrites::note_checkpoint() {
 }
 
 bool ForeignWrites::was_written_past_wal() {
-  if (!env_.locked_elsewhere) return false;
   const Result<PastWal> written = written_past_wal();
   const bool past_wal = past_wal_hidden_ || (written.ok() && written.value() != PastWal::kNo);
   trace_.reset();
@@ -154,7 +154,6 @@ bool ForeignWrites::was_written_past_wal() {
 }
 
 bool ForeignWrites::may_hide_past_wal() {
-  if (!env_.locked_elsewhere) return false;
   const Result<PastWal> written = written_past_wal();
   return past_wal_hidden_ || !written.ok() || written.value() != PastWal::kNo;
 }
@@ -166,7 +165,7 @@ Result<bool> ForeignWrites::capture() {
     TRY(state_.usable());
     if (state_.life.is_replica()) return false;
     if (noted_ns_ != 0) note();  // where a writer is at work: again in a moment
-    beside_wal = env_.locked_elsewhere && files_.tail.has_wal();
+    beside_wal = env_.sharing.finds_writes_past_wal && files_.tail.has_wal();
     if (beside_wal) {
       const FileInfo wal = TRY(files_.tail.wal()->info());
       const bool removed = wal.links == 0 && env_.clock.wall_ms() - wal.ctime_ns / 1'000'000 > kToldMs;
@@ -240,7 +239,7 @@ Status ForeignWrites::capture_unsettled() {
   {
     CaptureLock lock(state_.mutex);
     TRY(state_.usable());
-    if (state_.life.is_replica() || !env_.locked_elsewhere || TRY(files_.journal_is_hot_now())) return {};
+    if (state_.life.is_replica() || !env_.sharing.finds_writes_past_wal || TRY(files_.journal_is_hot_now())) return {};
     if (were_found_ && state_.status.info().damage.empty()) {
       note();
       ControlState state = state_.control();
@@ -271,7 +270,7 @@ bool ForeignWrites::written_unjournaled() {
     return journal_.were_writes_unseen() && made.ok() && made.value().size_bytes != 0 &&
            !env_.files.info(paths_.copying()).ok();
   }
-  if (!env_.locked_elsewhere && !files_.in_rollback_mode()) return false;
+  if (!env_.sharing.finds_writes_past_wal && !files_.in_rollback_mode()) return false;
   if (state.clean_mtime_ns == 0) return is_noted;
   if (!files_.at_rest_as_noted()) return true;
   noted_ns_ = 0;

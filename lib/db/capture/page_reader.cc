@@ -162,7 +162,7 @@ Result<bool> PageReader::may_be_written() {
   const ControlState& state = state_.control();
   if (state.sums_in_doubt || state.planned_kind != PlannedKind::kNone) return true;
   if (state_.life.is_replica()) return !files_.writer;
-  if (env_.plain) return !files_.pin || TRY(files_.pin->check_file()) != FileChange::kNone;
+  if (env_.sharing.pins_wal) return files_.lacks_pinned_file();
   if (journal_.owes_capture() && mode() != Mode::kWal) return true;
   return TRY(files_.journal_is_hot_now()) || foreign_.written_unjournaled() || foreign_.are_known();
 }

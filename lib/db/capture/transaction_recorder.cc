@@ -159,7 +159,7 @@ void TransactionRecorder::save_shared_pages(const ChangedPages& pages, PageSourc
   if (!files_.file) return;
   const auto read_file = std::bind_front(&OpenFiles::read_file_page, &files_);
   SharedPages::Change change{.page_size = pages.page_size, .pages = changed};
-  if (!env_.plain && !pages.pgnos.empty() && !files_.in_wal_mode()) {
+  if (!env_.sharing.pins_wal && !pages.pgnos.empty() && !files_.in_wal_mode()) {
     // A later transaction overwrites a free page without journaling it, so that is saved now.
     const auto add = [&](Pgno pgno) { change.pages.emplace_back(pgno, Checksum()); };
     static_cast<void>(visit_free_leaves(pages.page_size, pages.size_after, read_file, add).ok());

@@ -54,14 +54,14 @@ void WalCapture::sync_log_for_checkpoint() {
 
 Result<bool> WalCapture::poll() {
   CaptureLock lock(state_.mutex);
-  if (state_.life.is_replica() || (env_.plain && !files_.pin)) return false;
+  if (state_.life.is_replica() || files_.lacks_pin()) return false;
   TRY(state_.usable());
   index_.apply_close();
   Result<bool> drained = drain_locked(false);
   // The front end has been told of a changed file, and starts it again.
-  if (!drained.ok() && env_.plain && drained.error().code() == ErrorCode::kBusy) return false;
+  if (!drained.ok() && env_.sharing.pins_wal && drained.error().code() == ErrorCode::kBusy) return false;
   const bool any = TRY(std::move(drained));
-  if (!env_.plain) TRY(backfill_.mend());
+  if (!env_.sharing.pins_wal) TRY(backfill_.mend());
   if (any && application_syncs_) write_behind();
   return any || files_.tail.holds_commit();
 }
@@ -93,7 +93,7 @@ Result<bool> WalCapture::drain_locked(bool patient) {
 }
 
 Result<bool> WalCapture::drain_with(WalTail::DrainOptions options) {
-  if (env_.plain && !files_.pin) return false;
+  if (files_.lacks_pin()) return false;
   if (is_withholding_) options.withheld = withheld_;
   if (journal_.is_unseen() && state_.life.is(Life::kPrimary) && !files_.in_wal_mode()) TRY(journal_.follow());
   // A WAL beside no database, or an empty one, is left of one that was deleted, or is about to be unlinked. SQLite

@@ -34,9 +34,9 @@ class WalCapture {
 
   // An application has opened -wal so that it may write there.
   Status wal_opened();
-  // No application has -wal open any more. For front ends that can tell.
+  // No application has -wal open any more. For front ends that can tell: with the others it always counts as open.
   void wal_closed() { wal_open_ = false; }
-  void set_wal_open(bool open) { wal_open_ = open; }
+  void set_wal_open(bool open) { wal_open_ = open || !env_.sharing.tells_of_wal_close; }
   bool is_wal_open() const { return wal_open_; }
   // Around an application's sync of -wal.
   void sync_begins() { ++wal_syncs_; }
@@ -129,7 +129,7 @@ class WalCapture {
   std::atomic<bool> is_withholding_{false};
   std::atomic<bool> application_syncs_{false};
   std::atomic<int> wal_syncs_{0};
-  std::atomic<bool> wal_open_{true};  // by an application; where nobody tells of its closing: always
+  std::atomic<bool> wal_open_{true};  // by an application
 };
 
 }  // namespace litefs

@@ -48,7 +48,7 @@ bool is_false_companion(FileSystem& files, const std::string& path) {
 }
 
 Status clear_companions(const DatabaseEnvironment& env, const DatabasePaths& paths) {
-  if (env.locked_elsewhere) return {};
+  if (!env.sharing.uses_real_files) return {};
   for (const std::string& path : {paths.journal(), paths.wal(), paths.shm()}) {
     const Result<FileInfo> there = env.files.info(path);
     if (!there.ok() && there.error().code() == ErrorCode::kNotFound) continue;

@@ -46,9 +46,9 @@ Status Fence::keep_out(File* shm, bool only_reads) {
     if (!readers.empty()) return Error(ErrorCode::kBusy, held_by(readers, "").message() + ", and must be closed there");
   }
   const Status free = only_reads ? check_readers(shm) : check_users();
-  if (free.ok() || free.error().code() != ErrorCode::kBusy || !cut_off_.is_due()) return free;
+  if (free.ok() || free.error().code() != ErrorCode::kBusy || !cut_off_ || !cut_off_->is_due()) return free;
   files_.close();  // the files may get other inodes
-  return cut_off_.run(shm, files_.tail);
+  return cut_off_->run(shm, files_.tail);
 }
 
 // kBusy: somebody may have the files open.

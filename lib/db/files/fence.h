@@ -15,6 +15,8 @@ class Fence {
  public:
   Fence(CommittedState& state, OpenFiles& files) : state_(state), env_(state.env), paths_(state.paths), files_(files) {}
 
+  // Without a CutOff the fence waits until the connections of earlier mounts are closed.
+  void use(CutOff& cut_off) { cut_off_ = &cut_off; }
   // kBusy while a process from before the node's start may still write. Afterwards nobody but the node has the files
   // open, or they are connections that get only errors (cut_off.h). That takes no time where the node starts
   // `as_replica` and no application could write a database before. Idempotent.
@@ -35,7 +37,7 @@ class Fence {
   const DatabaseEnvironment& env_;
   const DatabasePaths& paths_;
   OpenFiles& files_;
-  CutOff cut_off_{env_, paths_};
+  CutOff* cut_off_ = nullptr;
   bool closed_ GUARDED_BY(capture_mutex) = false;
 };
 

@@ -13,6 +13,10 @@ void OpenFiles::bar_writers() {
   if (pin && env_.plain->bars_writers(paths_.name())) pin->bar().raise();
 }
 
+Result<bool> OpenFiles::lacks_pinned_file() {
+  return lacks_pin() || (pin && TRY(pin->check_file()) != FileChange::kNone);
+}
+
 Result<FileInfo> OpenFiles::open() {
   Result<FileInfo> there = env_.files.info(paths_.database());
   if (file && on_name_lost && (!there.ok() || !file_at_open_.is_same_file(there.value()))) on_name_lost();
@@ -46,7 +50,7 @@ Result<FileInfo> OpenFiles::open() {
 // with the node would do: the node holds the file as a writer in a rollback mode does, and such a connection is told
 // "database is locked". It is the file that is locked, whatever the name by which it is opened.
 Status OpenFiles::try_guard() {
-  if (!env_.locked_elsewhere) return {};
+  if (env_.sharing.uses_real_files) return {};
   const Result<FileInfo> there = env_.files.info(paths_.database());
   if (!there.ok() || !S_ISREG(there.value().mode)) {
     end_guard();

@@ -72,6 +72,10 @@ class OpenFiles {
   // The file with this inode has the guarded one's content, and may take its place; 0: none may.
   void expect_file(uint64_t inode) REQUIRES(capture_mutex) { expected_inode_ = inode; }
 
+  // Whether the front end captures only with a pin, and there is none.
+  bool lacks_pin() const REQUIRES(capture_mutex) { return env_.sharing.pins_wal && !pin; }
+  // The same, or another program has written, replaced or removed the pinned file.
+  Result<bool> lacks_pinned_file() REQUIRES(capture_mutex);
   // Raises the pin's bar, if the configuration wants one for this database.
   void bar_writers() REQUIRES(capture_mutex);
 

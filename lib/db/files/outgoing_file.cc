@@ -14,7 +14,7 @@ constexpr uint8_t kUnknownReadVersion[] = {0xff};
 }  // namespace
 
 OutgoingFile::OutgoingFile(CommittedState& state, OpenFiles& files) : state_(state), files_(files) {
-  if (!files.writer || state.env.locked_elsewhere) return;
+  if (!files.writer || !state.env.sharing.uses_real_files) return;
   Result<std::unique_ptr<File>> opened = state.env.files.open(state.paths.database(), OpenMode::kReadWrite);
   if (!opened.ok()) return;
   const Result<FileInfo> named = opened.value()->info();

@@ -177,7 +177,7 @@ void Demotion::become_replica() {
     state_.advance(state_.current());
   }
   // A plain file that the node's start has found as a primary's may have commits that the present primary lacks.
-  if (state_.env.plain && !parts_.replica.shown()) return parts_.replica.take_shown(false);
+  if (state_.env.sharing.writes_unasked && !parts_.replica.shown()) return parts_.replica.take_shown(false);
   parts_.replica.go_on_showing();
 }
 

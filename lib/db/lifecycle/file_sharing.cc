@@ -117,6 +117,18 @@ bool FileSharing::evict_if(const std::function<bool()>& is_idle) {
   });
 }
 
+void FileSharing::take_role_evicted(bool replica) {
+  state_.life.on(replica ? Life::kDemote : Life::kRecover);
+  if (replica) {
+    parts_.replica.take_shown(state_.control().applied_last == kAppliedAndShown);
+  } else {
+    parts_.replica.set_shown(true);
+    parts_.wal.set_wal_open(false);
+  }
+  state_.publish_status();
+  become_evicted();
+}
+
 void FileSharing::become_evicted() {
   CHECK(state_.control().planned_kind == PlannedKind::kNone);
   close_files();

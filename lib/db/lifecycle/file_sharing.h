@@ -1,6 +1,7 @@
 // How the node shares one database's files with applications. Each front end has its own way to start, evict, reopen
 // and stop a database: MountSharing, VfsSharing and PlainSharing. This class has the steps that they have in common.
 // Its defaults are for a front end that is asked before applications open a file, and that evicts nothing.
+// What the other parts have to know of the front end is in SharingTraits (db/state/sharing_traits.h).
 //
 // An evicted database has given back all that it held open. Whoever needs its page sums, its log's end or its files
 // next reopens it (CommittedState::usable()). The log can be read, and the status asked for, meanwhile.
@@ -46,8 +47,6 @@ class FileSharing {
   virtual bool evict() REQUIRES(capture_mutex) { return false; }
   // Also recovers what was changed meanwhile. kBusy: a program uses the real file, or the node has no descriptor left.
   virtual Status reopen() REQUIRES(capture_mutex) { return open_own_files(); }
-  // Whether an evicted database keeps the locks of its role, so that a change of role has to reopen it.
-  virtual bool keeps_locks() const { return false; }
 
   std::atomic<bool> is_file_open{false};  // on the mount, which tells
 
@@ -61,7 +60,8 @@ class FileSharing {
   // Whether the files are as this node has left them in that role, so that a recovery would find nothing.
   bool is_as_left(bool replica, bool may_have_wal) REQUIRES(capture_mutex);
   bool evict_if(const std::function<bool()>& is_idle) REQUIRES(capture_mutex);
-  void become_evicted() REQUIRES(capture_mutex);
+  // Ends a start that leaves the database evicted.
+  void take_role_evicted(bool replica) REQUIRES(capture_mutex);
   Status open_own_files() REQUIRES(capture_mutex);
   // After a reopening that has failed: the next one tries again. Answers why the database is evicted.
   Error stay_evicted(const Error& why) REQUIRES(capture_mutex);
@@ -74,6 +74,7 @@ class FileSharing {
   Fence fence_{state_, files_};
 
  private:
+  void become_evicted() REQUIRES(capture_mutex);
   void close_files() REQUIRES(capture_mutex);
 };
 

@@ -47,7 +47,7 @@ void Lifecycle::wait_free(const Error& why) {
 Status Lifecycle::become_primary(Epoch epoch) {
   if (env_.make_room) env_.make_room();
   CaptureLock lock(state_.mutex);
-  if (sharing_.keeps_locks() && state_.life.is(Life::kEvictedReplica)) TRY(state_.usable());
+  if (env_.sharing.keeps_locks && state_.life.is(Life::kEvictedReplica)) TRY(state_.usable());
   if (!state_.life.is_started()) {
     state_.start_epoch = epoch;  // so that no start as a replica comes before that as a primary
     return state_.status.not_stopped();
@@ -77,7 +77,7 @@ Status Lifecycle::leave_epoch_zero() {
 }
 
 Status Lifecycle::become_replica() {
-  if (sharing_.keeps_locks() && env_.make_room) env_.make_room();
+  if (env_.sharing.keeps_locks && env_.make_room) env_.make_room();
   {
     CaptureLock lock(state_.mutex);
     if (!state_.captures()) return {};

@@ -144,7 +144,8 @@ Error MissingFile::stop() {
   if (env_.holds_files) env_.holds_files(paths_.name(), true);
   state_.status.set_missing();
   const std::string& name = paths_.name();
-  const bool needs_restart = env_.locked_elsewhere && (files_.place.is_lost() || !env_.files.info(paths_.root()).ok());
+  const bool needs_restart =
+      env_.sharing.keeps_directory && (files_.place.is_lost() || !env_.files.info(paths_.root()).ok());
   std::string advice =
       ". Start the node again after you have put the file back, or while a replica has all its transactions (one that "
       "is behind is not used)";

@@ -34,15 +34,7 @@ bool MountSharing::evict() {
 bool MountSharing::begin_evicted(bool replica) {
   // A replica's WAL is looked at when the rest ends.
   if (!is_settled() || !is_as_left(replica, replica)) return false;
-  state_.life.on(replica ? Life::kDemote : Life::kRecover);
-  if (replica) {
-    parts_.replica.take_shown(state_.control().applied_last == kAppliedAndShown);
-  } else {
-    parts_.replica.set_shown(true);
-    parts_.wal.set_wal_open(false);
-  }
-  state_.publish_status();
-  become_evicted();
+  take_role_evicted(replica);
   return true;
 }
 

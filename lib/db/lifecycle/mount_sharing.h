@@ -14,13 +14,14 @@
 // Thread rule: as in FileSharing.
 #pragma once
 
+#include "db/files/cut_off.h"
 #include "db/lifecycle/file_sharing.h"
 
 namespace litefs {
 
 class MountSharing final : public FileSharing {
  public:
-  using FileSharing::FileSharing;
+  explicit MountSharing(DatabaseParts& parts) : FileSharing(parts) { fence_.use(cut_off_); }
 
   void start_evicted(Epoch epoch) override;
   Status restart_missing() REQUIRES(capture_mutex) override;
@@ -41,6 +42,7 @@ class MountSharing final : public FileSharing {
   Status open_as_replica() REQUIRES(capture_mutex);
   Status recover() REQUIRES(capture_mutex);
 
+  CutOff cut_off_{env_, paths_};  // earlier mounts expire only when a new one has taken their place
   // That a primary's applications have left, with frames.
   std::optional<FileInfo> wal_at_rest_ GUARDED_BY(capture_mutex);
   // The end of a replica's WAL up to which its frames are in the file. The index forgets that in a rest.

@@ -66,17 +66,9 @@ void PlainSharing::start_evicted(Epoch epoch) {
   if (!is_parked) return;
   state_.start_epoch = epoch;
   state_.epoch = is_replica ? state_.last_epoch() : epoch;
-  state_.life.on(is_replica ? Life::kDemote : Life::kRecover);
-  if (is_replica) {
-    parts_.replica.take_shown(control.applied_last == kAppliedAndShown);
-  } else {
-    parts_.replica.set_shown(true);
-    parts_.wal.set_wal_open(true);
-    parts_.wal.note_application_sync();
-  }
+  if (!is_replica) parts_.wal.note_application_sync();
   was_started_ = true;
-  state_.publish_status();
-  become_evicted();
+  take_role_evicted(is_replica);
 }
 
 Status PlainSharing::run_start(const PlainStart::Settings& settings) {

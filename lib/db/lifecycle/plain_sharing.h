@@ -25,7 +25,6 @@ class PlainSharing final : public FileSharing {
   Status stop() REQUIRES(capture_mutex) override;
   bool evict() REQUIRES(capture_mutex) override;
   Status reopen() REQUIRES(capture_mutex) override;
-  bool keeps_locks() const override { return true; }
 
  private:
   // A write to a primary's file that no start has dealt with yet.

@@ -37,9 +37,9 @@ Status Promotion::begin_capture(Epoch epoch) {
   // It opens what the writer has open.
   TRY(files_.tail.refresh());
   const DatabaseEnvironment& env = state_.env;
-  if (env.plain) files_.pin = TRY(WalPin::take(env.files, *env.runtime, state_.paths.database()));
+  if (env.sharing.pins_wal) files_.pin = TRY(WalPin::take(env.files, *env.runtime, state_.paths.database()));
   const bool is_alone = TRY(files_.writer->is_alone());
-  if (env.plain && env.plain->bars_writers(state_.paths.name())) TRY(files_.writer->share_write_lock());
+  if (files_.pin && env.plain->bars_writers(state_.paths.name())) TRY(files_.writer->share_write_lock());
   files_.bar_writers();
   become_primary(epoch, !is_alone);
   return {};
@@ -60,7 +60,7 @@ void Promotion::become_primary(Epoch epoch, bool wal_is_open) {
   // Somebody may have begun to open it. Who finds that no process has it locked says so.
   if (files_.writer) parts_.wal_index.succeed();
   // Those that have -wal open were not counted: the front end tells when the last one closes it.
-  parts_.wal.set_wal_open(wal_is_open || !state_.env.locked_elsewhere);
+  parts_.wal.set_wal_open(wal_is_open);
   parts_.wal.note_application_sync();
   state_.advance(point);
   parts_.replica.end_writer();

@@ -68,7 +68,7 @@ Status Recovery::start_primary(Epoch epoch) {
   parts_.journal.unseen_journal().note_stamp(0);
   files_.tail.set_anchor(state_.current().anchor);
   TRY(files_.tail.refresh());
-  parts_.wal.set_wal_open(!env_.locked_elsewhere);
+  parts_.wal.set_wal_open(false);
   state_.life.on(Life::kOpen);
   files_.guard();
   // From here on it is known when somebody has written it.

@@ -75,7 +75,7 @@ Status Removal::drop_stopped_locked() {
                      ". Where a replica has it, it comes back at the next start, and can be deleted then");
   }
   // Nothing could take its place, as a mount goes on showing the directory with which it began.
-  if (env_.locked_elsewhere && (files_.place.is_lost() || !TRY(env_.files.exists(paths_.root())))) {
+  if (env_.sharing.keeps_directory && (files_.place.is_lost() || !TRY(env_.files.exists(paths_.root())))) {
     return Error(ErrorCode::kUnavailable, "'" + paths_.name() + "' is not deleted, as the mount has lost " +
                                               paths_.root() + ": start the node again first");
   }
@@ -119,7 +119,7 @@ Status Removal::remove_closed() {
   // A connection that begins to read between the removal of the WAL and that of the file would find an earlier state.
   if (file.ok()) static_cast<void>(file.value()->try_lock(kPendingByte, 1, LockKind::kExclusive).ok());
   // A plain file that is no database any more is not stopped, but tried again and again.
-  const bool is_unstarted = env_.plain && !state_.life.is_started() && state_.captures();
+  const bool is_unstarted = env_.sharing.writes_unasked && !state_.life.is_started() && state_.captures();
   LastState last(state_, LastState::kDeleted);
   last.add_companions();
   TRY(state_.status.not_stopped().ok() && !is_unstarted ? drop_locked(Keep::kNothing) : drop_stopped_locked());
@@ -167,7 +167,7 @@ Result<bool> Removal::take_unlinked(std::optional<int64_t> seen_ns) {
   const bool waits_for_close = seen_ns.has_value();
   // Nobody asks before making the next plain file. The node itself has emptied -wal and -shm after the removal: if no
   // file has the name afterwards, they are nobody's.
-  if (env_.plain) {
+  if (env_.sharing.writes_unasked) {
     for (const std::string& companion : {paths_.wal(), paths_.shm()}) {
       const Result<FileInfo> info = env_.files.info(companion);
       seen_ns = std::max(seen_ns.value_or(0), info.ok() ? info.value().ctime_ns : 0);

@@ -15,6 +15,7 @@
 #include "base/metrics.h"
 #include "changelog/change_log.h"
 #include "changelog/commit_batch.h"
+#include "db/state/sharing_traits.h"
 #include "env/clock.h"
 #include "env/dead_mounts.h"
 #include "env/file.h"
@@ -112,8 +113,7 @@ struct DatabaseEnvironment {
   std::function<void(const std::string& name, bool open)> holds_files{};
   // Called with no mutex held before a database opens files: lets others rest. Null: they never do.
   std::function<void()> make_room{};
-  // Applications lock other files than the real ones, as on a mount: the node keeps everybody from these.
-  bool locked_elsewhere = false;
+  SharingTraits sharing{};
   // Whether applications can make files in DATA/db themselves, also while no node runs.
   struct {
     bool now = false;
@@ -125,8 +125,7 @@ struct DatabaseEnvironment {
   std::function<Status()> raise_lost_format{};
   // The node can open files whatever their mode.
   bool is_root = true;
-  // Applications use the real files with their own SQLite, and tell the node nothing (docs/internals/serve.md). Null:
-  // they do not.
+  // The settings of `litefs serve` (docs/internals/serve.md). Null with the other front ends.
   std::shared_ptr<PlainFiles> plain{};
   // Whose a replica's files are on a mount; nothing: as on the primary.
   std::optional<uint32_t> replica_uid{};
@@ -136,9 +135,6 @@ struct DatabaseEnvironment {
   uint64_t segment_bytes = 16u << 20;
   NodeMetrics* metrics = nullptr;  // null: nothing is measured
   Runtime* runtime = &system_runtime();
-
-  // Whether idle databases give back their descriptors (db/lifecycle/file_sharing.h).
-  bool evicts() const { return locked_elsewhere || plain; }
 };
 
 }  // namespace litefs
