@@ -11,8 +11,6 @@ fuse_room_lib = static_library('litefs-fuse', fuse_sources,
 fuse_room_dep = declare_dependency(link_with: fuse_room_lib,
   dependencies: [sqlite_room_dep, env_dep, fuse_dep], include_directories: [lib_inc, top_inc])
 
-executable('litefs-passthrough', files('passthrough_main.cc'), dependencies: fuse_room_dep)
-
 # The program with the mount.
 program_sources = files('main.cc', 'mount_checks.cc', 'mount_front_end.cc')
 subdir('databases')

@@ -196,7 +196,4 @@ class MountHooks {
   virtual bool takes_databases() { return true; }
 };
 
-// No effect: a bare pass-through.
-std::unique_ptr<MountHooks> no_hooks();
-
 }  // namespace litefs

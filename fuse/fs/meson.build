@@ -6,7 +6,6 @@ fuse_sources += files(
   'database_jobs.cc',
   'directory_ops.cc',
   'file_io_ops.cc',
-  'hooks.cc',
   'inode_ops.cc',
   'local_file_ops.cc',
   'local_files.cc',

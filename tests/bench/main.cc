@@ -87,7 +87,7 @@ void check_names(const std::vector<std::string>& given, const std::vector<std::s
 Options parse(const std::vector<std::string>& words) {
   Options options;
   options.litefs = of_this_build("fuse/litefs");
-  options.passthrough = of_this_build("fuse/litefs-passthrough");
+  options.passthrough = of_this_build("tests/fuse/litefs-passthrough");
   options.litestream = on_the_path("litestream");
   for (size_t i = 0; i < words.size(); i++) {
     const std::string& word = words[i];

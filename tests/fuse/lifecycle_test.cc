@@ -10,6 +10,7 @@
 
 #include "fuse/fs/mount.h"
 #include "mount_process.h"
+#include "no_hooks.h"
 #include "sqlite_app.h"
 #include "test.h"
 

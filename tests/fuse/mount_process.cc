@@ -15,6 +15,7 @@
 #include <thread>
 
 #include "fuse/kernel/mount_point.h"
+#include "no_hooks.h"
 #include "test.h"
 #include "test_daemon.h"
 

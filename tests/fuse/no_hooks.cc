@@ -1,4 +1,4 @@
-#include "fuse/fs/hooks.h"
+#include "no_hooks.h"
 
 namespace litefs {
 

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "fuse/fs/mount.h"
+#include "no_hooks.h"
 
 namespace {
 
