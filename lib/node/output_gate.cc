@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
 #include "node/core/backup_control.h"
 
 namespace litefs {
@@ -37,6 +38,7 @@ struct OutputGate::Round {
 
   void add_step() {
     MutexLock lock(mutex);
+    CHECK_GT(steps, 0U);  // else the round's waits have been answered without this step
     ++steps;
   }
 };
@@ -273,6 +275,7 @@ void OutputGate::step_ended(const std::shared_ptr<Round>& round, const Status& s
   Status outcome;
   {
     MutexLock lock(round->mutex);
+    CHECK_GT(round->steps, 0U);
     if (round->outcome.ok()) round->outcome = status;
     if (--round->steps != 0) return;
     outcome = round->outcome;
@@ -288,6 +291,7 @@ void OutputGate::step_ended(const std::shared_ptr<Round>& round, const Status& s
     }
   }
   for (const Wait& wait : round->waits) {
+    CHECK_LE(wait.since.terms, now.terms);
     const bool is_one_term = now.terms == wait.since.terms + (wait.since.is_primary ? 0 : 1);
     wait.done(outcome.ok() && !is_one_term ? lost_role() : outcome);
   }

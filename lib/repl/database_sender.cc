@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
+
 namespace litefs {
 
 using wire::DatabaseHow;
@@ -379,6 +381,8 @@ Status DatabaseSender::acked(TxId received, TxId durable) {
   if (received > received_ && hold_) hold_->advance(received);
   received_ = std::max(received_, received);
   durable_ = std::max(durable_, durable);
+  // What counts for a commit never passes what the log has given, also after a snapshot has set the stream back.
+  CHECK_LE(received_.value, records_.sent().txid.value);
   return {};
 }
 

@@ -2,6 +2,8 @@
 
 #include <future>
 
+#include "base/check.h"
+
 namespace litefs {
 namespace {
 
@@ -42,29 +44,12 @@ CommitGate::Commit CommitGate::commit_of(const std::shared_ptr<Database>& databa
 Status CommitGate::commit(const std::shared_ptr<Database>& database, const Request& request) {
   if (!request.durability && !must_ask(*database)) return {};
   Commit commit = commit_of(database, request);
-  if (!TRY(begin(commit)) || !TRY(send(commit, wait_connected(commit)))) return {};
-  return finish(commit, wait(commit));
+  return run(commit);
 }
 
 void CommitGate::commit_later(const std::shared_ptr<Database>& database, const Request& request, Followers::Done done) {
   if (!must_ask(*database)) return done({});
-  const auto commit = std::make_shared<Commit>(commit_of(database, request));
-  const auto has_ended = [done](const Result<bool>& goes_on) {
-    if (goes_on.ok() && goes_on.value()) return false;
-    done(goes_on.ok() ? Status() : goes_on.error());
-    return true;
-  };
-  if (has_ended(begin(*commit))) return;
-  const auto send_and_wait = [=, this](const Status& connected) {
-    if (has_ended(send(*commit, connected))) return;
-    followers_.wait(commit->need, commit->until_ms, [=, this](const Status& acknowledged) {
-      if (acknowledged.ok()) return done(finish(*commit, acknowledged));
-      workers_.post_or_run([=, this] { done(finish(*commit, acknowledged)); });
-    });
-  };
-  if (followers_.is_met(commit->need)) return send_and_wait(Status());
-  followers_.wait(commit->need, commit->until_ms,
-                  [=, this](const Status& connected) { workers_.post_or_run([=] { send_and_wait(connected); }); });
+  run_later(std::make_shared<Commit>(commit_of(database, request)), {}, done);
 }
 
 // A connection's own durability cannot weaken that of the databases which it has attached.
@@ -92,15 +77,14 @@ Status CommitGate::commit_group(const std::string& super_journal, const Request&
     commit.need.txid = commit.database->info().received.txid;
     if (!all.ok()) continue;
     missed = commit.need.durability;
-    all = sync(commit);
-    if (all.ok()) all = wait(commit);
-    if (falls_back(commit, all)) all = Status();
+    commit.stage = Stage::kLogged;
+    all = run(commit);
   }
   Status finished;
   for (Commit& commit : commits) {
     // So that none is applied long before the others.
     if (!all.ok()) commit.need.durability = missed;
-    if (const Status one = finish(commit, all); !one.ok()) finished = one;
+    if (const Result<bool> one = finish(commit, all); !one.ok()) finished = one.error();
   }
   return finished;
 }
@@ -109,21 +93,67 @@ Status CommitGate::wait_replicated(const std::shared_ptr<Database>& database) {
   Commit commit = commit_of(database, {});
   if (!commit.need.durability.waits()) return {};
   commit.need.txid = database->position().txid;
-  TRY(sync(commit));
-  const Status waited = wait(commit);
-  return falls_back(commit, waited) ? Status() : waited;
+  commit.stage = Stage::kLogged;
+  return run(commit);
 }
 
 void CommitGate::replicate_later(const std::shared_ptr<Database>& database, TxId txid, const Durability& durability,
                                  Followers::Done done) {
   Commit commit = commit_of(database, {.durability = durability});
-  commit.need.txid = txid;
   const Result<bool> waits = admit(commit);
   if (!waits.ok() || !waits.value()) return done(waits.ok() ? Status() : waits.error());
-  if (const Status synced = sync(commit); !synced.ok()) return done(synced);
-  followers_.wait(commit.need, commit.until_ms, [this, commit, done = std::move(done)](const Status& waited) {
-    done(falls_back(commit, waited) ? Status() : waited);
+  commit.need.txid = txid;
+  commit.stage = Stage::kLogged;
+  run_later(std::make_shared<Commit>(std::move(commit)), {}, done);
+}
+
+Status CommitGate::run(Commit& commit) {
+  Status waited;
+  while (TRY(advance(commit, waited)))
+    waited = commit.stage == Stage::kConnecting ? wait_connected(commit) : wait(commit);
+  return {};
+}
+
+void CommitGate::run_later(const std::shared_ptr<Commit>& commit, const Status& waited, const Followers::Done& done) {
+  const Result<bool> waits = advance(*commit, waited);
+  if (!waits.ok() || !waits.value()) return done(waits.ok() ? Status() : waits.error());
+  if (commit->stage == Stage::kConnecting && followers_.is_met(commit->need)) return run_later(commit, {}, done);
+  followers_.wait(commit->need, commit->until_ms, [=, this](const Status& ended) {
+    // A wait may end on the loop's thread. A worker takes over if the record has to be written, or falls in doubt.
+    if (!commit->holds_writer || (commit->stage == Stage::kReplicating && ended.ok()))
+      return run_later(commit, ended, done);
+    workers_.post_or_run([=, this] { run_later(commit, ended, done); });
   });
+}
+
+// Takes the commit to its next wait. True: the caller waits for `commit.need`, and calls again with the outcome.
+Result<bool> CommitGate::advance(Commit& commit, const Status& waited) {
+  if (commit.stage == Stage::kNew) {
+    commit.holds_writer = true;
+    if (!TRY(begin(commit))) return false;
+    if (!TRY(admit(commit))) return accept(commit);
+    commit.stage = Stage::kConnecting;
+    return true;
+  }
+  if (commit.stage == Stage::kReplicating) {
+    if (waited.ok()) commit.stage = Stage::kReplicated;
+    const Status replicated = falls_back(commit, waited) ? Status() : waited;
+    if (commit.holds_writer) return finish(commit, replicated);
+    TRY(replicated);
+    return false;
+  }
+  const int64_t began_ms = monotonic_ms(env_.clock);
+  if (commit.stage == Stage::kConnecting) {
+    if (!TRY(go_on(commit, waited))) return accept(commit);
+    commit.need.txid = TRY(commit.database->commit().prepare(commit.point));
+    commit.stage = Stage::kLogged;
+  }
+  CHECK(commit.stage == Stage::kLogged);
+  if (const Status synced = sync(commit); !synced.ok())
+    return commit.holds_writer ? finish(commit, synced) : synced.error();
+  if (commit.holds_writer) commit.until_ms += monotonic_ms(env_.clock) - began_ms;  // the timeout is for the replicas
+  commit.stage = Stage::kReplicating;
+  return true;
 }
 
 Result<bool> CommitGate::begin(Commit& commit) {
@@ -131,10 +161,7 @@ Result<bool> CommitGate::begin(Commit& commit) {
   if (!commits.ok() && commits.error().code() == ErrorCode::kBusy) {
     begin_doubt(*commit.database, options_.durability.of(commit.need.name));
   }
-  if (!commits.ok() || !commits.value()) return commits;
-  if (TRY(admit(commit))) return true;
-  TRY(commit.database->commit().accept(commit.point));
-  return false;
+  return commits;
 }
 
 // Whether the commit is to wait.
@@ -169,19 +196,6 @@ Result<bool> CommitGate::go_on(Commit& commit, const Status& connected) {
                                             " (durability " + commit.need.durability.words() + ")");
 }
 
-Result<bool> CommitGate::send(Commit& commit, const Status& connected) {
-  if (!TRY(go_on(commit, connected))) {
-    TRY(commit.database->commit().accept(commit.point));
-    return false;
-  }
-  const int64_t began_ms = monotonic_ms(env_.clock);
-  commit.need.txid = TRY(commit.database->commit().prepare(commit.point));
-  const Status synced = sync(commit);
-  if (!synced.ok()) return finish(commit, synced).error();
-  commit.until_ms += monotonic_ms(env_.clock) - began_ms;  // the timeout is for the replicas
-  return true;
-}
-
 Status CommitGate::sync(const Commit& commit) {
   if (!commit.need.durability.durable) return {};
   calls_.want_sync(commit.need.name, commit.need.txid);
@@ -211,12 +225,20 @@ Status CommitGate::wait(const Commit& commit) {
   return end.get();
 }
 
-Status CommitGate::finish(Commit& commit, const Status& acknowledged) {
-  Status done = falls_back(commit, acknowledged) ? Status() : acknowledged;
-  if (done.ok()) done = commit.database->commit().accept(commit.point);
+// The only place where the gate lets a held writer publish.
+Result<bool> CommitGate::accept(const Commit& commit) {
+  const Durability& durability = commit.need.durability;
+  CHECK(commit.stage == Stage::kReplicated || !durability.waits() || durability.falls_back);
+  TRY(commit.database->commit().accept(commit.point));
+  return false;
+}
+
+// Ends a commit whose record has been sent.
+Result<bool> CommitGate::finish(const Commit& commit, const Status& replicated) {
+  const Result<bool> done = replicated.ok() ? accept(commit) : replicated.error();
   if (done.ok()) {
     if (commit.point.frame_offset) watch(commit.database);
-    return {};
+    return false;
   }
   ++unknown_outcomes_;
   begin_doubt(*commit.database, commit.need.durability);

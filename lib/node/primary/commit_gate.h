@@ -85,11 +85,20 @@ class CommitGate {
   void tick();
 
  private:
+  enum class Stage {
+    kNew,
+    kConnecting,   // it waits until enough replicas are connected. Nothing has been sent
+    kLogged,       // its record is in the log, and on its way
+    kReplicating,  // it waits until enough replicas have the record
+    kReplicated,   // they have it
+  };
   struct Commit {
     std::shared_ptr<Database> database;
     CommitPoint point;
     Followers::Need need;
     int64_t until_ms;
+    Stage stage = Stage::kNew;
+    bool holds_writer = false;  // it ends with finish(). Else it is published already, or its group finishes it
   };
   struct Watched {
     TxId txid;
@@ -97,15 +106,19 @@ class CommitGate {
   };
 
   Commit commit_of(const std::shared_ptr<Database>& database, const Request& request);
+  // Every commit that may wait goes through advance(). run() blocks between its calls, and run_later() does not.
+  Status run(Commit& commit);
+  void run_later(const std::shared_ptr<Commit>& commit, const Status& waited, const Followers::Done& done);
+  Result<bool> advance(Commit& commit, const Status& waited);
   // The steps. Where one answers false the commit has passed.
   Result<bool> begin(Commit& commit);
   Result<bool> admit(Commit& commit);
   Result<bool> go_on(Commit& commit, const Status& connected);
-  Result<bool> send(Commit& commit, const Status& connected);
   Status sync(const Commit& commit);
   Status wait_connected(const Commit& commit);
   Status wait(const Commit& commit);
-  Status finish(Commit& commit, const Status& acknowledged);
+  Result<bool> accept(const Commit& commit);
+  Result<bool> finish(const Commit& commit, const Status& replicated);
 
   bool falls_back(const Commit& commit, const Status& waited);
 

@@ -1,5 +1,6 @@
 #include "node/primary/followers.h"
 
+#include "base/check.h"
 #include "base/planted_bug.h"
 
 namespace litefs {
@@ -37,6 +38,7 @@ void Followers::synced(NodeId replica) {
 }
 
 TxId Followers::acknowledged(NodeId replica, const std::string& name, TxId received, TxId durable) {
+  CHECK_LE(durable.value, received.value);  // the session refuses any other ACK
   {
     MutexLock lock(mutex_);
     const auto found = replicas_.find(replica);
@@ -143,7 +145,9 @@ void Followers::end_waits(const Status& status, const std::function<bool(const W
     MutexLock lock(mutex_);
     for (auto next = waiting_.begin(); next != waiting_.end();) {
       const auto one = next++;
-      if (ends(*one)) ended.splice(ended.end(), waiting_, one);
+      if (!ends(*one)) continue;
+      CHECK(!status.ok() || is_met_locked(one->need));
+      ended.splice(ended.end(), waiting_, one);
     }
   }
   for (const Waiting& one : ended) one.done(status);

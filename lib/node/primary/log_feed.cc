@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/check.h"
 #include "db/apply/snapshot_codec.h"
 #include "db/page_copier.h"
 #include "db/page_difference.h"
@@ -42,6 +43,7 @@ struct LogReader {
         in_record = true;
         offset_bytes = 0;
       }
+      CHECK_LE(offset_bytes, cursor->info().record_bytes);
       uint64_t left = cursor->info().record_bytes - offset_bytes;
       auto piece = std::make_unique<Bytes>(static_cast<size_t>(std::min<uint64_t>(left, kFeedPieceBytes)));
       TRY(cursor->record().read(offset_bytes, *piece));
@@ -119,7 +121,10 @@ class WorkerSnapshotFeed final : public SnapshotFeed {
     });
   }
   // No read is under way.
-  void answer(std::vector<Checksum> sums) override { reader_->difference->answer(std::move(sums)); }
+  void answer(std::vector<Checksum> sums) override {
+    CHECK(reader_->difference);  // the session takes sums only as the answer to a question
+    reader_->difference->answer(std::move(sums));
+  }
 
  private:
   NodeThreads threads_;
