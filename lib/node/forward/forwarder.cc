@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "base/check.h"
 #include "env/process.h"
 
 namespace litefs {
@@ -17,17 +18,14 @@ using std::chrono::milliseconds;
 constexpr milliseconds kBlockMax{500};
 // For what cannot try again: a creation, and the HALT lock.
 constexpr milliseconds kLongBlockMax{15'000};
-// A turn is kept after a commit, for the next of a burst; for a writer whose snapshot was stale, and that begins anew;
-// and for one that sleeps in its busy handler.
-constexpr milliseconds kKeptAfterCommit{2};
-constexpr milliseconds kKeptForRetry{20};
-constexpr milliseconds kKeptForSleeper{120};
 constexpr milliseconds kKeptEvery{500};
 constexpr milliseconds kTakeLockMax{100};
 constexpr milliseconds kCatchUpMax{1000};
 constexpr milliseconds kAskAgainAfter{50};
-constexpr size_t kSleepersMax = 256;
 constexpr size_t kSlowestBytesPerMs = 1000;
+// Nothing tells when a writer gives its file lock back, or when a record has reached the log. So the forwarder polls:
+// while a writer waits for that, while none does, after kTakeLockMax without progress, and just for its deadlines.
+constexpr TaskPause kPollAwaited{100}, kPollUnawaited{1000}, kPollStalled{5000}, kPollDeadlines{20'000};
 
 Error unknown_outcome(const std::string& why) {
   return {ErrorCode::kOutcomeUnknown, "the outcome of the commit is unknown, as it has been forwarded, and " + why};
@@ -36,8 +34,8 @@ Error unknown_outcome(const std::string& why) {
 }  // namespace
 
 void Forwarder::tell(Step step) {
-  turn_->told = now();
-  context_.send({{.step = step, .database = name_, .id = turn_->id}});
+  told_ = now();
+  context_.send({{.step = step, .database = name_, .id = id_}});
 }
 
 // A process that is not known may be the holder.
@@ -53,162 +51,167 @@ void Forwarder::begin(Borrower borrower) {
     return refuse({std::move(borrower)},
                   Error(ErrorCode::kReadOnly, "its HALT lock is lost, and other nodes may have written since"));
   }
-  if (!turn_ && !loan_ && waiters_.empty()) moved_ = now();
+  if (state_.is(TurnState::kIdle) && waiters_.empty()) moved_ = now();
   if (!database_) database_ = parts_.store.find(name_);
   // A writer that asks again has given its lock back. What it has published is no other writer's change.
-  if (loan_ && !commit_) take_divergence(database_->loan().settle());
+  if (state_.is_lent()) take_divergence(database_->loan().settle());
   waiters_.push_back({std::move(borrower), now(), database_ ? database_->position() : Position()});
 }
 
 void Forwarder::commit(const CommitPoint& point, Done done) {
   const Error no_turn(ErrorCode::kReadOnly, "the commit is refused: this replica has no turn to write");
   Result<Bytes> record =
-      loan_ && !commit_ ? database_->loan().propose(point, wire::kProposalBytesMax - wire::kTurnPieceMax) : no_turn;
-  if (loan_) loan_->is_taken = true;
+      state_.is_lent() ? database_->loan().propose(point, wire::kProposalBytesMax - wire::kTurnPieceMax) : no_turn;
+  loan_.is_taken = true;
   if (!record.ok()) take_divergence(record.error());
   if (record.ok() && record.value().empty()) return done({});
-  if (record.ok() && !(turn_ && turn_->position == database_->position())) record = no_turn;
+  if (record.ok() && !(state_.allows(TurnState::kPropose) && position_ == database_->position())) record = no_turn;
   if (!record.ok()) {
     ++counts_.refused;
     return done(record.error());
   }
+  state_.on(TurnState::kPropose);
   std::vector<wire::Turn> pieces;
   for (ByteView rest = record.value(); !rest.empty();) {
     const ByteView piece = rest.first(std::min(rest.size(), wire::kTurnPieceMax));
     rest = rest.subspan(piece.size());
     const Step step = rest.empty() ? Step::kProposed : Step::kPiece;
-    pieces.push_back({.step = step, .database = name_, .id = turn_->id, .bytes = Bytes(piece.begin(), piece.end())});
+    pieces.push_back({.step = step, .database = name_, .id = id_, .bytes = Bytes(piece.begin(), piece.end())});
   }
   context_.send(std::move(pieces));
   const milliseconds timeout(parts_.options.durability.wanted_of(name_).timeout_ms +
                              static_cast<int64_t>(record.value().size() / kSlowestBytesPerMs));
-  commit_ =
-      Commit{.done = std::move(done), .began = now(), .until = now() + timeout + kCatchUpMax, .base = *turn_->position};
+  commit_ = {.done = std::move(done), .began = now(), .until = now() + timeout + kCatchUpMax};
 }
 
+// A step that does not fit the state is ignored.
 void Forwarder::heard(const wire::Turn& said) {
-  if (commit_ && !commit_->position && said.id == last_id_) {
-    if (said.step == Step::kCommitted) commit_->position = said.position;
-    if (said.step == Step::kEnded && !turn_) commit_->asks_at = now() + kAskAgainAfter;
+  if (said.id != id_) return;
+  if (state_.awaits_answer()) {
+    if (said.step == Step::kCommitted) {
+      state_.on(TurnState::kConfirm);
+      position_ = said.position;
+    }
+    if (said.step == Step::kEnded && !state_.has_turn()) commit_.asks_at = now() + kAskAgainAfter;
     if (said.step == Step::kUnknown || said.step == Step::kForbidden) finish_commit(unknown_outcome(said.text));
     if (said.step == Step::kRefused)
       finish_commit(Error(ErrorCode::kUnavailable, "the commit is refused, and has not happened: " + said.text));
   }
-  if (!turn_ || said.id != turn_->id) return;
-  if (said.step == Step::kGranted) {
-    turn_->since = now();
-    turn_->idle_from = now() + kKeptForSleeper;
+  if (said.step == Step::kGranted && state_.allows(TurnState::kGrant)) {
+    state_.on(TurnState::kGrant);
+    position_ = said.position;
+    used_ = now();
+    fairness_.granted(now());
     last_refusal_.clear();
   }
-  if (said.step == Step::kGranted || said.step == Step::kCommitted) turn_->position = said.position;
-  if (said.step == Step::kRecalled) turn_->is_recalled = true;
+  if (said.step == Step::kRecalled) fairness_.recalled();
   if (said.step == Step::kEnded || said.step == Step::kForbidden)
     end_turn(Error(said.step == Step::kEnded ? ErrorCode::kBusy : ErrorCode::kReadOnly, said.text), false);
 }
 
 void Forwarder::connection_ended() {
-  if (commit_ && !commit_->position) commit_->asks_at = now();
-  if (turn_) end_turn(Error(ErrorCode::kBusy, "the connection to the primary has ended"), false);
+  if (state_.awaits_answer()) commit_.asks_at = now();
+  end_turn(Error(ErrorCode::kBusy, "the connection to the primary has ended"), false);
 }
 
 void Forwarder::finish_commit(const Status& outcome) {
-  const Commit commit = *std::exchange(commit_, std::nullopt);
   if (outcome.ok()) {
-    counts_.commits.add(std::chrono::nanoseconds(now() - commit.began).count());
+    counts_.commits.add(std::chrono::nanoseconds(now() - commit_.began).count());
   } else {
     ++(outcome.error().code() == ErrorCode::kOutcomeUnknown ? counts_.unknown : counts_.refused);
+    end_turn(Error(ErrorCode::kBusy, "a commit has failed"), true);
   }
-  moved_ = now();
-  if (turn_) {
-    turn_->is_used = true;
-    turn_->reserved_for.reset();
-    turn_->since = now();
-    turn_->idle_from = now() + kKeptAfterCommit;
-  }
-  commit.done(outcome);
-  if (!outcome.ok() && turn_) end_turn(Error(ErrorCode::kBusy, "a commit has failed"), true);
+  state_.on(outcome.ok() ? TurnState::kAccept : TurnState::kFail);
+  moved_ = used_ = now();
+  fairness_.committed(now());
+  std::exchange(commit_, {}).done(outcome);
 }
 
 void Forwarder::watch_commit() {
-  const Result<bool> accepted = commit_->position ? database_->loan().accept(*commit_->position) : false;
+  const Result<bool> accepted = state_.awaits_record() ? database_->loan().accept(position_) : false;
   if (!accepted.ok()) return finish_commit(unknown_outcome(accepted.error().message()));
   if (accepted.value()) return finish_commit({});
-  if (now() >= commit_->until) return finish_commit(unknown_outcome("the primary has not confirmed it in time"));
+  if (now() >= commit_.until) return finish_commit(unknown_outcome("the primary has not confirmed it in time"));
   // The writer's lock would hold up the promotion.
   if (parts_.databases.epoch() != Epoch()) return finish_commit(unknown_outcome("this node is becoming the primary"));
-  if (commit_->position || !commit_->asks_at || now() < *commit_->asks_at) return;
-  commit_->asks_at.reset();
-  context_.send({{.step = Step::kAsked, .database = name_, .id = last_id_, .position = commit_->base}});
+  if (!state_.awaits_answer() || !commit_.asks_at || now() < *commit_.asks_at) return;
+  commit_.asks_at.reset();
+  context_.send({{.step = Step::kAsked, .database = name_, .id = id_, .position = position_}});
 }
 
 void Forwarder::take_divergence(const Status& settled) {
   if (settled.ok() || settled.error().code() != ErrorCode::kDiverged) return;
   context_.compare_with_primary(name_, Error(ErrorCode::kBusy, settled.error().message()));
-  if (turn_) end_turn(Error(ErrorCode::kBusy, settled.error().message()), true);
+  end_turn(Error(ErrorCode::kBusy, settled.error().message()), true);
 }
 
-// Whether no application has the lock.
-bool Forwarder::end_loan() {
-  if (!loan_) return true;
-  Borrower& borrower = loan_->borrower;
+void Forwarder::begin_loan(Borrower borrower) {
+  state_.on(TurnState::kLend);
+  loan_ = {std::move(borrower), now()};
+}
+
+// Takes the lock back, unless an application has it or may be about to take it.
+void Forwarder::end_loan() {
+  Borrower& borrower = loan_.borrower;
   if (borrower.hang_up) {
-    if (!borrower.has_ended() && now() - loan_->since < kTakeLockMax) return false;
+    if (!borrower.has_ended() && now() - loan_.since < kTakeLockMax) return;
     borrower.hang_up();
-    loan_ = Loan{.borrower = {}, .since = loan_->since, .is_taken = true};
+    loan_ = {.borrower = {}, .since = loan_.since, .is_taken = true};
   }
   // Any other writer cannot say that it has taken the lock.
-  if (!loan_->is_taken && now() - loan_->since < (turn_ && turn_->reserved_for ? TaskPause(0) : kKeptForRetry))
-    return false;
+  const bool begins_anew = state_.has_turn() && fairness_.is_reserved();
+  if (!loan_.is_taken && !begins_anew && now() - loan_.since < ReplicaFairness::kKeptForRetry) return;
   const Status ended = database_->loan().end();
-  if (!ended.ok() && ended.error().code() == ErrorCode::kBusy) return false;
-  loan_.reset();
+  if (!ended.ok() && ended.error().code() == ErrorCode::kBusy) return;
+  state_.on(TurnState::kReclaim);
+  loan_ = {};
   take_divergence(ended);
-  return true;
+}
+
+void Forwarder::want_turn() {
+  CHECK(halts_.empty());  // a HALT lock ends with its turn, as other nodes may write before the next one
+  state_.on(TurnState::kWant);
+  id_ = parts_.env.random.nonzero_u64();
+  const auto creates = [](const Waiter& waiter) { return waiter.borrower.kind == Kind::kCreation; };
+  tell(std::ranges::any_of(waiters_, creates) ? Step::kWantedNew : Step::kWanted);
 }
 
 bool Forwarder::is_caught_up() {
   if (!database_) database_ = parts_.store.find(name_);
-  const Result<bool> has_reached = database_ ? database_->loan().reach(*turn_->position) : false;
+  const Result<bool> has_reached = database_ ? database_->loan().reach(position_) : false;
   return has_reached.ok() && has_reached.value();
 }
 
 void Forwarder::use_turn() {
   std::erase_if(halts_, [](const Borrower& halt) { return halt.has_ended(); });
-  const bool is_idle = halts_.empty() && now() >= turn_->idle_from;
-  if (turn_->reserved_for && now() >= turn_->idle_from) {
-    if (sleepers_.size() == kSleepersMax) sleepers_.clear();
-    sleepers_.insert(*std::exchange(turn_->reserved_for, std::nullopt));
-    turn_->is_used = true;
-  }
-  const bool yields = turn_->is_recalled && turn_->is_used && halts_.empty() && !turn_->reserved_for;
-  if (loan_ && (!waiters_.empty() || yields || is_idle || database_->loan().is_checkpoint_due())) end_loan();
-  if (loan_ || !turn_) return;
-  if (yields || (is_idle && waiters_.empty())) {
+  fairness_.expire_reservation(now());
+  const bool returns = halts_.empty() && (fairness_.yields() || (fairness_.is_idle(now()) && waiters_.empty()));
+  if (state_.is_lent() && (!waiters_.empty() || returns || database_->loan().is_checkpoint_due())) end_loan();
+  if (!state_.is(TurnState::kGranted)) return;
+  if (returns) {
     tell(Step::kReturned);
-    return turn_.reset();
+    return state_.on(TurnState::kEnd);
   }
   if (waiters_.empty() && halts_.empty()) return;
   if (!is_caught_up()) {
     // Others do not wait long for that.
-    if (now() - turn_->since > kCatchUpMax) end_turn(Error(ErrorCode::kBusy, "this replica has not caught up"), true);
+    if (now() - used_ > kCatchUpMax) end_turn(Error(ErrorCode::kBusy, "this replica has not caught up"), true);
     return;
   }
-  const auto may_go = [this](const Waiter& one) {
-    return turn_->reserved_for.value_or(one.borrower.process) == one.borrower.process;
-  };
-  for (auto next = std::ranges::find_if(waiters_, may_go); !loan_ && next != waiters_.end();
+  const auto may_go = [this](const Waiter& one) { return fairness_.admits(one.borrower.process); };
+  for (auto next = std::ranges::find_if(waiters_, may_go); !state_.is_lent() && next != waiters_.end();
        next = std::ranges::find_if(waiters_, may_go)) {
     Waiter waiter = std::move(*next);
     waiters_.erase(next);
     lend(std::move(waiter));
   }
-  if (!loan_) serve_halt();
+  if (!state_.is_lent()) serve_halt();
 }
 
 void Forwarder::lend(Waiter waiter) {
   Borrower& borrower = waiter.borrower;
   if (borrower.kind == Kind::kCreation) {
-    turn_->idle_from = now() + kKeptForRetry;
+    fairness_.created(now());
     return borrower.done({});
   }
   const bool is_lent = borrower.kind == Kind::kTransaction || borrower.lending == WalWriter::Lending::kReleased;
@@ -217,30 +220,27 @@ void Forwarder::lend(Waiter waiter) {
   const bool is_stale = waiter.seen != database_->position();
   counts_.conflicts += is_stale ? 1 : 0;
   counts_.waits.add(std::chrono::nanoseconds(now() - waiter.since).count());
-  turn_->is_used = turn_->is_used || !is_stale;
-  turn_->reserved_for =
-      is_stale && borrower.kind == Kind::kTransaction ? std::optional(borrower.process) : std::nullopt;
-  turn_->idle_from = now() + (is_stale && sleepers_.contains(borrower.process) ? kKeptForSleeper : kKeptForRetry);
-  if (!is_stale) sleepers_.erase(borrower.process);
+  fairness_.lent(borrower.process, is_stale, borrower.kind == Kind::kTransaction, now());
   moved_ = now();
   std::exchange(borrower.done, nullptr)({});
   if (borrower.kind == Kind::kHalt) halts_.push_back(borrower);
-  if (is_lent) loan_ = Loan{std::move(borrower), now()};
+  if (is_lent) begin_loan(std::move(borrower));
 }
 
 void Forwarder::serve_halt() {
   const auto releases = [](const Borrower& halt) { return halt.lending == WalWriter::Lending::kReleased; };
   if (std::ranges::none_of(halts_, releases)) return;
   // The first answer may be that the WAL is to be restarted.
-  for (int tries = 0; tries < 2 && !loan_; ++tries) {
-    if (database_->loan().begin(WalWriter::Lending::kReleased).ok()) loan_ = Loan{{.kind = Kind::kHalt}, now()};
+  for (int tries = 0; tries < 2 && !state_.is_lent(); ++tries) {
+    if (database_->loan().begin(WalWriter::Lending::kReleased).ok()) begin_loan({.kind = Kind::kHalt});
   }
 }
 
 void Forwarder::end_turn(const Error& why, bool returns) {
-  const bool was_granted = turn_->position.has_value();
+  if (!state_.has_turn()) return;
+  const bool was_granted = !state_.is(TurnState::kWanted);
   if (returns) tell(Step::kReturned);
-  turn_.reset();
+  state_.on(TurnState::kEnd);
   if (!halts_.empty()) parts_.env.log.warning("the HALT lock is lost").kv("database", name_).error(why);
   std::ranges::move(std::exchange(halts_, {}), std::back_inserter(lost_halts_));
   if (was_granted) return;
@@ -277,34 +277,26 @@ void Forwarder::expire_waiters() {
 }
 
 std::optional<TaskPause> Forwarder::step() {
-  if (commit_) watch_commit();
-  if (loan_ && !commit_) take_divergence(database_->loan().settle());
-  if (!commit_ && turn_ && turn_->position) use_turn();
-  if (!commit_ && !turn_) end_loan();
-  // With the lock still lent this node could not catch up.
-  if (!turn_ && !loan_ && !waiters_.empty() && now() >= asks_from_) {
-    const auto creates = [](const Waiter& waiter) { return waiter.borrower.kind == Kind::kCreation; };
-    last_id_ = parts_.env.random.nonzero_u64();
-    turn_ = Turn{.id = last_id_, .since = now()};
-    tell(std::ranges::any_of(waiters_, creates) ? Step::kWantedNew : Step::kWanted);
-  }
-  if (turn_ && now() - turn_->told >= kKeptEvery) tell(Step::kKept);
+  if (state_.is_committing()) watch_commit();
+  if (state_.is_lent()) take_divergence(database_->loan().settle());
+  if (state_.is(TurnState::kGranted | TurnState::kLent)) use_turn();
+  if (state_.is(TurnState::kEndedLent)) end_loan();
+  if (state_.is(TurnState::kIdle) && !waiters_.empty() && now() >= asks_from_) want_turn();
+  if (state_.has_turn() && now() - told_ >= kKeptEvery) tell(Step::kKept);
   expire_waiters();
-  if (!turn_ && !loan_ && !commit_ && waiters_.empty())
+  if (state_.is(TurnState::kIdle) && waiters_.empty())
     return has_lost_halt(0) ? std::optional<TaskPause>(kKeptEvery) : std::nullopt;
-  // Nothing tells when a writer gives its lock back, or when a record has reached the log.
-  const bool is_granted = turn_ && turn_->position;
-  if (commit_ ? !commit_->position : !is_granted && !loan_) return kKeptForRetry;
-  if (now() - std::max(moved_, turn_ ? turn_->since : moved_) > kTakeLockMax) return kKeptForRetry / 4;
-  return commit_ || !waiters_.empty() ? TaskPause(100) : TaskPause(1000);
+  if (state_.is(TurnState::kIdle | TurnState::kWanted) || state_.awaits_answer()) return kPollDeadlines;
+  if (now() - std::max(moved_, used_) > kTakeLockMax) return kPollStalled;
+  return state_.awaits_record() || !waiters_.empty() ? kPollAwaited : kPollUnawaited;
 }
 
 void Forwarder::stop() {
   const Error why(ErrorCode::kBusy, "the node stops");
-  if (commit_) finish_commit(unknown_outcome(why.message()));
-  if (turn_) end_turn(why, true);
+  if (state_.is_committing()) finish_commit(unknown_outcome(why.message()));
+  end_turn(why, true);
   for (const Waiter& waiter : std::exchange(waiters_, {})) waiter.borrower.done(why);
-  end_loan();
+  if (state_.is_lent()) end_loan();
 }
 
 }  // namespace litefs

@@ -1,16 +1,18 @@
 // A replica's side of one database's turns (repl/wire_turn.h): gets a turn for its applications, lends the write lock
-// to one after the other (db/apply/writer_loan.h), and proposes their commits.
+// to one after the other (db/apply/writer_loan.h), and proposes their commits. turn_state.h says what it may do, and
+// fairness.h when it does.
 //
 // Thread rule: as a task of TaskThreads.
 #pragma once
 
 #include <deque>
 #include <optional>
-#include <set>
 
 #include "base/repeat_log.h"
 #include "node/failover/role_parts.h"
+#include "node/forward/fairness.h"
 #include "node/forward/task_threads.h"
+#include "node/forward/turn_state.h"
 #include "repl/wire_turn.h"
 
 namespace litefs {
@@ -62,23 +64,10 @@ class Forwarder {
     Time since{};
     Position seen{};
   };
-  struct Turn {
-    uint64_t id = 0;
-    Time since{};                        // it was wanted, then granted, then last used
-    std::optional<Position> position{};  // the primary's; nothing: it is not granted yet
-    Time told{};
-    Time idle_from{};  // it is given back then, unless somebody wants it
-    bool is_recalled = false;
-    // To catch up has made a writer's snapshot stale. It begins anew, and nobody else may commit until it has.
-    std::optional<int> reserved_for{};
-    bool is_used = false;  // so that a recall ends it
-  };
   struct Commit {
     Done done;
     Time began{};
     Time until{};
-    std::optional<Position> position{};  // the primary has answered
-    Position base{};
     std::optional<Time> asks_at{};  // the connection has ended, so the next primary is asked for the outcome
   };
   struct Loan {
@@ -91,11 +80,13 @@ class Forwarder {
   void tell(Step step);
   void finish_commit(const Status& outcome);
   void watch_commit();
-  bool end_loan();
+  void end_loan();
+  void want_turn();
   void take_divergence(const Status& settled);
   void use_turn();
   bool is_caught_up();
   void lend(Waiter waiter);
+  void begin_loan(Borrower borrower);
   void serve_halt();
   bool has_lost_halt(int process);
   void end_turn(const Error& why, bool returns);
@@ -110,13 +101,16 @@ class Forwarder {
   std::deque<Waiter> waiters_;
   std::vector<Borrower> halts_;
   std::vector<Borrower> lost_halts_;  // their holders still believe that no other node writes
-  std::optional<Turn> turn_;
-  std::optional<Loan> loan_;  // may outlast the turn
-  std::optional<Commit> commit_;
+  TurnState state_;
+  ReplicaFairness fairness_;
+  uint64_t id_ = 0;    // of the last turn
+  Position position_;  // the primary's, at the grant or at the last confirmed commit
+  Loan loan_;
+  Commit commit_;
   Time moved_{};  // when a writer last began, or the first began to wait
+  Time used_{};   // when the turn was granted, or its last commit ended
+  Time told_{};
   Time asks_from_{};
-  std::set<int> sleepers_;  // processes that have missed a reservation, as their busy handler sleeps long by now
-  uint64_t last_id_ = 0;    // the answer to a proposal may come after its turn's end
   std::string last_refusal_;
   RepeatLog repeats_{parts_.env.log};
 };

@@ -3,17 +3,14 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
+
 namespace litefs {
 namespace {
 
 using std::chrono::milliseconds;
 
-// If others wait, a turn is recalled after so long, and this node's own writers get as long.
-constexpr milliseconds kTimeSlice{20};
-// The node does not see all of its writers wait, and SQLite's busy handler sleeps for up to 100 ms. So turns that
-// follow each other make a long pause this often.
-constexpr milliseconds kLongPauseEvery{2000};
-constexpr milliseconds kLongPause{110};
+constexpr milliseconds kWatchEvery{10};
 constexpr milliseconds kSilenceMax{3000};
 constexpr milliseconds kLocalWaitMax{500};
 // An application here may be creating the database just now.
@@ -56,11 +53,18 @@ void TurnKeeper::replica_left(NodeId replica) {
 
 void TurnKeeper::wait_for_lock(Done done) {
   if (!database_) return done({});
-  is_wanted_here_ = true;
+  fairness_.wanted_here();
   local_writers_.push_back(std::move(done));
 }
 
+// A handoff sets the epoch to 0, and the open transaction may still end.
+bool TurnKeeper::leads_in_epoch() const {
+  const Epoch epoch = parts_.databases.epoch();
+  return parts_.gate.has_lease() && (epoch == epoch_ || epoch == Epoch());
+}
+
 void TurnKeeper::take_proposal() {
+  CHECK(database_ && turn_->epoch == epoch_);
   const Asker holder = turn_->holder;
   const Result<Bytes> record = database_->proposals().record_of(std::exchange(turn_->proposal, {}), epoch_, holder.id);
   Status outcome = record.ok() ? commit(record.value()) : record.error();
@@ -78,7 +82,7 @@ void TurnKeeper::take_proposal() {
 
 Status TurnKeeper::commit(const Bytes& record) {
   const Durability durability = parts_.options.durability.of(name_);
-  if (!parts_.gate.has_lease()) return no_longer_primary();
+  if (!leads_in_epoch()) return no_longer_primary();
   if (durability.waits() && !durability.falls_back && !parts_.followers.is_met({name_, TxId(), durability}))
     return Error(ErrorCode::kUnavailable, "too few replicas are connected (durability " + durability.words() + ")");
   const TxId before = database_->position().txid, txid{before.value + 1};
@@ -120,11 +124,9 @@ void TurnKeeper::end_turn(const std::string& why) {
   turn_.reset();
 }
 
-// During a handoff the open transaction may still end.
 void TurnKeeper::watch_turn() {
   const auto age = now() - turn_->granted;
-  const Epoch epoch = parts_.databases.epoch();
-  if (!parts_.gate.has_lease() || (epoch != epoch_ && epoch != Epoch())) return end_turn(no_longer_primary().message());
+  if (!leads_in_epoch()) return end_turn(no_longer_primary().message());
   const bool is_silent = now() - turn_->heard > kSilenceMax;
   if (is_silent || age > milliseconds(parts_.options.replica_writes.turn_max_ms)) {
     const char* const why = is_silent ? "the replica has been silent" : "it has lasted for replication.turn-timeout";
@@ -134,22 +136,22 @@ void TurnKeeper::watch_turn() {
         .kv("why", why);
     return end_turn(why);
   }
-  const bool is_awaited = is_wanted_here_ || !askers_.empty() || now() - busy_since_ >= kLongPauseEvery;
-  if (((is_awaited && age >= kTimeSlice) || epoch != epoch_) && !std::exchange(turn_->is_recalled, true))
+  const bool is_due = age >= PrimaryFairness::kTimeSlice && (!askers_.empty() || fairness_.is_pause_due(now()));
+  if ((is_due || parts_.databases.epoch() != epoch_) && !std::exchange(turn_->is_recalled, true))
     tell(turn_->holder, Step::kRecalled);
 }
 
 std::optional<TaskPause> TurnKeeper::step() {
   if (turn_) watch_turn();
-  const bool pauses = is_wanted_here_ || now() - busy_since_ >= kLongPauseEvery;
+  const bool pauses = fairness_.is_pause_due(now());
   if (!turn_ && (askers_.empty() || pauses || parts_.databases.epoch() != epoch_)) give_lock_back();
-  if (!turn_ && !askers_.empty() && now() >= free_until_) grant_next();
+  if (!turn_ && !askers_.empty() && now() >= fairness_.free_until()) grant_next();
   if (!database_ || now() - taken_ >= kLocalWaitMax) answer_local_writers();
-  if (turn_) return kTimeSlice / 2;
+  if (turn_) return kWatchEvery;
   if (askers_.empty()) return database_ ? std::optional(TaskPause(0)) : std::nullopt;
   // A transaction here that has not ended for so long is a long one.
-  const TaskPause retry = now() - askers_.front().since > kEmptyFilePatience ? kTimeSlice / 2 : TaskPause(100);
-  return std::max(retry, std::chrono::ceil<TaskPause>(free_until_ - now()));
+  const TaskPause retry = now() - askers_.front().since > kEmptyFilePatience ? kWatchEvery : TaskPause(100);
+  return std::max(retry, std::chrono::ceil<TaskPause>(fairness_.free_until() - now()));
 }
 
 void TurnKeeper::grant_next() {
@@ -167,11 +169,13 @@ void TurnKeeper::grant_next() {
     return tell(asker, Step::kEnded, taken.error().message());
   }
   if (asker.wish == Step::kAsked) return tell_outcome(asker);
-  turn_ = Turn{.holder = asker, .granted = now(), .heard = now()};
+  CHECK(!turn_ && database_ && epoch_ != Epoch());
+  turn_ = Turn{.holder = asker, .epoch = epoch_, .granted = now(), .heard = now()};
   tell(asker, Step::kGranted, "", database_->position());
 }
 
 Status TurnKeeper::take_lock(const Asker& asker) {
+  CHECK(!turn_ && !database_);
   epoch_ = parts_.databases.epoch();
   if (epoch_ == Epoch() || !parts_.gate.has_lease()) return no_longer_primary();
   std::shared_ptr<Database> database = parts_.store.find(name_);
@@ -193,7 +197,7 @@ Status TurnKeeper::take_lock(const Asker& asker) {
   TRY(lent);
   database_ = std::move(database);
   taken_ = now();
-  if (taken_ - free_since_ >= kLongPause) busy_since_ = taken_;
+  fairness_.lock_taken(taken_);
   return {};
 }
 
@@ -208,16 +212,11 @@ Status TurnKeeper::create() {
 }
 
 void TurnKeeper::give_lock_back() {
+  CHECK(!turn_);  // else a replica and this node's applications would both write
   if (!database_) return;
   parts_.databases.take_back(std::exchange(database_, nullptr));
   if (parts_.databases.is_due()) context_.align_soon();
-  free_until_ = free_since_ = now();
-  if (free_since_ - busy_since_ >= kLongPauseEvery || (is_wanted_here_ && local_writers_.empty())) {
-    free_until_ += kLongPause;
-  } else if (is_wanted_here_) {
-    free_until_ += kTimeSlice;
-  }
-  is_wanted_here_ = false;
+  fairness_.lock_given_back(!local_writers_.empty(), now());
   answer_local_writers();
 }
 

@@ -9,6 +9,7 @@
 #include <optional>
 
 #include "node/failover/role_parts.h"
+#include "node/forward/fairness.h"
 #include "node/forward/task_threads.h"
 #include "repl/wire_turn.h"
 
@@ -45,6 +46,7 @@ class TurnKeeper {
   };
   struct Turn {
     Asker holder;
+    Epoch epoch;
     Time granted{};
     Time heard{};
     bool is_recalled = false;
@@ -53,6 +55,7 @@ class TurnKeeper {
 
   Time now() const { return parts_.env.runtime.now(); }
   void tell(const Asker& asker, Step step, const std::string& text = "", const Position& position = {}) const;
+  bool leads_in_epoch() const;
   void take_proposal();
   Status commit(const Bytes& record);
   Status replicate(TxId txid);
@@ -72,13 +75,10 @@ class TurnKeeper {
   std::deque<Asker> askers_;
   std::optional<Turn> turn_;
   std::shared_ptr<Database> database_;  // null: this node's own writers may have the lock
-  Epoch epoch_;
+  Epoch epoch_;                         // in which the lock was taken
   std::vector<Done> local_writers_;
-  bool is_wanted_here_ = false;  // by those, or by one that has given up waiting and will try again
-  Time taken_{};                 // when the lock was last taken from this node's writers
-  Time busy_since_{};            // since when they have had no long pause
-  Time free_since_{};
-  Time free_until_{};
+  Time taken_{};  // when the lock was last taken from this node's writers
+  PrimaryFairness fairness_;
 };
 
 }  // namespace litefs
