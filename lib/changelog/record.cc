@@ -93,7 +93,7 @@ Result<RecordHeader> decode_header(ByteReader& in) {
   header.group = TRY(in.varint());
   if (header.group != 0) TRY(decode_members(in, header));
   const auto extension = TRY(in.string(RecordHeader::kExtensionBytesMax));
-  if (!extension.empty()) header.flags |= (uint32_t{static_cast<uint8_t>(extension[0])} << kHintShift) & kHintRewrite;
+  if (!extension.empty()) header.flags |= (uint32_t{static_cast<uint8_t>(extension[0])} << kHintShift) & kHints;
   if (extension.size() > sizeof header.turn && (extension[0] & kExtensionHasTurn) != 0)
     header.turn = load_le64(as_bytes(extension).data() + 1);
   TRY(check_header(header));
@@ -137,7 +137,7 @@ void RecordEncoder::write_header(const RecordHeader& header) {
   ByteWriter out(buffer_);
   out.bytes(as_bytes(std::string_view(kRecordMagic, kRecordMagicBytes)));
   out.u8(kVersion);
-  out.varint(header.flags & ~kHintRewrite);
+  out.varint(header.flags & ~kHints);
   out.le64(header.database.value);
   out.u8(header.page_size == 0 ? 0 : static_cast<uint8_t>(std::countr_zero(header.page_size)));
   out.varint(header.size_after);
@@ -158,7 +158,7 @@ void RecordEncoder::write_header(const RecordHeader& header) {
     for (DatabaseId member : members) out.le64(member.value);
   }
   const auto hints =
-      static_cast<uint8_t>((header.flags & kHintRewrite) >> kHintShift | (header.turn != 0 ? kExtensionHasTurn : 0));
+      static_cast<uint8_t>((header.flags & kHints) >> kHintShift | (header.turn != 0 ? kExtensionHasTurn : 0));
   out.varint(hints == 0 ? 0 : 1 + (header.turn != 0 ? sizeof header.turn : 0));  // extension area
   if (hints != 0) out.u8(hints);
   if (header.turn != 0) out.le64(header.turn);

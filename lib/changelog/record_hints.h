@@ -7,8 +7,11 @@
 namespace litefs {
 
 inline constexpr uint32_t kHintShift = 24;
-// The record is the result of a comparison, and changes most of the database's pages.
+// The record is the result of a comparison, so replicas keep the previous state for a while.
 inline constexpr uint32_t kHintRewrite = 1U << kHintShift;
+// The record probably has damaged pages, so replicas keep the previous state for good.
+inline constexpr uint32_t kHintDamage = 4U << kHintShift;
+inline constexpr uint32_t kHints = kHintRewrite | kHintDamage;
 // Only in that byte: RecordHeader::turn follows it.
 inline constexpr uint8_t kExtensionHasTurn = 2;
 

@@ -317,7 +317,7 @@ TEST_CASE("an extension area is skipped, up to its bound") {
 
 TEST_CASE("the id of a turn stands in the extension area, beside the hints") {
   PageCodec codec;
-  for (const uint32_t flags : {0u, kHintRewrite}) {
+  for (const uint32_t flags : {0u, kHintRewrite, kHints}) {
     RecordHeader header = some_header();
     header.flags = flags;
     header.turn = 0x0102030405060708;

@@ -4,14 +4,20 @@ import contextlib
 import json
 import os
 import random
+import shutil
 import socket
+import sqlite3
+import subprocess
 import threading
+import uuid
 
 from stale_checkpoint import HAS_BUG, Checkpointer
+from support import sandbox
 from support.case import Case, main
 from support.node import until
 
 PAGE = 4096
+BOOT_ID = "/proc/sys/kernel/random/boot_id"
 FILL = ("CREATE TABLE t(id INTEGER PRIMARY KEY, v)",
         "WITH c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c WHERE i < 1200) "
         "INSERT INTO t(v) SELECT randomblob(900) FROM c",
@@ -36,6 +42,16 @@ def overwrite_pages(node, *pages):
     """As dd does: the file gets a new time."""
     flip_pages(node, *pages)
     os.utime(node.data / "db/app.db")
+
+
+@contextlib.contextmanager
+def another_boot(directory):
+    (directory / "boot_id").write_text(f"{uuid.uuid4()}\n")
+    sandbox.command("mount", "--bind", directory / "boot_id", BOOT_ID)
+    try:
+        yield
+    finally:
+        sandbox.command("umount", "--lazy", BOOT_ID)
 
 
 def verify(node):
@@ -314,6 +330,82 @@ class Verify(Case):
                 connection.execute("COMMIT")
                 verifier.join()
                 self.assertEqual(found[0]["damage"], "", mode)
+
+
+class DamageInTransactions(Case):
+    """Replicas keep the state before a transaction that may have damaged pages."""
+
+    def pair(self, way="mount", mode="wal"):
+        primary, replica = self.cluster(2, start=False)
+        primary.use(way).start().sql("app.db", f"PRAGMA journal_mode={mode}", *FILL)
+        primary.sql("app.db", "PRAGMA wal_checkpoint(TRUNCATE)")
+        self.rows = primary.sql("app.db", ROWS)
+        replica.use("serve").start()
+        until(lambda: replica.read("app.db", ROWS) == self.rows)
+        return primary, replica
+
+    def check_way_back(self, primary, replica):
+        state, = until(replica.lost)
+        self.assertIn("'litefs lost export' here, and 'litefs import' on the primary", state["why"])
+        until(lambda: replica.read("app.db", ROWS) != self.rows)
+        before = self.top / f"{replica.name}.db"
+        self.succeeds(replica, "lost", "export", "app.db", state["id"], before)
+        self.succeeds(primary, "import", before, "app.db")
+        until(lambda: replica.read("app.db", ROWS) == self.rows)
+
+    def test_a_commit_changes_a_damaged_page(self):
+        for mode in "wal", "delete":
+            primary, replica = self.pair(mode=mode)
+            primary.stop()  # the kernel's cache of the mount has the right pages
+            flip_pages(primary, 30)
+            primary.start().sql("app.db", "UPDATE t SET v = randomblob(900) WHERE id < 200")
+            self.check_way_back(primary, replica)
+
+    def test_a_file_is_overwritten_beside_a_running_node(self):
+        primary, replica = self.pair("serve")
+        overwrite_pages(primary, 30)
+        self.check_way_back(primary, replica)
+
+    def test_a_power_cut_leaves_a_damaged_page(self):
+        for way in "mount", "serve":
+            primary, replica = self.pair(way)
+            with contextlib.closing(primary.connect("app.db")) as connection:
+                connection.executescript("CREATE TABLE u(x); BEGIN; SELECT * FROM u")
+                primary.sql("app.db", "INSERT INTO u VALUES(1)")  # no checkpoint can pass the reader
+                until(lambda: replica.read("app.db", "SELECT * FROM u") == [(1,)])
+                primary.kill()
+                subprocess.run(["cp", "-a", primary.data / "db", primary.directory / "cut"], check=True)
+            shutil.rmtree(primary.data / "db")
+            (primary.directory / "cut").rename(primary.data / "db")
+            flip_pages(primary, 30)
+            for file in (primary.data / "db").iterdir():
+                os.utime(file, (1, 1))  # before the boot
+            with another_boot(self.top):
+                primary.start()
+            self.check_way_back(primary, replica)
+
+    def test_sound_transactions_keep_nothing(self):
+        primary, replica = self.pair(mode="delete")
+        work = ["PRAGMA cache_size=5", "DELETE FROM t WHERE id % 5 = 0", "BEGIN", "UPDATE t SET v = randomblob(2000)",
+                "ROLLBACK", "UPDATE t SET v = randomblob(900)", "VACUUM", "INSERT INTO t(v) VALUES(randomblob(50000))"]
+        for mode in "delete", "truncate", "persist", "wal":
+            for locking in "normal", "exclusive":
+                primary.sql("app.db", f"PRAGMA journal_mode={mode}", f"PRAGMA locking_mode={locking}",
+                            "PRAGMA synchronous=OFF", *work, *work)
+        rows = primary.sql("app.db", ROWS)
+        until(lambda: replica.read("app.db", ROWS) == rows)
+        self.assertEqual((replica.lost(), list(replica.data.glob("deleted/*"))), ([], []))
+
+    def test_a_change_that_may_be_a_commit_is_kept_without_an_alarm(self):
+        for way in "mount", "serve":
+            primary, replica = self.pair(way)
+            primary.stop()
+            overwrite_pages(primary, 30)
+            primary.start()
+            until(lambda: replica.read("app.db", ROWS) != self.rows)
+            state, = json.loads(self.succeeds(replica, "deleted", "--json"))["deleted"]
+            with contextlib.closing(sqlite3.connect(state["image"])) as kept:
+                self.assertEqual((kept.execute(ROWS).fetchall(), replica.lost()), (self.rows, []))
 
 
 main()

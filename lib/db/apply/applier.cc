@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "changelog/record_hints.h"
+#include "db/apply/divergence.h"
 #include "db/apply/last_state.h"
 #include "db/state/last_loss.h"
 
@@ -23,6 +24,9 @@ constexpr size_t kStreamedRecordBytes = 1u << 20;
 // Checkpoint when the WAL has this much that is not in the database file.
 constexpr size_t kCheckpointBytes = 16u << 20;
 constexpr uint32_t kCheckpointFramesMin = 64;
+constexpr const char* kWhyDamage =
+    "the primary's next transaction may have damaged pages; to go back, run 'litefs lost export' here, and "
+    "'litefs import' on the primary";
 
 Status add_to_copy(SnapshotLoad& copy, Pgno pgno, ByteView image, Bytes& piece) {
   piece.clear();
@@ -164,10 +168,11 @@ Status Applier::gather(Change& change) {
     apply_cursor_waits_ = true;
     RecordSource& source = apply_cursor_->record();
     RecordReader reader = TRY(RecordReader::open(source));
-    const bool alone = (reader.header().flags & (RecordHeader::kCreate | RecordHeader::kDrop | kHintRewrite)) ||
+    const bool alone = (reader.header().flags & (RecordHeader::kCreate | RecordHeader::kDrop | kHints)) ||
                        source.size_bytes() > kStreamedRecordBytes;
     if (alone && change.records > 0) return {};
     TRY(check_follows(reader, change.after.position));
+    TRY(keep_previous_state(source, reader.header()));
     if (reader.header().flags & RecordHeader::kDrop) {
       TRY(apply_drop(reader));
       change.after = state_.current();
@@ -175,7 +180,6 @@ Status Applier::gather(Change& change) {
       TRY(apply_create(reader));
       change.after = state_.current();
     } else {
-      if (reader.header().flags & kHintRewrite) LastState(state_, LastState::kReplaced).keep_named(Keep::kCopy);
       TRY(apply_record(reader, change, source.size_bytes() > kStreamedRecordBytes));
     }
     ++change.records;
@@ -183,6 +187,23 @@ Status Applier::gather(Change& change) {
     if (alone) return {};
   }
   return {};
+}
+
+// For a record whose pages may not be what SQLite wrote: this node may have the only good ones.
+Status Applier::keep_previous_state(RecordSource& record, const RecordHeader& header) {
+  if ((header.flags & kHintDamage) == 0) {
+    if (header.flags & kHintRewrite) LastState(state_, LastState::kReplaced).keep_named(Keep::kCopy);
+    return {};
+  }
+  std::unordered_map<Pgno, Checksum> changed;
+  RecordReader pages = TRY(RecordReader::open(record));
+  while (const std::optional<EncodedPage> page = TRY(pages.next())) {
+    if (page->hash != state_.sums().get(page->pgno)) changed[page->pgno] = page->hash;
+  }
+  const auto after = [&](Pgno pgno) NO_THREAD_SAFETY_ANALYSIS {
+    return pgno > header.size_after ? Checksum() : changed.contains(pgno) ? changed[pgno] : state_.sums().get(pgno);
+  };
+  return Divergence(state_, history_, files_, replica_, *this).keep(kWhyDamage, after);
 }
 
 Status Applier::check_follows(const RecordReader& reader, const Position& position) {
@@ -370,7 +391,8 @@ Status Applier::apply_create(RecordReader& reader) {
   if (copy->size_pages() != header.size_after) return Error(ErrorCode::kCorrupt, "a creating record lacks pages");
   TRY(copy->complete());
   // Not by a move: readers would find no file for a moment.
-  if (state_.current().size_pages != 0) LastState(state_, LastState::kReplaced).keep_named(Keep::kCopy);
+  if (state_.current().size_pages != 0 && (header.flags & kHintDamage) == 0)
+    LastState(state_, LastState::kReplaced).keep_named(Keep::kCopy);
   return replica_.rename_into_place(*copy);
 }
 

@@ -68,6 +68,7 @@ class Applier {
   struct Change;
   Status skip_lives() REQUIRES(capture_mutex);
   Status gather(Change& change) REQUIRES(capture_mutex);
+  Status keep_previous_state(RecordSource& record, const RecordHeader& header) REQUIRES(capture_mutex);
   Status apply_record(RecordReader& reader, Change& change, bool streamed) REQUIRES(capture_mutex);
   Status publish_change(Change& change) REQUIRES(capture_mutex);
   Status apply_create(RecordReader& reader) REQUIRES(capture_mutex);

@@ -26,6 +26,11 @@ constexpr size_t kLargeRecordBytes = 1u << 20;
 // How large a table of the batch's sums is kept for the next batch.
 constexpr size_t kSumsKeptMax = 1024;
 
+// Replicas apply nothing while they copy a database, so a larger one is copied only if most of it changes.
+constexpr uint64_t kCopiedBytesMax = uint64_t{1} << 30;
+// Each commit of a program without a journal is found by a comparison, and must not cost the replicas a copy.
+constexpr int64_t kHintEveryNs = 3600 * int64_t{1'000'000'000};
+
 // For a transaction without pages.
 class NoPages final : public PageSource {
  public:
@@ -44,6 +49,11 @@ bool rewrites_most(const ChangedPages& pages, Pgno size_before) {
   const auto changed =
       std::count_if(pages.pgnos.begin(), pages.pgnos.end(), [&](Pgno pgno) { return pgno != 1 && pgno <= common; });
   return size_before > 1 && static_cast<Pgno>(changed) + (size_before - common) > (size_before - 1) / 2;
+}
+
+ChangedPages as_damaged(ChangedPages pages) {
+  pages.doubt = Doubt::kDamage;
+  return pages;
 }
 
 }  // namespace
@@ -66,13 +76,27 @@ void TransactionRecorder::begin() {
   batch_.commits.before = current.position;
 }
 
+// A release that does not know kHintDamage goes by kHintRewrite.
+uint32_t TransactionRecorder::hints_of(const ChangedPages& pages) {
+  if (batch_.size_pages == 0 || pages.size_after == 0) return 0;
+  if (state_.life.is_open() && env_.clock.monotonic_ns() < unhinted_until_ns_) return 0;
+  if (pages.doubt != Doubt::kNone && !pages.replaces && rewrites_most(pages, batch_.size_pages)) return kHintRewrite;
+  const auto is_recorded = [&](const auto& damaged) NO_THREAD_SAFETY_ANALYSIS {
+    return pending_sum(damaged.first) == damaged.second.right &&
+           std::binary_search(pages.pgnos.begin(), pages.pgnos.end(), damaged.first);
+  };
+  const KnownDamage::Pages& known = state_.known_damage.pages();
+  if (pages.doubt == Doubt::kDamage || std::any_of(known.begin(), known.end(), is_recorded)) return kHints;
+  const bool is_small = uint64_t{batch_.size_pages} * batch_.page_size <= kCopiedBytesMax;
+  return pages.doubt == Doubt::kUnseenWrites && is_small ? kHintRewrite : 0;
+}
+
 RecordHeader TransactionRecorder::header_of(const ChangedPages& pages) {
   RecordHeader header;
   header.flags = pages.replaces ? RecordHeader::kCreate : pages.size_after == 0 ? RecordHeader::kDrop : 0;
-  const bool is_compared = header.flags == 0 && !state_.life.is_open() && state_.control().file_suspect;
-  if (is_compared && rewrites_most(pages, batch_.size_pages)) header.flags = kHintRewrite;
   header.database = state_.control().id;
   header.page_size = header.flags == RecordHeader::kDrop ? 0 : pages.page_size;
+  header.flags |= hints_of(pages);
   header.size_after = pages.size_after;
   header.epoch = state_.epoch;
   header.txid_first = header.txid_last = TxId{batch_.position.txid.value + 1};
@@ -117,8 +141,7 @@ Status TransactionRecorder::record(const ChangedPages& pages, PageSource& source
     Checksum hash = masked_hash(pgno, page_);
     Checksum old = pending_sum(pgno);
     if (hash == old && !pages.replaces) continue;
-    ByteView previous;
-    if (old.value != 0 && !pages.replaces) previous = TRY(source.previous(pgno, old));
+    const ByteView previous = old.value == 0 || pages.replaces ? ByteView() : TRY(source.previous(pgno, old));
     if (!encoder) encoder.emplace(codec_, header);
     if (encoders) {
       encoders->add_page(pgno, page_, hash, previous);
@@ -132,6 +155,11 @@ Status TransactionRecorder::record(const ChangedPages& pages, PageSource& source
       TRY(write_in_pieces());
       encoders.emplace(*encoder, *env_.runtime);
     }
+  }
+  if (source.has_met_damage && pages.doubt == Doubt::kNone && state_.life.is_open()) {
+    encoders.reset();
+    if (large) state_.log().abort_large();
+    return record(as_damaged(pages), source, anchor);  // the header has to say it
   }
   for (Pgno pgno = pages.size_after + 1; pgno <= batch_.size_pages; ++pgno) {
     if (!pages.replaces) after ^= pending_sum(pgno);
@@ -201,6 +229,13 @@ Status TransactionRecorder::commit_record(RecordEncoder& encoder, const RecordHe
   if (large) TRY(state_.log().append_large(encoder.take()));
   if (large) state_.shared_pages.sync();
   if (large && group_.id == 0) TRY(state_.log().commit_large(info));
+  if ((header.flags & kHints) != 0 && state_.life.is_open())
+    unhinted_until_ns_ = env_.clock.monotonic_ns() + kHintEveryNs;
+  if (header.flags & kHintDamage) {
+    env_.log.warning("a transaction may have damaged pages; 'litefs lost' on a replica lists the state before it")
+        .kv("database", paths_.name())
+        .kv("before", batch_.position);
+  }
   batch_.steps.push_back(TransactionInfo::of(header, info.position));
   batch_.position = info.position;
   batch_.size_pages = header.size_after;

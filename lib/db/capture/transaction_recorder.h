@@ -21,6 +21,13 @@
 
 namespace litefs {
 
+// Why a transaction's pages may not be what SQLite wrote. It decides how replicas keep the previous state.
+enum class Doubt : uint8_t {
+  kNone,
+  kUnseenWrites,  // a comparison has found them, and applications may have committed meanwhile
+  kDamage,        // no commit explains them
+};
+
 // The pages of a transaction that may have changed.
 struct ChangedPages {
   std::vector<Pgno> pgnos;  // ascending
@@ -28,6 +35,7 @@ struct ChangedPages {
   uint32_t page_size = 0;
   bool replaces = false;  // a new database, or one of another page size: every page is in it
   bool is_forced = false;  // a record is made even if nothing differs
+  Doubt doubt = Doubt::kNone;
 };
 
 // Where they come from.
@@ -37,6 +45,8 @@ class PageSource {
   virtual Status read(Pgno pgno, MutableByteView page) REQUIRES(capture_mutex) = 0;
   // The image that a page had before, whose hash is `expected`; empty where it cannot be had any more.
   virtual Result<ByteView> previous(Pgno, Checksum) REQUIRES(capture_mutex) { return ByteView(); }
+  // Whether previous() has found a page that was neither as it was captured, nor as any commit left it.
+  bool has_met_damage = false;
 };
 
 class TransactionRecorder {
@@ -118,6 +128,7 @@ class TransactionRecorder {
   };
   // Of the next record.
   RecordHeader header_of(const ChangedPages& pages) REQUIRES(capture_mutex);
+  uint32_t hints_of(const ChangedPages& pages) REQUIRES(capture_mutex);
   Status commit_record(RecordEncoder& encoder, const RecordHeader& header, Checksum after,
                        const std::vector<std::pair<Pgno, Checksum>>& changed, const WalAnchor& anchor, bool large)
       REQUIRES(capture_mutex);
@@ -139,6 +150,7 @@ class TransactionRecorder {
   std::atomic<bool> has_prepared_{false};
   Group group_ GUARDED_BY(capture_mutex);
   Bytes page_ GUARDED_BY(capture_mutex);
+  int64_t unhinted_until_ns_ GUARDED_BY(capture_mutex) = 0;
   bool failed_ GUARDED_BY(capture_mutex) = false;  // and status says so
 };
 

@@ -176,18 +176,20 @@ class WalCapture::WalPages final : public PageSource {
 
   Status read(Pgno pgno, MutableByteView page) REQUIRES(capture_mutex) override {
     const std::vector<WalTail::Transaction::Page>& frames = transaction_.pages();
-    while (next_ < frames.size() && frames[next_].pgno < pgno) ++next_;
-    if (next_ < frames.size() && frames[next_].pgno == pgno) return transaction_.read(frames[next_], page);
+    const auto frame = std::partition_point(frames.begin(), frames.end(), [&](auto& one) { return one.pgno < pgno; });
+    if (frame != frames.end() && frame->pgno == pgno) return transaction_.read(*frame, page);
     return CurrentPages(capture_.files_).read(pgno, page);
   }
   Result<ByteView> previous(Pgno pgno, Checksum expected) REQUIRES(capture_mutex) override {
-    return capture_.previous_image(pgno, expected, transaction_.page_size());
+    const bool was_suspect = capture_.suspect_;
+    Result<ByteView> image = capture_.previous_image(pgno, expected, transaction_.page_size());
+    if (capture_.suspect_ && !was_suspect) has_met_damage = true;
+    return image;
   }
 
  private:
   WalCapture& capture_;
   const WalTail::Transaction& transaction_;
-  size_t next_ = 0;  // pages are asked for in ascending order
 };
 
 Status WalCapture::capture_withheld() {
@@ -259,7 +261,7 @@ void WalCapture::suspect_file(bool suspect) {
 // The database differs from what was captured and no frame explains it: every page is compared, and the difference
 // becomes a transaction of its own. Writers go on meanwhile; a page with a frame that is not captured yet is left
 // to that frame.
-Status WalCapture::compare_live(Pgno size_after) {
+Status WalCapture::compare_live(Pgno size_after, Doubt doubt) {
   env_.log.info("a page is not what was captured; comparing all pages").kv("database", paths_.name());
   recorder_.begin();
   const ControlState& state = state_.control();
@@ -269,6 +271,7 @@ Status WalCapture::compare_live(Pgno size_after) {
   ChangedPages pages;
   pages.page_size = state.page_size;
   pages.size_after = size_after;
+  if (state_.life.is_open()) pages.doubt = doubt;
   for (Pgno pgno = 1; pgno <= pages.size_after; ++pgno) {
     if (pgno == lock_page(pages.page_size)) continue;
     if (TRY(differs_from_captured(pgno))) pages.pgnos.push_back(pgno);
@@ -382,7 +385,7 @@ Status WalCapture::resynchronise(const Error& why) {
   if (size_pages == 0) {
     size_pages = static_cast<Pgno>(info.size_bytes / state_.control().page_size);
   }
-  return compare_live(size_pages);
+  return compare_live(size_pages, Doubt::kUnseenWrites);
 }
 
 // SQLite before 3.51 commits frames without right checksums when a savepoint takes back spilled

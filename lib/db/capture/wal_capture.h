@@ -68,7 +68,7 @@ class WalCapture {
   // Patient: for a caller that is about to let a checkpoint take effect.
   Result<bool> drain_locked(bool patient) REQUIRES(capture_mutex);
   // Compares all pages with the captured state, at this size, while applications go on; what differs is a transaction.
-  Status compare_live(Pgno size_after) REQUIRES(capture_mutex);
+  Status compare_live(Pgno size_after, Doubt doubt = Doubt::kDamage) REQUIRES(capture_mutex);
   // Whether pages of the file may have changed by no frame that was seen: then the next drain compares all.
   void suspect_file(bool suspect) REQUIRES(capture_mutex);
   // What a checkpoint has moved into the file without the chain of checksums having told of it.

@@ -6,6 +6,7 @@ namespace litefs {
 
 Status keep_changes(CommittedState& state, ChangedPages& pages, PageSource& source, Compared file) {
   if (pages.replaces) return {};
+  if (pages.doubt == Doubt::kNone) pages.doubt = Doubt::kUnseenWrites;
   std::vector<Pgno> different;
   std::vector<Pgno> changed;
   Damage damage;

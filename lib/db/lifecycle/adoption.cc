@@ -153,12 +153,13 @@ Status Adoption::adopt_file() {
   return state_.log().sync();
 }
 
-Status Adoption::record_content(const OnDisk& disk, bool replaces) {
+Status Adoption::record_content(const OnDisk& disk, bool replaces, Doubt doubt) {
   recorder_.begin();
   ChangedPages pages;
   pages.page_size = disk.page_size;
   pages.size_after = disk.size_pages;
   pages.replaces = replaces;
+  pages.doubt = doubt;
   for (Pgno p = 1; p <= disk.size_pages; ++p) pages.pgnos.push_back(p);
   DiskPages source(disk);
   TRY(keep_changes(state_, pages, source, Compared::kMayBeReplaced));

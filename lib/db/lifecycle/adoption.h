@@ -64,7 +64,7 @@ class Adoption {
 
   // Records what the files hold as one transaction: all pages, or those that differ from the captured state. A large
   // new database, and pages for which the log has no room, are not logged: replicas and the backup take a snapshot.
-  Status record_content(const OnDisk& disk, bool replaces) REQUIRES(capture_mutex);
+  Status record_content(const OnDisk& disk, bool replaces, Doubt doubt = Doubt::kNone) REQUIRES(capture_mutex);
   // A file that the log does not know: what it holds becomes the next transaction.
   Status adopt_content(const OnDisk& disk) REQUIRES(capture_mutex);
   // At a start: a copy whose writer had not closed it.

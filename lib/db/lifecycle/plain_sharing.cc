@@ -79,7 +79,9 @@ Status PlainSharing::run_start(const PlainStart::Settings& settings) {
     const std::shared_ptr<File> former = std::exchange(files_.file, nullptr);
     Result<std::unique_ptr<File>> wal = std::unique_ptr<File>();
     if (former) wal = env_.files.open(paths_.wal(), OpenMode::kReadOnly);
-    started = PlainStart(parts_, settings).run();
+    PlainStart::Settings found = settings;
+    found.is_overwritten = overwrite_.has_value();
+    started = PlainStart(parts_, found).run();
     if (former && !files_.pin && settings.epoch.value != 0 && state_.status.exists()) {
       hold_or_keep(state_, files_, former, wal.ok() ? wal.value().get() : nullptr);
     }

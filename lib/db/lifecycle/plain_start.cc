@@ -176,7 +176,8 @@ Status PlainStart::capture_missed_commits(const OnDisk& disk) {
     parts_.wal.suspect_file(true);
     // Replicas keep the last state of a database that a record replaces.
     const bool replaces = files_.was_unlinked || disk.page_size != state_.control().page_size;
-    TRY(parts_.recorder.forget_failed(parts_.adoption.record_content(disk, replaces)));
+    const Doubt doubt = settings_.is_overwritten && !replaces ? Doubt::kDamage : Doubt::kNone;
+    TRY(parts_.recorder.forget_failed(parts_.adoption.record_content(disk, replaces, doubt)));
     files_.tail.set_anchor(disk.end);
   }
   files_.was_unlinked = false;

@@ -14,6 +14,8 @@ class PlainStart {
     Epoch epoch;              // 0: the node is a replica
     bool is_running = false;  // the node has been running while the files came, or were changed
     bool is_patient = false;  // as in WalSwitch::Settings
+    // The running node has seen another program write the file, which SQLite cannot have done.
+    bool is_overwritten = false;
   };
   PlainStart(DatabaseParts& parts, const Settings& settings) : parts_(parts), settings_(settings) {}
 

@@ -475,7 +475,8 @@ Status Recovery::recover_by_content(const OnDisk& disk) {
     return Error(ErrorCode::kDiverged,
                  "the files of '" + paths_.name() + "' are in no state that its change log knows");
   }
-  if (last && !state.applied_last && TRY(record_difference_to_log(disk))) return {};
+  const Doubt doubt = last && TRY(is_unexplained(disk)) ? Doubt::kDamage : Doubt::kNone;
+  if (last && !state.applied_last && TRY(record_difference_to_log(disk, doubt))) return {};
   if (follows_position) return record_all_pages(state_, parts_.adoption, disk);
   env_.log.warning("the files are in no state that the change log knows; recording them whole")
       .kv("database", paths_.name());
@@ -484,7 +485,16 @@ Status Recovery::recover_by_content(const OnDisk& disk) {
     state.current = ControlPoint{last->position, disk.size_pages, disk.end};
     state_.store(state);
   }
-  return parts_.adoption.adopt_content(disk);
+  return doubt == Doubt::kNone ? parts_.adoption.adopt_content(disk)
+                               : parts_.adoption.record_content(disk, true, doubt);
+}
+
+// Whether no commit can have led to files that the log does not know. In WAL mode a power cut leaves none such, unless
+// a program wrote them after the node had let go of them, or since the boot.
+Result<bool> Recovery::is_unexplained(const OnDisk& disk) {
+  const ControlState& state = state_.control();
+  if (state.boot == state_.boot_hash || state.applied_last || !disk.wal) return false;
+  return (state.clean_mtime_ns == 0 || files_.at_rest_as_noted()) && !TRY(written_since_boot());
 }
 
 // A power cut may have left commits in the WAL of which the log had not reached the device: they are captured again, as
@@ -509,7 +519,7 @@ Result<bool> Recovery::capture_behind_log(const OnDisk& disk, const LogEntryInfo
 // In a rollback mode a power cut may leave the file ahead of the log. The page sums are the file's now. Where the log
 // has each page that was changed since, its hashes make them those of the log's end, and only the difference need be
 // recorded. False: it has not, and the sums are of no use any more.
-Result<bool> Recovery::record_difference_to_log(const OnDisk& disk) {
+Result<bool> Recovery::record_difference_to_log(const OnDisk& disk, Doubt doubt) {
   const std::optional<Position> oldest = TRY(state_.log().oldest_before());
   if (!oldest) return false;
   const std::unique_ptr<LogCursor> cursor = TRY(state_.log().read_after(*oldest));
@@ -524,7 +534,7 @@ Result<bool> Recovery::record_difference_to_log(const OnDisk& disk) {
   ControlState state = state_.control();
   state.current = ControlPoint{position, last.size_after, disk.end};  // not by advance(): the sums stay in doubt
   state_.store(state);
-  TRY(parts_.adoption.record_content(disk, false));
+  TRY(parts_.adoption.record_content(disk, false, doubt));
   return true;
 }
 

@@ -42,7 +42,8 @@ class Recovery {
   Status recover_applied(const OnDisk& disk, bool trusted) REQUIRES(capture_mutex);
   Status recover_by_content(const OnDisk& disk) REQUIRES(capture_mutex);
   Result<bool> capture_behind_log(const OnDisk& disk, const LogEntryInfo& last) REQUIRES(capture_mutex);
-  Result<bool> record_difference_to_log(const OnDisk& disk) REQUIRES(capture_mutex);
+  Result<bool> record_difference_to_log(const OnDisk& disk, Doubt doubt) REQUIRES(capture_mutex);
+  Result<bool> is_unexplained(const OnDisk& disk) REQUIRES(capture_mutex);
   Result<bool> written_since_boot() REQUIRES(capture_mutex);
   Result<bool> leave_lost_records(const OnDisk& disk) REQUIRES(capture_mutex);
   Result<bool> record_behind_log(const OnDisk& disk, ControlPoint point) REQUIRES(capture_mutex);

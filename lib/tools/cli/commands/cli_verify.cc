@@ -77,7 +77,8 @@ class VerifyReport {
     if (before.empty()) return "";
     return printable(database["name"].text()) + ": its file was changed past the node after " + before +
            ", and the difference became a transaction\n"
-           "  replicas get it too; if it was damage and not a program's commit, import a backup\n";
+           "  if it was damage, 'litefs lost' or 'litefs deleted' on a replica lists the state before; or import a "
+           "backup\n";
   }
 
   CliCall& call_;
