@@ -115,6 +115,14 @@ class LostStates:
         self.assert_whole(old)
         self.succeeds(old, "delete", "app.db")
         self.assert_whole(old)
+        self.succeeds(old, "import", self.plain_file(CREATE), "other.db")  # the earlier loss fails neither command
+
+    def test_a_stop_saves_the_shared_pages_if_there_is_room(self):
+        old, _ = self.diverged()
+        old.stop()
+        for file in (old.data / "db").glob("app.db*"):
+            file.unlink()
+        self.assert_whole(old)
 
     def test_the_state_outlasts_a_deletion_by_the_primary(self):
         old, new = self.diverged(data={"deleted-retention": "0s"})
@@ -193,7 +201,7 @@ class Served(LostStates, Case):
         self.assert_whole(old, "-base", self.copy)
 
     def test_pages_that_were_overwritten_while_no_node_ran_are_counted(self):
-        old, _ = self.diverged()
+        old, _ = self.diverged(disk_mb=16)
         old.stop()
         subprocess.run(["sqlite3", old.mount / "app.db", change(1, 7)], check=True)
         self.assertIn("lacks 7 of its", self.export(old)[0].stderr)

@@ -90,11 +90,7 @@ void LastState::empty_for_writers() {
 }
 
 void LastState::add_wal(File& wal, const WalAnchor& end, bool with_rest) {
-  if (shared_pages_.any()) {
-    PageFinder finder;
-    finder.add_wal(wal);
-    shared_pages_.save_all_from(finder);
-  }
+  shared_pages_.save_all_from(&wal, nullptr);
   attempt([&]() -> Status {
     uint8_t bytes[kWalHeaderBytes];
     const std::optional<WalHeader> header = TRY(WalHeader::parse(ByteView(bytes, TRY(wal.read_at(0, bytes)))));
@@ -107,9 +103,7 @@ void LastState::add_wal(File& wal, const WalAnchor& end, bool with_rest) {
 }
 
 void LastState::keep_copy(File& file) {
-  PageFinder finder;
-  finder.add_file(file);
-  shared_pages_.save_all_from(finder);
+  shared_pages_.save_all_from(nullptr, &file);
   copy_file(file);
 }
 
@@ -122,8 +116,9 @@ void LastState::copy_file(File& file) {
 
 void LastState::keep_content(ByteView content, const Permissions& permissions) {
   attempt([&] { return write_image(content.size(), permissions, [&](File& to) { return to.write_at(0, content); }); });
-  PageFinder finder;
-  if (!image_path_.empty() && finder.open_file(env_.files, image_path_).ok()) shared_pages_.save_all_from(finder);
+  if (image_path_.empty() || !shared_pages_.any()) return;
+  const Result<std::unique_ptr<File>> image = env_.files.open(image_path_, OpenMode::kReadOnly);
+  if (image.ok()) shared_pages_.save_all_from(nullptr, image.value().get());
 }
 
 Status LastState::write(const char* suffix, uint64_t size_bytes, const Writer& writer) {

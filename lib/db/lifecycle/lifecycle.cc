@@ -102,9 +102,10 @@ Result<bool> Lifecycle::take_removal(std::optional<int64_t> seen_ns) {
 
 Status Lifecycle::stop() {
   CaptureLock lock(state_.mutex);
-  if (!state_.life.is_open()) return {};
-  parts_.snapshot.abort_locked();
-  return sharing_.stop();
+  if (state_.life.is_open()) parts_.snapshot.abort_locked();
+  Status stopped = state_.life.is_open() ? sharing_.stop() : Status();
+  state_.shared_pages.unshare();
+  return stopped;
 }
 
 bool Lifecycle::rest() {

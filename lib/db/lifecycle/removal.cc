@@ -197,13 +197,8 @@ Result<bool> Removal::stop_missing() {
 
 void Removal::keep_unlinked() {
   if (!files_.file || !state_.life.is(Life::kPrimary) || state_.current().size_pages == 0) return;
-  if (const Result<bool> is_moved = files_.file->has_name(); !is_moved.ok() || is_moved.value()) {
-    // Lost states may share pages with the file that has been moved away.
-    PageFinder finder;
-    if (files_.tail.has_wal() && state_.shared_pages.any()) finder.add_wal(*files_.tail.wal());
-    finder.add_file(*files_.file);
-    return state_.shared_pages.save_all_from(finder);
-  }
+  if (const Result<bool> is_moved = files_.file->has_name(); !is_moved.ok() || is_moved.value())
+    return state_.shared_pages.save_all_from(files_.tail.has_wal() ? &*files_.tail.wal() : nullptr, &*files_.file);
   const bool is_replaced = env_.files.info(paths_.database()).ok();
   LastState last(state_, is_replaced ? LastState::kReplaced : LastState::kDeleted);
   if (files_.tail.has_wal()) last.add_wal(*files_.tail.wal(), state_.current().anchor, !is_replaced);

@@ -379,13 +379,8 @@ void Checkpointer::let_go_unshared() {
   };
   // The file may follow the other two at any moment.
   const bool may_go = is_unlinked(pin.database()) || is_unlinked(pin.wal()) || is_unlinked(pin.shm());
-  if (state_.shared_pages.any() && !is_unlinked(pin.database()) && !is_at(pin.database(), state_)) {
-    // The file has been moved away, and lost states share pages with it.
-    PageFinder finder;
-    finder.add_wal(pin.wal());
-    finder.add_file(pin.database());
-    state_.shared_pages.save_all_from(finder);
-  }
+  const bool is_moved = !is_unlinked(pin.database()) && !is_at(pin.database(), state_);
+  if (is_moved) state_.shared_pages.save_all_from(&pin.wal(), &pin.database());
   LastState last(state_, LastState::cause_of_unlink(state_));
   OrphanedWal(state_, {.wal = pin.wal(), .shm = pin.shm(), .database = &pin.database(), .as_left = pin.file_as_left()})
       .dispose([&pin] { pin.release(); }, may_go ? &last : nullptr);

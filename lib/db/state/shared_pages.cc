@@ -16,12 +16,14 @@ constexpr size_t kSumsRunBytes = 1U << 20;
 constexpr uint64_t kSparePartOfDisk = 16;
 constexpr uint64_t kSpareBytesMax = 256U << 20;
 constexpr uint64_t kRoomCheckBytes = 256U << 10;
+// A stop is not to take more than a second or two longer.
+constexpr uint64_t kUnsharedBytesMax = 256U << 20;
 
 // By the first byte (file format document, section 1.6). A page of another kind may look like one.
 bool is_interior(ByteView page) { return page[0] == 0x02 || page[0] == 0x05; }
 
-Status check_spare_room(File& file) {
-  const uint64_t spare_bytes = std::min(TRY(file.capacity_bytes()) / kSparePartOfDisk, kSpareBytesMax);
+Status check_spare_room(File& file, uint64_t wanted_bytes = 0) {
+  const uint64_t spare_bytes = wanted_bytes + std::min(TRY(file.capacity_bytes()) / kSparePartOfDisk, kSpareBytesMax);
   return TRY(file.free_bytes()) > spare_bytes ? Status() : Error(ErrorCode::kNoSpace, "the disk is nearly full");
 }
 
@@ -213,26 +215,47 @@ void SharedPages::sync() {
   });
 }
 
+Status SharedPages::save_found(State& state, const PageFinder& finder, const HashOfPage& after) {
+  Writer writer(files_, log_, state);
+  PageFinder saved;  // by an earlier run of the node
+  TRY(saved.open_file(files_, state.paths.base()));
+  Bytes page(state.page_size);
+  for (Pgno pgno = 1; pgno <= state.size_pages; ++pgno) {
+    const Checksum hash = TRY(writer.wanted(pgno, after ? after(pgno) : Checksum()));
+    if (hash == Checksum() || saved.find(pgno, hash, page) || !finder.find(pgno, hash, page)) continue;
+    TRY(writer.write(pgno, page));
+    state.settled.add(pgno);
+  }
+  return {};
+}
+
 void SharedPages::save_all(const HashOfPage& after) {
   if (!any()) return;
   PageFinder finder;
   const Status opened = finder.open_database(files_, paths_.database());
   if (!opened.ok()) for_each_state([&](State&) { return Status(opened); });
-  save_all_from(finder, after);
+  for_each_state([&](State& state) { return save_found(state, finder, after); });
+  sync();
 }
 
-void SharedPages::save_all_from(const PageFinder& finder, const HashOfPage& after) {
+void SharedPages::save_all_from(File* wal, File* file) {
+  if (!any()) return;
+  PageFinder finder;
+  if (wal) finder.add_wal(*wal);
+  if (file) finder.add_file(*file);
+  for_each_state([&](State& state) { return save_found(state, finder, {}); });
+  sync();
+}
+
+void SharedPages::unshare() {
   if (!any()) return;
   for_each_state([&](State& state) -> Status {
-    Writer writer(files_, log_, state);
-    Bytes page(state.page_size);
-    for (Pgno pgno = 1; pgno <= state.size_pages; ++pgno) {
-      const Checksum hash = TRY(writer.wanted(pgno, after ? after(pgno) : Checksum()));
-      if (hash == Checksum() || !finder.find(pgno, hash, page)) continue;
-      TRY(writer.write(pgno, page));
-      state.settled.add(pgno);
-    }
-    return {};
+    const uint64_t size_bytes = uint64_t{state.size_pages} * state.page_size;
+    const std::unique_ptr<File> base = TRY(files_.open_if_there(state.paths.base(), OpenMode::kReadOnly));
+    if (!base || size_bytes > kUnsharedBytesMax || !check_spare_room(*base, 2 * size_bytes).ok()) return {};
+    PageFinder finder;
+    TRY(finder.open_database(files_, paths_.database()));
+    return save_found(state, finder, {});
   });
   sync();
 }

@@ -91,8 +91,11 @@ class SharedPages {
 
   // The database's files are about to go. Saves and syncs all that the next file, with the hashes `after`, has not.
   void save_all(const HashOfPage& after = {});
-  // The same for files that have lost their names.
-  void save_all_from(const PageFinder& finder, const HashOfPage& after = {});
+  // The same for files that have lost their names, or have been moved away. Either may be null.
+  void save_all_from(File* wal, File* file);
+  // For a node that stops, and so sees no more changes. Saves all pages of the states for which that is quick, and
+  // leaves room on the disk.
+  void unshare();
 
  private:
   struct State {
@@ -106,6 +109,7 @@ class SharedPages {
   };
   class Writer;
 
+  Status save_found(State& state, const PageFinder& finder, const HashOfPage& after);
   Status load();
   Status load_state(const SharedStatePaths& paths);
   // Runs a step on each state. An error is logged.
