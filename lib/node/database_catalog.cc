@@ -1,5 +1,6 @@
 #include "node/database_catalog.h"
 
+#include "db/apply/deleted_states.h"
 #include "node/admin/local_requests.h"
 #include "node/cluster/start_role.h"
 #include "sqlite/whole_database.h"
@@ -159,6 +160,19 @@ Status DatabaseCatalog::may_import(const std::string& name) {
   const Error busy(ErrorCode::kBusy, "'" + name + "' is " + database_state_name(info.state) +
                                          (info.detail.empty() ? "" : ": " + info.detail));
   return is_broken(*database) ? as_broken_database(busy) : busy;
+}
+
+Status DatabaseCatalog::check_keepable(const std::string& name) {
+  TRY(check_database_name(name));
+  DeletedStates& deleted = parts_.store.deleted_states();
+  if (!deleted.is_on() || !parts_.databases.is_primary()) return {};
+  const DatabasePaths paths(parts_.options.data_dir, name);
+  const Result<FileInfo> file = parts_.env.files.info(paths.database());
+  if (!file.ok() || file.value().size_bytes == 0) return {};
+  const Result<FileInfo> wal = parts_.env.files.info(paths.wal());
+  const uint64_t wal_bytes = wal.ok() ? wal.value().size_bytes : 0;
+  const Status kept = deleted.check_room(file.value().size_bytes + wal_bytes, wal_bytes);
+  return kept.ok() ? kept : not_kept_error(name, kept.error());
 }
 
 Result<std::string> DatabaseCatalog::delete_named(const std::string& name) {

@@ -37,6 +37,8 @@ class DatabaseCatalog {
 
   // TXID/CHECKSUM, once all that is committed in the database has been captured.
   Result<std::string> captured_position(const std::string& name);
+  // kNoSpace: `litefs undelete` could not bring the database back, though deleted states are to be kept.
+  Status check_keepable(const std::string& name);
   // For `litefs delete`. Answers the path in the mount that the command has to unlink; empty: all is done.
   Result<std::string> delete_named(const std::string& name);
   // A database that an application makes on a primary, ready for its first write.

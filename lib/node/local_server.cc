@@ -81,6 +81,7 @@ void LocalServer::answer(Stream* program, const std::string& line, const std::we
       });
     case Kind::kImport: return reply_to(*program, ask_catalog(request));
     case Kind::kPosition:
+    case Kind::kKeeps:
     case Kind::kDelete:
       // On a worker, as it may take as long as the disk takes.
       return start_task(program, [&](const Done& done) {
@@ -100,6 +101,10 @@ void LocalServer::answer(Stream* program, const std::string& line, const std::we
 Result<std::string> LocalServer::ask_catalog(const LocalRequest& request) const {
   const std::string& name = request.argument;
   if (request.kind == LocalRequest::Kind::kPosition) return handlers_.catalog.captured_position(name);
+  if (request.kind == LocalRequest::Kind::kKeeps) {
+    TRY(handlers_.catalog.check_keepable(name));
+    return std::string();
+  }
   if (request.kind == LocalRequest::Kind::kDelete) {
     const std::string path = TRY(handlers_.catalog.delete_named(name));
     return path.empty() ? "" : path + "\n";

@@ -6,6 +6,7 @@ import os
 import shutil
 import signal
 import sqlite3
+import subprocess
 
 from support import sandbox
 from support.case import Case, main
@@ -173,6 +174,25 @@ class Stories:
         node.until_rows([5], "deep/idle.db")
         self.assertEqual((node.mount / "deep/idle.db").stat().st_mode & 0o777, 0o600)
 
+    def test_an_undelete_does_not_destroy_a_database_that_cannot_be_kept(self):
+        node, = self.started(1, data={"deleted-retention-size": "1MB"})
+        self.succeeds(node, "delete", "app.db")
+        node.write("app.db", CREATE, insert(2), filler(2))
+        self.assertIn("cannot be kept", node.litefs("undelete", "--force", "app.db").stderr)
+        node.until_rows([2])
+
+    def test_delete_succeeds_only_at_the_durability_level(self):
+        primary, replica = self.cluster(2, durability={"replicas": 1, "at": "response", "timeout": "1h"})
+        primary.write("app.db", WAL, CREATE, insert(1))
+        replica.until_rows([1])
+        replica.stop()
+        with subprocess.Popen([primary.program, "delete", "-data", primary.data, "app.db"]) as delete:
+            until(lambda: primary.names() == [])
+            with self.assertRaises(subprocess.TimeoutExpired):
+                delete.wait(0.3)
+            replica.start()
+        self.assertEqual(delete.returncode, 0)
+
     def test_each_node_keeps_a_deleted_database_and_reports_no_loss(self):
         primary, replica = nodes = self.started(2)
         inode = (replica.data / "db/app.db").stat().st_ino
@@ -289,20 +309,26 @@ class Serve(Stories, Case):
     def test_states_give_way_to_the_size_limit_a_full_disk_and_their_age(self):
         node = self.small_disk(self.node(data={"deleted-retention-size": "5MB"}), 64).start()
 
-        def delete_and_expect(name, megabytes, kept):
+        def delete_and_expect(name, megabytes, kept, refusal=None):
             self.succeeds(node, "import", self.plain_file(filler(megabytes)), name)
-            self.succeeds(node, "delete", name)
+            if refusal:
+                self.assertIn(refusal, node.litefs("delete", name).stderr)
+            self.succeeds(node, "delete", *["--force"] * bool(refusal), name)
             until(lambda: [state["database"] for state in self.deleted(node)] == kept)
 
         delete_and_expect("a", 3, ["a"])
-        delete_and_expect("large", 6, ["a"])
+        delete_and_expect("large", 6, ["a"], "cannot be kept: it is larger than data.deleted-retention-size")
         delete_and_expect("b", 3, ["b"])
+        node.write("small", CREATE)
+        until(lambda: node.position("small"))
         with open(node.data / "ballast", "wb", buffering=0) as ballast:
             def is_freed():
                 ballast.write(bytes(max(0, shutil.disk_usage(node.data).free - MB)))  # retired segments make room
                 return self.deleted(node) == []
 
             until(is_freed)
+            is_freed()  # takes the room that the state has left
+        self.assertIn("cannot be kept: the disk has too little room", node.litefs("delete", "small").stderr)
         (node.data / "ballast").unlink()
         delete_and_expect("c", 1, ["c"])
         node.configure(data={"deleted-retention": "1ms"}).write_config()

@@ -211,7 +211,8 @@ class Losses(Case):
     def test_a_deletion_that_no_replica_has_got_is_a_loss(self):
         mark = self.here.json("/sync")["mark"]
         self.other.stop()
-        self.succeeds(self.here, "delete", "app.db")
+        (self.here.mount / "app.db").unlink()
+        until(lambda: self.here.names() == [])
         self.here.stop()
         self.other.start(wait=False)
         until(lambda: self.other.litefs("promote", "--force").returncode == 0)

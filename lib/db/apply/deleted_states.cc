@@ -12,6 +12,7 @@ namespace {
 // Deleted states leave a twentieth of the disk free, or this much if that is less.
 constexpr uint64_t kDiskMarginBytesMax = uint64_t{1} << 30;
 constexpr uint64_t kDiskMarginParts = 20;
+constexpr const char* kNoRoom = "the disk has too little room";
 
 }  // namespace
 
@@ -52,15 +53,17 @@ bool DeletedStates::is_on() {
   return limits_.age_ms != 0 && limits_.size_bytes != 0;
 }
 
+Status DeletedStates::check_room(uint64_t size_bytes, uint64_t wanted_bytes) {
+  MutexLock lock(mutex_);
+  if (size_bytes > limits_.size_bytes)
+    return Error(ErrorCode::kNoSpace, "it is larger than data.deleted-retention-size");
+  return lacking_bytes(wanted_bytes) <= size_bytes_ ? Status() : Error(ErrorCode::kNoSpace, kNoRoom);
+}
+
 Status DeletedStates::admit(uint64_t size_bytes, uint64_t wanted_bytes) {
-  {
-    MutexLock lock(mutex_);
-    if (size_bytes > limits_.size_bytes) {
-      return Error(ErrorCode::kNoSpace, "it is larger than data.deleted-retention-size");
-    }
-  }
-  if (lacking_bytes(wanted_bytes) <= size_bytes_) trim(wanted_bytes);
-  if (lacking_bytes(wanted_bytes) != 0) return Error(ErrorCode::kNoSpace, "the disk has too little room");
+  TRY(check_room(size_bytes, wanted_bytes));
+  trim(wanted_bytes);
+  if (lacking_bytes(wanted_bytes) != 0) return Error(ErrorCode::kNoSpace, kNoRoom);
   if (TRY(files_.exists(directory_))) return {};
   TRY(make_private_directory(files_, directory_));
   return files_.sync_directory(data_dir_);

@@ -45,8 +45,9 @@ class DeletedStates {
   bool is_on();
   bool is_empty() const { return size_bytes_ == 0; }  // never waits
 
-  // Makes room for a new state, of which `wanted_bytes` are still to be written, at the cost of older states. kNoSpace
-  // says which limit forbids it.
+  // Whether admit() can succeed, if all older states give way. kNoSpace says which limit forbids it.
+  Status check_room(uint64_t size_bytes, uint64_t wanted_bytes = 0);
+  // Makes room for a new state, of which `wanted_bytes` are still to be written, at the cost of older states.
   Status admit(uint64_t size_bytes, uint64_t wanted_bytes);
   // Enters a state whose files are complete.
   void add(const LostState& state);

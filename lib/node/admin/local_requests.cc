@@ -8,10 +8,11 @@ namespace litefs {
 namespace {
 
 // In the order of LocalRequest::Kind.
-constexpr std::string_view kVerbs[] = {"",         "import ",  "export ", "delete ",  "promote ",
-                                       "handoff ", "cluster ", "verify ", "position "};
+constexpr std::string_view kVerbs[] = {"",         "import ",  "export ", "delete ",   "promote ",
+                                       "handoff ", "cluster ", "verify ", "position ", "keeps "};
 constexpr std::string_view kVersion = "1 ";
 constexpr const char* kImportReplacesIt = "; an import has to delete it first";
+constexpr const char* kForceIt = "; 'litefs delete --force' deletes it for good";
 
 std::string request_line(LocalRequest::Kind kind, const std::string& argument) {
   return std::string(kVerbs[static_cast<size_t>(kind)]) + std::string(kVersion) + argument + "\n";
@@ -45,6 +46,7 @@ std::string position_request(const std::string& name) { return request_line(Loca
 std::string export_request(const std::string& name) { return request_line(LocalRequest::Kind::kExport, name); }
 std::string verify_request(const std::string& name) { return request_line(LocalRequest::Kind::kVerify, name); }
 std::string delete_request(const std::string& name) { return request_line(LocalRequest::Kind::kDelete, name); }
+std::string keeps_request(const std::string& name) { return request_line(LocalRequest::Kind::kKeeps, name); }
 std::string handoff_request(const std::string& node) { return request_line(LocalRequest::Kind::kHandoff, node); }
 std::string cluster_request(const std::string& words) { return request_line(LocalRequest::Kind::kCluster, words); }
 std::string promote_request(bool force) { return request_line(LocalRequest::Kind::kPromote, force ? kForce : ""); }
@@ -64,5 +66,11 @@ Error parse_local_error(const std::string& line) {
 Error as_broken_database(const Error& error) {
   return {error.code(), error.message() + kImportReplacesIt, ErrorCause::kBrokenDatabase};
 }
+
+Error not_kept_error(const std::string& name, const Error& why) {
+  return {why.code(), "'" + name + "' is not deleted, as its last state cannot be kept: " + why.message() + kForceIt};
+}
+
+bool is_not_kept_error(const Error& error) { return error.message().ends_with(kForceIt); }
 
 }  // namespace litefs

@@ -10,6 +10,7 @@
 //   position 1 NAME  "ok", a line end and TXID/CHECKSUM, when all that is committed in NAME has been captured
 //   delete 1 NAME    the deletion of NAME. "ok" and a line end when it is done; where the node has a mount also NAME's
 //                    path there and a line end, for the program to unlink it
+//   keeps 1 NAME     "ok" and a line end, unless a deletion of NAME could not keep its last state
 //   promote 1 HOW    this node becomes the primary; HOW is "" or "force". "ok", a line end and a sentence when it is
 //   handoff 1 NODE   another node becomes the primary; answered likewise
 //   cluster 1 WORDS  "list", "list json", or what RoleRequests::change_cluster() takes; answered likewise
@@ -36,7 +37,7 @@ inline constexpr const char* kPlainPath = "plain ";
 inline constexpr const char* kForce = "force";
 
 struct LocalRequest {
-  enum class Kind { kStatus, kImport, kExport, kDelete, kPromote, kHandoff, kCluster, kVerify, kPosition };
+  enum class Kind { kStatus, kImport, kExport, kDelete, kPromote, kHandoff, kCluster, kVerify, kPosition, kKeeps };
   Kind kind = Kind::kStatus;
   std::string argument;  // kStatus: the whole line; else what follows the version
 };
@@ -49,6 +50,7 @@ std::string position_request(const std::string& name);
 std::string export_request(const std::string& name);
 std::string verify_request(const std::string& name);
 std::string delete_request(const std::string& name);
+std::string keeps_request(const std::string& name);
 std::string promote_request(bool force);
 std::string handoff_request(const std::string& node);
 std::string cluster_request(const std::string& words);
@@ -57,5 +59,8 @@ std::string local_error(const Error& error);
 Error parse_local_error(const std::string& line);
 // Makes it the error of an import whose database cannot be opened. The import goes on by deleting the database.
 Error as_broken_database(const Error& error);
+// The refusal of keeps_request(). A node of an earlier release answers it with another error.
+Error not_kept_error(const std::string& name, const Error& why);
+bool is_not_kept_error(const Error& error);
 
 }  // namespace litefs

@@ -468,7 +468,7 @@ CliCommand delete_entry() {
           .forms = {"NAME"},
           .about = R"(Deletes the database NAME, on the primary and so on every node. Nobody may have it open:
 who has is named. It works for a database that is stopped, too. 'litefs undelete' brings it back.)",
-          .terms = {kConfigFlag, kDataFlag, kJsonFlag},
+          .terms = {{"--force", "also if its last state cannot be kept"}, kConfigFlag, kDataFlag, kJsonFlag},
           .run = delete_command};
 }
 

@@ -6,6 +6,12 @@
 
 namespace litefs {
 
+Status check_keepable(const std::string& name, CommandContext& context) {
+  TRY(check_database_name(name));
+  const Result<std::string> kept = context.node.ask(keeps_request(name));
+  return !kept.ok() && is_not_kept_error(kept.error()) ? Status(kept.error()) : Status();
+}
+
 Result<std::string> delete_database(FileSystem& files, const std::string& name, CommandContext& context) {
   // Before it is a part of a line that is sent.
   TRY(check_database_name(name));

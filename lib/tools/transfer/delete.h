@@ -12,6 +12,8 @@
 
 namespace litefs {
 
+// Fails if the node could not keep the database's last state, so that `litefs undelete` would not bring it back.
+Status check_keepable(const std::string& name, CommandContext& context);
 // The line that says what has been done. kBusy: somebody has it open, and is named.
 Result<std::string> delete_database(FileSystem& files, const std::string& name, CommandContext& context);
 

@@ -48,6 +48,7 @@ Status undelete_one(FileSystem& files, const LostStates::Entry& kept, const Unde
   const Permissions permissions = TRY(files.info(kept.image_path)).permissions();
   if (has_database_file(files, context.node, name)) {
     if (!request.force) return Error(ErrorCode::kExists, "'" + name + "' exists: --force deletes it first");
+    TRY(check_keepable(name, context));
     TRY(delete_database(files, name, context));
   }
   const SharedDirectory directory = TRY(find_databases_directory(files, context.node));

@@ -131,7 +131,9 @@ def delete_and_undelete(site, node, how):
     if how == "rm" and site.lease == "static" and (primary := site.primary()) and primary.way != "vfs":
         os.unlink(primary.mount / "app.db")
     else:
-        site.until_primary_does("delete", "app.db")
+        # The command may have deleted it, and have failed to confirm that.
+        site.until("'delete' works", lambda: (primary := site.primary())
+                   and (primary.does("delete", "app.db") or not (primary.data / "db/app.db").exists()))
     site.until("a deletion is replicated", lambda: not any("app.db" in each.names() for each in site.nodes))
     promote(site, node)
     site.until_primary_does("undelete", "app.db")

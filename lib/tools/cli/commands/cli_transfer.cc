@@ -3,6 +3,7 @@
 #include <cstdlib>
 
 #include "base/error_cause.h"
+#include "tools/client/sync_mark.h"
 #include "tools/daemon/cli_config.h"
 #include "tools/transfer/delete.h"
 #include "tools/transfer/export.h"
@@ -43,8 +44,14 @@ Result<int> export_command(CliCall& call) {
 
 Result<int> delete_command(CliCall& call) {
   if (call.words().size() != 1) return call.wrong("delete takes a database's name");
-  return call.work(call.out(), [&](FileSystem& files, CommandContext& context) {
-    return delete_database(files, call.words()[0], context);
+  return call.work(call.out(), [&](FileSystem& files, CommandContext& context) -> Result<std::string> {
+    const std::string& name = call.words()[0];
+    if (!call.has("force")) TRY(check_keepable(name, context));
+    SyncMark mark(context.node);
+    const std::string done = TRY(delete_database(files, name, context));
+    const Status synced = mark.wait();
+    if (synced.ok()) return done;
+    return synced.error().with_context("'" + name + "' is deleted here, but that is not confirmed");
   });
 }
 
