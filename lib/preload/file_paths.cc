@@ -113,6 +113,20 @@ void name_descriptor(int fd, PathText& link) {
   link.cut(0).add(name_link(descriptors_directory(), fd, name));
 }
 
+// Not inlined, so that only the calls that get here need the stack for a path.
+__attribute__((noinline)) void share_new_database(int fd) {
+  const KeptErrno kept;
+  struct stat file {};
+  struct stat directory {};
+  if (syscall(SYS_fstat, fd, &file) != 0 || (file.st_mode & (S_IRGRP | S_IWGRP)) != S_IRGRP) return;
+  PathText real;
+  const char* const slash = find_real_path(fd, real) ? strrchr(real.text(), '/') : nullptr;
+  const char* const path = slash ? reachable_path(real.cut(static_cast<size_t>(slash - real.text())).text()) : nullptr;
+  if (!path || syscall(SYS_newfstatat, AT_FDCWD, path, &directory, 0) != 0) return;
+  const bool is_shared = (directory.st_mode & (S_ISGID | S_IWGRP | S_ISVTX)) == (S_ISGID | S_IWGRP);
+  if (is_shared && directory.st_gid == file.st_gid) syscall(SYS_fchmod, fd, (file.st_mode & ALLPERMS) | S_IWGRP);
+}
+
 // A buffer of one byte is enough to try /proc, and the host's stack may be small.
 void note_opened_path(int fd, const char* path) {
   LinkName link;

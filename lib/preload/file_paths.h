@@ -17,6 +17,11 @@ const char* reachable_path(const char* real);
 // "/proc/thread-self/fd/N", or the like, by which a directory with a long path can be named.
 void name_descriptor(int fd, PathText& link);
 
+// SQLite creates a database that only its owner may write, but the node and the applications may be different users.
+// This lets the group write the new file if the directory is shared: setgid, writable by the group, and not sticky.
+// That group can replace the file in any case.
+void share_new_database(int fd);
+
 // The process has just opened `path`. That is noted if /proc would not tell it later.
 void note_opened_path(int fd, const char* path);
 // Calls `next_chroot`, and first notes the paths of the open files.

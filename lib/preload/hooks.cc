@@ -324,7 +324,9 @@ bool prepare_database_lock(int fd, bool reads) {
   file->is_marked = true;
   file->has_pages = file->has_pages || !is_empty_file(fd);
   if (file->has_pages || (syscall(SYS_fcntl, fd, F_GETFL) & O_ACCMODE) == O_RDONLY) return true;
-  if (!must_ask(fd, "", file)) return true;
+  const bool asks = must_ask(fd, "", file);
+  if (file->served == Served::kYes) share_new_database(fd);
+  if (!asks) return true;
   if (reads) {
     may_create(fd, *file);
     return true;

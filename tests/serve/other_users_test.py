@@ -11,6 +11,7 @@ import multiprocessing
 import os
 import signal
 import sqlite3
+import subprocess
 from pathlib import Path
 
 from support.case import ServeCase, main
@@ -302,14 +303,18 @@ class Checkpoints(UsersCase):
 class NodeWithoutPrivilege(UsersCase):
     """The nodes run as OWNER, and the application as MEMBER, in a directory of their group."""
 
-    def cluster_with_file_of_application(self):
-        nodes = self.cluster(2, start=False, user=f"{OWNER}:{GROUP}")
+    def cluster_of_group(self, **sections):
+        nodes = self.cluster(2, start=False, user=f"{OWNER}:{GROUP}", **sections)
         for node in nodes:
             node.use("serve")
             for directory, mode in (node.data, 0o2750), (node.mount, 0o2770):
                 directory.mkdir(exist_ok=True)
                 os.chown(directory, OWNER, GROUP)
                 directory.chmod(mode)
+        return nodes
+
+    def cluster_with_file_of_application(self):
+        nodes = self.cluster_of_group()
         application = self.user(MEMBER, [GROUP])
         application(query, nodes[0].mount / "app.db", WAL, CREATE, insert(1))
         application(close_all)
@@ -319,6 +324,16 @@ class NodeWithoutPrivilege(UsersCase):
         for node in nodes:
             until(lambda: state_of(node, "app.db").get("state") == "ready")
         return nodes, application
+
+    def test_new_and_imported_databases_need_no_chmod(self):
+        primary, replica = start_all(self.cluster_of_group(durability={"replicas": 1}))
+        self.succeeds(primary, "import", self.plain_file(CREATE), "imported.db")
+        for name, statements in ("imported.db", [insert(1)]), ("new.db", [CREATE, insert(1)]):
+            subprocess.run(["sqlite3", "-bail", "-cmd", f".timeout {LIMIT_S}000", primary.mount / name, *statements],
+                           env={"LD_PRELOAD": primary.data / "litefs-preload.so"}, check=True,
+                           user=MEMBER, group=MEMBER, extra_groups=[GROUP], umask=0o027)
+            replica.until_rows([1], name)
+            self.assertEqual(permissions(replica.mount / name)[2] & 0o772, 0o660)
 
     def test_it_changes_its_role_with_files_of_another_user(self):
         nodes, application = self.cluster_with_file_of_application()

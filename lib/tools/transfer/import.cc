@@ -1,5 +1,6 @@
 #include "tools/transfer/import.h"
 
+#include <fcntl.h>
 #include <unistd.h>
 
 #include <optional>
@@ -7,8 +8,10 @@
 #include "db/state/paths.h"
 #include "env/beneath.h"
 #include "node/admin/local_requests.h"
+#include "preload/file_paths.h"
 #include "sql/vfs_destination.h"
 #include "tools/client/effective_user.h"
+#include "tools/client/sync_mark.h"
 #include "tools/client/temporary_directory.h"
 #include "tools/client/vfs_client.h"
 #include "tools/transfer/delete.h"
@@ -57,6 +60,11 @@ class PlainDestination final : public ImportDestination {
 
   Result<std::unique_ptr<SqliteConnection>> connect() override {
     take_turns_at_write_bar();
+    // With SQLite's mode. If this fails, SQLite finds the file or says why it cannot make it.
+    if (const int fd = open(path().c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0644); fd >= 0) {
+      share_new_database(fd);
+      close(fd);
+    }
     return SqliteConnection::open(path(), SqliteConnection::Mode::kCreate);
   }
 
@@ -65,9 +73,8 @@ class PlainDestination final : public ImportDestination {
     std::string position = TRY(node_.receive_text(position_request(name_)));
     // Ten seconds, and one more for each megabyte that may have to reach a bucket.
     const uint64_t bytes = size_of(path()) + size_of(path() + "-wal");
-    const std::string target = "/sync?timeout=" + std::to_string(std::min<uint64_t>(10 + bytes / 1'000'000, 600)) + "s";
-    const Result<std::string> synced = node_.fetch("POST", target, {.silence_max = HttpPatience::kLong});
-    if (synced.ok() || synced.error().code() == ErrorCode::kNotFound) return position;  // earlier releases lack it
+    const Status synced = mark_.wait(std::to_string(std::min<uint64_t>(10 + bytes / 1'000'000, 600)) + "s");
+    if (synced.ok()) return position;
     return synced.error().with_context("the import is committed, but not confirmed");
   }
 
@@ -79,6 +86,7 @@ class PlainDestination final : public ImportDestination {
 
   FileSystem& files_;
   NodeClient& node_;
+  SyncMark mark_{node_};
   const std::string name_;
 };
 
