@@ -104,7 +104,8 @@ class Probe(ServeCase):
 
 class Gvisor(ServeCase):
     def inside(self, runsc, *words):
-        """Runs a command with the machine's files, read-only, and `top` as a volume. The output has both streams."""
+        """Runs a command with the machine's files, read-only, and `top` as a volume, also at /mnt. The output has
+        both streams."""
         variables = os.environ | {"LITEFS_BIN": LITEFS, "LITEFS_EXTENSION": EXTENSION, "TMPDIR": str(self.top),
                                   "LITEFS_TEST_LIMIT_S": str(LIMIT_S * 3 // 4)}  # it says where it stood
         rights = ["CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER", "CAP_KILL", "CAP_SETGID", "CAP_SETUID"]
@@ -117,6 +118,7 @@ class Gvisor(ServeCase):
                         "rlimits": [{"type": "RLIMIT_NOFILE", "soft": 4096, "hard": 4096}]},
             "mounts": [{"type": "bind", "source": str(self.top), "destination": str(self.top), "options": ["rw"]},
                        {"type": "bind", "source": "/tmp", "destination": "/tmp", "options": ["rbind", "ro"]},
+                       {"type": "bind", "source": str(self.top), "destination": "/mnt", "options": ["rw"]},
                        {"type": "tmpfs", "source": "tmpfs", "destination": "/dev/shm"}]}))
         return subprocess.run([runsc, f"--root={bundle}/state", "--network=none", "--ignore-cgroups", "run",
                                f"--bundle={bundle}", bundle.name], text=True,
@@ -135,6 +137,19 @@ class Gvisor(ServeCase):
                                 *os.environ.get("LITEFS_GVISOR_CASES", "").split())
         print(done.stdout.replace("[unittest]", "[inside]"))
         self.assertEqual(done.returncode, 0)
+
+    def test_a_command_is_held_back_if_its_node_has_another_mount_of_the_volume(self):
+        if not RUNSC:
+            self.skipTest("there is no runsc of 2024 or later")
+        node = self.node()
+        node.write_config()
+        done = self.run_or_skip(RUNSC, "sh", "-c", f"""{LITEFS} serve -config {node.config_file} &
+            until test -e {node.mount}/.role && {LITEFS} status -data {node.data}; do sleep 0.1; done
+            {LITEFS} run -data {node.data} -- echo same mount
+            {LITEFS} run -data /mnt/{node.name}/data -- echo other mount > said 2>&1 &
+            until test -s said; do sleep 0.1; done""")
+        self.assertIn("same mount\n", done.stdout)
+        self.assertRegex((self.top / "said").read_text(), "^litefs: waiting for a node in this container: .*\n$")
 
     def test_a_release_without_open_file_description_locks_is_refused(self):
         if not INSTALLED or "20221219" not in subprocess.check_output([INSTALLED, "--version"], text=True):

@@ -5,11 +5,14 @@
 
 #include <chrono>
 #include <cstdlib>
+#include <functional>
 #include <thread>
 
 #include "env/descriptor.h"
+#include "env/lock_kinds.h"
 #include "json/json.h"
 #include "node/core/node_file.h"
+#include "node/status/status.h"
 #include "preload/node_link.h"
 #include "preload/node_place.h"
 #include "tools/cli/commands/cli_sync.h"
@@ -75,6 +78,16 @@ Result<bool> prepare_node(CliCall& call) {
   return true;
 }
 
+// Waits for as long as a node may take to start.
+bool holds_in_time(const std::function<bool()>& condition) {
+  const auto until = std::chrono::steady_clock::now() + kFirstStartWaitMax;
+  while (!condition()) {
+    if (std::chrono::steady_clock::now() >= until) return false;
+    std::this_thread::sleep_for(kFirstStartLookEvery);
+  }
+  return true;
+}
+
 // Only a node writes the library. A program that began without it could never write, so this waits for the node.
 Status await_first_start(CliCall& call, const std::string& data_dir) {
   const Result<LoadedConfig> config = load_config({.path = call.value("config"), .ignores_security_errors = true});
@@ -89,18 +102,28 @@ Status await_first_start(CliCall& call, const std::string& data_dir) {
     return {};
   }
   tell_step(call, "waiting for the first start of the node");
-  const auto until = std::chrono::steady_clock::now() + kFirstStartWaitMax;
-  while (!wants_preload(data_dir) && !is_embedded()) {
-    if (std::chrono::steady_clock::now() >= until)
-      return Error(ErrorCode::kUnavailable, trouble + ", so the command could not write. Start the node first");
-    std::this_thread::sleep_for(kFirstStartLookEvery);
-  }
-  return {};
+  if (holds_in_time([&] { return wants_preload(data_dir) || is_embedded(); })) return {};
+  return Error(ErrorCode::kUnavailable, trouble + ", so the command could not write. Start the node first");
+}
+
+// gVisor keeps sockets, like locks, for each mount. So if `litefs serve` has used the directory and has no socket
+// there, it may be running in another container, where it would not see the command's locks.
+Status await_shared_locks(CliCall& call, const std::string& data_dir) {
+  const auto has = [&](const std::string& name) { return access((data_dir + "/" + name).c_str(), F_OK) == 0; };
+  const auto sees_node = [&] { return has(kStatusSocketName) || wants_preload(data_dir); };
+  if (sees_node() || (!has("db/.role") && !has(".role"))) return {};
+  const Result<LockSupport> locks = probe_locks(data_dir + "/db");
+  if (!locks.ok() || locks.value() != LockSupport::kWithTwins) return {};
+  const std::string rule = "under gVisor, a node in another container would not see the command's file locks";
+  call.err() << "litefs: waiting for a node in this container: " << rule << std::endl;
+  if (holds_in_time(sees_node)) return {};
+  return Error(ErrorCode::kUnavailable, "the command is not run: " + rule + ". Start both in one container");
 }
 
 Status set_preload(CliCall& call) {
   const Result<std::string> data_dir = call.data_dir();
   if (!data_dir.ok() || data_dir.value().empty()) return {};  // the command may need no node
+  TRY(await_shared_locks(call, data_dir.value()));
   if (!wants_preload(data_dir.value())) TRY(await_first_start(call, data_dir.value()));
   if (!wants_preload(data_dir.value())) return {};
   const std::vector<std::string> variables = TRY(preload_variables(data_dir.value()));
