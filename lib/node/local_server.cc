@@ -18,7 +18,8 @@ void reply_to(Stream& program, const Result<std::string>& answer) {
 bool is_audited(const LocalRequest& request) {
   using Kind = LocalRequest::Kind;
   if (request.kind == Kind::kCluster) return !request.argument.starts_with("list");
-  return request.kind != Kind::kStatus && request.kind != Kind::kPosition && request.kind != Kind::kVerify;
+  return request.kind != Kind::kStatus && request.kind != Kind::kPosition && request.kind != Kind::kVerify &&
+         request.kind != Kind::kKeeps;
 }
 
 }  // namespace
