@@ -49,6 +49,7 @@ struct BackupOptions {
   std::string seed_url{};  // backup.seed-from: another backup, which is only read
   // Reached as `url` is. A node does not begin empty if one of these has a backup.
   std::vector<std::string> former_urls{};
+  std::string mount_note{};  // no key: the file in which a node notes the mount of a file:// store
 
   bool is_on() const { return !url.empty(); }
 };

@@ -19,7 +19,9 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
   NodeEnvironment secured{environment.files, environment.clock,   environment.random,       *services->runtime_,
                           environment.log,   environment.metrics, services->security_.get()};
   BootstrapSettings start{settings.predecessor_max, settings.is_cancelled};
-  const Options options = TRY(with_possible_lease(secured, given, start));
+  Options asked = given;
+  asked.backup.mount_note = given.data_dir + "/backup-mount";
+  const Options options = TRY(with_possible_lease(secured, asked, start));
   const BackupEnvironment of_backup{secured.files,   secured.clock, secured.random,
                                     secured.runtime, secured.log,   options.data_dir};
   if (options.backup.is_on()) {

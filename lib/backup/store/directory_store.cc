@@ -6,6 +6,8 @@
 #include <atomic>
 #include <set>
 
+#include "backup/store/expected_mount.h"
+
 namespace litefs {
 namespace {
 
@@ -18,8 +20,8 @@ constexpr size_t kDurableDirectoriesMax = 1000;
 
 class DirectoryStore final : public ObjectStore {
  public:
-  DirectoryStore(const BackupEnvironment& environment, const std::string& path)
-      : env_(environment), root_(path + "/"), url_("file://" + path) {}
+  DirectoryStore(const BackupEnvironment& environment, const std::string& path, const std::string& mount_note)
+      : env_(environment), root_(path + "/"), url_("file://" + path), mount_(env_.files, {path, mount_note}) {}
 
   Status put(const std::string& key, ByteView bytes, Put how) override {
     return store(key, bytes, how == Put::kReplace ? std::nullopt : std::optional<std::string>(""));
@@ -75,6 +77,7 @@ class DirectoryStore final : public ObjectStore {
 
   Status store(const std::string& key, ByteView bytes, const Condition& condition) {
     TRY(check_running());
+    TRY(check_mounted());
     const std::string directory = directory_of(root_ + key);
     TRY(make_directory(directory));
     TRY(make_directory(root_ + ".new"));
@@ -83,6 +86,7 @@ class DirectoryStore final : public ObjectStore {
     Status stored = write_file(temporary, bytes);
     if (stored.ok()) stored = publish(temporary, key, condition);
     if (!stored.ok()) static_cast<void>(env_.files.remove_if_there(temporary).ok());
+    if (stored.ok() && !has_noted_mount_.exchange(true)) mount_.note();
     // Also where it exists: an earlier attempt may have ended before this step.
     if (stored.ok() || stored.error().code() == ErrorCode::kExists) TRY(env_.files.sync_directory(directory));
     return stored;
@@ -92,6 +96,9 @@ class DirectoryStore final : public ObjectStore {
     return is_cancelled_ ? Error(ErrorCode::kCancelled, "the request to " + url_ + " is cancelled") : Status();
   }
 
+  // A backup that is there counts on any file system, as it may have been moved.
+  Status check_mounted() const { return env_.files.info(root_ + "format").ok() ? Status() : mount_.check(); }
+
   // A directory that is not made yet is an empty store. A file in its way is none, nor is a link that leads nowhere.
   Status check_root() {
     for (std::string path = root_.substr(0, root_.size() - 1); path.size() > 1; path = directory_of(path)) {
@@ -99,7 +106,7 @@ class DirectoryStore final : public ObjectStore {
       if (env_.files.info(path + "/.").ok()) break;
       return Error(ErrorCode::kIo, path + " is no directory that can be used");
     }
-    return {};
+    return check_mounted();
   }
 
   Error explained(const Error& error) {
@@ -220,6 +227,8 @@ class DirectoryStore final : public ObjectStore {
   const BackupEnvironment env_;
   const std::string root_;
   const std::string url_;
+  const ExpectedMount mount_;
+  std::atomic<bool> has_noted_mount_{false};
   std::atomic<bool> is_cancelled_{false};
   Mutex mutex_;  // a leaf
   std::set<std::string> durable_directories_ GUARDED_BY(mutex_);
@@ -228,9 +237,10 @@ class DirectoryStore final : public ObjectStore {
 
 }  // namespace
 
-std::unique_ptr<ObjectStore> directory_store(const BackupEnvironment& environment, std::string path) {
+std::unique_ptr<ObjectStore> directory_store(const BackupEnvironment& environment, std::string path,
+                                             const std::string& mount_note) {
   while (path.ends_with('/')) path.pop_back();
-  return std::make_unique<DirectoryStore>(environment, path);
+  return std::make_unique<DirectoryStore>(environment, path, mount_note);
 }
 
 }  // namespace litefs

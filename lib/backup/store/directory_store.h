@@ -11,7 +11,8 @@
 
 namespace litefs {
 
-// `path` is absolute. The first put() makes the directory.
-std::unique_ptr<ObjectStore> directory_store(const BackupEnvironment& environment, std::string path);
+// `path` is absolute. The first put() makes the directory. `mount_note`: see expected_mount.h.
+std::unique_ptr<ObjectStore> directory_store(const BackupEnvironment& environment, std::string path,
+                                             const std::string& mount_note);
 
 }  // namespace litefs

@@ -18,7 +18,7 @@ Result<std::unique_ptr<ObjectStore>> open_object_store(const BackupEnvironment& 
     case StoreKind::kAzure: return azure_store(environment, checked);
     case StoreKind::kDirectory: break;
   }
-  return directory_store(environment, backup_directory_of(checked.url));
+  return directory_store(environment, backup_directory_of(checked.url), options.mount_note);
 }
 
 }  // namespace litefs
