@@ -80,6 +80,16 @@ class OneNode(BootstrapCase):
         seeded.until_rows([5])
         seeded.kill()
 
+    def test_a_mistyped_prefix_is_a_warning_and_with_the_id_of_the_cluster_a_refusal(self):
+        old = self.backed_up().start()
+        cluster = {"id": old.status()["cluster_id"]}
+        old.stop()
+        self.new_store()
+        self.assert_refuses(self.node(cluster=cluster), "cluster.id says that the cluster exists")
+        self.assertEqual(self.node().start().logged("WARN there is no backup, so this node begins empty"), 1)
+        self.new_store()
+        self.back_up(old).start().until_logged("has uploaded to another backup before")
+
     def test_what_cannot_be_restored_refuses_the_start(self):
         key = {"key": secrets.token_urlsafe(32)}
         self.backed_up(backup=key)

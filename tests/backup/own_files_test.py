@@ -9,7 +9,7 @@ from restored import WAYS, BootstrapCase
 from support.backed_up import sync, sync_elected, txid_of
 from support.case import main
 from support.cluster import start_all, write
-from support.node import CREATE, WAL, insert, state_of, until
+from support.node import CREATE, ROWS, WAL, insert, state_of, until
 
 UNASKED = {"restore-if-empty": False}
 PAGE_BYTES = 4096
@@ -140,6 +140,20 @@ class Seed(FilesCase):
         sync_elected(nodes)
         self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2])
 
+    def test_raft_nodes_take_one_state_of_a_seed_that_grows_between_their_starts(self):
+        production, seed = self.backed_up().start(), self.url
+        self.new_store()
+        first, second = nodes = self.cluster(2, "raft", start=False, backup={"seed-from": seed})
+        first.start(wait=False).until_logged("begins with a copy")
+        production.write("app.db", insert(2))
+        sync(production)
+        second.start(wait=False).until_logged("begins with a copy")
+        until(second.status)
+        self.assertEqual(second.read("app.db", ROWS), [(1,)])
+        write(nodes, "app.db", insert(3))
+        for node in nodes:
+            node.until_rows([1, 3])
+
 
 SECOND_ROW = "CREATE TABLE IF NOT EXISTS more AS SELECT 1"  # a file with one row may be an application's new one
 
@@ -166,6 +180,26 @@ class PlacedFile(FilesCase):
             replica.until_rows([1, 9])
             self.assertEqual(replica.lost(), [])
             replica.stop()
+
+    def test_it_waits_for_a_store_that_is_away_and_stays_if_the_store_refuses(self):
+        self.use_s3()
+        node = self.node().start()
+        node.write("app.db", CREATE, insert(1), SECOND_ROW)
+        sync(node)
+        earlier = self.restore("app.db")
+        node.write("app.db", insert(2))
+        node.stop()
+        self.put_in_place(node, earlier)
+        self.relay.answer(403, times=None)
+        self.assertEqual(node.start(wait=False).end(), 1)
+        self.assertIn("app.db was put in place", node.log.read_text().splitlines()[-1])
+        self.relay.heal()
+        self.relay.down()
+        node.start(wait=False)
+        until(lambda: "has had to wait" in node.litefs("status").stderr)
+        self.relay.up()
+        until(node.is_ready)
+        self.assert_goes_on(node, [1])
 
     def test_it_is_a_write_on_the_last_elected_primary(self):
         node, = nodes = self.cluster(1, "raft")

@@ -113,7 +113,7 @@ class OneLine(ContainerCase):
                      for words in map(str.split, Path("/proc/net", name).read_text().splitlines()) if words[3] == "0A"}
         self.assertTrue(listening)
         self.assertEqual(sockets & listening, set())
-        self.assertEqual(container.logged("WARN") + container.logged("ERROR"), 0)
+        self.assertEqual(container.logged("WARN") + container.logged("ERROR"), container.logged("begins empty"))
         container.stop()
         script = f"sqlite3 {container.file} '{insert(5)}' && {self.program} backup sync && exit 3"
         container.words[4:] = ["sh", "-c", script]

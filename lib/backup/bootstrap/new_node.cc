@@ -85,15 +85,7 @@ Status NewNode::run(const BootstrapSettings& settings) {
                                : "this node is new, and compares its files with the backup");
   const char* waits = files_.empty() ? "this empty node waits until it can tell what to start with"
                                      : "this new node waits until it can tell what to start with";
-  Status decided = store_.run({settings.is_cancelled}, waits, [this] {
-    Status attempted = attempt();
-    // The node has no socket yet, so commands read the reason from a file.
-    const std::string why = options_.data_dir + "/restoring/waits";
-    const Status told = attempted.ok() ? env_.files.remove_if_there(why)
-                                       : env_.files.write_atomically(why, as_bytes(attempted.error().message()));
-    static_cast<void>(told.ok());
-    return attempted;
-  });
+  Status decided = store_.run({settings.is_cancelled}, waits, [this] { return staging_.note_attempt(attempt()); });
   if (decided.ok() && settings.fetched) settings.fetched(store_.reader().chain());
   if (decided.ok() || options_.backup.restores_if_empty || restore_.has_begun() || store_.is_cancelled())
     return decided;
@@ -179,9 +171,8 @@ Status NewNode::act(const Decision& decision, const Evidence& evidence, const st
     return node_.set_promoted(leader, configured_role(options_), Epoch());
   }
   if (!decision.restores) {
-    env_.log
-        .info(files_.empty() ? "there is no backup yet, so this node begins without data"
-                             : "there is no backup yet, so this node begins with its files")
+    (files_.empty() ? env_.log.warning("there is no backup, so this node begins empty; if it had data, check the URL")
+                    : env_.log.info("there is no backup yet, so this node begins with its files"))
         .kv("url", options_.backup.url);
     return {};
   }

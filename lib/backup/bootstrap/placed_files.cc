@@ -8,7 +8,6 @@
 #include "backup/bootstrap/placed_files.h"
 
 #include <algorithm>
-#include <chrono>
 #include <memory>
 #include <optional>
 #include <string>
@@ -35,9 +34,6 @@ namespace litefs {
 namespace {
 
 constexpr int64_t kFileTimeNsPerMs = 1'000'000;
-// A store that is away delays the start by this much.
-constexpr std::chrono::milliseconds kPlacedFileStoreMax{5000};
-constexpr std::chrono::milliseconds kPlacedFileCatalogMax{60'000};
 constexpr size_t kSchemaCookieOffset = 40;
 constexpr uint32_t kSchemaCookiesTriedMax = 4096;
 
@@ -125,7 +121,16 @@ Status PlacedFiles::run(const std::function<bool()>& is_cancelled) {
   TRY(staging_.begin());
   Status taken = take_all(placed, is_cancelled);
   TRY(staging_.discard());
-  return taken;
+  if (taken.ok()) return taken;
+  // Only a node that runs can mend the backup.
+  if (taken.error().code() == ErrorCode::kCorrupt) {
+    env_.log.warning("a file that was put in place cannot be compared with the backup, and may give way")
+        .error(taken.error());
+    return {};
+  }
+  return taken.error().with_context(placed.front().name +
+                                    " was put in place, and cannot be compared with the backup (to go on without that, "
+                                    "leave the section 'backup' out for one start)");
 }
 
 Result<std::vector<PlacedFile>> PlacedFiles::find_all() {
@@ -184,19 +189,14 @@ Result<bool> PlacedFiles::was_replaced(const DatabasePaths& paths, const Control
 
 Status PlacedFiles::take_all(const std::vector<PlacedFile>& placed, const std::function<bool()>& is_cancelled) {
   constexpr const char* kWaits = "this node waits for the backup, to compare a file that was put in place";
-  // The catalog may take long to read, so only the first answer has a short deadline.
-  const std::unique_ptr<StoreAccess> glance = TRY(StoreAccess::open(env_, options_.backup, ""));
-  TRY(glance->run({is_cancelled, kPlacedFileStoreMax}, kWaits, [&]() -> Status {
-    TRY(glance->cluster());
-    return {};
-  }));
   const std::unique_ptr<StoreAccess> store =
       TRY(StoreAccess::open(env_, options_.backup, staging_.scratch_directory()));
   std::optional<BackupSummary> summary;
-  TRY(store->run({is_cancelled, kPlacedFileCatalogMax}, kWaits, [&]() -> Status {
+  const auto read = [&]() -> Status {
     summary = TRY(store->summary());
     return {};
-  }));
+  };
+  TRY(store->run({is_cancelled}, kWaits, [&] { return staging_.note_attempt(read()); }));
   if (!summary || summary->cluster != cluster_) return {};
   // A replica's file gives way to its primary's.
   if (!is_alone_ && summary->node != node_) return {};
@@ -246,11 +246,7 @@ Status PlacedFiles::take(const PlacedFile& file, const BackupCatalog& catalog, c
 
 Status take_placed_files(const NodeEnvironment& environment, const Options& options, NodeFile& node,
                          const std::function<bool()>& is_cancelled) {
-  Status taken = PlacedFiles(environment, options, node).run(is_cancelled);
-  if (taken.ok() || taken.error().code() == ErrorCode::kCancelled) return taken;
-  environment.log.warning("a file that was put in place cannot be compared with the backup, and may give way")
-      .error(taken.error());
-  return {};
+  return PlacedFiles(environment, options, node).run(is_cancelled);
 }
 
 }  // namespace litefs

@@ -15,8 +15,8 @@
 
 namespace litefs {
 
-// At each start with a backup, after settle_identity(). Asks the store only if it finds such a file. kCancelled; any
-// other failure is logged, and leaves the remaining files to their databases' starts.
+// At each start with a backup, after settle_identity(). Asks the store only if it finds such a file, and then waits
+// while the store cannot be reached. After an error the node must not start, as the file would give way.
 Status take_placed_files(const NodeEnvironment& environment, const Options& options, NodeFile& node,
                          const std::function<bool()>& is_cancelled);
 

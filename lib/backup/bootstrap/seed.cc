@@ -1,6 +1,7 @@
 #include "backup/bootstrap/seed.h"
 
 #include <algorithm>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -10,6 +11,7 @@
 #include "backup/bootstrap/staged_restore.h"
 #include "backup/bootstrap/staging.h"
 #include "backup/bootstrap/store_access.h"
+#include "base/bytes.h"
 
 namespace litefs {
 namespace {
@@ -25,6 +27,29 @@ Result<bool> is_own_backup_empty(const NodeEnvironment& env, const Options& opti
     return is_empty ? store->check_no_litestream(options.program.serve.choice) : Status();
   }));
   return is_empty;
+}
+
+// The states that another node has chosen, where the seed has later ones by now.
+Result<std::map<std::string, RestorePoint>> agreed_points(StoreAccess& store, const BackupOptions& own,
+                                                          const BackupSummary& summary) {
+  Bytes proposal;
+  ByteWriter out(proposal);
+  for (const BackedUpDatabase& database : summary.databases) {
+    out.le64(database.id.value);
+    out.le64(database.spans.empty() ? 0 : database.spans.back().last.txid.value);
+  }
+  const Bytes agreed = TRY(store.agree_on(own, "seed", proposal));
+  std::map<uint64_t, TxId> txids;
+  for (size_t at = 0; at + 2 * sizeof(uint64_t) <= agreed.size(); at += 2 * sizeof(uint64_t))
+    txids[load_le64(&agreed[at])] = TxId{load_le64(&agreed[at + sizeof(uint64_t)])};
+  std::map<std::string, RestorePoint> points;
+  for (const BackedUpDatabase& database : summary.databases) {
+    const TxId txid = txids[database.id.value];
+    const auto has_it = [&](const RestorableSpan& span) { return span.first.txid <= txid && txid <= span.last.txid; };
+    if (std::ranges::any_of(database.spans, has_it) && txid != database.spans.back().last.txid)
+      points[database.name].txid = txid;
+  }
+  return points;
 }
 
 // Answers the names of the databases that are staged: those that the node chooses, and has no file of.
@@ -49,6 +74,8 @@ Result<std::vector<std::string>> stage_seed(const NodeEnvironment& env, const Op
       return Error(ErrorCode::kInvalid, seed.url + " has none of this node's databases; compare their names with " +
                                             "those in 'litefs backup list'");
     }
+    if (options.lease.elects() && !options.lease.is_in_bucket() && !restore.has_begun())
+      restore.set_points(TRY(agreed_points(*store, options.backup, *summary)));
     return restore.bring_to(*summary);
   }));
   std::vector<std::string> names;

@@ -3,6 +3,10 @@
 // The node gets plain files, and begins a cluster of its own with them as with any others. The other backup is only
 // read. DATA/seeding is there while the files are moved to their places, so a start that was cut off is completed.
 //
+// The other backup may grow while the nodes of a cluster start, and different files would keep that cluster from
+// beginning. So the first node stores the object `seed` in its own backup, and all fetch the states that it names. It
+// has the id and the TXID of each database, as little-endian u64.
+//
 // Thread rule: the process has the data directory's lock, and no node runs.
 #pragma once
 

@@ -115,8 +115,9 @@ Result<StagedRestore::Held> StagedRestore::fetch(const BackedUpDatabase& databas
         .kv("position", file->second.position);
     return Held{database.id, file->second.newest, database.permissions, database.size_bytes};
   }
+  const RestorePoint point = points_.contains(database.name) ? points_.at(database.name) : RestorePoint();
   const std::shared_ptr<PastDatabase> past =
-      TRY(reader_.open(database.name, {}, [this](uint64_t, uint64_t) { return advance(0); }));
+      TRY(reader_.open(database.name, point, [this](uint64_t, uint64_t) { return advance(0); }));
   const PastDatabase::Info& info = past->info();
   uint64_t told_bytes = 0;
   TRY(staging_.put(database.name, *past, [&](uint64_t done_bytes, uint64_t) {

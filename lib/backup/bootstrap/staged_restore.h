@@ -20,6 +20,8 @@ class StagedRestore {
 
   // The files that the node has already. Before the first bring_to().
   void set_files(FileMatches files) { files_ = std::move(files); }
+  // The states to fetch in place of the newest, by the databases' names. Before the first bring_to().
+  void set_points(std::map<std::string, RestorePoint> points) { points_ = std::move(points); }
   // Makes the staging hold what `summary` lists, which is the reader's last. What an earlier call has fetched stays if
   // it has not changed, also after an error.
   Status bring_to(const BackupSummary& summary);
@@ -46,6 +48,7 @@ class StagedRestore {
   Staging& staging_;
   const std::atomic<bool>& is_cancelled_;
   FileMatches files_;
+  std::map<std::string, RestorePoint> points_;
   int64_t began_ns_ = 0;
 
   Mutex mutex_;

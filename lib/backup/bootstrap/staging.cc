@@ -11,6 +11,7 @@
 #include "db/state/page_sums.h"
 #include "env/process.h"
 #include "node/cluster/identity.h"
+#include "node/status/status.h"
 #include "sqlite/header.h"
 
 namespace litefs {
@@ -59,6 +60,14 @@ Status Staging::begin() {
   // Not every file system has permissions.
   static_cast<void>(files_.set_owner(open_, made.uid, made.gid, S_IRWXU).ok());
   return {};
+}
+
+Status Staging::note_attempt(Status attempted) {
+  const std::string path = options_.data_dir + "/" + kWaitReasonName;
+  const Status noted = attempted.ok() ? files_.remove_if_there(path)
+                                      : files_.write_atomically(path, as_bytes(attempted.error().message()));
+  static_cast<void>(noted.ok());  // the log has the reason too
+  return attempted;
 }
 
 Status Staging::check_place(const std::string& name) {

@@ -43,6 +43,8 @@ class Staging {
 
   const Options& options() const { return options_; }
   Status begin();
+  // Leaves the error of an attempt where commands find it, or removes the last one. Answers `attempted`.
+  Status note_attempt(Status attempted);
   std::string scratch_directory() const { return open_ + "/scratch"; }
   // kExists: something in DATA/db is in the way of this database.
   Status check_place(const std::string& name);

@@ -118,6 +118,15 @@ Status StoreAccess::check_no_litestream(const FileChoice& choice) {
   return {};
 }
 
+Result<Bytes> StoreAccess::agree_on(const BackupOptions& other, const std::string& key, ByteView proposal) {
+  const std::shared_ptr<ObjectStore> store = TRY(open_other(other));
+  Result<Bytes> there = store->get(key);  // some stores ignore the condition of a put
+  if (there.ok() || there.error().code() != ErrorCode::kNotFound) return there;
+  const Status stored = put_new_object(*store, key, proposal);
+  if (!stored.ok() && stored.error().code() != ErrorCode::kExists) return stored.error();
+  return store->get(key);
+}
+
 Status StoreAccess::claim(const BackupOwner& owner) {
   return claim_backup(env_, options_, *store_, owner, reader_->chain().get());
 }

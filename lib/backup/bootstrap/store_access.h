@@ -40,6 +40,8 @@ class StoreAccess {
   Status probe_for_lease();
   // kExists: the store has a backup of Litestream's, for these files.
   Status check_no_litestream(const FileChoice& choice);
+  // Stores `proposal` in another store, unless that has the key already. Answers the object that is there.
+  Result<Bytes> agree_on(const BackupOptions& other, const std::string& key, ByteView proposal);
   // As claim_backup(). It fetches only what has come since summary().
   Status claim(const BackupOwner& owner);
   BackupReader& reader() { return *reader_; }

@@ -23,6 +23,8 @@ std::optional<ObjectId> UploadRecord::next_pack(uint64_t backup) const {
 }
 
 void UploadRecord::set_next_pack(uint64_t backup, ObjectId next) {
+  if (backup_ != 0 && backup_ != backup)
+    env_.log.warning("this node has uploaded to another backup before; if that is news, check backup.url");
   backup_ = backup;
   next_ = next;
   const Status written = write();

@@ -60,6 +60,8 @@ namespace litefs {
 inline constexpr const char* kStatusSocketName = "status.sock";
 // The HTTP API for the node's own user, who needs no token there.
 inline constexpr const char* kApiSocketName = "api.sock";
+// Why a start waits for the backup, before the node has a socket. It lies in a restore's staging, and goes with that.
+inline constexpr const char* kWaitReasonName = "restoring/waits";
 inline constexpr const char* kStatusStarting = "starting\n";
 
 enum class NodeRole { kStarting, kPrimary, kReplica, kCatchingUp, kSteppingDown };

@@ -27,8 +27,7 @@ Error NodeClient::explained(const Error& error) const {
     return Error(error.code(), error.message() + " (users other than the node's need -url)");
   }
   if (error.code() != ErrorCode::kNotFound) return error;
-  // A new node notes why it waits (backup/bootstrap/new_node.cc).
-  const Result<Bytes> why = posix_file_system()->read_all(data_dir_ + "/restoring/waits", kReasonBytesMax);
+  const Result<Bytes> why = posix_file_system()->read_all(data_dir_ + "/" + kWaitReasonName, kReasonBytesMax);
   const std::string waits =
       why.ok() ? "; its last start has had to wait: " + printable(std::string(why.value().begin(), why.value().end()))
                : "";
