@@ -1,5 +1,6 @@
 #include "node/readiness.h"
 
+#include "node/core/backup_control.h"
 #include "node/node.h"
 
 namespace litefs {
@@ -20,6 +21,11 @@ Status check_databases(Node& node, bool minds_fenced) {
   return {};
 }
 
+Status check_backup(Node& node) {
+  BackupControl* const backup = node.environment().backup;
+  return backup ? backup->check_uploads() : Status();
+}
+
 }  // namespace
 
 Status check_ready(Node& node) {
@@ -27,7 +33,13 @@ Status check_ready(Node& node) {
     return Error(ErrorCode::kBusy, kSupersededText);
   }
   if (!node.is_ready()) return Error(ErrorCode::kBusy, "this node is starting; /status says what it waits for");
+  if (const Status backup = check_backup(node); !backup.ok() && backup.error().code() == ErrorCode::kDiverged)
+    return Error(ErrorCode::kBusy, "this node's backup is refused: " + backup.error().message());
   return check_databases(node, true);
+}
+
+std::string healthy_text(Node& node) {
+  return check_backup(node).ok() ? "OK" : "OK\nthe backup fails; 'litefs status' says why";
 }
 
 Status check_files_are_safe(Node& node) {

@@ -164,7 +164,7 @@ void LoopProxy::answer_health(const HttpExchangePtr& exchange) {
     if (exchange->is_over()) return;
     exchange->add_header("Date", http_date(node_.environment().clock.wall_ms()));
     const std::string why = why_unhealthy(listens);
-    why.empty() ? exchange->respond_line(200, "OK") : exchange->respond_line(503, why);
+    why.empty() ? exchange->respond_line(200, healthy_text(node_)) : exchange->respond_line(503, why);
   });
 }
 

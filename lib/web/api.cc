@@ -42,7 +42,9 @@ Status respond_with(HttpExchange& exchange, const char* type, std::string_view b
   return {};
 }
 
-Status respond_ok(HttpExchange& exchange) { return respond_with(exchange, "text/plain", "OK\n"); }
+Status respond_ok(HttpExchange& exchange, Node& node) {
+  return respond_with(exchange, "text/plain", healthy_text(node) + "\n");
+}
 
 Status refuse_remote_write(Api&, const HttpExchangePtr&) {
   return Error(ErrorCode::kUnsupported,
@@ -53,7 +55,8 @@ Status refuse_remote_write(Api&, const HttpExchangePtr&) {
 
 // A new one goes into openapi.json and docs/reference/http-api.md, too.
 const Api::Route Api::kRoutes[] = {
-    {"/healthz", kReads, AccessRole::kAnyone, [](Api&, auto& exchange) { return respond_ok(*exchange); }},
+    {"/healthz", kReads, AccessRole::kAnyone,
+     [](Api& api, auto& exchange) { return respond_ok(*exchange, api.node_); }},
     {"/readyz", kReads, AccessRole::kAnyone, [](Api& api, auto& exchange) { return api.readiness(*exchange); }},
     {"/info", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.info(*exchange); }},
     {"/status", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.status(exchange); }},
@@ -182,7 +185,7 @@ Status Api::readiness(HttpExchange& exchange) {
   if (wanted && wanted != role) return Error(ErrorCode::kBusy, "this node's role is " + role);
   if (wanted == "primary" && !node_.takes_writes()) return node_.read_only();
   const std::optional<int64_t> lag_ms = node_.lag_ms();
-  if (!lag_max_ms || (lag_ms && lag_ms <= lag_max_ms)) return respond_ok(exchange);
+  if (!lag_max_ms || (lag_ms && lag_ms <= lag_max_ms)) return respond_ok(exchange, node_);
   return Error(ErrorCode::kBusy, "this node's lag is " + (lag_ms ? duration_text(*lag_ms) : "not known"));
 }
 

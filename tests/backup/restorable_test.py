@@ -7,7 +7,9 @@ import shutil
 import signal
 import sqlite3
 import time
+import unittest
 
+from support import sandbox
 from support.backed_up import BackupCase, backup_of, sync, sync_elected
 from support.case import main
 from support.cluster import make_primary, start_all, write
@@ -144,6 +146,57 @@ class LostObjects(RestorableCase):
         self.assertIn("format", self.objects())
 
 
+class Unmounted(RestorableCase):
+    """The backup's disk is a file system of its own, which the cases mount at `point`."""
+
+    def setUp(self):
+        super().setUp()
+        self.disk, self.point = self.top / "disk", self.top / "mnt"
+        self.url = f"file://{self.point}/app"
+        self.disk.mkdir()
+        self.point.mkdir()
+        sandbox.command("mount", "-t", "tmpfs", "backups", self.disk)
+        self.addCleanup(sandbox.command, "umount", "--lazy", self.disk)
+        sandbox.command("mount", "--bind", self.disk, self.point)
+        self.addCleanup(lambda: self.point.is_mount() and sandbox.command("umount", "--lazy", self.point))
+
+    def test_a_node_that_has_uploaded_there_waits_for_the_disk_also_after_a_restart(self):
+        node = self.with_a_row()
+        sandbox.command("umount", "--lazy", self.point)
+        for value in 2, 3:
+            node.write("app.db", insert(value))
+            until(lambda: f"{self.point} is not mounted" in backup_of(node)["error"])
+            node.kill()
+            node.start()
+        self.assertEqual(list(self.point.iterdir()), [])
+        sandbox.command("mount", "--bind", self.disk, self.point)
+        sync(node)
+        self.assert_stored(1, 2, 3)
+
+    def test_the_advice_begins_a_new_backup_without_the_disk(self):
+        node = self.with_a_row()
+        sandbox.command("umount", "--lazy", self.point)
+        node.write("app.db", insert(2))
+        until(lambda: f"remove {node.data}/backup-mount" in backup_of(node)["error"])
+        (node.data / "backup-mount").unlink()
+        sync(node)
+        self.assert_stored(1, 2)
+
+    @unittest.skipUnless(os.path.exists("/etc/fstab"), "there is no /etc/fstab to cover")
+    def test_an_empty_node_waits_for_a_disk_that_fstab_names(self):
+        self.with_a_row().stop()
+        sandbox.command("umount", "--lazy", self.point)
+        table = self.top / "fstab"
+        table.write_text(f"# {self.top} ext4 defaults\n/a {self.top} none bind\n/b {self.point}/ ext4 nofail 0 2\n")
+        sandbox.command("mount", "--bind", table, "/etc/fstab")
+        self.addCleanup(sandbox.command, "umount", "--lazy", "/etc/fstab")
+        node = self.backed_up_node(restore_if_empty=True).configure(lease={"reconnect-delay": "10ms"}).start(wait=False)
+        node.until_logged(f"{self.point} is not mounted")
+        sandbox.command("mount", "--bind", self.disk, self.point)
+        until(node.is_ready)
+        node.until_rows([1])
+
+
 class Stops(RestorableCase):
     def with_a_rest(self, count, lease):
         """Returns the nodes, the primary first. All have the row 2, which waits for its upload."""
@@ -162,6 +215,20 @@ class Stops(RestorableCase):
         until(lambda: primary.status()["role"] == "replica")
         primary.stop()
         self.assert_stored(1, 2)
+
+    def test_a_replica_without_a_primary_fails_only_if_the_backup_lacks_its_commits(self):
+        primary, replica = self.with_a_rest(2, "static")
+        replica.stop()
+        self.succeeds(replica.start(), "wait", "-max-lag", "1h", "-timeout", "10m")
+        primary.kill()
+        until(lambda: not replica.status()["primary"]["connected"])
+        until(lambda: replica.request("/readyz?max-lag=500ms").status == 503)
+        status = replica.end(signal.SIGTERM)
+        if not replica.logged("cannot tell whether the backup"):  # a busy machine has not read the store in time
+            self.assertEqual((status, replica.logged("keep its disk: the store lacks transaction")), (1, 1))
+        start_all([primary, replica])
+        primary.stop()
+        replica.stop()
 
     def test_a_primary_that_hands_off_at_its_stop_does_not_rely_on_the_successor(self):
         primary, *replicas = self.with_a_rest(3, "raft")
@@ -305,10 +372,26 @@ class StaleDisks(RestorableCase):
         for way in "serve", "vfs", "mount":
             clone.use(way).start().write("app.db", insert(way))
             self.assertIn(STALE, clone.litefs("backup", "sync").stderr)
+            self.assertIn(STALE, clone.litefs("wait", "-timeout", "1s").stderr)
             clone.end(signal.SIGTERM)
         original.write("app.db", insert(3))
         sync(original)
         self.assert_stored(1, 2, 3)
+
+    def test_the_original_of_a_clone_that_takes_the_backup_over_says_so_and_keeps_its_commits(self):
+        original, clone = self.with_a_row("mount"), self.backed_up_node()
+        original.stop()
+        self.copy_disk(original.data, clone.data)
+        sync(original.start())
+        clone.start().stop()
+        clone.start().write("app.db", insert("test"))
+        clone.stop()
+        original.write("app.db", insert(2))
+        until(lambda: "promote --force" in original.request("/readyz").text)
+        self.assertNotEqual(original.litefs("status").returncode, 0)
+        self.succeeds(original, "promote", "--force")
+        sync(original)
+        self.assert_stored(1, 2)
 
     def test_a_disk_that_was_put_back_goes_on_only_by_force(self):
         node = self.back_up(self.cluster(1, "raft", start=False)[0])
@@ -318,8 +401,10 @@ class StaleDisks(RestorableCase):
         node.start()
         until(lambda: backup_of(node)["state"] == "refused")
         self.assert_stored(1, 2)
+        until(lambda: STALE in node.request("/readyz").text)
         self.succeeds(node, "promote", "--force")
         sync_elected([node])
+        self.succeeds(node, "wait", "-timeout", "10m")
         self.assert_stored(1, 3)
 
     def test_a_disk_that_has_lost_uploaded_commits_in_a_power_cut_goes_on(self):

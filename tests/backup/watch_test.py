@@ -10,10 +10,11 @@ import time
 from support import openapi
 from support.backed_up import begin_without_backup
 from support.case import Case, main
-from support.node import new_port, until
+from support.node import new_port, request, until
 
 TABLE, ROW = "CREATE TABLE IF NOT EXISTS t(x)", "INSERT INTO t VALUES(randomblob(100))"
 SYNCS_MAX = 64
+FAILS = 200, "OK\nthe backup fails; 'litefs status' says why\n"
 
 
 def ask(node, path, method="GET"):
@@ -145,9 +146,20 @@ class Routes(WatchCase):
 
 
 class Trouble(WatchCase):
+    def node(self, **sections):
+        """Its own port stands in for an application behind its proxy."""
+        node = super().node(**sections)
+        node.proxy_port = new_port()
+        return node.configure(proxy={"addr": f"127.0.0.1:{node.proxy_port}", "target": f"127.0.0.1:{node.port}",
+                                     "db": "app.db"})
+
+    def health_of(self, node):
+        """The answers of liveness, of readiness and of the proxy, and the exit status of `litefs status`."""
+        answers = ask(node, "/healthz"), ask(node, "/readyz?max-lag=1ms"), request(node.proxy_port, "/litefs/health")
+        return [*((answer.status, answer.text) for answer in answers), node.litefs("status").returncode]
+
     def assert_healthy(self, node):
-        self.assertEqual([node.request(path).status for path in ("/healthz", "/readyz?max-lag=1ms")], [200, 200])
-        self.assertEqual(node.litefs("status").returncode, 0)
+        self.assertEqual(self.health_of(node), [(200, "OK\n")] * 3 + [0])
 
     def test_a_backup_that_works_is_shown_everywhere(self):
         node = self.primary()
@@ -198,7 +210,7 @@ class Trouble(WatchCase):
             self.assertEqual((metrics["failing"], metrics["databases_behind"]), (1, 1))
             self.assertGreater(metrics["request_failures_total"], 0)
             self.assertRegex(doctor(node), f"problem: it fails: .*{self.link}")
-            self.assert_healthy(node)
+            self.assertEqual(self.health_of(node), [FAILS] * 3 + [4])
             node.kill()
             self.assertRegex(doctor(node), "problem: the store cannot be read: .* is no directory")
             self.lead_to(self.top / "not mounted")
@@ -207,6 +219,7 @@ class Trouble(WatchCase):
             until_backup(node, lambda now: now["state"] == "failing" and now["lag_ms"] > 0)
         self.assertEqual(self.sync(node, "name=app.db")["stored_position"], node.position("app.db"))
         until_backup(node, lambda now: (now["state"], now["error"], now["lag_ms"]) == ("running", "", 0))
+        self.assert_healthy(node)
 
     def test_the_last_verification_is_shown(self):
         node = self.node(backup=self.backup)
@@ -261,7 +274,9 @@ class Trouble(WatchCase):
         self.assertEqual((metrics['state{state="refused"}'], metrics["failing"]), (1, 1))
         self.assertRegex(doctor(second), f"problem: .* has the backup of cluster {first.status()['cluster_id']}, .*\n"
                                          "problem: the node uploads nothing")
-        self.assert_healthy(second)
+        alive, ready, proxy, status = self.health_of(second)
+        self.assertEqual((alive, ready[0], proxy[0], status), (FAILS, 503, 503, 4))
+        self.assertRegex(ready[1], "backup is refused: .* holds the backup of another cluster")
         self.assertEqual(backup_of(first)["state"], "running")
 
     def test_doctor_reads_the_store_of_a_node_that_does_not_run_and_changes_nothing(self):

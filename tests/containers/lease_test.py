@@ -177,6 +177,7 @@ class Stores(LeaseCase):
         self.relay.refuse_condition()
         node = self.first(bucket={"required": False})
         self.assertEqual((node.status()["lease"]["type"], node.logged("without a lease")), ("static", 1))
+        self.assertIn("its store cannot hold a lease", node.output("status"))
         self.assertEqual(self.rows_in(self.restore("app.db")), [1])
 
     def test_lost_answers_and_refusals_for_load_do_not_cost_the_lease_its_holder(self):

@@ -199,6 +199,7 @@ class NewContainer(PlacedCase):
         self.succeeds(old, "backup", "sync")
         self.assertTrue(new.run().add(3))
         self.assertEqual((new.rows(), new.logged("ERROR the changes in a restored file")), ([1, 2, 3], 1))
+        self.assertIn("writes to app.db were set aside", new.output("status"))
         state, = new.lost()
         new.output("lost", "export", "app.db", state["id"], self.top / "migrated.db")
         self.assertEqual(tables_of(self.top / "migrated.db"), {"t", "added"})

@@ -120,7 +120,11 @@ class Machine(Node):
 
     def says_ready(self, conditions=""):
         with contextlib.suppress(OSError):
-            return self.runs() and self.is_ready() and self.request("/readyz" + conditions).status == 200
+            if not self.runs() or not self.is_ready():
+                return False
+            # A primary whose backup is refused fails the check, but clients that do not ask still write there.
+            return (self.request("/readyz" + conditions).status == 200
+                    or (self.status().get("backup") or {}).get("state") == "refused")
 
     def is_primary(self):
         return self.says_ready("?role=primary")

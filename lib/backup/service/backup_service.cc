@@ -33,7 +33,8 @@ constexpr const char* kSyncCancelled = "the wait for the backup is cancelled";
 constexpr int kLastUploadsMax = 5;
 // With the lease in the bucket, each deploy begins with a restore.
 constexpr uint64_t kBucketPacksMax = 128;
-// How long a stop waits for snapshots and maintenance, unless the maintenance is overdue.
+// How long a stop waits for snapshots and maintenance, unless the maintenance is overdue. A replica waits as long
+// for the last upload of a primary that it does not reach.
 constexpr std::chrono::seconds kWindUpMax{3};
 
 bool is_refusal(const Error& error) {
@@ -101,6 +102,13 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     return status;
   }
 
+  Status check_uploads() override {
+    const bool is_anothers = is_anothers_;
+    std::string error = progress_.status({}, 0).error;
+    if (error.empty()) error = trouble_.reason();
+    return error.empty() ? Status() : Error(is_anothers ? ErrorCode::kDiverged : ErrorCode::kUnavailable, error);
+  }
+
   std::optional<Position> stored_position(const std::string& name) override { return progress_.stored(name); }
 
   Status sync(const Wait& wait) override {
@@ -144,7 +152,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     };
     const Runtime::TimePoint until = env_.runtime.now() + std::chrono::milliseconds(wait.timeout_ms);
     TRY(wait_restorable(positions, wait, until, is_primary, Audit::kNo));
-    // A directory that was moved away or unmounted is made again by the next pack, and that pack alone restores
+    // A directory that was moved away is made again by the next pack, and that pack alone restores
     // nothing.
     constexpr std::string_view kDirectory = "file://";
     const std::string& url = setup_.options.url;
@@ -170,9 +178,10 @@ class NodeBackup final : public BackupService, private NodeWatcher {
 
   void note_followed(const Status& followed) override {
     Node* const node = node_;
-    Followed noted{followed, {}};
+    Followed noted{followed, {}, node && !node->reaches_primary()};
     if (node && !followed.ok()) noted.left_out = files_left_out(*node);
     MutexLock lock(mutex_);
+    noted.lacks_primary = noted.lacks_primary && !wants_run_;
     followed_ = std::move(noted);
   }
 
@@ -182,6 +191,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     const Status followed = check_followed(*node);
     outcome_ = upload_the_rest(*node);
     if (outcome_.ok()) outcome_ = followed;
+    if (outcome_.ok()) outcome_ = check_replicas_commits(*node);
     node->watchers().remove(*this);
     {
       MutexLock lock(mutex_);
@@ -281,10 +291,12 @@ class NodeBackup final : public BackupService, private NodeWatcher {
         const Runtime::TimePoint until = env_.runtime.now() + pause.next();
         pause.set_max(is_refused ? kRefusedPauseMax : kRunPauseMax);
         MutexLock lock(mutex_);
+        is_anothers_ = is_refused && !retries_now_ && ended.error().code() == ErrorCode::kDiverged;
         if (is_refused && !retries_now_) progress_.reset(BackupState::kRefused, ended.error().message());
         while (!is_finished_ && !has_lost_role_ && !retries_now_ && env_.runtime.wait_until(changed_, mutex_, until)) {
         }
       }
+      is_anothers_ = false;
       progress_.reset(BackupState::kStandby, "");
     }
   }
@@ -360,6 +372,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       is_running_ = true;
       is_maintenance_overdue_ = env_.clock.wall_ms() - maintained_ms > setup_.schedule.daily_ms;
     }
+    is_anothers_ = false;
     progress_.reset(BackupState::kRunning, "");
     Node& node = *node_;
     const bool relies_on_backup = setup_.bucket || node.options().durability.has_backup_level();
@@ -422,7 +435,31 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     if (stored.ok() || !later) return stored;
     const bool is_peer = node.options().lease.elects() ? !is_later_generation(later->epoch, epoch)
                                                        : !node.is_primary() && !node.node_file().is_superseded();
-    SuccessorWait wait{.commits = {}, .successor = later->id, .is_peer = is_peer, .deadline = until};
+    return wait_for_others(node, positions,
+                           {.commits = {}, .successor = later->id, .is_peer = is_peer, .deadline = until});
+  }
+
+  // A replica whose primary is gone may have the last copy of its commits. It cannot upload them, but it can tell.
+  Status check_replicas_commits(Node& node) {
+    {
+      MutexLock lock(mutex_);
+      if (!followed_.lacks_primary) return {};
+    }
+    BackupProgress::Positions positions = positions_of(node.store().all());
+    std::erase_if(positions, [](const auto& database) { return database.second.epoch == Epoch(); });
+    if (positions.empty() || !node.options().takes_peers || node.node_file().is_superseded()) return {};
+    const Status stored =
+        wait_for_others(node, positions, {.commits = {}, .is_peer = true, .deadline = env_.runtime.now() + kWindUpMax});
+    // What a failover has passed over is no longer the cluster's data.
+    if (stored.ok() || stored.error().code() == ErrorCode::kDiverged) return {};
+    if (stored.error().code() == ErrorCode::kUnavailable || stored.error().code() == ErrorCode::kNotFound)
+      return stored.error().with_context("this replica has no primary, so keep its disk");
+    env_.log.warning("this replica has no primary, and cannot tell whether the backup has its commits")
+        .error(stored.error());
+    return {};
+  }
+
+  Status wait_for_others(Node& node, const BackupProgress::Positions& positions, SuccessorWait wait) {
     for (const auto& [name, position] : positions) {
       const std::shared_ptr<Database> database = node.store().find(name);
       wait.commits.push_back({name, position, !database || !database->exists()});
@@ -496,6 +533,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   struct Followed {
     Status outcome;
     std::map<std::string, Position> left_out;
+    bool lacks_primary = false;
   };
   // What finish() has left in the backup.
   struct Final {
@@ -511,7 +549,8 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   BackupProgress progress_{env_.runtime};
   SuspectObjects suspects_;
   Superseded superseded_;
-  std::atomic<Node*> node_{nullptr};  // from start() until finish()
+  std::atomic<Node*> node_{nullptr};      // from start() until finish()
+  std::atomic<bool> is_anothers_{false};  // the last run was refused with kDiverged
   std::unique_ptr<UploadRecord> record_;
   Status outcome_;
   std::optional<Final> final_;  // nothing: there was no need

@@ -27,7 +27,8 @@ class BackupService : public BackupControl {
   // After the databases are open. The node calls finish(), after which the service does not use it any more.
   virtual void start(Node& node, Superseded superseded) = 0;
 
-  // After Node::stop(): an error unless a restore would give all that this node has committed as a primary.
+  // After Node::stop(): an error unless a restore would give all that this node has committed as a primary,
+  // or has got from a primary that is gone.
   virtual Status outcome(Node& node) = 0;
 };
 

@@ -20,15 +20,17 @@ bool descends_from(const std::vector<Timeline>& timelines, const Position& posit
 }
 
 // kUnavailable: the store may still get it.
-Status check_commit(const BackupCatalog& catalog, const SuccessorWait::Commit& commit, bool is_peer) {
+Status check_commit(const BackupCatalog& catalog, const SuccessorWait::Commit& commit, const SuccessorWait& wait) {
+  const bool is_peer = wait.is_peer;
   const Timeline* last = catalog.last_timeline(commit.name);
   if (!last && commit.is_deleted) return {};
   const bool descends = last && descends_from(catalog.databases.at(commit.name).timelines, commit.position, is_peer);
   if (descends && last->first && !BackupSchedule::is_damaged(catalog, *last)) return {};
   const bool may_come = descends || (is_peer && (!last || last->last().before(commit.position)));
+  const std::string lacks =
+      wait.successor == 0 ? "the store lacks" : "another node has taken the backup over, and has not stored";
   return Error(may_come ? ErrorCode::kUnavailable : ErrorCode::kDiverged,
-               "another node has taken the backup over, and has not stored transaction " +
-                   hex16(commit.position.txid.value) + " of " + commit.name);
+               lacks + " transaction " + hex16(commit.position.txid.value) + " of " + commit.name);
 }
 
 Status check_chain(PieceFetcher& fetcher, const BackupChain& chain, const SuccessorWait& wait) {
@@ -37,7 +39,7 @@ Status check_chain(PieceFetcher& fetcher, const BackupChain& chain, const Succes
   if (chain.catalog.run.id < wait.successor) {
     return Error(ErrorCode::kUnavailable, "another node has not finished taking the backup over");
   }
-  for (const SuccessorWait::Commit& commit : wait.commits) TRY(check_commit(chain.catalog, commit, wait.is_peer));
+  for (const SuccessorWait::Commit& commit : wait.commits) TRY(check_commit(chain.catalog, commit, wait));
   const ObjectSizes needed = newest_objects(chain.catalog);
   for (const ObjectKind kind : {ObjectKind::kPack, ObjectKind::kData}) {
     const auto faults = TRY(find_faults(fetcher, needed, kind));

@@ -1,4 +1,4 @@
-// For a node that stops after a later primary has taken the backup over: reads the store, as a restore would, until it
+// For a node that stops while the backup is another node's to write: reads the store, as a restore would, until it
 // has this node's commits. Thread rule: any thread that may block.
 #pragma once
 
@@ -15,7 +15,7 @@ struct SuccessorWait {
     bool is_deleted = false;  // the database, by now
   };
   std::vector<Commit> commits;
-  RunId successor = 0;
+  RunId successor = 0;   // 0: no node has taken over from this one
   bool is_peer = false;  // the successor has replicated from this node, so it may still upload the commits
   Runtime::TimePoint deadline;
 };

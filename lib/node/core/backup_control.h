@@ -53,6 +53,9 @@ class BackupControl {
 
   // Waits for no store and no disk, so the loop's thread may call it.
   virtual BackupStatus status() = 0;
+  // As status(), but looks at no database. kDiverged: the backup is another cluster's, or has commits that this node
+  // lacks, and only an operator can mend that. kUnavailable: uploads fail for another reason.
+  virtual Status check_uploads() = 0;
   // The newest position of a database that can be restored. Nothing: there is none, or this node does not know it.
   virtual std::optional<Position> stored_position(const std::string& name) = 0;
 
@@ -76,7 +79,7 @@ class BackupControl {
   // After a forced promotion: this primary's data is to become the newest state, even if the backup has later commits.
   virtual void take_over() = 0;
 
-  // For a primary that stops: an error if it has a file that it could not take in. The last call counts.
+  // When a stop begins: an error if the node is a primary with a file that it could not take in. The last call counts.
   virtual void note_followed(const Status& followed) = 0;
   // Called once, by Node::stop(), when the role is handed over or given up and the databases can still be read.
   virtual void finish() = 0;

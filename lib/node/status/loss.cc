@@ -10,6 +10,8 @@ bool is_safe(const Durability& durability) {
 std::string loss_without_waiting(const Options& options) {
   if (options.lease.is_in_bucket())
     return "can lose the last writes when the primary dies, as they do not wait for the backup";
+  if (!options.lease.elects() && !options.lease.bucket.is_required)
+    return "can lose the old node's last writes if a new one starts beside it, as its store cannot hold a lease";
   if (options.lease.elects()) return "can lose the last writes before a failover, as they do not wait for replicas";
   return options.backup.is_on()
              ? "can lose the last writes with the primary's disk, as they do not wait for the backup"

@@ -1,8 +1,38 @@
 #include "tools/cli/commands/cli_status.h"
 
+#include <algorithm>
+#include <string>
+
+#include "base/text_table.h"
+#include "base/time_text.h"
+#include "db/apply/lost_state.h"
+#include "json/json.h"
 #include "node/status/status_view.h"
 
 namespace litefs {
+namespace {
+
+// Empty: the node has none, or this command cannot read its directory.
+std::string lost_states_text(const NodeClient& node) {
+  if (node.is_remote()) return "";
+  const Result<LostStates> lost = list_lost_states(*posix_file_system(), node.data_dir());
+  if (!lost.ok() || lost.value().entries.empty()) return "";
+  const auto& entries = lost.value().entries;
+  const LostState& last =
+      std::ranges::max_element(entries, {}, [](const auto& entry) { return entry.state.kept_wall_ms; })->state;
+  return "\nwrites to " + printable(last.database) + " were set aside at " + rfc3339_text(last.kept_wall_ms) +
+         ", and are not in the database; 'litefs lost' lists " +
+         (entries.size() == 1 ? "that state\n" : std::to_string(entries.size()) + " such states\n");
+}
+
+// A second request: another line in the first answer would break the JSON that an earlier release's command prints.
+bool has_failing_backup(NodeClient& node) {
+  const Result<NodeClient::Report> report = node.status(NodeClient::no_databases());
+  const std::string state = report.ok() ? Json::parse(report.value().text)["backup"]["state"].text() : "";
+  return state == "failing" || state == "refused";
+}
+
+}  // namespace
 
 Result<int> status_command(CliCall& call) {
   if (call.words().size() > 1) return call.wrong("status takes one name or pattern");
@@ -11,8 +41,9 @@ Result<int> status_command(CliCall& call) {
   if (!call.words().empty()) view.pattern = call.words()[0];
   NodeClient node = TRY(call.node());
   const NodeClient::Report report = TRY(node.status(view));
-  call.show(report.text);
-  return report.is_starting ? kExitStarting : 0;
+  call.show(view.json ? report.text : report.text + lost_states_text(node));
+  if (report.is_starting) return kExitStarting;
+  return has_failing_backup(node) ? kExitNoBackup : 0;
 }
 
 }  // namespace litefs
