@@ -71,6 +71,7 @@ typedef Term {
   byte role;
   byte voters; /* the machines whose second id is the voter */
   byte heard;  /* ids: of those that have promised, and from WON on of those that have said that they are synced */
+  bit has_stand_ins; /* which the note does not name yet */
   byte best_rank;
   byte best_at;
   byte began_with; /* with BACKUP: what the candidate has read there */
@@ -147,12 +148,13 @@ inline take_writes() {
   check_no_loss()
 }
 
-/* ---- the election: lib/node/failover/candidacy.cc and peer_events.cc ---- */
+/* ---- the election: lib/node/failover/candidacy.cc and lib/node/authority/claims.cc ---- */
 
 inline end_term(i) {
   term[i].role = REPLICA;
   term[i].voters = 0;
   term[i].heard = 0;
+  term[i].has_stand_ins = 0;
   term[i].best_rank = 0;
   term[i].best_at = 0;
   term[i].began_with = 0;
@@ -251,14 +253,15 @@ inline win() {
   fi
 }
 
-/* Rule 1's exception (lib/node/cluster/identity.cc): every voter answers, itself or by a copy of its disk. */
+/* Rule 1's exception (lib/node/authority/lineage.h): every voter answers, itself or by a copy of its disk. */
 #define ANSWERS(i) (term[n].heard & (BIT(VOTER(i)) | (derived & BIT(i)) << NODES))
 #define MAY_STAND_IN (CAN_FETCH && !HAS_ENOUGH && ANSWERS(0) && ANSWERS(1) && ANSWERS(2) && holder == n)
 
 inline take_stand_ins() {
-  printf("copies stand in for their originals, and the note names them: ");
+  printf("copies stand in for their originals: ");
   term[n].voters = term[n].voters | derived & term[n].heard >> NODES;
-  note = term[n].voters;
+  note = (BUG_NOTES_STAND_INS_EARLY -> term[n].voters : note);
+  term[n].has_stand_ins = !BUG_NOTES_STAND_INS_EARLY;
   win()
 }
 
@@ -289,16 +292,25 @@ inline upload() {
 
 /* ---- replication: lib/node/primary, lib/node/replica and lib/node/failover/primary_activation.cc ---- */
 
+#define HAS_MAJORITY (COUNT(term[n].heard) >= 2 && !term[n].has_stand_ins)
+
 /* A forced primary shows its state at once. That confirms nothing before a majority has it. */
 inline confirm_by_quorum() {
 #if !BACKUP
   if
-  :: term[n].role == WON && COUNT(term[n].heard) >= 2 -> take_writes()
+  :: term[n].has_stand_ins && COUNT(term[n].heard) >= 2 && holder == n ->
+     printf("  the note names the stand-ins\n");
+     note = term[n].voters;
+     term[n].has_stand_ins = 0
+  :: else
+  fi;
+  if
+  :: term[n].role == WON && HAS_MAJORITY -> take_writes()
   :: else
   fi;
   to_confirm = ON_MAJORITY;
   if
-  :: COUNT(term[n].heard) >= 2 || to_confirm & ~term[n].began_with -> to_confirm = to_confirm | term[n].began_with
+  :: HAS_MAJORITY || to_confirm & ~term[n].began_with -> to_confirm = to_confirm | term[n].began_with
   :: else -> to_confirm = 0
   fi;
   confirm()
@@ -349,7 +361,8 @@ inline say_synced(m) {
 #define UP_TO_DATE(id) (id == ID(n) || term[n].heard & BIT(id) && \
                         HAS_ALL(term[n].acknowledged[id] | term[n].began_with, disk[n].log))
 #define NEXT_HAS_ALL(m, i) UP_TO_DATE(ID_IN(term[n].voters | BIT(m), i))
-#define MAY_ADMIT(m) (term[n].role >= WON && holder == n && renewed & ~term[n].voters & BIT(m) && \
+#define MAY_ADMIT(m) (term[n].role >= WON && holder == n && !term[n].has_stand_ins && \
+                      renewed & ~term[n].voters & BIT(m) && \
                       term[n].heard & BIT(ID(m)) && NEXT_HAS_ALL(m, 0) + NEXT_HAS_ALL(m, 1) + NEXT_HAS_ALL(m, 2) >= 2)
 
 inline admit(m) {
