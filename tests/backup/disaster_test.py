@@ -77,10 +77,8 @@ class OldDisks(DisasterCase):
             make_primary(node)
         self.assert_restored_wins(restored)
 
-        until(lambda: "remove data.dir/raft" in old.litefs("status").stdout)
-        old.kill()
-        (old.data / "raft").unlink()
-        self.assert_restored_wins([old.start()])
+        old.until_logged("leaves its raft cluster")
+        self.assert_restored_wins([old])
         self.assertEqual(self.lost_rows(old), [[1, "old"]] * 2)
 
     def test_two_old_disks_with_a_majority_of_their_own_take_the_restored_data(self):

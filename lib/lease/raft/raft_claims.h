@@ -1,5 +1,5 @@
 // Nodes whose raft file is another node's: that of a copied, restored or moved data directory
-// (node/cluster/identity.h).
+// (node/authority/disk.h).
 //
 // Such a node, the *claimant*, may have forgotten votes and entries of the member that wrote the file, and that member
 // may still run. So it does not vote, promise, acknowledge or stand. It speaks under a new token, and names the file's

@@ -9,6 +9,7 @@ void RaftCore::reset(RaftImage image) {
   commit_index_ = image_.first_index;
   needed_version_ = ++version_;
   held_.clear();
+  engine_.reset();
   if (image_.id != 0) start_engine(RaftEngine::Start::kFollow);
 }
 

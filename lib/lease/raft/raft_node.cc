@@ -12,7 +12,8 @@ namespace litefs {
 namespace {
 
 // Answers the image to start with. The configured peers count only until the node has heard from a leader.
-RaftImage first_raft_image(const RaftNode::Setup& setup, RaftImage image) {
+template <class Setup>
+RaftImage first_raft_image(const Setup& setup, RaftImage image) {
   RaftState state;
   uint64_t id = 0;
   for (const std::string& url : std::set(setup.options.peers.begin(), setup.options.peers.end())) {
@@ -33,6 +34,18 @@ RaftImage first_raft_image(const RaftNode::Setup& setup, RaftImage image) {
   }
   image.promise_ms = std::max(image.promise_ms, setup.options.election_timeout_ms);
   return image;
+}
+
+// Whether this node's raft cluster can never elect again, because a majority of its voters has lost its files and is of
+// another one. `highest` must show that this node follows that one's primary, or its data may be another cluster's.
+bool is_outlived(const RaftContext& context, Epoch highest) {
+  const RaftState& state = context.core.latest();
+  const auto is_replaced = [&](const RaftMember& member) {
+    const RaftSender* const said = context.recent_at(member.peer.url);
+    return member.is_voter && said && context.is_foreign(*said);
+  };
+  return highest > state.epoch &&
+         2 * static_cast<size_t>(std::ranges::count_if(state.members, is_replaced)) > state.voters();
 }
 
 }  // namespace
@@ -265,6 +278,14 @@ void RaftNode::written(const Status& status) {
 int64_t RaftNode::advance(Epoch highest) {
   const int64_t now_ms = context_.now_ms = clock_.boottime_ms();
   if (context_.leader && now_ms >= context_.leader->heard_ms + context_.timeout_ms()) context_.leader.reset();
+  if (now_ms >= tick_ms_ && !tenure_ && !context_.leader && is_outlived(context_, highest)) {
+    context_.log.warning("this node leaves its raft cluster, whose other voters have begun a new one with its data");
+    RaftImage fresh = first_raft_image(context_, RaftImage());
+    fresh.promise_ms = std::max(fresh.promise_ms, core_.image().promise_ms);
+    core_.reset(std::move(fresh));
+    context_.claim.reset();
+    named_term_ = 0;
+  }
   if (now_ms >= tick_ms_) tick();
   stand_if_due();
   follow_role();
