@@ -97,6 +97,10 @@ def force_promotion_of_replica(site, node):
         force_promotion(site, max(replicas, key=lambda other: len(site.model.disks[other.number])))
 
 
+def leave_large_file_out(site, node):
+    node.configure(serve={"exclude": ["large.db"]})
+
+
 def restore_database(site, node):
     if site.store:
         site.model.go_on_from(site.model.stored)
@@ -107,6 +111,7 @@ def restore_database(site, node):
 # The words of each advice, the mildest first.
 REMEDIES = {"Start the node again": restart, "starting the node again": restart, "restart the primary": restart_primary,
             "remove data.dir/raft": leave_raft, "raft is damaged": remove_raft_file,
+            "name it in serve.exclude": leave_large_file_out,
             "learns the voters again": remove_roster, "To go on from the backup, move": go_on_from_backup,
             "replica's data.dir away": choose_cluster, "data.dir away": move_data_away,
             "start empty with backup.restore-if-empty": start_empty_and_restore,

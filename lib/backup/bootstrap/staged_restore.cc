@@ -57,7 +57,8 @@ Result<std::vector<const BackedUpDatabase*>> StagedRestore::drop_stale(const Bac
       if (is_deleted) continue;  // before its snapshot was complete
       // An application would make it anew, and the backup would go on from that.
       return Error(ErrorCode::kInvalid, "the backup has no complete snapshot of '" + database.name +
-                                            "' yet. Start again when its primary has uploaded one");
+                                            "' yet. Start again when its primary has uploaded one. If that node is "
+                                            "gone, go on without the database: name it in serve.exclude");
     }
     const auto file = files_.find(database.name);
     if (file == files_.end()) {
