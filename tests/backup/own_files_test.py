@@ -211,6 +211,18 @@ class PlacedFile(FilesCase):
         self.put_in_place(node, earlier)
         write([node.start()], "app.db", insert(3)).until_rows([1, 3])
 
+    def test_it_is_a_write_without_a_backup(self):
+        for lease in "static", "raft":
+            node, = nodes = self.cluster(1, lease, start=False)
+            node.use("serve").config.pop("backup", None)
+            write([node.start()], "app.db", WAL, CREATE, insert(1), SECOND_ROW)
+            node.stop()
+            shutil.copy(node.data / "db/app.db", self.top / lease)
+            write([node.start()], "app.db", insert(2))
+            node.stop()
+            self.put_in_place(node, self.top / lease)
+            write([node.start()], "app.db", insert(3)).until_rows([1, 3])
+
     def test_it_is_no_write_on_a_replica(self):
         primary, replica = self.cluster(2)
         primary.write("app.db", CREATE, insert(1), SECOND_ROW)

@@ -1,7 +1,7 @@
 // 1. The times of each database's file are compared with what the node has noted.
-// 2. A file that has been replaced is hashed, and compared with the backup.
-// 3. The change log, all of which the backup has, is emptied. Its positions are kept for replicas that are behind.
-// 4. A new control file says that the database is at the backup's newest state, and that its page checksums are in
+// 2. A file that has been replaced is hashed, and compared with the change log and the backup.
+// 3. The change log is emptied. Its positions are kept for replicas that are behind.
+// 4. A new control file says that the database is at its newest state, and that its page checksums are in
 //    doubt. So the database's start records the file as one transaction.
 //
 // After a crash before step 4 the next start begins again.
@@ -29,6 +29,7 @@
 #include "db/state/control.h"
 #include "db/state/past_positions.h"
 #include "env/birth_time.h"
+#include "node/cluster/identity.h"
 
 namespace litefs {
 namespace {
@@ -42,6 +43,7 @@ struct PlacedFile {
   Position position;  // the node's own
   int64_t birth_ns = 0;
   FileContent content;
+  FileMatch on_own_state;  // makes the file the transaction after `position`
 };
 
 // 0: it is not known.
@@ -61,7 +63,10 @@ Result<std::vector<Position>> logged_positions(ChangeLog& log) {
 }
 
 // Whether the file holds one of the states that the log or the backup's catalog name.
-bool is_known_state(const FileContent& content, const std::vector<Position>& logged, const DatabaseBackup& stored) {
+bool is_chosen_state(const FileContent& content, const std::vector<Position>& logged, const DatabaseBackup& stored) {
+  // An application that finds no file makes one, with its schema and perhaps a row for its version. Nobody has chosen
+  // that file, though the database has once been the same.
+  if (content.rows <= 1) return false;
   std::unordered_set<uint64_t> known;
   for (const Position& position : logged) known.insert(position.checksum.value);
   for (const Timeline& timeline : stored.timelines) {
@@ -89,6 +94,7 @@ class PlacedFiles {
         cluster_(node.cluster()),
         is_alone_(options.lease.is_in_bucket() && !options.takes_peers),
         is_copy_(node.last_place().is_copy),
+        seen_(node.epoch()),
         staging_(env, options) {}
 
   Status run(const std::function<bool()>& is_cancelled);
@@ -99,6 +105,9 @@ class PlacedFiles {
   Result<bool> was_replaced(const DatabasePaths& paths, const ControlState& state, const FileInfo& file);
   Status take_all(const std::vector<PlacedFile>& placed, const std::function<bool()>& is_cancelled);
   Status take(const PlacedFile& file, const BackupCatalog& catalog, const BackupSummary& summary);
+  Status take_without_backup(const std::vector<PlacedFile>& placed);
+  Status make_next(const std::string& name, const FileMatch& match, ChangeLog& log,
+                   const std::vector<Position>& logged);
   Result<std::unique_ptr<ChangeLog>> open_log(const DatabasePaths& paths) {
     return ChangeLog::open(files_, paths.log(), {}, std::nullopt, env_.log);
   }
@@ -110,6 +119,7 @@ class PlacedFiles {
   const uint64_t cluster_;
   const bool is_alone_;  // the backup is all that this node shares with others
   const bool is_copy_;   // the node's own files have been put back too
+  const Epoch seen_;
   Staging staging_;
 };
 
@@ -119,9 +129,9 @@ Status PlacedFiles::run(const std::function<bool()>& is_cancelled) {
   const std::vector<PlacedFile> placed = may_be_chosen ? TRY(find_all()) : std::vector<PlacedFile>();
   if (placed.empty()) return {};
   TRY(staging_.begin());
-  Status taken = take_all(placed, is_cancelled);
+  Status taken = options_.backup.is_on() ? take_all(placed, is_cancelled) : take_without_backup(placed);
   TRY(staging_.discard());
-  if (taken.ok()) return taken;
+  if (taken.ok() || !options_.backup.is_on()) return taken;
   // Only a node that runs can mend the backup.
   if (taken.error().code() == ErrorCode::kCorrupt) {
     env_.log.warning("a file that was put in place cannot be compared with the backup, and may give way")
@@ -153,8 +163,12 @@ Result<std::optional<PlacedFile>> PlacedFiles::find(const DatabasePaths& paths) 
   const bool is_settled = state.planned_kind == PlannedKind::kNone && !state.log_uncommitted;
   if (state.current.size_pages == 0 || !is_settled) return none;
   if (!is_copy_ && !TRY(was_replaced(paths, state, file))) return none;
-  PlacedFile placed{paths.name(), state.current.position, birth_of_path_ns(files_, paths.database()),
-                    TRY(read_file_content(files_, paths.database()))};
+  PlacedFile placed{paths.name(),
+                    state.current.position,
+                    birth_of_path_ns(files_, paths.database()),
+                    TRY(read_file_content(files_, paths.database())),
+                    {state.current.position, state.id, state.page_size, state.current.size_pages,
+                     state.current.position, true, true}};
   if (is_copy_ || placed.content.checksum != placed.position.checksum) return std::optional(std::move(placed));
   RestoreNote::remove(files_, paths.database());
   return none;
@@ -225,21 +239,38 @@ Status PlacedFiles::take(const PlacedFile& file, const BackupCatalog& catalog, c
   const bool is_restored =
       note && note->follows(newest, cluster_, env_.clock) && file.birth_ns / kFileTimeNsPerMs <= note->restored_ms;
   const bool is_behind = is_alone_ && file.position.before(newest.last) && has_state(catalog, file.name, file.position);
-  // An application that finds no file makes one, with its schema and perhaps a row for its version. Nobody has chosen
-  // that file, though the database has once been the same.
   const FileContent& content = file.content;
-  const bool has_data = content.rows > 1 && is_known_state(content, logged, stored);
+  const bool has_data = is_chosen_state(content, logged, stored);
   const bool is_current = file.position == newest.last && !is_copy_;
   if (!(is_current && (is_restored || has_data)) && !(is_behind && (is_restored || is_copy_))) return {};
 
-  TRY(staging_.put_present(file.name, write_on_top_of(*database, stored.timelines.back())));
-  TRY(PastPositions(files_, paths.past()).add(logged));
-  TRY(log->clear());
-  TRY(staging_.move_control_alone(file.name));
+  TRY(make_next(file.name, write_on_top_of(*database, stored.timelines.back()), *log, logged));
   RestoreNote::remove(files_, paths.database());
   const bool is_of_newest = is_restored && note->newest == newest.last && !note->is_earlier;
   if (!is_of_newest && content.checksum != newest.last.checksum) tell_replaced(env_.log, options_, *database);
   return {};
+}
+
+Status PlacedFiles::take_without_backup(const std::vector<PlacedFile>& placed) {
+  // A replica's file gives way to its primary's.
+  const Roster roster = stored_roster(files_, options_);
+  if (options_.lease.elects() && (roster.primary != node_ || roster.epoch != seen_)) return {};
+  for (const PlacedFile& file : placed) {
+    const std::unique_ptr<ChangeLog> log = TRY(open_log(DatabasePaths(options_.data_dir, file.name)));
+    const std::vector<Position> logged = TRY(logged_positions(*log));
+    if (!is_chosen_state(file.content, logged, {})) continue;
+    TRY(make_next(file.name, file.on_own_state, *log, logged));
+    env_.log.warning("a file that was put in place replaces the newest state").kv("database", file.name);
+  }
+  return {};
+}
+
+Status PlacedFiles::make_next(const std::string& name, const FileMatch& match, ChangeLog& log,
+                              const std::vector<Position>& logged) {
+  TRY(staging_.put_present(name, match));
+  TRY(PastPositions(files_, DatabasePaths(options_.data_dir, name).past()).add(logged));
+  TRY(log.clear());
+  return staging_.move_control_alone(name);
 }
 
 }  // namespace
