@@ -118,10 +118,6 @@ Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, c
   std::unique_ptr<NodeFile> node_file = TRY(take_from_predecessor(environment.runtime, predecessor_max, [&] {
     return NodeFile::open(environment.files, options.data_dir, environment.random);
   }));
-  // A copy's earlier mounts are its original's, and never had its files. Only a new mount would end the wait for them.
-  if (options.fuse_dir.empty() && node_file->last_place().is_copy) {
-    TRY(environment.files.remove_if_there(options.data_dir + "/mounts"));
-  }
   Reserve reserve(environment.files, options.data_dir);
   Options now;
   TRY(reserve.lend(

@@ -16,7 +16,7 @@ class StaticFixture final : public LeaseFixture {
   std::unique_ptr<Lease> make(size_t index, const LeaseEnvironment& env) override {
     Node& node = nodes_[index].emplace(env);
     const std::string configured = index == 0 ? kSelf : url(0);
-    const std::string holder = node.file->promoted(configured).value().value_or(configured);
+    const std::string holder = node.file->promoted().empty() ? configured : node.file->promoted();
     if (holder == kSelf) REQUIRE(node.file->raise_epoch(Epoch{node.file->epoch().value + 1}, env.self.node).ok());
     const auto grant = [this, &node](const LeasePeer& to) {
       nodes_[to.node.value - 1]->lease->take(node.file->epoch(), [](const Status& taken) { CHECK(taken.ok()); });

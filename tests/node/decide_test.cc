@@ -209,7 +209,7 @@ void judge_first_start(const Options& options, const std::array<size_t, 3>& brin
   evidence.has_waited = true;
   const Decision decision = decide(evidence);
   const bool is_on_purpose =
-      options.lease.cluster_id == 0 || has_source || (options.lease.first_data == kAnyFirstData && silent == 0);
+      options.lease.cluster_id == 0 || (silent == 0 && (has_source || options.lease.first_data == kAnyFirstData));
   REQUIRE((decision.verb != Verb::kWait) == is_on_purpose);
   if (!is_on_purpose) return;
   const auto is_brought = [&](size_t file) {
@@ -255,6 +255,91 @@ TEST_CASE("an empty node goes on without the backup only if that is known to be 
     options.backup.restores_if_empty = false;
     CHECK(decide(evidence).verb == Verb::kRefuse);
   }
+}
+
+TEST_CASE("a node promises an epoch to one candidate, and never an earlier epoch") {
+  const Options options = options_with_lease(LeaseType::kRaft);
+  for_each_triple(4, [&](const std::array<size_t, 3>& asked) {
+    Evidence evidence{Occasion::kPromise, options, witness_of(0, {})};
+    wire::Welcome& own = *evidence.self.answer;
+    for (const size_t request : asked) {
+      evidence.peers = {witness_of(1 + request % 2, {})};
+      wire::Welcome& candidate = *evidence.peers[0].answer;
+      candidate.epoch = Epoch{5 + request / 2};
+      const bool may_promise =
+          candidate.epoch > own.seen || (candidate.epoch == own.seen && candidate.node == own.seen_of);
+      const Decision decision = decide(evidence);
+      REQUIRE((decision.verb == Verb::kFollow) == may_promise);
+      if (!may_promise) continue;
+      own.seen = decision.epoch;
+      own.seen_of = decision.leader.node;
+      REQUIRE((own.seen == candidate.epoch && own.seen_of == candidate.node));
+    }
+  });
+}
+
+TEST_CASE("of two primaries that hear of each other, at most one yields, and one does if a promotion has happened") {
+  constexpr uint64_t kLeap = wire::kPromotionEpochs;
+  const std::array<uint64_t, 6> epochs = {3, 4, kLeap + 4, kLeap + 4, kLeap + 5, 3 * kLeap};
+  for (const LeaseType type : {LeaseType::kStatic, LeaseType::kRaft}) {
+    const Options options = options_with_lease(type);
+    const auto primary = [&](size_t node) {
+      Witness witness = witness_of(node, {});
+      witness.answer->epoch = witness.answer->seen = Epoch{epochs[node]};
+      if (epochs[node] > kLeap) witness.promoted = witness.url;
+      return witness;
+    };
+    const auto yields = [&](size_t node, size_t to) {
+      Evidence evidence{Occasion::kAnnouncement, options, primary(node)};
+      evidence.peers = {primary(to)};
+      return decide(evidence).verb == Verb::kFollow;
+    };
+    for (size_t later = 1; later < epochs.size(); ++later) {
+      for (size_t earlier = 0; earlier < later; ++earlier) {
+        CHECK_FALSE(yields(later, earlier));
+        CHECK(yields(earlier, later) ==
+              (type == LeaseType::kRaft ? epochs[later] != epochs[earlier] : epochs[later] > kLeap));
+      }
+    }
+  }
+}
+
+TEST_CASE("a data directory keeps its id only if nothing shows that it is a copy") {
+  const Options options = options_with_lease(LeaseType::kRaft);
+  for (unsigned signs = 0; signs < 32; ++signs) {
+    const auto has = [&](unsigned bit) { return (signs >> bit & 1) != 0; };
+    const bool is_copy = has(0), lacks_meta = has(1), has_rebooted = has(2), has_other_url = has(3), has_twin = has(4);
+    Evidence evidence{Occasion::kDisk, options, witness_of(0, {})};
+    evidence.disk = {{url_of_node(has_other_url ? 1 : 0), "first", is_copy, !is_copy},
+                     has_rebooted ? "second" : "first",
+                     lacks_meta ? Presence::kAbsent : Presence::kPresent};
+    if (decide(evidence).awaits(Decision::Source::kNodes)) {
+      evidence.has_asked = true;
+      evidence.peers = {witness_of(has_twin ? 0 : 1, {})};
+    }
+    const bool is_new = is_copy || lacks_meta || (has_rebooted && (has_other_url || has_twin));
+    CHECK(decide(evidence).stands_for == (is_new ? id_of_node(0) : NodeId()));
+  }
+}
+
+TEST_CASE("a later generation in the backup stops a cluster only if one of its own nodes has begun it") {
+  const Options options = options_with_lease(LeaseType::kRaft);
+  const Epoch later{2 * wire::kPromotionEpochs};
+  const std::unique_ptr<Random> random = system_random();
+  const ElectionWorld world{{3, 3, 3}, 0, DiskFault::kNone, 1, {Reply::kSilent, Reply::kPromises, Reply::kPromises}};
+  Evidence evidence = world.evidence(options, *random);
+  evidence.occasion = Occasion::kUpload;
+  evidence.backup = {Presence::kPresent, kEnumeratedCluster, later, derived_node_id(id_of_node(0), *random), true};
+  CHECK(decide(evidence).verb == Verb::kRefuse);
+  evidence.backup.node = id_of_node(0);
+  CHECK(decide(evidence).verb == Verb::kFollow);
+
+  evidence.occasion = Occasion::kElection;
+  CHECK(decide(evidence).verb == Verb::kLead);
+  evidence.disk.overtaken_by = later;
+  CHECK(decide(evidence).verb == Verb::kRefuse);
+  evidence.is_forced = true;
+  CHECK(decide(evidence).begins_generation);
 }
 
 }  // namespace

@@ -10,6 +10,7 @@ BUGS = [
     "no-promise",
     "silent-is-empty",
     "skipped-majority",
+    "two-promises",
     "unknown-backup-is-empty",
     "unsure-voter",
 ]

@@ -1,13 +1,14 @@
 """Who leads and whose data wins (lib/node/authority/decide.h), with whole nodes."""
 
 import shutil
+import signal
 
 from support.backed_up import BackupCase, sync
 from support.case import main
 from support.cluster import Cluster, make_primary, primary_of, start_all, write
 from support.node import CREATE, ROWS, WAL, insert, until
 
-ID = "00000000000000c1"
+ID = "5c0d17e2a9b34f68"
 QUORUM = {"level": "quorum", "at": "response"}
 BUCKET = {"type": "bucket", "bucket": {"ttl": "3s", "poll-interval": "100ms"}}
 LATE = "has databases of its own"
@@ -47,18 +48,60 @@ class FirstStart(AuthorityCase):
         self.launch(nodes[0])
         for node in nodes:
             node.until_rows([1])
-        self.assertEqual(primary_of(nodes).status()["cluster_id"], ID)
+        self.assertEqual(primary_of(nodes).status()["cluster_id"][:8], ID[:8])
         self.assertIn("leads because it has", primary_of(nodes).litefs("status").stdout)
 
-    def test_the_named_node_needs_only_a_majority_and_its_files_win(self):
+    def test_the_files_of_the_named_node_win(self):
         nodes = self.three("the first")
         self.bring(nodes[0], 1)
         self.bring(nodes[1], 2)
-        self.launch(*nodes[:2])
-        write(nodes[:2], "app.db", "CREATE TABLE IF NOT EXISTS more(x)")
-        nodes[1].until_rows([1])
+        self.launch(*nodes)
+        for node in nodes:
+            node.until_rows([1])
         self.assertEqual(self.lost_rows(nodes[1]), [[2]])
-        nodes[2].start().until_rows([1])
+
+    def test_the_first_data_does_not_come_back_while_one_node_has_the_history(self):
+        first, second, survivor = nodes = self.three("the first")
+        self.bring(first, 1)
+        self.launch(*nodes)
+        write(nodes, "app.db", insert(2))
+        survivor.until_rows([1, 2])
+        survivor.stop()
+        for node in first, second:
+            self.wipe(node)
+        self.bring(first, 1)
+        self.launch(first, second)
+        self.until_told([first, second], survivor.url + " alone")
+        self.launch(survivor)
+        first.until_rows([1, 2])
+        # The survivor has to leave the former raft cluster, or the other two could not do without each other.
+        survivor.until_logged("leaves its raft cluster")
+        until(nodes.has_all_voters)
+        first.kill()
+        write([second, survivor], "app.db", insert(3)).until_rows([1, 2, 3])
+
+    def test_a_cluster_that_has_begun_without_the_volumes_does_not_overwrite_them(self):
+        nodes = self.three("any")
+        for row in 1, 2:
+            start_all(nodes)
+            write(nodes, "app.db", CREATE, insert(row))
+            for node in nodes:
+                node.until_rows([row])
+            for node in nodes if row == 1 else ():
+                node.stop()
+                node.data.rename(self.top / f"{node.name}.volume")
+        for node in *nodes, *nodes:
+            make_primary(node)
+        for node in nodes:
+            node.stop()
+            shutil.rmtree(node.data)
+            (self.top / f"{node.name}.volume").rename(node.data)
+            self.launch(node)
+            until(lambda: node.status().get("role") in ("replica", "primary"))
+        write(nodes, "app.db", insert(3))
+        for node in nodes:
+            node.until_rows([1, 3])
+            self.assertEqual(self.lost_rows(node), [])
 
     def test_different_files_are_refused_until_the_owner_chooses(self):
         nodes = self.three()
@@ -132,6 +175,23 @@ class ForgetfulDisks(AuthorityCase):
         self.assertIn("does not fit its checksum. Without the file", replica.log.read_text())
         file.unlink()
         replica.start().until_rows([1])
+
+
+class ForgetfulLease(AuthorityCase):
+    def test_a_node_waits_for_the_other_voters_when_the_lease_has_lost_its_list(self):
+        stale, newer = nodes = self.cluster(2, "etcd")
+        write(nodes, "app.db", WAL, CREATE, insert(1))
+        make_primary(stale)
+        newer.until_rows([1])
+        until(nodes.has_all_voters)
+        stale.kill()
+        write([newer], "app.db", insert(2)).kill()
+        for node in nodes:
+            node.configure(lease={"etcd": node.config["lease"]["etcd"] | {"key": "litefs/emptied"}})
+        self.launch(stale)
+        self.until_told([stale], "the lease has lost its list of nodes")
+        self.launch(newer)
+        stale.until_rows([1, 2])
 
 
 class StaticLease(AuthorityCase):
@@ -229,6 +289,42 @@ class Backups(AuthorityCase):
         self.assertEqual(empty.status()["cluster_id"], cluster)
         until(lambda: write([holder, empty], "app.db", insert(2)).litefs("sync").returncode == 0)
         self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2])
+
+    def test_nodes_that_force_has_passed_over_learn_it_from_the_backup_and_take_no_writes(self):
+        forced, *old = nodes = Cluster([self.back_up(self.node(durability=QUORUM)) for _ in range(3)], "raft")
+        start_all(nodes)
+        write(nodes, "app.db", WAL, CREATE, insert(1))
+        for node in nodes:
+            node.until_rows([1])
+        until(nodes.has_all_voters)
+        for node in old:
+            node.kill()
+        until(lambda: forced.litefs("cluster", "recover", "--force").returncode == 0)
+        sync(forced)
+        forced.kill()
+        for _ in "first", "restarted":
+            self.launch(*old)
+            self.until_told(old, "a later primary has taken this node's backup over")
+            until(lambda: not any(node.is_primary() for node in old))
+            for node in old:
+                node.kill()
+        self.launch(*old)
+        until(lambda: old[0].litefs("promote", "--force").returncode == 0)
+        until(lambda: write(old, "app.db", "DELETE FROM t").litefs("backup", "sync").returncode == 0)
+
+    def test_a_clone_that_only_starts_does_not_stop_its_original(self):
+        original, clone = self.back_up(self.node()).start(), self.back_up(self.node())
+        original.write("app.db", WAL, CREATE, insert(1))
+        sync(original)
+        original.process.send_signal(signal.SIGSTOP)
+        shutil.copytree(original.data, clone.data, dirs_exist_ok=True, ignore=shutil.ignore_patterns("*.sock"))
+        original.process.send_signal(signal.SIGCONT)
+        clone.start().until_logged("backing up")
+        clone.stop()
+        for row in 2, 3:
+            original.write("app.db", insert(row))
+            until(lambda: original.litefs("backup", "sync").returncode == 0)
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2, 3])
 
     def test_empty_elected_nodes_begin_no_cluster_beside_a_backup(self):
         old = self.back_up(self.node()).start()

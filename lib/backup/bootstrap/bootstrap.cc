@@ -14,7 +14,6 @@
 #include "node/cluster/identity.h"
 #include "node/cluster/other_nodes.h"
 #include "node/cluster/start_checks.h"
-#include "node/cluster/start_role.h"
 
 namespace litefs {
 namespace {
@@ -79,11 +78,10 @@ Status start_known_node(const BootstrapParts& parts) {
 
 Status start_from_backup(const BootstrapParts& parts) {
   const Options& options = parts.options;
-  if (!options.backup.is_on()) return {};
-  const std::optional<std::string> promoted =
-      options.lease.elects() ? std::nullopt : TRY(parts.node.promoted(configured_role(options)));
-  if (!(promoted ? promoted == kSelf : options.candidate)) return {};
+  const std::string promoted = parts.node.promoted();
+  if (!(promoted.empty() ? options.candidate : promoted == kSelf)) return {};
   TRY(take_placed_files(parts.env, options, parts.node, parts.settings.is_cancelled));
+  if (!options.backup.is_on()) return {};
   if (TRY(has_any_history(parts.env.files, options.data_dir)))
     return options.backup.restores_if_empty ? start_known_node(parts) : Status();
   if (!options.candidate) return {};
@@ -105,7 +103,8 @@ Status start_from_backup(const BootstrapParts& parts) {
 
 Status bootstrap(const NodeEnvironment& environment, const Options& options, const BootstrapSettings& settings) {
   FileSystem& files = environment.files;
-  if (!options.backup.is_on() && !is_restoring(files, options.data_dir)) return {};
+  // Owners put files in place where they are plain ones.
+  if (!options.backup.is_on() && !options.program.serve.is_on && !is_restoring(files, options.data_dir)) return {};
   TRY(check_data_path(files, options));
   const std::unique_ptr<NodeFile> node = TRY(take_from_predecessor(environment.runtime, settings.predecessor_max, [&] {
     return NodeFile::open(files, options.data_dir, environment.random);
@@ -119,7 +118,7 @@ Status bootstrap(const NodeEnvironment& environment, const Options& options, con
   TRY(settle_identity(environment, options, *node));  // once DATA/node is written, a copy cannot be told
   Status outcome = start_from_backup({environment, options, settings, *node, staging});
   static_cast<void>(staging.discard().ok());  // the next start tries again
-  if (outcome.ok()) return outcome;
+  if (outcome.ok() || !options.backup.is_on()) return outcome;
   const bool is_by_key = options.backup.restores_if_empty && !options.lease.is_in_bucket();
   return outcome.error().with_context(is_by_key ? "backup.restore-if-empty" : "backup");
 }

@@ -21,6 +21,7 @@
 #include "backup/bootstrap/restore_note.h"
 #include "backup/bootstrap/staged_restore.h"
 #include "backup/bootstrap/store_access.h"
+#include "base/check.h"
 #include "node/authority/decide.h"
 #include "node/authority/lineage.h"
 #include "node/cluster/identity.h"
@@ -132,6 +133,7 @@ Status NewNode::attempt() {
     evidence.has_waited = env_.runtime.now() >= listens_until_;
     if (callers_) evidence.peers = callers_->witnesses();
     const Decision decision = decide(evidence);
+    CHECK(!decision.restores || summary.has_value());
     if (decision.restores && !std::exchange(is_staged, true)) {
       TRY(stage(*summary));
     } else if (decision.awaits(Decision::Source::kBackup)) {
@@ -171,6 +173,8 @@ Status NewNode::act(const Decision& decision, const Evidence& evidence, const st
     return node_.set_promoted(leader, configured_role(options_), Epoch());
   }
   if (!decision.restores) {
+    // No second cluster begins beside a backup that is unknown, or has data.
+    CHECK(evidence.backup.presence != Presence::kUnknown && !evidence.backup.has_databases);
     (files_.empty() ? env_.log.warning("there is no backup, so this node begins empty; if it had data, check the URL")
                     : env_.log.info("there is no backup yet, so this node begins with its files"))
         .kv("url", options_.backup.url);

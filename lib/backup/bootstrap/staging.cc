@@ -217,7 +217,7 @@ Status Staging::write_control(const DatabasePaths& paths, ControlState state, bo
 Status Staging::commit(const Identity& identity) {
   {
     const std::unique_ptr<NodeFile> node = TRY(NodeFile::open(files_, open_, env_.random));
-    TRY(node->set_place(identity.node, "", ""));
+    TRY(node->set_place(identity.node, {}));
     TRY(node->join(identity.cluster, identity.epoch));
     TRY(node->set_replicas(identity.replicas));
     TRY(node->set_restored(identity.restored_epoch, identity.replaced_cluster));

@@ -9,6 +9,7 @@
 #include "backup/store/retrying_store.h"
 #include "backup/write/run.h"
 #include "config/backup_keys.h"
+#include "node/cluster/identity.h"
 
 namespace litefs {
 namespace {
@@ -25,8 +26,9 @@ Result<std::unique_ptr<Bucket>> Bucket::create(const BackupEnvironment& environm
   bucket->keys_ = TRY(load_backup_keys(environment.files, options.backup));
   bucket->store_ = retrying_store(environment.runtime, TRY(open_object_store(bucket->env_, options.backup)),
                                   {.time_max = kBucketRetriesMax});
-  const Result<std::vector<std::string>> databases = environment.files.list(options.data_dir + "/meta");
-  bucket->may_have_old_disk_ = !options.takes_peers && databases.ok() && !databases.value().empty();
+  // The start reports a directory that cannot be read.
+  const Result<bool> has_databases = has_known_databases(environment.files, options);
+  bucket->may_have_old_disk_ = !options.takes_peers && (!has_databases.ok() || has_databases.value());
   return bucket;
 }
 

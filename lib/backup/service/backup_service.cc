@@ -331,6 +331,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     has_begun = run.ok();
     Status ended = has_begun ? keep_uploading(*run.value()) : run.error();
     if (later) ended = meet_later_run(*later, start.owner, is_forced, ended.error());
+    last_run_epoch_ = has_begun ? start.owner.epoch : Epoch();
     MutexLock lock(mutex_);
     end_run();
     is_running_ = false;
@@ -341,9 +342,11 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   // Answers the error to report.
   Error meet_later_run(const RunInfo& later, const BackupOwner& owner, bool is_forced, const Error& refusal) {
     const bool elects = node_.load()->options().lease.elects();
-    const Decision decision = decide(upload_evidence(*node_, owner, later, is_forced));
+    Evidence evidence = upload_evidence(*node_, owner, later, is_forced);
+    evidence.is_displaced = last_run_epoch_ == owner.epoch;
+    const Decision decision = decide(evidence);
     const bool overrules = decision.verb == Decision::Verb::kLead;
-    if (superseded_ && decision.verb != Decision::Verb::kRefuse) superseded_(decision.epoch, later.node);
+    if (superseded_ && decision.verb != Decision::Verb::kRefuse) superseded_(decision.epoch, decision.leader.node);
     MutexLock lock(mutex_);
     if (term_.owner.epoch != owner.epoch) return refusal;
     if (overrules) {
@@ -552,6 +555,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   std::atomic<Node*> node_{nullptr};      // from start() until finish()
   std::atomic<bool> is_anothers_{false};  // the last run was refused with kDiverged
   std::unique_ptr<UploadRecord> record_;
+  Epoch last_run_epoch_;  // 0: the last attempt has begun no run. Only the uploader's thread uses it
   Status outcome_;
   std::optional<Final> final_;  // nothing: there was no need
 

@@ -1,4 +1,4 @@
-// A decision asks four questions in turn, and the first that has an objection answers:
+// A decision about leading asks four questions in turn, and the first that has an objection answers:
 //
 //   check_cluster()    Are the disk, the configuration, the lease and the backup of one cluster?
 //   find_leader()      Does a source know of a later primary?
@@ -11,7 +11,10 @@
 #include <utility>
 #include <vector>
 
+#include "base/check.h"
 #include "base/planted_bug.h"
+#include "node/authority/claims.h"
+#include "node/authority/disk.h"
 #include "node/authority/lineage.h"
 
 namespace litefs {
@@ -90,7 +93,7 @@ class Deliberation {
     if (!e_.is_forced || !e_.has_waited) return wait_for(Source::kNodes, reason);
     plan_.reason = "it was forced to, although " + reason.substr(0, reason.find(". "));
     // Any other lease stores its last epoch, so the next one is the highest anyway.
-    plan_.begins_generation = options_.lease.type == LeaseType::kRaft;
+    if (options_.lease.type == LeaseType::kRaft) plan_.begins_generation = true;
     plan_.roster = Roster();
     return {};
   }
@@ -117,7 +120,7 @@ class Deliberation {
   Objection check_upload();
   bool backup_has_all_confirmed() const;
   std::string missing_nodes(const Roster& roster) const;
-  std::string missing_beside_backup(const Roster& roster) const;
+  std::string missing_beside_store(const Roster& roster) const;
 
   const Evidence& e_;
   const Options& options_ = e_.options;
@@ -140,10 +143,7 @@ uint64_t Deliberation::find_cluster() const {
     if (has_cluster && is(Occasion::kElection)) return peer.answer->cluster_id;
   }
   if (is_in_bucket_ && backup_.cluster != 0) return backup_.cluster;
-  // Only raft knows all nodes. Another lease may begin unseen beside a node with data, which then must not take the
-  // new cluster for its own.
-  const bool is_named = must_exist() || (options_.lease.cluster_id != 0 && options_.lease.type == LeaseType::kRaft);
-  return is_named ? options_.lease.cluster_id : self_.cluster_id;
+  return must_exist() ? options_.lease.cluster_id : self_.cluster_id;
 }
 
 bool Deliberation::offers_data(const Witness& peer) const {
@@ -159,7 +159,7 @@ bool Deliberation::offers_data(const Witness& peer) const {
 
 Objection Deliberation::check_cluster() {
   const uint64_t own = self_.cluster_id, cluster = plan_.cluster, configured = options_.lease.cluster_id;
-  if (must_exist() && cluster != configured) {
+  if (must_exist() && !is_named_by(cluster, configured)) {
     return answer(Verb::kRefuse, "cluster.id is " + hex16(configured) +
                                      ", and the data that this node has found is of " + "cluster " + hex16(cluster) +
                                      ". Correct cluster.id, data.dir or backup.url");
@@ -201,16 +201,25 @@ Objection Deliberation::find_leader() {
   const bool is_fenced_by_backup = is(Occasion::kUpload) || (is(Occasion::kElection) && is_in_bucket_);
   if (is_fenced_by_backup && e_.epoch != Epoch() && is_superseded) {
     const std::string reason = "the backup has seen epoch " + std::to_string(backup_.epoch.value);
-    if (is(Occasion::kUpload) && elects_ && e_.is_forced) {
+    // A clone that merely starts must not stop its original. If it has committed, check_upload() refuses the next run.
+    const bool is_by_own_clone = !elects_ && e_.is_displaced && is_derived_from(backup_.node, self_.node) &&
+                                 !is_later_generation(backup_.epoch, e_.epoch);
+    if (is(Occasion::kUpload) && ((elects_ && e_.is_forced) || is_by_own_clone)) {
       plan_.epoch = Epoch{backup_.epoch.value + 1};
-      return answer(Verb::kLead, "it was forced to, although " + reason);
+      return answer(Verb::kLead, "it takes the backup back, although " + reason);
     }
-    // With that epoch, the next election on disks of an earlier generation would outrank the later one.
-    if (is(Occasion::kUpload) && elects_ && is_later_generation(backup_.epoch, e_.epoch))
+    // A node of this cluster begins a generation only by force. Any other node may be a test on the wrong backup, which
+    // must not stop this cluster.
+    const bool is_stranger = !e_.lease.roster.find(backup_.node);
+    if (is(Occasion::kUpload) && elects_ && is_later_generation(backup_.epoch, e_.epoch) && is_stranger)
       return answer(Verb::kRefuse, reason);
     if (!elects_ && backup_.epoch == e_.epoch && share_a_disk(self_.node, backup_.node))
       return answer(Verb::kRefuse, reason + " of another run of this node: " + kIsOlderCopy);
     return follow({.node = backup_.node}, backup_.epoch, reason);
+  }
+  if (is(Occasion::kElection) && e_.epoch != Epoch() && is_later_generation(e_.disk.overtaken_by, e_.epoch)) {
+    if (!e_.is_forced) return answer(Verb::kRefuse, kSupersededText);
+    plan_.begins_generation = true;
   }
   const Witness* latest = nullptr;
   const auto order = [](const Witness& peer) { return std::pair(peer.answer->seen, peer.answer->epoch); };
@@ -258,7 +267,7 @@ Objection Deliberation::check_first_sources() {
   const bool names_source = !found_history && lease.first_data.starts_with("http");
   const bool has_source = names_source && source != heard_.end() && (*source)->holdings != Holdings::kNothing &&
                           std::ranges::count(silent, *source) == 0;
-  const bool needs_all = lease.cluster_id != 0 ? !has_source : found_history && !e_.is_restored;
+  const bool needs_all = lease.cluster_id != 0 || (found_history && !e_.is_restored);
   const auto knows_voters = [](const Witness* peer) { return peer->answer->synced != Epoch(); };
   const auto veteran = std::find_if(heard_.begin() + 1, heard_.end(), knows_voters);
   std::string missing;
@@ -289,8 +298,6 @@ Objection Deliberation::check_first_data(const std::vector<const Witness*>& sile
   if (plan_.reason.empty()) plan_.reason = "it has begun the cluster";
   for (const Witness* peer : silent) plan_.roster.latecomers.push_back({peer->url});
   if (!silent.empty()) plan_.roster.first_data = digest_of(ranking.winners);
-  // A silent node may have a history under the same configured id.
-  if (!silent.empty() && options_.lease.cluster_id != 0) plan_.begins_generation = true;
   return {};
 }
 
@@ -301,8 +308,8 @@ Objection Deliberation::check_sources() {
     case Occasion::kPromotion: return e_.is_forced ? Objection() : check_promotion();
     case Occasion::kElection: return e_.epoch == Epoch() ? Objection() : check_election();
     case Occasion::kUpload: return check_upload();
+    default: return {};
   }
-  return {};
 }
 
 // This node has no history. It takes the backup's unless other nodes have data.
@@ -366,6 +373,10 @@ Objection Deliberation::check_restore() {
 // No write is confirmed without the static primary, so it needs no other source, unless the lease was elected.
 Objection Deliberation::check_static_start() {
   plan_.reason = kIsNamed;
+  for (const Witness& peer : e_.peers) {
+    if (!peer.refusal.empty())
+      plan_.reason += ". " + peer.url + " refused it at its start, and may have been promoted: " + peer.refusal;
+  }
   const Roster& roster = e_.lease.roster;
   const auto answers = [&](NodeId node) {
     return std::ranges::any_of(heard_, [&](const Witness* witness) { return witness->answer->node == node; });
@@ -440,7 +451,7 @@ Objection Deliberation::check_election() {
   }
   // Nodes without data do not go on beside a backup that has some.
   if (!is_empty || (e_.is_forced && !options_.backup.restores_if_empty)) return {};
-  // An unreadable backup is safe from a new cluster only if that has another id.
+  // Without cluster.id, a backup that cannot be read does not stop a new cluster, whose uploads then fail.
   if (backup_.is_damaged ? options_.lease.cluster_id != 0 : backup_.presence == Presence::kUnknown)
     return wait_for_backup();
   if (!backup_.has_databases) return {};
@@ -453,7 +464,7 @@ Objection Deliberation::check_election() {
 std::string Deliberation::missing_nodes(const Roster& roster) const {
   const bool relies_on_nodes = roster.has_quorum_commits || options_.durability.waits_for_replicas();
   if (is_in_bucket_ && backup_has_all_confirmed() && !relies_on_nodes) return "";
-  if (std::string missing = missing_beside_backup(roster); !missing.empty()) return missing;
+  if (std::string missing = missing_beside_store(roster); !missing.empty()) return missing;
   const Ranking ranking = rank(roster);
   const auto counts = [&](NodeId node) { return ranking.counted.contains(node); };
   if (roster.nodes.empty()) {
@@ -482,14 +493,18 @@ std::string Deliberation::missing_nodes(const Roster& roster) const {
          ", and the newest transactions may be on " + missing + " alone. Start one of them" + kOrForce;
 }
 
-// With the lease in the bucket: the nodes that have to make up for a backup that is gone or damaged.
-std::string Deliberation::missing_beside_backup(const Roster& roster) const {
-  if (!is_in_bucket_ || backup_has_all_confirmed() || roster.has_quorum_commits) return "";
+// The nodes that have to make up for a lease's store that has lost its content: etcd's, Consul's, or the bucket.
+std::string Deliberation::missing_beside_store(const Roster& roster) const {
+  // A copy that is given a lease of its own has another id, and goes on without the original's cluster.
+  const bool has_lost_note =
+      e_.lease.has_lost_note && options_.lease.type != LeaseType::kRaft && e_.lease.roster.find(self_.node);
+  if (!(is_in_bucket_ ? !backup_has_all_confirmed() : has_lost_note) || roster.has_quorum_commits) return "";
+  const bool is_damaged = is_in_bucket_ && backup_.is_damaged;
   std::string missing;
   for (const Roster::Node& node : roster.nodes) {
     const LeasePeer& peer = node.peer;
-    // The lease's note goes with the backup, so then any voter may have been a later primary than `roster` names.
-    const bool is_needed = backup_.is_damaged
+    // Without the lease's note, any voter may have been a later primary than `roster` names.
+    const bool is_needed = is_damaged
                                ? peer.node == roster.primary && options_.durability.has_backup_level()
                                : peer.node == roster.primary || (roster.is_voter(peer.node) && !peer.url.empty());
     const auto is_it = [&](const Witness* witness) {
@@ -499,9 +514,9 @@ std::string Deliberation::missing_beside_backup(const Roster& roster) const {
       add_name(missing, peer.hostname + (peer.url.empty() ? "" : " (" + peer.url + ")"));
   }
   if (missing.empty()) return "";
-  if (backup_.is_damaged) return wait_for_backup().reason + ". Start the last primary" + kOrForce;
-  return "the store has no backup, and the newest transactions may be on " + missing + " alone. Start all nodes" +
-         kOrForce;
+  if (is_damaged) return wait_for_backup().reason + ". Start the last primary" + kOrForce;
+  return std::string(is_in_bucket_ ? "the store has no backup" : "the lease has lost its list of nodes") +
+         ", and the newest transactions may be on " + missing + " alone. Start all nodes" + kOrForce;
 }
 
 // Another node may lack commits of the backup with good right: that is a failover. The disk that has uploaded them, or
@@ -527,7 +542,15 @@ Error Decision::error() const {
           reason};
 }
 
-Decision decide(const Evidence& evidence) { return Deliberation(evidence).run(); }
+Decision decide(const Evidence& evidence) {
+  CHECK(evidence.self.answer.has_value());
+  switch (evidence.occasion) {
+    case Occasion::kDisk: return decide_about_disk(evidence);
+    case Occasion::kAnnouncement: return decide_about_primary(evidence);
+    case Occasion::kPromise: return decide_about_candidate(evidence);
+    default: return Deliberation(evidence).run();
+  }
+}
 
 bool is_late_with_files(const Roster& roster, const std::string& url,
                         const std::vector<wire::DatabaseHeld>& databases) {

@@ -1,8 +1,8 @@
 // The one rule that decides who leads and whose data wins. docs/operate/authority.md explains it to users.
 //
-// 1. A disk that may have forgotten its promises offers data, but has no vote (lineage.h, ranking.h).
+// 1. A disk that may have forgotten its promises offers data, but has no vote (disk.h, ranking.h).
 // 2. A node leads only after it has fenced and read enough sources to find every confirmed write. The backup is one
-//    more source. A source that is unknown is waited for.
+//    more source. A source that is unknown is waited for, and one that has been fenced stays so (claims.h).
 // 3. The highest generation wins, then the latest synced epoch, then the position (ranking.h). Other states are kept.
 // 4. Only a forced promotion, a restore or a move of all nodes skips rule 2. The first two begin a new generation.
 //
@@ -35,8 +35,9 @@ struct Decision {
   // What the node has to do before it goes on.
   bool restores = false;  // it may begin with that while it waits
   bool begins_generation = false;
-  uint64_t replaces = 0;  // a cluster without data, whose lease and backup it takes
-  NodeId stands_for{};    // the node from whose id it derives its own
+  uint64_t replaces = 0;   // a cluster without data, whose lease and backup it takes
+  NodeId stands_for{};     // the node from whose id it derives its own
+  std::string promoted{};  // the static primary by a promotion that still holds: kSelf or a URL
   std::map<std::string, Positions> fetches{};
   Roster roster{};  // to go on with
 
@@ -51,6 +52,10 @@ Decision decide(const Evidence& evidence);
 bool is_late_with_files(const Roster& roster, const std::string& url, const std::vector<wire::DatabaseHeld>& databases);
 
 // Sentences of decisions, for those who repeat them.
+inline constexpr const char* kSupersededText =
+    "a later primary has taken this node's backup over, so this node takes no writes. To go on from the backup, start "
+    "with an empty data.dir and backup.restore-if-empty. To go on from this node's data instead, stop that primary and "
+    "run 'litefs promote --force' here";
 std::string other_cluster_text(uint64_t here, uint64_t there);
 std::string late_files_text(const std::string& url);
 // `data` is what the operator would have to move away.

@@ -42,11 +42,32 @@ struct Witness {
   bool is_waited_for = false;                   // its answer may still come
 };
 
+// Who is primary, in place of a URL: this node.
+inline constexpr const char* kSelf = "self";
+
+// Where DATA/node was written (node/core/node_file.h). Releases before 0.2.0 note nothing.
+struct NotedPlace {
+  std::string url{};
+  std::string boot{};
+  bool is_copy = false;       // the file was born later than its content says
+  bool is_same_file = false;  // it has the same device and inode, too
+  std::string promoted{};     // the keys `primary` and `configured`
+  std::string configured{};
+};
+
+struct DiskEvidence {
+  NotedPlace last{};
+  std::string boot{};                  // the machine's present one
+  Presence meta = Presence::kUnknown;  // the folder
+  Epoch overtaken_by{};  // of a generation that another node of this cluster has begun, as the backup has told
+};
+
 struct LeaseEvidence {
-  uint64_t cluster = 0;   // that its note names; 0: no primary has left one
-  Roster roster{};        // from the note, or this node's copy
-  std::string holder{};   // the URL of another node that holds it
-  std::string trouble{};  // why it is unknown; empty: it has been read
+  uint64_t cluster = 0;        // that its note names; 0: no primary has left one
+  Roster roster{};             // from the note, or this node's copy
+  bool has_lost_note = false;  // so that copy may be outdated
+  std::string holder{};        // the URL of another node that holds it
+  std::string trouble{};       // why it is unknown; empty: it has been read
 };
 
 struct BackupEvidence {
@@ -63,20 +84,25 @@ struct BackupEvidence {
 };
 
 enum class Occasion {
-  kRestore,    // a data directory meets the backup, before the node runs
-  kStart,      // the node chooses its first role
-  kPromotion,  // an operator wants the static lease for this node, whose primary is not connected
-  kElection,   // the node has got the lease
-  kUpload,     // the primary takes the backup over
+  kDisk,          // the node finds out which node it is
+  kRestore,       // a data directory meets the backup, before the node runs
+  kStart,         // the node chooses its first role
+  kPromotion,     // an operator wants the static lease for this node, whose primary is not connected
+  kElection,      // the node has got the lease
+  kUpload,        // the primary takes the backup over
+  kAnnouncement,  // another node says that it is the primary
+  kPromise,       // a candidate asks for a promise
 };
 
 struct Evidence {
   Occasion occasion;
   const Options& options;
-  Witness self{};            // always has an answer
-  bool is_restored = false;  // the disk is from a backup, and has followed no primary since
-  bool is_forced = false;    // by `litefs promote --force`
-  // In which the node would lead. In an election the peers have been asked to promise it; 0: for no promise.
+  Witness self{};             // always has an answer
+  bool is_restored = false;   // the disk is from a backup, and has followed no primary since
+  bool is_forced = false;     // by `litefs promote --force`
+  bool is_displaced = false;  // the backup has been taken from this node while it was uploading
+  // In which the node would lead. In an election the peers have been asked to promise it; 0: for no promise. At a
+  // promise: above which the generation begins that this node's restore calls for.
   Epoch epoch{};
 
   std::vector<Witness> peers{};
@@ -85,6 +111,7 @@ struct Evidence {
   // Whether the last primary has stopped in order, and has sent this node everything.
   bool has_last_primarys_end = false;
 
+  DiskEvidence disk{};
   LeaseEvidence lease{};
   BackupEvidence backup{};
 };

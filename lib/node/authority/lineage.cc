@@ -29,6 +29,10 @@ Epoch first_epoch_of_generation(Epoch known, Clock& clock, Random& random) {
   return Epoch{std::max(known.value + wire::kPromotionEpochs, now_us)};
 }
 
+uint64_t new_cluster_id(uint64_t configured, Random& random) {
+  return configured == 0 ? random.nonzero_u64() : (configured & kDerivedBits) | (random.u64() & ~kDerivedBits) | 1;
+}
+
 NodeId derived_node_id(NodeId original, Random& random) {
   return NodeId{derived_bits_of(original) | (random.u64() & ~kDerivedBits) | 1};
 }
@@ -45,6 +49,10 @@ NodeId voter_behind(NodeId node, const Roster& roster) {
   if (roster.is_voter(node)) return node;
   const auto found = std::ranges::find_if(roster.voters, [&](NodeId voter) { return is_derived_from(node, voter); });
   return found == roster.voters.end() ? node : *found;
+}
+
+bool takes_place_of(const LeasePeer& peer, const LeasePeer& listed, const Roster& roster) {
+  return peer.url == listed.url || (!roster.is_voter(peer.node) && is_derived_from(peer.node, listed.node));
 }
 
 std::optional<Roster> with_stand_ins(const Roster& roster, const std::vector<NodeId>& answering) {

@@ -1,5 +1,7 @@
 node_sources += files(
+  'claims.cc',
   'decide.cc',
+  'disk.cc',
   'evidence.cc',
   'lineage.cc',
   'ranking.cc',

@@ -1,11 +1,10 @@
 #include "node/cluster/identity.h"
 
-#include <memory>
-
+#include "base/check.h"
 #include "db/state/directories.h"
+#include "node/authority/disk.h"
 #include "node/authority/lineage.h"
 #include "node/cluster/other_nodes.h"
-#include "node/cluster/start_role.h"
 
 namespace litefs {
 namespace {
@@ -13,44 +12,15 @@ namespace {
 // How long a start after a reboot waits for a node with its own id.
 constexpr int64_t kOriginalAnswerMs = 1000;
 
-bool runs_at(const NodeEnvironment& environment, NodeFile& node, const std::string& url) {
-  const std::unique_ptr<EventLoop> loop = environment.runtime.make_loop(environment.log);
-  const Inquiry inquiry(*loop, {url}, question_of(node, wire::kKindWhoIsThere), [&] { loop->stop(); });
-  const std::unique_ptr<Timer> deadline = loop->timer([&] { loop->stop(); });
-  deadline->start(kOriginalAnswerMs);
-  loop->run();
-  const std::optional<wire::Welcome>& answer = inquiry.nodes()[0].answer;
-  return answer && answer->node == node.node();
-}
-
-// Whom a static node follows whose files are a copy from a replica, and tell of a promotion: the promoted node may
-// still be the primary. Empty: the files or the configuration decide, as at any start.
-std::string primary_of_copy(const Options& options, const NodeFile::Place& last) {
-  Options replica = options;
-  replica.candidate = false;
-  if (options.lease.elects() || !last.is_copy || last.configured != configured_role(replica)) return "";
-  // That node does not know its own URL. It tells the configured primary, which tells the others.
-  if (last.promoted == kSelf) return configured_primary(replica);
-  return options.candidate && last.promoted != configured_primary(replica) ? last.promoted : "";
-}
-
-// Empty: the node keeps its id.
-std::string why_new_id(const NodeEnvironment& environment, const Options& options, NodeFile& node) {
-  const NodeFile::Place last = node.last_place();
-  const std::string url = advertised_url(options);
-  if (!primary_of_copy(options, last).empty())
-    return "its data directory is a copy that tells of a promotion, so it starts as a replica";
-  if (last.is_copy) return "its data directory is a copy, or has been restored";
-  const Result<bool> has_meta = environment.files.exists(options.data_dir + "/meta");
-  if (node.cluster() != 0 && has_meta.ok() && !has_meta.value()) return "its data directory has lost the folder meta";
-  if (url.empty() || (last.is_same_file && last.boot == environment.clock.boot_id())) return "";
-  if (!last.url.empty() && last.url != url) return "its data directory has last run at " + last.url;
-  // Earlier releases note no place.
-  const Roster roster = stored_roster(environment.files, options);
-  const Roster::Node* listed = roster.find(node.node());
-  if (!listed) return "";
-  const std::string asked = last.url.empty() ? listed->peer.url : last.url;
-  return runs_at(environment, node, asked) ? "a node with its id runs at " + asked : "";
+Decision deliberate_about_disk(const NodeEnvironment& environment, Evidence& evidence, NodeFile& node) {
+  if (Decision decision = decide(evidence); !decision.awaits(Decision::Source::kNodes)) return decision;
+  // Releases before 0.2.0 note no place.
+  if (const Roster::Node* const listed = evidence.lease.roster.find(node.node())) {
+    const std::string& noted = evidence.disk.last.url;
+    evidence.peers = ask_nodes(environment, node, {noted.empty() ? listed->peer.url : noted}, kOriginalAnswerMs);
+  }
+  evidence.has_asked = true;
+  return decide(evidence);
 }
 
 }  // namespace
@@ -62,6 +32,12 @@ Roster stored_roster(FileSystem& files, const Options& options) {
   return roster.ok() ? roster.value() : Roster();
 }
 
+Result<bool> has_known_databases(FileSystem& files, const Options& options) {
+  const std::string meta = options.data_dir + "/meta";
+  if (!TRY(files.exists(meta))) return false;
+  return !TRY(files.list(meta)).empty();
+}
+
 std::string advertised_url(const Options& options) {
   if (!options.lease.elects() || !options.takes_peers) return "";
   const HostPort& given = options.primary;
@@ -69,25 +45,31 @@ std::string advertised_url(const Options& options) {
 }
 
 Status settle_identity(const NodeEnvironment& environment, const Options& options, NodeFile& node) {
-  const std::string why = why_new_id(environment, options, node);
-  const std::string url = advertised_url(options);
+  FileSystem& files = environment.files;
+  const std::string meta = options.data_dir + "/meta", url = advertised_url(options);
+  const bool has_meta = TRY(files.exists(meta));
+  Evidence evidence{Occasion::kDisk, options, own_witness(node, url)};
+  evidence.disk = {node.last_place(), environment.clock.boot_id(), has_meta ? Presence::kPresent : Presence::kAbsent};
+  evidence.lease.roster = stored_roster(files, options);
+  const Decision decision = deliberate_about_disk(environment, evidence, node);
+  CHECK(decision.verb == Decision::Verb::kLead);
+
+  // A copy's earlier mounts are its original's, and never had its files. Only a new mount would end the wait for them.
+  if (options.fuse_dir.empty() && evidence.disk.last.is_copy) TRY(files.remove_if_there(options.data_dir + "/mounts"));
   const NodeId former = node.node();
-  if (why.empty()) {
-    const Status noted = node.set_place(former, url, environment.clock.boot_id());
-    // A node starts on a full disk. The old place only makes a later start more careful.
-    return noted.ok() || noted.error().code() == ErrorCode::kNoSpace ? Status() : noted;
-  }
-  if (const std::string primary = primary_of_copy(options, node.last_place()); !primary.empty())
-    TRY(node.set_promoted(primary, configured_role(options), Epoch()));
-  // A node that moves again before it has become a voter still stands for the same one.
-  const NodeId original = voter_behind(former, stored_roster(environment.files, options));
-  const NodeId id = derived_node_id(original, environment.random);
-  TRY(node.set_place(id, url, environment.clock.boot_id()));
+  const bool keeps_id = decision.stands_for == NodeId();
+  CHECK(!keeps_id || !evidence.disk.last.is_copy);
+  const NodeId id = keeps_id ? former : derived_node_id(decision.stands_for, environment.random);
+  const NotedPlace place{url, evidence.disk.boot, false, false, decision.promoted, configured_role(options)};
+  const Status noted = node.set_place(id, place);
+  // A node starts on a full disk. The old place only makes a later start more careful.
+  const bool is_needed = !keeps_id || decision.promoted != evidence.disk.last.promoted;
+  if (is_needed || (!noted.ok() && noted.error().code() != ErrorCode::kNoSpace)) TRY(noted);
+  if (keeps_id) return {};
   // A start settles the id twice if there is a backup.
-  const std::string meta = options.data_dir + "/meta";
-  if (!TRY(environment.files.exists(meta))) TRY(make_private_directory(environment.files, meta));
+  if (!has_meta) TRY(make_private_directory(files, meta));
   environment.log.info("this node joins under a new id, and keeps its databases")
-      .kv("why", why)
+      .kv("why", decision.reason)
       .kv("node", id)
       .kv("former", former);
   return {};

@@ -47,9 +47,7 @@ std::vector<Witness> ask_nodes(const NodeEnvironment& environment, NodeFile& sel
   const std::unique_ptr<Timer> deadline = loop->timer([&] { loop->stop(); });
   deadline->start(max_ms);
   loop->run();
-  std::vector<Witness> nodes = inquiry.nodes();
-  std::erase_if(nodes, [&](const Witness& node) { return node.answer && node.answer->node == self.node(); });
-  return nodes;
+  return inquiry.nodes();
 }
 
 }  // namespace litefs

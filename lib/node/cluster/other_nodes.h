@@ -34,7 +34,7 @@ wire::Hello question_of(NodeFile& self, uint8_t kind);
 // What this node would answer, without its databases. `url` is its own.
 Witness own_witness(NodeFile& self, const std::string& url);
 
-// In the order of `urls`. A node that has not answered after `max_ms` has no answer. This node itself is left out.
+// In the order of `urls`. A node that has not answered after `max_ms` has no answer.
 // Thread rule: any thread but the loop's: it runs a loop of its own.
 std::vector<Witness> ask_nodes(const NodeEnvironment& environment, NodeFile& self, const std::vector<std::string>& urls,
                                int64_t max_ms, uint8_t kind = wire::kKindWhoIsThere);

@@ -48,7 +48,8 @@ Result<std::string> find_static_primary(const NodeEnvironment& env, Evidence& ev
           .kv("url", peer.url)
           .kv("why", peer.refusal);
     }
-    if (!peer.refusal.empty() || (peer.answer && peer.answer->cluster_id == node.cluster())) known.push_back(peer.url);
+    const bool is_peer = peer.answer && peer.answer->cluster_id == node.cluster() && peer.answer->node != node.node();
+    if (is_peer || !peer.refusal.empty()) known.push_back(peer.url);
   }
   TRY(node.set_replicas(known));
   if (decision.verb == Decision::Verb::kFollow) {
@@ -63,33 +64,25 @@ Result<std::string> find_static_primary(const NodeEnvironment& env, Evidence& ev
   if (!raised.ok() && raised.error().code() == ErrorCode::kNoSpace)
     return Error(ErrorCode::kNoSpace, raised.error().message() + ": make room, then start again");
   TRY(raised);
-  if (node.cluster() == 0) TRY(node.set_cluster(decision.cluster != 0 ? decision.cluster : env.random.nonzero_u64()));
+  if (node.cluster() == 0)
+    TRY(node.set_cluster(decision.cluster != 0 ? decision.cluster
+                                               : new_cluster_id(evidence.options.lease.cluster_id, env.random)));
   return std::string(kSelf);
 }
 
 }  // namespace
 
-std::string configured_role(const Options& options) {
-  return std::string(options.candidate ? "primary@" : "replica@") + options.primary.text();
-}
-
-std::string configured_primary(const Options& options) {
-  return options.candidate ? "" : "http://" + options.primary.text();
-}
-
 Result<Options> with_start_role(const NodeEnvironment& environment, const Options& options, NodeFile& node) {
   TRY(settle_identity(environment, options, node));
   Evidence evidence{.occasion = Occasion::kStart, .options = options, .self = own_witness(node, "")};
-  const Result<std::vector<std::string>> known = environment.files.list(options.data_dir + "/meta");
-  if (known.ok() && !known.value().empty()) evidence.self.holdings = Holdings::kHistory;
+  if (TRY(has_known_databases(environment.files, options))) evidence.self.holdings = Holdings::kHistory;
   if (options.lease.elects()) {
-    TRY(node.promoted(""));  // forgets one of the static lease
     const Decision decision = decide(evidence);
     if (decision.verb != Decision::Verb::kFollow) return decision.error();
     return options;
   }
   const std::string configured = options.candidate ? kSelf : configured_primary(options);
-  std::string primary = TRY(node.promoted(configured_role(options))).value_or(configured);
+  std::string primary = node.promoted().empty() ? configured : node.promoted();
   if (primary == kSelf) primary = TRY(find_static_primary(environment, evidence, node));
   if (primary == configured) return options;
   if (node.is_superseded()) {

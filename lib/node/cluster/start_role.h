@@ -10,20 +10,11 @@
 #include <string>
 
 #include "config/options.h"
+#include "node/authority/disk.h"
 #include "node/core/node_environment.h"
 #include "node/core/node_file.h"
 
 namespace litefs {
-
-// What the configuration says of the primary, in one word: a promotion holds as long as that is the same.
-std::string configured_role(const Options& options);
-// The URL at which the configuration names the primary; empty: this node is it.
-std::string configured_primary(const Options& options);
-
-// What a static primary says once its backup has told it of a later one.
-inline constexpr const char* kSupersededText =
-    "a later primary has taken this node's backup over, so this node takes no writes. To go on from this node's data "
-    "instead, stop that primary and run 'litefs promote --force' here";
 
 // The options with `candidate` and `primary` as they hold now. Settles the node's id first (identity.h), and stores
 // the next epoch of a static primary.

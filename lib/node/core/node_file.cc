@@ -118,12 +118,13 @@ Result<NodeFile::Identity> NodeFile::parse(const std::string& text, const std::s
        : key == "cluster"  ? identity.cluster
        : key == "epoch-of" ? identity.epoch_of.value
                            : identity.replaced_cluster) = id.value();
-    } else if (key == "epoch" || key == "synced" || key == "restored") {
+    } else if (key == "epoch" || key == "synced" || key == "restored" || key == "overtaken") {
       if (value.find_first_not_of("0123456789") != std::string::npos || value.size() > 18)
         return corrupt(key + " '" + value + "'");
-      (key == "epoch"    ? identity.epoch
-       : key == "synced" ? identity.synced
-                         : identity.restored)
+      (key == "epoch"      ? identity.epoch
+       : key == "synced"   ? identity.synced
+       : key == "restored" ? identity.restored
+                           : identity.overtaken)
           .value = std::stoull(value);
     } else if (key == "primary") {
       identity.promoted = value;
@@ -156,13 +157,14 @@ Status NodeFile::change(const std::function<void(Identity&)>& edit) {
     edit(identity);
     if (identity == identity_) return {};
   }
-  if (identity.epoch.value > kEpochMax)
+  if (std::max(identity.epoch, identity.overtaken).value > kEpochMax)
     return Error(ErrorCode::kInvalid, "an epoch of " + std::to_string(identity.epoch.value));
   std::string text = "litefs-node 1\nsum " + sum_of(identity.promises()) + "\n" + identity.promises();
   if (!identity.promoted.empty()) {
     text += "primary " + identity.promoted + "\nconfigured " + identity.configured + "\n";
   }
   if (identity.restored != Epoch()) text += "restored " + std::to_string(identity.restored.value) + "\n";
+  if (identity.overtaken != Epoch()) text += "overtaken " + std::to_string(identity.overtaken.value) + "\n";
   if (identity.replaced_cluster != 0) text += "replaces " + hex16(identity.replaced_cluster) + "\n";
   if (identity.is_superseded) text += "superseded 1\n";
   for (const std::string& replica : identity.replicas) text += "replica " + replica + "\n";
@@ -197,17 +199,20 @@ EpochsSeen NodeFile::epochs() {
   return {identity_.epoch, identity_.epoch_of, identity_.synced};
 }
 
-Status NodeFile::set_place(NodeId node, const std::string& url, const std::string& boot) {
+Status NodeFile::set_place(NodeId node, const NotedPlace& place) {
   return change([&](Identity& identity) {
     identity.node = node;
-    identity.url = url;
-    identity.boot = boot;
+    identity.url = place.url;
+    identity.boot = place.boot;
+    if (identity.promoted != place.promoted || place.promoted.empty()) identity.is_superseded = false;
+    identity.promoted = place.promoted;
+    if (!place.promoted.empty()) identity.configured = place.configured;
   });
 }
 
 Status NodeFile::set_cluster(uint64_t cluster) {
   return change([&](Identity& identity) {
-    if (identity.cluster != 0 && identity.cluster != cluster) identity.synced = Epoch();
+    if (identity.cluster != 0 && identity.cluster != cluster) identity.synced = identity.overtaken = Epoch();
     identity.cluster = cluster;
   });
 }
@@ -217,7 +222,7 @@ Status NodeFile::join(uint64_t cluster, Epoch epoch) {
     identity.cluster = cluster;
     identity.epoch = epoch;
     identity.epoch_of = NodeId();
-    identity.synced = Epoch();
+    identity.synced = identity.overtaken = Epoch();
   });
 }
 
@@ -260,14 +265,9 @@ uint64_t NodeFile::cluster_of_lease(uint64_t cluster) {
   return cluster != 0 && cluster == identity_.replaced_cluster ? identity_.cluster : cluster;
 }
 
-Result<std::optional<std::string>> NodeFile::promoted(const std::string& configured) {
-  std::optional<std::string> promoted;
-  TRY(change([&](Identity& identity) {
-    if (identity.configured != configured) identity.promoted.clear();
-    if (identity.promoted.empty()) identity.is_superseded = false;
-    if (!identity.promoted.empty()) promoted = identity.promoted;
-  }));
-  return promoted;
+std::string NodeFile::promoted() {
+  MutexLock lock(mutex_);
+  return identity_.promoted;
 }
 
 Status NodeFile::set_promoted(const std::string& primary, const std::string& configured, Epoch epoch) {
@@ -293,6 +293,15 @@ Status NodeFile::set_superseded(const std::string& primary, const std::string& c
 bool NodeFile::is_superseded() {
   MutexLock lock(mutex_);
   return identity_.is_superseded;
+}
+
+Status NodeFile::set_overtaken_by(Epoch epoch) {
+  return change([&](Identity& identity) { identity.overtaken = epoch; });
+}
+
+Epoch NodeFile::overtaken_by() {
+  MutexLock lock(mutex_);
+  return identity_.overtaken;
 }
 
 std::vector<std::string> NodeFile::replicas() {

@@ -13,13 +13,13 @@
 //   epoch        decimal: the highest seen or promised
 //   epoch-of     16 hex digits: the node whose epoch that is; 0: not known
 //   synced       decimal: the last epoch of whose primary this node had all that it began with
-//   (node/authority/ranking.h) restored     decimal: a primary that begins with this data begins a generation, above
-//   this epoch. Missing once
+//   restored     decimal: a primary that begins with this data begins a generation, above this epoch. Missing once
 //                the node has had all of a primary
 //   replaces     16 hex digits: a cluster without data, whose lease this cluster takes; may be missing
 //   primary      "self" or a URL: who is the primary since a promotion; missing: the one that the configuration names
-//   configured   what the configuration said of the primary then (start_role.h)
+//   configured   what the configuration said of the primary then (node/authority/disk.h)
 //   superseded   1: this node was the primary, and has found in its backup that another one is; else missing
+//   overtaken    decimal: the epoch of a later generation that the backup has, by another node of the cluster
 //   replica      the URL of another node that is, or was, a replica; any number of them
 //   url          at which the node runs; missing with the static lease. This and the next three are its place
 //   boot         the machine's boot id
@@ -28,7 +28,6 @@
 #pragma once
 
 #include <memory>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -36,6 +35,7 @@
 #include "base/types.h"
 #include "env/clock.h"
 #include "env/file.h"
+#include "node/authority/evidence.h"
 #include "repl/session_interfaces.h"
 
 namespace litefs {
@@ -44,22 +44,9 @@ inline constexpr uint64_t kDirectoryInUseByte = 1;
 // In the data directory: where processes that do not run the node reach the one that does (lib/embed).
 inline constexpr const char* kIpcSocketName = "clients.sock";
 
-// Who is primary, in place of a URL: this node.
-inline constexpr const char* kSelf = "self";
-
 class NodeFile {
  public:
   static constexpr size_t kReplicasMax = 16;
-
-  // Where the file was written, as found at the start (identity.h). Releases before 0.2.0 note nothing.
-  struct Place {
-    std::string url{};
-    std::string boot{};
-    bool is_copy = false;       // the file was born later than its content says
-    bool is_same_file = false;  // it has the same device and inode, too
-    std::string promoted{};     // the keys `primary` and `configured`
-    std::string configured{};
-  };
 
   // Makes the directory, takes its lock (kBusy: another litefs runs on it, and which), reads or makes the identity.
   // Checks and upgrades the directory's formats (data_formats.h).
@@ -74,10 +61,11 @@ class NodeFile {
   uint64_t cluster();
   Epoch epoch();
   EpochsSeen epochs();
-  Place last_place() const { return last_place_; }
+  // As found at the start.
+  NotedPlace last_place() const { return last_place_; }
   // Durable when they return.
   // Only before any other thread has asked for node().
-  Status set_place(NodeId node, const std::string& url, const std::string& boot);
+  Status set_place(NodeId node, const NotedPlace& place);
   Status set_cluster(uint64_t cluster);
   // For a node without databases: leaves its previous cluster, whose epochs mean nothing in the new one.
   Status join(uint64_t cluster, Epoch epoch);
@@ -93,13 +81,15 @@ class NodeFile {
   // Which cluster a lease is of, for this node, if its note names `cluster`.
   uint64_t cluster_of_lease(uint64_t cluster);
 
-  // Who has been made the primary while nodes ran: kSelf or a URL. Nothing: nobody has. It holds as long as the
-  // configuration says `configured`: one of another configuration is forgotten.
-  Result<std::optional<std::string>> promoted(const std::string& configured);
+  // Who has been made the primary while nodes ran: kSelf or a URL. Empty: nobody has.
+  std::string promoted();
   Status set_promoted(const std::string& primary, const std::string& configured, Epoch epoch);
   // The same, where only the backup has told of that primary, the node `by`. `primary` is where it may be found.
   Status set_superseded(const std::string& primary, const std::string& configured, Epoch epoch, NodeId by);
   bool is_superseded();
+  // The key `overtaken`; 0 for none. That epoch is not taken: with it, this node's data would outrank the later one.
+  Status set_overtaken_by(Epoch epoch);
+  Epoch overtaken_by();
   // Other nodes: of a primary its last replicas, of a replica the others of its primary.
   std::vector<std::string> replicas();
   Status note_replica(const std::string& url);
@@ -113,6 +103,7 @@ class NodeFile {
     NodeId epoch_of;
     Epoch synced;
     Epoch restored;
+    Epoch overtaken;
     uint64_t replaced_cluster = 0;
     std::string promoted;  // empty: nobody
     std::string configured;
@@ -134,7 +125,7 @@ class NodeFile {
 
   FileSystem& files_;
   const std::string path_;
-  Place last_place_;
+  NotedPlace last_place_;
   std::unique_ptr<File> lock_;  // null: held by another
   Mutex writing_;               // before mutex_, which is not held over I/O: the loop asks
   Mutex mutex_;

@@ -7,6 +7,7 @@
 // A crash at any step leaves a replica, and an epoch in which nothing was written.
 #include "node/failover/candidacy.h"
 
+#include "base/check.h"
 #include "base/planted_bug.h"
 #include "node/authority/lineage.h"
 
@@ -27,7 +28,7 @@ Result<Decision> Candidacy::run() {
   parts_.access.run([this] { replica_.leave(); });
   parts_.wait_applied(replica_);
   const uint64_t cluster = TRY(deliberate(Epoch())).cluster;
-  terms_.cluster_id = cluster != 0 ? cluster : parts_.env.random.nonzero_u64();
+  terms_.cluster_id = cluster != 0 ? cluster : new_cluster_id(parts_.options.lease.cluster_id, parts_.env.random);
   TRY(parts_.join(terms_.cluster_id, terms_.epoch, parts_.node.node()));
   const EpochsSeen own = parts_.node.epochs();
   if (own.seen != terms_.epoch || own.seen_of != parts_.node.node()) {
@@ -49,7 +50,7 @@ Result<Decision> Candidacy::deliberate(Epoch epoch) {
     evidence.peers = peers;
     evidence.has_asked = rounds > 0;
     evidence.has_waited = has_waited_;
-    evidence.lease = {.cluster = terms_.cluster_id, .roster = terms_.roster};
+    evidence.lease = {.cluster = terms_.cluster_id, .roster = terms_.roster, .has_lost_note = has_lost_note_};
     evidence.backup = backup_;
     Decision decision = decide(evidence);
     if (decision.verb == Decision::Verb::kLead) return decision;
@@ -71,6 +72,9 @@ Result<Decision> Candidacy::deliberate(Epoch epoch) {
 }
 
 Status Candidacy::act(const Decision& decision) {
+  CHECK(decision.verb == Decision::Verb::kLead);
+  // Only force may leave the voters of quorum commits unasked.
+  CHECK(terms_.is_forced || decision.roster.has_quorum_commits == terms_.roster.has_quorum_commits || !parts_.elects());
   NodeFile& node = parts_.node;
   if (decision.begins_generation && node.restored_epoch() == Epoch()) {
     const Epoch first = first_epoch_of_generation(terms_.epoch, parts_.env.clock, parts_.env.random);

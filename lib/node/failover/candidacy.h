@@ -49,6 +49,7 @@ class Candidacy {
   const RoleParts& parts_;
   ReplicaRole& replica_;
   Terms terms_;
+  const bool has_lost_note_ = terms_.cluster_id == 0;
   bool has_waited_ = false;
   BackupEvidence backup_;
   BucketControl* bucket_ = parts_.env.bucket;

@@ -2,38 +2,42 @@
 
 #include "node/authority/decide.h"
 #include "node/authority/lineage.h"
+#include "node/cluster/other_nodes.h"
 #include "node/failover/lease_handoff.h"
 
 namespace litefs {
 
-// By that node's HELLO, in which only a promoted one names its URL. Two promotions at the same moment have epochs that
-// lie close together.
-bool PeerEvents::told_of_primary(const NodeIdentity& primary) {
-  const std::shared_ptr<PrimaryTerm> term = state_.term();
-  if (term && !parts_.elects()) {
-    const bool is_later = std::pair(primary.epoch, primary.node) > std::pair(term->epoch(), parts_.node.node());
-    if (term->is_promoted() && !primary.url.empty() && is_later) replaced_by(primary);
-    // When it was told last it may have been a replica still.
-    if (!is_later) term->tell_others_again();
+Evidence PeerEvents::evidence_about(Occasion occasion, const NodeIdentity& other) const {
+  Evidence evidence{occasion, parts_.options, own_witness(parts_.node, settings_.url)};
+  if (const std::shared_ptr<PrimaryTerm> term = state_.term()) {
+    evidence.self.answer->epoch = term->epoch();
+    if (term->is_promoted()) evidence.self.promoted = kSelf;
   }
-  return heard_of_primary(primary);
+  wire::Welcome& said = evidence.peers.emplace_back(Witness{other.url}).answer.emplace();
+  said.cluster_id = other.cluster_id;
+  said.node = other.node;
+  said.epoch = other.epoch;
+  return evidence;
 }
 
-bool PeerEvents::heard_of_primary(const NodeIdentity& primary) {
+bool PeerEvents::told_of_primary(const NodeIdentity& primary) {
+  // When that node was told of this one last, it may have been a replica still.
+  if (state_.term() && !parts_.elects() && primary.epoch <= state_.term()->epoch()) state_.term()->tell_others_again();
+  // In a HELLO only a promoted node names its URL.
+  return heard_of_primary(primary, primary.url);
+}
+
+bool PeerEvents::heard_of_primary(const NodeIdentity& primary, const std::string& promoted) {
   if (state_.role() == NodeRole::kStarting) return true;  // it says so again
-  if (const std::shared_ptr<PrimaryTerm> term = state_.term()) {
-    // Not by a static one that was only started with the wrong configuration for a while.
-    const bool is_newer =
-        parts_.elects() ? primary.epoch > term->epoch() : is_later_generation(primary.epoch, term->epoch());
-    if (is_newer) replaced_by(primary);
-    return true;
-  }
-  const Epoch known = parts_.node.epoch();
-  if (primary.epoch < known) return false;
+  Evidence evidence = evidence_about(Occasion::kAnnouncement, primary);
+  evidence.peers.front().promoted = promoted;
+  const Decision::Verb verb = decide(evidence).verb;
+  if (verb != Decision::Verb::kFollow) return verb == Decision::Verb::kLead;
   tracker_.note_announced(primary.epoch);
   parts_.access.notify();
-  if (primary.epoch == known && tracker_.replica()->connected()) return true;
-  if (primary.url.empty()) {
+  const bool is_replica = !state_.term();
+  if (is_replica && primary.epoch == parts_.node.epoch() && tracker_.replica()->connected()) return true;
+  if (is_replica && primary.url.empty()) {
     tracker_.follow_known();
   } else {
     replaced_by(primary);
@@ -52,30 +56,24 @@ void PeerEvents::replaced_by(const NodeIdentity& primary) {
 }
 
 void PeerEvents::promise(const NodeIdentity& candidate, std::function<void(const Status&)> done) {
-  const std::shared_ptr<PrimaryTerm> term = state_.term();
-  const EpochsSeen own = parts_.node.epochs();
-  const bool is_taken = candidate.epoch == own.seen && own.seen_of != NodeId() && own.seen_of != candidate.node;
-  const bool is_newest = candidate.epoch >= own.seen && !is_taken && (!term || candidate.epoch > term->epoch());
-  const bool promises = candidate.epoch.value != 0 && candidate.cluster_id != 0 && is_newest &&
-                        candidate.node != parts_.node.node() && parts_.may_join(candidate.cluster_id);
   if (state_.role() == NodeRole::kStarting)
     return loop_.post([done] { done(Error(ErrorCode::kBusy, "the node is starting")); });
-  if (!promises) return loop_.post([done] { done({}); });
+  Evidence evidence = evidence_about(Occasion::kPromise, candidate);
+  // Only then are the databases listed, as there may be very many.
+  if (!parts_.may_join(candidate.cluster_id)) evidence.self.holdings = Holdings::kHistory;
+  evidence.epoch = parts_.node.restored_epoch();
+  evidence.disk.overtaken_by = parts_.node.overtaken_by();
+  evidence.lease.roster = lease_.roster();
+  const Decision decision = decide(evidence);
+  if (decision.verb != Decision::Verb::kFollow)
+    return loop_.post([=] { done(decision.verb == Decision::Verb::kRefuse ? decision.error() : Status()); });
   tracker_.begin_promise();
   if (state_.holds_lease() || !candidate.url.empty()) replaced_by(candidate);
   jobs_.post([=, this] {
-    // A candidate that has not restored itself may begin with this node's data, so it has to try again in a later
-    // epoch.
-    const Epoch restored = parts_.node.restored_epoch();
-    const bool outbids =
-        parts_.elects() && restored > candidate.epoch && !is_later_generation(candidate.epoch, own.seen);
-    const Status stored = outbids ? parts_.join(candidate.cluster_id, restored, NodeId())
-                                  : parts_.join(candidate.cluster_id, candidate.epoch, candidate.node);
+    const Status stored = parts_.join(decision.cluster, decision.epoch, decision.leader.node);
     parts_.wait_applied(*tracker_.replica());
     loop_.post([=, this] {
-      // It has dropped databases whose commits it had acknowledged.
-      const bool misleads = !parts_.options.filter.takes_all() && lease_.roster().is_voter(parts_.node.node());
-      done(misleads ? Error(ErrorCode::kInvalid, "this voter does not take all databases") : stored);
+      done(stored);
       tracker_.end_promise();
     });
   });

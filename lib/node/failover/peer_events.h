@@ -1,8 +1,8 @@
 // Handles what other nodes say about roles: announcements of a primary, a candidate's request for a promise, a
 // replica's acknowledgements and its wish for a handoff.
 //
-// It judges each message by its epoch, tells PrimaryTracker of a new primary, and has the role machine step down or
-// hand off.
+// It has each message judged (node/authority/claims.h), tells PrimaryTracker of a new primary, and has the role machine
+// step down or hand off.
 //
 // Thread rule: the loop's thread. The calls come from within sessions.
 #pragma once
@@ -33,8 +33,9 @@ class PeerEvents final : public PrimaryRole::Owner {
         loop_(parts.threads.loop),
         repeats_(parts.env.log) {}
 
-  // `primary` has said that it is the primary. False: this node knows of a higher epoch.
-  bool heard_of_primary(const NodeIdentity& primary);
+  // `primary` has said that it is the primary. False: this node knows of a higher epoch. `promoted` is its
+  // URL if it is known to have been promoted.
+  bool heard_of_primary(const NodeIdentity& primary, const std::string& promoted = "");
 
   bool told_of_primary(const NodeIdentity& primary) override;
   void promise(const NodeIdentity& candidate, std::function<void(const Status&)> done) override;
@@ -46,6 +47,7 @@ class PeerEvents final : public PrimaryRole::Owner {
   void higher_epoch_seen(Epoch epoch, NodeId seen_by) override;
 
  private:
+  Evidence evidence_about(Occasion occasion, const NodeIdentity& other) const;
   void replaced_by(const NodeIdentity& primary);
 
   const RoleParts& parts_;

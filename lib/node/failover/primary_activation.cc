@@ -39,7 +39,8 @@ Status PrimaryActivation::run() {
 Status PrimaryActivation::establish(const Roster& roster) {
   const bool needs_majority = roster.has_quorum_commits || parts_.gate.wants_quorum();
   term_->run([&] {
-    term_->keep_roster(machine_.lease, roster);
+    const bool has_stand_ins = roster.has_quorum_commits && roster.voters != machine_.lease.roster().voters;
+    term_->keep_roster(machine_.lease, roster, has_stand_ins && !machine_.election.is_forced());
     if (!needs_majority) return;
     calls_.waits("this node waits until a majority of the voters has caught up with it");
     term_->serve_replicas();

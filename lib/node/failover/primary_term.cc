@@ -17,7 +17,7 @@ bool PrimaryTerm::run(const std::function<void()>& job) const {
   return lasts;
 }
 
-void PrimaryTerm::keep_roster(LeaseClient& client, const Roster& found) {
+void PrimaryTerm::keep_roster(LeaseClient& client, const Roster& found, bool has_stand_ins) {
   CHECK(!is_over_ && !keeper_);
   const auto stored = [&client, &access = parts_.access](const LeaseNote& note) {
     client.take_note(note);
@@ -26,7 +26,7 @@ void PrimaryTerm::keep_roster(LeaseClient& client, const Roster& found) {
   keeper_ = std::make_unique<RosterKeeper>(
       RosterKeeper::Parts{client.backend(), parts_.followers, parts_.threads.loop, client.self(), parts_.node.cluster(),
                           [this] { return parts_.positions(); }, [this] { return parts_.gate.wants_quorum(); }, stored},
-      found, epoch());
+      found, epoch(), has_stand_ins);
   had_majority_ms_ = parts_.threads.loop.now_ms();
   keeper_->look();
 }

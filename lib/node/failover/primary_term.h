@@ -38,7 +38,7 @@ class PrimaryTerm {
   void set_until_ms(int64_t until_ms) { until_ms_ = until_ms; }
 
   // Begins to keep the roster in the note of an elected lease. `found`: what the predecessor has left.
-  void keep_roster(LeaseClient& client, const Roster& found);
+  void keep_roster(LeaseClient& client, const Roster& found, bool has_stand_ins);
   // Null before keep_roster(), and after end().
   RosterKeeper* keeper() const { return keeper_.get(); }
   // Whether a majority that this node needs has been away for too long. Several times a second, while there is a

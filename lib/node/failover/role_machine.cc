@@ -44,7 +44,7 @@ Status RoleMachine::open() {
   if (parts_.elects()) return lease_.open_elected();
   const Options& options = parts_.options;
   if (!options.candidate) tracker_.start_with("http://" + options.primary.text());
-  is_promoted_ = TRY(parts_.node.promoted(settings_.configured_role)) == kSelf;
+  is_promoted_ = parts_.node.promoted() == kSelf;
   if (options.candidate) parts_.databases.set_epoch(parts_.node.epoch());
   if (options.candidate) parts_.gate.set_lease_end(kLeaseForEver);
   former_roster_ = stored_roster(parts_.env.files, options);
@@ -298,7 +298,8 @@ void RoleMachine::catch_up() {
     if (taken.ok()) return;
     term->run([&] {
       const bool is_outbid = taken.error().code() == ErrorCode::kBusy;
-      trouble_ = taken.error().message();
+      // Being outbid passes, and must not hide what the nodes wait for.
+      if (!is_outbid || trouble_.empty()) trouble_ = taken.error().message();
       const int64_t pause_ms = kFailedPauseMs + static_cast<int64_t>(parts_.env.random.u64() % kFailedPauseMs);
       step_down(taken.error(), is_outbid || election_.is_forced() ? kFailedPauseMs / 10 : pause_ms);
     });
@@ -381,7 +382,7 @@ void RoleMachine::step_down(const Error& why, int64_t pause_ms) {
 
 void RoleMachine::give_way(const std::string& url, Epoch epoch, NodeId node) {
   if (!state_.holds_lease() || epoch <= state_.term()->epoch()) return;
-  tracker_.follow({node, "", url}, epoch);
+  if (!parts_.elects()) tracker_.follow({node, "", url}, epoch);
   step_down(Error(ErrorCode::kReadOnly, kSupersededText), 0);
 }
 

@@ -60,6 +60,7 @@ Evidence RoleParts::own_evidence(Occasion occasion, const std::string& url) cons
   Evidence evidence{occasion, options, own_witness(node, url), node.restored_epoch() != Epoch()};
   for (const PrimaryDatabase& database : primary.databases()) database.add_to_survey(evidence.self.databases);
   evidence.self.holdings = holdings_of(evidence.self.databases);
+  evidence.disk.overtaken_by = node.overtaken_by();
   return evidence;
 }
 

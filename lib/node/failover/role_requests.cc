@@ -2,6 +2,7 @@
 
 #include "base/error_cause.h"
 #include "node/authority/decide.h"
+#include "node/authority/lineage.h"
 #include "node/cluster/other_nodes.h"
 #include "node/core/backup_control.h"
 #include "tls/security.h"
@@ -274,12 +275,14 @@ void RoleRequests::superseded(Epoch epoch, NodeId node) {
   const RoleSettings& settings = machine_.settings();
   const std::string url =
       settings.configured_primary.empty() ? "http://" + parts_.options.primary.text() : settings.configured_primary;
+  const bool goes_on = node == NodeId() || (parts_.elects() && !is_later_generation(epoch, own));
   const Status noted = parts_.reserve.lend([&] {
-    return parts_.elects() ? parts_.node.raise_epoch(epoch, node)
+    if (goes_on) return parts_.node.raise_epoch(epoch, node);
+    return parts_.elects() ? parts_.node.set_overtaken_by(epoch)
                            : parts_.node.set_superseded(url, settings.configured_role, epoch, node);
   });
   if (!noted.ok()) parts_.env.log.error("cannot note the epoch that the backup has").error(noted.error());
-  if (parts_.elects()) return;
+  if (goes_on) return;
   thread_.post([=, this] {
     if (!wait(LoopAccess::kForEverMs, [this] { return machine_.role() != NodeRole::kStarting; })) return;
     parts_.access.run([&] { machine_.give_way(url, epoch, node); });

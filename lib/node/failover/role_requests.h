@@ -30,8 +30,9 @@ class RoleRequests {
   void change_cluster(const std::vector<std::string>& words, Done done);
 
   // The backup shows that `node` is this cluster's primary in `epoch`. If that is later than its own, a static primary
-  // takes no more writes, also after a restart. An elected one goes on, as the lease decides; the next epoch will be
-  // above that one. Writes to the disk on the caller's thread, also after stop().
+  // takes no more writes, also after a restart. So does an elected one if the epoch is of a later generation. Otherwise
+  // the lease decides, and the next epoch will be above that one. No node: this one takes the backup back in it.
+  // Writes to the disk on the caller's thread, also after stop().
   void superseded(Epoch epoch, NodeId node);
 
  private:

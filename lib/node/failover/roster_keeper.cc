@@ -7,8 +7,12 @@ namespace {
 constexpr int64_t kMarkMs = RosterKeeper::kInSyncMs / 3;
 }  // namespace
 
-RosterKeeper::RosterKeeper(Parts parts, Roster found, Epoch epoch)
-    : parts_(std::move(parts)), epoch_(epoch), began_ms_(parts_.loop.now_ms()), roster_(std::move(found)) {
+RosterKeeper::RosterKeeper(Parts parts, Roster found, Epoch epoch, bool has_stand_ins)
+    : parts_(std::move(parts)),
+      epoch_(epoch),
+      began_ms_(parts_.loop.now_ms()),
+      roster_(std::move(found)),
+      has_stand_ins_(has_stand_ins) {
   if (roster_.voters.empty()) roster_.voters = {parts_.self.node};
   for (const Roster::Node& node : roster_.nodes) {
     if (node.is_in_sync) had_all_ms_[node.peer.node] = began_ms_;
@@ -20,6 +24,13 @@ void RosterKeeper::look() {
   const std::vector<Followers::Follower> followers = parts_.followers.all();
   if (!is_closed_) look_who_is_in_sync(followers);
   if (storing_) return store();
+  const auto has_caught_up = [&](NodeId node) {
+    return node == parts_.self.node || std::ranges::any_of(followers, [&](const auto& one) {
+             return one.peer.node == node && one.has_said_synced;
+           });
+  };
+  if (has_stand_ins_ && !is_majority(roster_.voters, has_caught_up)) return;
+  has_stand_ins_ = false;
   Roster next{.epoch = epoch_, .primary = parts_.self.node};
   // By then only those are in sync that have the quorum commits of earlier epochs.
   const bool is_inherited = roster_.has_quorum_commits && parts_.loop.now_ms() - began_ms_ <= kInSyncMs;
@@ -69,11 +80,8 @@ Voters RosterKeeper::wanted_voters(const std::vector<Followers::Follower>& follo
     if (!follower.takes_all) forgotten_.insert(follower.peer.node);
     if (follower.is_synced && follower.is_candidate) there.push_back(follower.peer);
   }
-  // Another node has its address now, as after its data directory was lost. Or a newcomer has its data directory.
   for (const Roster::Node& node : roster_.nodes) {
-    const auto has_place = [&](const LeasePeer& peer) {
-      return peer.url == node.peer.url || (!roster_.is_voter(peer.node) && is_derived_from(peer.node, node.peer.node));
-    };
+    const auto has_place = [&](const LeasePeer& peer) { return takes_place_of(peer, node.peer, roster_); };
     const auto has_id = [&](const LeasePeer& peer) { return peer.node == node.peer.node; };
     if (std::any_of(there.begin(), there.end(), has_place) && std::none_of(there.begin(), there.end(), has_id)) {
       forgotten_.insert(node.peer.node);

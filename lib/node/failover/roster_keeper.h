@@ -32,8 +32,9 @@ class RosterKeeper {
     std::function<void(const LeaseNote&)> stored;
   };
 
-  // `found`: what the predecessor has left.
-  RosterKeeper(Parts parts, Roster found, Epoch epoch);
+  // `found`: what the predecessor has left. If it has stand-ins (node/authority/lineage.h), the note names them only
+  // when a majority has caught up: before that they could elect a primary that lacks confirmed writes.
+  RosterKeeper(Parts parts, Roster found, Epoch epoch, bool has_stand_ins);
 
   // To be called several times a second, and when followers come or go.
   void look();
@@ -65,6 +66,7 @@ class RosterKeeper {
   const int64_t began_ms_;
   Roster roster_;                  // as the note has it
   std::optional<Roster> storing_;  // and as it may have it
+  bool has_stand_ins_;
   bool is_on_its_way_ = false;
   bool is_closed_ = false;
   std::optional<Change> change_;

@@ -54,8 +54,7 @@ COMMAND, only programs that 'litefs run' has started can write in a cluster. No 
                     {"-listen ADDRESS", "with COMMAND: where clients connect (:8080)"},
                     {"-target ADDRESS", "with COMMAND: where it listens (localhost:3000)"},
                     {"-first-data NODE",
-                     "the node whose databases the cluster begins with; without it, the cluster begins when every node "
-                     "has started"},
+                     "the node whose databases the cluster begins with; without it, those of every node"},
                     {"-backup URL", "back up there: s3://BUCKET/PREFIX, gs://..., abs://... or file:///PATH"},
                     kJsonFlag},
           .notes = R"(For a trial of a cluster on this machine:

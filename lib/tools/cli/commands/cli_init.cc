@@ -246,7 +246,7 @@ std::string init_config_text(const InitPlan& plan, const InitNode& node) {
   if (plan.layout == InitLayout::kOneNode) return text.str() + "lease:\n  type: static\n  candidate: true\n" + last;
   text << (plan.first_data == kAnyFirstData
                ? "# The cluster begins when every node has started once, with the databases that they bring.\n"
-               : "# The cluster begins with the databases of this node.\n")
+               : "# The cluster begins when every node has started once, with the databases of this node.\n")
        << "cluster:\n  id: " << init_yaml_string(hex16(plan.cluster_id))
        << "\n  first-data: " << init_yaml_string(plan.first_data) << "\n\n";
   text << "lease:\n  type: raft\n  hostname: " << init_yaml_string(node.name) << "\n  advertise-url: " << url_of(node)
