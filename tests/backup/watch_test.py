@@ -210,7 +210,7 @@ class Trouble(WatchCase):
             self.assertEqual((metrics["failing"], metrics["databases_behind"]), (1, 1))
             self.assertGreater(metrics["request_failures_total"], 0)
             self.assertRegex(doctor(node), f"problem: it fails: .*{self.link}")
-            self.assertEqual(self.health_of(node), [FAILS] * 3 + [4])
+            self.assertEqual(self.health_of(node), [FAILS] * 3 + [0])
             node.kill()
             self.assertRegex(doctor(node), "problem: the store cannot be read: .* is no directory")
             self.lead_to(self.top / "not mounted")
@@ -275,7 +275,7 @@ class Trouble(WatchCase):
         self.assertRegex(doctor(second), f"problem: .* has the backup of cluster {first.status()['cluster_id']}, .*\n"
                                          "problem: the node uploads nothing")
         alive, ready, proxy, status = self.health_of(second)
-        self.assertEqual((alive, ready[0], proxy[0], status), (FAILS, 503, 503, 4))
+        self.assertEqual((alive, ready[0], proxy[0], status), (FAILS, 503, 503, 0))
         self.assertRegex(ready[1], "backup is refused: .* holds the backup of another cluster")
         self.assertEqual(backup_of(first)["state"], "running")
 

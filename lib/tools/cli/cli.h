@@ -17,7 +17,6 @@ namespace litefs {
 inline constexpr int kExitFailure = 1;   // it could not be done; a line "litefs: …" says why
 inline constexpr int kExitUsage = 2;     // the command line is wrong; that line is followed by the usage
 inline constexpr int kExitStarting = 3;  // `litefs status` found a node whose mount does not serve yet
-inline constexpr int kExitNoBackup = 4;  // it found a node that serves, and whose backup fails or is refused
 
 inline constexpr const char* kNoMount = "this build of litefs has no mount, as it was built without FUSE";
 

@@ -166,8 +166,7 @@ CliCommand status_entry() {
           .forms = {"[NAME]"},
           .about = R"(Asks the running node for its role, its databases with position and lag,
 and the nodes connected to it. Ends with 0 once its mount serves and, on a replica, has what the primary has;
-with 3 until then, or while the primary refuses the replica; with 4 while its backup fails or is refused; with 1
-when no node runs.
+with 3 until then, or while the primary refuses the replica; with 1 when no node runs.
 
 Of more than 40 databases it shows a summary, and those that need a look.)",
           .terms = {kPatternWord,

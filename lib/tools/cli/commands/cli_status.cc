@@ -6,7 +6,6 @@
 #include "base/text_table.h"
 #include "base/time_text.h"
 #include "db/apply/lost_state.h"
-#include "json/json.h"
 #include "node/status/status_view.h"
 
 namespace litefs {
@@ -25,13 +24,6 @@ std::string lost_states_text(const NodeClient& node) {
          (entries.size() == 1 ? "that state\n" : std::to_string(entries.size()) + " such states\n");
 }
 
-// A second request: another line in the first answer would break the JSON that an earlier release's command prints.
-bool has_failing_backup(NodeClient& node) {
-  const Result<NodeClient::Report> report = node.status(NodeClient::no_databases());
-  const std::string state = report.ok() ? Json::parse(report.value().text)["backup"]["state"].text() : "";
-  return state == "failing" || state == "refused";
-}
-
 }  // namespace
 
 Result<int> status_command(CliCall& call) {
@@ -42,8 +34,7 @@ Result<int> status_command(CliCall& call) {
   NodeClient node = TRY(call.node());
   const NodeClient::Report report = TRY(node.status(view));
   call.show(view.json ? report.text : report.text + lost_states_text(node));
-  if (report.is_starting) return kExitStarting;
-  return has_failing_backup(node) ? kExitNoBackup : 0;
+  return report.is_starting ? kExitStarting : 0;
 }
 
 }  // namespace litefs
