@@ -10,7 +10,6 @@
 
 #include "base/check.h"
 #include "changelog/record_hints.h"
-#include "db/apply/divergence.h"
 #include "db/apply/last_state.h"
 #include "db/state/last_loss.h"
 
@@ -203,7 +202,7 @@ Status Applier::keep_previous_state(RecordSource& record, const RecordHeader& he
   const auto after = [&](Pgno pgno) NO_THREAD_SAFETY_ANALYSIS {
     return pgno > header.size_after ? Checksum() : changed.contains(pgno) ? changed[pgno] : state_.sums().get(pgno);
   };
-  return Divergence(state_, history_, files_, replica_, *this).keep(kWhyDamage, after);
+  return keep_lost_state(kWhyDamage, after);
 }
 
 Status Applier::check_follows(const RecordReader& reader, const Position& position) {

@@ -7,7 +7,9 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <memory>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -63,6 +65,9 @@ class Applier {
     codec_.release();
     page_ = previous_ = Bytes();
   }
+
+  // Divergence::keep(), which sets it. That class is built on this one.
+  std::function<Status(const std::string& why, const HashOfPage& after)> keep_lost_state;
 
  private:
   struct Change;

@@ -4,6 +4,7 @@
 // Thread rule: under the capture mutex, but for archive_and_remove().
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -26,7 +27,9 @@ class Divergence {
         history_(history),
         files_(files),
         replica_(replica),
-        applier_(applier) {}
+        applier_(applier) {
+    applier.keep_lost_state = std::bind_front(&Divergence::keep, this);
+  }
 
   // The primary does not know this database: keeps it under lost/ and removes it.
   Status archive_and_remove(const std::string& why);
