@@ -20,6 +20,7 @@ enum class ErrorCause : uint8_t {
   kSqlError,        // SQLITE_ERROR: the statement or the schema is at fault
   kBadImport,       // an import's file or name is at fault, so trying again is of no use
   kNoBackup,        // the store has answered, and has no backup
+  kNotKept,         // a deletion could not keep the database's last state
 };
 
 inline Error bad_import(ErrorCode code, std::string message) {

@@ -21,6 +21,14 @@ TEST_CASE("a handoff that is worth asking for again is refused in the words of t
   CHECK(wire::Handoff{.text = "no"}.refusal().cause() == ErrorCause::kNone);
 }
 
+TEST_CASE("a deletion that could not be undone is refused in words that the command knows") {
+  const std::string line =
+      "error: 'a' is not deleted, as its last state cannot be kept: full; 'litefs delete --force' deletes it for "
+      "good\n";
+  CHECK(local_error(not_kept_error("a", Error(ErrorCode::kNoSpace, "full"))) == line);
+  CHECK(parse_local_error(line).cause() == ErrorCause::kNotKept);
+}
+
 TEST_CASE("an import over a broken database is refused in the words of the releases") {
   const std::string line = "error: 'a' is stopped; an import has to delete it first\n";
   CHECK(local_error(as_broken_database(Error(ErrorCode::kBusy, "'a' is stopped"))) == line);

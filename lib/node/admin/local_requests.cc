@@ -59,6 +59,7 @@ std::string local_error(const Error& error) {
 
 Error parse_local_error(const std::string& line) {
   const std::string text = line.substr(0, line.find('\n')).erase(0, std::string_view(kLocalError).size());
+  if (text.ends_with(kForceIt)) return {ErrorCode::kNoSpace, text, ErrorCause::kNotKept};
   return {ErrorCode::kInvalid, text,
           text.ends_with(kImportReplacesIt) ? ErrorCause::kBrokenDatabase : ErrorCause::kNone};
 }
@@ -70,7 +71,5 @@ Error as_broken_database(const Error& error) {
 Error not_kept_error(const std::string& name, const Error& why) {
   return {why.code(), "'" + name + "' is not deleted, as its last state cannot be kept: " + why.message() + kForceIt};
 }
-
-bool is_not_kept_error(const Error& error) { return error.message().ends_with(kForceIt); }
 
 }  // namespace litefs

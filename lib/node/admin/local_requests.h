@@ -61,6 +61,5 @@ Error parse_local_error(const std::string& line);
 Error as_broken_database(const Error& error);
 // The refusal of keeps_request(). A node of an earlier release answers it with another error.
 Error not_kept_error(const std::string& name, const Error& why);
-bool is_not_kept_error(const Error& error);
 
 }  // namespace litefs

@@ -1,5 +1,6 @@
 #include "tools/transfer/delete.h"
 
+#include "base/error_cause.h"
 #include "db/state/paths.h"
 #include "env/process.h"
 #include "node/admin/local_requests.h"
@@ -9,7 +10,7 @@ namespace litefs {
 Status check_keepable(const std::string& name, CommandContext& context) {
   TRY(check_database_name(name));
   const Result<std::string> kept = context.node.ask(keeps_request(name));
-  return !kept.ok() && is_not_kept_error(kept.error()) ? Status(kept.error()) : Status();
+  return !kept.ok() && kept.error().cause() == ErrorCause::kNotKept ? Status(kept.error()) : Status();
 }
 
 Result<std::string> delete_database(FileSystem& files, const std::string& name, CommandContext& context) {
