@@ -1,9 +1,11 @@
 #include "db/apply/deleted_states.h"
 
 #include <algorithm>
+#include <iterator>
 #include <memory>
 #include <utility>
 
+#include "db/apply/last_state.h"
 #include "db/state/directories.h"
 
 namespace litefs {
@@ -71,6 +73,7 @@ Status DeletedStates::admit(uint64_t size_bytes, uint64_t wanted_bytes) {
 
 void DeletedStates::add(const LostState& state) {
   Entry entry{.key = deleted_key(state), .database = state.database, .kept_wall_ms = state.kept_wall_ms};
+  entry.is_deletion = state.why != LastState::kReplaced;
   for (const char* suffix : {"", "-wal", "-journal"}) {
     const Result<FileInfo> file = files_.info(lost_image_path(directory_, entry.key) + suffix);
     if (file.ok()) entry.size_bytes += file.value().size_bytes;
@@ -92,10 +95,15 @@ void DeletedStates::trim(uint64_t wanted_bytes) {
   MutexLock lock(mutex_);
   // Asked once: some file systems show freed blocks only later.
   uint64_t lacking = lacking_bytes(wanted_bytes);
-  for (auto entry = entries_.begin(); entry != entries_.end();) {
+  while (!entries_.empty()) {
+    auto entry = entries_.begin();
     const bool is_old = clock_.wall_ms() - entry->kept_wall_ms >= limits_.age_ms;
     if (!is_old && lacking == 0 && size_bytes_ <= limits_.size_bytes) return;
     if (is_being_read()) return;
+    // Copies of a database that still exists are routine, and must not push out the last one of a deleted database.
+    const auto newest = std::prev(entries_.end());
+    const auto copy = std::find_if(entry, newest, [](const Entry& one) { return !one.is_deletion; });
+    if (!is_old && copy != newest) entry = copy;
     remove_files(entry->key);
     log_.info("the last state of a deleted database is removed")
         .kv("database", entry->database)
@@ -104,7 +112,7 @@ void DeletedStates::trim(uint64_t wanted_bytes) {
                                   : "the size limit");
     lacking -= std::min(lacking, entry->size_bytes);
     size_bytes_ -= entry->size_bytes;
-    entry = entries_.erase(entry);
+    entries_.erase(entry);
   }
 }
 

@@ -61,6 +61,7 @@ class DeletedStates {
     std::string database;
     int64_t kept_wall_ms = 0;
     uint64_t size_bytes = 0;
+    bool is_deletion = false;
   };
   // How many bytes the disk lacks, if it is to take `wanted_bytes` and keep its margin.
   uint64_t lacking_bytes(uint64_t wanted_bytes);

@@ -79,16 +79,20 @@ void TransactionRecorder::begin() {
 // A release that does not know kHintDamage goes by kHintRewrite.
 uint32_t TransactionRecorder::hints_of(const ChangedPages& pages) {
   if (batch_.size_pages == 0 || pages.size_after == 0) return 0;
-  if (state_.life.is_open() && env_.clock.monotonic_ns() < unhinted_until_ns_) return 0;
-  if (pages.doubt != Doubt::kNone && !pages.replaces && rewrites_most(pages, batch_.size_pages)) return kHintRewrite;
+  const auto if_due = [this](int64_t next_ns, uint32_t hints) NO_THREAD_SAFETY_ANALYSIS {
+    return !state_.life.is_open() || env_.clock.monotonic_ns() >= next_ns ? hints : 0;
+  };
+  if (pages.doubt != Doubt::kNone && !pages.replaces && rewrites_most(pages, batch_.size_pages))
+    return if_due(next_rewrite_ns_, kHintRewrite);
   const auto is_recorded = [&](const auto& damaged) NO_THREAD_SAFETY_ANALYSIS {
     return pending_sum(damaged.first) == damaged.second.right &&
            std::binary_search(pages.pgnos.begin(), pages.pgnos.end(), damaged.first);
   };
   const KnownDamage::Pages& known = state_.known_damage.pages();
-  if (pages.doubt == Doubt::kDamage || std::any_of(known.begin(), known.end(), is_recorded)) return kHints;
+  if (pages.doubt == Doubt::kDamage || std::any_of(known.begin(), known.end(), is_recorded))
+    return if_due(next_damage_ns_, kHints);
   const bool is_small = uint64_t{batch_.size_pages} * batch_.page_size <= kCopiedBytesMax;
-  return pages.doubt == Doubt::kUnseenWrites && is_small ? kHintRewrite : 0;
+  return pages.doubt == Doubt::kUnseenWrites && is_small ? if_due(next_rewrite_ns_, kHintRewrite) : 0;
 }
 
 RecordHeader TransactionRecorder::header_of(const ChangedPages& pages) {
@@ -230,7 +234,7 @@ Status TransactionRecorder::commit_record(RecordEncoder& encoder, const RecordHe
   if (large) state_.shared_pages.sync();
   if (large && group_.id == 0) TRY(state_.log().commit_large(info));
   if ((header.flags & kHints) != 0 && state_.life.is_open())
-    unhinted_until_ns_ = env_.clock.monotonic_ns() + kHintEveryNs;
+    (header.flags & kHintDamage ? next_damage_ns_ : next_rewrite_ns_) = env_.clock.monotonic_ns() + kHintEveryNs;
   if (header.flags & kHintDamage) {
     env_.log.warning("a transaction may have damaged pages; 'litefs lost' on a replica lists the state before it")
         .kv("database", paths_.name())

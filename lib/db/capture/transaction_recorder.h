@@ -150,7 +150,9 @@ class TransactionRecorder {
   std::atomic<bool> has_prepared_{false};
   Group group_ GUARDED_BY(capture_mutex);
   Bytes page_ GUARDED_BY(capture_mutex);
-  int64_t unhinted_until_ns_ GUARDED_BY(capture_mutex) = 0;
+  // Before these times no record gets kHintRewrite alone, or kHintDamage.
+  int64_t next_rewrite_ns_ GUARDED_BY(capture_mutex) = 0;
+  int64_t next_damage_ns_ GUARDED_BY(capture_mutex) = 0;
   bool failed_ GUARDED_BY(capture_mutex) = false;  // and status says so
 };
 
