@@ -312,19 +312,32 @@ class Backups(AuthorityCase):
         until(lambda: old[0].litefs("promote", "--force").returncode == 0)
         until(lambda: write(old, "app.db", "DELETE FROM t").litefs("backup", "sync").returncode == 0)
 
-    def test_a_clone_that_only_starts_does_not_stop_its_original(self):
+    def cloned(self):
         original, clone = self.back_up(self.node()).start(), self.back_up(self.node())
         original.write("app.db", WAL, CREATE, insert(1))
         sync(original)
         original.process.send_signal(signal.SIGSTOP)
         shutil.copytree(original.data, clone.data, dirs_exist_ok=True, ignore=shutil.ignore_patterns("*.sock"))
         original.process.send_signal(signal.SIGCONT)
+        return original, clone
+
+    def test_a_clone_that_only_starts_does_not_stop_its_original(self):
+        original, clone = self.cloned()
         clone.start().until_logged("backing up")
         clone.stop()
         for row in 2, 3:
             original.write("app.db", insert(row))
             until(lambda: original.litefs("backup", "sync").returncode == 0)
         self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2, 3])
+
+    def test_an_original_gives_way_to_a_clone_that_has_committed(self):
+        original, clone = self.cloned()
+        clone.start().write("app.db", insert(2))
+        sync(clone)
+        original.write("app.db", insert(3))
+        until(lambda: not original.is_primary())
+        original.kill()
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2])
 
     def test_empty_elected_nodes_begin_no_cluster_beside_a_backup(self):
         old = self.back_up(self.node()).start()

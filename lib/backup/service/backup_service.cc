@@ -322,17 +322,26 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       queue_.open();
     }
     start.admit = [&](uint64_t backup, const BackupCatalog& catalog) {
-      return admit_uploader(*node_, upload_evidence(*node_, start.owner, catalog.run, is_forced), catalog,
-                            record_->next_pack(backup));
+      Status admitted = admit_uploader(*node_, upload_evidence(*node_, start.owner, catalog.run, is_forced), catalog,
+                                       record_->next_pack(backup));
+      if (admitted.ok() && epoch_before_trial_ != Epoch() && superseded_) superseded_(start.owner.epoch, NodeId());
+      return admitted;
     };
     std::optional<RunInfo> later;
     Result<std::unique_ptr<BackupRun>> run = BackupRun::begin(env_, *store, setup_.keys, start, later);
     known.reset();
     has_begun = run.ok();
+    const Epoch before_trial = std::exchange(epoch_before_trial_, Epoch());
+    const bool has_trial_failed = !has_begun && before_trial != Epoch();
     Status ended = has_begun ? keep_uploading(*run.value()) : run.error();
-    if (later) ended = meet_later_run(*later, start.owner, is_forced, ended.error());
+    if (later && !has_trial_failed) ended = meet_later_run(*later, start.owner, is_forced, ended.error());
     last_run_epoch_ = has_begun ? start.owner.epoch : Epoch();
     MutexLock lock(mutex_);
+    // The clone has committed, so the next attempt meets it as a successor.
+    if (has_trial_failed && term_.owner.epoch == start.owner.epoch) {
+      term_.owner.epoch = before_trial;
+      retries_now_ = true;
+    }
     end_run();
     is_running_ = false;
     store_.reset();
@@ -346,9 +355,13 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     evidence.is_displaced = last_run_epoch_ == owner.epoch;
     const Decision decision = decide(evidence);
     const bool overrules = decision.verb == Decision::Verb::kLead;
-    if (superseded_ && decision.verb != Decision::Verb::kRefuse) superseded_(decision.epoch, decision.leader.node);
+    // Against its own clone a node only tries the higher epoch. It stores that when it is admitted.
+    const bool is_trial = overrules && !elects;
+    if (superseded_ && decision.verb != Decision::Verb::kRefuse && !is_trial)
+      superseded_(decision.epoch, decision.leader.node);
     MutexLock lock(mutex_);
     if (term_.owner.epoch != owner.epoch) return refusal;
+    if (is_trial) epoch_before_trial_ = owner.epoch;
     if (overrules) {
       term_.owner.epoch = decision.epoch;
       retries_now_ = true;
@@ -455,7 +468,9 @@ class NodeBackup final : public BackupService, private NodeWatcher {
         wait_for_others(node, positions, {.commits = {}, .is_peer = true, .deadline = env_.runtime.now() + kWindUpMax});
     // What a failover has passed over is no longer the cluster's data.
     if (stored.ok() || stored.error().code() == ErrorCode::kDiverged) return {};
-    if (stored.error().code() == ErrorCode::kUnavailable || stored.error().code() == ErrorCode::kNotFound)
+    // A backup's directory may be on the primary's machine alone.
+    const bool is_missing = stored.error().code() == ErrorCode::kNotFound && !setup_.options.url.starts_with("file://");
+    if (stored.error().code() == ErrorCode::kUnavailable || is_missing)
       return stored.error().with_context("this replica has no primary, so keep its disk");
     env_.log.warning("this replica has no primary, and cannot tell whether the backup has its commits")
         .error(stored.error());
@@ -555,7 +570,9 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   std::atomic<Node*> node_{nullptr};      // from start() until finish()
   std::atomic<bool> is_anothers_{false};  // the last run was refused with kDiverged
   std::unique_ptr<UploadRecord> record_;
-  Epoch last_run_epoch_;  // 0: the last attempt has begun no run. Only the uploader's thread uses it
+  // Only the uploader's thread uses these two.
+  Epoch last_run_epoch_;      // 0: the last attempt has begun no run
+  Epoch epoch_before_trial_;  // 0: the next attempt is no trial
   Status outcome_;
   std::optional<Final> final_;  // nothing: there was no need
 
