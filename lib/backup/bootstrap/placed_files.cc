@@ -24,6 +24,7 @@
 #include "backup/lease/database_catch_up.h"
 #include "backup/read/chain.h"
 #include "backup/read/restore_command.h"
+#include "backup/write/upload_record.h"
 #include "changelog/change_log.h"
 #include "changelog/page_codec.h"
 #include "db/state/control.h"
@@ -100,6 +101,7 @@ class PlacedFiles {
   Status run(const std::function<bool()>& is_cancelled);
 
  private:
+  bool may_be_last_primary() const;
   Result<std::vector<PlacedFile>> find_all();
   Result<std::optional<PlacedFile>> find(const DatabasePaths& paths);
   Result<bool> was_replaced(const DatabasePaths& paths, const ControlState& state, const FileInfo& file);
@@ -126,21 +128,30 @@ class PlacedFiles {
 Status PlacedFiles::run(const std::function<bool()>& is_cancelled) {
   const bool may_be_chosen = !is_copy_ || (is_alone_ && is_in_noted_place(env_, options_.data_dir));
   if (is_alone_) note_place(env_, options_.data_dir);
-  const std::vector<PlacedFile> placed = may_be_chosen ? TRY(find_all()) : std::vector<PlacedFile>();
+  const std::vector<PlacedFile> placed =
+      may_be_chosen && may_be_last_primary() ? TRY(find_all()) : std::vector<PlacedFile>();
   if (placed.empty()) return {};
-  TRY(staging_.begin());
-  Status taken = options_.backup.is_on() ? take_all(placed, is_cancelled) : take_without_backup(placed);
+  Status taken = staging_.begin();
+  if (taken.ok()) taken = options_.backup.is_on() ? take_all(placed, is_cancelled) : take_without_backup(placed);
   TRY(staging_.discard());
-  if (taken.ok() || !options_.backup.is_on()) return taken;
-  // Only a node that runs can mend the backup.
-  if (taken.error().code() == ErrorCode::kCorrupt) {
-    env_.log.warning("a file that was put in place cannot be compared with the backup, and may give way")
+  if (taken.ok()) return taken;
+  // Only a node that runs can mend the backup, or a change log.
+  if (taken.error().code() == ErrorCode::kCorrupt || !options_.backup.is_on()) {
+    env_.log.warning("a file that was put in place cannot be compared with earlier states, and may give way")
         .error(taken.error());
     return {};
   }
   return taken.error().with_context(placed.front().name +
-                                    " was put in place, and cannot be compared with the backup (to go on without that, "
+                                    " was put in place, and cannot be compared with the backup (to let it give way, "
                                     "leave the section 'backup' out for one start)");
+}
+
+// A replica's file gives way to its primary's. A backup tells more exactly which node that was.
+bool PlacedFiles::may_be_last_primary() const {
+  const Roster roster = stored_roster(files_, options_);
+  if (options_.backup.is_on())
+    return !options_.lease.elects() || is_alone_ || roster.primary == NodeId() || roster.primary == node_;
+  return !options_.lease.elects() || (roster.primary == node_ && roster.epoch == seen_);
 }
 
 Result<std::vector<PlacedFile>> PlacedFiles::find_all() {
@@ -212,7 +223,6 @@ Status PlacedFiles::take_all(const std::vector<PlacedFile>& placed, const std::f
   };
   TRY(store->run({is_cancelled}, kWaits, [&] { return staging_.note_attempt(read()); }));
   if (!summary || summary->cluster != cluster_) return {};
-  // A replica's file gives way to its primary's.
   if (!is_alone_ && summary->node != node_) return {};
   int64_t last_commit_ms = 0;
   for (const BackedUpDatabase& database : summary->databases) {
@@ -252,9 +262,8 @@ Status PlacedFiles::take(const PlacedFile& file, const BackupCatalog& catalog, c
 }
 
 Status PlacedFiles::take_without_backup(const std::vector<PlacedFile>& placed) {
-  // A replica's file gives way to its primary's.
-  const Roster roster = stored_roster(files_, options_);
-  if (options_.lease.elects() && (roster.primary != node_ || roster.epoch != seen_)) return {};
+  // The backup is only left out, and the change log may have commits that it still lacks.
+  if (TRY(files_.exists(UploadRecord::path_in(options_.data_dir)))) return {};
   for (const PlacedFile& file : placed) {
     const std::unique_ptr<ChangeLog> log = TRY(open_log(DatabasePaths(options_.data_dir, file.name)));
     const std::vector<Position> logged = TRY(logged_positions(*log));

@@ -10,7 +10,7 @@ constexpr size_t kUploadRecordBytes = 3 * sizeof(uint64_t);
 }  // namespace
 
 UploadRecord::UploadRecord(const BackupEnvironment& environment, const std::string& data_dir)
-    : env_(environment), path_(data_dir + "/uploaded") {
+    : env_(environment), path_(path_in(data_dir)) {
   const Result<Bytes> bytes = env_.files.read_all(path_, kUploadRecordBytes);
   if (!bytes.ok() || bytes.value().size() != kUploadRecordBytes) return;
   const auto field = [&](size_t index) { return load_le64(&bytes.value()[index * sizeof(uint64_t)]); };

@@ -14,6 +14,8 @@ namespace litefs {
 
 class UploadRecord {
  public:
+  static std::string path_in(const std::string& data_dir) { return data_dir + "/uploaded"; }
+
   // A file that cannot be read counts as missing.
   UploadRecord(const BackupEnvironment& environment, const std::string& data_dir);
 
