@@ -311,7 +311,8 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     std::shared_ptr<ObjectStore> store;
     std::shared_ptr<const BackupChain> known = setup_.bucket ? setup_.bucket->take_chain() : nullptr;
     BackupRun::Start start{.owner = {}, .known = known.get(), .record = record_.get()};
-    bool is_forced = false;
+    bool is_forced = false, had_run = false;
+    Epoch before_trial;
     {
       MutexLock lock(mutex_);
       if (is_finished_ || has_lost_role_) return {};
@@ -319,23 +320,23 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       store_ = store = TRY(std::move(opened));
       start.owner = term_.owner;
       is_forced = term_.is_forced;
+      had_run = std::exchange(term_.has_run, false);
+      before_trial = std::exchange(term_.before_trial, Epoch());
       queue_.open();
     }
     start.admit = [&](uint64_t backup, const BackupCatalog& catalog) {
       Status admitted = admit_uploader(*node_, upload_evidence(*node_, start.owner, catalog.run, is_forced), catalog,
                                        record_->next_pack(backup));
-      if (admitted.ok() && epoch_before_trial_ != Epoch() && superseded_) superseded_(start.owner.epoch, NodeId());
+      if (admitted.ok() && before_trial != Epoch() && superseded_) superseded_(start.owner.epoch, NodeId());
       return admitted;
     };
     std::optional<RunInfo> later;
     Result<std::unique_ptr<BackupRun>> run = BackupRun::begin(env_, *store, setup_.keys, start, later);
     known.reset();
     has_begun = run.ok();
-    const Epoch before_trial = std::exchange(epoch_before_trial_, Epoch());
     const bool has_trial_failed = !has_begun && before_trial != Epoch();
     Status ended = has_begun ? keep_uploading(*run.value()) : run.error();
-    if (later && !has_trial_failed) ended = meet_later_run(*later, start.owner, is_forced, ended.error());
-    last_run_epoch_ = has_begun ? start.owner.epoch : Epoch();
+    if (later && !has_trial_failed) ended = meet_later_run(*later, start.owner, is_forced, had_run, ended.error());
     MutexLock lock(mutex_);
     // The clone has committed, so the next attempt meets it as a successor.
     if (has_trial_failed && term_.owner.epoch == start.owner.epoch) {
@@ -349,10 +350,11 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   }
 
   // Answers the error to report.
-  Error meet_later_run(const RunInfo& later, const BackupOwner& owner, bool is_forced, const Error& refusal) {
+  Error meet_later_run(const RunInfo& later, const BackupOwner& owner, bool is_forced, bool had_run,
+                       const Error& refusal) {
     const bool elects = node_.load()->options().lease.elects();
     Evidence evidence = upload_evidence(*node_, owner, later, is_forced);
-    evidence.is_displaced = last_run_epoch_ == owner.epoch;
+    evidence.is_displaced = had_run;
     const Decision decision = decide(evidence);
     const bool overrules = decision.verb == Decision::Verb::kLead;
     // Against its own clone a node only tries the higher epoch. It stores that when it is admitted.
@@ -361,7 +363,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       superseded_(decision.epoch, decision.leader.node);
     MutexLock lock(mutex_);
     if (term_.owner.epoch != owner.epoch) return refusal;
-    if (is_trial) epoch_before_trial_ = owner.epoch;
+    if (is_trial) term_.before_trial = owner.epoch;
     if (overrules) {
       term_.owner.epoch = decision.epoch;
       retries_now_ = true;
@@ -385,7 +387,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       MutexLock lock(mutex_);
       term_.successor.reset();
       term_.is_forced = false;
-      is_running_ = true;
+      term_.has_run = is_running_ = true;
       is_maintenance_overdue_ = env_.clock.wall_ms() - maintained_ms > setup_.schedule.daily_ms;
     }
     is_anothers_ = false;
@@ -570,9 +572,6 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   std::atomic<Node*> node_{nullptr};      // from start() until finish()
   std::atomic<bool> is_anothers_{false};  // the last run was refused with kDiverged
   std::unique_ptr<UploadRecord> record_;
-  // Only the uploader's thread uses these two.
-  Epoch last_run_epoch_;      // 0: the last attempt has begun no run
-  Epoch epoch_before_trial_;  // 0: the next attempt is no trial
   Status outcome_;
   std::optional<Final> final_;  // nothing: there was no need
 
@@ -584,6 +583,8 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     std::optional<RunInfo> successor{};
     std::map<std::string, Position> stored{};  // at its end
     bool is_forced = false;                    // the next run takes the backup over, whatever that has
+    bool has_run = false;                      // the last attempt has begun one
+    Epoch before_trial{};                      // the next attempt only tries its epoch, and may return to this one
   };
   Term term_ GUARDED_BY(mutex_);
   Followed followed_ GUARDED_BY(mutex_);

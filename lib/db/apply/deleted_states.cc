@@ -5,7 +5,6 @@
 #include <memory>
 #include <utility>
 
-#include "db/apply/last_state.h"
 #include "db/state/directories.h"
 
 namespace litefs {
@@ -14,6 +13,8 @@ namespace {
 // Deleted states leave a twentieth of the disk free, or this much if that is less.
 constexpr uint64_t kDiskMarginBytesMax = uint64_t{1} << 30;
 constexpr uint64_t kDiskMarginParts = 20;
+// As LastState writes it into the manifest.
+constexpr const char* kWhyReplaced = "replaced";
 constexpr const char* kNoRoom = "the disk has too little room";
 
 }  // namespace
@@ -73,7 +74,7 @@ Status DeletedStates::admit(uint64_t size_bytes, uint64_t wanted_bytes) {
 
 void DeletedStates::add(const LostState& state) {
   Entry entry{.key = deleted_key(state), .database = state.database, .kept_wall_ms = state.kept_wall_ms};
-  entry.is_deletion = state.why != LastState::kReplaced;
+  entry.is_deletion = state.why != kWhyReplaced;
   for (const char* suffix : {"", "-wal", "-journal"}) {
     const Result<FileInfo> file = files_.info(lost_image_path(directory_, entry.key) + suffix);
     if (file.ok()) entry.size_bytes += file.value().size_bytes;
