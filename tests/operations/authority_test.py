@@ -305,7 +305,7 @@ class Backups(AuthorityCase):
         for _ in "first", "restarted":
             self.launch(*old)
             self.until_told(old, "a later primary has taken this node's backup over")
-            until(lambda: not any(node.is_primary() for node in old))
+            until(lambda: all(node.status().get("role") != "primary" for node in old))
             for node in old:
                 node.kill()
         self.launch(*old)
@@ -335,7 +335,7 @@ class Backups(AuthorityCase):
         clone.start().write("app.db", insert(2))
         sync(clone)
         original.write("app.db", insert(3))
-        until(lambda: not original.is_primary())
+        until(lambda: original.status().get("role") == "replica")
         original.kill()
         self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2])
 
