@@ -325,8 +325,9 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       queue_.open();
     }
     start.admit = [&](uint64_t backup, const BackupCatalog& catalog) {
-      Status admitted = admit_uploader(*node_, upload_evidence(*node_, start.owner, catalog.run, is_forced), catalog,
-                                       record_->next_pack(backup));
+      Evidence evidence = upload_evidence(*node_, start.owner, catalog.run, is_forced);
+      evidence.is_displaced = before_trial != Epoch();
+      Status admitted = admit_uploader(*node_, std::move(evidence), catalog, record_->next_pack(backup));
       if (admitted.ok() && before_trial != Epoch() && superseded_) superseded_(start.owner.epoch, NodeId());
       return admitted;
     };

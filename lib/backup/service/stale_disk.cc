@@ -31,6 +31,12 @@ void compare_with_backup(Node& node, const BackupCatalog& catalog, const std::op
   const bool has_sent_all = unsent && unsent->run == catalog.run.id && unsent->number() >= catalog.next_pack;
   const bool is_own_claim = !unsent && backup.epoch == evidence.epoch && catalog.next_pack == 0;
   if (has_sent_all || is_own_claim) return;
+  // A clone that was forced to go back has uploaded that, though it has no commit of its own.
+  if (evidence.is_displaced && catalog.next_pack != 0) {
+    backup.later_commits = Presence::kPresent;
+    backup.later_commit = "an upload of a clone";
+    return;
+  }
   // The record shows that another copy of this disk has uploaded, so a doubt counts against this one.
   const bool is_suspect = unsent && share_a_disk(evidence.self.answer->node, backup.node);
   for (const auto& [name, database] : catalog.databases) {
