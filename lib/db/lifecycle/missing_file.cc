@@ -67,7 +67,10 @@ Result<bool> MissingFile::is_stand_in(const OnDisk& disk, bool was_watched) {
   const bool is_expected = state_.current().size_pages != 0 || (was_missing && is_awaited());
   if (is_expected) {
     if (TRY(is_truncated(state_.control(), disk))) return true;
-    const bool was_vacant = env_.shares_directory.now && (was_missing || files_.place.is_lost());
+    // Behind a mount only the owner puts a file in place, but an earlier start may have refused this very one.
+    const bool was_refused =
+        was_missing && TRY(files_.file->info()).ctime_ns <= TRY(env_.files.info(paths_.missing())).mtime_ns;
+    const bool was_vacant = was_refused || (env_.shares_directory.now && (was_missing || files_.place.is_lost()));
     const bool may_be_other = was_vacant || (!was_watched && TRY(was_made_anew(disk)));
     if (may_be_other && !TRY(has_known_content(disk))) return true;
   }
