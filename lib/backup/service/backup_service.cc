@@ -359,7 +359,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     const Decision decision = decide(evidence);
     const bool overrules = decision.verb == Decision::Verb::kLead;
     // Against its own clone a node only tries the higher epoch. It stores that when it is admitted.
-    const bool is_trial = overrules && !elects;
+    const bool is_trial = overrules && !is_forced;
     if (superseded_ && decision.verb != Decision::Verb::kRefuse && !is_trial)
       superseded_(decision.epoch, decision.leader.node);
     MutexLock lock(mutex_);

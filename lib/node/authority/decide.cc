@@ -204,7 +204,8 @@ Objection Deliberation::find_leader() {
     // A clone that merely starts must not stop its original. If it has committed, check_upload() refuses the next run.
     const bool is_by_own_clone = !elects_ && e_.is_displaced && is_derived_from(backup_.node, self_.node) &&
                                  !is_later_generation(backup_.epoch, e_.epoch);
-    if (is(Occasion::kUpload) && ((elects_ && e_.is_forced) || is_by_own_clone)) {
+    const bool is_by_twin = !elects_ && backup_.epoch == e_.epoch && share_a_disk(self_.node, backup_.node);
+    if (is(Occasion::kUpload) && ((e_.is_forced && (elects_ || is_by_twin)) || is_by_own_clone)) {
       plan_.epoch = Epoch{backup_.epoch.value + 1};
       return answer(Verb::kLead, "it takes the backup back, although " + reason);
     }
@@ -213,8 +214,7 @@ Objection Deliberation::find_leader() {
     const bool is_stranger = !e_.lease.roster.find(backup_.node);
     if (is(Occasion::kUpload) && elects_ && is_later_generation(backup_.epoch, e_.epoch) && is_stranger)
       return answer(Verb::kRefuse, reason);
-    if (!elects_ && backup_.epoch == e_.epoch && share_a_disk(self_.node, backup_.node))
-      return answer(Verb::kRefuse, reason + " of another run of this node: " + kIsOlderCopy);
+    if (is_by_twin) return answer(Verb::kRefuse, reason + " of another run of this node: " + kIsOlderCopy);
     return follow({.node = backup_.node}, backup_.epoch, reason);
   }
   if (is(Occasion::kElection) && e_.epoch != Epoch() && is_later_generation(e_.disk.overtaken_by, e_.epoch)) {
