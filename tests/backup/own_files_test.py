@@ -213,7 +213,7 @@ class PlacedFile(FilesCase):
 
     def test_it_is_a_write_without_a_backup(self):
         for lease in "static", "raft":
-            node, = nodes = self.cluster(1, lease, start=False)
+            node, = self.cluster(1, lease, start=False)
             node.use("serve").config.pop("backup", None)
             write([node.start()], "app.db", WAL, CREATE, insert(1), SECOND_ROW)
             node.stop()
