@@ -86,6 +86,8 @@ class FaultyFileSystem final : public FileSystem {
   bool dead() const { return dead_; }
   // Told the path of each file that has been synced, mapped ones and directories too.
   std::function<void(const std::string& path)> synced = [](const std::string&) {};
+  // Makes the calls fail that go past File, by its descriptor.
+  bool hides_descriptors = false;
   // A new process takes over what the dead one left; without faults until plan().
   void revive() {
     plan({});
@@ -209,7 +211,7 @@ class FaultyFileSystem final : public FileSystem {
       return real_->try_lock(start, length, kind);
     }
     Status check_no_writers() override { return real_->check_no_writers(); }
-    int fd() const override { return real_->fd(); }
+    int fd() const override { return files_.hides_descriptors ? -1 : real_->fd(); }
     const std::string& path() const override { return real_->path(); }
 
    private:

@@ -33,6 +33,14 @@ groups:
           summary: "The primary of {{ $labels.job }} changes often"
           description: "Look for restarts, a slow disk or a bad network in the nodes' logs."
 
+      - alert: LitefsDiskTakesNoWrites
+        expr: litefs_disk_ok == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} takes no writes"
+          description: "`litefs status` there says whether it is hung, full, read-only or failing."
+
       - alert: LitefsReplicaBehind
         expr: litefs_lag_seconds > 10
         for: 2m

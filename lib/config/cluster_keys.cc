@@ -46,6 +46,7 @@ const std::vector<ClusterKeys::Key>& ClusterKeys::keys() {
       {"lease.consul.cert-file", &ClusterKeys::keep_coordinator_key},
       {"lease.consul.key-file", &ClusterKeys::keep_coordinator_key},
       {"lease.bucket.ttl", &ClusterKeys::keep_coordinator_key},
+      {"lease.bucket.on-outage", &ClusterKeys::set_bucket_key},
       {"lease.bucket.poll-interval", &ClusterKeys::set_bucket_key},
       {"lease.bucket.required", &ClusterKeys::set_bucket_key},
       {"replication.source", &ClusterKeys::set_source},
@@ -112,6 +113,10 @@ Status ClusterKeys::set_bucket_key(const std::string& key, const YamlNode& value
   BucketLeaseOptions& bucket = options_.lease.bucket;
   if (key == "lease.bucket.required") {
     bucket.is_required = TRY(reader_.parsed(key, value, parse_bool));
+    return {};
+  }
+  if (key == "lease.bucket.on-outage") {
+    bucket.stops_at_outage = TRY(reader_.one_of(key, value, {"continue", "stop"})) == 1;
     return {};
   }
   bucket.poll_ms = TRY(reader_.parsed(key, value, parse_duration_ms));

@@ -16,8 +16,8 @@ struct RaftOptions {
   // The first voters' URLs, as "http://host:port". A node that is not among them follows without a vote. Empty: the
   // node waits for `litefs cluster init` or `join`.
   std::vector<std::string> peers{};
-  // A node that has not heard of the leader for this long, and by chance up to twice as long, stands for election.
-  int64_t election_timeout_ms = 500;
+  // A node that has not heard of the leader for this long stands for election. A known death costs no such wait.
+  int64_t election_timeout_ms = 5000;
 
   bool has_peer(const std::string& url) const { return std::find(peers.begin(), peers.end(), url) != peers.end(); }
   // Whether there are first voters, and the node with this URL is none of them.
@@ -39,7 +39,8 @@ struct CoordinatorOptions {
 
 struct BucketLeaseOptions {
   int64_t poll_ms = 1000;
-  bool is_required = true;  // else a store without conditional writes gets the static lease
+  bool is_required = true;       // else a store without conditional writes gets the static lease
+  bool stops_at_outage = false;  // no primary goes on past its lease while the store is away
 };
 
 // The value of cluster.first-data that names no node.

@@ -33,7 +33,7 @@ class Reader : public ValueReader {
     const char* name;
     Status (Reader::*set)(const std::string& key, const YamlNode& value);
   };
-  static const std::array<Key, 21> kKeys;
+  static const std::array<Key, 22> kKeys;
 
   ConfigReport read(const std::string& text) {
     // As after `litefs config convert FILE > FILE`. The defaults would make a primary of any node.
@@ -201,10 +201,10 @@ class Reader : public ValueReader {
     options_.retention_monitor_interval_ms = ms;
     return {};
   }
-  Status set_verify_interval(const std::string& key, const YamlNode& value) {
+  Status set_seconds_or_off(const std::string& key, const YamlNode& value) {
     const int64_t ms = TRY(parsed(key, value, parse_duration_ms));
     if (ms != 0 && ms < 1000) return at(value.line, key, "is under one second; 0 switches it off");
-    options_.verify_interval_ms = ms;
+    (key == "data.disk-timeout" ? options_.disk_timeout_ms : options_.verify_interval_ms) = ms;
     return {};
   }
   Status set_address(const std::string& key, const YamlNode& value) {
@@ -266,7 +266,7 @@ class Reader : public ValueReader {
   BackupKeys backup_{*this, options_};
 };
 
-const std::array<Reader::Key, 21> Reader::kKeys = {{
+const std::array<Reader::Key, 22> Reader::kKeys = {{
     {"fuse.dir", &Reader::set_directory<&Options::fuse_dir>},
     {"fuse.allow-other", &Reader::set<&Options::fuse_allow_other, parse_bool>},
     {"fuse.uid", &Reader::set<&Options::fuse_uid, parse_owner_id>},
@@ -280,7 +280,8 @@ const std::array<Reader::Key, 21> Reader::kKeys = {{
     {"data.retention-monitor-interval", &Reader::set_monitor_interval},
     {"data.deleted-retention", &Reader::set_retention},
     {"data.deleted-retention-size", &Reader::set_retention_size},
-    {"data.verify-interval", &Reader::set_verify_interval},
+    {"data.verify-interval", &Reader::set_seconds_or_off},
+    {"data.disk-timeout", &Reader::set_seconds_or_off},
     {"http.addr", &Reader::set_address},
     {"http.peers", &Reader::set<&Options::takes_peers, parse_bool>},
     {"http.control", &Reader::set_control},

@@ -74,6 +74,15 @@ struct ExecCommand {
   int64_t stop_timeout_ms = 300'000;  // from the signal to stop until the command is killed
 };
 
+// How the node watches its application (node/failover/application_fitness.h, standby_server.h).
+struct ApplicationOptions {
+  HostPort health_address{};
+  std::string health_path{};           // with its query; empty: there is no health URL
+  int64_t health_timeout_ms = 30'000;  // without a good answer, until the application counts as failed
+  int64_t start_timeout_ms = 300'000;  // the same before its first good answer
+  int64_t freeze_timeout_ms = 30'000;  // from the lease's end until a frozen application is killed; 0: it is not frozen
+};
+
 // What only `litefs serve` heeds: applications open the plain files in DATA/db.
 struct ServeOptions {
   bool is_on = false;                           // set by the command, not by a key
@@ -138,6 +147,7 @@ struct Options {
   int64_t deleted_retention_ms = 24LL * 3600 * 1000;      // 0: the last state of a deleted database is not kept
   uint64_t deleted_retention_bytes = uint64_t{10} << 30;  // of all together
   int64_t verify_interval_ms = 24LL * 3600 * 1000;  // 0: pages are not verified in the background
+  int64_t disk_timeout_ms = 8000;                   // 0: the disk is not watched
 
   HostPort listen = {"", 20202};  // port 0: any free one
   bool listens = true;            // else the node opens no port
@@ -166,6 +176,7 @@ struct Options {
 
   // Run in order once the databases are readable; each but the last must succeed before the next one starts.
   std::vector<ExecCommand> exec;
+  ApplicationOptions application;
 };
 
 // What a configuration may refer to outside of itself.

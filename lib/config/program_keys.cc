@@ -12,6 +12,7 @@ constexpr uint32_t kTraceFilesMax = 1000;
 constexpr uint64_t kWalLimitMin = uint64_t{1} << 20;
 constexpr size_t kServiceNameCharsMax = 63;
 constexpr size_t kPatternsMax = 256;
+constexpr int64_t kHealthTimeoutMinMs = 1000;
 
 // "/" has no name, and so is the empty text here.
 std::string parent_of(const std::string& path) { return path.substr(0, path.rfind('/')); }
@@ -33,6 +34,10 @@ std::string data_dir_beside(const std::string& pattern) {
 const std::vector<ProgramKeys::Key>& ProgramKeys::keys() {
   static const std::vector<Key> kKeys = {
       {"exec", &ProgramKeys::set_exec},
+      {"application.health-url", &ProgramKeys::set_health_url},
+      {"application.health-timeout", &ProgramKeys::set_application_timeout},
+      {"application.start-timeout", &ProgramKeys::set_application_timeout},
+      {"application.freeze-timeout", &ProgramKeys::set_application_timeout},
       {"user", &ProgramKeys::set_user},
       {"exit-on-error", &ProgramKeys::set_switch},
       {"skip-sync", &ProgramKeys::set_switch},
@@ -83,6 +88,35 @@ Status ProgramKeys::set_switch(const std::string& key, const YamlNode& value) {
   if (key == "strict-verify" && on) note(key, "has no effect: pages are always verified by their checksums");
   if (key == "data.compress" && !on) note(key, "has no effect: change records are always compressed");
   if (key == "tracing.compress" && on) note(key, "has no effect: full trace files stay plain text");
+  return {};
+}
+
+Status ProgramKeys::set_health_url(const std::string& key, const YamlNode& value) {
+  static constexpr std::string_view kScheme = "http://";
+  const std::string url = TRY(reader_.text(key, value));
+  if (url.empty()) return {};
+  const size_t path_at = std::min(url.find_first_of("/?", kScheme.size()), url.size());
+  const std::string origin = url.substr(0, path_at), path = url.substr(path_at);
+  const bool has_port = origin.find_last_of(":]") > kScheme.size() && !origin.ends_with(']');
+  const Result<HostPort> address = parse_http_url(has_port ? origin : origin + ":80");
+  const bool is_plain = std::none_of(url.begin(), url.end(), [](unsigned char c) { return c <= ' ' || c > '~'; });
+  if (!url.starts_with(kScheme) || !address.ok() || !is_plain || origin.find('@') != std::string::npos) {
+    return reader_.at(value.line, key, "is not a URL like http://localhost:3000/health, without TLS, a user or spaces");
+  }
+  options_.application.health_address = address.value();
+  options_.application.health_path = path.starts_with('/') ? path : "/" + path;
+  return {};
+}
+
+Status ProgramKeys::set_application_timeout(const std::string& key, const YamlNode& value) {
+  const int64_t ms = TRY(reader_.parsed(key, value, parse_duration_ms));
+  ApplicationOptions& application = options_.application;
+  if (key == "application.freeze-timeout") {
+    application.freeze_timeout_ms = ms;
+    return {};
+  }
+  if (ms < kHealthTimeoutMinMs) return reader_.at(value.line, key, "is under 1s");
+  (key == "application.start-timeout" ? application.start_timeout_ms : application.health_timeout_ms) = ms;
   return {};
 }
 
@@ -309,6 +343,12 @@ Status ProgramKeys::set_in_command(ExecCommand& command, const YamlNode::Entry& 
 }
 
 void ProgramKeys::finish() {
+  const ApplicationOptions& application = options_.application;
+  if (!application.health_path.empty() && application.health_address.port == options_.proxy.listen.port &&
+      application.health_address != options_.proxy.target) {
+    reader_.report(reader_.at(reader_.line_of("application.health-url"), "application.health-url",
+                              "has the proxy's port; name the application's own, as in proxy.target"));
+  }
   if (debug_ && reader_.line_of("log.level") != 0 && options_.log_level != LogLevel::kDebug) {
     reader_.report(reader_.at(reader_.line_of("log.debug"), "log.debug", "contradicts log.level"));
   }

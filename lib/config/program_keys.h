@@ -25,6 +25,8 @@ class ProgramKeys {
 
  private:
   Status set_exec(const std::string& key, const YamlNode& value);
+  Status set_health_url(const std::string& key, const YamlNode& value);
+  Status set_application_timeout(const std::string& key, const YamlNode& value);
   Status set_user(const std::string& key, const YamlNode& value);
   Status set_switch(const std::string& key, const YamlNode& value);
   Status set_passthrough(const std::string& key, const YamlNode& value);

@@ -20,7 +20,7 @@ struct ProxyOptions {
   bool fly_replay = false;
   bool debug = false;
 
-  int64_t primary_wait_ms = 5000;
+  int64_t primary_wait_ms = 10'000;  // longer than raft takes to replace a silent primary
   int64_t position_wait_ms = 5000;
   int64_t target_wait_ms = 30'000;
   // For these 0 is no limit.
@@ -28,7 +28,7 @@ struct ProxyOptions {
   int64_t read_ms = 0;
   int64_t read_header_ms = 10'000;
   int64_t write_ms = 0;
-  int64_t idle_ms = 30'000;
+  int64_t idle_ms = 620'000;  // longer than Google's and Amazon's load balancers keep a connection
 
   bool is_wanted() const { return target.port != 0; }
   bool operator==(const ProxyOptions&) const = default;

@@ -5,6 +5,9 @@
 #include <sys/stat.h>
 #include <sys/vfs.h>
 
+#include <cerrno>
+#include <memory>
+
 namespace litefs {
 
 int64_t birth_time_ns(const File& file) {
@@ -16,6 +19,12 @@ int64_t birth_time_ns(const File& file) {
 bool is_on_overlay(const File& file) {
   struct statfs system = {};
   return fstatfs(file.fd(), &system) == 0 && system.f_type == OVERLAYFS_SUPER_MAGIC;
+}
+
+Status touch_directory(FileSystem& files, const std::string& path) {
+  const std::unique_ptr<File> directory = TRY(files.open(path + "/.", OpenMode::kReadOnly));
+  if (futimens(directory->fd(), nullptr) != 0) return errno_error(errno, "setting the time of " + path);
+  return {};
 }
 
 }  // namespace litefs

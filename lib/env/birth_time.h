@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 
 #include "env/file.h"
 
@@ -13,5 +14,7 @@ namespace litefs {
 int64_t birth_time_ns(const File& file);
 // On overlayfs the first write makes a file of a lower layer anew, with the directories above it.
 bool is_on_overlay(const File& file);
+// Sets a directory's time of modification to now, which is not before the birth of any file that exists.
+Status touch_directory(FileSystem& files, const std::string& path);
 
 }  // namespace litefs

@@ -3,9 +3,11 @@
 // Every backend promises this, and tests/lease/contract.h holds each to it:
 //
 // 1. Between lease_acquired() and the last deadline that it was told, no other node acquires the lease, unless this one
-//    has called release(). A deadline counts by CLOCK_BOOTTIME from before the request that won it was sent.
+//    has called release(), or its process is known to be dead: by execute_will(), or by a later run of the same node.
+//    A deadline counts by CLOCK_BOOTTIME from before the request that won it was sent.
 // 2. Each acquisition has an epoch of its own, above all before and above LeaseListener::highest_epoch().
 // 3. lease_lost() comes at the deadline at the latest, as far as the process runs. Nothing renews a lease after that.
+//    Only overstay() puts that off.
 // 4. The next holder gets the last note whose store() has succeeded, or a later one. Only the holder can store one.
 // 5. Where a candidate lives, and can reach the coordinator or a majority, some candidate comes to hold the lease.
 //
@@ -130,6 +132,20 @@ class Lease {
   virtual void request(bool /*asks*/) {}
   // The lease may be about to change hands. A backend that polls does so more often for a while.
   virtual void hurry() {}
+  // The holder does not lose the lease before `until_ms` for lack of an answer. A renewal after its deadline succeeds
+  // if no other node has acquired the lease meanwhile. This promises nothing: another node may.
+  virtual void overstay(int64_t /*until_ms*/) {}
+
+  // For how long a coordinator has given no answer. 0: none is awaited.
+  virtual int64_t silent_ms() { return 0; }
+  // Whether a request has failed too, and the silence is more than a moment.
+  virtual bool is_away() { return false; }
+
+  // What another process needs to release the lease for this holder after its death. Empty: nothing can.
+  virtual std::string will() { return ""; }
+  // Releases the lease of a holder that is dead, and whose applications have ended. For a lease that is made like the
+  // holder's, and never started. It has no effect on a later holder. After an error it may be called again.
+  virtual void execute_will(const std::string& /*will*/, const LeaseDone& /*done*/) {}
 
   // Why the lease cannot be had or seen now, for people. Empty: nothing is wrong.
   virtual std::string trouble() = 0;

@@ -1,4 +1,4 @@
-lease_sources = []
+lease_sources = files('lease_thread.cc')
 subdir('raft')
 
 # raft_engine.cc relies on who frees what in libraft's release 0.22.1. Its repository has changed that since, under the

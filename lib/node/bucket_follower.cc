@@ -42,6 +42,8 @@ void BucketFollower::tick() {
     return;
   }
   look_whether_ready();
+  // A request that hangs would keep the role machine's thread from making this node the primary.
+  if (lease.silent_ms() > 0 && machine_.outage().may_resume()) return;
   const bool has_no_url = is_holder_another() ? machine_.lease_state().holder->url.empty() : !parts_.options.candidate;
   const bool is_first = !has_tried_ && lease.has_been_read() && has_no_url;
   if (is_following_ || (now_ms() < next_ms_ && !is_first)) return;
@@ -107,6 +109,9 @@ void BucketFollower::followed(const Result<std::optional<Epoch>>& outcome, int64
   const std::optional<Epoch>& ahead = outcome.value();
   // A node without peers has got nothing from the primary, so a commit of the present epoch is its own too.
   has_own_commits_ = ahead && (*ahead < machine_.lease_state().epoch || !parts_.options.takes_peers);
+  // The new holder has written nothing yet. So the commits of an outage are not lost if they are uploaded now.
+  if (machine_.outage().take_overstayed() && has_own_commits_ && parts_.options.lease.promotes_on_write)
+    requests_.promote_for_write([](const Status&) {});
   if (!ahead) machine_.tracker().caught_up_with_backup();
   machine_.replica()->had_all_at(began_ms - parts_.options.backup.interval_ms);
   look_whether_ready();

@@ -73,7 +73,7 @@ void LocalServer::answer(Stream* program, const std::string& line, const std::we
   const std::string& name = request.argument;
   switch (request.kind) {
     case Kind::kStatus:
-      if (!file_counter_) return answer_status(program, line, std::nullopt);
+      if (!file_counter_ || handlers_.disk.is_stalled()) return answer_status(program, line, std::nullopt);
       return file_counter_->post([this, program, line, alive] {
         const LocalFilesStatus local_files = count_local_files(env_.files, options_.data_dir);
         threads_.loop.post([this, program, line, alive, local_files] {

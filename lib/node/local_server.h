@@ -36,6 +36,7 @@ class LocalServer {
     StatusReporter& reporter;
     RoleRequests& roles;
     NodeFile& node_file;
+    DiskMonitor& disk;
   };
   LocalServer(const NodeEnvironment& environment, const Options& options, const NodeThreads& threads,
               const Handlers& handlers);

@@ -17,6 +17,7 @@ node_sources = files(
   'readiness.cc',
   'scrubber.cc',
   'status_reporter.cc',
+  'unreadable_files.cc',
   'verify_work.cc',
 )
 subdir('authority')

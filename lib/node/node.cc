@@ -152,9 +152,10 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
       configured_(configured),
       node_file_(std::move(taken.node_file)),
       dead_mounts_(std::move(taken.dead_mounts)),
-      reserve_(environment.files, options.data_dir),
+      reserve_(environment.files, options.data_dir, options.lease.elects() && LeaseFitness::confirms_alone(options)),
       was_primary_(options.candidate && !options.lease.elects()),
-      store_(database_environment(env_, options_, node_file_->node(), relay_, *dead_mounts_, deferred_jobs_, live_, taken.was_served)),
+      store_(database_environment(env_, options_, node_file_->node(), relay_, *dead_mounts_, deferred_jobs_, live_,
+                                  taken.was_served)),
       workers_(env_.runtime, "worker", kWorkers),
       deferred_jobs_(env_.runtime),
       loop_(env_.runtime.make_loop(env_.log)),
@@ -184,6 +185,7 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
 // the loop, for the server.
 Node::~Node() {
   stop();
+  disk_.stop();
   housekeeper_.reset();
   scrubber_.reset();
   requests_.reset();
@@ -221,7 +223,8 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   relay_.set_peers(*loop_, *server_, env_.metrics.send);
   address_ = server_->address();
   const RoleParts parts{env_,    options_,       *node_file_, store_,     reserve_, {*loop_, workers_},
-                        access_, *primary_role_, *server_,    followers_, commits_, databases_};
+                        access_, *primary_role_, *server_,    followers_, commits_, databases_,
+                        disk_};
   TRY(make_roles(parts));
   outputs_ = std::make_unique<OutputGate>(parts, relay_, roles_->tracker());
   starter_ = std::make_unique<DatabaseStarter>(phase_, parts, *dead_mounts_, live_);
@@ -230,10 +233,11 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
       env_, options_, store_, reserve_, threads,
       [this](Database& database) { return starter_->start_fenced(database); }, [this] { return is_primary(); });
   catalog_ = std::make_unique<DatabaseCatalog>(phase_, parts, *roles_, *starter_, *housekeeper_, relay_);
-  const LocalServer::Handlers handlers{store_, *catalog_, *reporter_, *requests_, *node_file_};
+  const LocalServer::Handlers handlers{store_, *catalog_, *reporter_, *requests_, *node_file_, disk_};
   local_server_ = std::make_unique<LocalServer>(env_, options_, threads, handlers);
   TRY(take_from_predecessor(env_.runtime, predecessor_max, [&] { return local_server_->listen(); }));
   housekeeper_->start();
+  disk_.start();
   const PrimaryRepair::Context repairs{threads, env_.log, phase_, *node_file_};
   scrubber_ = std::make_unique<Scrubber>(repairs, store_, *catalog_, *roles_, *server_, options_.verify_interval_ms);
   loop_thread_ = env_.runtime.start_thread("loop", [this] { loop_->run(); });
@@ -359,6 +363,7 @@ void Node::stop() {
     });
     loop_->stop();
     loop_thread_.reset();
+    roles_->stop_lease();
   }
   address_check_.reset();
   local_server_.reset();

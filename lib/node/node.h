@@ -114,6 +114,7 @@ class Node {
   const Options& options() const { return options_; }
   // Takes the keys data.retention* from `options`. What options() says stays as it is.
   void set_retention(const Options& options) { housekeeper_->set_retention(options); }
+  DiskMonitor& disk() { return disk_; }
   Store& store() { return store_; }
   DatabaseCatalog& catalog() { return *catalog_; }
   TailPoller& tail_poller() { return *poller_; }
@@ -136,6 +137,7 @@ class Node {
   std::string primary_url() { return roles_->primary_url(); }
   // Milliseconds behind the primary; 0 on the primary, nothing while unknown.
   std::optional<int64_t> lag_ms() { return roles_->lag_ms(); }
+  ApplicationState application() const { return roles_->application(); }
 
  private:
   struct TakenFiles {
@@ -168,6 +170,7 @@ class Node {
   DeferredJobs deferred_jobs_;
   std::unique_ptr<EventLoop> loop_;
   LoopAccess access_;
+  DiskMonitor disk_{env_, options_, *loop_};
   Followers followers_;
   CommitGate commits_;
   DatabaseRoles databases_;

@@ -117,7 +117,8 @@ OutputGate::Stamp OutputGate::stamp() {
 // A handoff that is taken back goes on in the same epoch, and so in the same term.
 OutputGate::Stamp OutputGate::stamp_locked() {
   const Epoch epoch = parts_.databases.epoch();
-  if (epoch.value != 0 && std::exchange(epoch_, epoch) != epoch) ++terms_;
+  if (epoch.value != 0 && std::exchange(epoch_, epoch) != epoch && ++terms_ == 1)
+    first_term_wall_ms_ = parts_.env.clock.wall_ms();
   if (epoch.value != 0) return {.terms = terms_, .is_primary = true};
   // Without a term, the commits are those of the node's last run. Until all databases are a replica's, more may come.
   const bool is_known = terms_ != 0 && listed_term_ == terms_ && !parts_.databases.may_capture();
@@ -183,22 +184,37 @@ void OutputGate::begin(const std::shared_ptr<Round>& round) {
   step_ended(round, {});
 }
 
-Status OutputGate::capture_once(const std::string& name) {
-  if (FrontEnd* front_end = relay_.front_end()) TRY(front_end->catch_up_with(name));
+Status OutputGate::capture_once(const Scope& scope) {
+  const std::string& name = scope.name;
+  UnreadableFiles::Capture found{.began_wall_ms = parts_.env.clock.wall_ms(), .covers_past = !scope.is_for_response};
+  FrontEnd* const front_end = relay_.front_end();
+  if (front_end && !name.empty()) TRY(front_end->catch_up_with(name));
+  if (front_end && name.empty()) found.unreadable = TRY(front_end->catch_up_with_readable());
+  const auto is_asynchronous = [this](const std::string& each) {
+    const Durability& wanted = durability_.wanted_of(each);
+    return !wanted.waits() && !wanted.in_backup;
+  };
+  std::erase_if(found.unreadable, [&](const auto& file) { return is_asynchronous(file.first); });
   const bool is_mounted = !parts_.options.fuse_dir.empty() && !parts_.options.program.serve.is_on;
   if (!is_mounted) TRY(record_removals(name));
   // The front end has reopened the evicted ones that were written.
   for (const std::shared_ptr<Database>& database : parts_.store.open_ones()) {
-    const Durability& wanted = durability_.wanted_of(database->name());
-    if ((!name.empty() && database->name() != name) || (!wanted.waits() && !wanted.in_backup)) continue;
+    if ((!name.empty() && database->name() != name) || is_asynchronous(database->name())) continue;
     const DatabaseState state = database->state();
     if (state == DatabaseState::kReady) TRY(database->update_position());
     if (state == DatabaseState::kReady && is_mounted) TRY(capture_unseen(*database));
     database->wal().unasked_since_ns = 0;
-    if (state == DatabaseState::kStopped || state == DatabaseState::kFenced)
-      return Error(ErrorCode::kUnavailable, "'" + database->name() + "' is " + database_state_name(state));
+    if (state != DatabaseState::kStopped && state != DatabaseState::kFenced) continue;
+    const Error why(ErrorCode::kUnavailable, "'" + database->name() + "' is " + database_state_name(state));
+    if (!name.empty()) return why;
+    found.unreadable.try_emplace(database->name(), why);
   }
-  return {};
+  if (!name.empty()) return {};
+  {
+    MutexLock lock(mutex_);
+    found.first_term_wall_ms = first_term_wall_ms_;
+  }
+  return unreadable_.check(found);
 }
 
 // The housekeeper would take up to a second for that, and wait until nobody has the file open.
@@ -240,7 +256,7 @@ Result<OutputGate::Positions> OutputGate::capture(const Scope& scope) {
   const Runtime::TimePoint until = parts_.env.runtime.now() + std::chrono::milliseconds(scope.timeout_ms);
   for (;; parts_.env.runtime.sleep_for(kCaptureAgainAfter)) {
     if (is_stopping_ || !parts_.databases.is_primary()) return lost_role();
-    const Status captured = capture_once(scope.name);
+    const Status captured = capture_once(scope);
     if (captured.ok()) break;
     if (parts_.env.runtime.now() >= until) return Error(ErrorCode::kTimedOut, captured.error().message());
   }
@@ -249,6 +265,8 @@ Result<OutputGate::Positions> OutputGate::capture(const Scope& scope) {
   {
     MutexLock lock(mutex_);
     for (const auto& [name, txid] : unconfirmed_) {
+      // Nobody acknowledges a database that cannot be read, and without a TXID it has not moved in this term.
+      if (scope.name.empty() && txid.value == 0 && unreadable_.is_excused(name)) continue;
       if (scope.name.empty() || name == scope.name) positions.emplace_back(name, Position());
     }
   }

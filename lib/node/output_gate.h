@@ -8,6 +8,8 @@
 //
 // Steps 2 and 3 of several rounds overlap, so a wait takes one round trip. After an error the commits may last or not.
 //
+// A database that the node cannot read fails step 1 only if it may have been written (unreadable_files.h).
+//
 // A primary that loses its role keeps the commits that no round has confirmed. It must not show them as a replica.
 //
 // Thread rule: any thread. Callbacks come on any thread, perhaps during the call.
@@ -23,6 +25,7 @@
 #include "node/core/database_relay.h"
 #include "node/failover/primary_tracker.h"
 #include "node/failover/role_parts.h"
+#include "node/unreadable_files.h"
 
 namespace litefs {
 
@@ -39,8 +42,9 @@ class OutputGate final : private NodeWatcher {
   struct Scope {
     bool operator==(const Scope&) const = default;
 
-    std::string name{};      // the one database that the node must have taken in; empty: all
-    int64_t timeout_ms = 0;  // 0: as configured
+    std::string name{};            // the one database that the node must have taken in; empty: all
+    int64_t timeout_ms = 0;        // 0: as configured
+    bool is_for_response = false;  // else it is for work that may be older than this term, such as a job's
   };
 
   OutputGate(RoleParts parts, DatabaseRelay& relay, const PrimaryTracker& tracker);
@@ -72,7 +76,7 @@ class OutputGate final : private NodeWatcher {
   void run_round();
   void begin(const std::shared_ptr<Round>& round);
   Result<Positions> capture(const Scope& scope);
-  Status capture_once(const std::string& name);
+  Status capture_once(const Scope& scope);
   Status record_removals(const std::string& name);
   void list_databases_of_term();
   void forget_backed_up();
@@ -84,10 +88,13 @@ class OutputGate final : private NodeWatcher {
   DatabaseRelay& relay_;
   const PrimaryTracker& tracker_;
   std::atomic<bool> is_stopping_{false};
+  UnreadableFiles unreadable_{parts_.env.files, parts_.store, parts_.options.data_dir + "/db/",
+                              parts_.options.program.serve.is_on};  // for the rounds' thread
 
   Mutex mutex_;                     // a leaf
   Epoch epoch_ GUARDED_BY(mutex_);  // of the last term
   uint64_t terms_ GUARDED_BY(mutex_) = 0;
+  int64_t first_term_wall_ms_ GUARDED_BY(mutex_) = 0;
   uint64_t listed_term_ GUARDED_BY(mutex_) = 0;  // whose first round has taken all databases for unconfirmed
   std::map<std::string, TxId> unconfirmed_ GUARDED_BY(mutex_);
   std::set<std::string> changed_ GUARDED_BY(mutex_);  // plain files that may have gone since the last round

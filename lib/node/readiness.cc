@@ -29,6 +29,7 @@ Status check_backup(Node& node) {
 }  // namespace
 
 Status check_ready(Node& node) {
+  if (const std::optional<DiskTrouble> disk = node.disk().trouble()) return Error(ErrorCode::kBusy, disk->summary());
   if (node.node_file().is_superseded() && !node.is_primary() && !node.reaches_primary()) {
     return Error(ErrorCode::kBusy, kSupersededText);
   }
@@ -39,6 +40,9 @@ Status check_ready(Node& node) {
 }
 
 std::string healthy_text(Node& node) {
+  if (const std::optional<DiskTrouble> disk = node.disk().trouble()) return "OK\n" + disk->summary();
+  // The node stays ready, as the application's next start may wait for that.
+  if (node.application().is_unhealthy) return "OK\nthe application fails application.health-url";
   return check_backup(node).ok() ? "OK" : "OK\nthe backup fails; 'litefs status' says why";
 }
 

@@ -148,10 +148,14 @@ NodeStatus StatusReporter::status_on_loop() {
   }
   if (status.detail.empty()) status.detail = roles_.trouble();
   if (status.detail.empty() && bucket_follower_) status.detail = bucket_follower_->trouble();
+  if (const std::optional<DiskTrouble> disk = parts_.disk.trouble()) {
+    status.disk = disk->name();
+    status.detail = disk->text() + (status.detail.empty() || status.detail == disk->text() ? "" : "; " + status.detail);
+  }
   add_databases(status, parts_.store.all(), replica);
   if (FrontEnd* front_end = relay_.front_end()) add_unreplicated(status, front_end->unreplicated());
   for (const ReplicaStatus& peer : parts_.server.status()) status.peers.push_back(peer_of(peer));
-  status.rejected = list_rejected_files(parts_.env.files, parts_.options.data_dir);
+  if (!parts_.disk.is_stalled()) status.rejected = list_rejected_files(parts_.env.files, parts_.options.data_dir);
   return status;
 }
 

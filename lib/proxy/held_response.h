@@ -1,8 +1,12 @@
-// The parts of a response that may not go to the client yet, in their order. Thread rule: the proxy's loop.
+// The parts of a response that may not go to the client yet, in their order.
+//
+// Any part may tell of a commit, so each one waits for the output gate. The waits of the parts that are held overlap.
+// So the proxy reads far ahead, and a download passes the gate in a few round trips. Thread rule: the proxy's loop.
 #pragma once
 
 #include <algorithm>
 #include <deque>
+#include <memory>
 #include <optional>
 #include <utility>
 
@@ -19,9 +23,22 @@ class HeldResponse {
     bool is_end = false;
   };
 
+  // Each response may hold so much.
+  static constexpr size_t kOwnBytesMax = 1u << 20;
+  // It may hold up to so much while all responses together stay below their limit.
+  static constexpr size_t kReadAheadBytesMax = 32u << 20;
+  static constexpr size_t kAllBytesMax = 64u << 20;
+
+  // `all_bytes` counts what all responses hold.
+  explicit HeldResponse(std::shared_ptr<size_t> all_bytes) : all_bytes_(std::move(all_bytes)) {}
+  ~HeldResponse() { clear(); }
+  HeldResponse(const HeldResponse&) = delete;
+  HeldResponse& operator=(const HeldResponse&) = delete;
+
   // Answers the part's number.
   uint64_t add(Part part) {
     size_bytes_ += part.body.size();
+    *all_bytes_ += part.body.size();
     parts_.push_back(std::move(part));
     return first_ + parts_.size() - 1;
   }
@@ -35,6 +52,7 @@ class HeldResponse {
     Part part = std::move(parts_.front());
     parts_.pop_front();
     size_bytes_ -= part.body.size();
+    *all_bytes_ -= part.body.size();
     ++first_;
     return part;
   }
@@ -42,14 +60,17 @@ class HeldResponse {
   void clear() {
     first_ += parts_.size();
     parts_.clear();
-    size_bytes_ = 0;
+    *all_bytes_ -= std::exchange(size_bytes_, 0);
   }
 
   bool is_empty() const { return parts_.empty(); }
-  size_t size_bytes() const { return size_bytes_; }
+  bool has_room() const {
+    return size_bytes_ <= kOwnBytesMax || (size_bytes_ <= kReadAheadBytesMax && *all_bytes_ <= kAllBytesMax);
+  }
   ResponseHead* head() { return parts_.empty() || !parts_.front().head ? nullptr : &*parts_.front().head; }
 
  private:
+  const std::shared_ptr<size_t> all_bytes_;
   std::deque<Part> parts_;
   uint64_t first_ = 0;  // the number of the first part
   uint64_t allowed_end_ = 0;

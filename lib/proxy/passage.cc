@@ -47,7 +47,7 @@ void ProxyParts::wait_for_output(OutputGate::Stamp since, OutputGate::Done done)
     MutexLock lock(door->mutex);
     if (door->is_open) loop.post([done, waited] { done(waited); });
   };
-  node.outputs().wait(since, on_loop, {});
+  node.outputs().wait(since, on_loop, {.is_for_response = true});
 }
 
 Passage::Passage(ProxyParts& parts, HttpExchangePtr exchange, Kind kind, From from)
@@ -117,9 +117,12 @@ void Passage::route_to_primary() {
   // If no other node takes the lease, only this one can confirm what it has.
   const bool is_left_ahead = parts_.is_ahead() && parts_.node.primary_hostname().empty();
   if (promotes && (kind_ == Kind::kWrite || parts_.options.standby || is_left_ahead)) {
+    if (parts_.node.requests().refuses_writers())
+      return fail(503, "Proxy error: no primary available", "the bucket that has the lease is away");
     if (!std::exchange(has_asked_for_lease_, true)) parts_.node.requests().promote_for_write([](const Status&) {});
   } else if (!parts_.options.fly_replay) {
-    if (const Destination primary = primary_of(parts_.node); !primary.address.empty()) return use(primary);
+    const Destination primary = primary_of(parts_.node);
+    if (!primary.address.empty() && !parts_.node.requests().is_joining()) return use(primary);
   } else if (const std::string host = parts_.node.primary_hostname(); !host.empty()) {
     trace("is to be replayed on " + host);
     return exchange_->respond({.headers = {{{"Fly-Replay", "instance=" + host}}}}, "");
@@ -178,14 +181,20 @@ void Passage::look_again_and_again() {
   timer_->start(kLookEveryMs, kLookEveryMs);
 }
 
-// A primary that hangs closes no connection. One that has handed off gets some time to answer what it has begun.
+// A primary that hangs closes no connection. One that has handed off gets some time to answer what it has begun, and
+// may finish a response for as long as that moves. An endless response is cut, so that its client finds the new
+// primary.
 void Passage::watch_primary() {
-  if (parts_.stage == ProxyStage::kClosed) return;  // the node follows nobody any more
+  if (!upstream_ || parts_.stage == ProxyStage::kClosed) return;  // a closed node follows nobody any more
   const bool knows_primary = !parts_.node.primary_hostname().empty();
+  const bool is_primary = knows_primary && primary_of(parts_.node) == upstream_->destination();
+  const bool is_replaced = !is_primary && (knows_primary || parts_.node.is_primary());
+  const uint64_t bytes_read = upstream_->stream().bytes_read();
+  const bool has_moved = std::exchange(sent_.bytes_read, bytes_read) != bytes_read || !may_read_response();
+  const bool may_go_on = sent_.is_endless ? !is_replaced : has_moved;
   int64_t wait_ms = parts_.options.primary_wait_ms;
-  if (parts_.options.standby && (knows_primary || parts_.node.is_primary()))
-    wait_ms = std::min(wait_ms, kFormerActiveWaitMs);
-  if (primary_of(parts_.node) == upstream_->destination() && knows_primary) {
+  if (is_replaced && (parts_.options.standby || sent_.is_endless)) wait_ms = std::min(wait_ms, kFormerActiveWaitMs);
+  if (is_primary || (phase_ == Phase::kAnswered && may_go_on)) {
     sent_.primary_seen_ms = parts_.loop.now_ms();
   } else if (parts_.loop.now_ms() - sent_.primary_seen_ms > wait_ms) {
     upstream_failed(Error(ErrorCode::kTimedOut, "that node is not the primary any more, and has not answered"));
@@ -200,6 +209,7 @@ void Passage::send(RequestGate::Ticket ticket) {
   sent_ = {.at_ms = parts_.loop.now_ms(), .primary_seen_ms = parts_.loop.now_ms()};
   // A health check on a passthrough path must not fail because the replicas or the bucket are away.
   const bool is_exempt = kind_ == Kind::kPassthrough && (request_.method == "GET" || request_.method == "HEAD");
+  sent_.streak = parts_.node.application().streak;
   if (!is_node && !is_exempt) sent_.stamp = parts_.node.outputs().stamp();
   if (!is_node) in_application_.emplace(parts_, std::move(ticket));
   is_node ? look_again_and_again() : timer_.reset();
@@ -287,13 +297,14 @@ void Passage::response_began(ResponseHead head, BodyLength body_bytes) {
     return upstream_failed(Error(ErrorCode::kReadOnly, "that node is not the primary"));
   }
   phase_ = Phase::kAnswered;
-  timer_.reset();
+  is_node ? timer_->start(kWatchResponseEveryMs, kWatchResponseEveryMs) : timer_.reset();
   is_tunnel_ = head.status == 101;
   if (is_tunnel_ && !request_.wants_upgrade)
     return upstream_failed(Error(ErrorCode::kCorrupt, "101 was not asked for"));
   head.headers.remove(kNotPrimaryHeader);
   remove_hop_headers(head.headers, is_tunnel_ || head.status == 426);
   if (is_tunnel_ || head.headers.get("Content-Type").starts_with("text/event-stream")) {
+    sent_.is_endless = true;
     exchange_->set_endless();
     in_application_.reset();
   }
@@ -320,8 +331,12 @@ void Passage::response_part(ByteView part) {
 // A part may tell of any commit before it, so each one waits by itself.
 void Passage::pass_on(HeldResponse::Part part) {
   const uint64_t number = held_.add(std::move(part));
-  if (upstream_ && held_.size_bytes() > kHeldBytesMax) upstream_->stream().pause_reading();
+  if (upstream_ && !held_.has_room()) upstream_->stream().pause_reading();
   if (!sent_.stamp || !parts_.gates(*sent_.stamp)) return output_waited(number, {});
+  await_output(number);
+}
+
+void Passage::await_output(uint64_t number) {
   parts_.wait_for_output(*sent_.stamp, [weak = weak_from_this(), number](const Status& waited) {
     if (const auto self = weak.lock()) self->output_waited(number, waited);
   });
@@ -330,25 +345,61 @@ void Passage::pass_on(HeldResponse::Part part) {
 void Passage::output_waited(uint64_t number, const Status& waited) {
   if (!held_.holds(number) || exchange_->is_over()) return;
   if (waited.ok()) {
+    if (thaw_ && number >= thaw_->last_part) thaw_.reset();
     held_.allow(number);
     return release_held();
   }
+  if (!awaits_thaw(number, waited.error())) output_failed(waited.error());
+}
+
+// If no other node leads before this one does again, the commits are still there, and the next term can confirm them.
+bool Passage::awaits_thaw(uint64_t number, const Error& why) {
+  const ApplicationState application = parts_.node.application();
+  const bool is_late =
+      why.code() == ErrorCode::kReadOnly || application.is_suspended || !parts_.node.commits().has_lease();
+  if (!parts_.options.standby || !is_late || application.streak != sent_.streak) return false;
+  if (!thaw_ || !held_.holds(thaw_->last_part)) {
+    thaw_ = Thaw{number, why, parts_.loop.now_ms() + parts_.options.primary_wait_ms,
+                 parts_.loop.timer([this] { shared_from_this()->look_for_thaw(); })};
+  }
+  thaw_->last_part = std::max(thaw_->last_part, number);
+  thaw_->timer->start(kLookEveryMs);
+  return true;
+}
+
+void Passage::look_for_thaw() {
+  if (!held_.holds(thaw_->last_part) || exchange_->is_over()) return;
+  // In this order: if the streak has not ended by now, the stamp's term belongs to it.
+  const OutputGate::Stamp stamp = parts_.node.outputs().stamp();
+  const ApplicationState application = parts_.node.application();
+  if (application.streak != sent_.streak || parts_.stage != ProxyStage::kServing ||
+      parts_.loop.now_ms() >= thaw_->until_ms) {
+    return output_failed(thaw_->why);
+  }
+  if (application.is_suspended || !stamp.is_primary) return thaw_->timer->start(kLookEveryMs);
+  sent_.stamp = stamp;
+  await_output(thaw_->last_part);
+}
+
+void Passage::output_failed(const Error& why) {
   held_.clear();
   release_upstream();
   in_application_.reset();
   const bool is_harmless = kind_ != Kind::kWrite && (request_.method == "GET" || request_.method == "HEAD");
-  if (is_harmless && waited.error().code() == ErrorCode::kReadOnly && !exchange_->has_begun() && !is_streaming_ &&
+  if (is_harmless && why.code() == ErrorCode::kReadOnly && !exchange_->has_begun() && !is_streaming_ &&
       !std::exchange(is_repeated_, true)) {
     phase_ = Phase::kUnsent;
     is_tunnel_ = false;
     return route();
   }
-  fail(502, "Proxy error: the response is not confirmed; the request may have been carried out",
-       waited.error().message());
+  fail(502, "Proxy error: the response is not confirmed; the request may have been carried out", why.message());
 }
 
+// What a slow client has not taken stays in held_, where it counts against the limit of all responses.
 void Passage::release_held() {
-  while (std::optional<HeldResponse::Part> part = sent_.awaits_cookie ? std::nullopt : held_.take()) {
+  while (!sent_.awaits_cookie && (held_.head() || exchange_->queued_bytes() <= HeldResponse::kOwnBytesMax)) {
+    std::optional<HeldResponse::Part> part = held_.take();
+    if (!part) break;
     if (part->head) {
       exchange_->begin(std::move(*part->head), part->body_bytes);
       exchange_->on_drained([this] { release_held(); });
@@ -360,9 +411,10 @@ void Passage::release_held() {
     return exchange_->end();
   }
   if (!upstream_) return;
-  const bool has_room = held_.size_bytes() <= kHeldBytesMax && exchange_->queued_bytes() <= kQueuedBytesMax;
-  has_room ? upstream_->stream().resume_reading() : upstream_->stream().pause_reading();
+  may_read_response() ? upstream_->stream().resume_reading() : upstream_->stream().pause_reading();
 }
+
+bool Passage::may_read_response() const { return held_.has_room() && exchange_->queued_bytes() <= kQueuedBytesMax; }
 
 void Passage::response_ended() {
   std::shared_ptr<Upstream> upstream = release_upstream();

@@ -46,7 +46,8 @@ struct ProxyParts {
   RepeatLog repeats{log};
   ProxyPositions positions{node, loop};
   DatabaseWaits waits{node.watchers(), loop};
-  UpstreamPool pool{loop};
+  UpstreamPool pool{loop, [this] { return node.reaches_primary() ? node.node_file().epoch() : Epoch(); }};
+  const std::shared_ptr<size_t> held_bytes = std::make_shared<size_t>();  // by all responses
   size_t in_application = 0;  // requests that it has got, and whose responses will end
   ProxyStage stage = ProxyStage::kServing;
 };
@@ -87,10 +88,10 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   static constexpr size_t kKeptBodyBytesMax = 64u << 10;
   // With so much queued for one side, the other side is not read.
   static constexpr size_t kQueuedBytesMax = 64u << 10;
-  // Likewise with so much of a response that waits. It passes in one round trip to the replicas.
-  static constexpr size_t kHeldBytesMax = 1u << 20;
   // Nothing tells of a port that begins to listen.
   static constexpr int64_t kLookEveryMs = 50;
+  // Less often, as thousands of streams may be open.
+  static constexpr int64_t kWatchResponseEveryMs = 500;
   // A former primary has ended its application before another node became the primary. Only its last words may come.
   static constexpr int64_t kFormerActiveWaitMs = 3000;
   // Not every application answers "Expect: 100-continue".
@@ -108,8 +109,13 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   void stream_body(bool is_chunked);
   std::shared_ptr<Upstream> release_upstream();
   void pass_on(HeldResponse::Part part);
+  void await_output(uint64_t number);
+  bool awaits_thaw(uint64_t number, const Error& why);
+  void look_for_thaw();
+  void output_failed(const Error& why);
   void output_waited(uint64_t number, const Status& waited);
   void release_held();
+  bool may_read_response() const;
   void fail(int status, const std::string& line, const std::string& detail);
   void trace(const std::string& step);
 
@@ -140,13 +146,24 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   struct Sent {
     int64_t at_ms = 0;
     int64_t primary_seen_ms = 0;
+    uint64_t bytes_read = 0;  // from that primary, at the last look
     uint64_t move_count = 0;
     std::optional<OutputGate::Stamp> stamp{};  // nothing: its response does not wait here
+    uint64_t streak = 0;                       // ApplicationState's
     bool awaits_cookie = false;
+    bool is_endless = false;  // its response is a tunnel, or server-sent events
   };
   Sent sent_;
+  // The output gate has refused parts of the response because the lease was late, and they wait for the next term.
+  struct Thaw {
+    uint64_t last_part;
+    Error why;
+    int64_t until_ms;
+    std::unique_ptr<Timer> timer;
+  };
+  std::optional<Thaw> thaw_;
   std::optional<InApplication> in_application_;
-  HeldResponse held_;
+  HeldResponse held_{parts_.held_bytes};
   bool is_streaming_ = false;  // the request's body, which then cannot be sent again
   bool is_sent_whole_ = false;
   bool is_tunnel_ = false;

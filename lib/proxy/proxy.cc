@@ -170,10 +170,12 @@ void LoopProxy::answer_health(const HttpExchangePtr& exchange) {
 
 std::string LoopProxy::why_unhealthy(bool application_listens) {
   if (parts_->stage != ProxyStage::kServing) return "Stopping";
+  if (const std::optional<DiskTrouble> disk = node_.disk().trouble()) return std::string("Disk is ") + disk->name();
   if (parts_->positions.has_stopped_database()) return "Database stopped";
   const bool lags = options_.lag_max_ms > 0 && node_.lag_ms().value_or(INT64_MAX) > options_.lag_max_ms;
   if (lags) return "Replication lag exceeded";
-  if (!check_ready(node_).ok()) return "Node not ready";
+  if (node_.application().is_unhealthy) return "Application unhealthy";
+  if (!check_ready(node_).ok() || node_.requests().is_joining()) return "Node not ready";
   if (options_.standby && node_.role() != NodeRole::kPrimary) return "";
   if (loop_->now_ms() < crash_loop_until_ms_) return "Application keeps crashing";
   return application_listens ? "" : "Application not listening";

@@ -86,6 +86,13 @@ void Upstream::fail(const Error& error) {
   if (const auto user = user_.lock()) user->upstream_failed(error);
 }
 
+// A machine that crashes closes no connection. If it becomes the primary again, it does so in a later epoch.
+bool UpstreamPool::is_usable(const Idle& idle) const {
+  Upstream& upstream = *idle.upstream;
+  if (!upstream.is_ready() || loop_.now_ms() >= idle.until_ms || !upstream.stream().identity().is_node) return false;
+  return !upstream.destination().is_node || (idle.epoch != Epoch() && idle.epoch == primary_epoch_());
+}
+
 std::shared_ptr<Upstream> UpstreamPool::take(const Destination& destination) {
   for (auto idle = idle_.rbegin(); idle != idle_.rend(); ++idle) {
     if (idle->upstream->destination() != destination || !is_usable(*idle)) continue;
@@ -101,8 +108,9 @@ void UpstreamPool::give_back(std::shared_ptr<Upstream> upstream) {
   upstream->stream().resume_reading();
   if (idle_.empty()) timer_->start(kApplicationIdleMs, kApplicationIdleMs);
   if (idle_.size() == kIdleMax) idle_.pop_front();
-  const int64_t idle_ms = upstream->destination().is_node ? kNodeIdleMs : kApplicationIdleMs;
-  idle_.push_back({std::move(upstream), loop_.now_ms() + idle_ms});
+  const bool is_node = upstream->destination().is_node;
+  const int64_t idle_ms = is_node ? kNodeIdleMs : kApplicationIdleMs;
+  idle_.push_back({std::move(upstream), loop_.now_ms() + idle_ms, is_node ? primary_epoch_() : Epoch()});
 }
 
 void UpstreamPool::drop(const Destination& destination) {

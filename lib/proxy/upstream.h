@@ -6,7 +6,9 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 
+#include "base/types.h"
 #include "env/net/loop.h"
 #include "http/parser.h"
 
@@ -78,7 +80,9 @@ class Upstream : public std::enable_shared_from_this<Upstream> {
 
 class UpstreamPool {
  public:
-  explicit UpstreamPool(EventLoop& loop) : loop_(loop), timer_(loop.timer([this] { drop_old(); })) {}
+  // `primary_epoch` answers the epoch of the primary that this node is connected to; 0 if there is none.
+  UpstreamPool(EventLoop& loop, std::function<Epoch()> primary_epoch)
+      : loop_(loop), primary_epoch_(std::move(primary_epoch)), timer_(loop.timer([this] { drop_old(); })) {}
 
   // The connection that was used last, or a new one.
   std::shared_ptr<Upstream> take(const Destination& destination);
@@ -97,13 +101,13 @@ class UpstreamPool {
   struct Idle {
     std::shared_ptr<Upstream> upstream;
     int64_t until_ms;
+    Epoch epoch;  // of the primary, when a connection to a node became idle
   };
-  bool is_usable(const Idle& idle) const {
-    return idle.upstream->is_ready() && loop_.now_ms() < idle.until_ms && idle.upstream->stream().identity().is_node;
-  }
+  bool is_usable(const Idle& idle) const;
   void drop_old();
 
   EventLoop& loop_;
+  const std::function<Epoch()> primary_epoch_;
   const std::unique_ptr<Timer> timer_;
   std::deque<Idle> idle_;
 };

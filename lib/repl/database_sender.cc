@@ -363,7 +363,7 @@ void DatabaseSender::send_commit() {
 
 void DatabaseSender::send_batch(const std::shared_ptr<const CommitBatch>& batch) {
   // Behind: the log has everything, and its feed is read when the queue has drained.
-  if (batch->records.empty() || !context_.link.has_room(batch->bytes)) return go(State::kOpening);
+  if (batch->records.empty() || !context_.link.has_room_for_commits(batch->bytes)) return go(State::kOpening);
   for (const CommitBatch::Record& record : batch->records) {
     if (!records_.sent().before(record.info.position)) continue;
     if (!records_.send_record(stream_id_, batch, record)) return go(State::kOpening);

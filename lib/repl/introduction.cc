@@ -37,6 +37,8 @@ void Introduction::connected(std::unique_ptr<Stream> stream) {
 }
 
 void Introduction::received(ByteView data) {
+  has_spoken_ = true;
+  if (welcome_) timer_->start(kHelloDeadlineMs);  // a long list of databases is coming
   reader_.feed(data);
   for (;;) {
     const Result<std::optional<wire::Frame>> frame = reader_.next();

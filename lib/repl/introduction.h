@@ -20,6 +20,8 @@ class Introduction {
 
   Introduction(EventLoop& loop, const std::string& url, const wire::Hello& hello, Done done);
 
+  // Whether the node has sent anything. One that is frozen has not, though its machine takes the connection.
+  bool has_spoken() const { return has_spoken_; }
   // What the answer to a survey has listed, when `done` is called.
   std::vector<wire::DatabaseHeld> take_databases() { return std::move(databases_); }
 
@@ -35,6 +37,7 @@ class Introduction {
   std::optional<wire::Welcome> welcome_;
   std::vector<wire::DatabaseHeld> databases_;
   std::string primary_url_;  // of a refusal
+  bool has_spoken_ = false;
   std::unique_ptr<Dial> dial_;
   std::unique_ptr<Stream> stream_;
   std::unique_ptr<Timer> timer_;

@@ -156,6 +156,14 @@ void PeerServer::begin_session(UnknownPeers::iterator peer) {
   session.start(ByteView(first).subspan(sizeof wire::kPreface), loop_.now_ms());
 }
 
+// A long list of databases may still be read from a connection that the replica has given up. That one must not replace
+// the living one, whose replica would take it for a copy of itself.
+bool PeerServer::has_later(const PrimarySession& session) {
+  const auto own = std::ranges::find_if(sessions_, [&](const auto& one) { return one.get() == &session; });
+  return std::any_of(own, sessions_.end(),
+                     [&](const auto& other) { return other->is_streaming() && other->replica() == session.replica(); });
+}
+
 // A node that connects again has lost its first connection, even if we have not noticed.
 void PeerServer::joined(PrimarySession& session) {
   for (const auto& other : sessions_) {

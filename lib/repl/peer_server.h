@@ -88,6 +88,7 @@ class PeerServer final : private PrimarySession::Owner {
 
   PeerServer(EventLoop& loop, PrimarySource& source, Clock& clock, const Log& log,
              const PrimarySessionOptions& options);
+  bool has_later(const PrimarySession& session) override;
   void joined(PrimarySession& session) override;
   void ended(PrimarySession& session) override;
   RepeatLog& repeats() override { return repeats_; }
@@ -109,7 +110,7 @@ class PeerServer final : private PrimarySession::Owner {
   std::map<std::string, Accept> shares_;  // by preface
   UnknownPeers unknown_;
   Lingering lingering_;
-  std::list<std::unique_ptr<PrimarySession>> sessions_;  // ended ones too, until reaped
+  std::list<std::unique_ptr<PrimarySession>> sessions_;  // oldest first; ended ones too, until reaped
   std::atomic<bool> has_peers_{false};                   // true before a session is made, false when the last is reaped
   bool takes_nodes_ = true;
   std::unique_ptr<Timer> ticker_;

@@ -21,7 +21,8 @@ void PrimarySession::start(ByteView received_bytes, int64_t now_ms) {
   heartbeat_ms_ = now_ms;
   watch_.start(now_ms);
   connected_wall_ms_ = clock_.wall_ms();
-  link_.stream().set_low_water(options_.queue_bytes_max / 4);
+  link_.stream().set_low_water(ReplicaLink::kBulkQueueBytesMax);
+  link_.stream().limit_unsent(ReplicaLink::kBulkQueueBytesMax);
   const auto run_turns = [this] {
     if (senders_) senders_->run_turns();
   };
@@ -94,7 +95,7 @@ Status PrimarySession::dispatch(const wire::Frame& frame) {
         return {};
       }
       if (frame.type == FrameType::kHeartbeat) {
-        TRY(wire::Heartbeat::parse(frame.payload));
+        source_.replica_disk(link_.peer().node, TRY(wire::Heartbeat::parse(frame.payload)).has_disk_trouble);
         return {};
       }
       break;
@@ -128,6 +129,10 @@ Status PrimarySession::on_databases_held(wire::DatabasesHeld page) {
     }
   }
   if (!page.last) return {};
+  if (owner_.has_later(*this)) {
+    goodbye(wire::GoodbyeReason::kReplaced, "this node has connected again", "");
+    return {};
+  }
   const Status admitted = source_.check_replica(link_.peer(), held_);
   admitted.ok() ? begin_streaming() : handshake_.refuse(RefuseCode::kWrongCluster, admitted.error().message(), "");
   return {};

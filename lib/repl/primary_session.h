@@ -45,6 +45,8 @@ class PrimarySession final : private PrimaryHandshake::Listener {
   class Owner {
    public:
     virtual ~Owner() = default;
+    // Whether the same node streams on a connection that it has made later.
+    virtual bool has_later(const PrimarySession& /*session*/) { return false; }
     // The replica was welcomed.
     virtual void joined(PrimarySession& session) = 0;
     virtual void ended(PrimarySession& session) = 0;

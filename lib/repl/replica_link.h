@@ -18,6 +18,12 @@ namespace litefs {
 
 class ReplicaLink {
  public:
+  // All databases share the connection, so a commit waits for whatever is queued before it. Therefore large records,
+  // logs and snapshots are read only while the queue is this short, and the kernel keeps no more than this unsent.
+  static constexpr size_t kBulkQueueBytesMax = 128u << 10;
+  // Commits beyond this size are sent from memory only up to a quarter of the queue.
+  static constexpr size_t kSmallCommitBytesMax = 64u << 10;
+
   ReplicaLink(std::unique_ptr<Stream> stream, size_t queue_bytes_max, Log log, RepeatLog& repeats)
       : stream_(std::move(stream)), queue_bytes_max_(queue_bytes_max), log_(std::move(log)), repeats_(repeats) {}
 
@@ -48,6 +54,10 @@ class ReplicaLink {
   void list_databases(const std::vector<PrimaryDatabase>& databases);
   // Whether so many bytes may be queued from memory.
   bool has_room(size_t bytes) const { return stream_->queued_bytes() + bytes <= queue_bytes_max_; }
+  bool has_room_for_commits(size_t bytes) const {
+    return stream_->queued_bytes() + bytes <= (bytes <= kSmallCommitBytesMax ? queue_bytes_max_ : queue_bytes_max_ / 4);
+  }
+  bool has_room_for_bulk() const { return stream_->queued_bytes() <= kBulkQueueBytesMax; }
 
   // The session is over. A stream that was finished still sends its last frames.
   void close();

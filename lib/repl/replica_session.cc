@@ -375,6 +375,7 @@ void ReplicaSession::want_database(const wire::DatabaseHeld& held) {
 void ReplicaSession::tell_synced() {
   if (phase_ != Phase::kStreaming) return;
   send_acks();
+  if (sink_.has_disk_trouble()) send_heartbeat();  // SYNCED would make this node a successor until the next one
   send(wire::Synced{});
 }
 
@@ -438,7 +439,7 @@ void ReplicaSession::tick(int64_t now_ms) {
 
 void ReplicaSession::send_heartbeat() {
   heartbeat_sent_ns_ = clock_.monotonic_ns();
-  send(wire::Heartbeat{.wall_ms = clock_.wall_ms(), .databases = {}, .not_begun = 0});
+  send(wire::Heartbeat{.wall_ms = clock_.wall_ms(), .databases = {}, .has_disk_trouble = sink_.has_disk_trouble()});
 }
 
 std::optional<ReplicaLag> ReplicaSession::lag(const std::string& name) const {

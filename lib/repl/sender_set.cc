@@ -167,10 +167,10 @@ void SenderSet::turn_done() {
 }
 
 // First come, first served, one step each: no database keeps the others waiting. Stops when the
-// queue is full; on_drained comes back here.
+// queue is long; on_drained comes back here.
 void SenderSet::run_turns() {
   running_turns_ = true;
-  while (!link_.is_closed() && turns_ < kTurnsMax && !waiting_for_turn_.empty() && link_.has_room(0)) {
+  while (!link_.is_closed() && turns_ < kTurnsMax && !waiting_for_turn_.empty() && link_.has_room_for_bulk()) {
     DatabaseSender* sender = waiting_for_turn_.front();
     waiting_for_turn_.pop_front();
     sender->waits_for_turn = false;

@@ -1,7 +1,7 @@
 // All databases on their way to one replica: a DatabaseSender for each, their stream ids, and their turns on the disk.
 //
 // Hands each commit, and each frame in which the replica speaks of a database, to that database's sender. At most
-// kTurnsMax senders work on the disk at a time, and none begins while the connection's queue is full. Thread rule: the
+// kTurnsMax senders work on the disk at a time, and none begins while the connection's queue is long. Thread rule: the
 // loop's thread.
 #pragma once
 

@@ -208,6 +208,8 @@ class PrimarySource {
   // As whom this node, which is not the primary, serves a fetch or feeds a replica. The error says why it does not.
   virtual Result<NodeIdentity> feeds_as(const NodeIdentity&) { return Error(ErrorCode::kUnsupported, "it feeds none"); }
   virtual void replica_synced(NodeId) {}
+  // With each heartbeat of the replica.
+  virtual void replica_disk(NodeId, bool /*has_trouble*/) {}
   virtual void handoff_wanted(NodeId) {}
   virtual void turn(const NodeIdentity& /*replica*/, wire::Turn&&) {}
 };
@@ -298,6 +300,8 @@ class ReplicaSink {
   // The primary refuses or grants a handoff.
   virtual void handoff(const wire::Handoff&) {}
   virtual void turn(const wire::Turn&) {}
+  // Whether the primary should not count on this node as its successor.
+  virtual bool has_disk_trouble() { return false; }
   // The primary refused us, or said goodbye: perhaps there is another (urls may be empty).
   virtual void refused(const wire::Refuse& refuse) = 0;
   virtual void goodbye(const wire::Goodbye& goodbye) = 0;

@@ -53,7 +53,8 @@
 //   0b HEARTBEAT (+) both ways
 //        v wall clock ms, v count, count × (v stream id, pos, v commit TXID ≤ the position's, v bytes of its
 //        log that are still to be sent), v how many databases have not been begun yet, v 0 or 1 + count,
-//        count × str url: where all other replicas are reached (0: as was said last); a replica sends count 0
+//        count × str url: where all other replicas are reached (0: as was said last); a replica sends count 0.
+//        Since 0.4.0 a replica whose disk is in trouble adds u8 1
 //   0c ACK r→p
 //        v count, count × (v stream id, v received TXID, v durable TXID ≤ received)
 //   0d GOODBYE (+) both ways
@@ -408,6 +409,7 @@ struct Heartbeat {
   std::vector<HeartbeatEntry> databases;
   uint64_t not_begun = 0;
   std::optional<std::vector<std::string>> replicas{};  // URLs of the other ones; nothing: as before
+  bool has_disk_trouble = false;
 
   void append_to(Bytes& out) const;
   static Result<Heartbeat> parse(ByteView payload);

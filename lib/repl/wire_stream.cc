@@ -287,6 +287,7 @@ void Heartbeat::append_to(Bytes& out) const {
   if (replicas) {
     for (const std::string& url : *replicas) w.string(url);
   }
+  if (has_disk_trouble) w.u8(1);
 }
 
 Result<Heartbeat> Heartbeat::parse(ByteView payload) {
@@ -308,6 +309,7 @@ Result<Heartbeat> Heartbeat::parse(ByteView payload) {
   if (replicas > 1 + kHeartbeatReplicasMax) return bad("HEARTBEAT", "too many replicas");
   if (replicas != 0) h.replicas.emplace();
   for (uint64_t i = 1; i < replicas; ++i) h.replicas->push_back(TRY(r.string(kTextBytesMax)));
+  if (!r.at_end()) h.has_disk_trouble = TRY(r.u8()) == 1;
   return h;
 }
 

@@ -11,9 +11,9 @@ constexpr std::chrono::milliseconds kStepAfterFailure{1000};
 
 }  // namespace
 
-CheckpointScheduler::CheckpointScheduler(Node& node)
-    : node_(node), runtime_(node.environment().runtime), repeats_(node.environment().log) {
-  thread_ = runtime_.start_thread("checkpoints", [this] { run(); });
+CheckpointScheduler::CheckpointScheduler(Node& node, Job job)
+    : node_(node), job_(job), runtime_(node.environment().runtime), repeats_(node.environment().log) {
+  thread_ = runtime_.start_thread(job == Job::kBrakes ? "wal brakes" : "checkpoints", [this] { run(); });
 }
 
 void CheckpointScheduler::schedule(const std::string& name) {
@@ -61,8 +61,12 @@ void CheckpointScheduler::run() {
   precise_sleeps();  // it looks for the gap between two transactions
   for (std::string name = take_due(); !name.empty(); name = take_due()) {
     const std::shared_ptr<Database> database = node_.store().find(name);
-    if (!database || !database->captures() || node_.is_stopping()) continue;
-    const Result<Checkpointer::Pause> stepped = database->checkpointer().step();
+    if (!database) continue;
+    const bool is_checkpointed = database->captures() && !node_.is_stopping();
+    if (!is_checkpointed && job_ == Job::kCheckpoints) continue;  // a brake still has to be released
+    Checkpointer& checkpointer = database->checkpointer();
+    const Result<Checkpointer::Pause> stepped =
+        job_ == Job::kBrakes ? checkpointer.brake().step(is_checkpointed) : checkpointer.step();
     if (!stepped.ok()) {
       repeats_
           .line(LogLevel::kWarning, "checkpoint failed", name, error_code_name(stepped.error().code()),

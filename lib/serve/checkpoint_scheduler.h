@@ -1,4 +1,5 @@
-// The thread that steps the checkpointers of a primary's plain files (db/plain/checkpointer.h).
+// A thread that steps the checkpointers of a primary's plain files (db/plain/checkpointer.h), or their brakes
+// (db/plain/wal_brake.h). The brakes need their own thread, as a checkpoint waits for the disk.
 //
 // It visits a database from its first commit until its WAL is empty again, so idle databases cost nothing.
 // Thread rule: any thread.
@@ -15,7 +16,8 @@ namespace litefs {
 
 class CheckpointScheduler {
  public:
-  explicit CheckpointScheduler(Node& node);
+  enum class Job { kCheckpoints, kBrakes };
+  CheckpointScheduler(Node& node, Job job);
   ~CheckpointScheduler() { stop(); }
   CheckpointScheduler(const CheckpointScheduler&) = delete;
   CheckpointScheduler& operator=(const CheckpointScheduler&) = delete;
@@ -31,6 +33,7 @@ class CheckpointScheduler {
   void set_due(const std::string& name, Runtime::TimePoint due) REQUIRES(mutex_);
 
   Node& node_;
+  const Job job_;
   Runtime& runtime_;
   RepeatLog repeats_;  // the thread's own
   Mutex mutex_;        // a leaf

@@ -171,10 +171,11 @@ bool CommitServer::defers(const Call& call, const CommitRequest& request, const 
   // This transaction has read what may be old by now, and its lock would keep the node from catching up.
   if (request.kind == Kind::kFrame || request.kind == Kind::kWritten)
     return !node_.is_ready() && answer_quietly(CommitAnswer::kAskAgain);
-  node_.requests().promote_for_write([this, call, name, answer_quietly](const Status& promoted) {
+  const auto answer_writer = [this, call, name, answer_quietly](const Status& promoted) {
     if (!promoted.ok() && !node_.is_stopping()) return answer(call, name, promoted);
     answer_quietly(CommitAnswer::kAskAgain);
-  });
+  };
+  node_.requests().promote_for_write(answer_writer, true);
   return true;
 }
 

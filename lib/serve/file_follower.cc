@@ -109,14 +109,29 @@ void FileFollower::flush(Runtime::TimePoint deadline, bool is_last_chance) {
   }
 }
 
+Status FileFollower::Pending::check(const std::string& name) const {
+  if (!last_look.ok()) return last_look.error().with_context(name + " is not replicated");
+  return is_awaited ? Error(ErrorCode::kBusy, "the node is still reading " + name) : Status();
+}
+
 Status FileFollower::check_followed(const std::string& name) {
   MutexLock lock(mutex_);
   for (const auto& [each, pending] : pending_) {
-    if (!name.empty() && each != name) continue;
-    if (!pending.last_look.ok()) return pending.last_look.error().with_context(each + " is not replicated");
-    if (pending.is_awaited) return Error(ErrorCode::kBusy, "the node is still reading " + each);
+    if (name.empty() || each == name) TRY(pending.check(each));
   }
   return {};
+}
+
+Result<std::map<std::string, Error>> FileFollower::failed_looks() {
+  MutexLock lock(mutex_);
+  std::map<std::string, Error> failed;
+  for (const auto& [name, pending] : pending_) {
+    const Status followed = pending.check(name);
+    if (followed.ok()) continue;
+    if (pending.last_look.ok()) return followed.error();
+    failed.emplace(name, followed.error());
+  }
+  return failed;
 }
 
 std::map<std::string, std::string> FileFollower::unreplicated() {

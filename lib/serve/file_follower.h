@@ -36,6 +36,8 @@ class FileFollower {
   void flush(Runtime::TimePoint deadline, bool is_last_chance);
   // After a flush: an error if the look at this file has failed or has not ended; at any, if the name is empty.
   Status check_followed(const std::string& name);
+  // After a flush: the files whose last look has failed. An error if the look at another one has not ended.
+  Result<std::map<std::string, Error>> failed_looks();
   std::map<std::string, std::string> unreplicated();
 
  private:
@@ -47,6 +49,8 @@ class FileFollower {
     bool is_awaited = false;      // by a flush
     std::string reason{};         // empty until it is reported
     Status last_look{};
+
+    Status check(const std::string& name) const;
   };
   void run();
   void set_due(const std::string& name, Pending& pending, Runtime::TimePoint due) REQUIRES(mutex_);

@@ -17,7 +17,8 @@ PlainFrontEnd::PlainFrontEnd(Node& node)
     : node_(node),
       root_(node.options().data_dir + "/db/"),
       status_files_(node),
-      checkpoints_(node),
+      checkpoints_(node, CheckpointScheduler::Job::kCheckpoints),
+      brakes_(node, CheckpointScheduler::Job::kBrakes),
       follower_(node, [this](const std::shared_ptr<Database>& database) { follow(database); }) {}
 
 Result<std::unique_ptr<PlainFrontEnd>> PlainFrontEnd::start(Node& node) {
@@ -56,6 +57,7 @@ void PlainFrontEnd::stop() {
   if (watcher_) watcher_->stop();
   follower_.stop();
   checkpoints_.stop();
+  brakes_.stop();
   status_files_.stop();
 }
 
@@ -77,11 +79,16 @@ void PlainFrontEnd::follow(const std::shared_ptr<Database>& database) {
   }
   if (was_unwatched && !database->sharing().follow_file(true).ok()) follower_.look_at(database->name());
   node_.tail_poller().follow(database);
-  checkpoints_.schedule(database->name());
+  schedule_steps(database->name());
+}
+
+void PlainFrontEnd::schedule_steps(const std::string& name) {
+  checkpoints_.schedule(name);
+  brakes_.schedule(name);
 }
 
 void PlainFrontEnd::position_moved(const std::string& name) {
-  if (node_.may_capture()) checkpoints_.schedule(name);
+  if (node_.may_capture()) schedule_steps(name);
 }
 
 Result<std::unique_ptr<LockClient>> PlainFrontEnd::lock_client(const std::string& name) {
@@ -89,6 +96,17 @@ Result<std::unique_ptr<LockClient>> PlainFrontEnd::lock_client(const std::string
 }
 
 Status PlainFrontEnd::catch_up_with(const std::string& name) {
+  TRY(flush());
+  return is_following_ ? follower_.check_followed(name) : Status();
+}
+
+Result<std::map<std::string, Error>> PlainFrontEnd::catch_up_with_readable() {
+  TRY(flush());
+  return follower_.failed_looks();
+}
+
+// Waits until the follower has looked at all files that have changed by now.
+Status PlainFrontEnd::flush() {
   if (!is_following_) return {};
   const Runtime::TimePoint deadline =
       node_.environment().runtime.now() + (node_.is_stopping() ? kCatchUpAtStopMax : kCatchUpMax);
@@ -96,7 +114,7 @@ Status PlainFrontEnd::catch_up_with(const std::string& name) {
   follower_.look_at_blank_files();
   follower_.flush(deadline, node_.is_stopping() && node_.is_primary());
   if (!has_all_events) return Error(ErrorCode::kBusy, "the node is still looking through its directory");
-  return follower_.check_followed(name);
+  return {};
 }
 
 // Applications may open the files and commit at any time, also after the node has stopped.
@@ -108,6 +126,7 @@ bool PlainFrontEnd::has_users() {
 
 Status PlainFrontEnd::delete_database(const std::string& name) {
   if (!node_.takes_writes()) return node_.read_only();
+  catch_up();  // the file may be new
   const std::shared_ptr<Database> database = node_.store().find(name);
   const bool is_stopped = database && database->state() == DatabaseState::kStopped;
   if (!database || (!is_stopped && !database->exists())) {

@@ -29,6 +29,8 @@ class PlainFrontEnd final : private FrontEnd {
  private:
   explicit PlainFrontEnd(Node& node);
   void follow(const std::shared_ptr<Database>& database);
+  void schedule_steps(const std::string& name);
+  Status flush();
 
   // FrontEnd
   Result<std::unique_ptr<LockClient>> lock_client(const std::string& name) override;
@@ -45,6 +47,7 @@ class PlainFrontEnd final : private FrontEnd {
   bool has_users() override;
   void catch_up() override { (void)catch_up_with(""); }
   Status catch_up_with(const std::string& name) override;
+  Result<std::map<std::string, Error>> catch_up_with_readable() override;
   std::map<std::string, std::string> unreplicated() override { return follower_.unreplicated(); }
   std::vector<std::string> unguarded_writers() override { return commits_.unguarded_writers(); }
 
@@ -52,6 +55,7 @@ class PlainFrontEnd final : private FrontEnd {
   const std::string root_;
   StatusFiles status_files_;
   CheckpointScheduler checkpoints_;
+  CheckpointScheduler brakes_;
   FileFollower follower_;
   std::unique_ptr<TreeWatcher> watcher_;
   std::atomic<bool> is_following_{false};  // the threads of these two run

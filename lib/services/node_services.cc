@@ -3,6 +3,7 @@
 #include "backup/bootstrap/bootstrap.h"
 #include "backup/lease/bucket.h"
 #include "backup/service/backup_service.h"
+#include "env/log_thread.h"
 #include "node/core/request_gate.h"
 #include "proxy/proxy.h"
 #include "tls/secure_loop.h"
@@ -13,11 +14,14 @@ namespace litefs {
 Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment& environment, const Options& given,
                                                            const Settings& settings) {
   std::unique_ptr<NodeServices> services(new NodeServices());
+  services->log_thread_ = std::make_shared<LogThread>(environment.runtime, environment.log);
+  const Log log(services->log_thread_, LogLevel::kDebug);
   services->security_ =
-      TRY(Security::create(environment.files, environment.clock, environment.log, given.security, place_of(given)));
+      TRY(Security::create(environment.files, environment.clock, log, given.security, place_of(given)));
   services->runtime_ = secure_runtime(environment.runtime, *services->security_);
-  NodeEnvironment secured{environment.files, environment.clock,   environment.random,       *services->runtime_,
-                          environment.log,   environment.metrics, services->security_.get()};
+  NodeEnvironment secured{environment.files,   environment.clock,        environment.random, *services->runtime_, log,
+                          environment.metrics, services->security_.get()};
+  secured.witness = environment.witness;
   BootstrapSettings start{settings.predecessor_max, settings.is_cancelled};
   Options asked = given;
   asked.backup.mount_note = given.data_dir + "/backup-mount";
@@ -50,7 +54,10 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
 
 NodeServices::NodeServices() = default;
 
-NodeServices::~NodeServices() = default;
+// A copy of the log may outlive the node, but no thread may.
+NodeServices::~NodeServices() {
+  if (log_thread_) log_thread_->stop();
+}
 
 Status NodeServices::serve() {
   if (proxy_) proxy_->serve();

@@ -24,6 +24,7 @@ namespace litefs {
 
 class BackupService;
 class Bucket;
+class LogThread;
 class Proxy;
 class WebService;
 
@@ -75,6 +76,7 @@ class NodeServices {
   std::unique_ptr<WebService> web_;  // null after stop()
   Status backup_outcome_;
   std::unique_ptr<Proxy> proxy_;  // null if there is none
+  std::shared_ptr<LogThread> log_thread_;
 };
 
 }  // namespace litefs

@@ -129,6 +129,7 @@ FileInfo WalPin::file_as_left() {
 }
 
 void WalPin::release() {
+  static_cast<void>(pause_->forbid_brake().ok());
   bar_->lower();
   for (std::optional<HeldLock>* lock : {&mark_, &checkpoint_, &read0_, &dms_, &shared_}) lock->reset();
 }
@@ -149,7 +150,7 @@ Result<bool> WalPin::backfill(const WalAnchor& end, Pgno size_pages) {
   // A restart comes only after a complete checkpoint.
   if (progress->header.salts != end.salts || progress->backfilled >= end.frame) return true;
   if (progress->header.max_frame < end.frame) return false;
-  const uint32_t safe = pause_->is_complete() ? end.frame : TRY(last_safe_frame(*index_, *this, end.frame));
+  const uint32_t safe = TRY(pause_->prepare_copy(*this, end.frame));
   if (safe <= progress->backfilled) return false;
   // READ0 is also held by readers that look at the database alone.
   if (const Status alone = read0_->convert(LockKind::kExclusive); !alone.ok()) {
@@ -161,16 +162,19 @@ Result<bool> WalPin::backfill(const WalAnchor& end, Pgno size_pages) {
   }
   const Status copied = copy_and_sync(end, size_pages, *progress, safe);
   const Status accepted = accept_file();
+  if (copied.ok() && accepted.ok()) index_->set_backfilled(safe);
+  // The writer that gets READ0 now can restart the WAL only if the brake has let go of the other read locks.
+  const Status released =
+      safe == index_->header().value_or(WalIndexHeader()).max_frame ? pause_->release_brake() : Status();
   if (!pause_->is_complete()) TRY(read0_->convert(LockKind::kShared));
   TRY(copied);
   TRY(accepted);
-  index_->set_backfilled(safe);
+  TRY(released);
   return safe == end.frame;
 }
 
 Status WalPin::copy_and_sync(const WalAnchor& end, Pgno size_pages, const WalProgress& progress, uint32_t to) {
   const uint32_t page_size = progress.header.page_size;
-  TRY(index_->map_to(end.frame));
   index_->set_backfill_attempted(to);
   TRY(wal_->sync());
   TRY(copy_frames(*index_, *wal_, *database_,
@@ -189,8 +193,8 @@ Result<bool> WalPin::cut_if_alone(const WalIndexHeader& expected, uint64_t wal_b
   if (const Status alone = dms_->convert(LockKind::kExclusive); !alone.ok()) {
     return alone.error().code() == ErrorCode::kBusy ? Result<bool>(false) : alone.error();
   }
-  const bool is_expected = index_->header() == expected;
-  Status cut;
+  Status cut = pause_->forbid_brake();
+  const bool is_expected = cut.ok() && index_->header() == expected;
   if (is_expected) {
     // Without a valid header the next connection recovers the index itself, should this process die here.
     index_->reset();
@@ -199,12 +203,20 @@ Result<bool> WalPin::cut_if_alone(const WalIndexHeader& expected, uint64_t wal_b
     const Status rebuilt = rebuild_index();
     if (cut.ok()) cut = rebuilt;
   }
+  if (!is_yielding()) pause_->allow_brake();
   TRY(dms_->convert(LockKind::kShared));
   TRY(cut);
   return is_expected;
 }
 
 Status WalPin::begin_yield(uint32_t frame, const std::function<Status()>& before) {
+  TRY(pause_->forbid_brake());
+  Status begun = swap_read0_for_mark(frame, before);
+  if (!begun.ok()) pause_->allow_brake();
+  return begun;
+}
+
+Status WalPin::swap_read0_for_mark(uint32_t frame, const std::function<Status()>& before) {
   for (int i = 1; i < kWalReaders && !mark_; ++i) {
     Result<HeldLock> slot = HeldLock::take(*this, LockFile::kShm, wal_read_lock(i), 1, LockKind::kExclusive);
     if (!slot.ok()) continue;
@@ -228,6 +240,7 @@ Status WalPin::end_yield(const std::function<void()>& after) {
   Status accepted = accept_file();
   after();
   mark_.reset();
+  pause_->allow_brake();
   return accepted;
 }
 

@@ -5,8 +5,8 @@
 // restarts a WAL only after a complete checkpoint, so nothing is overwritten until the pin's owner calls backfill().
 // docs/internals/serve.md has the whole picture.
 //
-// Thread rule: index(), bar(), lock_writers(), hand_over_writing(), check_file(), accept_file() and the has_...()
-// functions by any thread; the rest by one thread at a time.
+// Thread rule: index(), bar(), pause(), lock_writers(), hand_over_writing(), check_file(), accept_file() and the
+// has_...() functions by any thread; the rest by one thread at a time.
 #pragma once
 
 #include <functional>
@@ -63,7 +63,7 @@ class WalPin final : private LockClient {
   Status refuse_checkpoints();
   void allow_checkpoints() { checkpoint_.reset(); }
 
-  // Only after refuse_checkpoints(), and not during a yield.
+  // A pause begins only after refuse_checkpoints(), and not during a yield.
   WalPause& pause() { return *pause_; }
 
   // Copies the frames up to the commit `end` into the database, as far as readers allow, and syncs both files.
@@ -89,6 +89,7 @@ class WalPin final : private LockClient {
   Result<HeldLock> lock_soon(uint64_t byte, LockKind kind);
   Status join_index();
   Status rebuild_index();
+  Status swap_read0_for_mark(uint32_t frame, const std::function<Status()>& before);
   Status copy_and_sync(const WalAnchor& end, Pgno size_pages, const WalProgress& progress, uint32_t to);
 
   FileSystem& files_;

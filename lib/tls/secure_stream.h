@@ -31,6 +31,7 @@ class SecureStream final : public Stream {
   void write(std::shared_ptr<const void> owner, ByteView part) override;
   size_t queued_bytes() const override { return unsent_.size() + socket_->queued_bytes(); }
   void set_low_water(size_t bytes) override;
+  void limit_unsent(size_t bytes) override { socket_->limit_unsent(bytes); }
   void pause_reading() override;
   void resume_reading() override;
   void at_turn_end() override;

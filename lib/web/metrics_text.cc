@@ -93,6 +93,7 @@ void expose_role(Exposition& out, Node& node, const NodeStatus& status) {
   out.gauge("litefs_uptime_seconds", "Time since the node's start.").add(uptime_ms(node.environment().metrics) / 1000);
   out.gauge("litefs_is_primary", "Whether this node is the primary.").add(is_primary);
   out.gauge("litefs_is_ready", "Whether applications can use the node.").add(check_ready(node).ok());
+  out.gauge("litefs_disk_ok", "Whether this node's disk takes writes.").add(status.disk == kDiskOk);
   out.gauge("litefs_primary_reached", "Whether this node is the primary, or connected to it.")
       .add(is_primary || (status.primary && status.primary->connected));
   out.gauge("litefs_epoch", "The highest epoch that this node knows.").add(status.epoch.value);

@@ -147,7 +147,6 @@ class Machines(ServeCase):
         self.after_copy(app)
         node.config = (app / host / "litefs.yml").read_text()
         node.config = node.config.replace("/etc/litefs.secret", str(app / host / "litefs.secret"))
-        node.config = node.config.replace("  raft:\n", "  raft:\n    election-timeout: 2s\n")
         changes = difflib.ndiff((self.app / host / "litefs.yml").read_text().splitlines(), node.config.splitlines())
         self.assertLessEqual(sum(line.startswith("+") for line in changes), OWN_LINES_MAX)
         sandbox.command("chown", "-R", f"{self.serve_user}:{self.serve_user}", node.directory)

@@ -5,8 +5,11 @@ import contextlib
 import http.client
 import itertools
 import os
+import re
+import signal
 import threading
 import time
+from pathlib import Path
 
 from support.network import in_thread
 from support.node import LITEFS
@@ -66,6 +69,17 @@ class Clients:
         return {key for _, _, key in self.confirmed}
 
 
+def is_halted(pid):
+    """Whether the process is stopped, frozen with its cgroup, or has a signal that will stop or kill it."""
+    status = Path(f"/proc/{pid}/status").read_text()
+    pending = int(re.search(r"ShdPnd:\t(\w+)", status)[1], 16)
+    if "State:\tT" in status or any(pending >> (number - 1) & 1 for number in (signal.SIGSTOP, signal.SIGKILL)):
+        return True
+    cgroup = Path(f"/proc/{pid}/cgroup").read_text().partition("0::")[2].strip()
+    switches = (Path(f"{mount}{cgroup}/cgroup.freeze") for mount in ("/sys/fs/cgroup", "/sys/fs/cgroup/unified"))
+    return any(switch.exists() and switch.read_text() == "1\n" for switch in switches)
+
+
 class Copies:
     """A node's copy of the application is all that runs in its network without privilege, other than litefs."""
 
@@ -77,7 +91,7 @@ class Copies:
         self._thread = in_thread(self._run)
 
     def _describe(self, pid):
-        """(node's name, pid, program) of a live process of a copy, or None. A zombie has no program."""
+        """(node's name, pid, program) of a running process of a copy, or None. A zombie has no program."""
         with contextlib.suppress(OSError):
             node = self._machines.get(os.readlink(f"/proc/{pid}/ns/net"))
             if not node:
@@ -86,7 +100,7 @@ class Copies:
                 has_dropped_root = "CapBnd:\t0000000000000000" in status.read()
             program = os.readlink(f"/proc/{pid}/exe").removesuffix(" (deleted)")
             is_ours = program == os.path.realpath(LITEFS) or os.path.basename(program) == "setpriv"
-            if has_dropped_root and not is_ours:
+            if has_dropped_root and not is_ours and not is_halted(pid):
                 return node.name, pid, program
         return None
 

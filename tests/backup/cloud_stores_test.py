@@ -61,15 +61,17 @@ class AnyFake(AnyCloud):
         self.assertNotIn("hidden", message)
         return message
 
+    def last_token(self):
+        return self.cloud.requests[-1].headers["authorization"].removeprefix("Bearer ")
+
     def renews(self, store, proofs, between=lambda: None):
         """A token lasts for 600 s, and is renewed after half of that."""
         self.works(store)
         between()
         for shift_s, fetches in (100, 1), (400, 2):
-            store.call("clock", shift_s * 1000)
             self.cloud.life_s = 600 + shift_s
-            self.works(store)
-            self.assertEqual(self.cloud.requests[-1].headers["authorization"], "Bearer " + self.cloud.tokens[-1])
+            store.call("clock", shift_s * 1000)
+            until(lambda: self.works(store) or self.last_token() in self.cloud.tokens[fetches - 1:])
             self.assertEqual(len(self.cloud.tokens), fetches)
         self.assertEqual(self.cloud.proofs, proofs)
 
@@ -119,8 +121,8 @@ class AnyFake(AnyCloud):
         self.works(store)
         store.call("clock", 601_000)
         self.refused("unavailable", "there are no credentials; set .* it answers 503", store.list)
-        self.cloud.token_status = 404
-        self.refused("read only", r"there are no credentials; set .* it answers 404 invalid_grant: No\)$", store.list)
+        self.cloud.token_status = 403
+        self.refused("read only", r"there are no credentials; set .* it answers 403 invalid_grant: No\)$", store.list)
 
     def test_a_token_does_not_travel_in_the_clear(self):
         elsewhere = f"http://0.0.0.0:{self.cloud.server_port}"  # the fake too, by a name that is not loopback's
@@ -249,6 +251,13 @@ class Azure(AnyFake, StoreCase):
     def test_the_token_of_a_machine_is_renewed(self):
         self.renews(self.open(), [("true", None)] * 2)
 
+    def test_an_identity_that_is_being_set_up_is_waited_for(self):
+        store = self.open()
+        for self.cloud.token_status in 404, 410:
+            self.refused("unavailable", f"it answers {self.cloud.token_status}", store.list)
+        self.cloud.token_status = 200
+        self.works(store)
+
     def test_the_token_of_an_app_service_is_renewed(self):
         self.renews(self.open({}, {"IDENTITY_ENDPOINT": self.cloud.endpoint + "/msi/token", "IDENTITY_HEADER": "hidden",
                                    "AZURE_CLIENT_ID": "id"}), [("hidden", "id")] * 2)
@@ -306,7 +315,7 @@ class CloudNodeCase(BackupCase):
 class Nodes(CloudNodeCase):
     def test_a_node_backs_up_to_google_and_a_restore_gives_the_rows(self):
         cloud = self.enterContext(GoogleFake())
-        cloud.page_size = 1000
+        cloud.page_size, cloud.write_spacing_s = 1000, 1
         (file := self.top / "login.json").write_text(json.dumps({
             "type": "authorized_user", "client_id": "id", "client_secret": "s", "refresh_token": "r",
             "token_uri": cloud.endpoint + "/token"}))

@@ -2,6 +2,7 @@
 
 import collections
 import concurrent.futures
+import contextlib
 import datetime
 import http.server
 import itertools
@@ -12,6 +13,7 @@ import threading
 import urllib.parse
 
 from support.node import TOP
+from support.relay import COPY_AGENT
 
 DRIVER = os.environ.get("LITEFS_STORE_DRIVER") or TOP / "build/tests/backup/store_driver"
 Versioned = collections.namedtuple("Versioned", "data version age_ms")
@@ -109,12 +111,15 @@ class CredentialSource(http.server.ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.life_s = 600
         self.status = 200
+        self.answers = threading.Event()  # while it is clear, requests hang
+        self.answers.set()
         self.asked = []   # the paths
         self.proofs = []  # what the client has shown for each of `issued`
         self.issued = []  # the session tokens
         threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
 
     def close(self):
+        self.answers.set()
         self.shutdown()
         self.server_close()
 
@@ -133,13 +138,17 @@ class CredentialHandler(http.server.BaseHTTPRequestHandler):
         pass
 
     def answer(self, make_text, is_allowed=True):
+        if self.headers["User-Agent"] == COPY_AGENT:  # as the relay does
+            return
         self.server.asked.append(self.path)
+        self.server.answers.wait()
         status = self.server.status if is_allowed else 401
         body = (make_text() if status == 200 else "<Error><Code>Refused</Code><Message>No</Message></Error>").encode()
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
+        with contextlib.suppress(ConnectionError):  # a store that ends cancels its renewal
+            self.end_headers()
+            self.wfile.write(body)
 
     def do_PUT(self):
         self.answer(lambda: "session",

@@ -9,6 +9,8 @@ import concurrent.futures
 import hashlib
 import os
 import random
+import select
+import socket
 import ssl
 import sys
 import tempfile
@@ -194,7 +196,7 @@ class Bucket(AnyStore, S3Case):
         self.works(store)
         self.refused("not found", "no such object", store.get, "other")
         store.remove("a/b")
-        self.assertEqual((self.relay.connections, self.relay.count()), (1, 5))
+        self.assertEqual((self.relay.connections - self.relay.dropped_copies, self.relay.count()), (1, 5))
 
     def test_a_prefix_may_have_any_characters(self):
         self.prefix += "/a b+c&d=%2F~<'\">;*#@/ü日本"
@@ -275,6 +277,71 @@ class Faults(S3Case):
     def test_a_silent_store_runs_into_the_limit(self):
         self.relay.hold()
         self.refused("timed out", "no answer in time", self.open(stall_s=1).get, "a")
+
+    def with_copies(self):
+        """A store that neither gives a request up nor repeats a call."""
+        self.relay.takes_copies = True
+        return self.open(stall_s=PATIENT_MS // 1000)
+
+    def test_a_stalled_request_is_sent_again_on_new_connections_until_one_is_answered(self):
+        self.works(store := self.with_copies())
+        for method, times, call, *arguments in ("PUT", 2, store.put, "c", b"x", "put-new"), ("GET", 1, store.get, "c"):
+            self.relay.clear()
+            self.relay.hold(method, times=times)
+            call(*arguments)
+            sent = self.relay.seen(method)[:times + 1]
+            self.assertEqual([each.status for each in sent[:times]], [0] * times)
+            self.assertEqual(len({each.connection for each in sent}), times + 1)
+        self.assertEqual(store.get("c"), b"x")
+
+    def test_a_stalled_conditional_write_that_arrives_after_its_copy_changes_nothing(self):
+        store = self.with_copies()
+        store.put("lease", b"first")
+        version = store.versioned("lease").version
+        self.relay.clear()
+        held = self.relay.hold("PUT", times=1)
+        store.begin_replace("lease", b"second", version).exception()  # a second copy may be refused first
+        store.put("lease", b"third")
+        held.release()
+        self.assertEqual(until(lambda: self.relay.requests[0].status), 412)
+        self.assertEqual(store.get("lease"), b"third")
+
+    def test_a_new_object_is_stored_if_only_the_answer_stalls(self):
+        store = self.with_copies()
+        self.minio.put(f"{self.prefix}/a", b"mine")
+        self.relay.hold("PUT", times=1)
+        store.put("a", b"mine", "put-new")
+        self.assertIn(412, [each.status for each in self.relay.seen("PUT")])
+
+    def test_a_slow_request_outlives_copies_that_stall_or_are_refused_for_load(self):
+        store = self.with_copies()
+        slow = self.relay.hold("PUT", times=1)
+        call = store.begin_put("a", b"x")
+        until(lambda: slow.hits)
+        refused = self.relay.answer(429, "PUT", times=None)
+        until(lambda: refused.hits >= 2)
+        slow.release()
+        call.result()
+        self.assertEqual((self.relay.requests[0].status, self.minio.get(f"{self.prefix}/a")), (200, b"x"))
+
+    def test_a_slow_link_gets_no_copy_while_bytes_move(self):
+        data = bytes(300_000)  # the client's kernel takes most of it at once
+        with socket.socket() as server:
+            server.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+            server.bind(("127.0.0.1", 0))
+            server.listen()
+            call = self.open({"endpoint": f"http://127.0.0.1:{server.getsockname()[1]}"}).begin_put("a", data)
+            with server.accept()[0] as link:
+                moments, count = [time.monotonic()], 0
+                while count < len(data):
+                    count += len(link.recv(4096))
+                    time.sleep(0.02)
+                    moments.append(time.monotonic())
+                has_copy = bool(select.select([server], [], [], 0)[0])
+                link.sendall(b'HTTP/1.1 200 OK\r\nETag: "a"\r\nContent-Length: 0\r\n\r\n')
+                call.result()
+        has_stalled = max(later - earlier for earlier, later in zip(moments, moments[2:])) > 0.5
+        self.assertTrue(has_stalled or not has_copy)
 
     def test_a_cancel_ends_the_calls_under_way(self):
         store = self.open(retry_ms=PATIENT_MS, stall_s=PATIENT_MS // 1000)
@@ -383,6 +450,15 @@ class Settings(S3Case):
             self.relay.answer(403, body=f"<Code>AccessDenied</Code><Message>{message}</Message>".encode())
             self.refused("read only", advice, store.put, "a", b"x")
 
+    def test_tigris_is_asked_for_the_newest_state(self):
+        """The relay stands in for Tigris, as the proxy."""
+        self.works(self.open())
+        self.assertNotIn("x-tigris-consistent", self.relay.requests[-1].headers)
+        for host in "t3.storage.dev", "fly.storage.tigris.dev":
+            self.relay.clear()
+            self.works(self.open({"endpoint": f"http://{host}"}, {"http_proxy": self.relay.endpoint}))
+            self.assertEqual([each.headers["x-tigris-consistent"] for each in self.relay.requests], ["true"] * 3)
+
     def test_a_wrong_clock_is_named(self):
         store = self.open()
         store.call("clock", 3_600_000)
@@ -433,15 +509,18 @@ class Credentials(S3Case):
     def last_token(self):
         return self.relay.requests[-1].headers.get("x-amz-security-token")
 
+    def until_used(self, store, fetches):
+        until(lambda: self.works(store) or self.last_token() in self.source.issued[fetches - 1:])
+        self.assertEqual(len(self.source.issued), fetches)
+
     def renews(self, store, proofs):
         """The credentials last for 600 s, and are renewed after half of that."""
         self.works(store)
         self.token_file.write_text("second")
         for shift_s, fetches in (200, 1), (400, 2):
-            store.call("clock", shift_s * 1000)
             self.source.life_s = 600 + shift_s
-            self.works(store)
-            self.assertEqual((len(self.source.issued), self.last_token()), (fetches, self.source.issued[-1]))
+            store.call("clock", shift_s * 1000)
+            self.until_used(store, fetches)
         self.assertEqual(self.source.proofs, proofs)
 
     def test_the_file_comes_before_the_variables_which_may_have_a_session(self):
@@ -505,8 +584,7 @@ class Credentials(S3Case):
         self.relay.answer(400, "GET", code="ExpiredToken")
         self.works(store)
         store.call("clock", 301_000)
-        self.works(store)
-        self.assertEqual(len(self.source.issued), 3)
+        self.until_used(store, 3)
 
     def test_a_call_goes_on_with_new_ones_if_the_store_says_that_they_have_expired(self):
         store = self.open({}, {**self.container, "AWS_CONTAINER_AUTHORIZATION_TOKEN": "proof"})
@@ -521,14 +599,40 @@ class Credentials(S3Case):
         self.source.status = 503
         store.call("clock", 400_000)
         self.works(store)
+        until(lambda: len(self.source.asked) > 1)
         self.assertEqual(len(self.source.issued), 1)
-        self.assertGreater(len(self.source.asked), 1)
         store.call("clock", 601_000)
         self.refused("unavailable", "get credentials from the container's endpoint: it answers 503", store.list)
         self.source.status = 403
         self.refused("read only", "it answers 403 Refused: No", store.list)
         self.source.status, self.source.life_s = 200, 1200
         self.works(store)
+
+    def test_no_call_and_no_end_waits_for_a_renewal(self):
+        self.works(store := self.open({}, {**NO_KEYS, "AWS_WEB_IDENTITY_TOKEN_FILE": str(self.token_file),
+                                           "AWS_ROLE_ARN": "arn:a/b", "AWS_ENDPOINT_URL_STS": self.source.url}))
+        self.source.answers.clear()
+        store.call("clock", 400_000)
+        self.works(store)
+        until(lambda: len(self.source.asked) > 1)
+        self.works(store)
+        self.source.answers.set()
+        self.until_used(store, 2)
+        self.assertEqual(len(self.source.asked), 2)  # so the renewal had not run into its limit
+        self.source.answers.clear()
+        store.call("clock", 550_000)
+        self.works(store)
+
+    def test_those_of_an_idle_store_are_renewed(self):
+        def is_renewed():
+            """A busy machine may let them expire first. The next ones last longer."""
+            self.source.life_s *= 2
+            self.open({}, self.container).list()
+            count, end = len(self.source.issued), time.monotonic() + self.source.life_s
+            until(lambda: len(self.source.issued) > count or time.monotonic() > end)
+            return len(self.source.issued) > count
+        self.source.life_s = 1
+        until(is_renewed)
 
     def test_calls_that_begin_at_once_share_one_fetch(self):
         store = self.open({}, self.container)

@@ -152,7 +152,7 @@ class Following(LeaseCase):
         self.use_s3()
         primary, follower = self.first(), self.follower(**{"primary-wait": "100ms"})
         self.relay.down()
-        primary.until_logged("not the primary any more")
+        primary.until_logged("goes on without its lease")
         follower.stop()
         self.assertEqual(follower.start().sql("app.db", ROWS), [(1,)])
         self.relay.up()
@@ -188,6 +188,45 @@ class Stores(LeaseCase):
         primary_of([node.start()]).write("app.db", insert(2))
         lock = json.loads(json.loads(self.minio.get(f"{self.prefix}/lease"))["lock"])
         self.assertEqual(lock["hostname"], node.name)
+
+    def test_a_store_that_takes_one_write_a_second_passes_the_lease_to_the_successor(self):
+        limit = self.relay.limit_writes(counts_refused=True)
+        old = self.first(bucket={"ttl": "1m"})
+        limit.counts_refused = False
+        new = self.member(bucket={"ttl": "1m"}).start()
+        self.succeeds(new, "promote")
+        new.write("app.db", insert(2))
+        old.until_rows([1, 2])
+        self.assertIn(429, [each.status for each in self.relay.seen("PUT", "/lease")])
+
+    def test_a_store_whose_connections_are_slow_to_open_holds_the_lease(self):
+        self.first().stop()
+        self.relay.connect_delay_s = 3.2  # more than the TTL
+        node = self.member().start()
+        until(lambda: node.status()["role"] == "primary")
+
+    def test_a_stalled_upload_and_a_stalled_renewal_are_sent_again(self):
+        node = self.first(bucket={"ttl": "1m"})
+        self.relay.takes_copies = True
+        self.relay.clear()
+        stalls = [self.relay.hold("PUT", key=key, times=1) for key in ("/log/", "/lease")]
+        node.write("app.db", insert(2))
+        self.succeeds(node, "backup", "sync")
+        node.stop()
+        self.assertEqual([stall.hits for stall in stalls], [1, 1])
+        self.assertEqual((node.logged("has failed"), self.rows_in(self.restore("app.db"))), (0, [1, 2]))
+
+    def test_a_global_bucket_of_tigris_is_warned_of(self):
+        """The relay stands in for Tigris, as the proxy."""
+        self.variables.update(AWS_ENDPOINT_URL_S3="http://t3.storage.dev", http_proxy=self.relay.endpoint, no_proxy="")
+        for location, warns in ("usa", False), ("global", True), ("fra,lhr", True):
+            self.url += "x"
+            self.relay.heal()
+            body = f"<LocationConstraint xmlns='x'>{location}</LocationConstraint>"
+            self.relay.answer(200, "LOCATION", times=None, body=body.encode())
+            node = self.first()
+            node.stop()
+            self.assertEqual(node.logged("two regions") > 0, warns)
 
     def test_a_stop_keeps_the_lease_while_the_bucket_lacks_commits(self):
         node = self.member().configure(backup={"stop-timeout": "1s"}).start()

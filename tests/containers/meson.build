@@ -5,4 +5,5 @@ endforeach
 # Python cannot load an extension that is built with a sanitizer.
 if get_option('b_sanitize') == 'none'
   test('containers-lease', python, args: files('lease_test.py'), kwargs: with_extension)
+  test('containers-outage', python, args: files('outage_test.py'), kwargs: with_extension)
 endif

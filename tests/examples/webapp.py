@@ -46,13 +46,10 @@ class Shown:
 
 class WebappCase(ServeCase):
     def version(self, name, migrations=()):
-        """A copy of the application, with more migrations. Its nodes keep their role on a machine that stalls."""
+        """A copy of the application, with more migrations."""
         copy = Path(shutil.copytree(TOP / "examples/webapp", self.top / name))
         for file, text in dict(migrations).items():
             (copy / "migrations" / file).write_text(text)
-        config = (copy / "litefs.yml").read_text()
-        self.assertIn("election-timeout: 2s", config)
-        (copy / "litefs.yml").write_text(config.replace("election-timeout: 2s", "election-timeout: 5s"))
         return copy
 
     def start_script(self, version, *words):

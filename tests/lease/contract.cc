@@ -85,6 +85,7 @@ void LeaseCluster::start(size_t index, bool is_candidate) {
   node.environment = std::make_unique<LeaseEnvironment>(
       LeaseEnvironment{system_runtime(), *loop_, *files_, *clock_, *random_, log_, node.directory.path(), node.self});
   node.lease = fixture_->make(index, *node.environment);
+  node.until_ms = 0;
   node.lease->start(node);
   if (is_candidate) set_candidate(index, true);
 }
@@ -102,6 +103,16 @@ void LeaseCluster::kill(size_t node) {
 }
 
 void LeaseCluster::set_candidate(size_t node, bool is_candidate) { nodes_[node].lease->set_candidate(is_candidate); }
+
+Status LeaseCluster::execute_will(size_t dead_node, const std::string& will) {
+  Node& node = nodes_[dead_node];
+  node.until_ms = 0;
+  node.lease = fixture_->make(dead_node, *node.environment);
+  const Status executed =
+      await("a will is executed", [&](const LeaseDone& done) { node.lease->execute_will(will, done); });
+  kill(dead_node);
+  return executed;
+}
 
 Status LeaseCluster::store(size_t node, const LeaseNote& note) {
   if (nodes_[node].holds) possible_notes_.push_back(note);
@@ -264,6 +275,25 @@ TEST_CASE("contract: the lease and the longest note outlive their holder") {
   cluster.leave_note(note);
   cluster.kill(cluster.holder());
   CHECK((cluster[cluster.agreed_holder()].state.note == note));
+}
+
+TEST_CASE("contract: a dead holder's will frees the lease and does nothing to the next holder") {
+  LeaseCluster cluster;
+  if (!cluster.fixture().elects()) return;
+  cluster.start_all();
+  size_t dead = 0;
+  std::string will;
+  cluster.until("a holder has a will", [&] {
+    dead = (dead + 1) % kLeaseNodes;
+    will = cluster[dead].lease->will();
+    return !will.empty();
+  });
+  cluster.kill(dead);
+  while (!cluster.execute_will(dead, will).ok()) cluster.pass(kContractTickMs);
+  CHECK(cluster.holder() != dead);
+  // The cluster checks that no lease begins before the new holder's has ended.
+  while (!cluster.execute_will(dead, will).ok()) cluster.pass(kContractTickMs);
+  cluster.agreed_holder();
 }
 
 TEST_CASE("contract: other nodes see the note and cannot store one") {

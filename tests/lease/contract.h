@@ -55,7 +55,7 @@ class LeaseCluster {
     LeaseState state;
     Epoch heard;
     bool holds = false;
-    int64_t until_ms = 0;  // binds the others after a loss or a death too; 0 after a release
+    int64_t until_ms = 0;  // binds the others after a loss or a death too; 0 after a release or a restart
     int acquisitions = 0;
     int renewals = 0;  // since the last acquisition
     int losses = 0;
@@ -76,7 +76,8 @@ class LeaseCluster {
   // As SIGKILL does.
   void kill(size_t node);
   void set_candidate(size_t node, bool is_candidate);
-  // These two wait for the call's end.
+  // These three wait for the call's end.
+  Status execute_will(size_t dead_node, const std::string& will);
   Status store(size_t node, const LeaseNote& note);
   Status release(size_t node, std::optional<size_t> successor);
   // Stores by whichever node holds the lease, until that succeeds.

@@ -33,6 +33,16 @@ TEST_CASE("a release that a backup brings back frees nothing") {
   CHECK(view.next_epoch(Epoch{}) == Epoch{9});
 }
 
+TEST_CASE("a bucket keeps a released lease for its successor beyond the second in which it takes no write") {
+  for (const bool is_in_bucket : {false, true}) {
+    CoordinatorView view({.node = NodeId{1}}, 1, {.ttl_ms = 10'000}, is_in_bucket);
+    REQUIRE(view.update(written(1, Epoch{1}, NodeId{2}), 0).ok());
+    CHECK(view.free_at_ms(Epoch{1}) == (is_in_bucket ? 4000 : 1000));
+    REQUIRE(view.update(written(2, Epoch{1}, NodeId{}), 0).ok());
+    CHECK(view.free_at_ms(Epoch{1}) == 1000);
+  }
+}
+
 TEST_CASE("a node does not take the lease from a living copy of itself") {
   CoordinatorView view = view_of(1, 2);
   REQUIRE(view.update(written(1, Epoch{1}), 0).ok());

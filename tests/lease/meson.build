@@ -17,7 +17,7 @@ if has_coordinators
     timeout: test_seconds)
 endif
 
-test_raft = executable('test_raft', lease_contract_sources, files('raft_test.cc'),
+test_raft = executable('test_raft', lease_contract_sources, files('lease_thread_test.cc', 'raft_test.cc'),
   dependencies: [lease_dep, test_main_dep], override_options: test_options, cpp_args: test_args)
 test('lease-raft', test_raft, timeout: test_seconds)
 

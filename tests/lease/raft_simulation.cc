@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "lease/raft/raft_waivers.h"
+
 namespace litefs::test {
 
 RaftSimulation::Node::Node(RaftSimulation& in, size_t number)
@@ -46,7 +48,7 @@ void RaftSimulation::Node::lease_observed(const LeaseState& state) {
 
 RaftSimulation::RaftSimulation(uint64_t seed, size_t count, RaftBug bug) : random_(seed), bug_(bug) {
   while (nodes.size() < count) nodes.emplace_back(*this, nodes.size());
-  for (Node& node : nodes) node.options.peers = urls();
+  for (Node& node : nodes) node.options = {.peers = urls(), .election_timeout_ms = 500};
 }
 
 void RaftSimulation::fill(MutableByteView out) {
@@ -62,6 +64,8 @@ std::vector<std::string> RaftSimulation::urls() const {
 
 void RaftSimulation::start(Node& node) {
   if (node.raft) return;
+  // The application of the last run has ended by then.
+  node.until_ms = std::min(node.until_ms, node.boottime_ms() + RaftWaivers::kEarlierRunEndsMs);
   node.file = std::make_unique<RaftFile>(node.disk, "data");
   const Result<RaftImage> image = node.file->read();
   require(image.ok(), "a node does not start");
@@ -84,6 +88,16 @@ void RaftSimulation::kill(Node& node) {
   // Epochs have to rise by raft's own memory.
   node.heard = {};
   if (below(2)) node.disk.cut_power();
+}
+
+void RaftSimulation::kill_with_witness(Node& node, int64_t pause_ms) {
+  const std::vector<RaftPacket> will = node.raft ? node.raft->will() : std::vector<RaftPacket>();
+  kill(node);
+  if (!will.empty()) node.until_ms = 0;
+  for (const RaftPacket& packet : will) {
+    send(node, packet);
+    pass(pause_ms);
+  }
 }
 
 void RaftSimulation::wipe(Node& node) {

@@ -19,7 +19,7 @@ struct RaftViolation : std::runtime_error {
   using std::runtime_error::runtime_error;
 };
 
-class RaftSimulation final : private Random {
+class RaftSimulation : private Random {
  public:
   struct Node final : Clock, LeaseListener {
     Node(RaftSimulation& in, size_t number);
@@ -56,7 +56,7 @@ class RaftSimulation final : private Random {
     uint64_t checked_index = 0;
 
     bool holds = false;
-    int64_t until_ms = 0;  // by its own clock; binds the others after a loss or a death too
+    int64_t until_ms = 0;  // by its own clock; binds the others after a loss or a death too, until that is known
     Epoch heard;
     LeaseState seen;
   };
@@ -79,6 +79,8 @@ class RaftSimulation final : private Random {
   void start(Node& node);
   void start_all();
   void kill(Node& node);
+  // Kills the node, whose witness then sends the packets of its will, `pause_ms` apart.
+  void kill_with_witness(Node& node, int64_t pause_ms);
   // Kills the node, and gives it an empty disk and another NodeId.
   void wipe(Node& node);
   void pause(Node& node, int64_t ms);

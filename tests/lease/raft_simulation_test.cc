@@ -16,7 +16,8 @@ class RaftHistory {
 
   void run() {
     if (world.below(4) == 0) {
-      for (Simulated& node : world.nodes) node.options.election_timeout_ms = 300 + world.below(500);
+      const int64_t spread_ms = world.below(2) ? 500 : 5000;
+      for (Simulated& node : world.nodes) node.options.election_timeout_ms = 300 + world.below(spread_ms);
     }
     world.start_all();
     if (kind_ != Kind::kRoughStart) world.agreed_holder(5);
@@ -37,7 +38,7 @@ class RaftHistory {
 
   void disturb(Simulated& node) {
     switch (world.below(11)) {
-      case 0: return world.kill(node);
+      case 0: return world.below(2) ? world.kill(node) : world.kill_with_witness(node, world.below(50));
       case 1:
         for (Simulated& each : world.nodes) {
           if (world.below(2)) continue;
@@ -242,6 +243,101 @@ TEST_CASE("a voter keeps its promise across a restart with a shorter timeout") {
       voter->options.election_timeout_ms = 100;
     }
     world.start_all();
+    CHECK(world.holder().index != holder.index);
+  }
+}
+
+// Three nodes with the default timeout, whose first holder has had the lease for a while.
+struct PatientCluster : RaftSimulation {
+  explicit PatientCluster(uint64_t seed) : RaftSimulation(seed, 3) {
+    for (Simulated& node : nodes) node.options.election_timeout_ms = RaftOptions().election_timeout_ms;
+    start_all();
+    CHECK(ms_until_held() < 2500);
+    first = &agreed_holder(3);
+    pass(1000 + below(100));
+  }
+  int64_t ms_until_held() {
+    const int64_t began_ms = now_ms();
+    holder();
+    return now_ms() - began_ms;
+  }
+
+  Simulated* first = nullptr;
+};
+
+TEST_CASE("by default a pause of four seconds costs nothing and a silence ends within eight") {
+  for (uint64_t seed = 0; seed < 50; ++seed) {
+    PatientCluster world(seed);
+    for (Simulated& node : world.nodes) {
+      world.pause(node, 4000);
+      world.pass(4500);
+    }
+    CHECK(world.first->holds);
+    CHECK(world.acquisitions == 1);
+    world.kill(*world.first);
+    CHECK(world.ms_until_held() < 7500);
+  }
+}
+
+TEST_CASE("a holder that was cut off goes on in the next epoch") {
+  for (uint64_t seed = 0; seed < 50; ++seed) {
+    PatientCluster world(seed);
+    const Epoch before = raft_after(*world.first).seen.epoch;
+    for (Simulated& node : world.nodes) {
+      world.set_candidate(node, &node == world.first);
+      node.cut_from = ~0u;
+    }
+    world.pass(7000);
+    for (Simulated& node : world.nodes) node.cut_from = 0;
+    CHECK(raft_after(world.agreed_holder(3)).seen.epoch.value == before.value + 1);
+  }
+}
+
+TEST_CASE("a will passes the lease on at once and prefers a voter that answers") {
+  for (uint64_t seed = 0; seed < 50; ++seed) {
+    PatientCluster world(seed);
+    // The voter that stands still is needed for the majority, but must not be the one to stand.
+    Simulated& slow = raft_after(*world.first);
+    world.pause(slow, 700);
+    world.pass(690);
+    world.kill_with_witness(*world.first, 100);
+    CHECK(raft_after(slow).holds);
+  }
+}
+
+TEST_CASE("a restart of the holder or of all nodes does not cost the timeout") {
+  for (uint64_t seed = 0; seed < 50; ++seed) {
+    PatientCluster world(seed);
+    for (Simulated& node : world.nodes) {
+      if (&node == world.first || seed % 2 == 0) world.kill(node);
+    }
+    world.start_all();
+    CHECK(world.ms_until_held() < 2500);
+  }
+}
+
+TEST_CASE("restarted voters wait for a holder that they cannot ask") {
+  for (uint64_t seed = 0; seed < 50; ++seed) {
+    PatientCluster world(seed);
+    world.pause(*world.first, 20'000);
+    for (Simulated& node : world.nodes) {
+      if (&node != world.first) world.kill(node);
+    }
+    world.start_all();
+    CHECK(world.ms_until_held() > 4000);
+  }
+}
+
+TEST_CASE("a holder keeps its lease among voters with a shorter or a longer timeout") {
+  for (uint64_t seed = 0; seed < 30; ++seed) {
+    RaftSimulation world(seed, 3);
+    for (Simulated& node : world.nodes) node.options.election_timeout_ms = (seed + 1) >> node.index & 1 ? 5000 : 500;
+    world.start_all();
+    Simulated& holder = world.agreed_holder(3);
+    world.pass(10'000);
+    CHECK(holder.holds);
+    CHECK(world.acquisitions == 1);
+    world.pause(holder, 20'000);
     CHECK(world.holder().index != holder.index);
   }
 }

@@ -58,6 +58,11 @@ class EachFile(unittest.TestCase):
         self.assertIn("compiling 1 of 2", self.check(1))
         self.assertIn("compiling 2 of 2", self.check(1, "--all"))
 
+    def test_a_share_has_the_file_that_was_edited_last_and_counts_the_rest(self):
+        self.commit({"outer.h": ""})
+        self.commit({"meson.build": PROJECT + "executable('third', 'third.cc')\n", "third.cc": "no program"})
+        self.assertRegex(self.check(1, "--most", "2"), "(?s)compiling 2 of 3 files; 1 are left out.*FAILED: third.cc")
+
     def test_changes_that_are_not_committed_are_not_recorded(self):
         (self.top / "outer.h").write_text("#include <cstdio>\n")
         self.assertIn("commit your changes", self.check(1, "--record"))

@@ -342,5 +342,79 @@ TEST_CASE("a later generation in the backup stops a cluster only if one of its o
   CHECK(decide(evidence).begins_generation);
 }
 
+// The first node was the primary. `faults` has a bit for each thing that is not as an outage would need it.
+void judge_outage(unsigned faults, bool is_running, bool has_replicas) {
+  const auto has = [&](unsigned bit) { return (faults >> bit & 1) != 0; };
+  const bool is_strict = has(0), confirms = has(1), has_standby = has(2), has_handed_off = has(3), is_copy = has(4),
+             has_promised = has(5), lacks_file = has(6), is_empty = has(7), voter_is_silent = has(8),
+             voter_has_promised = has(9);
+  Options options = options_with_lease(LeaseType::kBucket);
+  options.lease.bucket.stops_at_outage = is_strict;
+  options.durability.otherwise.in_backup = confirms;
+  const wire::DatabaseHeld held{"a", DatabaseId{1}, lacks_file ? kUnknownPosition : kLogStates[3].position()};
+  Evidence evidence{Occasion::kOutage, options,
+                    witness_of(0, is_empty ? std::vector<wire::DatabaseHeld>() : std::vector{held})};
+  wire::Welcome& self = *evidence.self.answer;
+  self.epoch = is_running ? Epoch{3} : Epoch();
+  self.seen = has_promised ? kCandidatesEpoch : Epoch{3};
+  self.seen_of = id_of_node(has_promised ? 1 : 0);
+  if (is_copy) self.node = NodeId{99};
+  evidence.has_standby = has_standby;
+  evidence.disk.was_last_holder = !has_handed_off;
+  Roster& roster = evidence.lease.roster = roster_of_three(false);
+  roster.voters.resize(has_replicas ? 3 : 1);
+  roster.nodes.resize(roster.voters.size());
+  roster.stays_ms = has_standby && has_replicas ? 5000 : 0;
+  evidence.peers = {witness_of(1, {}), voter_is_silent ? Witness{url_of_node(2)} : witness_of(2, {})};
+  evidence.peers[0].answer->seen = voter_has_promised ? kCandidatesEpoch : Epoch{3};
+
+  const bool may_be_second = is_copy || has_promised || (has_replicas && (voter_is_silent || voter_has_promised));
+  const bool needs_lease = is_strict || (roster.stays_ms == 0 && (confirms || has_standby));
+  const bool cannot_start = !is_running && (has_handed_off || lacks_file || is_empty || has_replicas);
+  REQUIRE((decide(evidence).verb == Verb::kLead) == !(may_be_second || needs_lease || cannot_start));
+}
+
+TEST_CASE("while the bucket is away only its last holder leads, and only if that breaks no promise") {
+  for (unsigned faults = 0; faults < 1024; ++faults) {
+    for (unsigned kind = 0; kind < 4; ++kind) judge_outage(faults, (kind & 1) != 0, (kind & 2) != 0);
+  }
+}
+
+TEST_CASE("the successor of a primary that may have stayed needs a voter's promise, and outwaits it") {
+  const Options options = options_with_lease(LeaseType::kBucket);
+  const std::unique_ptr<Random> random = system_random();
+  for (unsigned signs = 0; signs < 8; ++signs) {
+    const bool is_stranger = (signs & 1) != 0, has_promise = (signs & 2) != 0, was_released = (signs & 4) != 0;
+    const Reply third = has_promise ? Reply::kPromises : Reply::kDoesNotPromise;
+    const DiskFault fault = is_stranger ? DiskFault::kOlderCopy : DiskFault::kNone;
+    const ElectionWorld world{{3, 3, 3}, 1, fault, 1, {Reply::kSilent, Reply::kPromises, third}};
+    Evidence evidence = world.evidence(options, *random);
+    if (is_stranger) evidence.self.url = "http://elsewhere";
+    evidence.lease.roster.has_quorum_commits = false;
+    evidence.lease.roster.stays_ms = 5000;
+    evidence.lease.was_released = was_released;
+    evidence.backup = {Presence::kPresent, kEnumeratedCluster, Epoch{3}, id_of_node(0), true, Presence::kAbsent};
+    CHECK((decide(evidence).verb == Verb::kLead) == (!is_stranger || has_promise || was_released));
+    evidence.is_forced = true;
+    CHECK(decide(evidence).verb == Verb::kLead);
+    CHECK(decide(evidence).waits_ms == (was_released ? 0 : 5000));
+  }
+}
+
+TEST_CASE("a primary that has begun without the bucket does not upload over commits that it lacks") {
+  const Options options = options_with_lease(LeaseType::kBucket);
+  Evidence evidence{Occasion::kUpload, options, witness_of(0, {{"a", DatabaseId{1}, kLogStates[2].position()}})};
+  evidence.is_resumed = true;
+  evidence.epoch = Epoch{3};
+  evidence.backup = {Presence::kPresent, kEnumeratedCluster, Epoch{3}, id_of_node(0), true};
+  CHECK(decide(evidence).awaits(Decision::Source::kBackup));
+  evidence.backup.later_commits = Presence::kPresent;
+  CHECK(decide(evidence).verb == Verb::kRefuse);
+  evidence.backup.later_commits = Presence::kAbsent;
+  CHECK(decide(evidence).verb == Verb::kLead);
+  evidence.backup = {Presence::kPresent, kEnumeratedCluster, kCandidatesEpoch, id_of_node(1), true};
+  CHECK(decide(evidence).verb == Verb::kFollow);
+}
+
 }  // namespace
 }  // namespace litefs

@@ -62,7 +62,7 @@ def chroot_cluster(root, program, user, home, hosts=("127.0.0.1",) * 3):
     sandbox.command(*words, "init", "-serve", "-dir", home, *(f"localhost:{port}" for port in PORTS))
     configs = [outside / f"node{number}/litefs.yml" for number in (1, 2, 3)]
     for config in configs:
-        text = config.read_text().replace("  raft:\n", "  raft:\n    election-timeout: 2s\n")
+        text = config.read_text()
         for host, port in zip(hosts, PORTS):
             text = text.replace(f"http://127.0.0.1:{port}", f"http://{host}:{port}")
         config.write_text(text)

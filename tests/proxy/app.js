@@ -37,7 +37,7 @@ const routes = {
       'sqlite3', ['-cmd', '.timeout 1000000', `${mount}/${query.get('db')}`, query.get('q')], {cwd: mount},
       (error, out, why) => response.writeHead(error ? 500 : 200).end(out + why)),
   '/download': (_, response, query) =>
-      Readable.from(Array(+query.get('mib')).fill(Buffer.alloc(1 << 20))).pipe(response),
+      Readable.from(Array(+query.get('mib')).fill(Buffer.alloc(1 << 20))).pipe(response).on('finish', () => count('downloaded')),
   '/mirror': (request, response) => request.pipe(response),
   '/hang': (_, response) => wait(response),
   '/events': (_, response) => {

@@ -8,7 +8,7 @@ import signal
 from support.backed_up import BackupCase
 from support.case import main
 from support.cluster import write
-from support.node import CREATE, WAL, insert, until
+from support.node import CREATE, ROWS, WAL, insert, until
 from support.proxied import ProxyCase, ask, later, listens, response_of
 
 PATIENT = {"replicas": 1, "at": "response", "timeout": "1h"}
@@ -90,22 +90,26 @@ class FormerPrimary(ProxyCase, BackupCase):
     def until_replica(self):
         until(lambda: self.alone.status()["role"] == "replica")
 
-    def test_it_shows_no_write_that_the_bucket_lacks(self):
+    def lose_bucket_after_a_write(self):
+        """In this order, as a primary refuses writes once it knows that the bucket is away."""
+        self.relay.answer(503, "PUT", key="/log/", times=None)
+        until(lambda: self.assertNotEqual(ask(self.alone, "/2", "POST").status, 200)
+              or self.alone.read("app.db", ROWS) == [(1,), (2,)])
         self.relay.down()
-        self.assertNotEqual(ask(self.alone, "/2", "POST").status, 200)
         self.until_replica()
+
+    def test_it_shows_no_write_that_the_bucket_lacks(self):
+        self.lose_bucket_after_a_write()
         self.assertEqual(ask(self.alone, "/").status, 503)
         self.alone.kill()
-        self.relay.up()
+        self.relay.heal()
         self.alone.start()
         self.assertEqual(until(lambda: (answer := ask(self.alone, "/")).status == 200 and answer).text,
                          f"{self.rows_in(self.restore('app.db'))}\n")
 
     def test_a_read_has_it_take_the_lease_again(self):
-        self.relay.down()
-        ask(self.alone, "/2", "POST")
-        self.until_replica()
-        self.relay.up()
+        self.lose_bucket_after_a_write()
+        self.relay.heal()
         self.assertEqual(until(lambda: (answer := ask(self.alone, "/")).status == 200 and answer).text,
                          f"{self.rows_in(self.restore('app.db'))}\n")
 

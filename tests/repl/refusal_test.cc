@@ -384,6 +384,25 @@ TEST_CASE("a node that connects again replaces its first connection") {
   CHECK_FALSE(second.closed());
 }
 
+TEST_CASE("a connection whose list of databases ends late does not replace a later one") {
+  TempDir dir;
+  TestPrimary primary(dir.path());
+  RawPeer first(primary.address());
+  Bytes hello(wire::kPreface, wire::kPreface + sizeof wire::kPreface);
+  stranger().append_to(hello);
+  first.say(hello);
+  REQUIRE(first.wait_frame(wire::FrameType::kWelcome));
+  RawPeer second(primary.address());
+  second.say_hello(stranger());
+  REQUIRE(primary.wait_replicas(1));
+  Bytes list;
+  wire::append_databases_held({}, list);
+  first.say(list);
+  REQUIRE(first.wait_closed());
+  CHECK(primary.wait_replicas(1));
+  CHECK_FALSE(second.closed());
+}
+
 TEST_CASE("a replica whose id another node has, too, says so") {
   TempDir dir;
   TestPrimary primary(dir.path());

@@ -120,7 +120,7 @@ TEST_CASE("a replica that stands still keeps the queue bounded, then catches up 
   for (int i = 0; i < 500; ++i) primary.commit("a.db", 65536);
   CHECK(replica.db("a.db").records == 1);
   CHECK(primary.queue_peak() <= kQueueBound);
-  CHECK(primary.queue_peak() >= 1u << 20);
+  CHECK(primary.queue_peak() >= 1u << 19);
   replica.thread().call([&] { replica.connector().session()->resume(); });
   REQUIRE(replica.wait_position("a.db", primary.position("a.db")));
   // And is live again.
@@ -184,6 +184,22 @@ TEST_CASE("a record of 100 MB passes with bounded memory, and small databases ar
   CHECK(primary.queue_peak() <= kQueueBound);
   small = primary.commit("large.db");
   CHECK(replica.wait_position("large.db", small));
+}
+
+TEST_CASE("little of a large record is queued, so a commit of another database overtakes the rest") {
+  TempDir dir;
+  TestPrimary primary(dir.path());
+  TestReplica replica;
+  replica.follow(primary.address());
+  REQUIRE(replica.wait_position("small.db", primary.commit("small.db")));
+  replica.thread().call([&] { replica.connector().session()->pause(); });
+  const Position large = primary.commit_large("large.db", 320);
+  while (primary.queue_peak() == 0) std::this_thread::yield();
+  const Position small = primary.commit("small.db");
+  replica.thread().call([&] { replica.connector().session()->resume(); });
+  REQUIRE(replica.wait_position("small.db", small));
+  REQUIRE(replica.wait_position("large.db", large));
+  CHECK(primary.queue_peak() < 1u << 20);
 }
 
 TEST_CASE("a position that the log does not have leads to a snapshot with its reason, then to records") {

@@ -158,6 +158,16 @@ TEST_CASE("a heartbeat says where other replicas are, or that nothing is new") {
   }
 }
 
+TEST_CASE("a heartbeat has one more byte if its sender's disk is in trouble") {
+  Bytes sound;
+  Bytes troubled;
+  wire::Heartbeat{.wall_ms = 5, .databases = {}}.append_to(sound);
+  wire::Heartbeat{.wall_ms = 5, .databases = {}, .has_disk_trouble = true}.append_to(troubled);
+  CHECK(troubled.size() == sound.size() + 1);
+  CHECK_FALSE(wire::Heartbeat::parse(ByteView(sound).subspan(wire::kFrameHeaderBytes)).value().has_disk_trouble);
+  CHECK(wire::Heartbeat::parse(ByteView(troubled).subspan(wire::kFrameHeaderBytes)).value().has_disk_trouble);
+}
+
 TEST_CASE("a frame cut at any byte is an error, unless later versions may append to it") {
   for (const Bytes& bytes : sample_frames()) {
     auto type = static_cast<wire::FrameType>(bytes[4]);

@@ -13,7 +13,7 @@ namespace {
 std::string raft_of(Nodes& nodes, size_t voters, const std::string& more = "") {
   std::string peers;
   for (size_t i = 0; i < voters; ++i) peers += nodes.url(i) + ",";
-  return "  type: raft\n  demote-delay: 1s\n  raft: {peers: \"" + peers + "\"}\n" + more;
+  return "  type: raft\n  demote-delay: 1s\n  raft: {election-timeout: 500ms, peers: \"" + peers + "\"}\n" + more;
 }
 
 constexpr const char* kByQuorum = "durability: {level: quorum}";

@@ -5,7 +5,7 @@ import signal
 import sys
 
 from support.case import ServeCase, main
-from support.cluster import QUORUM, primary_of
+from support.cluster import QUORUM, primary_of, start_all
 from support.node import CREATE, ROWS, WAL, insert, state_of, until
 from writer import Writer
 
@@ -229,6 +229,22 @@ class Commits(ServeCase):
         self.succeeds(primary, "import", self.plain_file(CREATE, insert(7)), "app.db")
         primary.kill()
         replica.until_rows([7])
+
+    def test_a_write_fails_while_its_node_cannot_be_elected_and_succeeds_afterwards(self):
+        nodes = self.cluster(2, None, start=False, durability=QUORUM, backup={"url": f"file://{self.top}/backup"})
+        for node in nodes:
+            node.configure(lease={"type": "bucket", "promote": "on-write", "bucket": {"ttl": "2s"}})
+        self.assertEqual(Writer(self, start_all(nodes)[0]).run(WAL, CREATE, insert(1)), [])
+        dead = primary_of(nodes)
+        survivor = nodes[nodes.index(dead) - 1]
+        survivor.until_rows([1])
+        dead.kill()
+        # Its busy handler tries a hundred times. If each try waited for the lease, the test would run out of time.
+        writer = Writer(self, survivor, busy_s=9)
+        self.assertEqual(writer.run(insert(2)), "SQLITE_BUSY")
+        dead.start()
+        until(lambda: writer.run(insert(3)) == [])
+        dead.until_rows([1, 3])
 
 
 main()

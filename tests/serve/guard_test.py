@@ -12,6 +12,7 @@ import resource
 import shlex
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 import time
@@ -23,6 +24,7 @@ from support.cluster import make_primary, primary_of, start_all
 from support.node import LITEFS, until
 
 PIDFD_GETFD = 438
+PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 0x4206, 0x4207
 
 # It notes its pid, and holds a lock that the workers of the same name on all nodes share.
 WORKER = """exec 9>> "../$1.lock"; flock -n 9 || touch ../overlap
@@ -76,6 +78,12 @@ def is_litefs(pid):
         return Path(f"/proc/{pid}/exe").samefile(LITEFS)
 
 
+def command_of(pid):
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        return Path(f"/proc/{pid}/cmdline").read_bytes()
+    return b""
+
+
 def send(number, *pids):
     for pid in pids:
         with contextlib.suppress(ProcessLookupError):
@@ -108,6 +116,14 @@ def cgroup_of(pid):
     path = Path(f"/proc/{pid}/cgroup").read_text().partition("0::")[2].strip()
     places = (Path(mount + path) for mount in ("/sys/fs/cgroup", "/sys/fs/cgroup/unified"))
     return next((place for place in places if (place / "cgroup.controllers").exists()), None)
+
+
+def is_halted(pid):
+    """Frozen with its cgroup, stopped, or ended."""
+    with contextlib.suppress(OSError):
+        if (cgroup := cgroup_of(pid)) and "frozen 1" in (cgroup / "cgroup.events").read_text():
+            return True
+    return state_of(pid) in (None, "T", "Z", "X")
 
 
 class Guarded(ServeCase):
@@ -164,7 +180,7 @@ class Guarded(ServeCase):
     def own_processes(self, node):
         """The guard, and the supervisor while the application runs."""
         found = filter(is_litefs, family((node.unit or node.process).pid))
-        return [pid for pid in found if node.unit or pid != node.process.pid][:2]
+        return [pid for pid in found if node.unit or b"--guard" in command_of(pid)][:2]
 
     def workers(self, node, *names):
         """Waits for them, and returns their pids. Each must have written the pid that it has for its neighbours."""
@@ -308,11 +324,12 @@ class ExecAsRoot(ExecFaults, Guarded):
         stop = "echo it stops; until rm go; do sleep 0.02; done 2> /dev/null; touch stopped; exit"
         node, = self.deploy(f"trap '{stop}' TERM; echo it runs; while :; do sleep 0.02; done", **{"stop-timeout": "1h"})
         node.until_logged("\nit runs")
-        _, supervisor = self.own_processes(node)
-        send(signal.SIGTERM, supervisor)
+        processes = self.own_processes(node)
+        send(signal.SIGTERM, processes[0])
         node.until_logged("\nit stops")
-        send(signal.SIGTERM, supervisor)
-        until(lambda: not runs(supervisor) or "ShdPnd:\t" + "0" * 16 in Path(f"/proc/{supervisor}/status").read_text())
+        for pid in processes:
+            send(signal.SIGTERM, pid)
+            until(lambda pid=pid: not runs(pid) or "ShdPnd:\t" + "0" * 16 in Path(f"/proc/{pid}/status").read_text())
         (node.directory / "go").touch()
         node.end(signal.SIGTERM)
         self.assertTrue((node.directory / "stopped").exists())
@@ -407,6 +424,152 @@ class Cgroup(Guarded):
         self.addCleanup(subprocess.run, ["umount", self.cgroup / "cgroup.subtree_control"])
         node, = self.deploy(DAEMONS)
         self.assertEqual(cgroup_of(*self.workers(node, "main")), self.cgroup)
+
+
+class Protocol(Guarded):
+    """The test stands at the node's end of the socket (lib/node/core/standby_protocol.h)."""
+
+    def begin(self, freeze_ms=3_600_000, ahead_s=0):
+        """The node's clock is so much ahead of the guard's. Without `freeze_ms` it speaks as a node of 0.3.0."""
+        self.place = node = self.node()
+        self.ahead_s = ahead_s
+        (node.directory / "worker").write_text(WORKER)
+        listener = self.enterContext(socket.socket(socket.AF_UNIX))
+        with contextlib.chdir(node.directory):
+            listener.bind("standby.sock")
+        listener.listen()
+        sandbox.command("chown", "-R", self.user, self.top)
+        as_user = [] if self.is_root else sandbox.without_capabilities(self.user)
+        self.guard = node.spawn([*as_user, LITEFS, "run", "-if-primary", "-stop-timeout", "1h", "-data", node.directory,
+                                 "--", "sh", "-c", "trap '' TERM; " + DAEMONS], cwd=node.directory)
+        self.addCleanup(self.guard.wait)
+        self.addCleanup(self.guard.terminate)
+        self.line = self.enterContext(listener.accept()[0])
+        self.lines = self.enterContext(self.line.makefile())
+        if freeze_ms:
+            self.line.sendall(f"{self.lines.readline().strip()} {self.now_ms()}\nfreeze {freeze_ms} 1\n".encode())
+        self.run_for(3600)
+        self.pids = self.workers(node, "main", "session", "daemon")
+
+    def now_ms(self):
+        return int((time.clock_gettime(time.CLOCK_BOOTTIME) + self.ahead_s) * 1000)
+
+    def run_for(self, seconds):
+        deadline = self.now_ms() + int(seconds * 1000)
+        self.line.sendall(b"run %d\n" % deadline)
+        return deadline
+
+    def let_freeze(self):
+        self.assertIn(f"frozen {self.run_for(0)}\n", self.lines)
+        until(lambda: all(map(is_halted, self.pids)))
+
+    def assert_ended_at_hang_up(self):
+        self.lines.read()
+        self.assertEqual([state_of(pid) for pid in self.pids], [None] * 3)
+
+    def test_a_dead_nodes_guard_hangs_up_after_the_applications_end_and_before_the_deadline(self):
+        self.begin()
+        self.line.shutdown(socket.SHUT_WR)
+        self.assert_ended_at_hang_up()
+
+    def test_a_frozen_application_does_not_run_again_after_its_nodes_death(self):
+        self.begin()
+        self.let_freeze()
+        (self.place.directory / "go").touch()
+        self.line.sendall(b"stop %d\n" % (self.now_ms() + 3_600_000))
+        self.line.shutdown(socket.SHUT_WR)
+        self.assert_ended_at_hang_up()
+        self.assertTrue((self.place.directory / "go").exists())
+
+    def test_a_later_deadline_thaws_whatever_the_nodes_clock_shows(self):
+        self.begin(ahead_s=100_000)
+        for _ in range(2):
+            self.let_freeze()
+            self.run_for(3600)
+            until(lambda: not any(map(is_halted, self.pids)))
+        (self.place.directory / "go").touch()
+        self.workers(self.place, "late")
+        self.assertTrue(all(map(runs, self.pids)))
+
+    def test_a_freeze_does_not_last(self):
+        self.begin(freeze_ms=300)
+        self.run_for(0)
+        self.assert_ended_at_hang_up()
+
+    def test_a_node_that_offers_no_freeze_has_its_application_killed(self):
+        self.begin(freeze_ms=None)
+        self.run_for(0)
+        self.assert_ended_at_hang_up()
+
+    def test_the_kernel_stops_the_application_of_a_guard_that_cannot_run(self):
+        self.begin()
+        supervisor, backstop = children(self.guard.pid)
+        until(lambda: set(map(os.getpgid, self.pids)) <= groups_with_lifeline(supervisor))
+        libc = ctypes.CDLL(None)
+        for request in PTRACE_SEIZE, PTRACE_INTERRUPT:  # SIGCONT does not end this stop
+            self.assertEqual(libc.ptrace(request, self.guard.pid, None, None), 0)
+        os.waitpid(self.guard.pid, 0)
+        send(signal.SIGKILL, backstop)  # as its timer does
+        until(lambda: all(state_of(pid) == "T" for pid in self.pids))
+        libc.ptrace(PTRACE_DETACH, self.guard.pid, None, None)
+        until(lambda: all(state_of(pid) == "S" for pid in self.pids))
+
+
+class ProtocolAsUser(Protocol):
+    is_root = False
+
+    def test_a_process_that_is_continued_again_and_again_is_killed(self):
+        self.begin()
+        self.let_freeze()
+        while runs(self.pids[0]):
+            send(signal.SIGCONT, self.pids[0])
+            until(lambda: is_halted(self.pids[0]))
+            time.sleep(0.2)  # for the guard to see it stopped
+        self.assert_ended_at_hang_up()
+
+
+class PausedMachine(Guarded):
+    def test_the_application_goes_on_after_a_pause_that_outlasts_the_lease(self):
+        if not self.cgroup or not (self.cgroup / "cgroup.kill").exists():
+            self.skipTest("no cgroup can be made")
+        machine = self.cgroup / "machine"
+        machine.mkdir()
+        self.addCleanup(machine.rmdir)
+        self.addCleanup(until, lambda: "populated 0" in (machine / "cgroup.events").read_text())
+        node, = self.cluster(1, "raft", start=False, application={"freeze-timeout": "1h"})
+        node.config["lease"]["raft"]["election-timeout"] = "3s"
+        node.prefix = ["sh", "-c", f'echo 0 > {machine}/cgroup.procs; exec "$@"', "sh"]
+        (node.directory / "worker").write_text(WORKER)
+        node.configure(exec=[{"cmd": shlex.join(["sh", "-c", f"cd {node.directory}; {DAEMONS}"]), "if-primary": True}])
+        node.unit = None
+        workers = self.workers(node.start(), "main", "session", "daemon")
+        backstop = children(self.own_processes(node)[0])[1]
+        (machine / "cgroup.freeze").write_text("1")
+        self.addCleanup((machine / "cgroup.freeze").write_text, "0")
+        self.until_ended([backstop])
+        (node.directory / "go").touch()
+        (machine / "cgroup.freeze").write_text("0")
+        self.workers(node, "late")
+        node.until_logged("the application goes on")
+        self.assertTrue(all(map(runs, workers)))
+
+
+class TimeNamespace(Guarded):
+    is_exec = False
+
+    def test_a_guard_whose_clock_is_behind_its_nodes_meets_the_deadline(self):
+        if subprocess.run(["unshare", "--time", "--fork", "true"]).returncode != 0:
+            self.skipTest("no time namespace can be made")
+        node, = self.cluster(1, "raft", start=False)
+        node.prefix = ["unshare", "--time", "--boottime", "100000"]
+        (node.directory / "worker").write_text(WORKER)
+        node.application, node.unit = ["sh", "-c", f"cd {node.directory}; exec sh worker main"], None
+        self.addCleanup(self.end_unit, node)
+        self.start_unit(node.start())
+        worker, = self.workers(node, "main")
+        node.freeze()
+        until(lambda: is_halted(worker))
+        node.process.send_signal(signal.SIGCONT)
 
 
 main()

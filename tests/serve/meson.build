@@ -6,6 +6,7 @@ test('serve-roles', python, args: files('roles_test.py'), kwargs: web_settings)
 test('serve-guard', python, args: files('guard_test.py'), kwargs: web_settings)
 test('serve-torture', python, args: [files('torture_test.py'), '--medium'], suite: 'slow', kwargs: web_settings)
 if has_coordinators
+  test('serve-witness', python, args: files('witness_test.py'), kwargs: web_settings)
   test('serve-kubernetes', python, args: files('kubernetes_test.py'), kwargs: web_settings)
   test('serve-coordinators', with_consul,
     args: with_consul_args + [python.full_path(), files('coordinators_test.py')], kwargs: web_settings)
@@ -24,6 +25,10 @@ if get_option('b_sanitize') == 'none'
   test('serve-hosts', python, args: files('hosts_test.py'), kwargs: web_settings + {
     'depends': [litefs_exe, preload_host],
     'env': web_settings['env'] + ['LITEFS_PRELOAD_HOST=' + preload_host.full_path()]})
+  held_sync = shared_module('held_sync', files('held_sync.cc'), name_prefix: '')
+  test('serve-wal-limit', python, args: files('wal_limit_test.py'), kwargs: web_settings + {
+    'depends': [litefs_exe, held_sync],
+    'env': web_settings['env'] + ['LITEFS_HELD_SYNC=' + held_sync.full_path()]})
   test('serve-sync', python, args: files('sync_test.py'), kwargs: with_extension)
   test('serve-guests', python, args: files('guests_test.py'), kwargs: with_extension)
   test('other-users', python, args: files('other_users_test.py'), kwargs: with_extension)

@@ -76,6 +76,16 @@ class Recovery:
         clean.until_rows([1, 2, 3])
         self.assertEqual(self.lost_rows(strayed), [[-1, 1, 2]])
 
+    def test_a_former_primary_knows_the_file_that_its_application_has_made(self):
+        nodes = former, present = self.nodes(2)
+        make_primary(present)
+        commit(nodes, insert(2))
+        former.kill()
+        write_past_node(former, insert(-1))
+        former.start().until_rows([1, 2])
+        self.assertFalse(former.logged("is another file than the node has left"))
+        self.assertEqual(self.lost_rows(former), [[-1, 1, 2]])
+
     def test_a_diverged_replica_is_not_ready_without_its_primary(self):
         primary, replica = self.nodes(2)
         primary.write("other.db", CREATE, insert(1))

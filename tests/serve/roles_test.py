@@ -1,10 +1,13 @@
 """Replicas refuse writes, and roles change under connections that stay open."""
 
+import fcntl
+import os
 import signal
 import sqlite3
+import subprocess
 
 from support.case import ServeCase, main_without_root
-from support.cluster import make_primary, primary_of, rows_after_failover_with_old_file, write
+from support.cluster import QUORUM, make_primary, primary_of, rows_after_failover_with_old_file, start_all, write
 from support.node import CREATE, ROWS, WAL, insert, until
 from support.proxied import later
 
@@ -34,6 +37,21 @@ class Static(ServeCase):
             self.assert_write_fails(connection := self.connection(replica.start()))
             connection.close()
 
+    def test_a_former_primary_follows_with_a_database_that_was_locked_at_its_start(self):
+        former, successor = self.pair()
+        former.kill()
+        self.succeeds(successor, "promote", "--force")
+        successor.write("app.db", insert(2))
+        holder = self.connection(former, "PRAGMA locking_mode=EXCLUSIVE", insert(3))
+        successor.freeze()
+        former.configure(lease={"candidate": False, "advertise-url": successor.url}).start(wait=False)
+        until(lambda: former.logged("a database is not replicated"))
+        # The primary's first message is to reach the database before the node's own next try does.
+        holder.close()
+        successor.process.send_signal(signal.SIGCONT)
+        former.until_rows([1, 2])
+        self.assertEqual(self.lost_rows(former), [[1, 3]])
+
     def test_a_reader_on_a_replica_keeps_its_snapshot(self):
         primary, replica = self.pair()
         reader = self.connection(replica, "BEGIN", ROWS)
@@ -54,6 +72,19 @@ class Static(ServeCase):
             until(lambda: nodes[old].text(".primary") == nodes[new].name + "\n")
         self.assert_same(nodes)
         self.assertEqual([node.lost() for node in nodes], [[], []])
+
+    def test_a_primary_whose_log_hangs_hands_off(self):
+        primary, replica = self.pair()
+        primary.stop()
+        log = primary.start(stderr=subprocess.PIPE).process.stderr
+        self.addCleanup(log.close)
+        with open(f"/proc/self/fd/{log.fileno()}", "wb", buffering=0) as pipe:
+            os.set_blocking(pipe.fileno(), False)
+            while pipe.write(b"x" * 1000) or pipe.write(b"x"):
+                pass
+        make_primary(replica)
+        replica.sql("app.db", insert(2))
+        primary.until_rows([1, 2])
 
     def test_a_handoff_is_cancelled_for_a_transaction_that_stays_open(self):
         primary, replica = self.pair()
@@ -169,6 +200,24 @@ class Raft(ServeCase):
         frozen.until_rows([1, 2])
         self.assertEqual((rows_of(connections[frozen]), self.lost_rows(frozen)), ([1, 2], lost))
         self.assert_same(nodes)
+
+    def test_an_election_waits_for_a_voter_whose_disk_is_slow_and_does_not_begin_anew(self):
+        nodes = self.cluster(3, "raft", start=False, durability=QUORUM)
+        voter = nodes[2].configure(lease={"candidate": False})
+        write(start_all(nodes), "app.db", WAL, CREATE, insert(1))
+        for node in nodes:
+            node.until_rows([1])
+        dead = primary_of(nodes)
+        candidate, = set(nodes) - {dead, voter}
+        # The voter stores its promise by this file, and the kernel holds up an open while another process leases it.
+        self.addCleanup(signal.signal, signal.SIGIO, signal.signal(signal.SIGIO, signal.SIG_IGN))
+        with open(voter.data / "node.new", "w") as held:
+            os.fchmod(held.fileno(), 0o666)
+            fcntl.fcntl(held, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+            dead.kill()
+            until(lambda: "promote --force" in candidate.status().get("detail", ""))
+        self.assertEqual(write([candidate], "app.db", insert(2)).sql("app.db", ROWS), [(1,), (2,)])
+        self.assertEqual(candidate.logged("promote --force"), 0)
 
     def test_a_primary_without_a_majority_takes_no_writes(self):
         nodes, connections = self.elected()

@@ -21,6 +21,8 @@ HOUR_S, DAY_S = 3600, 86400
 del ACTS["run_last_release"], ACTS["wipe_coordinator"], ACTS["freeze_with_guard"]  # the tracer has no timers
 ACTS["change_front_end"] = ACTS["change_front_end"]._replace(words=tuple(FRONT_ENDS))
 ACTS["change_lease"] = ACTS["change_lease"]._replace(words=tuple(LEASES))
+for name in "fail_primary", "fail_replica":
+    ACTS[name] = ACTS[name]._replace(words=(*ACTS[name].words, "read-only"))
 
 
 def keep_busy(site, node):
@@ -201,13 +203,24 @@ def pass_days(site):
                 raise Violation("the past is kept", f"{moment} had {rows}, and a restore gives {restored}")
 
 
+@act(with_lease("raft"), weight=0)
+def shorten_lease(site):
+    """The nodes restart with an election timeout of half a second, under which they take slowness for death."""
+    for node in site.nodes:
+        node.config["lease"]["raft"]["election-timeout"] = "500ms"
+        node.halt()
+
+
 WEIGHTS = {"fail_call": 5, "cut_power": 6, "depose_primaries": 5, "disturb_links": 3, "disturb_time": 2, "pass_days": 1,
            "leave_stale_node_alone": 10}
 
 
 def draw(seed):
-    """The beginning of an ordinary story, with a fault or two of the simulator's in it."""
-    story, dice = stories.draw(seed, LEASES, STORES, FRONT_ENDS), random.Random(f"faults {seed}")
+    """The beginning of an ordinary story, with a fault or two of the simulator's in it; or a bad day."""
+    story = stories.draw(seed, LEASES, STORES, FRONT_ENDS)
+    if story.timeouts != "short":
+        return story._replace(timeouts="default")
+    dice = random.Random(f"faults {seed}")
     steps = list(story.steps[:dice.choice([0, 0, 2, 4, 8])])
     names = [name for name in WEIGHTS if ACTS[name].fits(story)]
     for name in dice.choices(names, [WEIGHTS[name] for name in names], k=dice.choice([1, 1, 2])):

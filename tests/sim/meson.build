@@ -13,6 +13,8 @@ if host_machine.cpu_family() == 'x86_64' and get_option('b_sanitize') == 'none'
                           'depends': [litefs_exe, litefs_extension, simulator, simulator_preload]}
     test('sim', python, args: [simulate, '--seeds', '1..16'], priority: 1, kwargs: simulator_settings)
     test('sim-repeats', python, args: [simulate, '--seeds', '17..19', '--twice'], kwargs: simulator_settings)
+    test('sim-availability', python, args: [files('availability_test.py'), meson.project_build_root()],
+      kwargs: simulator_settings)
     test('sim-more', python, args: [simulate, '--seeds', '20..200'],
       kwargs: simulator_settings + {'suite': ['slow', 'full'], 'timeout': 4 * test_seconds})
     if get_option('planted_bugs')

@@ -1,5 +1,6 @@
 """The machines and the deployment of tests/stories, inside the simulator."""
 
+import contextlib
 import ctypes
 import os
 import random
@@ -17,6 +18,15 @@ LIBC = ctypes.CDLL(None)
 def control(*words):
     """A command of Kernel::control() in tracer/kernel.cc."""
     return LIBC.syscall(CONTROL_CALL, " ".join(map(str, words)).encode())
+
+
+@contextlib.contextmanager
+def setting(verb, machine, during, after):
+    control(verb, machine, *during)
+    try:
+        yield
+    finally:
+        control(verb, machine, *after)
 
 
 class SimulatedMachine(Machine):
@@ -45,6 +55,23 @@ class SimulatedMachine(Machine):
     def freeze(self):
         self.process.send_signal(signal.SIGSTOP)
 
+    def throttled(self, run_ms, period_ms):
+        return setting("quota", self.name, [run_ms, period_ms], [1, 1])
+
+    def paused(self):
+        return self.throttled(0, 1)
+
+    def allow_disk_faults(self):
+        pass
+
+    def broken_disk(self, how):
+        if how == "hung":
+            return setting("hang", self.name, [1], [0])
+        return setting("fault", self.name, ["erofs", 0, 1 << 62], ["none", 0, 0])
+
+    def slow_disk(self, seconds):
+        return setting("syncs", self.name, [round(1000 * seconds)], [0])
+
     def converse(self, *lines):
         """Runs the lines on one connection until one fails. What was printed before a kill is in the result too."""
         (file, *first_lines), variables = self.application()
@@ -71,6 +98,7 @@ class Links:
 
 class SimulatedDeployment(Deployment):
     machine_type = SimulatedMachine
+    is_simulated = True
 
     def __init__(self, top, story, seed):
         self.machine_type.may_lose_power = any(step[0] == "cut_power" or step[-1] == "power" for step in story.steps)
@@ -80,6 +108,19 @@ class SimulatedDeployment(Deployment):
         for node in self.nodes if self.is_durable else ():
             node.configure(durability={"durable": True})
         print("durability.durable is", self.is_durable)
+        if story.timeouts != "short":  # the story's faults are the only delays that its times have to allow for
+            control("no-stalls", "-")
+
+    def allow_slow_store(self):
+        pass
+
+    def slow_store(self, seconds):
+        """The store's directory is on the operator's disk. A write syncs a file and its directory."""
+        return setting("syncs", "-", [round(500 * seconds)], [0])
+
+    def guarded_application(self, node):
+        """The tracer cannot run a guard, which needs timers."""
+        return contextlib.nullcontext(lambda: 1)
 
     def add_network(self):
         self.network = Links(self)

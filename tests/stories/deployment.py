@@ -1,6 +1,8 @@
 """The real processes of a story, and the checks that tell the model what they do."""
 
+import contextlib
 import copy
+import random
 import shutil
 from pathlib import Path
 
@@ -13,15 +15,19 @@ from support.node import CREATE, ROWS, WAL, insert
 
 WRONG_ACCOUNTS = ("SELECT sum(balance) != 0 OR max(balance) != (SELECT count(DISTINCT x) FROM transfers)"
                   " OR max(balance) != (SELECT count(*) FROM transfers) FROM accounts")
+# With timeouts=long, no stall that the test survives lets a lease run out or a disk count as hung.
+LONG = f"{2 * PATIENCE_S}s"
 
 
 class Deployment:
     machine_type = Machine
+    is_simulated = False
     has_true_clocks = True
     may_lack_table = False  # after an allowed loss
 
     def __init__(self, top, story):
-        self.top, self.durability = top, story.durability
+        self.top, self.durability, self.timeouts = top, story.durability, story.timeouts
+        self.dice = random.Random(str(story))
         self.model = Model(len(story.nodes), self.protected_rows)
         self.nodes = [self.machine_type(top, f"node{number}", number, story.files).use(kind)
                       for number, kind in enumerate(story.nodes)]
@@ -33,17 +39,29 @@ class Deployment:
         # The relay takes more of the processor than the nodes do.
         self.store = open_store(story.store, top, self.add_network() if "partition" in acts else "127.0.0.1")
         self.use_lease(story.lease, static_primary=self.nodes[0])
+        if "slow_store" in acts:
+            self.allow_slow_store()
         for node in self.nodes:
-            node.configure(durability={**DURABILITIES[story.durability], "timeout": "2s"})
+            node.configure(durability={**DURABILITIES[story.durability], **self.if_short({"timeout": "2s"})})
+            if story.timeouts == "long":
+                node.configure(data={"disk-timeout": LONG})
+            if any(step[0] == "slow_disks" or step[-1] == "hung" for step in story.steps):
+                node.allow_disk_faults()
             if story.writes == "forward":
                 node.configure(**{"replica-writes": "forward"})
             if "step_clock" in acts:
                 node.allow_clock_shifts()
             if self.store:
-                node.configure(backup={**self.store.section(), "restore-if-empty": True, "interval": "2s",
-                                       "stop-timeout": "3s"})
+                node.configure(backup={**self.store.section(), "restore-if-empty": True,
+                                       **self.if_short({"interval": "2s", "stop-timeout": "3s"})})
 
     # ---- setting up ----
+
+    def if_short(self, keys):
+        return keys if self.timeouts == "short" else {}
+
+    def allow_slow_store(self):
+        self.store.allow_slowness()
 
     def add_network(self):
         """Returns the host at which nodes reach this machine."""
@@ -64,8 +82,11 @@ class Deployment:
         if lease == "bucket":
             keys = {"ttl": "2s", "poll-interval": "200ms"}
             self.model.relies_on_store = True
+        if self.timeouts != "short":
+            keys = {key: value for key, value in keys.items() if key in ("peers", "url", "key")}
+            keys |= {"ttl": LONG} if self.timeouts == "long" else {}
         for node in self.nodes:
-            node.config["lease"] = {"type": lease, "hostname": node.name, "demote-delay": "1s", **(
+            node.config["lease"] = {"type": lease, "hostname": node.name, **self.if_short({"demote-delay": "1s"}), **(
                 {"advertise-url": static_primary.url, "candidate": node is static_primary} if lease == "static"
                 else {"advertise-url": node.url, lease: keys})}
             if lease == "bucket" and node.is_chosen:
@@ -140,6 +161,22 @@ class Deployment:
     def close_pools(self):
         for node in self.nodes:
             node.close_pool()
+
+    def slow_store(self, seconds):
+        return self.store.slow(seconds)
+
+    @contextlib.contextmanager
+    def guarded_application(self, node):
+        """It runs while the node is the primary. Gives a function that counts its starts."""
+        starts = node.directory / "starts"
+        starts.write_text("")
+        node.guard = node.spawn([node.program, "run", "-if-primary", "-data", node.data, "--",
+                                 "sh", "-c", 'echo >> "$0"; exec sleep 1d', starts])
+        self.until("the primary runs the application", lambda: starts.stat().st_size or not node.is_primary())
+        yield lambda: starts.stat().st_size
+        node.guard.terminate()
+        node.guard.wait(PATIENCE_S)
+        node.guard = None
 
     # ---- judging ----
 

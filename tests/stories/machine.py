@@ -1,19 +1,22 @@
 """A node of a story, with its disk and its application."""
 
+import concurrent.futures
 import contextlib
 import os
 import signal
 import subprocess
+import threading
 import time
 
 from model import Violation
-from support import network, sandbox
+from support import host, network, sandbox
 from support.node import EXTENSION, ROWS, Node, request
 
 # After so long, what has not happened counts as a hang.
 PATIENCE_S = int(os.environ.get("LITEFS_STORY_PATIENCE_S", 300))
 # How long an act waits for what need not happen. If it does not, the model promises less.
 MOMENT_S = 3
+LOOP_DISK_MB = 48
 
 
 def within(seconds, look):
@@ -22,6 +25,34 @@ def within(seconds, look):
         time.sleep(pause)
         pause = min(1.5 * pause, 0.4)
     return found
+
+
+@contextlib.contextmanager
+def repeated(deed, rest_s):
+    """Another thread calls deed() at least once, and then again after each rest."""
+    is_over = threading.Event()
+
+    def repeat():
+        deed()
+        while not is_over.wait(rest_s):
+            deed()
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        thread = pool.submit(repeat)
+        try:
+            yield
+        finally:
+            is_over.set()
+    thread.result()
+
+
+def stuttering(fault, seconds, rest_s):
+    """The context fault() lasts for so many seconds at a time."""
+    def once():
+        with fault():
+            time.sleep(seconds)
+
+    return repeated(once, rest_s)
 
 
 def shell(*words, **variables):
@@ -47,7 +78,7 @@ class Machine(Node):
             self.data = self.disk / "state"
             self.configure(data={"dir": str(self.data)}, serve={"databases": [str(self.file.with_name("*.db"))]})
         self.has_lost_files = self.needs_operator = False  # since the cluster was last settled
-        self.is_frozen, self.pool = False, None
+        self.is_frozen, self.pool, self.guard, self.loop_disk = False, None, None, None
         self.may_be_killed, self.application_environment = False, {}
         self.host, self.serve_user = "127.0.0.1", 0
         self.environment["LITEFS_CLOCK_SHIFT"] = str(self.directory / "clock")
@@ -78,6 +109,43 @@ class Machine(Node):
     def add_disk(self, place):
         place.mkdir()
         sandbox.command("mount", "-t", "tmpfs", "-o", "size=24m,mode=755", "disk", place)
+
+    def allow_disk_faults(self):
+        """A tmpfs cannot hang, so an ext4 covers it."""
+        self.loop_disk = host.LoopDisk(self.disk, LOOP_DISK_MB)
+
+    def broken_disk(self, how):
+        assert how == "hung"
+        return self.loop_disk.hung()
+
+    def slow_disk(self, seconds):
+        return stuttering(self.loop_disk.hung, seconds, seconds / 2)
+
+    def roots(self):
+        """The processes from which the machine's others descend. The shells that the test runs here do not."""
+        return [process.pid for process in (self.process, self.guard) if process]
+
+    def paused(self):
+        return host.paused(*self.roots())
+
+    @contextlib.contextmanager
+    def throttled(self, run_ms, period_ms):
+        try:
+            group = host.CpuGroup()
+        except OSError as error:
+            yield print(f"  {self.name} gets no quota: {error}")
+            return
+        with contextlib.closing(group):
+            for root in self.roots():
+                group.add(root)
+            group.limit(run_ms, period_ms)
+            yield
+
+    def crash(self):
+        """The whole machine dies, so no child of the node acts on its end."""
+        if self.runs():
+            host.kill_families(self.process.pid)
+            self.end()
 
     def detach_volume(self):
         """Returns whether data.dir/db was one."""

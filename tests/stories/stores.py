@@ -4,7 +4,8 @@ import contextlib
 import os
 import subprocess
 
-from machine import PATIENCE_S, relink, shell
+from machine import LOOP_DISK_MB, PATIENCE_S, relink, shell, stuttering
+from support.host import LoopDisk
 from support.minio import Minio
 from support.node import LITEFS, ROWS
 from support.relay import Relay
@@ -22,6 +23,9 @@ class Store:
 
     def section(self):
         return {**self.place(), **({"key": self.key} if self.key else {})}
+
+    def allow_slowness(self):
+        pass
 
     def restore(self, *words):
         done = subprocess.run([LITEFS, "restore", *self.flags(), *words], capture_output=True, text=True,
@@ -62,6 +66,12 @@ class Directory(Store):
         self.is_reached = is_reached
         relink(self.link, self.bucket if is_reached else "no/where")
 
+    def allow_slowness(self):
+        self.disk = LoopDisk(self.bucket, LOOP_DISK_MB)
+
+    def slow(self, seconds):
+        return stuttering(self.disk.hung, seconds, seconds / 2)
+
     def keys(self):
         top = self.bucket / self.prefix
         return sorted(os.path.relpath(f"{folder}/{name}", top) for folder, _, names in os.walk(top)
@@ -96,6 +106,12 @@ class Bucket(Store):
     def reach(self, is_reached):
         self.is_reached = is_reached
         (self.relay.up if is_reached else self.relay.down)()
+
+    @contextlib.contextmanager
+    def slow(self, seconds):
+        fault = self.relay.delay(seconds)
+        yield
+        fault.release()
 
     def keys(self):
         return [path.partition("/")[2] for path in self.minio.list(self.prefix + "/")]

@@ -26,6 +26,8 @@ STORES = {"none": 6, "directory": 7, "encrypted": 5, "s3": 1, "s3-unconditional"
 FRONT_ENDS = ["serve", "mount", "vfs"]
 NODE_COUNTS = {"static": [1, 1, 1, 2, 2, 3], "raft": [1, 2, 3, 3, 3, 3, 3, 3, 4, 5], "bucket": [1, 2, 2, 3],
                "etcd": [2, 3], "consul": [2, 3]}
+TIMEOUTS = ("short", "default", "long")
+BAD_DAY_ONE_IN = 8
 
 
 class Story(NamedTuple):
@@ -36,11 +38,13 @@ class Story(NamedTuple):
     steps: tuple = ()  # the words of each line
     files: str = "own"
     writes: str = "refuse"
+    timeouts: str = "short"
 
     def __str__(self):
         head = f"lease={self.lease} durability={self.durability} store={self.store} nodes={','.join(self.nodes)}"
         head += f" files={self.files}" * (self.files != "own")
         head += f" writes={self.writes}" * (self.writes != "refuse")
+        head += f" timeouts={self.timeouts}" * (self.timeouts != "short")
         return "\n".join([head, *map(" ".join, self.steps)])
 
 
@@ -49,15 +53,19 @@ def parse(text, leases=LEASES, stores=STORES, front_ends=FRONT_ENDS):
     lines = [line.split() for line in text.splitlines() if line.strip() and not line.startswith("#")]
     keys = dict(word.partition("=")[::2] for word in (lines[0] if lines else ()))
     story = Story(keys.get("lease"), keys.get("durability"), keys.get("store"), tuple(keys.get("nodes", "").split(",")),
-                  tuple(lines[1:]), keys.get("files", "own"), keys.get("writes", "refuse"))
+                  tuple(lines[1:]), keys.get("files", "own"), keys.get("writes", "refuse"),
+                  keys.get("timeouts", "short"))
     for key, values, known in (("lease", [story.lease], leases), ("store", [story.store], stores),
-                               ("durability", [story.durability], DURABILITIES), ("nodes", story.nodes, front_ends)):
+                               ("durability", [story.durability], DURABILITIES), ("nodes", story.nodes, front_ends),
+                               ("timeouts", [story.timeouts], TIMEOUTS)):
         if not set(values) <= set(known):
             raise ValueError(f"the first line needs {key}= with one of: {', '.join(known)}")
     if story.files != "own" and (story.files != "chosen" or set(story.nodes) != {"serve"}):
         raise ValueError("files= is own, or chosen if all nodes are serve")
     if story.writes != "refuse" and (story.writes != "forward" or story.files != "own"):
         raise ValueError("writes= is refuse, or forward if files= is own")
+    if story.timeouts == "long" and story.lease == "raft":
+        raise ValueError("timeouts=long needs another lease than raft, whose timeout has a low limit")
     if story.lease == "bucket" and story.store in NO_LEASE_STORES:
         raise ValueError("lease=bucket needs a store with conditional writes")
     if story.durability == "backup" and story.store == "none":
@@ -113,12 +121,25 @@ def draw(seed, leases=LEASES, stores=STORES, front_ends=FRONT_ENDS):
     story = story._replace(files="chosen" if kinds == ["serve"] and dice.random() < 0.5 else "own")
     if story.files == "own" and len(story.nodes) > 1 and dice.random() < 0.4:
         story = story._replace(writes="forward")
+    if seed % BAD_DAY_ONE_IN == 0:
+        return draw_bad_day(dice, story)
     possible = [name for name in sorted(ACTS) if ACTS[name].fits(story)]
     rare = [name for name in possible if name not in EVERYDAY]
     names = [name for name in EVERYDAY if name in possible]
     names += 2 * dice.choices(rare, [ACTS[name].weight for name in rare], k=4)
     return story._replace(steps=tuple([name, *map(dice.choice, ACTS[name].choices(story))]
                                       for name in dice.choices(names, k=dice.randint(8, 16))))
+
+
+def draw_bad_day(dice, story):
+    """Three acts that judge availability, on the story's deployment with at least three nodes if it elects."""
+    count = len(story.nodes) if story.lease == "static" else max(len(story.nodes), 3)
+    is_long = story.lease != "raft" and (story.lease == "static" or dice.random() < 0.5)
+    story = story._replace(nodes=(3 * story.nodes)[:count], files="own", timeouts="long" if is_long else "default")
+    names = [name for name in sorted(ACTS)
+             if ACTS[name].fits(story) and not ACTS[name].fits(story._replace(timeouts="short"))]
+    return story._replace(steps=tuple([name, *map(dice.choice, ACTS[name].choices(story))]
+                                      for name in dice.choices(names, [ACTS[name].weight for name in names], k=3)))
 
 
 def shrink(story, fails):

@@ -23,6 +23,8 @@ import time
 import urllib.parse
 from xml.sax.saxutils import escape
 
+from support.relay import COPY_AGENT
+
 BUCKET = "backups"
 
 
@@ -69,6 +71,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         request = Request(self.command, path, dict(urllib.parse.parse_qsl(query)),
                           {name.lower(): value for name, value in self.headers.items()},
                           self.rfile.read(int(self.headers.get("Content-Length", 0))))
+        if request.headers.get("user-agent") == COPY_AGENT:  # as the relay does
+            self.close_connection = True
+            return
         status, headers, body = self.server.take(request)
         body = json.dumps(body) if isinstance(body, dict) else body
         body = body.encode() if isinstance(body, str) else body
@@ -146,6 +151,7 @@ class GoogleFake(Fake):
     SCOPE = "https://www.googleapis.com/auth/devstorage.read_write"
     public_key = None  # the file of the service account's
     needs_token = True
+    write_spacing_s = 0  # Google's is 1
 
     def url(self, prefix=""):
         return f"gs://{BUCKET}/{prefix}".rstrip("/")
@@ -203,6 +209,8 @@ class GoogleFake(Fake):
 
     def insert(self, request, name):
         assert request.headers["x-goog-hash"] == "md5=" + md5_of(request.body)
+        if name in self.objects and time.time() < self.objects[name].written + self.write_spacing_s:
+            return self.error(429, "rateLimitExceeded")
         present = self.objects[name].generation if name in self.objects else 0
         if int(request.query.get("ifGenerationMatch", present)) != present:
             return self.error(412, "conditionNotMet")

@@ -23,7 +23,8 @@ class Cluster(list):
             if lease == "static":
                 node.configure(lease={"advertise-url": self[0].url, "candidate": node is self[0]})
             elif lease == "raft":
-                node.configure(lease={"type": lease, lease: {"peers": [peer.url for peer in self]}})
+                peers = [peer.url for peer in self]
+                node.configure(lease={"type": lease, lease: {"peers": peers, **leases.RAFT_TIMES}})
             elif lease:
                 node.configure(lease={"type": lease, lease: leases.coordinator_keys(lease)})
 

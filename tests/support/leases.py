@@ -7,6 +7,8 @@ import subprocess
 from support.network import COORDINATOR, COORDINATOR_PORT, node_url
 
 URL = f"http://127.0.0.1:{COORDINATOR_PORT}"
+# Shorter than the default, so that a test does not wait long for a frozen node to be replaced.
+RAFT_TIMES = {"election-timeout": "500ms"}
 # About how long after its holder's death a lease passes on. Consul doubles the time to live.
 EXPIRY_S = {"raft": 1.0, "etcd": 2.5, "consul": 3.0}
 
@@ -34,6 +36,6 @@ def coordinator_keys(lease, url=URL):
 
 def configuration(lease, number, node_count):
     """The section `lease` of a node in a Network."""
-    keys = ({"peers": [node_url(peer) for peer in range(node_count)]} if lease == "raft"
+    keys = ({"peers": [node_url(peer) for peer in range(node_count)], **RAFT_TIMES} if lease == "raft"
             else coordinator_keys(lease, node_url(COORDINATOR)))
     return {"type": lease, "advertise-url": node_url(number), "demote-delay": "1s", lease: keys}

@@ -8,6 +8,9 @@
 
 A fault is for the requests of one method, or of all, whose key contains `key`. It ends after `times` of them; with
 times=None it lasts until heal(). A listing has the method LIST, and its prefix as the key.
+
+A client sends a copy of a request that has stalled. The relay drops copies unless `takes_copies` is set, so that a
+fault holds what it is meant to hold, and a count does not depend on the machine's speed.
 """
 
 import contextlib
@@ -27,6 +30,7 @@ CODES = {400: "BadRequest", 403: "AccessDenied", 404: "NoSuchKey", 409: "Conditi
          412: "PreconditionFailed", 429: "TooManyRequests", 500: "InternalError", 501: "NotImplemented",
          503: "SlowDown"}
 NOT_RELAYED = ("connection", "content-length", "transfer-encoding")
+COPY_AGENT = "liblitefs (copy)"
 
 
 @dataclasses.dataclass
@@ -52,6 +56,7 @@ class Fault:
     status: int = 0
     body: bytes = b""
     seconds: Optional[float] = None
+    counts_refused: bool = False
     hits: int = 0
     released: threading.Event = dataclasses.field(default_factory=threading.Event)
 
@@ -69,6 +74,10 @@ class Relay:
         self.minio = minio
         self.requests: list[Request] = []
         self.connections = 0
+        self.takes_copies = False
+        self.dropped_copies = 0
+        self.connect_delay_s = 0.0  # as a slow name server adds to each new connection
+        self._written: dict[str, float] = {}  # when, by key
         self._tls = tls
         self._lock = threading.Lock()
         self._faults: list[Fault] = []
@@ -119,6 +128,12 @@ class Relay:
 
     def hold(self, method: Optional[str] = None, key: str = "", times: Optional[int] = None) -> Fault:
         return self.delay(None, method, key, times)
+
+    def limit_writes(self, counts_refused: bool = False) -> Fault:
+        """As Google's and Cloudflare's stores, which take one write a second to an object. Neither says whether a
+        write counts that it has refused."""
+        error = b"<Error><Code>SlowDown</Code></Error>"
+        return self._add(Fault("limit", "PUT", "", None, 429, error, counts_refused=counts_refused))
 
     def strip_condition(self) -> Fault:
         """As a store that ignores If-None-Match. The client must not have signed that header."""
@@ -176,6 +191,7 @@ class Relay:
     def _serve(self, client: socket.socket, number: int) -> None:
         server = http.client.HTTPConnection("127.0.0.1", self.minio.port)
         try:
+            time.sleep(self.connect_delay_s)
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if self._tls:
                 client = self._tls.wrap_socket(client, server_side=True)
@@ -210,11 +226,16 @@ class Relay:
         body = incoming.read(request.request_bytes)
         if len(body) < request.request_bytes:
             return False
+        if headers.get("user-agent") == COPY_AGENT and not self.takes_copies:
+            self.dropped_copies += 1
+            return False
         faults = self._record(request)
         if "delay" in faults:
             faults["delay"].released.wait(faults["delay"].seconds)
         if "once" in faults and request.key in self.minio.list(request.key):
             faults["answer"] = faults["once"]
+        if "limit" in faults and self._is_too_soon(request.key, faults["limit"]):
+            faults["answer"] = faults["limit"]
         if fault := faults.get("answer") or faults.get("refuse"):
             request.status, fields, answer = fault.status, "", fault.body
         else:
@@ -225,6 +246,8 @@ class Relay:
             response = server.getresponse()
             answer = response.read()
             request.status = response.status
+            if method == "PUT" and response.status == 200:
+                self._written[request.key] = request.began
             fields = "".join(f"{name}: {value}\r\n" for name, value in response.getheaders()
                              if method == "HEAD" or name.lower() not in NOT_RELAYED)
         request.answer_bytes, request.seconds = len(answer), time.monotonic() - request.began
@@ -236,12 +259,21 @@ class Relay:
         client.sendall(answer[:len(answer) // 2] if "cut" in faults else answer)
         return "cut" not in faults
 
+    def _is_too_soon(self, key: str, limit: Fault) -> bool:
+        now = time.monotonic()
+        is_too_soon = now < self._written.get(key, -1) + 1
+        if limit.counts_refused:
+            self._written[key] = now
+        return is_too_soon
+
     def _describe(self, method: str, target: str, headers: dict[str, str], number: int) -> Request:
         url = urllib.parse.urlsplit(target)
         key = urllib.parse.unquote(url.path)[1:]
         if not headers.get("host", "").startswith(self.minio.bucket + "."):
             key = key.partition("/")[2]
-        if method == "GET" and not key:
+        if url.query == "location=":
+            method = "LOCATION"
+        elif method == "GET" and not key:
             method, key = "LIST", urllib.parse.parse_qs(url.query).get("prefix", [""])[0]
         return Request(method, key, target, headers, number, time.monotonic())
 

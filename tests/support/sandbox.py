@@ -4,7 +4,9 @@ The namespaces have no names. However the function ends, the kernel ends all its
 and network devices. Addresses and ports inside are nobody else's.
 """
 
+import contextlib
 import ctypes
+import fcntl
 import os
 import signal
 import subprocess
@@ -15,6 +17,7 @@ import traceback
 CLONE_NEWNS, CLONE_NEWPID, CLONE_NEWNET = 0x20000, 0x20000000, 0x40000000
 MS_REC, MS_PRIVATE, MNT_DETACH = 0x4000, 0x40000, 2
 PR_SET_PDEATHSIG = 1
+FIFREEZE, FITHAW = 0xC0045877, 0xC0045878
 SKIPPED = 77
 NOBODY = 65534
 
@@ -57,9 +60,23 @@ def run(function, needs_fuse=True):
         if child == 0:
             run_inside(libc, function, directory)
         for ending in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-            signal.signal(ending, lambda *_: os.kill(child, signal.SIGKILL))
+            signal.signal(ending, lambda *_: interrupt(child, directory))
         status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
     return status if status >= 0 else 1
+
+
+def interrupt(child, directory):
+    """Kills the sandbox, and thaws the disks in its directory: a process that waits for a frozen one cannot end."""
+    disks = []
+    with contextlib.suppress(OSError), open(f"/proc/{child}/mounts") as mounts:
+        for _, path, kind, *_ in map(str.split, mounts):
+            if kind == "ext4" and path.startswith(directory + "/"):
+                disks.append(os.open(f"/proc/{child}/root{path}", os.O_RDONLY))
+    os.kill(child, signal.SIGKILL)
+    for disk in disks:
+        with contextlib.suppress(OSError):  # it is not frozen
+            fcntl.ioctl(disk, FITHAW)
+        os.close(disk)
 
 
 def drop_copied_mounts(libc):

@@ -73,6 +73,10 @@ class Init(Case):
             until(lambda: listens(port) and request(port, "/page").text == "hello")
         self.assertIn("loses no write", nodes[0].status()["lease"]["can_lose"])
 
+    def test_an_application_that_exits_with_0_is_started_again(self):
+        nodes = self.start_as_told("-listen", "8110", "-target", "8210", "--", "echo", "it has run")
+        until(lambda: nodes[0].logged("\nit has run") >= 2)
+
     def test_the_readmes_first_cluster_shows_a_write_on_a_replica(self):
         script = re.search(r"(?m)^    litefs init -serve .*\n(?:    .*\n)+", (TOP / "README.md").read_text())[0]
         (self.top / "litefs").symlink_to(LITEFS)

@@ -9,7 +9,6 @@ lease:
   advertise-url: http://${HOSTNAME}:20202
   raft:
     peers: [http://node1:20202, http://node2:20202, http://node3:20202]
-    election-timeout: 2s                # so that a busy machine keeps its role
   promote: true                         # a starting node becomes the primary, and stays it while it migrates
 
 durability:

@@ -16,7 +16,6 @@ lease:
       - http://notes-0.notes-nodes:20202
       - http://notes-1.notes-nodes:20202
       - http://notes-2.notes-nodes:20202
-    election-timeout: 2s                # pods share their processors, and can stall
 kubernetes:
   primary-service: notes-primary
 

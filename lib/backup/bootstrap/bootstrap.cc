@@ -132,8 +132,16 @@ Result<Options> with_possible_lease(const NodeEnvironment& environment, const Op
   if (!options.lease.is_in_bucket() || !options.candidate || environment.files.info(roster_path(options)).ok())
     return options;
   const std::unique_ptr<StoreAccess> store = TRY(StoreAccess::open(environment, options.backup, ""));
-  const Status probed =
-      store->run({settings.is_cancelled}, "this node waits for its bucket", [&] { return store->probe_for_lease(); });
+  bool has_failed = false;
+  const auto probe = [&, began = environment.runtime.now()]() -> Status {
+    Status probed = store->probe_for_lease();
+    has_failed = has_failed || !probed.ok();
+    if (!probed.ok() || !has_failed || environment.runtime.now() - began < kStoreGlanceMax) return probed;
+    // The last holder may have written on during the outage. It gets the time to renew its lease, and to upload.
+    const std::chrono::milliseconds head_start(options.lease.coordinator.ttl_ms / 2);
+    return store->pause_until(environment.runtime.now() + head_start);
+  };
+  const Status probed = store->run({settings.is_cancelled}, "this node waits for its bucket", probe);
   if (probed.ok()) return options;
   if (probed.error().code() != ErrorCode::kUnsupported || options.lease.bucket.is_required)
     return probed.error().with_context("lease.type: bucket");

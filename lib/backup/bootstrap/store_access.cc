@@ -100,7 +100,7 @@ Result<std::shared_ptr<ObjectStore>> StoreAccess::open_other(const BackupOptions
 Status StoreAccess::probe_for_lease() {
   const Result<Bytes> lease = store_->get(kLeaseKey);
   if (lease.ok() || lease.error().code() != ErrorCode::kNotFound) return lease.ok() ? Status() : lease.error();
-  TRY(probe_conditions(options_, [this](const BackupOptions& options) { return open_other(options); }));
+  TRY(probe_conditions(env_.runtime, options_, [this](const BackupOptions& options) { return open_other(options); }));
   return {};
 }
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "backup/lease/condition_probe.h"
+#include "backup/lease/write_rate.h"
 #include "base/stored_format.h"
 #include "changelog/page_codec.h"
 #include "env/worker_pool.h"
@@ -21,14 +22,15 @@ constexpr int64_t kHurriedForMs = 5000;
 constexpr int64_t kAskAgainMs = 2000;
 constexpr int64_t kBucketCallMinMs = 3000;
 
-// Runs one call of a store at a time on a thread of its own, and ends a call that takes too long.
+// Runs one call of a store at a time on a thread of its own. A call that takes too long fails, but its work goes on and
+// the next call waits for it. The work may be fetching credentials or opening a connection, which the next call needs.
 class StoreLane {
  public:
   StoreLane(const LeaseEnvironment& environment, BackupEnvironment backup_environment, int64_t call_max_ms)
       : loop_(environment.loop),
         env_(std::move(backup_environment)),
         call_max_ms_(call_max_ms),
-        deadline_(loop_.timer([this] { cancel(); })),
+        deadline_(loop_.timer([this] { end_call(Error(ErrorCode::kTimedOut, "the bucket does not answer in time")); })),
         thread_(environment.runtime, "lease", 1) {}
   ~StoreLane() {
     cancel();
@@ -37,26 +39,14 @@ class StoreLane {
   StoreLane(const StoreLane&) = delete;
   StoreLane& operator=(const StoreLane&) = delete;
 
-  bool is_busy() const { return is_busy_; }
+  bool is_busy() const { return done_ != nullptr; }
 
   void run(std::function<Status()> work, LeaseDone done, int calls = 1) {
-    CHECK(!std::exchange(is_busy_, true));
-    {
-      MutexLock lock(mutex_);
-      if (std::exchange(is_cancelled_, false)) store_.reset();
-    }
+    CHECK(!is_busy());
+    done_ = std::make_shared<LeaseDone>(std::move(done));
     deadline_->start(calls * call_max_ms_);
-    thread_.post([this, work = std::move(work), done = std::move(done), alive = std::weak_ptr<Timer>(deadline_)] {
-      Status outcome = work();
-      if (!outcome.ok() && outcome.error().code() == ErrorCode::kCancelled)
-        outcome = Error(ErrorCode::kTimedOut, "the bucket does not answer in time");
-      loop_.post([this, outcome, done, alive] {
-        if (alive.expired()) return;
-        deadline_->stop();
-        is_busy_ = false;
-        done(outcome);
-      });
-    });
+    MutexLock lock(mutex_);
+    if (!std::exchange(next_, Call{std::move(work), done_}).work) thread_.post([this] { work_on_next(); });
   }
 
   // For the work.
@@ -69,6 +59,28 @@ class StoreLane {
   }
 
  private:
+  struct Call {
+    std::function<Status()> work{};
+    std::weak_ptr<LeaseDone> done{};  // expires when the call has timed out, or the lane has ended
+  };
+
+  void work_on_next() {
+    const Call call = [this] {
+      MutexLock lock(mutex_);
+      return std::exchange(next_, {});
+    }();
+    if (call.done.expired()) return;
+    loop_.post([this, outcome = call.work(), done = call.done] {
+      if (!done.expired()) end_call(outcome);
+    });
+  }
+
+  void end_call(const Status& outcome) {
+    deadline_->stop();
+    const std::shared_ptr<LeaseDone> done = std::exchange(done_, nullptr);
+    (*done)(outcome);
+  }
+
   void cancel() {
     MutexLock lock(mutex_);
     is_cancelled_ = true;
@@ -78,9 +90,10 @@ class StoreLane {
   EventLoop& loop_;
   const BackupEnvironment env_;
   const int64_t call_max_ms_;
-  const std::shared_ptr<Timer> deadline_;  // shared with nobody: what is posted sees by it whether the lane lives
-  bool is_busy_ = false;
-  Mutex mutex_;  // before the store's
+  const std::unique_ptr<Timer> deadline_;
+  std::shared_ptr<LeaseDone> done_;  // of the call that is under way
+  Mutex mutex_;                      // before the store's and the thread's
+  Call next_ GUARDED_BY(mutex_);
   std::shared_ptr<ObjectStore> store_ GUARDED_BY(mutex_);
   bool has_bare_etags_ GUARDED_BY(mutex_) = false;
   bool is_cancelled_ GUARDED_BY(mutex_) = false;
@@ -163,7 +176,11 @@ class BucketCoordinator final : public Coordinator {
     const auto write = [this, change, before = last_read_, options = options_]() -> Status {
       if (change.record_version != before.entries.record.version)
         return Error(ErrorCode::kBusy, "the lease has changed since it was read");
-      return store_lease(*TRY(lease_lane_.store(options)), before, change);
+      const std::shared_ptr<ObjectStore> store = TRY(lease_lane_.store(options));
+      // A holder of release 0.3.0 takes a lease back one second after it has handed it off.
+      const bool is_race = change.lock == CoordinatorChange::Lock::kTake;
+      return (is_race ? write_first_within_rate : write_within_rate)(
+          env_.runtime, [&] { return store_lease(*store, before, change); });
     };
     lease_lane_.run(write, std::move(done));
   }
@@ -197,8 +214,9 @@ class BucketCoordinator final : public Coordinator {
   void probe(StoreLane& lane, LeaseDone done) {
     constexpr int kProbeCalls = 4;
     const auto probed = std::make_shared<BackupOptions>(options_);
-    const auto work = [&lane, probed]() -> Status {
-      *probed = TRY(probe_conditions(*probed, [&](const BackupOptions& options) { return lane.store(options); }));
+    const auto work = [this, &lane, probed]() -> Status {
+      *probed = TRY(
+          probe_conditions(env_.runtime, *probed, [&](const BackupOptions& options) { return lane.store(options); }));
       return {};
     };
     const auto take = [this, probed, done = std::move(done)](const Status& outcome) {
@@ -233,7 +251,9 @@ class BucketCoordinator final : public Coordinator {
                                            {"nonce", hex16(env_.random.u64())}})
                                  .dump();
     const auto write = [this, text, options = options_]() -> Status {
-      return TRY(request_lane_.store(options))->put(kLeaseRequestKey, as_bytes(text), ObjectStore::Put::kReplace);
+      const std::shared_ptr<ObjectStore> store = TRY(request_lane_.store(options));
+      return write_within_rate(
+          env_.runtime, [&] { return store->put(kLeaseRequestKey, as_bytes(text), ObjectStore::Put::kReplace); });
     };
     request_lane_.run(write, [this](const Status& written) { tell_failure(written); });
   }
@@ -265,7 +285,7 @@ class BucketCoordinator final : public Coordinator {
   const LeaseEnvironment env_;
   BackupOptions options_;
   const int64_t poll_ms_;
-  const std::shared_ptr<Timer> timer_;  // shared with nobody, as a lane's
+  const std::shared_ptr<Timer> timer_;  // shared with nobody: what is posted sees by it whether the coordinator lives
   bool is_probed_ = false;
   StoredLease last_read_;
   std::function<void()> on_hint_;

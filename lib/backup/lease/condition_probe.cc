@@ -1,5 +1,7 @@
 #include "backup/lease/condition_probe.h"
 
+#include "backup/lease/write_rate.h"
+
 namespace litefs {
 namespace {
 
@@ -26,17 +28,23 @@ Status check_refused(const ObjectStore& store, const Status& written, const char
 }
 
 // False: it refuses a write whose condition holds.
-Result<bool> honours_conditions(ObjectStore& store) {
+Result<bool> honours_conditions(Runtime& runtime, ObjectStore& store) {
   const ByteView content = as_bytes(kLeaseProbeContent);
+  const auto put = [&](ObjectStore::Put how) {
+    return write_within_rate(runtime, [&] { return store.put(kLeaseProbeKey, content, how); });
+  };
+  const auto replace = [&](const std::string& version) {
+    return write_within_rate(runtime, [&] { return store.replace(kLeaseProbeKey, content, version); });
+  };
   Result<ObjectStore::Versioned> found = store.get_versioned(kLeaseProbeKey);
   if (!found.ok() && found.error().code() == ErrorCode::kNotFound) {
-    TRY(store.put(kLeaseProbeKey, content, ObjectStore::Put::kReplace));
+    TRY(put(ObjectStore::Put::kReplace));
     found = store.get_versioned(kLeaseProbeKey);
   }
   const std::string version = TRY(std::move(found)).version;
-  TRY(check_refused(store, store.put(kLeaseProbeKey, content, ObjectStore::Put::kIfAbsent), "an object is absent"));
-  TRY(check_refused(store, store.replace(kLeaseProbeKey, content, other_version(version)), "an object is unchanged"));
-  const Status replaced = store.replace(kLeaseProbeKey, content, version);
+  TRY(check_refused(store, put(ObjectStore::Put::kIfAbsent), "an object is absent"));
+  TRY(check_refused(store, replace(other_version(version)), "an object is unchanged"));
+  const Status replaced = replace(version);
   if (replaced.ok()) return true;
   TRY(check_refused(store, replaced, ""));
   if (TRY(store.get_versioned(kLeaseProbeKey)).version == version) return false;
@@ -45,12 +53,12 @@ Result<bool> honours_conditions(ObjectStore& store) {
 
 }  // namespace
 
-Result<BackupOptions> probe_conditions(BackupOptions options, const OpenStore& open) {
+Result<BackupOptions> probe_conditions(Runtime& runtime, BackupOptions options, const OpenStore& open) {
   std::shared_ptr<ObjectStore> store;
   for (const bool is_bare : {false, true}) {
     options.s3.has_bare_etags = is_bare;
     store = TRY(open(options));
-    if (TRY(honours_conditions(*store))) return options;
+    if (TRY(honours_conditions(runtime, *store))) return options;
   }
   return cannot_hold_lease(*store, "refuses to replace an object that is unchanged");
 }

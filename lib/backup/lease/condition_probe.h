@@ -14,6 +14,6 @@ inline constexpr const char* kLeaseKey = "lease";
 // `open` makes the store for some options, so that its caller can cancel it. Answers the options with which conditions
 // work. kUnsupported: they do not.
 using OpenStore = std::function<Result<std::shared_ptr<ObjectStore>>(const BackupOptions&)>;
-Result<BackupOptions> probe_conditions(BackupOptions options, const OpenStore& open);
+Result<BackupOptions> probe_conditions(Runtime& runtime, BackupOptions options, const OpenStore& open);
 
 }  // namespace litefs

@@ -3,4 +3,5 @@ backup_sources += files(
   'bucket_coordinator.cc',
   'condition_probe.cc',
   'database_catch_up.cc',
+  'write_rate.cc',
 )

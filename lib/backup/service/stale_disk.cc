@@ -55,6 +55,7 @@ Evidence upload_evidence(Node& node, const BackupOwner& owner, const RunInfo& la
                     .options = node.options(),
                     .self = own_witness(node.node_file(), ""),
                     .is_forced = is_forced,
+                    .is_resumed = node.requests().is_resumed(),
                     .epoch = owner.epoch};
   evidence.self.holdings = Holdings::kHistory;
   evidence.lease.roster = stored_roster(node.environment().files, node.options());

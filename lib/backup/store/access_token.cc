@@ -39,7 +39,7 @@ bool is_private_url(const std::string& url) {
 }
 
 Result<AccessToken> fetch_access_token(const BackupEnvironment& environment, HttpPool& http, const std::string& source,
-                                       const HttpPool::Request& request) {
+                                       const HttpPool::Request& request, const std::set<long>& not_yet) {
   const std::string what = "get credentials from " + source;
   if (!std::all_of(request.headers.begin(), request.headers.end(), fits_in_header)) {
     return no_credentials(what + ": the token has a line end, or is not ASCII");
@@ -52,8 +52,7 @@ Result<AccessToken> fetch_access_token(const BackupEnvironment& environment, Htt
   if (status != 200) {
     const std::string code = quotable(json["error"].text());
     const std::string message = quotable_line(json["error_description"].text() + json["message"].text());
-    // Azure's metadata service answers 410 while it is being updated.
-    return Error(is_passing_status(status) || status == 410 ? ErrorCode::kUnavailable : ErrorCode::kReadOnly,
+    return Error(is_passing_status(status) || not_yet.contains(status) ? ErrorCode::kUnavailable : ErrorCode::kReadOnly,
                  what + ": it answers " + std::to_string(status) + (code.empty() ? "" : " " + code) +
                      (message.empty() ? "" : ": " + message));
   }

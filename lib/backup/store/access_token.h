@@ -2,6 +2,8 @@
 // No message repeats a secret. Thread rule: any thread that may block.
 #pragma once
 
+#include <set>
+
 #include "backup/store/aws_settings.h"
 #include "backup/store/credential_cache.h"
 
@@ -28,9 +30,9 @@ Result<std::string> read_token_file(const BackupEnvironment& environment, const 
 bool is_private_url(const std::string& url);
 
 // Reads the JSON of RFC 6749 section 5 from the answer. kReadOnly: the source refuses, or is none. Otherwise
-// kUnavailable and the errors of HttpPool.
+// kUnavailable, also for the statuses in `not_yet`, and the errors of HttpPool.
 Result<AccessToken> fetch_access_token(const BackupEnvironment& environment, HttpPool& http, const std::string& source,
-                                       const HttpPool::Request& request);
+                                       const HttpPool::Request& request, const std::set<long>& not_yet = {});
 // The same by a POST of a form to a token service, whose URL must be private.
 Result<AccessToken> exchange_for_access_token(const BackupEnvironment& environment, HttpPool& http,
                                               const std::string& source, const std::string& url,

@@ -81,7 +81,8 @@ Result<AccessToken> azure_token_by_identity(const BackupEnvironment& environment
                                          "/metadata/identity/oauth2/token?" + query_text(query),
                                   .headers = {"Metadata: true"},
                                   .limits = kMetadataLimits};
-  Result<AccessToken> token = fetch_access_token(environment, http, "Azure's metadata service", request);
+  // The service answers 404 while an identity is being set up, and 410 while it is being updated itself.
+  Result<AccessToken> token = fetch_access_token(environment, http, "Azure's metadata service", request, {404, 410});
   if (token.ok() || token.error().code() == ErrorCode::kCancelled) return token;
   return token.error().with_message(
       "there are no credentials; set backup.account-key or backup.sas-token, or on Azure assign a managed identity (" +

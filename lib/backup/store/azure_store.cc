@@ -63,7 +63,7 @@ class AzureProtocol final : public BucketProtocol {
         account_(std::move(account)),
         container_(std::move(container)),
         http_(std::move(http)),
-        tokens_(env_, [this, options]() -> Result<AccessToken> {
+        tokens_(env_, *http_, [this, options]() -> Result<AccessToken> {
           if (account_.key.kind != AccessToken::Kind::kNone) return account_.key;
           return find_azure_token(env_, *http_, options);
         }) {}
@@ -238,7 +238,8 @@ class AzureProtocol final : public BucketProtocol {
 Result<std::unique_ptr<ObjectStore>> azure_store(const BackupEnvironment& environment, const BackupOptions& options) {
   const BucketUrl url = TRY(split_bucket_url(options.url));
   AzureAccount account = TRY(find_azure_account(environment, options, url.account));
-  Result<std::unique_ptr<HttpPool>> http = curl_http_pool(first_variable(environment, {"SSL_CERT_FILE"}));
+  Result<std::unique_ptr<HttpPool>> http =
+      curl_http_pool(first_variable(environment, {"SSL_CERT_FILE"}), HttpPool::Hedging::kOn);
   if (!http.ok()) return http.error().with_context(options.url);
   return bucket_store(
       std::make_unique<AzureProtocol>(environment, options.s3, std::move(account), url.bucket, std::move(http).value()),

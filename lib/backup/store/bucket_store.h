@@ -1,5 +1,10 @@
 // What the stores that speak HTTP have in common: ranges, the pages of a listing, and what an error says was attempted.
-// A BucketProtocol makes the requests of one kind of server. Thread rule: as ObjectStore.
+// A BucketProtocol makes the requests of one kind of server.
+//
+// Its pool hedges (env/net/http_pool.h). So a conditional write may be refused because its own copy was stored, and
+// whoever gets kExists reads the object to learn whose it is.
+//
+// Thread rule: as ObjectStore.
 #pragma once
 
 #include <map>

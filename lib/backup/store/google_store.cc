@@ -40,7 +40,7 @@ class GoogleProtocol final : public BucketProtocol {
  public:
   GoogleProtocol(const BackupEnvironment& environment, const S3Options& options, GooglePlace place,
                  std::unique_ptr<HttpPool> http)
-      : env_(environment), place_(std::move(place)), http_(std::move(http)), tokens_(env_, [this, options] {
+      : env_(environment), place_(std::move(place)), http_(std::move(http)), tokens_(env_, *http_, [this, options] {
           if (!place_.is_emulator) return find_google_token(env_, *http_, options);
           return Result<AccessToken>(AccessToken{.source = "STORAGE_EMULATOR_HOST"});
         }) {}
@@ -176,7 +176,8 @@ class GoogleProtocol final : public BucketProtocol {
 Result<std::unique_ptr<ObjectStore>> google_store(const BackupEnvironment& environment, const BackupOptions& options) {
   const BucketUrl url = TRY(split_bucket_url(options.url));
   GooglePlace place = TRY(find_google_place(environment, options, url.bucket));
-  Result<std::unique_ptr<HttpPool>> http = curl_http_pool(first_variable(environment, {"SSL_CERT_FILE"}));
+  Result<std::unique_ptr<HttpPool>> http =
+      curl_http_pool(first_variable(environment, {"SSL_CERT_FILE"}), HttpPool::Hedging::kOn);
   if (!http.ok()) return http.error().with_context(options.url);
   return bucket_store(
       std::make_unique<GoogleProtocol>(environment, options.s3, std::move(place), std::move(http).value()), options.url,

@@ -80,6 +80,8 @@ HttpPool::Request signed_s3_request(const S3Bucket& bucket, const S3Call& call, 
     headers["x-amz-server-side-encryption"] = bucket.sse;
     headers["x-amz-server-side-encryption-aws-kms-key-id"] = bucket.sse_kms_key_id;
   }
+  // Else Tigris may answer from the state that the nearest region has.
+  if (bucket.is_at_tigris) headers["x-tigris-consistent"] = "true";
   std::erase_if(headers, [](const auto& header) { return header.second.empty(); });
   HttpPool::Request request{
       .method = call.method,

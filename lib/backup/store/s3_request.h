@@ -15,6 +15,7 @@ struct S3Bucket {
   bool is_in_path = false;  // else its name is the first part of the host's
   std::string sse{};        // as in S3Options
   std::string sse_kms_key_id{};
+  bool is_at_tigris = false;
 };
 
 struct S3Call {

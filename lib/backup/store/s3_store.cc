@@ -1,5 +1,7 @@
 #include "backup/store/s3_store.h"
 
+#include <atomic>
+
 #include "backup/store/aws_text.h"
 #include "backup/store/bucket_store.h"
 #include "backup/store/s3_errors.h"
@@ -70,6 +72,7 @@ Result<S3Place> find_place(const BackupEnvironment& environment, const S3Options
   const bool fits_host = bucket.name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-") == std::string::npos;
   bucket.is_in_path = s3.path_style.value_or(!bucket.endpoint.empty() || !fits_host);
   const std::string host = host_of_url(bucket.endpoint);
+  bucket.is_at_tigris = host.ends_with(".tigris.dev") || host.ends_with(".storage.dev");
   const bool is_address = host.starts_with('[') || host.find_first_not_of("0123456789.") == std::string::npos;
   if (!bucket.is_in_path && !host.empty() && is_address) {
     return Error(ErrorCode::kInvalid, "backup.path-style must be true if the endpoint is an IP address");
@@ -89,13 +92,16 @@ class S3Protocol final : public BucketProtocol {
         has_bare_etags_(options.has_bare_etags),
         limits_(limits),
         http_(std::move(http)),
-        credentials_(env_,
+        credentials_(env_, *http_,
                      [this, options, region = place.bucket.region] {
                        return find_aws_credentials(env_, *http_, options, region == "auto" ? kUsualRegion : region);
                      }),
         bucket_(place.bucket) {}
 
   Status write(const std::string& name, ByteView bytes, const Condition& condition) override {
+    // Only a lease is written on condition of a version.
+    if (condition && !condition->empty() && current_bucket().is_at_tigris && !has_asked_location_.exchange(true))
+      warn_of_tigris_location();
     S3Call call{.method = "PUT", .key = name, .body = bytes};
     if (condition) call.headers.push_back(condition->empty() ? kIfAbsentHeader : kIfMatchHeader + *condition);
     const HttpPool::Answer answer = TRY(send(call));
@@ -146,6 +152,19 @@ class S3Protocol final : public BucketProtocol {
   const char* service() const override { return "S3"; }
 
  private:
+  // Tigris promises consistency across regions for neither a global bucket nor one with a list of regions. Nodes in one
+  // region are safe with both, so they are not refused.
+  void warn_of_tigris_location() {
+    const Result<HttpPool::Answer> answer = send({.query = {{"location", ""}}});
+    const std::string location = answer.ok() ? xml_text(answer.value().text(), "LocationConstraint") : "";
+    if (location != "global" && location.find(',') == std::string::npos) return;
+    env_.log
+        .warning(
+            "nodes in two regions could both hold the lease in this bucket: keep all candidates in one region, or "
+            "use a single-region or multi-region bucket")
+        .kv("location", quotable(location));
+  }
+
   // An answer is a success, or says that a range begins behind the object's end.
   Result<HttpPool::Answer> send(const S3Call& call) {
     AwsCredentials credentials = TRY(credentials_.current());
@@ -184,6 +203,7 @@ class S3Protocol final : public BucketProtocol {
   const HttpPool::Limits limits_;
   const std::unique_ptr<HttpPool> http_;
   CredentialCache<AwsCredentials> credentials_;
+  std::atomic<bool> has_asked_location_{false};
   Mutex mutex_;  // a leaf
   S3Bucket bucket_ GUARDED_BY(mutex_);
 };
@@ -195,7 +215,7 @@ Result<std::unique_ptr<ObjectStore>> s3_store(const BackupEnvironment& environme
   const BucketUrl url = TRY(split_bucket_url(options.url));
   const S3Options s3 = with_implied(options.s3, url.implied);
   const S3Place place = TRY(find_place(environment, s3, url.bucket));
-  Result<std::unique_ptr<HttpPool>> http = curl_http_pool(place.authorities_path);
+  Result<std::unique_ptr<HttpPool>> http = curl_http_pool(place.authorities_path, HttpPool::Hedging::kOn);
   if (!http.ok()) return http.error().with_context(options.url);
   return bucket_store(std::make_unique<S3Protocol>(environment, s3, place, std::move(http).value(), limits),
                       options.url, url.prefix);

@@ -23,6 +23,9 @@ std::optional<FilePlace::Identity> FilePlace::find() const {
   // overlayfs makes a directory anew at the first write below it, and keeps only its number.
   const int64_t birth_ns = is_on_overlay(*root.value()) ? 0 : birth_time_ns(*root.value());
   Identity found{info.value().inode, birth_ns, info.value().device};
+  // A time of birth that could not be read, then or now, does not show another directory.
+  if (noted_ && noted_->root_inode == found.root_inode && (noted_->root_birth_ns == 0 || birth_ns == 0))
+    found.root_birth_ns = noted_->root_birth_ns;
   for (std::string path = directory_of(paths_.database()); path.size() > paths_.root().size();
        path = directory_of(path)) {
     if (const Result<FileInfo> directory = files_.info(path + "/."); directory.ok()) {

@@ -75,6 +75,9 @@ Result<bool> MissingFile::is_stand_in(const OnDisk& disk, bool was_watched) {
     if (may_be_other && !TRY(has_known_content(disk))) return true;
   }
   files_.place.note_found();
+  // Without the new time, a later start would judge this file by its content again.
+  if (env_.shares_directory.now && birth_time_ns(*files_.file) > meta_mtime_ns_)
+    static_cast<void>(touch_directory(env_.files, paths_.meta()).ok());
   return false;
 }
 

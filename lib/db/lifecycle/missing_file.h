@@ -7,7 +7,7 @@
 // - A new file that an application has made under the name does not end that state.
 //
 // DATA/meta/NAME/missing is there until the database is back or deleted. It holds the checksum that the database had,
-// as 16 hex digits.
+// as 16 hex digits. The time of DATA/meta/NAME itself is not before the birth of the file that the node knows.
 //
 // It has no state of its own. Thread rule: under the capture mutex.
 #pragma once

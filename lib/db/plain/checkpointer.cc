@@ -25,8 +25,12 @@ constexpr uint32_t kFirstPassFrames = 1000;
 constexpr int kPassesMax = 4;
 constexpr uint32_t kFewFrames = 64;
 // SQLite gives up after ten seconds without a read lock.
-constexpr milliseconds kPausedPassMax{2000};
+constexpr milliseconds kPausedPassMax{7000};
+// For a restart that is only for speed.
+constexpr milliseconds kEarlyPassMax{2000};
 constexpr uint64_t kPausedBytesMax = uint64_t{128} << 20;
+// Up to so many times the limit a pause is tried however slow the last pass was, as the write lock can fail writers.
+constexpr uint64_t kPausedLimitsMax = 4;
 constexpr milliseconds kWriteWaitMax{1000};
 // Early restarts take at most one part in this many of the writers' time.
 constexpr int64_t kRunningPerPaused = 15;
@@ -193,14 +197,18 @@ Status Checkpointer::make_restart_possible(WalPin& pin) {
   TRY(catch_up_with_writers(pin));
   const std::optional<WalProgress> progress = TRY(pin.index());
   if (!progress || progress->header.salts != seen_.salts) return {};
-  if (TRY(needs_long_pass(pin))) {
-    if (!TRY(copy_captured(pin, true)) || !TRY(needs_long_pass(pin))) return {};
-    // Writers outrun the disk. They wait as for another writer, and readers go on.
+  const uint64_t size_bytes = wal_bytes(progress->header, progress->header.max_frame);
+  const bool is_far_beyond = size_bytes / kPausedLimitsMax >= env_.plain->wal_bytes_max;
+  const milliseconds pass_max = is_far_beyond ? kPausedPassMax : milliseconds::max();
+  if (TRY(needs_long_pass(pin, pass_max))) {
+    if (!TRY(copy_captured(pin, true)) || !TRY(needs_long_pass(pin, pass_max))) return {};
+    // The disk is too slow for a pause. Writers wait as for another writer, and readers go on.
     const HeldLock writers = TRY(pin.lock_writers());
+    TRY(pin.pause().release_brake());
     TRY(copy_captured(pin, true));
     return {};
   }
-  return copy_in_pause(pin, kWriteWaitMax);
+  return copy_in_pause(pin, kWriteWaitMax, pass_max);
 }
 
 // Only if the passes catch up, so that the pause is short. Otherwise the WAL is there to take the burst.
@@ -210,33 +218,32 @@ Status Checkpointer::restart_early(WalPin& pin) {
   const std::optional<WalProgress> progress = TRY(pin.index());
   if (!progress || progress->header.salts != seen_.salts) return {};
   const int64_t paused_ns = env_.clock.monotonic_ns();
-  if (!has_copied || progress->frames_left() > kFirstPassFrames / 2 || TRY(needs_long_pass(pin))) {
+  if (!has_copied || progress->frames_left() > kFirstPassFrames / 2 || TRY(needs_long_pass(pin, kEarlyPassMax))) {
     next_restart_ns_ = began_ns + kRunningPerPaused * (paused_ns - began_ns);
     return {};
   }
-  TRY(copy_in_pause(pin, milliseconds(0)));
+  TRY(copy_in_pause(pin, milliseconds(0), kEarlyPassMax));
   next_restart_ns_ = paused_ns + kRunningPerPaused * (env_.clock.monotonic_ns() - paused_ns);
   return {};
 }
 
-Status Checkpointer::copy_in_pause(WalPin& pin, milliseconds write_max) {
+Status Checkpointer::copy_in_pause(WalPin& pin, milliseconds write_max, milliseconds pass_max) {
   TRY(pin.refuse_checkpoints());
-  if (!TRY(pin.pause().begin(write_max))) {
+  if (!TRY(pin.pause().begin({.write_max = write_max, .expected = milliseconds(last_pass_ms_)}))) {
     no_pause_until_ns_ = env_.clock.monotonic_ns() + back_off_.next().count() * kNsPerMs;
     return {};
   }
-  Result<bool> done = needs_long_pass(pin);  // a large transaction may have ended meanwhile
+  Result<bool> done = needs_long_pass(pin, pass_max);  // a large transaction may have ended meanwhile
   if (done.ok() && !done.value()) done = copy_captured(pin, true);
   TRY(pin.pause().end());
   return done.ok() ? Status() : done.error();
 }
 
 // Whether the next pass may take too long for a pause.
-Result<bool> Checkpointer::needs_long_pass(WalPin& pin) const {
+Result<bool> Checkpointer::needs_long_pass(WalPin& pin, milliseconds pass_max) const {
   const std::optional<WalProgress> progress = TRY(pin.index());
   if (!progress || progress->frames_left() == 0) return false;
-  return last_pass_ms_ > kPausedPassMax.count() ||
-         wal_bytes(progress->header, progress->frames_left()) > kPausedBytesMax;
+  return last_pass_ms_ > pass_max.count() || wal_bytes(progress->header, progress->frames_left()) > kPausedBytesMax;
 }
 
 // An application has asked for a checkpoint that waits: FULL, RESTART or TRUNCATE.
@@ -280,7 +287,7 @@ Status Checkpointer::shrink_wal(WalPin& pin, const WalIndexHeader& header) {
   wal_file_bytes_ = TRY(pin.wal().info()).size_bytes;
   if (wal_file_bytes_ > 2 * limit_bytes && wal_bytes(header, header.max_frame) < limit_bytes) {
     TRY(pin.refuse_checkpoints());
-    if (!TRY(pin.pause().begin(milliseconds(0)))) {
+    if (!TRY(pin.pause().begin({}))) {
       no_pause_until_ns_ = env_.clock.monotonic_ns() + back_off_.next().count() * kNsPerMs;
       return {};
     }

@@ -15,6 +15,7 @@
 #include "base/backoff.h"
 #include "db/apply/applier.h"
 #include "db/capture/wal_capture.h"
+#include "db/plain/wal_brake.h"
 
 namespace litefs {
 
@@ -27,6 +28,8 @@ class Checkpointer {
   using Pause = std::optional<std::chrono::milliseconds>;
   // Does what is due now.
   Result<Pause> step();
+  // For another thread than that of step().
+  WalBrake& brake() { return brake_; }
 
   // Brings all that is committed into the file, and notes that; on a replica too. False: a reader, a writer or a
   // step is in the way. `lets_go`: the node's locks end soon.
@@ -48,8 +51,9 @@ class Checkpointer {
   Result<bool> catch_up_with_writers(WalPin& pin) REQUIRES(mutex_);
   Status make_restart_possible(WalPin& pin) REQUIRES(mutex_);
   Status restart_early(WalPin& pin) REQUIRES(mutex_);
-  Status copy_in_pause(WalPin& pin, std::chrono::milliseconds write_max) REQUIRES(mutex_);
-  Result<bool> needs_long_pass(WalPin& pin) const REQUIRES(mutex_);
+  Status copy_in_pause(WalPin& pin, std::chrono::milliseconds write_max, std::chrono::milliseconds pass_max)
+      REQUIRES(mutex_);
+  Result<bool> needs_long_pass(WalPin& pin, std::chrono::milliseconds pass_max) const REQUIRES(mutex_);
   bool is_nearly_full(const WalIndexHeader& header) REQUIRES(mutex_);
   bool is_about_to_grow(const WalIndexHeader& header) const REQUIRES(mutex_);
   Status begin_yield(WalPin& pin, uint32_t frame) REQUIRES(mutex_);
@@ -67,6 +71,7 @@ class Checkpointer {
   OpenFiles& files_;
   WalCapture& wal_;
   Applier& applier_;
+  WalBrake brake_{state_, files_};
 
   Mutex mutex_;
   std::weak_ptr<WalPin> pin_ GUARDED_BY(mutex_);  // known without the capture mutex, which a capture may hold for long

@@ -2,5 +2,6 @@ db_sources += files(
   'checkpointer.cc',
   'orphaned_wal.cc',
   'parking.cc',
+  'wal_brake.cc',
   'wal_switch.cc',
 )

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/planted_bug.h"
 #include "changelog/page_codec.h"
+#include "env/birth_time.h"
 #include "sqlite/header.h"
 
 namespace litefs {
@@ -98,6 +99,8 @@ void CommittedState::store(const ControlState& state) {
   const bool was_empty = control().current.size_pages == 0;
   control_->store(state);
   if (state.applied_last || state.current.size_pages == 0 || !(was_applying || was_empty)) return;
+  // A start takes a file that is older than the directory's time for the node's own (db/lifecycle/missing_file.h).
+  if (was_empty && env.shares_directory.now) static_cast<void>(touch_directory(env.files, paths.meta()).ok());
   if (PLANTED("unsynced-role")) return;
   Status synced = sync_control();
   if (synced.ok()) synced = env.files.sync_directory(paths.meta());

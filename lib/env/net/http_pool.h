@@ -4,6 +4,10 @@
 // raises no signal. If a kept connection turns out to be closed, the request is sent again on a new one, so a server
 // may get it twice.
 //
+// A pool can also hedge: if no byte of a request moves for a second, or for longer with a server that is usually slow,
+// it sends a copy on a new connection, and later further ones. The request itself goes on, and the first answer counts.
+// A server may then act on each of them, in any order, and also after send() has returned.
+//
 // Thread rule: any thread that may block, many at once. No request is under way when the pool is destroyed.
 #pragma once
 
@@ -42,6 +46,8 @@ class HttpPool {
     std::string_view text() const { return {reinterpret_cast<const char*>(body.data()), body.size()}; }
   };
 
+  enum class Hedging { kOff, kOn };
+
   virtual ~HttpPool() = default;
 
   // Any status is an answer. kTimedOut, kUnavailable: there is none, and the server may have acted or not. kInvalid: a
@@ -52,6 +58,7 @@ class HttpPool {
 };
 
 // `authorities_path` is a PEM file; empty: the system's. kUnsupported: the machine or this build has no libcurl.
-Result<std::unique_ptr<HttpPool>> curl_http_pool(const std::string& authorities_path);
+Result<std::unique_ptr<HttpPool>> curl_http_pool(const std::string& authorities_path,
+                                                 HttpPool::Hedging hedging = HttpPool::Hedging::kOff);
 
 }  // namespace litefs

@@ -3,7 +3,7 @@
 
 namespace litefs {
 
-Result<std::unique_ptr<HttpPool>> curl_http_pool(const std::string&) {
+Result<std::unique_ptr<HttpPool>> curl_http_pool(const std::string&, HttpPool::Hedging) {
   return Error(ErrorCode::kUnsupported, "this program was built without the headers of libcurl 7.87 or later");
 }
 

@@ -76,6 +76,9 @@ class Stream {
   // Bytes written but not yet taken by the operating system.
   virtual size_t queued_bytes() const = 0;
   virtual void set_low_water(size_t bytes) = 0;
+  // Asks the operating system to take no more while it has so many bytes that it has not sent yet. Otherwise it takes
+  // megabytes, and what is written next waits behind them. The bytes in flight are not limited.
+  virtual void limit_unsent(size_t /*bytes*/) {}
 
   // Leaves what arrives in the operating system's buffers, so that the peer has to wait.
   virtual void pause_reading() = 0;
@@ -95,6 +98,8 @@ class Stream {
   virtual DetachedStream detach() = 0;
 
   virtual bool is_open() const = 0;
+  // The socket, which stays the stream's; -1 if there is none.
+  virtual int descriptor() { return -1; }
   // "address:port" of the other end, or the path of a unix-domain socket.
   virtual const std::string& peer() const = 0;
   // As of now: a reload of the node's security can take its trust away, which ends the connection.

@@ -1,4 +1,5 @@
 #include <fcntl.h>
+#include <netinet/tcp.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -61,6 +62,13 @@ class UvStream final : public Stream {
   void set_low_water(size_t bytes) override {
     if (UvSocket* s = live()) s->low_water_ = bytes;
   }
+  void limit_unsent(size_t bytes) override {
+    UvSocket* s = live();
+    uv_os_fd_t fd = -1;
+    if (!s || s->kind_ != UvSocket::Kind::kTcp || uv_fileno(s->handle(), &fd) != 0) return;
+    const int limit = static_cast<int>(bytes);
+    setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &limit, sizeof limit);  // without it, only the delay is longer
+  }
   void pause_reading() override {
     if (UvSocket* s = live()) s->set_reading(false);
   }
@@ -80,9 +88,13 @@ class UvStream final : public Stream {
   void finish() override {
     if (UvSocket* s = live()) s->finish();
   }
-  DetachedStream detach() override {
+  int descriptor() override {
     uv_os_fd_t fd = -1;
     if (UvSocket* s = live()) uv_fileno(s->handle(), &fd);
+    return fd;
+  }
+  DetachedStream detach() override {
+    const int fd = descriptor();
     // libuv gives no descriptor away.
     OwnedDescriptor copy = OwnedDescriptor::from([fd] { return copy_descriptor(fd); });
     // libuv 1.45 to 1.48 put this off until behind the close, when it fails: this loop would go on hearing of the

@@ -142,7 +142,7 @@ class Consul final : public Coordinator {
     };
     check(link_.record_key(), change.record_version);
     check(link_.lock_key(), change.lock_version);
-    if (change.lock != CoordinatorChange::Lock::kTake) add("check-session", link_.lock_key()).set("Session", session_);
+    if (change.needs_session()) add("check-session", link_.lock_key()).set("Session", session_);
     // Deleting the key frees it of its session without a lock-delay.
     if (change.lock != CoordinatorChange::Lock::kKeep) add("delete", link_.lock_key());
     if (change.lock == CoordinatorChange::Lock::kTake) {

@@ -27,8 +27,9 @@ struct CoordinatorEntries {
 };
 
 struct CoordinatorChange {
-  // kTake binds the lock to this node's session, whichever had it. The others need the session to have it.
-  enum class Lock { kTake, kKeep, kDrop };
+  // kTake binds the lock to this node's session, whichever had it. kKeep and kDrop need the session to have it.
+  // kBreak drops the lock of a holder that is dead.
+  enum class Lock { kTake, kKeep, kDrop, kBreak };
 
   Lock lock = Lock::kKeep;
   uint64_t lock_version = 0;  // both as last read
@@ -36,6 +37,8 @@ struct CoordinatorChange {
   std::string lock_value{};  // for kTake
   std::string record{};
   std::optional<std::string> note{};
+
+  bool needs_session() const { return lock == Lock::kKeep || lock == Lock::kDrop; }
 };
 
 // One call at a time, besides the watch; each ends within a time limit.

@@ -25,8 +25,9 @@ class CoordinatorLease final : public Lease {
       : environment_(environment),
         ttl_ms_(options.coordinator.ttl_ms),
         pause_max_ms_(std::max(std::min(options.reconnect_delay_ms, ttl_ms_ / 10), kPauseMinMs)),
+        head_start_ms_(options.is_in_bucket() ? ttl_ms_ / 2 + pause_max_ms_ : 0),
         coordinator_(std::move(coordinator)),
-        view_(environment.self, environment.random.nonzero_u64(), options.coordinator),
+        view_(environment.self, environment.random.nonzero_u64(), options.coordinator, options.is_in_bucket()),
         timer_(environment.loop.timer([this] { step(); })) {}
 
   void start(LeaseListener& listener) override {
@@ -63,6 +64,24 @@ class CoordinatorLease final : public Lease {
 
   void hurry() override { coordinator_->hurry(); }
 
+  std::string will() override { return holds() ? view_.will() : ""; }
+
+  void execute_will(const std::string& will, const LeaseDone& done) override {
+    coordinator_->read([this, will, done](Result<CoordinatorEntries> entries) {
+      const Status read = entries ? view_.update(entries.value(), now_ms()) : entries.error();
+      const std::optional<CoordinatorChange> release = read ? view_.release_for(will) : std::nullopt;
+      release ? coordinator_->commit(*release, done) : done(read);
+    });
+  }
+
+  void overstay(int64_t until_ms) override {
+    if (holds()) tenure_->overstays_until_ms = until_ms;
+  }
+
+  int64_t silent_ms() override { return now_ms() - failing_since_ms_.value_or(asked_at_ms_.value_or(now_ms())); }
+
+  bool is_away() override { return failing_since_ms_ && silent_ms() >= std::min(kAwayAfterMs, ttl_ms_ / 3); }
+
   bool has_been_read() override { return view_.was_read(); }
 
   std::string trouble() override {
@@ -77,6 +96,7 @@ class CoordinatorLease final : public Lease {
  private:
   static constexpr int64_t kPauseMinMs = 10;
   static constexpr int64_t kReleaseMaxMs = 3000;
+  static constexpr int64_t kAwayAfterMs = 2000;
   // The loop's timers stand still while the machine is suspended, so the clock is looked at this often.
   static constexpr int64_t kSleepMaxMs = 500;
 
@@ -88,12 +108,20 @@ class CoordinatorLease final : public Lease {
     LeaseDone on_stored{};
     std::optional<NodeId> successor{};  // set by the release; 0: any candidate
     std::vector<LeaseDone> on_released{};
+    int64_t overstays_until_ms = 0;
+
+    int64_t end_ms() const { return successor ? until_ms : std::max(until_ms, overstays_until_ms); }
   };
 
   int64_t now_ms() const { return environment_.clock.boottime_ms(); }
   bool holds() const { return tenure_ && !tenure_->successor; }
   bool wants_lease() const { return is_candidate_ || view_.is_released_to_self(); }
-  int64_t free_at_ms() const { return view_.free_at_ms(listener_->highest_epoch()); }
+
+  int64_t free_at_ms() const {
+    const std::optional<LeasePeer>& holder = view_.state().holder;
+    const bool is_anothers = holder && holder->node != environment_.self.node;
+    return std::max(view_.free_at_ms(listener_->highest_epoch()), is_anothers ? stands_back_until_ms_ : 0);
+  }
 
   void wake() {
     if (listener_) timer_->start(0);
@@ -108,14 +136,14 @@ class CoordinatorLease final : public Lease {
 
   void step() {
     step_at_ms_ = now_ms() + kSleepMaxMs;
-    if (tenure_ && is_due(tenure_->until_ms)) {
+    if (tenure_ && is_due(tenure_->end_ms())) {
       const Error why(ErrorCode::kTimedOut, failure_.empty() ? "no answer has come" : failure_);
       return end_tenure(why.with_context(holds() ? "the lease was not renewed in time" : "the lease was not released"));
     }
     if (is_view_current_ && is_due(watch_at_ms_)) watch();
     const bool asks = is_requesting_ && !tenure_ && view_.state().holder && now_ms() < free_at_ms();
     coordinator_->ask_holder(asks ? view_.state().epoch : Epoch());
-    if (!is_busy_ && is_due(retry_at_ms_)) send_next();
+    if (!asked_at_ms_ && is_due(retry_at_ms_)) send_next();
     timer_->start(step_at_ms_ - now_ms());
   }
 
@@ -146,15 +174,18 @@ class CoordinatorLease final : public Lease {
   }
 
   void read() {
-    is_busy_ = true;
+    asked_at_ms_ = now_ms();
     read_at_ms_ = now_ms() + ttl_ms_ / 2;
     coordinator_->read([this](Result<CoordinatorEntries> entries) {
+      // The holder could not renew either. It may have gone on, so it gets the first try when the store is back.
+      if (!entries && is_away()) stands_back_until_ms_ = now_ms() + head_start_ms_;
       if (!answered(entries ? view_.update(entries.value(), now_ms()) : entries.error())) return;
       is_view_current_ = true;
       if (tenure_) {
         if (view_.is_held_by_self(tenure_->epoch)) return;
         if (!holds()) return end_tenure({});
-        return end_tenure(Error(ErrorCode::kUnavailable, "the coordinator no longer has this node's lock"));
+        recovered();
+        end_tenure(Error(ErrorCode::kUnavailable, "the coordinator no longer has this node's lock"));
       }
       if (told_ == view_.state()) return;
       told_ = view_.state();
@@ -163,7 +194,7 @@ class CoordinatorLease final : public Lease {
   }
 
   void acquire() {
-    is_busy_ = true;
+    asked_at_ms_ = now_ms();
     coordinator_->begin_session([this, until_ms = now_ms() + ttl_ms_](const Status& begun) {
       if (!answered(begun) || !wants_lease() || now_ms() < free_at_ms()) return;
       const Epoch epoch = view_.next_epoch(listener_->highest_epoch());
@@ -183,7 +214,7 @@ class CoordinatorLease final : public Lease {
   }
 
   void renew() {
-    is_busy_ = true;
+    asked_at_ms_ = now_ms();
     coordinator_->keep_session([this, until_ms = now_ms() + ttl_ms_](const Status& kept) {
       if (answered(kept) && tenure_) write(until_ms);
     });
@@ -199,14 +230,14 @@ class CoordinatorLease final : public Lease {
         finish(std::exchange(tenure_->on_stored, nullptr), {});
       }
       if (sent.successor) return end_tenure({});
-      if (!until_ms || !holds() || now_ms() >= tenure_->until_ms) return;
+      if (!until_ms || !holds() || now_ms() >= tenure_->end_ms()) return;
       tenure_->until_ms = *until_ms;
       listener_->lease_renewed(*until_ms);
     });
   }
 
   void commit(const CoordinatorChange& change, const std::function<void()>& on_success) {
-    is_busy_ = true;
+    asked_at_ms_ = now_ms();
     is_view_current_ = false;
     coordinator_->commit(change, [this, on_success](const Status& status) {
       if (!answered(status)) return;
@@ -234,16 +265,19 @@ class CoordinatorLease final : public Lease {
 
   // Ends a request, and answers whether it has succeeded.
   bool answered(const Status& status) {
-    is_busy_ = false;
+    const std::optional<int64_t> asked_at_ms = std::exchange(asked_at_ms_, std::nullopt);
     wake();
     if (status) return true;
+    const ErrorCode code = status.error().code();
+    const bool is_verdict = code == ErrorCode::kBusy || code == ErrorCode::kCorrupt || code == ErrorCode::kUnsupported;
+    if (is_verdict || !failing_since_ms_) failing_since_ms_ = is_verdict ? std::nullopt : asked_at_ms;
     // One refusal is a race that another candidate has won.
-    if (status.error().code() != ErrorCode::kBusy || pause_.last().count() > 0) {
+    if (code != ErrorCode::kBusy || pause_.last().count() > 0) {
       if (failure_.empty()) environment_.log.warning("the lease's coordinator fails").error(status.error());
       failure_ = status.error().message();
     }
     // The watch may be on the server that has failed.
-    if (status.error().code() != ErrorCode::kBusy) watch_at_ms_ = 0;
+    if (code != ErrorCode::kBusy) watch_at_ms_ = 0;
     is_view_current_ = false;
     retry_at_ms_ = now_ms() + pause_.last().count();  // the first retry is at once
     pause_.next();
@@ -254,6 +288,7 @@ class CoordinatorLease final : public Lease {
   void recovered() {
     if (!failure_.empty()) environment_.log.info("the lease's coordinator works again");
     failure_.clear();
+    failing_since_ms_.reset();
     pause_.reset();
   }
 
@@ -268,6 +303,7 @@ class CoordinatorLease final : public Lease {
   const LeaseEnvironment environment_;
   const int64_t ttl_ms_;
   const int64_t pause_max_ms_;
+  const int64_t head_start_ms_;  // of the holder, after an outage
   const std::unique_ptr<Coordinator> coordinator_;
   CoordinatorView view_;
   const std::shared_ptr<Timer> timer_;  // shared with nobody: what is posted sees by it whether the lease lives
@@ -276,8 +312,10 @@ class CoordinatorLease final : public Lease {
   std::optional<Tenure> tenure_;
   bool is_candidate_ = false;
   bool is_requesting_ = false;
-  bool is_busy_ = false;
   bool is_view_current_ = false;  // read since the last write or failure
+  std::optional<int64_t> asked_at_ms_;       // of the request that is under way
+  std::optional<int64_t> failing_since_ms_;  // when the first of the failed requests was sent
+  int64_t stands_back_until_ms_ = 0;
   int64_t step_at_ms_ = 0;
   int64_t read_at_ms_ = 0;
   int64_t watch_at_ms_ = 0;

@@ -93,7 +93,8 @@ int64_t CoordinatorView::wait_ms(Epoch heard) const {
   if (record_.epoch == Epoch{}) return 0;
   if (record_.successor) {
     const bool is_meant = is_released_to_self() || (record_.successor == NodeId{} && record_.run != run_);
-    return is_meant ? 0 : std::min(kStandBackMaxMs, ttl_ms_ / 2);
+    const bool is_slow = is_in_bucket_ && record_.successor != NodeId{};
+    return is_meant ? 0 : std::min(is_slow ? kBucketStandBackMaxMs : kStandBackMaxMs, ttl_ms_ / 2);
   }
   // An earlier run is dead, as this one has its data directory. A run that still writes is on a copy of the directory.
   const bool is_of_earlier_run = record_.node == self_.node && records_seen_ == 1;
@@ -126,6 +127,13 @@ CoordinatorChange CoordinatorView::write(Epoch epoch, const std::optional<LeaseN
                            .record_version = record_entry_.value().version,
                            .record = record.dump()};
   if (note) change.note = hex16(note->cluster_id) + "\n" + note->text;
+  return change;
+}
+
+std::optional<CoordinatorChange> CoordinatorView::release_for(const std::string& will) {
+  if (hex16(record_.run) != will || record_.successor || is_foreign_) return std::nullopt;
+  CoordinatorChange change = write(record_.epoch, std::nullopt, NodeId{});
+  change.lock = CoordinatorChange::Lock::kBreak;
   return change;
 }
 

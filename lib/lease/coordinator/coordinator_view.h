@@ -19,8 +19,12 @@ namespace litefs {
 
 class CoordinatorView {
  public:
-  CoordinatorView(LeasePeer self, uint64_t run, const CoordinatorOptions& options)
-      : self_(std::move(self)), run_(run), ttl_ms_(options.ttl_ms), lock_delay_ms_(options.lock_delay_ms) {}
+  CoordinatorView(LeasePeer self, uint64_t run, const CoordinatorOptions& options, bool is_in_bucket = false)
+      : self_(std::move(self)),
+        run_(run),
+        ttl_ms_(options.ttl_ms),
+        lock_delay_ms_(options.lock_delay_ms),
+        is_in_bucket_(is_in_bucket) {}
 
   // Takes in a read whose answer has come by `now_ms`. kCorrupt: nothing is taken in.
   Status update(const CoordinatorEntries& entries, int64_t now_ms);
@@ -41,10 +45,16 @@ class CoordinatorView {
   CoordinatorChange take(Epoch epoch);
   // A renewal, or with a successor a release.
   CoordinatorChange write(Epoch epoch, const std::optional<LeaseNote>& note, std::optional<NodeId> successor);
+  // Names this run for release_for().
+  std::string will() const { return hex16(run_); }
+  // The release of the lease that a dead run holds. Nothing: it holds none.
+  std::optional<CoordinatorChange> release_for(const std::string& will);
 
  private:
   // How long a released lease is left to those that it is meant for, if half the TTL is not less.
   static constexpr int64_t kStandBackMaxMs = 1000;
+  // Likewise for a named successor in a bucket. The store may take one write a second, and the successor has to poll.
+  static constexpr int64_t kBucketStandBackMaxMs = 4000;
   // Two nodes' clocks may differ in their rates by one part in this many.
   static constexpr int64_t kClockParts = 100;
 
@@ -64,6 +74,7 @@ class CoordinatorView {
   const uint64_t run_;
   const int64_t ttl_ms_;
   const int64_t lock_delay_ms_;
+  const bool is_in_bucket_;
   uint64_t writes_ = 0;
 
   LeaseState state_;

@@ -57,11 +57,10 @@ class Etcd final : public Coordinator {
     if (change.lock == CoordinatorChange::Lock::kTake) {
       writes.push_back(put(link_.lock_key(), change.lock_value));
       writes.back()["request_put"].set("lease", session_);
-    } else {
-      conditions.push_back(equal(link_.lock_key(), "LEASE", "lease", session_));
-    }
-    if (change.lock == CoordinatorChange::Lock::kDrop)
+    } else if (change.lock != CoordinatorChange::Lock::kKeep) {
       writes.push_back(on_key("request_delete_range", link_.lock_key()));
+    }
+    if (change.needs_session()) conditions.push_back(equal(link_.lock_key(), "LEASE", "lease", session_));
     const Json transaction = Json::object({{"compare", Json::array(conditions)}, {"success", Json::array(writes)}});
     call("/v3/kv/txn", transaction, [done](Result<Json> answer) {
       if (!answer) return done(answer.error());

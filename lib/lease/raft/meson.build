@@ -12,4 +12,5 @@ lease_sources += files(
   'raft_roster.cc',
   'raft_state.cc',
   'raft_tenure.cc',
+  'raft_waivers.cc',
 )

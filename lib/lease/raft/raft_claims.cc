@@ -26,7 +26,7 @@ void RaftClaims::tick() {
   if (context_.now_ms < claim.leader_until_ms || !(is_vouched || may_resume(token))) {
     claim.waits_since_ms = context_.now_ms;
   }
-  if (context_.now_ms - claim.waits_since_ms < kResumeTimeouts * context_.timeout_ms()) return;
+  if (context_.now_ms - claim.waits_since_ms < context_.timeout_ms() + kResumeRounds * context_.round_ms()) return;
   context_.log.warning("this node takes over the raft vote of its data directory: no leader can be elected without it");
   context_.claim.reset();
 }

@@ -21,8 +21,8 @@ namespace litefs {
 
 class RaftClaims {
  public:
-  // For this many election timeouts the conditions of the second way have to hold.
-  static constexpr int64_t kResumeTimeouts = 4;
+  // For the election timeout and this many rounds the conditions of the second way have to hold.
+  static constexpr int64_t kResumeRounds = 3;
 
   explicit RaftClaims(RaftContext& context) : context_(context), core_(context.core) {}
 

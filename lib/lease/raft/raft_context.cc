@@ -9,7 +9,8 @@ bool RaftContext::is_voter() const {
   return member && member->is_voter && !claim;
 }
 
-int64_t RaftContext::promise() {
+int64_t RaftContext::promise(uint64_t to, bool holds) {
+  waivers = {.holder = holds || waivers.holder == to ? to : 0};
   promised_until_ms = std::max(promised_until_ms, now_ms + timeout_ms());
   return std::min(timeout_ms(), durable_promise_ms);
 }
@@ -51,9 +52,7 @@ const RaftSender* RaftContext::recent_at(const std::string& url) const {
   return last && is_recent(*last) ? &last->said : nullptr;
 }
 
-void RaftContext::send(const std::string& url, RaftMessage message) {
-  // No leader may learn a token that a crash would take back.
-  if (durable_promise_ms == 0 || url.empty() || url == self.url) return;
+RaftPacket RaftContext::packet(const std::string& url, RaftMessage message) const {
   const RaftState& state = core.committed();
   message.from = {.cluster = state.cluster,
                   .seed = state.seed,
@@ -70,16 +69,24 @@ void RaftContext::send(const std::string& url, RaftMessage message) {
   if (claim && (message.type == RaftType::kHello || message.type == RaftType::kHere)) {
     message.value = core.image().token;
   }
-  packets.push_back({url, encode_raft_message(message)});
+  return {url, encode_raft_message(message)};
 }
 
-void RaftContext::send(const RaftMember& member, RaftMessage message) {
-  if (is_self(member)) return;
+RaftPacket RaftContext::packet(const RaftMember& member, RaftMessage message) const {
   message.to_id = member.id;
   message.to_token = member.token;
   // A member that has moved says so before any leader can put that into the log.
   const RaftSender* said = recent(member.token);
-  send(said ? said->peer.url : member.peer.url, std::move(message));
+  return packet(said ? said->peer.url : member.peer.url, std::move(message));
+}
+
+void RaftContext::send(RaftPacket packet) {
+  // No leader may learn a token that a crash would take back.
+  if (durable_promise_ms != 0 && !packet.url.empty() && packet.url != self.url) packets.push_back(std::move(packet));
+}
+
+void RaftContext::send(const RaftMember& member, RaftMessage message) {
+  if (!is_self(member)) send(packet(member, std::move(message)));
 }
 
 void RaftContext::reply(const RaftSender& sender, RaftMessage message) {

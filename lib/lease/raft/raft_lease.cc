@@ -12,15 +12,17 @@ namespace {
 
 class RaftLease final : public Lease {
  public:
-  static constexpr int64_t kBeatMsMin = 200;
+  // Two voters that stand at once may split the votes. So each packet of a will has this long before the next.
+  static constexpr int64_t kWillPauseMs = 1000;
+  static constexpr size_t kWillPacketsMax = 3;
 
   RaftLease(const LeaseEnvironment& environment, const RaftOptions& options, RaftFile file, const RaftImage& image)
       : loop_(environment.loop),
         clock_(environment.clock),
         file_(std::move(file)),
         node_({clock_, environment.random, environment.log, environment.self, options}, image),
-        links_(loop_, std::max(kBeatMsMin, options.election_timeout_ms * 2 / 5),
-               [this](ByteView message) { return receive(message); }),
+        // A connection that has broken in silence is replaced before the lease runs out.
+        links_(loop_, options.election_timeout_ms / 2, [this](ByteView message) { return receive(message); }),
         timer_(loop_.timer([this] { advance_soon(); })),
         disk_(environment.runtime, "raft", 1) {}
 
@@ -42,6 +44,30 @@ class RaftLease final : public Lease {
   void release(const std::optional<LeasePeer>& successor, LeaseDone done) override {
     node_.release(successor, std::move(done));
     advance_soon();
+  }
+
+  // For each packet: its URL and its bytes, as strings of ByteWriter.
+  std::string will() override {
+    std::vector<RaftPacket> packets = node_.will();
+    packets.resize(std::min(packets.size(), kWillPacketsMax));
+    Bytes will;
+    ByteWriter out(will);
+    for (const RaftPacket& packet : packets) {
+      out.string(packet.url);
+      out.string(std::string(packet.bytes.begin(), packet.bytes.end()));
+    }
+    return {will.begin(), will.end()};
+  }
+
+  void execute_will(const std::string& will, const LeaseDone& done) override {
+    ByteReader in(as_bytes(will), "a will");
+    const Result<std::string> url = in.string(kRaftTextBytesMax), packet = in.string(kRaftMessageBytesMax);
+    if (!url.ok() || !packet.ok()) return loop_.post([done] { done({}); });
+    links_.send(url.value(), as_bytes(packet.value()));
+    timer_ = loop_.timer([this, done, rest = will.substr(will.size() - in.remaining())] {
+      loop_.post([=, this] { execute_will(rest, done); });  // in a later turn, as it replaces this timer
+    });
+    timer_->start(kWillPauseMs);
   }
 
   std::string trouble() override { return node_.trouble(); }

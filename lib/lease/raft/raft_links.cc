@@ -1,5 +1,7 @@
 #include "lease/raft/raft_links.h"
 
+#include <algorithm>
+
 #include "env/net/address.h"
 
 namespace litefs {
@@ -14,9 +16,12 @@ Result<std::string> raft_address_of(const std::string& url) {
   return address.value().text();
 }
 
-RaftLinks::RaftLinks(EventLoop& loop, int64_t beat_ms, OnMessage on_message)
-    : loop_(loop), beat_ms_(beat_ms), on_message_(std::move(on_message)), timer_(loop.timer([this] { beat(); })) {
-  timer_->start(beat_ms, beat_ms);
+RaftLinks::RaftLinks(EventLoop& loop, int64_t patience_ms, OnMessage on_message)
+    : loop_(loop),
+      silent_beats_max_(std::max(kSilentBeatsMin, patience_ms / kBeatMs)),
+      on_message_(std::move(on_message)),
+      timer_(loop.timer([this] { beat(); })) {
+  timer_->start(kBeatMs, kBeatMs);
 }
 
 void RaftLinks::send(const std::string& url, ByteView message) {
@@ -38,8 +43,8 @@ void RaftLinks::dial(const std::string& url, Outgoing& link) {
   if (link.dial || std::exchange(link.has_dialled, true)) return;
   const Result<std::string> address = raft_address_of(url);
   if (!address.ok()) return link.waiting.clear();
-  link.dial =
-      loop_.connect_to_node(address.value(), kSilentBeatsMax * beat_ms_, [&link](Result<std::unique_ptr<Stream>> made) {
+  link.dial = loop_.connect_to_node(
+      address.value(), silent_beats_max_ * kBeatMs, [&link](Result<std::unique_ptr<Stream>> made) {
         const std::unique_ptr<Dial> over = std::move(link.dial);
         Bytes waiting = std::exchange(link.waiting, {});
         if (!made.ok()) return;
@@ -84,7 +89,7 @@ void RaftLinks::beat() {
   for (auto& [url, link] : outgoing_) {
     ++link.unused_beats;
     link.has_dialled = false;
-    if (link.stream && ++link.silent_beats > kSilentBeatsMax) link.stream.reset();
+    if (link.stream && ++link.silent_beats > silent_beats_max_) link.stream.reset();
     if (link.stream && link.stream->queued_bytes() == 0) link.stream->write(ByteView(kZeros));
     if (!link.waiting.empty()) dial(url, link);
   }
@@ -93,7 +98,7 @@ void RaftLinks::beat() {
     const bool has_received = link.silent_beats++ == 0;
     if (has_received && link.stream && link.stream->queued_bytes() == 0) link.stream->write(ByteView(kZeros, 1));
   }
-  incoming_.remove_if([](const Incoming& link) { return !link.stream || link.silent_beats > kSilentBeatsMax; });
+  incoming_.remove_if([this](const Incoming& link) { return !link.stream || link.silent_beats > silent_beats_max_; });
 }
 
 }  // namespace litefs

@@ -5,7 +5,7 @@
 //   dialler   kLeasePreface, then frames: a size (32 bits, little-endian) and a message. An empty frame at each beat.
 //   acceptor  a zero byte at each beat before which it has received something
 //
-// So either end notices a cut in either direction, and closes after kSilentBeatsMax. The next message dials again.
+// So either end notices a cut in either direction, and closes after its patience. The next message dials again.
 // Beats are counted, not timed, so that a process which was paused does not blame its peers.
 //
 // Thread rule: the loop's thread.
@@ -23,7 +23,9 @@ Result<std::string> raft_address_of(const std::string& url);
 
 class RaftLinks {
  public:
-  static constexpr int kSilentBeatsMax = 5;
+  // The same on all nodes, whatever their patience.
+  static constexpr int64_t kBeatMs = 200;
+  static constexpr int64_t kSilentBeatsMin = 5;
   static constexpr int kUnusedBeatsMax = 300;
   static constexpr size_t kLinksMax = 2 * kRaftMembersMax;  // each way; further ones are refused
   static constexpr size_t kQueuedBytesMax = 512u << 10;     // for one URL, besides the last message
@@ -31,7 +33,7 @@ class RaftLinks {
   // An error closes the connection. The function may not call or destroy the links.
   using OnMessage = std::function<Status(ByteView)>;
 
-  RaftLinks(EventLoop& loop, int64_t beat_ms, OnMessage on_message);
+  RaftLinks(EventLoop& loop, int64_t patience_ms, OnMessage on_message);
 
   void send(const std::string& url, ByteView message);
   void accept(std::unique_ptr<Stream> stream, ByteView received);
@@ -56,7 +58,7 @@ class RaftLinks {
   void beat();
 
   EventLoop& loop_;
-  const int64_t beat_ms_;
+  const int64_t silent_beats_max_;
   OnMessage on_message_;
   std::map<std::string, Outgoing> outgoing_;
   std::list<Incoming> incoming_;

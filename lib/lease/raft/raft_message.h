@@ -30,9 +30,11 @@ enum class RaftType : uint8_t {
   kPromise,   // the sender has got the probe of `sent_ms`, and elects nobody for `value` ms
   kTakeOver,  // the leader has stepped down for the receiver; `yes`: it has released the lease to it by name
   // Of membership.
-  kHello,    // asks for kHere; `value`: the token that the sender claims (raft_claims.h), or 0
+  kHello,    // asks for kHere; `value`: the token that the sender claims (raft_claims.h), or 0;
+             // `request`: the question whether the receiver waives the sender's promises (raft_waivers.h), or 0
   kHere,     // `text`: the leader's URL, if known; `yes`: the receiver has been removed; `value` as in kHello;
-             // `is_trial`: no leader can be elected unless the receiver goes on as the member that it claims
+             // `is_trial`: no leader can be elected unless the receiver goes on as the member that it claims;
+             // `request`: the sender answers that question with yes, and `index` is a hash of its voters
   kWelcome,  // the receiver begins anew as a member, with the one entry at `index`, in `term`
   kJoin,     // `request` to add the sender, whose URL is `text`; `yes`: as a voter; `value`: the note's cluster id
   kAdd,      // `request` to add the URL `text`; `yes`: as a voter

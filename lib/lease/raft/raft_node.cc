@@ -7,6 +7,7 @@
 
 #include "lease/raft/raft_claims.h"
 #include "lease/raft/raft_roster.h"
+#include "lease/raft/raft_waivers.h"
 
 namespace litefs {
 namespace {
@@ -58,7 +59,10 @@ RaftNode::RaftNode(const Setup& setup, const RaftImage& image)
   context_.now_ms = clock_.boottime_ms();
   if (image.token == core_.image().token) context_.durable_promise_ms = image.promise_ms;
   // The last run may have made a promise in its last moment.
-  context_.promised_until_ms = old_promises_end_ms_ = context_.now_ms + core_.image().promise_ms;
+  old_promises_end_ms_ = context_.now_ms + std::max(context_.durable_promise_ms, context_.round_ms());
+  context_.promised_until_ms = old_promises_end_ms_;
+  context_.relied_until_ms = context_.now_ms + RaftWaivers::kEarlierRunEndsMs;
+  led_term_ = core_.image().term;
   RaftClaims(context_).begin();
   put_off_election();
 }
@@ -159,8 +163,13 @@ Status RaftNode::receive(ByteView bytes) {
 
 void RaftNode::receive_of_membership(const RaftMessage& message) {
   switch (message.type) {
-    case RaftType::kHello: return say_here(message.from);
+    case RaftType::kHello:
+      // A leader says no hello. So this one has started again, or has stepped down.
+      if (message.from.token == context_.waivers.holder) context_.leader.reset();
+      return say_here(message.from, message.request);
     case RaftType::kHere:
+      if (RaftWaivers(context_).receive(message))
+        election_ms_ = std::min(election_ms_, context_.now_ms + context_.tick_ms() + chance_ms(context_.round_ms()));
       RaftClaims(context_).receive_here(message);
       if (message.text.empty()) return;
       context_.leader_hint = message.text;
@@ -198,16 +207,19 @@ void RaftNode::receive_of_member(RaftMessage message, bool counts) {
 void RaftNode::receive_of_leader(RaftMessage message) {
   if (message.term < core_.image().term) return say_here(message.from);
   core_.follow(message.term);
-  put_off_election();
+  led_term_ = message.term;
   // Entries bind as probes do: the majority that commits new voters must not elect one of them during the lease.
-  const auto promise_ms = static_cast<uint64_t>(context_.promise());
-  if (message.type == RaftType::kProbe) {
+  const bool is_probe = message.type == RaftType::kProbe;
+  const auto promise_ms = static_cast<uint64_t>(context_.promise(message.from.token, is_probe && message.value != 0));
+  put_off_election();
+  if (is_probe) {
     context_.leader = {message.from.peer, Epoch{message.value}, context_.now_ms};
     is_removed_ = false;
     context_.reply(message.from,
                    {.type = RaftType::kPromise, .term = message.term, .sent_ms = message.sent_ms, .value = promise_ms});
   } else if (message.type == RaftType::kTakeOver) {
     if (!context_.is_voter()) return;
+    context_.log.info("raft leader has stepped down for this node").kv("leader", message.from.peer.url);
     context_.leader.reset();
     core_.stand(true);
     if (message.yes) named_term_ = core_.image().term;
@@ -234,15 +246,17 @@ void RaftNode::receive_welcome(const RaftMessage& welcome) {
                .log = welcome.entries});
   context_.claim.reset();
   named_term_ = 0;
+  led_term_ = welcome.term;
   put_off_election();
 }
 
-void RaftNode::say_here(const RaftSender& to) {
+void RaftNode::say_here(const RaftSender& to, uint64_t question) {
   RaftMessage here{.type = RaftType::kHere,
                    .yes = core_.committed().has_removed(to.claims != 0 ? to.claims : to.token),
                    .is_trial = RaftClaims(context_).may_resume(to.claims)};
   if (context_.leader) here.text = context_.leader->peer.url;
   if (tenure_) here.text = context_.self.url;
+  if (!tenure_) RaftWaivers(context_).answer(question, here);
   context_.reply(to, std::move(here));
 }
 
@@ -259,7 +273,7 @@ void RaftNode::written(const Status& status) {
   if (!status.ok()) {
     if (context_.disk_trouble.empty()) context_.log.error("raft's file cannot be written").error(status.error());
     context_.disk_trouble = "raft's file cannot be written: " + status.error().message();
-    next_write_ms_ = context_.now_ms + context_.timeout_ms() / 2;
+    next_write_ms_ = context_.now_ms + context_.round_ms() / 2;
     return;
   }
   if (!context_.disk_trouble.empty()) context_.log.info("raft's file is written again");
@@ -303,18 +317,19 @@ int64_t RaftNode::advance(Epoch highest) {
 }
 
 void RaftNode::tick() {
-  tick_ms_ = context_.now_ms + context_.timeout_ms() / kTicksInTimeout;
+  tick_ms_ = context_.now_ms + context_.tick_ms();
   if (context_.now_ms >= old_promises_end_ms_) core_.set_promise_ms(context_.timeout_ms());
   if (tenure_) tenure_->tick();
   follow_role();
   RaftClaims(context_).tick();
   requests_.tick();
   if (tenure_ || context_.leader || context_.now_ms < hello_ms_ || context_.durable_promise_ms == 0) return;
-  hello_ms_ = context_.now_ms + context_.timeout_ms() * 2 / 5;
+  hello_ms_ = context_.now_ms + context_.round_ms() * 2 / 5;
   std::set urls(context_.options.peers.begin(), context_.options.peers.end());
   urls.insert(context_.leader_hint);
   for (const RaftMember& member : core_.latest().members) urls.insert(member.peer.url);
-  for (const std::string& url : urls) context_.send(url, {.type = RaftType::kHello});
+  const uint64_t question = RaftWaivers(context_).question();
+  for (const std::string& url : urls) context_.send(url, {.type = RaftType::kHello, .request = question});
 }
 
 void RaftNode::stand_if_due() {
@@ -327,9 +342,15 @@ void RaftNode::stand_if_due() {
   if (context_.is_voter() && !core_.waits_for_disk() && !(is_new && knows_of_cluster_)) core_.stand(false);
 }
 
+int64_t RaftNode::chance_ms(int64_t limit_ms) {
+  return static_cast<int64_t>(context_.random.u64() % static_cast<uint64_t>(limit_ms));
+}
+
+// From the third term in a row without a leader on, each gets twice the time, up to the timeout: the votes may be slow.
 void RaftNode::put_off_election() {
-  const auto chance_ms = static_cast<int64_t>(context_.random.u64() % static_cast<uint64_t>(context_.timeout_ms()));
-  election_ms_ = std::max(context_.now_ms + context_.timeout_ms(), context_.promised_until_ms) + chance_ms;
+  const uint64_t failures = core_.image().term - std::min(led_term_ + 2, core_.image().term);
+  const int64_t pause_ms = std::min(context_.timeout_ms(), context_.round_ms() << std::min<uint64_t>(failures, 8));
+  election_ms_ = std::max(context_.now_ms + pause_ms, context_.promised_until_ms) + chance_ms(pause_ms);
 }
 
 // Has a tenure just while the core leads.
@@ -343,6 +364,7 @@ void RaftNode::follow_role() {
     context_.log.info("raft leader is this node").kv("term", core_.image().term);
     context_.leader.reset();
     context_.leads_since_ms = context_.now_ms;
+    led_term_ = core_.image().term;
     tenure_.emplace(context_, named_term_ == core_.image().term);
   }
 }

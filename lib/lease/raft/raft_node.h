@@ -2,8 +2,8 @@
 //
 // Its driver hands in what has happened. Then it calls advance(), and takes the packets, the write and the calls that
 // are due. RaftCore keeps the log, RaftTenure leads and holds the lease, RaftRoster and RaftRequests change the
-// members, RaftClaims is for a file that is another node's. This class decides whose messages count, and when to vote
-// and to stand.
+// members, RaftClaims is for a file that is another node's, RaftWaivers ends promises early. This class decides whose
+// messages count, and when to vote and to stand.
 //
 // A cluster is founded by a majority of the configured peers, which all begin with the same first entry. Their first
 // leader draws the cluster's name and notes their tokens; from then on only a node with a noted token counts. A node
@@ -20,7 +20,6 @@ namespace litefs {
 
 class RaftNode {
  public:
-  static constexpr int64_t kTicksInTimeout = 10;
   static constexpr int64_t kReleaseMs = 3000;
 
   struct Setup {
@@ -39,6 +38,8 @@ class RaftNode {
   void store(const LeaseNote& note, LeaseDone done);
   void release(const std::optional<LeasePeer>& successor, LeaseDone done);
   std::string trouble() const;
+  // What this node would send to step down, if it holds the lease. Each packet is enough; the best comes first.
+  std::vector<RaftPacket> will() const { return tenure_ ? tenure_->will() : std::vector<RaftPacket>(); }
   // The next tick takes up its changes.
   Membership& membership() { return requests_; }
 
@@ -71,9 +72,10 @@ class RaftNode {
   void receive_of_member(RaftMessage message, bool counts);
   void receive_of_leader(RaftMessage message);
   void receive_welcome(const RaftMessage& welcome);
-  void say_here(const RaftSender& to);
+  void say_here(const RaftSender& to, uint64_t question = 0);
   void tick();
   void stand_if_due();
+  int64_t chance_ms(int64_t limit_ms);
   void put_off_election();
   void follow_role();
   void send_messages();
@@ -88,6 +90,7 @@ class RaftNode {
   int64_t tick_ms_ = 0;
   int64_t hello_ms_ = 0;
   int64_t election_ms_ = 0;
+  uint64_t led_term_ = 0;    // the last in which this node knew of a leader
   uint64_t named_term_ = 0;  // the term for which the lease was released to this node
   bool knows_of_cluster_ = false;
   bool is_removed_ = false;

@@ -165,7 +165,7 @@ Status RaftRoster::prepare_to_lose_vote(const RaftMember& member) {
     return Error(ErrorCode::kBusy, "without " + member.peer.url + " no majority of the voters would answer");
   }
   if (!context_.is_self(member)) return {};
-  context_.yields_until_ms = context_.now_ms + 2 * context_.timeout_ms();
+  context_.yields_until_ms = context_.now_ms + 4 * context_.round_ms();
   return Error(ErrorCode::kBusy, "no other voter has taken over from " + member.peer.url);
 }
 

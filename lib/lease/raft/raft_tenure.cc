@@ -8,7 +8,11 @@
 namespace litefs {
 
 RaftTenure::RaftTenure(RaftContext& context, bool is_named)
-    : context_(context), core_(context.core), term_(core_.image().term), is_named_(is_named) {
+    : context_(context),
+      core_(context.core),
+      term_(core_.image().term),
+      is_named_(is_named),
+      probes_in_vain_((context.round_ms() - context.timeout_ms()) / context.tick_ms()) {
   // A single voter leads without waiting for the lease of its own last run to end. No other node may get it sooner.
   if (core_.latest().voters() == 1) until_ms_ = context_.promised_until_ms;
   probe();
@@ -29,7 +33,7 @@ void RaftTenure::tick() {
 }
 
 void RaftTenure::probe() {
-  note_promise(core_.image().id, context_.now_ms, static_cast<uint64_t>(context_.promise()));
+  note_promise(core_.image().id, context_.now_ms, static_cast<uint64_t>(context_.promise(0, false)));
   const auto sent_ms = static_cast<uint64_t>(context_.now_ms);
   for (const RaftMember& member : core_.latest().members) {
     context_.send(member, {.type = RaftType::kProbe, .term = term_, .sent_ms = sent_ms, .value = held_.value});
@@ -77,16 +81,19 @@ void RaftTenure::advance(Epoch highest) {
 }
 
 void RaftTenure::acquire(Epoch highest) {
-  if (has_submitted_ && !core_.is_settled()) return;
+  // A lease that would end before the next probes are answered is of no use.
+  const bool has_majority = majority_until_ms() >= context_.now_ms + context_.round_ms() / 5;
+  // An epoch that a leader proposes while it is cut off would leave a gap, which looks like another holder's.
+  if (has_submitted_ && (!core_.is_settled() || !has_majority)) return;
   if (proposed_ <= highest) {
     RaftState state = RaftRoster(context_).refreshed();
     state.epoch = proposed_ = Epoch{std::max(state.epoch, highest).value + 1};
     return core_.submit(std::move(state));
   }
-  // A lease that would end before the next probes are answered is of no use.
-  if (majority_until_ms() < context_.now_ms + context_.timeout_ms() / 5) return;
+  if (!has_majority) return;
   held_ = std::exchange(proposed_, {});
   until_ms_ = majority_until_ms();
+  context_.relied_until_ms = until_ms_;
   is_named_ = false;
   const LeaseState state{.holder = context_.self, .epoch = held_, .note = *core_.committed().note};
   context_.calls.push_back({[state, until = until_ms_](LeaseListener& to) { to.lease_acquired(state, until); }, true});
@@ -96,7 +103,7 @@ void RaftTenure::acquire(Epoch highest) {
 void RaftTenure::renew() {
   const int64_t until_ms = majority_until_ms();
   if (until_ms <= until_ms_) return;
-  until_ms_ = until_ms;
+  context_.relied_until_ms = until_ms_ = until_ms;
   context_.calls.push_back({[until_ms](LeaseListener& to) { to.lease_renewed(until_ms); }, true});
 }
 
@@ -122,7 +129,7 @@ void RaftTenure::finish_store(Status status) {
 
 void RaftTenure::release(const std::optional<LeasePeer>& successor) {
   held_ = {};
-  until_ms_ = 0;
+  context_.relied_until_ms = until_ms_ = 0;
   release_ = {successor, context_.now_ms};
   probe();
 }
@@ -140,7 +147,7 @@ bool RaftTenure::pass_on() {
     if (!release_) continue;
     // A voter that answers may take longer for its disk than a silent one is waited for.
     const bool has_answered = promises_[member.id].sent_ms >= release_->at_ms;
-    const int64_t patience_ms = has_answered ? 2 * context_.timeout_ms() : context_.timeout_ms() / 2;
+    const int64_t patience_ms = has_answered ? 4 * answer_ms() : answer_ms();
     const bool is_awaited = !is_ready && context_.now_ms < release_->at_ms + patience_ms;
     awaits_one = awaits_one || is_awaited;
     const std::optional<LeasePeer>& named = release_->successor;
@@ -156,13 +163,29 @@ bool RaftTenure::pass_on() {
 bool RaftTenure::is_ready_to_lead(const RaftMember& member) const {
   const auto found = promises_.find(member.id);
   if (found == promises_.end() || !core_.has_caught_up(member.id) || !core_.is_settled()) return false;
-  return found->second.sent_ms >= (release_ ? release_->at_ms : context_.now_ms - context_.timeout_ms() / 2);
+  return found->second.sent_ms >= (release_ ? release_->at_ms : context_.now_ms - answer_ms());
 }
 
 void RaftTenure::step_down_for(const RaftMember& member, bool is_named) {
   context_.log.info("raft leader steps down").kv("for", member.peer.url);
   context_.send(member, {.type = RaftType::kTakeOver, .term = term_, .yes = is_named});
   core_.follow(term_);
+}
+
+std::vector<RaftPacket> RaftTenure::will() const {
+  std::multimap<int, RaftPacket, std::greater<>> by_rank;
+  for (const RaftMember& member : core_.latest().members) {
+    const RaftSender* said = context_.recent(member.token);
+    if (!holds() || !member.is_voter || !said || !said->can_write) continue;
+    const auto found = promises_.find(member.id);
+    const bool answers = found != promises_.end() && found->second.sent_ms >= context_.now_ms - answer_ms();
+    // A voter that is no candidate passes the lease on. One that lacks an entry may not be elected.
+    const int rank = (answers ? 4 : 0) + (core_.has_caught_up(member.id) ? 2 : 0) + (said->is_candidate ? 1 : 0);
+    by_rank.emplace(rank, context_.packet(member, {.type = RaftType::kTakeOver, .term = term_}));
+  }
+  std::vector<RaftPacket> packets;
+  for (auto& [rank, packet] : by_rank) packets.push_back(std::move(packet));
+  return packets;
 }
 
 void RaftTenure::end() {

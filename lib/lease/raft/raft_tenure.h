@@ -6,6 +6,10 @@
 //    is for clocks that run at different speeds. Renewing needs no disk.
 // 4. Once it has released the lease, or the last deadline has passed, it may step down for a voter that has its whole
 //    log. That voter's election is free of the promises, as nobody can hold the lease in this term any more.
+// 5. If it dies, another process may step down for it, with the packets of will().
+//
+// Each voter says how long its promise is, and the shorter of the two timeouts counts. So the nodes' timeouts may
+// differ.
 //
 // Thread rule: one thread at a time.
 #pragma once
@@ -17,7 +21,7 @@ namespace litefs {
 class RaftTenure {
  public:
   // The leader steps down after this many probes in a row at which it had no majority. They are counted, not timed, so
-  // that a leader that was paused first asks again.
+  // that a leader that was paused first asks again. A new leader has the timeout to get its first majority.
   static constexpr int kProbesInVainMax = 8;
   // A leader whose own disk is this many entries behind stores no note.
   static constexpr size_t kLogEntriesMax = 8;
@@ -41,6 +45,7 @@ class RaftTenure {
   // Both only while it holds the lease.
   void store(const LeaseNote& note, LeaseDone done);
   void release(const std::optional<LeasePeer>& successor);
+  std::vector<RaftPacket> will() const;
   // Tells the listener and a waiting store() that the node leads no more.
   void end();
 
@@ -59,7 +64,9 @@ class RaftTenure {
     int64_t at_ms;
   };
 
-  int64_t margin_ms() const { return context_.timeout_ms() / 50; }
+  int64_t margin_ms() const { return context_.round_ms() / 50; }
+  // A voter that has not answered for so long is passed over as a successor.
+  int64_t answer_ms() const { return std::min(context_.timeout_ms() / 2, context_.round_ms()); }
   void probe();
   void note_promise(uint64_t id, int64_t sent_ms, uint64_t length_ms);
   int64_t majority_until_ms() const;
@@ -76,7 +83,7 @@ class RaftTenure {
   const uint64_t term_;
   bool is_named_;
   bool has_submitted_ = false;
-  int probes_in_vain_ = 0;
+  int64_t probes_in_vain_;
   std::map<uint64_t, Promise> promises_;  // by member
   Epoch proposed_{};
   Epoch held_{};

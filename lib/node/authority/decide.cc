@@ -16,6 +16,7 @@
 #include "node/authority/claims.h"
 #include "node/authority/disk.h"
 #include "node/authority/lineage.h"
+#include "node/authority/outage.h"
 
 namespace litefs {
 namespace {
@@ -117,6 +118,7 @@ class Deliberation {
   Objection check_static_start();
   Objection check_promotion();
   Objection check_election();
+  Objection check_former_application();
   Objection check_upload();
   bool backup_has_all_confirmed() const;
   std::string missing_nodes(const Roster& roster) const;
@@ -432,6 +434,7 @@ Objection Deliberation::check_election() {
       return wait_for_backup();
   }
   if (!e_.has_asked) return wait_for(Source::kNodes, "the other nodes have not promised the epoch yet");
+  if (Objection waits = check_former_application()) return waits;
   const bool is_empty = !anybody(Holdings::kFiles) && options_.backup.is_on() && elects_ && !is_in_bucket_;
   if (plan_.reason.empty()) plan_.reason = elects_ ? "it has every confirmed write" : kIsNamed;
   if (const std::string missing = elects_ ? missing_nodes(plan_.roster) : ""; !missing.empty()) {
@@ -458,6 +461,25 @@ Objection Deliberation::check_election() {
   return answer(Verb::kRefuse,
                 "this node is empty, no node with data answers, and the backup has databases. Start "
                 "such a node, or start this one again with backup.restore-if-empty");
+}
+
+// The last primary may run its application past its lease (outage.h). One voter's promise ends that in a known time.
+Objection Deliberation::check_former_application() {
+  const Roster& roster = e_.lease.roster;
+  if (!is_in_bucket_ || roster.stays_ms == 0 || e_.lease.was_released || roster.primary == self_.node) return {};
+  plan_.waits_ms = roster.stays_ms;
+  std::string voters;
+  for (const Roster::Node& node : roster.nodes) {
+    const LeasePeer& peer = node.peer;
+    if (!roster.is_voter(peer.node)) continue;
+    const auto is_it = [&](const Witness* witness) {
+      return witness->answer->node == peer.node || (!peer.url.empty() && witness->url == peer.url);
+    };
+    if (std::ranges::any_of(heard_, is_it)) return {};
+    add_name(voters, peer.hostname + " (" + peer.url + ")");
+  }
+  return wait_unless_forced("the last primary may still run its application, and none of " + voters +
+                            " answers. Start one of them" + kOrForce);
 }
 
 // Why the nodes that count are too few. Empty: they are enough.
@@ -522,7 +544,8 @@ std::string Deliberation::missing_beside_store(const Roster& roster) const {
 // Another node may lack commits of the backup with good right: that is a failover. The disk that has uploaded them, or
 // a copy of it, has gone back in time.
 Objection Deliberation::check_upload() {
-  if (is_in_bucket_ || e_.is_forced || is_later_generation(e_.epoch, backup_.epoch)) return {};
+  const bool has_read_backup = is_in_bucket_ && !e_.is_resumed;
+  if (has_read_backup || e_.is_forced || is_later_generation(e_.epoch, backup_.epoch)) return {};
   // In a copy of a whole cluster, any node may win the election.
   const Roster& roster = e_.lease.roster;
   const auto is_its_copy = [&](NodeId voter) { return is_derived_from(voter, backup_.node); };
@@ -548,6 +571,7 @@ Decision decide(const Evidence& evidence) {
     case Occasion::kDisk: return decide_about_disk(evidence);
     case Occasion::kAnnouncement: return decide_about_primary(evidence);
     case Occasion::kPromise: return decide_about_candidate(evidence);
+    case Occasion::kOutage: return decide_about_outage(evidence);
     default: return Deliberation(evidence).run();
   }
 }

@@ -5,6 +5,7 @@
 //    more source. A source that is unknown is waited for, and one that has been fenced stays so (claims.h).
 // 3. The highest generation wins, then the latest synced epoch, then the position (ranking.h). Other states are kept.
 // 4. Only a forced promotion, a restore or a move of all nodes skips rule 2. The first two begin a new generation.
+// 5. While the bucket is away, its last holder may go on in its own epoch, which every successor outranks (outage.h).
 //
 // A caller gathers evidence, decides, and acts. If the decision is to wait for a source that the caller has not asked
 // yet, it asks that source and decides again. So no source is read before it is needed.
@@ -39,7 +40,8 @@ struct Decision {
   NodeId stands_for{};     // the node from whose id it derives its own
   std::string promoted{};  // the static primary by a promotion that still holds: kSelf or a URL
   std::map<std::string, Positions> fetches{};
-  Roster roster{};  // to go on with
+  Roster roster{};       // to go on with
+  int64_t waits_ms = 0;  // for the end of the former primary's application
 
   bool awaits(Source source) const { return verb == Verb::kWait && awaited == source; }
   // For a caller that cannot go on. kUnavailable: it waits. kInvalid: it refuses. kBusy: another node leads.

@@ -60,6 +60,8 @@ struct DiskEvidence {
   std::string boot{};                  // the machine's present one
   Presence meta = Presence::kUnknown;  // the folder
   Epoch overtaken_by{};  // of a generation that another node of this cluster has begun, as the backup has told
+  // The node has been the primary, has handed off to nobody, and has seen no other holder since.
+  bool was_last_holder = false;
 };
 
 struct LeaseEvidence {
@@ -68,6 +70,7 @@ struct LeaseEvidence {
   bool has_lost_note = false;  // so that copy may be outdated
   std::string holder{};        // the URL of another node that holds it
   std::string trouble{};       // why it is unknown; empty: it has been read
+  bool was_released = false;   // by the primary of `roster`, so that has stopped
 };
 
 struct BackupEvidence {
@@ -92,6 +95,7 @@ enum class Occasion {
   kUpload,        // the primary takes the backup over
   kAnnouncement,  // another node says that it is the primary
   kPromise,       // a candidate asks for a promise
+  kOutage,        // the bucket that has the lease does not answer
 };
 
 struct Evidence {
@@ -101,6 +105,8 @@ struct Evidence {
   bool is_restored = false;   // the disk is from a backup, and has followed no primary since
   bool is_forced = false;     // by `litefs promote --force`
   bool is_displaced = false;  // the backup has been taken from this node while it was uploading
+  bool is_resumed = false;    // the primary has begun during an outage, and has not read the backup
+  bool has_standby = false;   // an application is to run on the primary alone
   // In which the node would lead. In an election the peers have been asked to promise it; 0: for no promise. At a
   // promise: above which the generation begins that this node's restore calls for.
   Epoch epoch{};

@@ -34,6 +34,7 @@ const Roster::Latecomer* Roster::latecomer_at(const std::string& url) const {
 std::string Roster::text() const {
   std::string out = "litefs-roster 1\nepoch " + std::to_string(epoch.value) + " " + hex16(primary.value) + "\nquorum " +
                     (has_quorum_commits ? "1" : "0") + "\n";
+  if (stays_ms != 0) out += "stays " + std::to_string(stays_ms) + "\n";
   for (NodeId voter : voters) out += "voter " + hex16(voter.value) + "\n";
   for (const Node& node : nodes) {
     out += "node " + hex16(node.peer.node.value) + (node.is_in_sync ? " 1 " : " 0 ") + roster_word(node.peer.url) +
@@ -54,6 +55,7 @@ Result<Roster> Roster::parse(const std::string& text) {
     if (!(in >> key)) continue;
     if (key == "epoch") in >> roster.epoch.value >> std::hex >> roster.primary.value;
     if (key == "quorum") in >> roster.has_quorum_commits;
+    if (key == "stays") in >> roster.stays_ms;
     if (key == "voter") in >> std::hex >> roster.voters.emplace_back().value;
     if (key == "first") in >> std::hex >> roster.first_data.value;
     if (key == "late") {

@@ -6,6 +6,8 @@
 //   litefs-roster 1, as the first line: the format's version. A text without it is of version 1
 //   epoch   decimal: of the primary that wrote it, then that node's id
 //   quorum  1: commits may have waited for a majority of the voters, and rely on that
+//   stays   decimal: the primary's application may run on past the lease, until so many ms after each other voter
+//           has last said that it knows no later epoch (outage.h); may be missing
 //   voter   16 hex digits: a node's id; 0 stands for a voter that has not been seen yet
 //   node    id, then 1 where it had everything a few seconds ago (else 0), URL ("-": none), host name
 //   late    the URL of a first voter without which the cluster has begun, and which has not joined since; then 1 if it
@@ -54,6 +56,7 @@ struct Roster {
   std::vector<Node> nodes{};
   std::vector<Latecomer> latecomers{};
   Checksum first_data{};
+  int64_t stays_ms = 0;
 
   bool operator==(const Roster&) const = default;
   bool is_voter(NodeId node) const { return std::binary_search(voters.begin(), voters.end(), node); }

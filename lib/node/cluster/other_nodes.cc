@@ -3,13 +3,21 @@
 #include <memory>
 
 namespace litefs {
+namespace {
+
+// A node that refuses sooner has not tried to answer.
+constexpr int64_t kBusyMinMs = 2000;
+
+}  // namespace
 
 Inquiry::Inquiry(EventLoop& loop, const std::vector<std::string>& urls, const wire::Hello& hello,
                  std::function<void()> heard)
     : left_(urls.size()) {
   for (size_t i = 0; i < urls.size(); ++i) {
     nodes_.push_back({.url = urls[i], .is_waited_for = true});
-    const auto answered = [this, i, heard](const Result<wire::Welcome>& there, const std::string&) {
+    const auto answered = [this, i, heard, &loop, asked_ms = loop.now_ms()](const Result<wire::Welcome>& there,
+                                                                            const std::string&) {
+      if (!there.ok() && questions_[i]->has_spoken() && loop.now_ms() - asked_ms >= kBusyMinMs) was_one_busy_ = true;
       nodes_[i].is_waited_for = false;
       if (there.ok()) nodes_[i].answer = there.value();
       if (there.ok()) nodes_[i].databases = questions_[i]->take_databases();
@@ -20,6 +28,13 @@ Inquiry::Inquiry(EventLoop& loop, const std::vector<std::string>& urls, const wi
     };
     questions_.push_back(std::make_unique<Introduction>(loop, urls[i], hello, answered));
   }
+}
+
+bool Inquiry::has_busy_node() const {
+  for (size_t i = 0; i < nodes_.size(); ++i) {
+    if (nodes_[i].is_waited_for && questions_[i]->has_spoken()) return true;
+  }
+  return was_one_busy_;
 }
 
 wire::Hello question_of(NodeFile& self, uint8_t kind) {

@@ -21,11 +21,15 @@ class Inquiry {
   Inquiry(EventLoop& loop, const std::vector<std::string>& urls, const wire::Hello& hello, std::function<void()> heard);
   const std::vector<Witness>& nodes() const { return nodes_; }
   bool is_complete() const { return left_ == 0; }
+  // Whether a node runs and works on its answer, or has given that up only after a while. A node that is asked for a
+  // promise first applies all that it has received, and thousands of new databases take long.
+  bool has_busy_node() const;
 
  private:
   std::vector<Witness> nodes_;
   std::vector<std::unique_ptr<Introduction>> questions_;
   size_t left_;
+  bool was_one_busy_ = false;
 };
 
 // A HELLO of this node's that asks for no promise.

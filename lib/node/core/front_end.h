@@ -49,6 +49,11 @@ class FrontEnd {
   virtual void catch_up() {}
   // The same, and an error if the node does not know of this one even then; of any, if the name is empty.
   virtual Status catch_up_with(const std::string&) { return {}; }
+  // The same for all databases, but a file that the node has tried in vain is no error: it is named in the answer.
+  virtual Result<std::map<std::string, Error>> catch_up_with_readable() {
+    TRY(catch_up_with(""));
+    return std::map<std::string, Error>();
+  }
   // Database files that the node does not replicate, each with the reason.
   virtual std::map<std::string, std::string> unreplicated() { return {}; }
   // Programs whose commits should have waited for replicas, and could not be held.

@@ -2,6 +2,7 @@ node_sources += files(
   'data_formats.cc',
   'database_relay.cc',
   'deferred_jobs.cc',
+  'disk_monitor.cc',
   'node_file.cc',
   'request_gate.cc',
   'retried_writes.cc',

@@ -17,6 +17,7 @@ namespace litefs {
 
 class BackupControl;
 class BucketControl;
+class DeathWitness;
 class RequestGate;
 class Security;
 
@@ -33,6 +34,7 @@ struct NodeEnvironment {
   BucketControl* bucket = nullptr;        // set by NodeServices if the lease is there
   // Set by NodeServices if backup.url is. For a candidate with another lease.
   std::function<Result<std::unique_ptr<BucketControl>>()> open_bucket{};
+  DeathWitness* witness = nullptr;  // set by the program; a library has none
 };
 
 // How far the node's run has come. The node sets each flag once, and any thread reads it.

@@ -42,7 +42,7 @@ Result<Decision> Candidacy::run() {
 // Gathers until the decision is to lead. `epoch`: to be promised by the other nodes; 0: none.
 Result<Decision> Candidacy::deliberate(Epoch epoch) {
   std::vector<Witness> peers;
-  const int64_t until_ms = now_ms() + kPatienceMs;
+  const int64_t began_ms = now_ms();
   for (int rounds = 0;;) {
     Evidence evidence = parts_.own_evidence(Occasion::kElection, terms_.url);
     evidence.is_forced = terms_.is_forced;
@@ -51,15 +51,17 @@ Result<Decision> Candidacy::deliberate(Epoch epoch) {
     evidence.has_asked = rounds > 0;
     evidence.has_waited = has_waited_;
     evidence.lease = {.cluster = terms_.cluster_id, .roster = terms_.roster, .has_lost_note = has_lost_note_};
+    evidence.lease.was_released = terms_.was_released;
     evidence.backup = backup_;
     Decision decision = decide(evidence);
     if (decision.verb == Decision::Verb::kLead) return decision;
     if (decision.awaits(Decision::Source::kBackup) && backup_.trouble.empty()) {
       TRY(gather_backup());
-    } else if (decision.awaits(Decision::Source::kNodes) && (rounds == 0 || !has_waited_)) {
+    } else if (decision.awaits(Decision::Source::kNodes) &&
+               (rounds == 0 || !has_waited_ || waits_for_busy_node(decision, began_ms))) {
       if (rounds > 0) parts_.access.wait(kRoundPauseMs, terms_.is_over);
       peers = TRY(ask(epoch, rounds == 0));
-      if (++rounds > 1 && (terms_.is_forced || now_ms() >= until_ms)) has_waited_ = true;
+      if (++rounds > 1 && (terms_.is_forced || now_ms() - began_ms >= kPatienceMs)) has_waited_ = true;
     } else {
       // The next attempt is in a higher epoch. And a cluster that has data by now is not replaced.
       if (decision.verb == Decision::Verb::kFollow)
@@ -69,6 +71,13 @@ Result<Decision> Candidacy::deliberate(Epoch epoch) {
       return decision.error();
     }
   }
+}
+
+// A new attempt would only need another epoch, and another promise of every node.
+bool Candidacy::waits_for_busy_node(const Decision& decision, int64_t began_ms) {
+  bool waits = is_node_busy_ && now_ms() - began_ms < kBusyNodeMaxMs;
+  if (waits) parts_.access.run([&] { waits = terms_.may_wait(decision.reason); });
+  return waits;
 }
 
 Status Candidacy::act(const Decision& decision) {
@@ -81,6 +90,7 @@ Status Candidacy::act(const Decision& decision) {
     TRY(parts_.reserve.lend([&] { return node.set_restored(first, node.replaced_cluster()); }));
     return Error(ErrorCode::kBusy, "it begins a new generation, which needs another epoch");
   }
+  if (decision.waits_ms > 0 && parts_.access.wait(decision.waits_ms, terms_.is_over)) return lease_is_gone();
   for (const auto& [url, wanted] : decision.fetches) {
     if (PLANTED("no-fetch-at-election")) break;
     const Status fetched = fetch(url, wanted);
@@ -175,6 +185,7 @@ Result<std::vector<Witness>> Candidacy::ask(Epoch epoch, bool is_first) {
   Result<std::vector<Witness>> nodes = lease_is_gone();
   access.run([&] {
     if (!terms_.is_over()) nodes = inquiry->nodes();
+    is_node_busy_ = inquiry->has_busy_node();
     inquiry.reset();
   });
   if (!nodes.ok() || !terms_.roster.nodes.empty() || !parts_.elects()) return nodes;

@@ -15,6 +15,8 @@ class Candidacy {
  public:
   // For how long nodes that are needed are asked, and a fetch may stand still.
   static constexpr int64_t kPatienceMs = 3000;
+  // For how long a needed node is asked that works on its answer. Its disk may hang.
+  static constexpr int64_t kBusyNodeMaxMs = 60'000;
 
   struct Terms {
     Epoch epoch;
@@ -23,9 +25,12 @@ class Candidacy {
     std::string url;           // of this node
     bool is_promoted = false;  // the others are to follow it at that URL; else they know where
     bool is_forced = false;    // goes on with those that answer
-    // These two are called on the loop's thread.
+    bool was_released = false;  // as LeaseEvidence has it
+    // These are called on the loop's thread.
     std::function<std::vector<std::string>()> others;
     std::function<bool()> is_over;
+    // The attempt is about to wait beyond its patience. False: it is to fail instead.
+    std::function<bool(const std::string& why)> may_wait;
   };
 
   Candidacy(const RoleParts& parts, ReplicaRole& replica, Terms terms)
@@ -41,6 +46,7 @@ class Candidacy {
   Status gather_backup();
   Status read_backup(bool passes_over_damage);
   Result<std::vector<Witness>> ask(Epoch epoch, bool is_first);
+  bool waits_for_busy_node(const Decision& decision, int64_t began_ms);
   Status fetch(const std::string& url, const Positions& wanted);
   // The static lease has no other candidate to leave the work to.
   bool insists() const { return terms_.is_forced || !parts_.elects(); }
@@ -51,6 +57,7 @@ class Candidacy {
   Terms terms_;
   const bool has_lost_note_ = terms_.cluster_id == 0;
   bool has_waited_ = false;
+  bool is_node_busy_ = false;  // in the last round
   BackupEvidence backup_;
   BucketControl* bucket_ = parts_.env.bucket;
   std::unique_ptr<BucketControl> own_bucket_;  // where the lease is elsewhere

@@ -1,11 +1,17 @@
 #include "node/failover/database_roles.h"
 
+#include <algorithm>
+
 namespace litefs {
 
 void DatabaseRoles::set_epoch(Epoch epoch) {
   set_due();  // before, for may_capture(); and behind, for an align() that is just beginning
   epoch_ = epoch;
   set_due();
+}
+
+void DatabaseRoles::notice_capturing() {
+  if (!may_capture() && std::ranges::any_of(store_.open_ones(), &Database::captures)) set_due();
 }
 
 std::string DatabaseRoles::held_back() {
@@ -45,7 +51,7 @@ bool DatabaseRoles::is_reserved(const std::string& name) {
 
 Status DatabaseRoles::lend(const std::shared_ptr<Database>& database, Epoch epoch) {
   const Error busy(ErrorCode::kBusy, "its role is changing, or a commit of it is in doubt");
-  if (!claim(database->name())) return busy;
+  if (gate_.is_paused(database->name()) || !claim(database->name())) return busy;
   if (!database->exists() && is_reserved(database->name())) {
     release(database->name());
     return Error(ErrorCode::kBusy, "it is being created");
@@ -94,7 +100,7 @@ Status DatabaseRoles::align() {
 
 Status DatabaseRoles::align(const std::shared_ptr<Database>& database, Epoch epoch) {
   using Doubt = CommitGate::Doubt;
-  if (epoch.value == 0) return database->lifecycle().become_replica();
+  if (epoch.value == 0 || gate_.is_paused(database->name())) return database->lifecycle().become_replica();
   if (const Doubt doubt = gate_.doubt_of(*database); doubt != Doubt::kNone) {
     if (const Status follows = database->lifecycle().become_replica(); !follows.ok()) {
       database->set_detail("its last commit has failed, and cannot be settled while a connection keeps the write lock");

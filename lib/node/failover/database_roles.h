@@ -39,6 +39,10 @@ class DatabaseRoles {
   // Whether any database may be capturing.
   bool may_capture() const { return is_primary() || is_due(); }
 
+  // Calls set_due() if a database captures on a replica. A plain file that this node was the primary of starts so,
+  // whoever starts it.
+  void notice_capturing();
+
   // Tries each database once that has not been in its role since set_due(). The error names one that is not in its
   // role.
   Status align();

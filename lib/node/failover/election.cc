@@ -1,8 +1,14 @@
 #include "node/failover/election.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace litefs {
+namespace {
+
+constexpr int64_t kFirstPauseMs = 100;
+
+}  // namespace
 
 void Election::update() {
   const int64_t now_ms = parts_.threads.loop.now_ms();
@@ -21,6 +27,14 @@ void Election::update() {
 void Election::pause(int64_t pause_ms) {
   competes_from_ms_ = parts_.threads.loop.now_ms() + pause_ms;
   update();
+}
+
+int64_t Election::failed(int64_t pause_min_ms) {
+  if (is_forced_) return kFirstPauseMs;
+  const int64_t pause_ms = std::max(pause_min_ms, kFirstPauseMs << failures_);
+  failures_ = std::min(failures_ + 1, kFailuresMax);
+  // Up to twice as long, so that candidates do not fail in step.
+  return pause_ms + static_cast<int64_t>(parts_.env.random.u64() % static_cast<uint64_t>(pause_ms));
 }
 
 void Election::compete_now(bool is_forced) {

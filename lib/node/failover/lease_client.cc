@@ -31,7 +31,11 @@ Status LeaseClient::open_elected() {
   const NodeEnvironment& env = parts_.env;
   const LeaseType type = options.lease.type;
   const auto make = type == LeaseType::kRaft ? raft_lease : type == LeaseType::kEtcd ? etcd_lease : consul_lease;
-  backend_ = TRY(env.bucket ? env.bucket->make_lease(environment()) : make(environment(), options.lease));
+  std::unique_ptr<LeaseThread> lease = TRY(LeaseThread::open(environment(), [&](const LeaseEnvironment& own) {
+    return env.bucket ? env.bucket->make_lease(own) : make(own, options.lease);
+  }));
+  elected_ = lease.get();
+  backend_ = std::move(lease);
   if (!TRY(env.files.exists(roster_path(options)))) {
     // The lease was static, and its last primary may have the last commits alone. The first candidate overwrites what
     // DATA/node says of that node.
@@ -42,6 +46,10 @@ Status LeaseClient::open_elected() {
   }
   roster_ = TRY(Roster::read(env.files, roster_path(options)));
   return {};
+}
+
+void LeaseClient::stop() {
+  if (elected_) elected_->stop();
 }
 
 void LeaseClient::observe(const LeaseState& state) {

@@ -6,9 +6,11 @@
 // Thread rule: the loop's thread, unless a function says otherwise.
 #pragma once
 
+#include <atomic>
 #include <memory>
 
 #include "base/repeat_log.h"
+#include "lease/lease_thread.h"
 #include "node/authority/roster.h"
 #include "node/cluster/static_lease.h"
 #include "node/core/retried_writes.h"
@@ -24,12 +26,18 @@ class LeaseClient {
   // One of these two is called before the loop runs. `holder_url`: empty if this node holds the static lease.
   Status open_static(const std::string& holder_url);
   Status open_elected();
+  // Ends the thread of an elected lease, when the loop has stopped.
+  void stop();
 
   Lease& backend() const { return *backend_; }
   // Null if the lease is elected.
   StaticLease* static_lease() const { return static_; }
   // This node, as the lease names it. Any thread.
   LeasePeer self() const { return {parts_.node.node(), parts_.options.hostname, settings_.url}; }
+
+  // The deadline of the last acquisition or renewal, which the term may not have yet. Any thread.
+  int64_t deadline_ms() const { return deadline_ms_; }
+  void set_deadline_ms(int64_t until_ms) { deadline_ms_ = until_ms; }
 
   // The lease as it was when this node last saw it without holding it.
   const LeaseState& observed() const { return observed_; }
@@ -53,6 +61,8 @@ class LeaseClient {
   RetriedWrites writes_{parts_.threads.loop, parts_.threads.workers, parts_.env.log};
   std::unique_ptr<Lease> backend_;
   StaticLease* static_ = nullptr;
+  LeaseThread* elected_ = nullptr;
+  std::atomic<int64_t> deadline_ms_{0};
   LeaseState observed_;
   Roster roster_;
 };

@@ -6,6 +6,11 @@ namespace litefs {
 namespace {
 // Each search for a successor walks all databases.
 constexpr int64_t kSuccessorSearchMs = 1000;
+
+bool holds_for_all(const DurabilityOptions& options, bool (*holds)(const Durability&)) {
+  return holds(options.otherwise) && std::ranges::all_of(options.rules, holds, &DurabilityOptions::Rule::durability);
+}
+
 }  // namespace
 
 void LeaseFitness::look(bool has_primary, int64_t now_ms) {
@@ -22,12 +27,18 @@ void LeaseFitness::look(bool has_primary, int64_t now_ms) {
   next_handoff_ms_ = now_ms + kUnfitMinMs;
 }
 
+bool LeaseFitness::yields(int64_t now_ms) const {
+  const std::optional<DiskTrouble> trouble = parts_.disk.trouble();
+  if (trouble && trouble->kind == DiskTrouble::Kind::kHung) return true;
+  return (!unserved_.empty() || parts_.disk.is_in_doubt()) && now_ms - had_primary_ms_ < kYieldMs;
+}
+
 std::string LeaseFitness::next_candidate() {
   const uint64_t own = parts_.node.node().value;
   uint64_t next = own;
   for (const Followers::Follower& one : parts_.followers.all()) {
     const uint64_t id = one.peer.node.value;
-    if (one.is_candidate && one.is_synced && (next == own || id - own < next - own)) next = id;  // modulo 2^64
+    if (one.may_succeed() && one.is_synced && (next == own || id - own < next - own)) next = id;  // modulo 2^64
   }
   return next == own ? "" : hex16(next);
 }
@@ -39,13 +50,48 @@ bool LeaseFitness::take_handoff(int64_t now_ms) {
   const bool has_successor = std::any_of(followers.begin(), followers.end(), [&](const Followers::Follower& one) {
     // Under writes a replica is always a little behind with the other databases. The handoff waits for those.
     const auto wanted = positions.find(unserved_);
-    return one.is_candidate && wanted != positions.end() && parts_.followers.has_all(one.peer.node, {*wanted});
+    return one.may_succeed() && wanted != positions.end() && parts_.followers.has_all(one.peer.node, {*wanted});
   });
   next_handoff_ms_ = now_ms + (has_successor ? kHandoffPauseMs : kSuccessorSearchMs);
   if (has_successor) {
     parts_.env.log.warning("this primary cannot serve a database, and hands off").kv("database", unserved_);
   }
   return has_successor;
+}
+
+bool LeaseFitness::is_replaceable(const Roster& roster) const {
+  std::vector<Followers::Follower> sound = parts_.followers.all();
+  std::erase_if(sound, [](const Followers::Follower& one) { return one.has_disk_trouble || !one.is_synced; });
+  const auto is_sound = [&](NodeId node) {
+    return std::ranges::any_of(sound, [node](const Followers::Follower& one) { return one.peer.node == node; });
+  };
+  // This node can store no vote and no promise, and acknowledges nothing.
+  const bool needs_majority = roster.has_quorum_commits || parts_.options.lease.type == LeaseType::kRaft;
+  if (needs_majority && !is_majority(roster.voters, is_sound)) return false;
+  const Durability& usual = parts_.options.durability.otherwise;
+  if (usual.waits() && !usual.falls_back && sound.size() <= usual.replicas) return false;
+  // If all commits wait for a quorum, the election finds each confirmed one on that majority.
+  const auto is_quorum = [](const Durability& one) {
+    return one.level == Durability::Level::kQuorum && !one.falls_back;
+  };
+  const bool relies_on_majority = needs_majority && holds_for_all(parts_.options.durability, is_quorum);
+  const Positions positions = relies_on_majority ? Positions() : parts_.positions();
+  return std::ranges::any_of(sound, [&](const Followers::Follower& one) {
+    const NodeId node = one.peer.node;
+    return one.is_candidate && (!needs_majority || roster.is_voter(node)) && parts_.followers.has_all(node, positions);
+  });
+}
+
+bool LeaseFitness::take_disk_handoff(const Roster& roster, bool may_fail, int64_t now_ms) {
+  if (now_ms < next_disk_handoff_ms_) return false;
+  const bool gives_way = is_replaceable(roster);
+  next_disk_handoff_ms_ = now_ms + (gives_way && may_fail ? kHandoffPauseMs : kSuccessorSearchMs);
+  return gives_way;
+}
+
+bool LeaseFitness::confirms_alone(const Options& options) {
+  const auto needs_copy = [](const Durability& one) { return one.in_backup || (one.waits() && !one.falls_back); };
+  return !holds_for_all(options.durability, needs_copy);
 }
 
 }  // namespace litefs

@@ -1,9 +1,11 @@
-// Keeps the lease away from a node that cannot serve one of its databases, as long as another node can.
+// Keeps the lease away from a node that cannot do a primary's work, as long as another node can.
 //
-// A database that is fenced or stopped makes the node *unfit*. An unfit node leaves elections to the others for a
-// while, and competes only if they bring no primary: it may be the one node that has the newest transactions. An unfit
-// primary hands off to a replica that has everything. It does so once, so that nodes which are all unfit do not take
-// turns.
+// A database that is fenced or stopped makes the node *unfit*, and so does trouble with its disk (disk_monitor.h). An
+// unfit node leaves elections to the others for a while, and competes only if they bring no primary: it may be the one
+// node that has the newest transactions. With a hung disk it does not compete at all.
+//
+// An unfit primary gives way to a replica that has everything. Nodes that are all unfit must not take turns. So for a
+// database the primary hands off only once, and replicas tell it whether their own disks work.
 //
 // Thread rule: the loop's thread.
 #pragma once
@@ -12,6 +14,7 @@
 #include <memory>
 #include <string>
 
+#include "node/authority/roster.h"
 #include "node/failover/role_parts.h"
 
 namespace litefs {
@@ -29,18 +32,26 @@ class LeaseFitness {
 
   // Several times a second. `has_primary`: this node is the primary, or follows one.
   void look(bool has_primary, int64_t now_ms);
-  bool yields(int64_t now_ms) const { return !unserved_.empty() && now_ms - had_primary_ms_ < kYieldMs; }
+  bool yields(int64_t now_ms) const;
   // For a primary. After true, the caller tries a handoff, and calls handed_off() if that has succeeded.
   bool take_handoff(int64_t now_ms);
   // The id of the candidate that follows this node, in the order of ids, so that all get their turn. Empty: none.
   std::string next_candidate();
   void handed_off() { has_handed_off_ = true; }
 
+  // Whether the other nodes can elect a primary that has this one's log, and confirm its commits, without this node.
+  bool is_replaceable(const Roster& roster) const;
+  // For a primary whose disk is in trouble: whether it is to give way now. `may_fail`: the next try is to come later.
+  bool take_disk_handoff(const Roster& roster, bool may_fail, int64_t now_ms);
+  // Whether a commit may be confirmed while it is on the primary alone.
+  static bool confirms_alone(const Options& options);
+
  private:
   const RoleParts& parts_;
   std::string unserved_;  // a database; empty: the node is fit
   int64_t had_primary_ms_ = 0;
   int64_t next_handoff_ms_ = 0;
+  int64_t next_disk_handoff_ms_ = 0;
   bool has_handed_off_ = false;  // since the node was fit
 };
 

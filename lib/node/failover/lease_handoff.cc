@@ -10,6 +10,7 @@
 #include "node/authority/roster.h"
 #include "node/core/backup_control.h"
 #include "node/core/request_gate.h"
+#include "node/failover/lease_fitness.h"
 
 namespace litefs {
 namespace {
@@ -67,6 +68,30 @@ Status LeaseHandoff::run_through_bucket(const LeasePeer& successor) {
   return run("", kMaxMs);
 }
 
+// A commit into a WAL that needs no new space succeeds although the log cannot take it.
+Status LeaseHandoff::log_commits() {
+  parts_.databases.catch_up();
+  for (const std::shared_ptr<Database>& database : parts_.store.open_ones()) {
+    if (database->state() == DatabaseState::kReady && database->captures()) TRY(database->update_position());
+  }
+  return {};
+}
+
+Status LeaseHandoff::leave_full_disk() {
+  const bool must_log = LeaseFitness::confirms_alone(parts_.options);
+  static_cast<void>(parts_.reserve.release().ok());  // the steps below tell if there is too little room
+  const Status logged = log_commits();
+  if (logged.ok() && run("", kStopStepMs).ok()) return {};
+  if (!must_log) return {};
+  // The application is not ended for a handoff that would leave its commits behind.
+  Status is_safe = logged.ok() ? log_commits() : logged;
+  if (is_safe.ok()) {
+    const Result<LeasePeer> successor = find_successor("", kStopStepMs);
+    if (!successor.ok()) is_safe = successor.error();
+  }
+  return is_safe;
+}
+
 Status LeaseHandoff::upload(int64_t max_ms) {
   std::vector<std::pair<std::string, Position>> positions;
   for (const std::shared_ptr<Database>& database : parts_.store.all()) {
@@ -110,6 +135,8 @@ Result<LeasePeer> LeaseHandoff::find_successor(const std::string& name, int64_t 
       if (!name.empty() && !is_called(peer, name)) continue;
       if (!follower.is_candidate || !may_lead(peer.node)) {
         if (!may_come) found = Error(ErrorCode::kInvalid, "'" + peer.hostname + "' is no candidate, or has no vote");
+      } else if (follower.has_disk_trouble) {
+        if (!may_come) found = Error(ErrorCode::kUnavailable, "the disk of '" + peer.hostname + "' takes no writes");
       } else if (parts_.followers.has_all(peer.node, positions)) {
         found = peer;
         return true;

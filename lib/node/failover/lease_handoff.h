@@ -38,6 +38,9 @@ class LeaseHandoff {
   Status run(const std::string& name, int64_t max_ms);
   // The same for a node that has asked through the bucket, and gets the rest from the backup.
   Status run_through_bucket(const LeasePeer& successor);
+  // Frees the reserve, and tries run(). If the term lasts after a success, there was no room for that, but the node can
+  // step down without losing a confirmed commit.
+  Status leave_full_disk();
   // Waits until the backup has all that is committed.
   Status upload(int64_t max_ms);
   // For an elected primary that stops. Answers whether the lease has passed to a successor. If not, the replicas have
@@ -46,6 +49,7 @@ class LeaseHandoff {
 
  private:
   Result<LeasePeer> find_successor(const std::string& name, int64_t max_ms);
+  Status log_commits();
   bool may_lead(NodeId node) const;
   void close_roster();
 

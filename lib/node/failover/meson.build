@@ -1,7 +1,10 @@
 node_sources += files(
+  'application_fitness.cc',
   'candidacy.cc',
   'database_roles.cc',
   'election.cc',
+  'health_probe.cc',
+  'last_holder_file.cc',
   'lease_client.cc',
   'lease_fitness.cc',
   'lease_handoff.cc',
@@ -16,4 +19,5 @@ node_sources += files(
   'role_state.cc',
   'roster_keeper.cc',
   'standby_server.cc',
+  'store_outage.cc',
 )

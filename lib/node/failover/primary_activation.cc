@@ -17,6 +17,11 @@ Status PrimaryActivation::run() {
   Candidacy::Terms terms;
   terms.others = calls_.others;
   terms.is_over = [this] { return term_->is_over(); };
+  terms.may_wait = [this](const std::string& why) {
+    if (term_->is_over() || machine_.election.is_forced()) return false;
+    calls_.waits(why);
+    return true;
+  };
   const auto read_terms = [&] {
     terms.epoch = term_->epoch();
     terms.cluster_id = parts_.node.cluster_of_lease(term_->lease().note.cluster_id);
@@ -24,6 +29,7 @@ Status PrimaryActivation::run() {
     terms.url = machine_.settings.url;
     terms.is_promoted = term_->is_promoted();
     terms.is_forced = machine_.election.is_forced();
+    terms.was_released = !machine_.lease.observed().holder && machine_.lease.observed().epoch == terms.roster.epoch;
   };
   if (!term_->run(read_terms)) return term_is_over();
   parts_.gate.forget_doubts();
@@ -33,6 +39,13 @@ Status PrimaryActivation::run() {
   term_->run([&] { calls_.decided(decision.reason); });
   TRY(machine_.settings.before_writes());
   if (parts_.elects()) TRY(establish(decision.roster));
+  return take_writes();
+}
+
+Status PrimaryActivation::resume() {
+  if (parts_.databases.is_due()) static_cast<void>(machine_.jobs.align_for(RoleJobs::kAlignMs).ok());
+  TRY(machine_.settings.before_writes());
+  term_->run([this] { term_->keep_roster(machine_.lease, machine_.lease.roster(), false); });
   return take_writes();
 }
 
@@ -68,7 +81,7 @@ Status PrimaryActivation::establish(const Roster& roster) {
 
 Status PrimaryActivation::take_writes() {
   const auto open = [this] {
-    parts_.gate.set_lease_end(term_->until_ms());
+    parts_.gate.set_lease_end(term_->writes_until_ms());
     parts_.databases.set_epoch(term_->epoch());
     machine_.settings.changed();
   };

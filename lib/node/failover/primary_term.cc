@@ -1,8 +1,9 @@
 #include "node/failover/primary_term.h"
 
 #include "base/check.h"
-#include "node/failover/candidacy.h"
+#include "node/cluster/other_nodes.h"
 #include "node/failover/lease_client.h"
+#include "repl/session_times.h"
 
 namespace litefs {
 
@@ -27,12 +28,12 @@ void PrimaryTerm::keep_roster(LeaseClient& client, const Roster& found, bool has
       RosterKeeper::Parts{client.backend(), parts_.followers, parts_.threads.loop, client.self(), parts_.node.cluster(),
                           [this] { return parts_.positions(); }, [this] { return parts_.gate.wants_quorum(); }, stored},
       found, epoch(), has_stand_ins);
-  had_majority_ms_ = parts_.threads.loop.now_ms();
+  looked_ms_ = parts_.threads.loop.now_ms();
   keeper_->look();
 }
 
 // A coordinator leaves the lease to a primary that has lost its voters, though they may reach each other.
-bool PrimaryTerm::has_lost_majority(bool is_primary) {
+bool PrimaryTerm::has_lost_majority(bool is_primary, int64_t patience_ms) {
   const std::vector<Followers::Follower> followers = parts_.followers.all();
   const auto is_there = [&](NodeId node) {
     return node == parts_.node.node() ||
@@ -41,8 +42,11 @@ bool PrimaryTerm::has_lost_majority(bool is_primary) {
   const Durability& usual = parts_.options.durability.otherwise;
   const bool is_needed =
       is_primary ? usual.level == Durability::Level::kQuorum && !usual.falls_back : parts_.databases.epoch().value == 0;
-  if (!is_needed || is_majority(keeper_->roster().voters, is_there)) had_majority_ms_ = parts_.threads.loop.now_ms();
-  return parts_.threads.loop.now_ms() - had_majority_ms_ >= Candidacy::kPatienceMs;
+  // While this node's own loop was held up, the voters could not connect.
+  const int64_t now_ms = parts_.threads.loop.now_ms();
+  without_majority_ms_ += std::min(now_ms - std::exchange(looked_ms_, now_ms), 2 * kTickMs);
+  if (!is_needed || is_majority(keeper_->roster().voters, is_there)) without_majority_ms_ = 0;
+  return without_majority_ms_ >= patience_ms;
 }
 
 void PrimaryTerm::serve_replicas() {

@@ -7,6 +7,7 @@
 // Thread rule: the loop's thread, unless a function says otherwise.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <memory>
 
@@ -36,14 +37,20 @@ class PrimaryTerm {
   // The lease's deadline, by Clock::boottime_ms().
   int64_t until_ms() const { return until_ms_; }
   void set_until_ms(int64_t until_ms) { until_ms_ = until_ms; }
+  // The term goes on past that deadline (store_outage.h). `is_exclusive`: no other node leads before `until_ms`.
+  void overstay(int64_t until_ms, bool is_exclusive) {
+    (is_exclusive ? exclusive_until_ms_ : alone_until_ms_) = until_ms;
+  }
+  int64_t exclusive_until_ms() const { return std::max(until_ms_, exclusive_until_ms_); }
+  int64_t writes_until_ms() const { return std::max(exclusive_until_ms(), alone_until_ms_); }
 
   // Begins to keep the roster in the note of an elected lease. `found`: what the predecessor has left.
   void keep_roster(LeaseClient& client, const Roster& found, bool has_stand_ins);
   // Null before keep_roster(), and after end().
   RosterKeeper* keeper() const { return keeper_.get(); }
-  // Whether a majority that this node needs has been away for too long. Several times a second, while there is a
+  // Whether a majority that this node needs has been away for `patience_ms`. Several times a second, while there is a
   // keeper(). `is_primary`: the node has finished catching up.
-  bool has_lost_majority(bool is_primary);
+  bool has_lost_majority(bool is_primary, int64_t patience_ms);
 
   // Admits replicas, also those that wait. One of them may end the term, if it has seen a higher epoch.
   void serve_replicas();
@@ -61,7 +68,10 @@ class PrimaryTerm {
   const bool is_promoted_;
   std::atomic<bool> is_over_{false};
   int64_t until_ms_ = 0;
-  int64_t had_majority_ms_ = 0;
+  int64_t exclusive_until_ms_ = 0;
+  int64_t alone_until_ms_ = 0;
+  int64_t looked_ms_ = 0;
+  int64_t without_majority_ms_ = 0;
   std::unique_ptr<RosterKeeper> keeper_;
   std::unique_ptr<Succession> succession_;
 };

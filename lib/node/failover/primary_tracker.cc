@@ -30,6 +30,7 @@ void PrimaryTracker::make_replica(int64_t primary_wait_ms, const std::function<v
     if (!state_.holds_lease()) parts_.server.goodbye(wire::GoodbyeReason::kOther, "its own source has changed", "");
   };
   replica.handoff = [this](const wire::Handoff& answer) { handoff_answered(answer); };
+  replica.has_disk_trouble = [this] { return parts_.disk.is_in_doubt(); };
   if (settings_.turn) replica.turn = settings_.turn;
   if (settings_.session_ended) replica.session_ended = settings_.session_ended;
   replica_ = std::make_unique<ReplicaRole>(parts_.store, parts_.node, parts_.threads, parts_.env.clock,

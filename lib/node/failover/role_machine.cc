@@ -6,6 +6,7 @@
 #include "node/authority/decide.h"
 #include "node/cluster/identity.h"
 #include "node/cluster/start_role.h"
+#include "node/core/death_witness.h"
 #include "node/failover/candidacy.h"
 
 namespace litefs {
@@ -14,8 +15,6 @@ namespace {
 constexpr int64_t kRoleTickMs = 100;
 // So long before its lease ends a primary begins to take its writers' locks.
 constexpr int64_t kStepDownEarlyMs = 30;
-// A candidate that cannot take over leaves the lease to others for this long, and by chance up to twice as long.
-constexpr int64_t kFailedPauseMs = 1000;
 // With lease.promote: on-write, the writers that have waited get so long before the lease goes on.
 constexpr int64_t kTermMinMs = 500;
 
@@ -27,10 +26,14 @@ RoleMachine::RoleMachine(const RoleParts& parts, Settings settings)
       loop_(parts.threads.loop),
       repeats_(parts.env.log),
       peers_(parts_, settings_, state_, lease_, tracker_, jobs_,
-             {.step_down = [this](const Error& why) { step_down(why, 0); },
+             {.step_down = [this](const Error& why) { step_down_for_other(why); },
               .hand_off = [this](const std::string& name, const LeaseDone& done) { hand_off(name, done); }}),
+      outage_(parts_, {settings_, state_, lease_, standby_, jobs_},
+              {.extended = [this] { take_deadline(); },
+               .resume = [this](const std::string& reason) { resume(reason); },
+               .step_down = [this](const Error& why) { step_down_for_other(why); }}),
       ticker_(loop_.timer([this] { tick(); })),
-      expiry_(loop_.timer([this] { step_down(Error(ErrorCode::kTimedOut, "its lease has run out"), 0); })) {
+      expiry_(loop_.timer([this] { check_deadline(); })) {
   parts_.primary.set_owner(peers_);
   parts_.server.share_port(kLeasePreface, [this](std::unique_ptr<Stream> stream, ByteView received) {
     if (replica()) lease_.backend().accept(std::move(stream), received);  // else the node is starting
@@ -41,6 +44,7 @@ Status RoleMachine::open() {
   if (const Status listens = parts_.reserve.lend([this] { return standby_.listen(); }); !listens.ok()) {
     parts_.env.log.warning("no application can be run on the primary alone").error(listens.error());
   }
+  outage_.open();
   if (parts_.elects()) return lease_.open_elected();
   const Options& options = parts_.options;
   if (!options.candidate) tracker_.start_with("http://" + options.primary.text());
@@ -81,7 +85,10 @@ void RoleMachine::serve(int64_t primary_wait_ms) {
   const bool is_static_primary = !parts_.elects() && parts_.options.candidate;
   if (!is_static_primary) static_cast<void>(jobs_.align_for(0).ok());  // the tick goes on with it
   parts_.access.run([&] {
-    tracker_.make_replica(primary_wait_ms, [this] { trouble_.clear(); });
+    tracker_.make_replica(primary_wait_ms, [this] {
+      trouble_.clear();
+      election_.follows();
+    });
     lease_.backend().start(*this);
     ticker_->start(0, kRoleTickMs);
     if (is_static_primary) return;
@@ -147,7 +154,7 @@ std::string RoleMachine::trouble() {
   for (const Roster::Latecomer& late : roster().latecomers) {
     if (late.has_files && trouble_.empty()) return late_files_text(late.url);
   }
-  const std::string lease = replica() ? lease_.backend().trouble() : "";
+  const std::string lease = replica() ? outage_.trouble() + lease_.backend().trouble() : "";
   return trouble_.empty() || lease.empty() ? trouble_ + lease : trouble_ + "; " + lease;
 }
 
@@ -194,12 +201,16 @@ std::vector<LeaseMemberStatus> RoleMachine::members() {
 
 void RoleMachine::tick() {
   // The loop's clock stands still while the machine is suspended.
-  if (state_.holds_lease()) lease_renewed(state_.term()->until_ms());
+  check_deadline();
+  outage_.tick();
   parts_.gate.tick();
   if (state_.keeper()) state_.keeper()->look();
   if (state_.keeper()) check_majority();
   if (role() != NodeRole::kPrimary) replica()->tick();
+  parts_.databases.notice_capturing();
   if (parts_.databases.is_due() && !keeps_capturing_) align_soon();
+  standby_.check_suspension(lease_.observed());
+  check_application();
   if (parts_.elects()) check_fitness();
   // A configured primary that has lost its disk listens only briefly before it restores (backup/bootstrap/callers.h).
   if (!parts_.elects() && state_.holds_lease() && parts_.env.backup && !settings_.configured_primary.empty()) {
@@ -210,24 +221,82 @@ void RoleMachine::tick() {
   parts_.access.notify();
 }
 
+void RoleMachine::take_deadline() {
+  PrimaryTerm& term = *state_.term();
+  term.set_until_ms(lease_.deadline_ms());
+  if (term.until_ms() == kLeaseForEver) return standby_.set_deadline(kLeaseForEver);
+  standby_.set_deadline(term.exclusive_until_ms() - kStepDownEarlyMs);
+  parts_.gate.extend_lease(term.writes_until_ms());
+  leave_will();
+  expiry_->start(term.writes_until_ms() - kStepDownEarlyMs - parts_.env.clock.boottime_ms());
+}
+
+// The lease may have been renewed while the loop was held up.
+void RoleMachine::check_deadline() {
+  if (!state_.holds_lease()) return;
+  take_deadline();
+  if (parts_.env.clock.boottime_ms() < state_.term()->writes_until_ms() - kStepDownEarlyMs) return;
+  step_down(Error(ErrorCode::kTimedOut, "its lease has run out"), 0);
+}
+
 void RoleMachine::check_majority() {
   const bool is_primary = role() != NodeRole::kCatchingUp;
-  if (!state_.term()->has_lost_majority(is_primary)) return;
+  const int64_t patience_ms = Candidacy::kPatienceMs * (1 + (is_primary ? 0 : election_.failures()));
+  if (!state_.term()->has_lost_majority(is_primary, patience_ms)) return;
   trouble_ = "no majority of the voters follows this node";
   step_down(Error(ErrorCode::kUnavailable, trouble_),
-            is_primary ? parts_.options.lease.demote_delay_ms : kFailedPauseMs);
+            is_primary ? parts_.options.lease.demote_delay_ms : Election::kFailedPauseMs);
 }
 
 void RoleMachine::check_fitness() {
-  fitness_.look(role() == NodeRole::kPrimary || replica()->connected(), loop_.now_ms());
+  fitness_.look(role() == NodeRole::kPrimary || unreleased_until_ms_ || replica()->connected(), loop_.now_ms());
+  const std::optional<DiskTrouble> trouble = parts_.disk.trouble();
+  if (trouble) check_disk(*trouble);
+  // The job of step_down() may be stuck on the disk, or may have given up waiting for the application.
+  if (unreleased_until_ms_ && (trouble || role() == NodeRole::kReplica)) finish_step_down();
   if (role() != NodeRole::kPrimary || state_.is_handing_off() || state_.keeps_lease()) return;
-  if (const std::string next = standby_.take_failing() ? fitness_.next_candidate() : ""; !next.empty()) {
-    parts_.env.log.warning("the application keeps failing, so this primary hands off");
-    return hand_off(next, [](const Status&) {});
-  }
   if (!fitness_.take_handoff(loop_.now_ms())) return;
   hand_off("", [this](const Status& passed) {
     if (passed.ok()) loop_.post([this] { fitness_.handed_off(); });
+  });
+}
+
+// A disk that hangs or fails may block any job, so the node then steps down on the loop's thread alone.
+void RoleMachine::check_disk(const DiskTrouble& trouble) {
+  if (!state_.holds_lease()) return;
+  const Error why(ErrorCode::kIo, trouble.text());
+  if (role() == NodeRole::kCatchingUp) {
+    if (trouble.kind == DiskTrouble::Kind::kHung && roster().nodes.size() > 1) step_down_for_other(why);
+    return;
+  }
+  const bool is_full = trouble.kind == DiskTrouble::Kind::kFull;
+  if (is_full && (state_.is_handing_off() || state_.is_stopping())) return;
+  if (!fitness_.take_disk_handoff(roster(), is_full, loop_.now_ms())) return;
+  parts_.env.log.warning("this primary gives way because of its disk").error(why);
+  is_full ? leave_full_disk(why) : step_down_for_other(why);
+}
+
+void RoleMachine::leave_full_disk(const Error& why) {
+  state_.begin_handoff();
+  jobs_.post([this, why, term = state_.term()] {
+    const Status may_leave = handoff(term).leave_full_disk();
+    parts_.access.run([&] {
+      state_.end_handoff();
+      if (term->is_over() || state_.is_stopping()) return;
+      if (may_leave.ok() && fitness_.is_replaceable(roster())) return step_down_for_other(why);
+      if (role() == NodeRole::kPrimary) standby_.start();
+      if (!may_leave.ok())
+        parts_.env.log.warning("this primary stays, as no other node has all its commits").error(may_leave.error());
+    });
+  });
+}
+
+void RoleMachine::check_application() {
+  if (!application_.look(role() == NodeRole::kPrimary) || state_.is_handing_off() || state_.is_stopping()) return;
+  const std::string next = parts_.elects() && !state_.keeps_lease() ? fitness_.next_candidate() : "";
+  if (!application_.take_handoff(next)) return;
+  hand_off(next, [this, next](const Status& passed) {
+    loop_.post([this, next, passed] { application_.end_handoff(next, passed.ok()); });
   });
 }
 
@@ -236,41 +305,58 @@ void RoleMachine::check_fitness() {
 void RoleMachine::lease_acquired(const LeaseState& state, int64_t until_ms) {
   if (state_.is_stopping() || !may_be_primary(parts_.options))
     return lease_.backend().release(std::nullopt, [](const Status&) {});
+  const bool was_resumed = outage_.lease_acquired() && role() == NodeRole::kPrimary;
   if (state_.holds_lease()) end_term(Error(ErrorCode::kReadOnly, "another epoch begins"));
+  if (was_resumed) parts_.gate.set_lease_end(until_ms);  // as in a handoff, the commits under way still pass
   // A static primary has started its databases so.
   const bool captures = parts_.databases.epoch() == state.epoch;
   if (!captures && role() != NodeRole::kStarting) is_promoted_ = true;
   state_.begin_term(std::make_shared<PrimaryTerm>(parts_, state, is_promoted_));
-  must_release_ = false;
+  standby_.begin_term(state.epoch);
+  unreleased_until_ms_.reset();
   lease_.take_note(state.note);
-  lease_renewed(until_ms);
+  lease_.set_deadline_ms(until_ms);
+  take_deadline();
   parts_.followers.open();
   if (captures) return announce();
   catch_up();
 }
 
 void RoleMachine::lease_renewed(int64_t until_ms) {
-  if (!state_.holds_lease()) return;
-  state_.term()->set_until_ms(until_ms);
-  standby_.set_deadline(until_ms == kLeaseForEver ? until_ms : until_ms - kStepDownEarlyMs);
-  if (until_ms == kLeaseForEver) return;
+  lease_.set_deadline_ms(until_ms);
   parts_.gate.extend_lease(until_ms);
-  expiry_->start(std::max<int64_t>(0, until_ms - kStepDownEarlyMs - parts_.env.clock.boottime_ms()));
+  loop_.post([this] { check_deadline(); });
+}
+
+// A coordinator's lease is left to run out unless a candidate has the data: a restart within that time saves the
+// commits that the backup lacks. Raft's voters elect soon in any case.
+void RoleMachine::leave_will() {
+  if (!parts_.env.witness) return;
+  const bool passes_on = parts_.options.lease.type == LeaseType::kRaft || !fitness_.next_candidate().empty();
+  parts_.env.witness->leave(state_.holds_lease() && passes_on ? lease_.backend().will() : "");
 }
 
 void RoleMachine::lease_lost(const Error& why) {
   step_down(why, 0);
-  must_release_ = false;
+  unreleased_until_ms_.reset();
 }
 
 void RoleMachine::lease_observed(const LeaseState& state) {
+  outage_.observe(state);
   lease_.observe(state);
+  standby_.check_suspension(state);
   election_.update();
   if (state.holder && state.holder->node != parts_.node.node()) tracker_.follow(*state.holder, state.epoch);
   parts_.access.notify();
 }
 
 bool RoleMachine::lease_requested(const LeasePeer& by) {
+  // Without a connection, only such a request tells of another candidate. A handoff would need the disk.
+  if (const std::optional<DiskTrouble> trouble = parts_.disk.trouble();
+      trouble && trouble->kind != DiskTrouble::Kind::kFull) {
+    step_down_for_other(Error(ErrorCode::kIo, trouble->text()));
+    return true;
+  }
   if (role() != NodeRole::kPrimary || state_.is_handing_off() || state_.keeps_lease()) return false;
   const auto tell = [log = parts_.env.log, by](const Status& passed) {
     if (!passed.ok()) log.warning("the lease is not handed off").kv("to", by.hostname).error(passed.error());
@@ -288,20 +374,32 @@ void RoleMachine::set_role(NodeRole role) {
   parts_.access.notify();
 }
 
+// Begins a term in this node's own last epoch, with a lease that has run out.
+void RoleMachine::resume(const std::string& reason) {
+  const LeaseState last{lease_.self(), parts_.node.epoch(), {parts_.node.cluster(), lease_.roster().text()}};
+  state_.begin_term(std::make_shared<PrimaryTerm>(parts_, last, is_promoted_));
+  lease_.set_deadline_ms(parts_.env.clock.boottime_ms());
+  state_.term()->set_until_ms(lease_.deadline_ms());
+  standby_.abandon("the store cannot tell whether another node has led");
+  standby_.begin_term(last.epoch);
+  reason_ = reason;
+  parts_.followers.open();
+  catch_up();
+}
+
 void RoleMachine::catch_up() {
   tracker_.lease_acquired();
   parts_.primary.catch_up();
   parts_.server.goodbye(wire::GoodbyeReason::kOther, "this node is becoming the primary", "");
   set_role(NodeRole::kCatchingUp);
-  jobs_.post([this, term = state_.term()] {
-    const Status taken = activation(term).run();
+  jobs_.post([this, term = state_.term(), is_resumed = outage_.is_resumed()] {
+    const Status taken = is_resumed ? activation(term).resume() : activation(term).run();
     if (taken.ok()) return;
     term->run([&] {
       const bool is_outbid = taken.error().code() == ErrorCode::kBusy;
       // Being outbid passes, and must not hide what the nodes wait for.
       if (!is_outbid || trouble_.empty()) trouble_ = taken.error().message();
-      const int64_t pause_ms = kFailedPauseMs + static_cast<int64_t>(parts_.env.random.u64() % kFailedPauseMs);
-      step_down(taken.error(), is_outbid || election_.is_forced() ? kFailedPauseMs / 10 : pause_ms);
+      step_down(taken.error(), is_outbid ? 0 : Election::kFailedPauseMs);
     });
   });
 }
@@ -323,12 +421,15 @@ void RoleMachine::announce() {
   ahead_.clear();
   trouble_.clear();
   election_.won();
+  outage_.became_primary();
   announced_ms_ = loop_.now_ms();
   tracker_.became_primary(term->epoch());
   term->serve_replicas();
   if (term->is_over()) return;  // one of them has seen a higher epoch
   set_role(NodeRole::kPrimary);
+  standby_.check_suspension(term->lease());
   if (!state_.is_stopping()) standby_.start();
+  if (standby_.is_suspended()) jobs_.post([this] { standby_.resume(); });
   settings_.ready();
   term->tell_others(others, settings_.url, [this](const wire::Welcome& there, const std::string& url) {
     // In a later turn, as it ends the succession.
@@ -344,46 +445,64 @@ void RoleMachine::end_term(const Error& why) {
   expiry_->stop();
   standby_.end_term();
   state_.end_term(why);
+  leave_will();
   lease_.forget_holder();
   ahead_.clear();
 }
 
 // Commits are refused, each database becomes a replica's (db/lifecycle/demotion.h), the lease is given back.
-// `pause_ms`: for how long the node does not compete then.
+// `pause_ms`: for how long the node does not compete then; a candidate that fails backs off from there.
 void RoleMachine::step_down(const Error& why, int64_t pause_ms) {
   if (!state_.holds_lease()) return;
   if (role() == NodeRole::kCatchingUp) {
     repeats_.line(LogLevel::kWarning, "this node cannot become the primary", "candidate", why.message(), loop_.now_ms())
         .error(why);
+    pause_ms = election_.failed(pause_ms);
   } else {
     parts_.env.log.warning("this node is not the primary any more").error(why);
   }
+  if (parts_.elects()) unreleased_until_ms_ = state_.term()->until_ms();
   end_term(why);
-  must_release_ = parts_.elects();
   election_.pause(pause_ms);
   set_role(NodeRole::kSteppingDown);
   parts_.server.goodbye(wire::GoodbyeReason::kHandoff, why.message(), tracker_.primary().url);
   parts_.server.admit_waiting();
   jobs_.post([this, generation = state_.generation()] {
+    standby_.prepare_demotion();
     const Status aligned = jobs_.align_for(RoleJobs::kAlignMs);
     if (!aligned.ok()) {
       parts_.env.log.warning("a database follows the new primary when its transaction has ended")
           .error(aligned.error());
     }
-    const bool has_application_ended = standby_.stop().ok();
+    standby_.wait_halted();  // finish_step_down() looks again
     parts_.access.run([&] {
-      if (generation != state_.generation()) return;
-      if (std::exchange(must_release_, false) && has_application_ended) lease_.backend().release(std::nullopt, [](const Status&) {});
-      set_role(NodeRole::kReplica);
-      tracker_.follow_known();
+      if (generation == state_.generation()) finish_step_down();
     });
   });
+}
+
+// Another node leads, has led or is to lead, so a frozen application has nothing to wait for.
+void RoleMachine::step_down_for_other(const Error& why) {
+  step_down(why, 0);
+  standby_.abandon(why.message());
+}
+
+// If a guard does not say that its application is halted, the lease is released when it would have run out. By then
+// the kernel has halted the application.
+void RoleMachine::finish_step_down() {
+  if (unreleased_until_ms_ && (standby_.are_halted() || parts_.env.clock.boottime_ms() >= *unreleased_until_ms_)) {
+    unreleased_until_ms_.reset();
+    lease_.backend().release(std::nullopt, [](const Status&) {});
+  }
+  if (role() == NodeRole::kReplica) return;
+  set_role(NodeRole::kReplica);
+  tracker_.follow_known();
 }
 
 void RoleMachine::give_way(const std::string& url, Epoch epoch, NodeId node) {
   if (!state_.holds_lease() || epoch <= state_.term()->epoch()) return;
   if (!parts_.elects()) tracker_.follow({node, "", url}, epoch);
-  step_down(Error(ErrorCode::kReadOnly, kSupersededText), 0);
+  step_down_for_other(Error(ErrorCode::kReadOnly, kSupersededText));
 }
 
 // ---- handoff ----
@@ -392,6 +511,8 @@ void RoleMachine::hand_off(const std::string& name, const LeaseDone& done, const
   if (state_.is_handing_off()) return done(Error(ErrorCode::kBusy, wire::Handoff::kLater));
   if (!state_.holds_lease()) return done(Error(ErrorCode::kReadOnly, "this node is not the primary"));
   if (is_called(lease_.self(), name)) return done(Error(ErrorCode::kInvalid, "'" + name + "' is this node"));
+  if (outage_.is_store_away())
+    return done(Error(ErrorCode::kUnavailable, "the lease cannot pass: " + lease_.backend().trouble()));
   state_.begin_handoff();
   const int64_t wait_ms = parts_.options.lease.promotes_on_write ? announced_ms_ + kTermMinMs - loop_.now_ms() : 0;
   jobs_.post([=, this, term = state_.term()] {
@@ -408,7 +529,10 @@ void RoleMachine::hand_off(const std::string& name, const LeaseDone& done, const
 
 LeaseHandoff RoleMachine::handoff(const std::shared_ptr<PrimaryTerm>& term) {
   LeaseHandoff::Calls calls;
-  calls.stop_application = [this] { return standby_.stop(); };
+  calls.stop_application = [this] {
+    outage_.hands_off();
+    return standby_.stop();
+  };
   calls.pause_writes = [this] {
     parts_.databases.set_epoch(Epoch());
     set_role(NodeRole::kSteppingDown);

@@ -16,18 +16,23 @@
 //   PrimaryTracker     whom this node follows
 //   PeerEvents         what other nodes say
 //   StandbyServer      the applications that run on the primary alone
+//   ApplicationFitness what a primary does about an application that fails
+//   StoreOutage        whether this node goes on while the bucket is away
 //   RoleJobs           the thread, which runs a PrimaryActivation or a LeaseHandoff
 //
 // Thread rule: the loop's thread, where a function does not say otherwise.
 #pragma once
 
 #include <algorithm>
+#include <optional>
 
+#include "node/failover/application_fitness.h"
 #include "node/failover/election.h"
 #include "node/failover/lease_handoff.h"
 #include "node/failover/peer_events.h"
 #include "node/failover/primary_activation.h"
 #include "node/failover/standby_server.h"
+#include "node/failover/store_outage.h"
 
 namespace litefs {
 
@@ -38,12 +43,15 @@ class RoleMachine final : private LeaseListener {
 
   // By the thread that starts and stops the node, in this order. open() before the loop runs.
   RoleMachine(const RoleParts& parts, Settings settings);
+  ~RoleMachine() override { stop_lease(); }
   Status open();
   // A static primary asks its replicas whether they have more than it has. Then serve() takes that back first.
   void look_for_lost_transactions();
   void serve(int64_t primary_wait_ms);
   // Hands off, or gives the lease back, where it is elected. `has_users`: as FrontEnd::has_users().
   void stop(bool has_users);
+  // When the loop has stopped. A lease that is still held runs out.
+  void stop_lease() { lease_.stop(); }
 
   // Any thread.
   NodeRole role() const { return state_.role(); }
@@ -51,6 +59,7 @@ class RoleMachine final : private LeaseListener {
   bool reaches_primary() const { return tracker_.reaches_primary(); }
   std::string primary_url() { return tracker_.primary_url(); }
   std::optional<int64_t> lag_ms() { return tracker_.lag_ms(); }
+  ApplicationState application() const { return application_.state(); }
   // Meanwhile other nodes ask for a handoff in vain.
   void keep_lease(bool keeps) { state_.keep_lease(keeps); }
   // Has DatabaseRoles::align() called.
@@ -62,6 +71,7 @@ class RoleMachine final : private LeaseListener {
   Election& election() { return election_; }
   PrimaryTracker& tracker() { return tracker_; }
   RoleJobs& jobs() { return jobs_; }
+  StoreOutage& outage() { return outage_; }
 
   // Null before serve().
   ReplicaRole* replica() { return tracker_.replica(); }
@@ -83,10 +93,16 @@ class RoleMachine final : private LeaseListener {
 
  private:
   void tick();
+  void leave_will();
+  void take_deadline();
+  void check_deadline();
   void check_majority();
   void check_fitness();
+  void check_disk(const DiskTrouble& trouble);
+  void leave_full_disk(const Error& why);
+  void check_application();
 
-  // LeaseListener
+  // LeaseListener. An elected lease calls highest_epoch() and lease_renewed() on its own thread (lease_thread.h).
   Epoch highest_epoch() override { return std::max(parts_.node.epoch(), parts_.node.restored_epoch()); }
   void lease_acquired(const LeaseState& state, int64_t until_ms) override;
   void lease_renewed(int64_t until_ms) override;
@@ -96,10 +112,13 @@ class RoleMachine final : private LeaseListener {
 
   // The transitions.
   void set_role(NodeRole role);
+  void resume(const std::string& reason);
   void catch_up();
   void announce();
   void end_term(const Error& why);
   void step_down(const Error& why, int64_t pause_ms);
+  void step_down_for_other(const Error& why);
+  void finish_step_down();
   void pass_lease(const LeasePeer& to);
 
   // What the jobs of `term` run. Any thread.
@@ -113,11 +132,13 @@ class RoleMachine final : private LeaseListener {
   RepeatLog repeats_;
   LeaseFitness fitness_{parts_};
   StandbyServer standby_{parts_};
+  ApplicationFitness application_{parts_, standby_};
   LeaseClient lease_{parts_, settings_};
   RoleState state_{parts_};
   PrimaryTracker tracker_{parts_, settings_, state_, lease_};
   Election election_{parts_, state_, lease_, fitness_};
   PeerEvents peers_;
+  StoreOutage outage_;
   std::unique_ptr<Timer> ticker_;
   std::unique_ptr<Timer> expiry_;
 
@@ -125,8 +146,9 @@ class RoleMachine final : private LeaseListener {
   std::string trouble_;
   std::string reason_;
   int64_t announced_ms_ = 0;
+  // The deadline of a term that is over, while the lease does not know that.
+  std::optional<int64_t> unreleased_until_ms_;
   bool keeps_capturing_ = false;  // to the end of the stop
-  bool must_release_ = false;  // the term is over, and the lease does not know
   bool is_promoted_ = false;   // and not only configured as the primary
   Roster former_roster_;       // of an elected lease, if the lease is static since this start
 

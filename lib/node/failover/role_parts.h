@@ -4,6 +4,7 @@
 #include <functional>
 
 #include "db/state/reserve.h"
+#include "node/core/disk_monitor.h"
 #include "node/failover/database_roles.h"
 #include "node/primary/primary_role.h"
 #include "node/replica/replica_role.h"
@@ -59,6 +60,7 @@ struct RoleParts {
   Followers& followers;
   CommitGate& gate;
   DatabaseRoles& databases;
+  DiskMonitor& disk;
 
   // Whether the lease is elected, and not static. Any thread.
   bool elects() const { return options.lease.elects(); }

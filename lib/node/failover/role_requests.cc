@@ -18,12 +18,15 @@ constexpr int64_t kPassMaxMs = 10'000;
 // How long a static promotion waits to hear of epochs that other nodes know. It can do without them.
 constexpr int64_t kEpochsMaxMs = 1000;
 constexpr int64_t kTurnPauseMs = 200;
-// In election timeouts: how long a command waits for raft's voters to be heard.
-constexpr int64_t kMajorityTimeouts = 6;
+// Longer than any sleep of SQLite's busy handler.
+constexpr std::chrono::seconds kRefusalLasts{2};
+// Beyond the election timeout: how long a command waits for raft's voters to be heard.
+constexpr int64_t kMajorityMs = 2500;
 // For a new voter that commits cannot do without, to get the databases.
 constexpr int64_t kCountedMaxMs = 60'000;
 
 Error node_stops() { return Error(ErrorCode::kCancelled, "the node stops"); }
+Error store_is_away() { return {ErrorCode::kUnavailable, "this node cannot get the lease, as the store is away"}; }
 
 }  // namespace
 
@@ -81,25 +84,38 @@ void RoleRequests::promote_in_turn(Done done) {
   });
 }
 
-void RoleRequests::promote_for_write(LeaseDone done) {
+void RoleRequests::promote_for_write(const LeaseDone& done, bool is_of_sqlite) {
+  if (refuses_writers()) return done(store_is_away());
+  bool is_asking = false;
+  Status last;
   {
     MutexLock lock(mutex_);
-    writers_.push_back(std::move(done));
-    if (writers_.size() > 1) return;
+    is_asking = std::exchange(is_asking_for_writers_, true);
+    const bool is_old = !is_asking && parts_.env.runtime.now() - writers_answered_at_ > kRefusalLasts;
+    if (is_old || machine_.role() == NodeRole::kPrimary) writers_outcome_ = {};
+    if (is_of_sqlite) last = writers_outcome_;
+    if (last.ok()) writers_.push_back(done);
   }
+  if (!last.ok()) done(last);
+  if (is_asking) return;
   const auto answer_all = [this](const Result<std::string>& promoted) {
+    const Status outcome = promoted.ok() ? Status() : promoted.error();
     std::vector<LeaseDone> writers;
     {
       MutexLock lock(mutex_);
       writers.swap(writers_);
+      is_asking_for_writers_ = false;
+      writers_outcome_ = outcome;
+      writers_answered_at_ = parts_.env.runtime.now();
     }
-    for (const LeaseDone& writer : writers) writer(promoted.ok() ? Status() : promoted.error());
+    for (const LeaseDone& writer : writers) writer(outcome);
   };
   post(answer_all, [this]() -> Result<std::string> {
     for (const auto until = parts_.env.runtime.now() + std::chrono::milliseconds(kAskedMaxMs);;) {
       wait(kAskedMaxMs, [this] { return machine_.role() != NodeRole::kSteppingDown; });
-      const Status promoted = become_primary(false);
+      const Status promoted = become_primary(false, true);
       if (promoted.ok()) return std::string();
+      if (refuses_writers()) return store_is_away();
       // Another node may have been quicker, or the store may have failed once.
       if (parts_.env.runtime.now() >= until || promoted.error().code() == ErrorCode::kInvalid) return promoted.error();
       wait(kTurnPauseMs, [this] { return machine_.role() == NodeRole::kPrimary; });
@@ -108,13 +124,15 @@ void RoleRequests::promote_for_write(LeaseDone done) {
   });
 }
 
-Status RoleRequests::become_primary(bool force) {
+Status RoleRequests::become_primary(bool force, bool is_for_write) {
   if (machine_.role() == NodeRole::kPrimary) return {};
   if (!may_be_primary(parts_.options)) {
     return Error(ErrorCode::kInvalid, parts_.options.lease.elects()
                                           ? "this node is no candidate (lease.candidate)"
                                           : "a node with lease.databases or replication.source cannot be the primary");
   }
+  if (const std::optional<DiskTrouble> trouble = parts_.disk.trouble(); trouble && !force)
+    return Error(ErrorCode::kUnavailable, trouble->text());
   bool is_connected = false;
   parts_.access.run([&] { is_connected = machine_.role() == NodeRole::kReplica && machine_.replica()->connected(); });
   if (is_connected) {
@@ -123,7 +141,7 @@ Status RoleRequests::become_primary(bool force) {
     if (asked.ok()) return wait_taken_over();
     if (!passes_over) return asked;
   }
-  return parts_.options.lease.elects() ? win_election(force) : take_static_lease(force);
+  return parts_.options.lease.elects() ? win_election(force, is_for_write) : take_static_lease(force);
 }
 
 Status RoleRequests::ask_for_handoff(int64_t max_ms) {
@@ -204,10 +222,10 @@ bool RoleRequests::has_last_primarys_end() {
          });
 }
 
-Status RoleRequests::win_election(bool force) {
+Status RoleRequests::win_election(bool force, bool is_for_write) {
   const LeaseOptions& lease = parts_.options.lease;
   const int64_t expiry_ms = lease.type == LeaseType::kRaft ? lease.raft.election_timeout_ms : lease.coordinator.ttl_ms;
-  if (force) TRY(check_majority(kMajorityTimeouts * expiry_ms));
+  if (force) TRY(check_majority(expiry_ms + kMajorityMs));
   parts_.access.run([&] {
     machine_.election().compete_now(force);
     machine_.lease().backend().request(true);
@@ -218,7 +236,7 @@ Status RoleRequests::win_election(bool force) {
     bool follows = false;
     const bool is_decided = wait(2 * expiry_ms + kPassMaxMs, [&] {
       follows = !machine_.state().holds_lease() && machine_.replica()->connected();
-      return follows || machine_.state().holds_lease();
+      return follows || machine_.state().holds_lease() || (is_for_write && refuses_writers());
     });
     won = follows ? ask_for_handoff(kAskedMaxMs) : Status();
     if (won.ok()) won = wait_taken_over();
@@ -355,7 +373,7 @@ Status RoleRequests::wait_counted(const std::string& url, bool is_voter) {
 }
 
 Result<std::string> RoleRequests::remove(const std::string& name) {
-  TRY(check_majority(kMajorityTimeouts * parts_.options.lease.raft.election_timeout_ms));
+  TRY(check_majority(parts_.options.lease.raft.election_timeout_ms + kMajorityMs));
   std::optional<LeasePeer> found;
   const Status removed = wait_for([&](LeaseDone done) {
     for (const LeaseMemberStatus& member : machine_.members()) {

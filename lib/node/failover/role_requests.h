@@ -21,8 +21,15 @@ class RoleRequests {
   void promote(bool force, Done done);
   // For lease.promote: other nodes that start at the same time may have their turn first.
   void promote_in_turn(Done done);
-  // For lease.promote: on-write. Calls that come meanwhile share the outcome.
-  void promote_for_write(LeaseDone done);
+  // For lease.promote: on-write. Calls that come meanwhile share the outcome. While the store is away they fail at
+  // once, and on the caller's thread: a writer waits with SQLite's mutex held, which keeps its process's readers
+  // waiting too. `is_of_sqlite`: so does a call after a failure, while the node tries again. SQLite's busy timeout
+  // counts only its own sleeps, so each of its tries would wait anew.
+  void promote_for_write(const LeaseDone& done, bool is_of_sqlite = false);
+  bool refuses_writers() { return machine_.outage().refuses_writers(); }
+  bool is_joining() { return machine_.outage().is_joining(); }
+  // Whether this node has become the primary without the store, and has not had the lease since.
+  bool is_resumed() { return machine_.outage().is_resumed(); }
   void keep_lease(bool keeps) { machine_.keep_lease(keeps); }
   // On the primary. `name` as RoleMachine::hand_off() has it.
   void hand_off(const std::string& name, Done done);
@@ -40,11 +47,11 @@ class RoleRequests {
   bool wait(int64_t max_ms, const std::function<bool()>& holds);
   Status wait_for(const std::function<void(LeaseDone)>& begin);
 
-  Status become_primary(bool force);
+  Status become_primary(bool force, bool is_for_write = false);
   Status ask_for_handoff(int64_t max_ms);
   Status take_static_lease(bool force);
   bool has_last_primarys_end();
-  Status win_election(bool force);
+  Status win_election(bool force, bool is_for_write = false);
   Status wait_taken_over();
   Result<std::string> pass_lease(const std::string& name);
   Result<std::string> change_members(const std::vector<std::string>& words);
@@ -57,6 +64,9 @@ class RoleRequests {
   std::atomic<bool> is_stopping_{false};
   Mutex mutex_;  // a leaf
   std::vector<LeaseDone> writers_ GUARDED_BY(mutex_);
+  bool is_asking_for_writers_ GUARDED_BY(mutex_) = false;
+  Status writers_outcome_ GUARDED_BY(mutex_);  // of the last attempt
+  Runtime::TimePoint writers_answered_at_ GUARDED_BY(mutex_);
   WorkerPool thread_{parts_.env.runtime, "requests", 1};
 };
 

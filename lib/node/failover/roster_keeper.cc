@@ -36,6 +36,7 @@ void RosterKeeper::look() {
   const bool is_inherited = roster_.has_quorum_commits && parts_.loop.now_ms() - began_ms_ <= kInSyncMs;
   next.has_quorum_commits = is_inherited || parts_.wants_quorum();
   next.voters = next_voters(wanted_voters(followers));
+  if (next.voters.size() > 1) next.stays_ms = stays_ms_;
   next.nodes = next_nodes(next, followers);
   next.latecomers = next_latecomers(followers);
   if (!next.latecomers.empty()) next.first_data = roster_.first_data;

@@ -43,6 +43,10 @@ class RosterKeeper {
   // Whether the note has been stored in this epoch, and no other one is on its way.
   bool is_stored() const { return roster_.epoch == epoch_ && !storing_; }
   const Roster& roster() const { return roster_; }
+  // What the note has instead, if the store under way has succeeded.
+  const Roster& next_roster() const { return storing_ ? *storing_ : roster_; }
+  // For Roster::stays_ms, while there are several voters.
+  void set_stays_ms(int64_t stays_ms) { stays_ms_ = stays_ms; }
   // Takes a node that is gone for good out of the voters, and the roster.
   void forget(NodeId node) { forgotten_.insert(node); }
   // The latecomer at `url` has come with databases of its own.
@@ -76,6 +80,7 @@ class RosterKeeper {
   std::set<NodeId> synced_;
   Positions marked_;  // at marked_ms_
   int64_t marked_ms_ = 0;
+  int64_t stays_ms_ = 0;
   std::shared_ptr<char> alive_ = std::make_shared<char>();  // callbacks watch it
 };
 

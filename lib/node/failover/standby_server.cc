@@ -3,8 +3,11 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "base/text.h"
+#include "db/state/last_loss.h"
+#include "node/core/death_witness.h"
 #include "node/core/standby_protocol.h"
 
 namespace litefs {
@@ -18,6 +21,11 @@ constexpr int64_t kGuardStopMaxMs = 3'600'000;
 constexpr int64_t kKillMaxMs = 2000;
 // Enough for a restart of the application's unit.
 constexpr int64_t kUnguardedMaxMs = 5000;
+// A node that has the lease again and does not become the primary may be waiting for a frozen application's lock.
+// It waits for the freeze timeout divided by this.
+constexpr int64_t kFrozenPromotionDivisor = 3;
+// A deadline that has passed. 0 means that there is none yet.
+constexpr int64_t kLongAgoMs = 1;
 
 }  // namespace
 
@@ -37,6 +45,7 @@ Status StandbyServer::listen() {
 
 void StandbyServer::accept(std::unique_ptr<Stream> stream) {
   if (guards_.size() == kGuardsMax) return;
+  if (parts_.env.witness) parts_.env.witness->await_guard(stream->descriptor());
   const auto guard = guards_.insert(guards_.end(), {std::move(stream)});
   StreamEvents events;
   events.on_data = [this, guard](ByteView data) {
@@ -49,6 +58,7 @@ void StandbyServer::accept(std::unique_ptr<Stream> stream) {
     LoopAccess& access = parts_.access;
     if (guard->is_active && is_started_) unguarded_since_ms_ = parts_.env.clock.boottime_ms();
     guards_.erase(guard);
+    if (is_suspended_ && !has_active_guard()) end_streak();
     access.notify();
   };
   guard->stream->start(std::move(events));
@@ -57,26 +67,64 @@ void StandbyServer::accept(std::unique_ptr<Stream> stream) {
 void StandbyServer::take_line(Guard& guard) {
   const std::string line = std::exchange(guard.line, "");
   if (line == kStandbyFailing && guard.is_active && is_started_) is_failing_ = true;
-  uint64_t timeout_ms = 0;
-  if (!line.starts_with(kStandbyHello) || !read_number(line.substr(kStandbyHello.size()), 10, timeout_ms)) return;
-  guard.stop_timeout_ms = static_cast<int64_t>(std::min<uint64_t>(timeout_ms, kGuardStopMaxMs));
-  tell(guard);
+  if (line == kStandbyPreparing || line == kStandbyStarting) guard.is_preparing = line == kStandbyPreparing;
+  if (line == kStandbyStarting) ++starts_;
+  uint64_t ms = 0;
+  const auto is = [&](std::string_view word) {
+    return line.starts_with(word) && read_number(line.substr(word.size()), 10, ms);
+  };
+  if (is(kStandbyClock) && guard.stream->queued_bytes() <= kGuardQueuedBytesMax) {
+    guard.stream->write(as_bytes(line + " " + std::to_string(parts_.env.clock.boottime_ms()) + "\n"));
+  } else if (is(kStandbyFrozen)) {
+    guard.frozen_at_ms = static_cast<int64_t>(ms);
+    parts_.access.notify();
+  } else if (is(kStandbyHello)) {
+    guard.stop_timeout_ms = static_cast<int64_t>(std::min<uint64_t>(ms, kGuardStopMaxMs));
+    has_had_guard_ = true;
+    tell(guard);
+  }
 }
 
 void StandbyServer::tell(Guard& guard) {
-  if (guard.stop_timeout_ms < 0 || (!guard.is_active && !is_started_)) return;
-  guard.is_active = true;
-  if (!is_started_ && guard.stop_until_ms == 0)
+  if (guard.stop_timeout_ms < 0 || (!guard.is_active && (!is_started_ || is_suspended_))) return;
+  if (!std::exchange(guard.is_active, true)) {
+    ++starts_;
+    const int64_t max_ms = may_suspend() ? parts_.options.application.freeze_timeout_ms : 0;
+    guard.stream->write(as_bytes(std::string(kStandbyFreeze) + std::to_string(max_ms) + " " +
+                                 std::to_string(parts_.node.cluster()) + "\n"));
+  }
+  if (!is_started_ && !is_suspended_ && guard.stop_until_ms == 0)
     guard.stop_until_ms = parts_.env.clock.boottime_ms() + guard.stop_timeout_ms;
   if (guard.stream->queued_bytes() > kGuardQueuedBytesMax) return;
+  const int64_t until_ms = is_suspended_ ? suspended_at_ms_ : until_ms_;
   const std::string line = guard.stop_until_ms == 0
-                               ? std::string(kStandbyRun) + std::to_string(until_ms_)
-                               : std::string(kStandbyStop) + std::to_string(std::min(until_ms_, guard.stop_until_ms));
+                               ? std::string(kStandbyRun) + std::to_string(until_ms)
+                               : std::string(kStandbyStop) + std::to_string(std::min(until_ms, guard.stop_until_ms));
   guard.stream->write(as_bytes(line + "\n"));
 }
 
 void StandbyServer::tell_all() {
   for (Guard& guard : guards_) tell(guard);
+}
+
+bool StandbyServer::has_active_guard() const {
+  return std::any_of(guards_.begin(), guards_.end(), [](const Guard& guard) { return guard.is_active; });
+}
+
+bool StandbyServer::is_guarded() const {
+  const Options& options = parts_.options;
+  return has_had_guard_ || options.proxy.standby || (!options.exec.empty() && options.exec.back().if_primary);
+}
+
+bool StandbyServer::is_serving() const {
+  const auto is_busy = [](const Guard& guard) { return guard.is_preparing || guard.stop_until_ms != 0; };
+  return is_started_ && !is_suspended_ && has_active_guard() && std::none_of(guards_.begin(), guards_.end(), is_busy);
+}
+
+void StandbyServer::begin_term(Epoch epoch) {
+  const Epoch last = std::exchange(epoch_, epoch);  // check_suspension() may have seen this acquisition already
+  if (epoch != last && epoch.value != last.value + 1) abandon("another node may have held the lease");
+  if (!reacquired_at_ms_) reacquired_at_ms_ = parts_.env.clock.boottime_ms();
 }
 
 void StandbyServer::set_deadline(int64_t until_ms) {
@@ -100,16 +148,113 @@ bool StandbyServer::take_failing() {
   return std::exchange(is_failing_, false);
 }
 
-void StandbyServer::end_term() {
-  is_started_ = false;
-  until_ms_ = 0;
+void StandbyServer::restart() {
+  for (Guard& guard : guards_) {
+    if (guard.is_active && guard.stop_until_ms == 0)
+      guard.stop_until_ms = parts_.env.clock.boottime_ms() + guard.stop_timeout_ms;
+  }
   tell_all();
+}
+
+// A connection that a replica's mount has opened read-only would stay so after the thaw.
+bool StandbyServer::may_suspend() const {
+  const Options& options = parts_.options;
+  return parts_.elects() && options.application.freeze_timeout_ms > 0 &&
+         options.fuse_replica_open != ReplicaOpen::kReadOnly;
+}
+
+void StandbyServer::end_term() {
+  if (std::exchange(is_started_, false) && !is_suspended_ && may_suspend() && has_active_guard()) {
+    suspended_at_ms_ = std::min(until_ms_, parts_.env.clock.boottime_ms());
+    reacquired_at_ms_.reset();
+    is_suspended_ = true;
+  }
+  until_ms_ = 0;
+  is_suspended_ ? tell_all() : end_streak();
+}
+
+void StandbyServer::end_streak() {
+  ++streak_;
+  is_suspended_ = false;
+  for (Guard& guard : guards_) {
+    if (guard.is_active) guard.stop_until_ms = kLongAgoMs;
+  }
+  tell_all();
+}
+
+void StandbyServer::abandon(const std::string& why) {
+  if (!is_suspended_) return;
+  parts_.env.log.warning("the frozen application cannot go on").kv("why", why);
+  end_streak();
+}
+
+void StandbyServer::check_suspension(const LeaseState& lease) {
+  if (!is_suspended_) return;
+  // An acquisition may have succeeded too late for a term.
+  if (lease.holder && lease.holder->node == parts_.node.node() && lease.epoch.value == epoch_.value + 1)
+    epoch_ = lease.epoch;
+  const EpochsSeen own = parts_.node.epochs();
+  const bool is_contested = own.seen == epoch_ && own.seen_of != parts_.node.node();
+  if (std::max(lease.epoch, own.seen) > epoch_ || is_contested) return abandon("another node has got the lease");
+  const int64_t max_ms = parts_.options.application.freeze_timeout_ms / kFrozenPromotionDivisor;
+  if (!is_started_ && reacquired_at_ms_ && parts_.env.clock.boottime_ms() - *reacquired_at_ms_ > max_ms)
+    abandon("this node does not become the primary again");
+}
+
+// A replica removes or sets aside a file without a commit, and the application would go on writing that file.
+std::string StandbyServer::find_unwritten_database() const {
+  for (const std::shared_ptr<Database>& database : parts_.store.open_ones()) {
+    if (database->exists()) continue;
+    const Result<bool> has_file = parts_.env.files.exists(database->paths().database());
+    if (!has_file.ok() || has_file.value()) return "'" + database->name() + "' was just being created";
+  }
+  return "";
+}
+
+std::string StandbyServer::find_loss(int64_t since_ms) const {
+  const Result<std::optional<LastLoss>> loss =
+      read_last_loss(parts_.env.files, parts_.env.clock, parts_.options.data_dir);
+  if (!loss.ok()) return loss.error().message();
+  const bool is_new = loss.value() && loss.value()->age_ms <= parts_.env.clock.boottime_ms() - since_ms;
+  return is_new ? "the node has replaced '" + loss.value()->database + "' meanwhile" : find_unwritten_database();
+}
+
+void StandbyServer::prepare_demotion() {
+  const std::string why = is_suspended_ ? find_unwritten_database() : "";
+  if (!why.empty()) parts_.access.run([&] { abandon(why); });
+}
+
+void StandbyServer::resume() {
+  int64_t since_ms = 0;
+  Epoch epoch;
+  parts_.access.run([&] {
+    since_ms = suspended_at_ms_;
+    epoch = epoch_;
+  });
+  const std::string why = find_loss(since_ms);
+  parts_.access.run([&] {
+    if (!why.empty()) return abandon(why);
+    if (!is_started_ || epoch != epoch_) return;
+    is_suspended_ = false;
+    tell_all();
+  });
+}
+
+bool StandbyServer::are_halted() const {
+  return std::all_of(guards_.begin(), guards_.end(), [this](const Guard& guard) {
+    return !guard.is_active || (is_suspended_ && guard.frozen_at_ms == suspended_at_ms_);
+  });
+}
+
+void StandbyServer::wait_halted() {
+  parts_.access.wait(kKillMaxMs, [this] { return are_halted(); });
 }
 
 Status StandbyServer::stop() {
   int64_t max_ms = -1;
   parts_.access.run([&] {
     is_started_ = false;
+    abandon("the node stops or hands off");
     tell_all();
     const int64_t now_ms = parts_.env.clock.boottime_ms();
     for (const Guard& guard : guards_) {
@@ -118,10 +263,7 @@ Status StandbyServer::stop() {
       if (guard.is_active) max_ms = std::max({max_ms, left_ms, int64_t{0}});
     }
   });
-  const auto have_ended = [this] {
-    return std::none_of(guards_.begin(), guards_.end(), [](const Guard& guard) { return guard.is_active; });
-  };
-  if (max_ms < 0 || parts_.access.wait(max_ms + kKillMaxMs, have_ended)) return {};
+  if (max_ms < 0 || parts_.access.wait(max_ms + kKillMaxMs, [this] { return !has_active_guard(); })) return {};
   return Error(ErrorCode::kBusy, "the application that runs on the primary alone has not ended");
 }
 

@@ -277,11 +277,14 @@ void Forwarder::expire_waiters() {
 }
 
 std::optional<TaskPause> Forwarder::step() {
+  // The writer may be stuck on the disk while this thread runs, and would keep all other nodes from writing.
+  const bool is_stalled = parts_.disk.is_stalled();
+  if (is_stalled) end_turn(Error(ErrorCode::kBusy, "this node's disk does not answer"), true);
   if (state_.is_committing()) watch_commit();
   if (state_.is_lent()) take_divergence(database_->loan().settle());
   if (state_.is(TurnState::kGranted | TurnState::kLent)) use_turn();
   if (state_.is(TurnState::kEndedLent)) end_loan();
-  if (state_.is(TurnState::kIdle) && !waiters_.empty() && now() >= asks_from_) want_turn();
+  if (state_.is(TurnState::kIdle) && !waiters_.empty() && now() >= asks_from_ && !is_stalled) want_turn();
   if (state_.has_turn() && now() - told_ >= kKeptEvery) tell(Step::kKept);
   expire_waiters();
   if (state_.is(TurnState::kIdle) && waiters_.empty())

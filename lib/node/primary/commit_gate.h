@@ -37,12 +37,21 @@ class CommitGate {
 
   // Commits are taken until Clock::boottime_ms() reaches this. For the loop's thread, too.
   void set_lease_end(int64_t until_ms) { lease_end_ms_ = until_ms; }
-  // No effect while commits are not taken (0).
+  // No effect while commits are not taken (0). For the lease's thread, too.
   void extend_lease(int64_t until_ms) {
-    if (lease_end_ms_ != 0) lease_end_ms_ = until_ms;
+    int64_t end_ms = lease_end_ms_;
+    while (end_ms != 0 && end_ms < until_ms && !lease_end_ms_.compare_exchange_weak(end_ms, until_ms)) continue;
   }
   bool has_lease();
   int64_t lease_end_ms() const { return lease_end_ms_; }
+  // While the store is away, databases at the level backup are a replica's, and take no writes: nothing could confirm
+  // a commit, and every later response would wait for it. For the loop's thread, too.
+  void set_store_away(bool is_away) {
+    if (is_store_away_.exchange(is_away) != is_away) calls_.doubts_changed();
+  }
+  bool is_paused(const std::string& name) const {
+    return is_store_away_ && options_.durability.wanted_of(name).in_backup;
+  }
   // Whether a commit has asked for a quorum since the node's start.
   bool wants_quorum() const { return wants_quorum_; }
   // Whether any has waited for replicas. From then on a writer may find an earlier commit in doubt.
@@ -131,6 +140,7 @@ class CommitGate {
   std::atomic<int64_t> lease_end_ms_{0};
   std::atomic<bool> wants_quorum_;
   std::atomic<bool> has_waited_{false};
+  std::atomic<bool> is_store_away_{false};
   std::atomic<uint64_t> unknown_outcomes_{0};
   std::atomic<uint64_t> fallbacks_{0};
 

@@ -37,6 +37,12 @@ void Followers::synced(NodeId replica) {
   found->second.update();
 }
 
+void Followers::set_disk_trouble(NodeId replica, bool has_trouble) {
+  MutexLock lock(mutex_);
+  const auto found = replicas_.find(replica);
+  if (found != replicas_.end()) found->second.follower.has_disk_trouble = has_trouble;
+}
+
 TxId Followers::acknowledged(NodeId replica, const std::string& name, TxId received, TxId durable) {
   CHECK_LE(durable.value, received.value);  // the session refuses any other ACK
   {

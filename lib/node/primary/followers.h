@@ -23,6 +23,9 @@ class Followers {
     bool takes_all = true;
     bool has_said_synced = false;  // and takes all databases. It has passed over those that either node cannot read
     bool is_synced = false;        // and has those, too
+    bool has_disk_trouble = false;
+
+    bool may_succeed() const { return is_candidate && !has_disk_trouble; }
   };
   // That enough replicas have a transaction.
   struct Need {
@@ -43,6 +46,7 @@ class Followers {
   void compared(NodeId replica, Positions lacked, Positions unsent);
   void left(NodeId replica);
   void synced(NodeId replica);
+  void set_disk_trouble(NodeId replica, bool has_trouble);
   // Answers a TXID that the replica is to sync for a waiting commit; 0: none.
   TxId acknowledged(NodeId replica, const std::string& name, TxId received, TxId durable);
 

@@ -11,6 +11,10 @@ namespace {
 
 constexpr size_t kQueueBytesMax = 8u << 20;
 constexpr size_t kQueueBytesLow = 2u << 20;
+// What a job counts at least. A promise to a candidate waits for the queue, so that must not grow with the databases.
+constexpr size_t kJobBytesMin = 4096;
+// Opening a new database makes its files, on the loop's thread, and one read may begin thousands of them.
+constexpr size_t kOpensInTurnMax = 16;
 
 // Why a copy that comes for this reason must not overwrite the state that is here before it is kept; empty: the primary
 // knows that state.
@@ -134,20 +138,35 @@ ApplyQueue* DatabaseReceiver::taking(const std::string& name) {
 
 void DatabaseReceiver::queued(const ApplyQueue::Load& load) {
   ++jobs_;
-  queued_bytes_ += load.bytes;
-  if (queued_bytes_ > kQueueBytesMax && source_.session() && !paused_) {
-    paused_ = true;
-    source_.session()->pause();
-  }
+  queued_bytes_ += std::max(load.bytes, kJobBytesMin);
+  if (queued_bytes_ <= kQueueBytesMax) return;
+  is_full_ = true;
+  regulate();
+}
+
+void DatabaseReceiver::regulate() {
+  ReplicaSession* const session = source_.session();
+  const bool pauses = is_full_ || yields_;
+  if (session && std::exchange(paused_, pauses) != pauses) pauses ? session->pause() : session->resume();
+}
+
+void DatabaseReceiver::yield_turn() {
+  opened_ = 0;
+  yields_ = true;
+  regulate();
+  threads_.loop.post([this] {
+    yields_ = false;
+    regulate();
+  });
 }
 
 void DatabaseReceiver::finished(ApplyQueue& queue, const ApplyQueue::Load& load, const std::optional<Status>& done) {
   --jobs_;
   if (load.shows) incoming(queue.name()).is_showing = false;
-  queued_bytes_ -= load.bytes;
-  if (paused_ && queued_bytes_ <= kQueueBytesLow) {
-    paused_ = false;
-    if (source_.session()) source_.session()->resume();
+  queued_bytes_ -= std::max(load.bytes, kJobBytesMin);
+  if (is_full_ && queued_bytes_ <= kQueueBytesLow) {
+    is_full_ = false;
+    regulate();
   }
   if (!done) return;
   finished(incoming(queue.name()), load, *done);
@@ -196,6 +215,7 @@ void DatabaseReceiver::database_started(const DatabaseStart& start) {
   observers_.lag.set_expected(start.name, start.how != wire::DatabaseHow::kUnknown);
   observers_.lag.look_again(start.name);
   incoming.retry.restarted();
+  if (!queue.database() && ++opened_ == kOpensInTurnMax) yield_turn();
   Status opened = queue.open(store_);
   if (!opened.ok()) return incoming.retry.cannot_take(opened.error(), true);
   if (incoming.retry.has_diverged() && !source_.is_fetch()) queue.run({.brings_data = true}, begin_repair);

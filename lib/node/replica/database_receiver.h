@@ -43,7 +43,7 @@ class DatabaseReceiver final : public DatabaseSink, private ApplyQueue::Listener
   void files_changed(const std::string& name, const Error& why) { incoming(name).retry.cannot_take(why, true); }
   // Lists what this node has, for a session that begins, and notes that the primary is told so.
   std::vector<wire::DatabaseHeld> list_held();
-  void session_began() { paused_ = false; }
+  void session_began() { paused_ = is_full_ = false; }
   void session_ended();
   void cancel_retries();
 
@@ -86,6 +86,9 @@ class DatabaseReceiver final : public DatabaseSink, private ApplyQueue::Listener
   Incoming& incoming(const std::string& name);
   // Null where what comes is of no use.
   ApplyQueue* taking(const std::string& name);
+  // Pauses or resumes the session.
+  void regulate();
+  void yield_turn();
   void finished(Incoming& incoming, const ApplyQueue::Load& load, const Status& done);
   // ApplyQueue::Listener
   void queued(const ApplyQueue::Load& load) override;
@@ -103,6 +106,9 @@ class DatabaseReceiver final : public DatabaseSink, private ApplyQueue::Listener
   size_t jobs_ = 0;
   int64_t moved_ms_ = 0;
   size_t queued_bytes_ = 0;
+  size_t opened_ = 0;     // databases, since the last yield_turn()
+  bool is_full_ = false;  // the workers' queue
+  bool yields_ = false;   // until the loop's next turn
   bool paused_ = false;
 };
 

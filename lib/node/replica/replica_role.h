@@ -42,6 +42,7 @@ struct ReplicaRoleOptions {
   std::function<void(const wire::Handoff&)> handoff;
   std::function<void(const wire::Turn&)> turn = [](const wire::Turn&) {};
   std::function<void()> session_ended = [] {};
+  std::function<bool()> has_disk_trouble = [] { return false; };
 };
 
 // Syncs the logs, and stores that this node has all that the primary of `epoch` began with. Writes to the disk.
@@ -112,6 +113,7 @@ class ReplicaRole final : public ReplicaSink {
   Status primary_has(const wire::DatabasesHeld& page) override;
   void handoff(const wire::Handoff& handoff) override { options_.handoff(handoff); }
   void turn(const wire::Turn& said) override { options_.turn(said); }
+  bool has_disk_trouble() override { return options_.has_disk_trouble(); }
   void other_replicas(const std::vector<std::string>& urls) override;
   void refused(const wire::Refuse& refuse) override;
   void goodbye(const wire::Goodbye& goodbye) override;

@@ -273,7 +273,7 @@ void write_node_keys(JsonWriter& json, const NodeStatus& status) {
     json.null();
   }
   write_optional(json.key("lag_ms"), status.lag_ms);
-  json.key("detail").value(status.detail);
+  json.key("detail").value(status.detail).key("disk").value(status.disk);
   json.key("waits_for").value(status.waits_for).key("backup");
   if (status.backup) {
     write_backup_keys(json.begin_object(), *status.backup);

@@ -15,7 +15,7 @@
 //    "security": {"tls": "off" | "secret" | "certificates", "accepts_plain", "secret_ids": [...], "risk", "error",
 //                 "certificate_expires_ms": since 1970 | null},
 //    "addr", "primary": {"hostname", "url", "connected", "error", "version", "git_commit"} | null, "lag_ms",
-//    "backup": see backup_status.h | null,
+//    "disk": "ok" | "hung" | "full" | "read-only" | "failing", "backup": see backup_status.h | null,
 //    "detail", "waits_for", "databases": [{"name", "id", "page_size", "size_bytes", "epoch", "txid", "checksum",
 //                   "position": "TXID/CHECKSUM", "state": "ready" | "loading" | "fenced" | "stopped" | "opening",
 //                   "detail", "lag_ms", "log_bytes",
@@ -63,6 +63,7 @@ inline constexpr const char* kApiSocketName = "api.sock";
 // Why a start waits for the backup, before the node has a socket. It lies in a restore's staging, and goes with that.
 inline constexpr const char* kWaitReasonName = "restoring/waits";
 inline constexpr const char* kStatusStarting = "starting\n";
+inline constexpr const char* kDiskOk = "ok";
 
 enum class NodeRole { kStarting, kPrimary, kReplica, kCatchingUp, kSteppingDown };
 
@@ -135,6 +136,7 @@ struct NodeStatus {
   std::optional<int64_t> lag_ms;
   std::string detail;  // what is wrong with the cluster, as far as this node sees; empty: nothing
   std::string waits_for;
+  std::string disk = kDiskOk;  // or DiskTrouble::name(); `detail` then says more
   std::vector<DatabaseStatus> databases;
   std::vector<PeerStatus> peers;
   std::optional<LocalFilesStatus> local_files;

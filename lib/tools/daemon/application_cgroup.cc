@@ -97,6 +97,20 @@ bool ApplicationCgroup::lock(const std::string& path) {
   return flock(lock_.get(), LOCK_EX | LOCK_NB) == 0;
 }
 
+bool ApplicationCgroup::contains(const std::string& process) const {
+  if (path_.empty()) return false;
+  const std::string name = path_.substr(path_.rfind('/')) + "/";
+  std::ifstream memberships(process + "/cgroup");
+  for (std::string line; std::getline(memberships, line);) {
+    if (line.starts_with("0::")) return (line + "/").find(name) != std::string::npos;
+  }
+  return false;
+}
+
+bool ApplicationCgroup::set_frozen(bool is_frozen) const {
+  return !path_.empty() && (std::ofstream(path_ + "/cgroup.freeze") << is_frozen << std::flush).good();
+}
+
 void ApplicationCgroup::kill() const {
   if (!path_.empty()) std::ofstream(path_ + "/cgroup.kill") << "1";
 }

@@ -1,10 +1,12 @@
 #include "tools/daemon/cli_log.h"
 
+#include <poll.h>
 #include <time.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <climits>
 #include <cstdio>
 #include <cstdlib>
 
@@ -15,6 +17,8 @@
 
 namespace litefs {
 namespace {
+
+constexpr int kLogReaderWaitMaxMs = 50;
 
 // Takes a value as LogLine has written it, and the space behind it, off the front of `rest`.
 std::string take_log_value(std::string_view& rest) {
@@ -50,7 +54,10 @@ class TerminalLogSink final : public LogSink {
     const std::string text = settings_.json ? as_json(level, line) : as_text(level, line);
     std::string_view rest = text;
     while (!rest.empty()) {
-      ssize_t n = ::write(settings_.fd, rest.data(), rest.size());
+      pollfd room{settings_.fd, POLLOUT, 0};
+      if (settings_.may_drop && poll(&room, 1, kLogReaderWaitMaxMs) == 0) return;
+      const size_t size = settings_.may_drop ? std::min<size_t>(rest.size(), PIPE_BUF) : rest.size();
+      ssize_t n = ::write(settings_.fd, rest.data(), size);
       if (n > 0)
         rest.remove_prefix(static_cast<size_t>(n));
       else if (errno != EINTR)

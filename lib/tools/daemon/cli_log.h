@@ -17,6 +17,8 @@ struct LogSettings {
   int fd = 2;
   bool timestamps = true;
   bool json = false;  // an object a line: "time", "level", "msg", and each key with its value as a string
+  // For a process that others rely on: a line is dropped if the log's reader takes nothing for a moment.
+  bool may_drop = false;
 };
 
 // The clock must outlive the sink. A line that cannot be written is dropped.

@@ -16,6 +16,7 @@
 #include "tools/daemon/primary_service.h"
 #include "tools/daemon/privileges.h"
 #include "tools/daemon/trace_file.h"
+#include "tools/daemon/witness_process.h"
 #include "tools/transfer/import_process.h"
 
 namespace litefs {
@@ -265,13 +266,15 @@ Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<
   const std::unique_ptr<FileSystem> files = posix_file_system(&metrics.fsync, databases);
   const std::unique_ptr<Clock> clock = system_clock();
   const std::unique_ptr<Random> random = system_random();
-  const NodeEnvironment environment{*files, *clock, *random, system_runtime(), config.log(), metrics};
+  NodeEnvironment environment{*files, *clock, *random, system_runtime(), config.log(), metrics};
   const rlimit descriptors = TRY(open_files_limit());
   const std::chrono::milliseconds predecessor_max = TRY(front_end->prepare(*files));
   // The usual 1,024 would do for some hundred databases.
   share_open_files(TRY(raise_open_files_max()));
   const Privileges privileges = TRY(Privileges::become_user(options, config.log()));
   if (has_secrets(options)) forbid_core_dumps();  // each change of the process's user resets that
+  const std::unique_ptr<WitnessProcess> witness = WitnessProcess::start(options, config.log());
+  environment.witness = witness.get();
   return Daemon({config, signals, environment, privileges, descriptors, predecessor_max}, std::move(front_end)).run();
 }
 

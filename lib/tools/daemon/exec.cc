@@ -37,6 +37,8 @@ constexpr std::chrono::milliseconds kExecLookEvery{20};
 constexpr std::chrono::milliseconds kRestartPauseMax{30'000};
 // A command crashes in a loop if it fails twice in a row before it has run for this long.
 constexpr std::chrono::milliseconds kStableAfter{10'000};
+// The same for a server whose work another node can take over.
+constexpr std::chrono::milliseconds kServerStableAfter{30'000};
 
 // Published files have commands such as `sh -c "JWT_SECRET=${JWT_SECRET} app"`, and logs travel far.
 std::string without_secrets(std::string word) {
@@ -120,6 +122,14 @@ struct ChildStart {
   }
 };
 
+// As in a shell.
+constexpr int kNotStartedCode = 127;
+
+bool is_restarted(const ExecCommand& command, int code) {
+  return command.restart == ExecRestart::kAlways || (command.restart == ExecRestart::kOnFailure && code != 0) ||
+         (command.restart == ExecRestart::kIfKilled && code == 128 + SIGKILL);
+}
+
 // How far the end of one command's processes has come.
 struct Ending {
   std::optional<Instant> kill_at = std::nullopt;  // set when they are to end
@@ -168,47 +178,60 @@ class Supervisor {
   }
 
   Result<int> run_with_restarts(const ExecCommand& command, bool is_last) {
-    const std::string line = command_line_of(command);
     const std::chrono::milliseconds first_pause(command.restart_delay_ms);
     stop_max_ = std::chrono::milliseconds(command.stop_timeout_ms);
     bool has_crashed = false;
     const ChildFilter is_of_command = supervision_.child.is_guarded ? started_from_now() : nullptr;
     for (Backoff pauses(first_pause, std::max(first_pause, kRestartPauseMax));;) {
+      TRY(supervision_.before_start(is_last));
       const auto begun = std::chrono::steady_clock::now();
-      child_ = TRY(ChildProcess::start(command.argv, supervision_.child));
-      ending_ = {};
-      const bool is_guard = command.argv.size() > 1 && command.argv[1] == kGuardWord;
-      if (is_guard) log_.info("the application runs whenever this node is the primary").kv("guard_pid", child_->pid());
-      if (!is_guard) log_.info("exec started").kv("command", line).kv("pid", child_->pid());
-      if (is_last && !is_ready_) become_ready();
-      const pid_t pid = child_->pid();
-      const int code = wait_for_child();
-      const auto ended = std::chrono::steady_clock::now();
-      if (!is_guard || code != 0) log_.info("exec ended").kv("command", line).kv("exit_code", code);
-      const bool again = command.restart == ExecRestart::kAlways ||
-                         (command.restart == ExecRestart::kOnFailure && code != 0) ||
-                         (command.restart == ExecRestart::kIfKilled && code == 128 + SIGKILL);
-      if (is_last && !again) supervision_.wind_down();
-      if (is_last || again || code != 0 || is_ending()) {
-        end_group();
-      } else if (child_->group().is_empty()) {
-        child_.reset();
-      } else {
-        earlier_.push_back(std::move(child_));
-      }
-      if (is_guard && code != 0) end_daemons(left_by_guard(pid));
-      if (!again || is_ending()) return code;
+      const auto [code, ended] = TRY(run_once(command, is_last));
+      if (!is_restarted(command, code) || is_ending()) return code;
       if (is_of_command) end_daemons(is_of_command);
       const auto now = std::chrono::steady_clock::now();
       if (now - begun >= kRestartPauseMax) pauses.reset();
       const Backoff::Pause pause = pauses.next();
-      const bool had_crashed = std::exchange(has_crashed, code != 0 && ended - begun < kStableAfter);
+      const bool is_crash = is_last && supervision_.is_server ? ended - begun < kServerStableAfter
+                                                              : code != 0 && ended - begun < kStableAfter;
+      const bool had_crashed = std::exchange(has_crashed, is_crash);
       const bool is_told = is_last || supervision_.child.is_guarded;
       if (is_told && had_crashed && has_crashed) supervision_.crash_loop(pause + kStableAfter);
-      log_.warning("exec will be started again").kv("command", line).kv("pause_ms", pause.count());
+      log_.warning("exec will be started again").kv("command", command_line_of(command)).kv("pause_ms", pause.count());
       idle(now + pause);
       if (is_ending()) return code;
     }
+  }
+
+  // Answers the exit code, and when the command's own process has ended.
+  Result<std::pair<int, Instant>> run_once(const ExecCommand& command, bool is_last) {
+    const std::string line = command_line_of(command);
+    auto started = ChildProcess::start(command.argv, supervision_.child);
+    // A guard's node has a vote, and another node may be able to start the application.
+    if (!started.ok() && supervision_.child.is_guarded && command.restart == ExecRestart::kAlways) {
+      log_.error("the application cannot be started").error(started.error());
+      return std::pair(kNotStartedCode, std::chrono::steady_clock::now());
+    }
+    child_ = TRY(std::move(started));
+    ending_ = {};
+    const bool is_guard = command.argv.size() > 1 && command.argv[1] == kGuardWord;
+    if (is_guard) log_.info("the application runs whenever this node is the primary").kv("guard_pid", child_->pid());
+    if (!is_guard) log_.info("exec started").kv("command", line).kv("pid", child_->pid());
+    if (is_last && !is_ready_) become_ready();
+    const pid_t pid = child_->pid();
+    const int code = wait_for_child();
+    const Instant ended = std::chrono::steady_clock::now();
+    if (!is_guard || code != 0) log_.info("exec ended").kv("command", line).kv("exit_code", code);
+    const bool again = is_restarted(command, code);
+    if (is_last && !again) supervision_.wind_down();
+    if (is_last || again || code != 0 || is_ending()) {
+      end_group();
+    } else if (child_->group().is_empty()) {
+      child_.reset();
+    } else {
+      earlier_.push_back(std::move(child_));
+    }
+    if (is_guard && code != 0) end_daemons(left_by_guard(pid));
+    return std::pair(code, ended);
   }
 
   int stay_after(const Result<int>& failure) {

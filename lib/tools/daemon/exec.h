@@ -79,6 +79,9 @@ struct Supervision {
   // The last command, or any under a guard, fails again and again, soon after its start. It has recovered if no call
   // follows in this time.
   std::function<void(std::chrono::milliseconds)> crash_loop = [](std::chrono::milliseconds) {};
+  bool is_server = false;  // the last command is to run on, so an early end with 0 is a failure too
+  // Before each start of a command. It may wait. After an error the command counts as one that cannot be started.
+  std::function<Status(bool is_last)> before_start = [](bool) { return Status(); };
 };
 
 // Runs the commands in order; each but the last must end with 0 before the next one starts. One that ends is started

@@ -21,23 +21,49 @@
 #include "env/process.h"
 #include "node/core/standby_protocol.h"
 #include "tools/daemon/application_cgroup.h"
+#include "tools/daemon/backstop.h"
 #include "tools/daemon/exec.h"
+#include "tools/daemon/freezer.h"
+#include "tools/daemon/neighbours.h"
 #include "tools/daemon/preload.h"
 #include "tools/daemon/service_manager.h"
+#include "tools/daemon/standby_client.h"
 #include "tools/daemon/watchdog.h"
 
 namespace litefs {
 namespace {
 
-// Nothing tells of a node that begins to listen, or of a lock that is given back.
+// Nothing tells of a node that begins to listen, of a lock that is given back, or of a process that is continued.
 constexpr int64_t kGuardLookMs = 50;
 // A guard that is stopped while the application runs is continued at the deadline, or after this long.
 constexpr int64_t kGuardStoppedMaxMs = 2000;
-// A node that has died cannot wait for the application's end, so that end is short.
-constexpr int64_t kOrphanedMaxMs = 2000;
-constexpr int64_t kNoDeadline = INT64_MAX;
+constexpr int64_t kOrphanedMaxMs = StandbyClient::kOrphanedMaxMs;
+constexpr int64_t kNoDeadline = StandbyClient::kNoDeadline;
 
 std::string guard_variable(pid_t guard) { return "LITEFS_GUARD_PID=" + std::to_string(guard); }
+
+// A log that nobody reads must not keep the guard from thawing or ending the application.
+LogSettings without_waits(LogSettings log) {
+  log.may_drop = true;
+  return log;
+}
+
+// What exists for one run of the application.
+struct GuardedRun {
+  // A script may have started other programs before it became the guard.
+  const ChildFilter is_of_run = started_from_now();
+  const ApplicationCgroup cgroup = ApplicationCgroup::create();
+  std::optional<Backstop> backstop{};  // nothing: the application is never frozen
+  Freezer freezer{cgroup, [this](const ListedProcess& child) {
+                    return is_of_run(child) && (!backstop || child.pid != backstop->pid());
+                  }};
+  int64_t freeze_max_ms = 0;
+  Descriptor to_watchdog{};
+  Descriptor neighbours{};
+  int64_t sent_ms = 0;  // the deadline that the watchdog and the backstop have
+  bool is_stopping = false;
+  bool is_displaced = false;  // a neighbour wants to start its application while this one is frozen
+};
 
 class Guard {
  public:
@@ -50,32 +76,35 @@ class Guard {
     notify_service_manager("READY=1", log_);
     int code = 0;
     while (!is_ending_) {
-      if (!node_.valid()) TRY(connect_to_node());
-      if (node_.valid() && is_asked_to_stop_) node_.reset();
-      if (!node_.valid() || now_ms() >= until_ms_ || !lock_application()) {
-        wait_once(node_.valid() && until_ms_ == 0 ? kNoDeadline : now_ms() + kGuardLookMs);
+      if (node_ && node_->asks_to_stop()) node_.reset();
+      if (!node_) TRY(connect_to_node());
+      if (may_start() && lock_application()) {
+        if (node_->cluster() != 0) end_frozen_neighbours(node_->cluster());
+        wait_once(0);
+        if (may_start()) code = TRY(run_application());
         continue;
       }
-      code = TRY(run_application());
+      const bool is_idle = node_ && now_ms() >= until_ms();
+      if (node_ && is_idle) node_->confirm_freeze();
+      wait_once(is_idle ? kNoDeadline : now_ms() + kGuardLookMs);
     }
     return code;
   }
 
  private:
   int64_t now_ms() { return clock_->boottime_ms(); }
+  int64_t until_ms() const { return node_ && !must_kill_ ? node_->until_ms() : 0; }
+  bool must_stop() const { return is_ending_ || node_->asks_to_stop(); }
+  bool may_start() { return now_ms() < until_ms() && !must_stop(); }
 
-  // By a descriptor of the directory, whose path may be too long for an address. A node that is away is no error.
+  // A node that is away is no error.
   Status connect_to_node() {
-    until_ms_ = 0;
-    is_asked_to_stop_ = false;
-    line_.clear();
-    const Descriptor directory(open(settings_.data_dir.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
-    sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
-    ("/proc/self/fd/" + std::to_string(directory.get()) + "/" + kStandbySocketName)
-        .copy(address.sun_path, sizeof address.sun_path - 1);
-    Descriptor socket(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-    if (connect(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
-      const Error why = errno_error(errno, "connect to " + settings_.data_dir + "/" + kStandbySocketName);
+    int64_t stop_timeout_ms = 0;
+    for (const ExecCommand& command : settings_.commands)
+      stop_timeout_ms = std::max(stop_timeout_ms, command.stop_timeout_ms);
+    Result<StandbyClient> client = StandbyClient::connect(*clock_, settings_.data_dir, stop_timeout_ms);
+    if (!client.ok()) {
+      const Error& why = client.error();
       if (why.system_error() == EACCES && ++refusals_ * kGuardLookMs > kOrphanedMaxMs)
         return why.with_message(why.message() + "; run as a user who may write the directory of the databases");
       if (!std::exchange(has_told_of_absence_, true)) log_.info("the application waits for its node").error(why);
@@ -83,15 +112,9 @@ class Guard {
     }
     has_told_of_absence_ = false;
     refusals_ = 0;
-    node_ = std::move(socket);
-    int64_t stop_timeout_ms = 0;
-    for (const ExecCommand& command : settings_.commands)
-      stop_timeout_ms = std::max(stop_timeout_ms, command.stop_timeout_ms);
-    say(std::string(kStandbyHello) + std::to_string(stop_timeout_ms));
+    node_ = std::move(client).value();
     return {};
   }
-
-  void say(const std::string& line) const { send(node_.get(), (line + "\n").data(), line.size() + 1, MSG_NOSIGNAL); }
 
   // The guard of a node that was killed may still be ending the same application. Only processes that can see each
   // other's ports could be in each other's way then, and these share the names of abstract sockets.
@@ -106,145 +129,187 @@ class Guard {
   }
 
   Result<int> run_application() {
+    ApplicationCgroup::remove_abandoned();
+    GuardedRun run;
+    TRY(start_supervisor(run));
+    const Result<int> status = watch(run);
+    if (!status.ok()) kill(supervisor_, SIGKILL);
+    supervisor_ = 0;
+    end_processes(run.cgroup, run.is_of_run);
+    run.neighbours.reset();
+    lock_.reset();
+    node_.reset();
+    if (!status.ok()) {
+      log_.warning("the application is killed, as " + status.error().message());
+      return 0;
+    }
+    if (WIFSIGNALED(status.value()) && WTERMSIG(status.value()) == SIGKILL) {
+      log_.warning("the application is killed, as its supervisor was late or has been killed");
+      return 0;
+    }
+    if (!run.is_stopping) is_ending_ = true;
+    if (!is_ending_) return 0;
+    return WIFEXITED(status.value()) ? WEXITSTATUS(status.value()) : 128 + WTERMSIG(status.value());
+  }
+
+  Status start_supervisor(GuardedRun& run) {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0) return errno_error(errno, "start the application");
-    Descriptor from_guard(ends[0]);
-    Descriptor to_watchdog(ends[1]);
-    // A script may have started other programs before it became the guard.
-    const ChildFilter is_of_run = started_from_now();
-    ApplicationCgroup::remove_abandoned();
-    const ApplicationCgroup cgroup = ApplicationCgroup::create();
+    const Descriptor from_guard(ends[0]);
+    run.to_watchdog = Descriptor(ends[1]);
+    if (node_->freeze_max_ms() > 0) run.backstop = Backstop::create();
+    if (run.backstop) run.freeze_max_ms = node_->freeze_max_ms();
     const pid_t guard = getpid();
-    set_waker();
+    waker_.set(std::min(until_ms(), now_ms() + kGuardStoppedMaxMs));
     supervisor_ = fork();
     if (supervisor_ < 0) return errno_error(errno, "start the application");
     if (supervisor_ == 0) {
-      to_watchdog.reset();
-      be_supervisor(guard, from_guard.get(), cgroup);
+      run.to_watchdog.reset();
+      if (run.backstop) run.backstop->close_writer();
+      be_supervisor(guard, from_guard.get(), run);
     }
-    from_guard.reset();
-    bool is_stopping = false;
-    std::optional<int> status;
-    for (int64_t sent_ms = until_ms_; !(status = reap()) && now_ms() < until_ms_;) {
-      if (sent_ms != until_ms_ && write(to_watchdog.get(), &until_ms_, sizeof until_ms_) > 0) sent_ms = until_ms_;
-      if ((is_asked_to_stop_ || is_ending_) && !std::exchange(is_stopping, true)) kill(supervisor_, SIGTERM);
-      set_waker();
-      wait_once(std::min(until_ms_, now_ms() + kGuardStoppedMaxMs / 2));
-    }
-    if (!status) kill(supervisor_, SIGKILL);
-    supervisor_ = 0;
-    end_processes(cgroup, is_of_run);
-    lock_.reset();
-    node_.reset();
-    if (!status || (WIFSIGNALED(*status) && WTERMSIG(*status) == SIGKILL)) {
-      log_.warning(now_ms() < until_ms_
-                       ? "the application is killed, as its supervisor was late or has been killed"
-                       : "the application is killed, as its node is not known to be the primary any more");
-      return 0;
-    }
-    if (!is_stopping) is_ending_ = true;
-    if (!is_ending_) return 0;
-    return WIFEXITED(*status) ? WEXITSTATUS(*status) : 128 + WTERMSIG(*status);
+    if (node_->cluster() != 0) run.neighbours = listen_for_neighbours(node_->cluster());
+    return {};
   }
 
-  void set_waker() { waker_.set(std::min(until_ms_, now_ms() + kGuardStoppedMaxMs)); }
+  // Answers the supervisor's status as waitpid() gives it. An error says why the application is to be killed.
+  Result<int> watch(GuardedRun& run) {
+    for (;;) {
+      if (const std::optional<int> status = reap(run)) return *status;
+      const int64_t until = until_ms();
+      const bool is_late = now_ms() >= until;
+      const bool was_stopped = run.backstop && run.backstop->has_fired();
+      if (is_late || was_stopped || run.freezer.is_frozen()) TRY(keep_frozen(run, until));
+      if (!is_late) TRY(keep_running(run, until, was_stopped));
+      const int64_t wake_ms = is_late ? now_ms() + kGuardLookMs : std::min(until, now_ms() + kGuardStoppedMaxMs);
+      waker_.set(wake_ms);
+      if (!wait_once(std::min(wake_ms, now_ms() + kGuardStoppedMaxMs / 2), run.neighbours.get())) continue;
+      run.is_displaced = now_ms() >= until_ms();
+      if (!run.is_displaced) dismiss_neighbours(run.neighbours);
+    }
+  }
+
+  Status keep_frozen(GuardedRun& run, int64_t until) {
+    const auto kill_as = [](const char* why) { return Error(ErrorCode::kCancelled, why); };
+    if (!run.backstop || must_stop()) return kill_as("its node is not known to be the primary any more");
+    if (run.is_displaced) return kill_as("another node on this machine has become the primary");
+    if (now_ms() - run.freeze_max_ms >= until) return kill_as("application.freeze-timeout has passed");
+    const bool was_frozen = run.freezer.is_frozen();
+    if (!run.freezer.freeze()) return kill_as("one of its processes cannot be frozen");
+    node_->confirm_freeze();
+    if (was_frozen) return {};
+    // Otherwise the backstop would send SIGSTOP to processes that a cgroup has frozen without their noticing.
+    if (!run.backstop->has_fired()) TRY(run.backstop->set_deadline(kNoDeadline));
+    run.sent_ms = 0;
+    log_.warning("the application is frozen, as its node's lease was not renewed in time");
+    return {};
+  }
+
+  Status keep_running(GuardedRun& run, int64_t until, bool was_stopped) {
+    if (std::exchange(run.sent_ms, until) != until || was_stopped) {
+      if (write(run.to_watchdog.get(), &until, sizeof until) < 0) run.sent_ms = 0;
+      if (run.backstop) TRY(run.backstop->set_deadline(until));
+    }
+    if (run.freezer.is_frozen()) {
+      run.freezer.thaw(was_stopped);
+      log_.info("the application goes on, as its node is still the primary");
+    }
+    if (must_stop() && !std::exchange(run.is_stopping, true)) kill(supervisor_, SIGTERM);
+    return {};
+  }
 
   // In the child of fork(). It keeps the node's socket and the lock open, so a guard that dies does not hang up before
   // its application has ended.
-  [[noreturn]] void be_supervisor(pid_t guard, int deadlines, const ApplicationCgroup& cgroup) {
+  [[noreturn]] void be_supervisor(pid_t guard, int deadlines, const GuardedRun& run) {
     unsetenv("NOTIFY_SOCKET");  // NOLINT(concurrency-mt-unsafe): one thread. The end of a run does not end the service
+    Watchdog watchdog({.deadlines = deadlines,
+                       .backstop = run.backstop ? run.backstop->pipe() : -1,
+                       .freeze_max_ms = run.freeze_max_ms},
+                      run.cgroup);
     Supervision supervision{.commands = settings_.commands, .candidate = true, .node_failed = nullptr};
     supervision.child.is_guarded = true;
-    supervision.child.cgroup = cgroup.entrance();
-    supervision.crash_loop = [this](std::chrono::milliseconds) { say(std::string(kStandbyFailing)); };
-    Watchdog watchdog(deadlines, cgroup);
+    supervision.is_server = settings_.is_server;
+    supervision.child.cgroup = run.cgroup.entrance();
+    supervision.crash_loop = [this](std::chrono::milliseconds) { node_->say(kStandbyFailing); };
+    supervision.before_start = [&](bool is_last) {
+      node_->say(is_last ? kStandbyStarting : kStandbyPreparing);
+      return watchdog.wait_for_lease(*clock_);
+    };
     const Result<int> code = [&]() -> Result<int> {
       if (wants_preload(settings_.data_dir)) supervision.child.variables = TRY(preload_variables(settings_.data_dir));
       supervision.child.variables.push_back(guard_variable(guard));
       supervision.child.descriptors = TRY(open_files_limit());
       // Under gVisor an inherited signalfd goes on with the parent's signals.
       const std::unique_ptr<Signals> signals = TRY(Signals::create());
-      TRY(watchdog.start(until_ms_));
+      TRY(watchdog.start(until_ms()));
       return supervise(supervision, *signals, log_);
     }();
     if (!code.ok()) log_.error("the application cannot be started").error(code.error());
     prctl(PR_SET_CHILD_SUBREAPER, 1);  // supervise() has taken that back
-    end_processes(cgroup, nullptr);
+    end_processes(run.cgroup, nullptr);
     _exit(code.ok() ? code.value() : 1);
   }
 
   // The supervisor's status as waitpid() gives it, once it has ended.
-  std::optional<int> reap() const {
+  std::optional<int> reap(GuardedRun& run) const {
     int status = 0;
     for (pid_t pid = 0; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
       if (pid == supervisor_) return status;
+      if (run.backstop) run.backstop->child_ended(pid);
     }
     return std::nullopt;
   }
 
-  // Returns only when all are dead: until then the node must not hand the lease on.
+  // Returns only when none can run again: until then the node must not hand the lease on.
   void end_processes(const ApplicationCgroup& cgroup, const ChildFilter& accepts) {
     cgroup.kill();
+    constexpr int64_t kStuckMinMs = 1000;  // a process that waits for a disk only briefly gives up its ports first
+    const int64_t stuck_at_ms = now_ms() + kStuckMinMs;
     int64_t warn_at_ms = now_ms() + kOrphanedMaxMs;
     Backoff pauses(std::chrono::milliseconds(1), std::chrono::milliseconds{kGuardLookMs});
     while (kill_descendants(accepts)) {
+      if (now_ms() >= stuck_at_ms && are_descendants_stuck(accepts)) {
+        log_.warning("a process of the application hangs in the kernel; it is killed, and will not run again");
+        return;  // a later run removes the cgroup
+      }
       std::this_thread::sleep_for(pauses.next());
       while (waitpid(-1, nullptr, WNOHANG) > 0) {
       }
       if (now_ms() < warn_at_ms) continue;
-      log_.warning("a process of the application outlives SIGKILL: it hangs in the kernel, or is another user's");
+      log_.warning("a process of the application outlives SIGKILL: it may be another user's");
       warn_at_ms = kNoDeadline;
     }
     cgroup.remove();
   }
 
-  void wait_once(int64_t until_ms) {
-    pollfd ready[] = {{signals_.descriptor(), POLLIN, 0}, {node_.get(), POLLIN, 0}};
-    poll(ready, std::size(ready), static_cast<int>(std::clamp<int64_t>(until_ms - now_ms(), 0, INT32_MAX)));
-    if (ready[1].revents != 0) read_node();
-    if (ready[0].revents == 0) return;
-    const Signals::Event event = signals_.wait(std::chrono::steady_clock::now());
-    if (event.stops() && std::exchange(is_ending_, true)) until_ms_ = 0;  // a second signal kills
+  // True: a guard has connected to `neighbours`.
+  bool wait_once(int64_t until, int neighbours = -1) {
+    pollfd ready[] = {
+        {signals_.descriptor(), POLLIN, 0}, {node_ ? node_->descriptor() : -1, POLLIN, 0}, {neighbours, POLLIN, 0}};
+    poll(ready, std::size(ready), static_cast<int>(std::clamp<int64_t>(until - now_ms(), 0, INT32_MAX)));
+    if (node_ && ready[1].revents != 0) node_->read();
+    if (ready[0].revents != 0) take_signal(signals_.wait(std::chrono::steady_clock::now()));
+    return ready[2].revents != 0;
+  }
+
+  void take_signal(const Signals::Event& event) {
+    // A service manager may signal every process, and the node passes its own signal on.
+    if (event.stops() && std::exchange(is_ending_, true) && !settings_.is_of_node) must_kill_ = true;
     const bool is_applications = event.signal == SIGUSR1 || event.signal == SIGUSR2;
     if (is_applications && supervisor_ > 0) kill(supervisor_, event.signal);
-  }
-
-  void read_node() {
-    char byte[512];
-    ssize_t size = 0;
-    while ((size = recv(node_.get(), byte, sizeof byte, 0)) > 0) {
-      for (const char c : std::string_view(byte, static_cast<size_t>(size))) {
-        c == '\n' ? take_line(std::exchange(line_, "")) : line_.push_back(c);
-      }
-    }
-    if (size < 0 && errno == EAGAIN) return;
-    node_.reset();
-    is_asked_to_stop_ = true;
-    until_ms_ = std::min(until_ms_, now_ms() + kOrphanedMaxMs);
-  }
-
-  void take_line(const std::string& line) {
-    const bool stops = line.starts_with(kStandbyStop);
-    uint64_t until_ms = 0;
-    if ((!stops && !line.starts_with(kStandbyRun)) || !read_number(line.substr(line.find(' ') + 1), 10, until_ms))
-      return;
-    is_asked_to_stop_ = is_asked_to_stop_ || stops;
-    until_ms_ = static_cast<int64_t>(until_ms);
   }
 
   const GuardSettings& settings_;
   Signals& signals_;
   const std::unique_ptr<Clock> clock_ = system_clock();
-  const Log log_{terminal_log_sink(*clock_, settings_.log)};
+  const Log log_{terminal_log_sink(*clock_, without_waits(settings_.log))};
   SignalTimer waker_;
-  Descriptor node_;
+  std::optional<StandbyClient> node_;
   Descriptor lock_;
-  std::string line_;
-  int64_t until_ms_ = 0;  // for so long the application may run
   int64_t refusals_ = 0;
   pid_t supervisor_ = 0;
-  bool is_asked_to_stop_ = false;  // by the node, or by its end
-  bool is_ending_ = false;         // the guard itself
+  bool is_ending_ = false;  // the guard itself
+  bool must_kill_ = false;  // a second signal to stop has come
   bool has_told_of_absence_ = false;
 };
 
@@ -263,7 +328,7 @@ ChildFilter left_by_guard(pid_t guard) {
 std::vector<ExecCommand> with_guard(const Options& options, bool is_candidate) {
   std::vector<ExecCommand> commands;
   ExecCommand guard{.argv = {"/proc/self/exe", kGuardWord, options.data_dir, options.log_timestamps ? "1" : "0",
-                             options.program.log_json ? "1" : "0"},
+                             options.program.log_json ? "1" : "0", options.proxy.standby ? "1" : "0"},
                     .restart = ExecRestart::kIfKilled,
                     .restart_delay_ms = kGuardLookMs,
                     .stop_timeout_ms = 0};
@@ -284,9 +349,13 @@ std::vector<ExecCommand> with_guard(const Options& options, bool is_candidate) {
 Result<GuardSettings> read_guard_words(const std::vector<std::string>& words) {
   const Error wrong(ErrorCode::kInvalid,
                     std::string(kGuardWord) + " is for the node's own use; see 'litefs run -help'");
-  constexpr size_t kFirstCommandAt = 3;
+  constexpr size_t kFirstCommandAt = 4;
   if (words.size() <= kFirstCommandAt) return wrong;
-  GuardSettings settings{words[0], {}, {.timestamps = words[1] == "1", .json = words[2] == "1"}};
+  GuardSettings settings{.data_dir = words[0],
+                         .commands = {},
+                         .log = {.timestamps = words[1] == "1", .json = words[2] == "1"},
+                         .is_server = words[3] == "1",
+                         .is_of_node = true};
   for (auto next = words.begin() + kFirstCommandAt; next != words.end();) {
     uint64_t numbers[4] = {};
     for (uint64_t& number : numbers) {

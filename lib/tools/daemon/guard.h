@@ -1,10 +1,12 @@
 // The guard: a process that runs an application while the node of a data directory is the primary, and no longer
 // (node/core/standby_protocol.h). The node starts one for `exec.if-primary`, and `litefs run -if-primary` is one.
 //
-// For each run the guard forks a supervisor (exec.h), the application's parent. At the end of a run it kills all that
-// the run has started, in whatever process group or session. If the guard cannot do that, others do:
+// For each run the guard forks a supervisor (exec.h), the application's parent. At the node's deadline it freezes all
+// that the run has started, in whatever process group or session (freezer.h). A later deadline thaws them. At the end
+// of the run it kills them. If the guard cannot do that, others do:
 //
-//   the guard is stopped or late   a timer continues it; the supervisor's watchdog has the deadline too (watchdog.h)
+//   the guard is stopped or late   a timer continues it. The kernel stops the application (backstop.h), and kills it
+//                                  when the time for a freeze is over (watchdog.h)
 //   the guard dies                 the supervisor kills its descendants
 //   the supervisor dies            the kernel kills the process groups that the watchdog has seen, the guard the rest
 //   both die                       the kernel does the same. The node kills the rest (left_by_guard()), and so does
@@ -31,6 +33,8 @@ struct GuardSettings {
   std::string data_dir;
   std::vector<ExecCommand> commands;
   LogSettings log{};
+  bool is_server = false;   // as Supervision has it
+  bool is_of_node = false;  // which kills the guard itself if a stop is urgent
 };
 
 // Ends at a signal to stop, or when the application has ended for good. Answers the application's exit code.

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <string>
 
 #include "env/file.h"
 
@@ -21,9 +22,20 @@ Result<Lifeline> Lifeline::create(int signal) {
   return lifeline;
 }
 
+// An open file has one owner, so each lifeline opens the pipe anew.
+Result<Lifeline> Lifeline::create_on(int pipe, int signal) {
+  const std::string path = "/proc/self/fd/" + std::to_string(pipe);
+  Lifeline lifeline;
+  lifeline.ends_[0] = Descriptor(open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+  if (!lifeline.ends_[0].valid()) return errno_error(errno, "exec: open a pipe again");
+  lifeline.signal_ = signal;
+  return lifeline;
+}
+
 int Lifeline::attach(pid_t group) const {
   // Both ends, as the order in which a dying process's files close is the kernel's.
   for (const Descriptor& end : ends_) {
+    if (!end.valid()) continue;
     // The owner last: at O_ASYNC gVisor signals at once that the pipe can be written.
     if (fcntl(end.get(), F_SETSIG, signal_) != 0 || fcntl(end.get(), F_SETFL, O_ASYNC) != 0 ||
         fcntl(end.get(), F_SETOWN, -group) != 0) {

@@ -19,6 +19,8 @@ namespace litefs {
 class Lifeline {
  public:
   static Result<Lifeline> create(int signal);
+  // One that signals when the last writer of another process's pipe has gone. `pipe` is either end.
+  static Result<Lifeline> create_on(int pipe, int signal);
 
   // Also for a child of fork(), before its exec; async-signal-safe. Answers an errno, or 0.
   int attach(pid_t group) const;

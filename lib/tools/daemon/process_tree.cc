@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <csignal>
 #include <filesystem>
 #include <fstream>
@@ -102,6 +103,15 @@ bool ListedProcess::has_variable(const std::string& variable) const {
   return false;
 }
 
+bool ListedProcess::is_halted() const {
+  const std::string state = stat_field(directory, kStatStateField);
+  if (state != "Z") return state.empty() || state == "T" || state == "X";
+  // Only the main thread may have ended.
+  return std::ranges::all_of(numbered_entries(directory + "/task"), [this](const std::string& thread) {
+    return stat_field(directory + "/task/" + thread, kStatStateField).find_first_not_of("TXZ") == std::string::npos;
+  });
+}
+
 std::vector<ListedProcess> descendants(const ChildFilter& accepts) {
   ProcView proc;
   std::vector<ListedProcess> found;
@@ -123,6 +133,18 @@ bool kill_descendants(const ChildFilter& accepts) {
   const std::vector<ListedProcess> found = descendants(accepts);
   for (const ListedProcess& process : found) kill(process.pid, SIGKILL);
   return !found.empty();
+}
+
+bool are_descendants_stuck(const ChildFilter& accepts) {
+  for (const ListedProcess& process : descendants(accepts)) {
+    if (kill(process.pid, SIGKILL) != 0) return false;
+    const std::string threads = process.directory + "/task/";
+    for (const std::string& thread : numbered_entries(threads)) {
+      const std::string state = stat_field(threads + thread, kStatStateField);
+      if (state != "D" && state != "Z") return false;
+    }
+  }
+  return true;
 }
 
 ChildFilter started_from_now() {

@@ -20,6 +20,8 @@ struct ListedProcess {
 
   // Whether its program was started with "NAME=VALUE" in the environment.
   bool has_variable(const std::string& variable) const;
+  // Whether it is stopped by a signal, or has ended.
+  bool is_halted() const;
 };
 
 using ChildFilter = std::function<bool(const ListedProcess&)>;
@@ -29,6 +31,8 @@ std::vector<ListedProcess> descendants(const ChildFilter& accepts = nullptr);
 
 // Sends those SIGKILL. False: there was none, not even a zombie.
 bool kill_descendants(const ChildFilter& accepts = nullptr);
+// Whether all of those hang in the kernel with a pending SIGKILL, as on a hung disk. They never run their code again.
+bool are_descendants_stuck(const ChildFilter& accepts);
 
 // A filter that refuses the descendants that exist now.
 ChildFilter started_from_now();

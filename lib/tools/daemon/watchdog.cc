@@ -9,6 +9,7 @@
 #include <chrono>
 #include <csignal>
 #include <thread>
+#include <utility>
 
 #include "env/file.h"
 #include "env/process.h"
@@ -23,9 +24,9 @@ constexpr int64_t kBackstopMs = 20;
 constexpr int64_t kGroupLookPauseFactor = 100;
 constexpr std::chrono::milliseconds kGroupLookPauseMin{50};
 constexpr std::chrono::milliseconds kGroupLookPauseMax{2000};
-// Each takes two descriptors, and half of the descriptors stay free.
+// Each group takes three descriptors, and half of the descriptors stay free.
 constexpr size_t kLifelinesMax = 1024;
-constexpr size_t kDescriptorsPerLifeline = 4;
+constexpr size_t kDescriptorsPerLifeline = 6;
 
 std::chrono::nanoseconds thread_processor_time() {
   timespec time{};
@@ -50,11 +51,24 @@ void SignalTimer::set(int64_t at_ms) const {
   timer_settime(timer_, TIMER_ABSTIME, &at, nullptr);
 }
 
+void SignalTimer::set_behind(int64_t until_ms, int64_t after_ms) const {
+  set(std::min(until_ms, kNever - after_ms - kBackstopMs) + after_ms + kBackstopMs);
+}
+
+// Only the last counts: an earlier one that has passed would fire a timer.
+bool read_last_deadline(int pipe, int64_t& until_ms) {
+  ssize_t size = 0;
+  for (int64_t next_ms = 0; (size = read(pipe, &next_ms, sizeof next_ms)) > 0;) until_ms = next_ms;
+  return size != 0;
+}
+
 Status Watchdog::start(int64_t until_ms) {
   // A supervisor that has been stopped goes on at the guard's death.
   if (prctl(PR_SET_PDEATHSIG, SIGCONT) != 0) return errno_error(errno, "watch the application's guard");
   killer_ = TRY(SignalTimer::create(SIGKILL));
-  set_deadline(until_ms);
+  read_last_deadline(settings_.deadlines, until_ms);
+  until_ms_ = until_ms;
+  killer_.set_behind(until_ms, settings_.freeze_max_ms);
   const size_t descriptors = TRY(raise_open_files_max());
   lifelines_max_ = std::min(kLifelinesMax, descriptors / kDescriptorsPerLifeline);
   thread_ = system_runtime().start_thread("watchdog", [this] { run(); });
@@ -70,7 +84,7 @@ void Watchdog::run() {
       const std::chrono::nanoseconds pause = (thread_processor_time() - before) * kGroupLookPauseFactor;
       next_look = now + std::clamp<std::chrono::nanoseconds>(pause, kGroupLookPauseMin, kGroupLookPauseMax);
     }
-    pollfd ready{deadlines_, POLLIN, 0};
+    pollfd ready{settings_.deadlines, POLLIN, 0};
     poll(&ready, 1, static_cast<int>(std::chrono::ceil<std::chrono::milliseconds>(next_look - now).count()));
   }
   // The signal comes first, so that the supervisor does not start the application again.
@@ -81,18 +95,18 @@ void Watchdog::run() {
   }
 }
 
-void Watchdog::set_deadline(int64_t until_ms) const {
-  killer_.set(std::min(until_ms, SignalTimer::kNever - kBackstopMs) + kBackstopMs);
+Status Watchdog::wait_for_lease(Clock& clock) const {
+  // The guard's next deadline comes on another thread, and is rarely waited for.
+  while (!has_lost_guard_ && clock.boottime_ms() >= until_ms_) std::this_thread::sleep_for(kGroupLookPauseMin);
+  return has_lost_guard_ ? Error(ErrorCode::kCancelled, "its guard has died") : Status();
 }
 
-bool Watchdog::read_deadlines() const {
-  int64_t until_ms = 0;
-  int64_t last_ms = 0;
-  ssize_t size = 0;
-  // Only the last counts: an earlier one that has passed would fire the timer.
-  while ((size = read(deadlines_, &until_ms, sizeof until_ms)) > 0) last_ms = until_ms;
-  if (last_ms != 0) set_deadline(last_ms);
-  return size != 0;
+bool Watchdog::read_deadlines() {
+  int64_t until_ms = until_ms_;
+  const bool has_guard = read_last_deadline(settings_.deadlines, until_ms);
+  if (until_ms_.exchange(until_ms) != until_ms) killer_.set_behind(until_ms, settings_.freeze_max_ms);
+  has_lost_guard_ = !has_guard;
+  return has_guard;
 }
 
 void Watchdog::attach_lifelines() {
@@ -102,8 +116,12 @@ void Watchdog::attach_lifelines() {
     // A new child is in the supervisor's group for a moment, which may hold the node or the user's shell.
     const pid_t group = getpgid(process.pid);
     if (group <= 1 || group == getpgrp() || lifelines_.contains(group) || lifelines_.size() >= lifelines_max_) continue;
-    Result<Lifeline> lifeline = Lifeline::create(SIGKILL);
-    if (lifeline.ok() && lifeline.value().attach(group) == 0) lifelines_.emplace(group, std::move(lifeline.value()));
+    const auto keep = [&](Result<Lifeline> lifeline) {
+      if (lifeline.ok() && lifeline.value().attach(group) == 0)
+        lifelines_[group].push_back(std::move(lifeline.value()));
+    };
+    if (settings_.backstop >= 0) keep(Lifeline::create_on(settings_.backstop, SIGSTOP));
+    keep(Lifeline::create(SIGKILL));
   }
 }
 

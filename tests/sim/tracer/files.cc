@@ -47,6 +47,7 @@ const std::map<long, PathCall> kPathCalls = {
 };
 
 constexpr unsigned kDiskMajor = 259;
+constexpr Nanos kHungDiskRetry = 100 * kMilli;
 
 std::string parent_of(std::string path) {
   while (path.ends_with('/')) path.pop_back();
@@ -79,7 +80,10 @@ void set_times(const Thread& thread, Disk& disk, Inode& inode) {
 
 }  // namespace
 
-bool FileCall::may_fail_with(int error) const { return error == ENOSPC ? needs_room : kind != Kind::kSetTimes; }
+bool FileCall::may_fail_with(int error) const {
+  if (error == EROFS) return changes_disk();
+  return error == ENOSPC ? needs_room : kind != Kind::kSetTimes;
+}
 
 Files::Files(World& world, Waits& waits)
     : world_(world),
@@ -153,6 +157,13 @@ std::optional<FileCall> Files::on_mapping(const Thread& thread) {
 }
 
 bool Files::perform(Thread& thread, const FileCall& call) {
+  const Machine& owner = call.disk->machine();
+  // No signal interrupts this wait. A sync that has begun may end.
+  if (owner.has_hung_disk && &owner == &thread.machine() && !thread.wait &&
+      (call.changes_disk() || call.kind == Kind::kSync)) {
+    thread.stalled_until = world_.now + kHungDiskRetry;
+    return false;
+  }
   switch (call.kind) {
     case Kind::kRead: break;
     case Kind::kStat: tell_status(thread); break;
@@ -161,8 +172,10 @@ bool Files::perform(Thread& thread, const FileCall& call) {
     case Kind::kWrite:
     case Kind::kSetTimes:
     case Kind::kSync:
-      if (call.kind == Kind::kSync && !waits_.delay(thread, dice_.between(sync_takes_ / 2, 2 * sync_takes_)))
+      if (call.kind == Kind::kSync &&
+          !waits_.delay(thread, owner.extra_sync_time + dice_.between(sync_takes_ / 2, 2 * sync_takes_))) {
         return false;
+      }
       const std::shared_ptr<Inode> inode = inode_at(*call.disk, call.paths[0]);
       if (!inode) break;
       call.disk->before_use(*inode, call.paths[0], thread.machine(), call.kind == Kind::kWrite);

@@ -11,6 +11,7 @@ struct FileCall {
   enum class Kind { kRead, kWrite, kSync, kStat, kOpen, kName, kSetTimes };
 
   bool may_fail_with(int error) const;
+  bool changes_disk() const { return kind == Kind::kWrite || kind == Kind::kName || kind == Kind::kSetTimes; }
 
   Kind kind;
   Disk* disk;

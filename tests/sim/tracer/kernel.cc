@@ -155,6 +155,8 @@ Outcome Kernel::open_stand_in(Thread& thread) {
   const std::string path = thread.text(thread.word(1));
   std::string content;
   if (path == "/dev/urandom" || path == "/dev/random") content = entropy_.bytes(kDeviceBytes);
+  if (path == "/proc/stat") content = "cpu 0\nprocs_blocked 0\n";
+  if (path == "/proc/diskstats") content = "\n";
   if (path == "/proc/self/statm") content = "2000 1000 0 0 0 0 0\n";
   if (path == "/proc/sys/kernel/random/boot_id") {
     Dice dice(thread.machine().boots, thread.machine().name);
@@ -253,13 +255,18 @@ void Kernel::cut_power(Machine& machine) {
 //   step MACHINE SECONDS                moves its wall clock
 //   drift MACHINE PPM                   its clocks run so much faster
 //   leap - SECONDS                      so much time passes everywhere, at once
-//   fault MACHINE KIND CALLS TIMES      after so many calls: none, eio, enospc, kill, power, or blackout for all
+//   fault MACHINE KIND CALLS TIMES      after so many calls: none, eio, enospc, erofs, kill, power, or blackout for all
+//   quota MACHINE RUN_MS PERIOD_MS      it runs only for so long in each period
+//   syncs MACHINE MILLISECONDS          each sync on its disk takes so much longer
+//   hang MACHINE 1|0                    its writes and syncs wait, or go on
+//   no-stalls -                         no more threads stall at random
 //   strikes MACHINE                     returns how often faults have struck it
 //   power MACHINE                       cuts its power now
 long Kernel::control(const std::string& command) {
   static const std::map<std::string, Fault> kFaults = {{"none", {}},
                                                        {"eio", {.kind = FaultKind::kError, .error = EIO}},
                                                        {"enospc", {.kind = FaultKind::kError, .error = ENOSPC}},
+                                                       {"erofs", {.kind = FaultKind::kError, .error = EROFS}},
                                                        {"kill", {.kind = FaultKind::kKill}},
                                                        {"power", {.kind = FaultKind::kPowerCut}},
                                                        {"blackout", {.kind = FaultKind::kBlackout}}};
@@ -285,6 +292,14 @@ long Kernel::control(const std::string& command) {
   } else if (verb == "fault") {
     machine.fault = kFaults.at(word());
     words >> machine.fault.calls_before >> machine.fault.times;
+  } else if (verb == "quota") {
+    machine.quota = {.runs_for = std::stoll(word()) * kMilli, .period = std::stoll(word()) * kMilli};
+  } else if (verb == "syncs") {
+    machine.extra_sync_time = std::stoll(word()) * kMilli;
+  } else if (verb == "hang") {
+    machine.has_hung_disk = word() == "1";
+  } else if (verb == "no-stalls") {
+    world_.has_stalls = false;
   } else if (verb == "power") {
     cut_power(machine);
   } else if (verb != "strikes") {

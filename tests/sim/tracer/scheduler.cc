@@ -49,7 +49,8 @@ void Scheduler::give_turn(Thread& thread) {
     processes_.advance(thread);
     if (!processes_.find(id) || thread.is_suspended || thread.process->is_frozen) return;
     if (outcome == Kernel::Outcome::kUnrelated) continue;
-    if (!thread.machine().is_operator() && dice_.one_in(stall_one_in_)) {
+    if (thread.machine().quota.next_run(world_.now) > world_.now) return;
+    if (world_.has_stalls && !thread.machine().is_operator() && dice_.one_in(stall_one_in_)) {
       thread.stalled_until = world_.now + dice_.between(1, dice_.among({2 * kMilli, 20 * kMilli, 300 * kMilli}));
       return;
     }
@@ -82,6 +83,10 @@ Thread& Scheduler::choose() {
     ready_.clear();
     for (auto& [id, thread] : processes_.threads()) {
       if (thread.process->is_frozen || thread.is_suspended) continue;
+      if (const Nanos next_run = thread.machine().quota.next_run(world_.now); next_run > world_.now) {
+        next = std::min(next, next_run);
+        continue;
+      }
       const bool waits = thread.wait && !thread.wait->has_news;
       const Nanos due = waits ? thread.machine().clocks.moment_of(thread.wait->deadline) : thread.stalled_until;
       if (due <= world_.now) {

@@ -98,10 +98,25 @@ struct Fault {
   int error = 0;
 };
 
+// A machine's threads run only in the first part of each period.
+struct Quota {
+  Nanos runs_for = 1;
+  Nanos period = 1;
+
+  // The first moment from `now` on at which they may run.
+  Nanos next_run(Nanos now) const {
+    if (runs_for == 0) return kNever;
+    return now % period < runs_for ? now : now - now % period + period;
+  }
+};
+
 struct Machine {
   std::string name;  // empty: the operator's, which has no faults
   Clocks clocks;
   Fault fault;
+  Quota quota;
+  Nanos extra_sync_time = 0;
+  bool has_hung_disk = false;
   int64_t strikes = 0;
   int boots = 0;
   bool has_power = true;
@@ -122,6 +137,7 @@ struct World {
   const uint64_t seed;
   Nanos now = 0;
   uint64_t hash = 0;
+  bool has_stalls = true;  // of single threads, at random
   std::map<std::string, Machine> machines;
 };
 

@@ -201,3 +201,17 @@ def change_file_and_sync(site, how):
         return
     if found != ({row} if how == "cp" else None):
         raise Violation("a sync covers changed files", f"after {how} and a sync, {name} has {found}")
+
+
+@act(with_serve, with_confirmation, weight=2)
+def link_archive(site):
+    """A link to a database on another disk appears on the primary. It fails a sync only once it is written through."""
+    site.settle()
+    primary, archive = site.primary(), site.top / f"archive{site.model.new_row()}.db"
+    if not primary or primary.way != "serve" or primary.is_chosen or shell(archive, CREATE) is None:
+        return
+    (link := primary.mount / archive.name).symlink_to(archive)
+    site.until_primary_does("sync")
+    if shell(link, insert(1)) is not None and primary.does("sync", "-timeout", "200ms"):
+        raise Violation("a sync covers changed files", f"{primary.name} has confirmed a write through {link}")
+    link.unlink()

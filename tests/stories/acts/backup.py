@@ -2,14 +2,15 @@
 
 import datetime
 import shutil
+import time
 
 from machine import MOMENT_S, within
 from model import Violation
 from support.node import ROWS, insert
 
 from .disks import wipe
-from .processes import stop
-from .table import act, alone, with_backup, with_chosen_files, with_lease
+from .processes import kill, stop
+from .table import act, alone, with_backup, with_chosen_files, with_lease, with_peers
 
 OBJECTS = ("format", "catalog/", "log/", "data/")
 
@@ -36,6 +37,54 @@ def sync(site):
 def store_away_or_back(site):
     """The store cannot be reached any more, or can be again."""
     site.store.reach(not site.store.is_reached)
+
+
+@act(with_lease("bucket"), words=("run", "stop", "kill"), weight=0)
+def outlast_store(site, how):
+    """The store is away for longer than the lease lasts. The primary runs on, or is started again."""
+    site.settle()
+    node, rows = site.until("there is a primary", site.primary), site.model.stored
+    if how != "run":
+        (stop if how == "stop" else kill)(site, node)
+    site.store.reach(False)
+    site.start(node)
+    time.sleep(3)
+    site.until("reads go on without the store", lambda: rows <= node.rows())
+    if site.durability == "async" and len(site.nodes) == 1:
+        site.until("asynchronous writes go on without the store", site.write)
+    site.write()
+
+
+@act(with_lease("bucket"), with_peers, weight=0)
+def start_former_holder_without_store(site, node):
+    """The node has run alone, and then another one has. The first cannot know that, and its write must not win."""
+    site.settle()
+    other = site.nodes[node.number - 1]
+    for each in site.nodes:
+        if each is not node:
+            stop(site, each)
+    for each in node, other:
+        site.start(each)
+        site.until("a node leads alone", lambda: each.is_primary() and len(each.status()["lease"]["members"]) == 1)
+        site.write()
+        site.until("the backup goes on", site.sync)
+        stop(site, each)
+    site.model.replicated |= site.model.stored
+    site.store.reach(False)
+    site.start(node)
+    if site.durability == "async":
+        site.until("asynchronous writes go on without the store", site.write)
+
+
+def with_s3(story):
+    return story.store.startswith("s3")
+
+
+@act(with_s3, weight=0)
+def stall_store_write(site):
+    """The store takes the next write, and neither acts on it nor answers."""
+    site.store.relay.takes_copies = True
+    site.store.relay.hold("PUT", times=1)
 
 
 @act(with_backup, weight=2)

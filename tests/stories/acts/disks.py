@@ -8,7 +8,7 @@ from machine import MOMENT_S, shell, within
 from support import sandbox
 from support.node import CREATE
 
-from .processes import kill, kill_all, stop
+from .processes import kill_all, stop
 from .table import act, with_backup, with_copy, with_peers, with_serve
 
 OWN_FILES = ("meta", "meta/app.db/control", "meta/app.db/sums", "meta/app.db/log", "raft", "roster", "uploaded")
@@ -26,9 +26,9 @@ def gives_up_files(site, node):
 
 @act(with_copy, weight=4)
 def wipe(site, node):
-    """The node is killed, and its disk is emptied."""
+    """The machine dies, and its disk is emptied."""
     if gives_up_files(site, node):
-        kill(site, node)
+        node.crash()
         node.empty_disk()
         return True
 

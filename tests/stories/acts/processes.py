@@ -3,6 +3,7 @@
 import contextlib
 import os
 import signal
+import subprocess
 from pathlib import Path
 
 from model import Violation
@@ -10,8 +11,15 @@ from support import network
 
 from .table import act, with_lease, with_peers
 
-# The worker has a session of its own. It notes its pid, and holds a lock that the workers of all nodes share.
-WORKER = """exec 9>> "$0/worker.lock"; flock -n 9 || touch "$0/overlap"; setsid sleep 1h & echo $! > "$1"; wait"""
+# Whether the process $1 lives, and is neither stopped nor frozen with its cgroup.
+IS_AWAKE = """is_awake() {
+    own=$(sed -n 's/^0:://p' "/proc/$1/cgroup" 2> /dev/null)/cgroup.freeze
+    ! grep -qs 1 "/sys/fs/cgroup$own" "/sys/fs/cgroup/unified$own" && grep -qs '^State:.[RSD]' "/proc/$1/status"
+}
+"""
+# The worker has a session of its own. It notes its pid beside those of the other nodes' workers.
+WORKER = IS_AWAKE + """for other in $(cat "$0"/worker-* 2> /dev/null); do is_awake $other && touch "$0/overlap"; done
+setsid sleep 1h & echo $! > "$0/worker-$1"; wait"""
 
 
 @act()
@@ -46,13 +54,15 @@ def stop_all(site, node):
 
 @act(weight=3)
 def kill(site, node):
+    """The node's process is killed. Its children live, and may give up its lease."""
     node.halt(signal.SIGKILL)
 
 
 @act(with_peers, weight=2)
 def kill_all(site):
+    """All machines die."""
     for node in site.nodes:
-        kill(site, node)
+        node.crash()
 
 
 @act(weight=2)
@@ -73,11 +83,11 @@ def freeze_with_guard(site):
         return
     site.settle()
     guards = {node: node.spawn([node.program, "run", "-if-primary", "-data", node.data, "--", "sh", "-c", WORKER,
-                                site.top, node.directory / "worker"]) for node in site.nodes}
+                                site.top, node.name]) for node in site.nodes}
 
     def worker_of(node):
         with contextlib.suppress(FileNotFoundError, ProcessLookupError, ValueError):
-            worker = int((node.directory / "worker").read_text())
+            worker = int((site.top / f"worker-{node.name}").read_text())
             os.kill(worker, 0)
             return worker
 
@@ -89,15 +99,21 @@ def freeze_with_guard(site):
     for pid in frozen, *map(int, Path(f"/proc/{frozen}/task/{frozen}/children").read_text().split()):
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGSTOP)
-    site.until("an application ends with its node's lease", lambda: worker_of(node) != worker)
+    site.until("an application halts with its node's lease",
+               lambda: subprocess.run(["sh", "-c", f"{IS_AWAKE}is_awake {worker}"]).returncode != 0)
     site.write()
+    is_replaced = any(worker_of(other) for other in site.nodes if other is not node)
     node.is_frozen = False
     node.process.send_signal(signal.SIGCONT)
+    if is_replaced:
+        site.until("a frozen application ends if another node has led", lambda: worker_of(node) != worker)
     for guard in guards.values():
         guard.terminate()
         guard.send_signal(signal.SIGCONT)
     for guard in guards.values():
         guard.wait()
+    for file in site.top.glob("worker-*"):
+        file.unlink()
     if (site.top / "overlap").exists():
         raise Violation("two copies of an application never run", f"one has started beside that of {node.name}")
 

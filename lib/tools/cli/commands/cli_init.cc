@@ -206,8 +206,8 @@ std::string init_application_text(const InitPlan& plan, const InitNode& node) {
   std::string line;
   for (const std::string& word : plan.command) line += (line.empty() ? "" : " ") + shell_word(word);
   return "\n# The application runs on the primary alone, and moves with it.\nexec:\n  - cmd: " +
-         init_yaml_string(line) +
-         "\n    if-primary: true\n\n# Clients connect to addr, on any node. The application listens at target.\n" +
+         init_yaml_string(line) + "\n    if-primary: true\n    restart: always\n\n" +
+         "# Clients connect to addr, on any node. The application listens at target.\n" +
          "proxy:\n  addr: " + init_yaml_string(init_proxy_address(plan, node).text()) +
          "\n  target: " + init_yaml_string(plan.target.text()) + "\n  primary-redirect-timeout: 30s\n";
 }

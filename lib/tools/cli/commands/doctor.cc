@@ -80,6 +80,7 @@ Result<int> doctor_command(CliCall& call) {
   Examination exam;
   if (!call.has("url") && !call.has("data")) examine_configuration(call, exam);
   TRY(find_running_node(call, exam));
+  examine_disk(exam);
   // A node of `litefs serve` leaves its status files.
   const auto has = [&](const char* name) { return posix_file_system()->info(exam.data_dir + name).ok(); };
   const bool has_served = (!exam.data_dir.empty() && (has("/db/.role") || has("/.role"))) ||

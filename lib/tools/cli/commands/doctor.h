@@ -57,6 +57,9 @@ void examine_limits(Examination& exam, NodeClient* node);
 // (doctor_start.cc).
 Examination examine_start(const Options& options, const MountSupport& mount);
 
+// What the node says of its disk, and whether the disk hangs. If it does, `data_dir` is cleared, so that no other check
+// touches it (doctor_machine.cc).
+void examine_disk(Examination& exam);
 // The directory itself, or the one in which a node would make it (doctor_machine.cc).
 std::string nearest_existing(std::string path);
 // The mount's own checks, then file system, clock and ports (doctor_machine.cc).

@@ -27,7 +27,9 @@ void examine_role(Examination& exam) {
   } else {
     exam.ok("node", name + " runs: " + status["role"].text() + ", version " + status["version"].text());
   }
-  if (!status["detail"].text().empty()) exam.warning("node", status["detail"].text(), "see the node's log");
+  const bool is_of_disk = !status["disk"].text().empty() && status["disk"].text() != kDiskOk;
+  if (!status["detail"].text().empty() && !is_of_disk)
+    exam.warning("node", status["detail"].text(), "see the node's log");
 }
 
 const char* advice_for(const std::string& state, const std::string& detail, bool serves) {

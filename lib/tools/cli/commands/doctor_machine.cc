@@ -1,15 +1,19 @@
 // What `litefs doctor` (doctor.h) finds out about this machine. Where it can, it tries what a node would do.
+#include <fcntl.h>
 #include <linux/magic.h>
 #include <netdb.h>
+#include <poll.h>
 #include <sys/socket.h>
 #include <sys/statfs.h>
 #include <sys/timex.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <cstdlib>
 
 #include "env/descriptor.h"
+#include "env/disk_probe.h"
 #include "env/lock_kinds.h"
 #include "env/process.h"
 #include "env/write_watch.h"
@@ -81,6 +85,26 @@ void examine_file_system(Examination& exam) {
   if (free_bytes < kFreeBytesNeeded) return exam.problem("space", "only " + room, advice);
   if (free_bytes < kFreeBytesAdvised) return exam.warning("space", "only " + room, advice);
   exam.ok("space", room);
+}
+
+// By another process: a thread that is stuck in the kernel would keep this one from ending.
+bool does_disk_answer(const std::string& data_dir) {
+  constexpr int kAnswerMaxMs = 8000;
+  int ends[2];
+  if (pipe2(ends, O_CLOEXEC) != 0) return true;
+  const Descriptor from_child(ends[0]);
+  const pid_t child = fork();
+  if (child == 0) {
+    for (const int standard : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) close(standard);
+    for (const std::string& directory : {data_dir, data_dir + "/db"})
+      static_cast<void>(DiskProbe(directory).touch().ok());
+    _exit(0);
+  }
+  close(ends[1]);
+  pollfd ended{from_child.get(), POLLIN, 0};
+  if (poll(&ended, 1, kAnswerMaxMs) == 0) return false;
+  if (child > 0) waitpid(child, nullptr, 0);
+  return true;
 }
 
 void examine_locks(Examination& exam) {
@@ -173,6 +197,16 @@ void examine_limits(Examination& exam, NodeClient* node) {
   if (const auto watch = WriteWatch::create(); !watch.ok()) {
     exam.problem("limits", watch.error().message(), "raise fs.inotify.max_user_instances with sysctl");
   }
+}
+
+void examine_disk(Examination& exam) {
+  const char* advice = "repair or replace the disk, then run 'litefs doctor' again";
+  const std::string state = exam.status ? (*exam.status)["disk"].text() : "";
+  const bool is_known = !state.empty() && state != kDiskOk;
+  if (is_known) exam.problem("disk", (*exam.status)["detail"].text(), state == "full" ? "make room there" : advice);
+  if (state != "hung" && (exam.data_dir.empty() || does_disk_answer(exam.data_dir))) return;
+  if (!is_known) exam.problem("disk", "a write in " + exam.data_dir + " does not end", advice);
+  exam.data_dir.clear();
 }
 
 void examine_machine(Examination& exam, const MountSupport& mount) {

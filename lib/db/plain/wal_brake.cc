@@ -1,0 +1,58 @@
+#include "db/plain/wal_brake.h"
+
+#include <utility>
+
+namespace litefs {
+namespace {
+
+// For so long after a commit the next one is expected, which the capture may tell of too late.
+constexpr int64_t kWrittenLatelyNs = 200'000'000;
+// In parts of the limit: what writers may add beyond it before the brake is applied, and before it is applied again.
+constexpr uint64_t kFirstAllowanceParts = 4;
+constexpr uint64_t kNextAllowanceParts = 16;
+
+}  // namespace
+
+Result<WalBrake::Pause> WalBrake::step(bool is_checkpointed) {
+  if (pin_.expired() && is_checkpointed && !find_pin()) return Pause(kBusyPause);
+  const std::shared_ptr<WalPin> pin = pin_.lock();
+  if (!pin) return Pause();
+  const std::optional<WalProgress> progress = TRY(pin->index());
+  const bool is_needless = !is_checkpointed || (progress && progress->frames_left() == 0);
+  if (is_needless) TRY(pin->pause().release_brake());
+  const bool is_held = TRY(pin->pause().end_if_overdue());
+  if (is_held) return Pause(kBusyPause);
+  if (is_needless) return Pause();
+  const int64_t now_ns = state_.env.clock.monotonic_ns();
+  if (progress && progress->header != seen_) {
+    if (std::exchange(seen_, progress->header).salts != progress->header.salts) brake_at_bytes_ = 0;
+    changed_ns_ = now_ns;
+  }
+  if (now_ns - changed_ns_ >= kWrittenLatelyNs) return Pause(kQuietPause);
+  return brake_if_due(*pin, seen_);
+}
+
+// False: the capture mutex is taken.
+bool WalBrake::find_pin() NO_THREAD_SAFETY_ANALYSIS {
+  if (!state_.mutex.try_lock()) return false;
+  pin_ = files_.pin;
+  state_.mutex.unlock();
+  return true;
+}
+
+Result<WalBrake::Pause> WalBrake::brake_if_due(WalPin& pin, const WalIndexHeader& header) {
+  const uint64_t limit_bytes = state_.env.plain->wal_bytes_max;
+  const uint64_t size_bytes = uint64_t{header.max_frame} * (header.page_size + kWalFrameHeaderBytes);
+  if (size_bytes < limit_bytes) return Pause(kBusyPause);
+  if (brake_at_bytes_ == 0) brake_at_bytes_ = size_bytes + limit_bytes / kFirstAllowanceParts;
+  if (size_bytes < brake_at_bytes_) return Pause(kBusyPause);
+  const WalPause::Braking braking = TRY(pin.pause().apply_brake());
+  if (braking == WalPause::Braking::kNotNow) return Pause(kBusyPause);
+  if (braking == WalPause::Braking::kFailed) return Pause(back_off_.next());
+  back_off_.reset();
+  const bool is_applied = braking == WalPause::Braking::kApplied;
+  brake_at_bytes_ = size_bytes + limit_bytes / (is_applied ? kNextAllowanceParts : kFirstAllowanceParts);
+  return Pause(kBusyPause);
+}
+
+}  // namespace litefs

@@ -1,0 +1,50 @@
+// Asks an application's health URL again and again, and tells of each good answer: a status from 200 to 399.
+//
+// A slow answer counts as any other. If one stays out, further requests go out beside it, as its connection may be
+// lost.
+//
+// Thread rule: the loop's thread.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <string>
+
+#include "config/options.h"
+#include "env/net/loop.h"
+
+namespace litefs {
+
+class HealthProbe {
+ public:
+  HealthProbe(EventLoop& loop, const ApplicationOptions& options) : loop_(loop), options_(options) {}
+
+  // Several times a second. Sends a request if one is due. True: a good answer has come since the last call.
+  bool poll();
+  // Gives up the requests that are under way.
+  void cancel();
+  // What became of the last request, for people.
+  const std::string& outcome() const { return outcome_; }
+
+ private:
+  struct Request {
+    std::unique_ptr<Dial> dial;
+    std::unique_ptr<Stream> stream;
+    std::string received;
+    bool is_answered = false;
+    bool is_closed = false;
+  };
+
+  void send(Request& request);
+  void receive(Request& request, ByteView data);
+
+  EventLoop& loop_;
+  const ApplicationOptions& options_;
+  std::deque<std::unique_ptr<Request>> requests_;
+  int64_t sent_ms_ = 0;
+  std::string outcome_;
+  bool has_passed_ = false;
+};
+
+}  // namespace litefs

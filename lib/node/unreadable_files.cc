@@ -1,0 +1,108 @@
+#include "node/unreadable_files.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <memory>
+#include <utility>
+
+#include "sqlite/header.h"
+#include "sqlite/whole_database.h"
+
+namespace litefs {
+namespace {
+
+constexpr int64_t kNsPerMs = 1'000'000;
+
+// The kernel takes a file's time from a coarse clock, so the write may have come this much later.
+int64_t file_time_error_ns(int64_t time_ns) { return (time_ns % (1000 * kNsPerMs) == 0 ? 2000 : 12) * kNsPerMs; }
+
+// An encrypted database has whole pages, and about half of its bytes have the highest bit set.
+bool may_be_encrypted(ByteView first, uint64_t size_bytes) {
+  constexpr uint64_t kSmallestPageBytes = 512;
+  const auto high_bytes = std::ranges::count_if(first, [](uint8_t byte) { return byte >= 0x80; });
+  return size_bytes % kSmallestPageBytes == 0 && high_bytes * 5 >= std::ssize(first);
+}
+
+}  // namespace
+
+Status UnreadableFiles::check(const Capture& capture) {
+  // A later term excuses nothing more, as a response may wait from one term to the next.
+  if (is_first_check_) captured_ns_ = capture.first_term_wall_ms * kNsPerMs;
+  std::map<std::string, int64_t> excused;
+  for (const auto& [name, why] : capture.unreadable) {
+    const Excuse excuse = excuse_file(name, capture.covers_past);
+    if (!excuse) return why;
+    excused.emplace(name, *excuse);
+  }
+  excused_ = std::move(excused);
+  captured_ns_ = capture.began_wall_ms * kNsPerMs;
+  is_first_check_ = false;
+  return {};
+}
+
+UnreadableFiles::Excuse UnreadableFiles::excuse_file(const std::string& name, bool covers_past) {
+  const std::string path = root_ + name;
+  const Result<FileInfo> file = files_.info(path);
+  if (file.ok() && S_ISLNK(file.value().mode)) return excuse_link(name, file.value(), covers_past);
+  if (covers_past || (!file.ok() && file.error().code() != ErrorCode::kNotFound)) return std::nullopt;
+  const std::shared_ptr<Database> database = store_.find(name);
+  const bool is_known = is_first_check_ || is_excused(name);
+  if (!file.ok()) {
+    // Connections go on committing to a file that has vanished under them.
+    const bool is_stopped = database && database->state() == DatabaseState::kStopped;
+    return !database || (is_stopped && is_known) ? Excuse(0) : std::nullopt;
+  }
+  const int64_t beside_ns = last_write_beside(path);
+  if (beside_ns == 0 && is_malformed(path, file.value().size_bytes)) return 0;
+  // The WAL may have commits that the node's last run could not capture any more.
+  if (beside_ns != 0 && is_first_check_) return std::nullopt;
+  // A file that has come with its directory has an old time, and all of its content is new.
+  if (!is_known && (!database || !database->exists())) return std::nullopt;
+  return excuse_if_unwritten(name, std::max(file.value().ctime_ns, beside_ns));  // a rename sets only ctime
+}
+
+// SQLite keeps the WAL beside the link's target. A connection from before the link has it beside the link.
+UnreadableFiles::Excuse UnreadableFiles::excuse_link(const std::string& name, const FileInfo& link, bool covers_past) {
+  std::error_code error;
+  const std::string target = std::filesystem::canonical(root_ + name, error);
+  const Result<FileInfo> file = files_.info(target);
+  if (error || !file.ok()) return std::nullopt;
+  const int64_t written_ns =
+      std::max({file.value().mtime_ns, last_write_beside(target), last_write_beside(root_ + name)});
+  if (written_ns <= link.mtime_ns) return written_ns;
+  return covers_past ? std::nullopt : excuse_if_unwritten(name, written_ns);
+}
+
+UnreadableFiles::Excuse UnreadableFiles::excuse_if_unwritten(const std::string& name, int64_t written_ns) const {
+  const auto before = excused_.find(name);
+  const bool is_unwritten = before != excused_.end() ? before->second == written_ns
+                                                     : written_ns + file_time_error_ns(written_ns) < captured_ns_;
+  return is_unwritten ? Excuse(written_ns) : std::nullopt;
+}
+
+// Of the WAL and the journal; 0 if both are missing or empty. A reader makes an empty WAL.
+int64_t UnreadableFiles::last_write_beside(const std::string& path) {
+  int64_t written_ns = 0;
+  for (const char* suffix : {"-wal", "-journal"}) {
+    const Result<FileInfo> file = files_.info(path + suffix);
+    if (file.ok() && file.value().size_bytes != 0) written_ns = std::max(written_ns, file.value().mtime_ns);
+  }
+  return written_ns;
+}
+
+// Whether every SQLite refuses the file: it has no header, or is cut short. An empty file is a database to SQLite.
+bool UnreadableFiles::is_malformed(const std::string& path, uint64_t size_bytes) {
+  if (!may_open_ || size_bytes == 0) return false;
+  const Result<std::unique_ptr<File>> file = files_.open(path, OpenMode::kReadOnly);
+  uint8_t first[kDatabaseHeaderBytes];
+  const Result<size_t> count = file.ok() ? file.value()->read_at(0, first) : file.error();
+  if (!count.ok()) return false;
+  const Result<DatabaseHeader> header = DatabaseHeader::parse(ByteView(first, count.value()));
+  if (!header.ok()) return !may_be_encrypted(ByteView(first, count.value()), size_bytes);
+  const bool has_size = header.value().change_counter == header.value().version_valid_for;
+  return has_size && header.value().size_pages != 0 && !check_whole(header.value(), size_bytes).ok();
+}
+
+}  // namespace litefs

@@ -1,0 +1,265 @@
+"""The bucket that has the lease is away: who goes on, who waits, and what becomes of the writes."""
+
+import contextlib
+import shlex
+import shutil
+import signal
+import sqlite3
+import sys
+
+from container import ContainerCase
+from support.backed_up import BackupCase
+from support.case import main
+from support.cluster import primary_of
+from support.node import CREATE, ROWS, WAL, insert, until
+from support.proxied import APPS, ProxyCase, ask
+
+GOES_ON = "goes on without its lease"
+REFUSES = "does not lead without the store, as "
+LEASE = {"type": "bucket", "bucket": {"ttl": "3s", "poll-interval": "100ms"}}
+# A copy of the application keeps a lock while it lives. One that finds it taken leaves `overlap`.
+ALONE = """exec 9>> "$0/lock"; flock -n 9 || touch "$0/overlap"; echo >> "$0/starts"; exec "$@" """
+
+
+class OutageCase(BackupCase):
+    """Each node reaches the store's directory by a link of its own."""
+
+    def connected(self, node, **keys):
+        self.store.mkdir(exist_ok=True)
+        self.url = f"file://{self.store}/app"
+        self.reconnect(node)
+        self.addCleanup(lambda: node.process and node.kill())
+        return self.back_up(node, url=f"file://{self.link(node)}/app", stop_timeout="1s", **keys)
+
+    def link(self, node):
+        return self.top / f"{node.name}.store"
+
+    def point(self, nodes, target):
+        for node in nodes:
+            (self.top / "link").symlink_to(target)
+            (self.top / "link").rename(self.link(node))
+
+    def cut_off(self, *nodes):
+        self.point(nodes, "no/where")
+
+    def reconnect(self, *nodes):
+        self.point(nodes, self.store)
+
+    def until_told(self, node, text):
+        until(lambda: text in node.litefs("status").stdout)
+
+    def assert_stored(self, node, rows):
+        until(lambda: node.litefs("backup", "sync").returncode == 0)
+        self.assertEqual(self.rows_in(self.restore("app.db")), rows)
+
+
+class Asynchronous(OutageCase):
+    def member(self, way="serve", is_reached=False, **bucket):
+        node = self.connected(self.node().use(way))
+        node.configure(lease={**LEASE, "bucket": {**LEASE["bucket"], **bucket}, "primary-wait": "100ms"})
+        return node if is_reached else node.configure(http={"addr": "none"})
+
+    def first(self, **keys):
+        node = self.member(**keys).start()
+        node.write("app.db", WAL, CREATE, insert(1))
+        node.write("deleted.db", CREATE)
+        self.succeeds(node, "delete", "deleted.db")
+        self.succeeds(node, "backup", "sync")
+        return node
+
+    def assert_stays_replica(self, node, why):
+        self.until_told(node, REFUSES + why)
+        self.assertEqual(node.status()["role"], "replica")
+
+    def test_each_front_end_writes_on_and_starts_without_the_store(self):
+        for way in "serve", "mount", "vfs":
+            with self.subTest(way=way):
+                self.store = self.top / f"store-{way}"
+                node = self.first(way=way)
+                self.cut_off(node)
+                node.until_logged(GOES_ON)
+                self.until_told(node, GOES_ON)
+                node.sql("app.db", insert(2))
+                node.kill()
+                primary_of([node.start()]).sql("app.db", insert(3))
+                self.reconnect(node)
+                self.assert_stored(node, [1, 2, 3])
+                self.assertEqual(node.lost(), [])
+                node.kill()
+
+    def test_a_handoff_is_refused_and_the_lease_is_renewed_afterwards(self):
+        primary, replica = self.first(is_reached=True), self.member(is_reached=True).start()
+        until(lambda: (primary.data / "roster").read_text().count("voter") == 2)
+        self.cut_off(primary, replica)
+        primary.until_logged(GOES_ON)
+        self.assertIn("the lease cannot pass", primary.litefs("handoff").stderr)
+        primary.sql("app.db", insert(2))
+        replica.until_rows([1, 2])
+        self.reconnect(primary, replica)
+        self.assert_stored(primary_of([primary, replica]), [1, 2])
+
+    def test_a_primary_stops_if_another_candidate_is_silent(self):
+        primary, replica = self.first(is_reached=True), self.member(is_reached=True).start()
+        until(lambda: (primary.data / "roster").read_text().count("voter") == 2)
+        self.cut_off(primary)
+        replica.kill()
+        primary.until_logged("not the primary any more")
+        self.assert_stays_replica(primary, "its replicas may have more")
+
+    def test_writes_become_a_lost_state_if_another_node_has_written(self):
+        for restarts in False, True:
+            with self.subTest(restarts=restarts):
+                self.store = self.top / f"store-{restarts}"
+                old = self.first()
+                self.cut_off(old)
+                new = primary_of([self.member().start()])
+                new.write("app.db", insert(3))
+                self.assert_stored(new, [1, 3])
+                if restarts:
+                    old.kill()
+                    old.start()
+                primary_of([old]).write("app.db", insert(2), insert(4))
+                self.reconnect(old)
+                old.until_rows([1, 3])
+                self.assertIn([1, 2, 4], self.lost_rows(old))
+                self.assert_stored(primary_of([old, new]), [1, 3])
+                new.kill()
+                old.kill()
+
+    def test_a_node_that_has_handed_off_does_not_write_on(self):
+        old, new = self.first(), self.member().start()
+        self.succeeds(new, "promote")
+        self.cut_off(old)
+        self.assert_stays_replica(old, "it is not the last primary")
+        old.kill()
+        self.assert_stays_replica(old.start(wait=False), "it is not the last primary")
+
+    def test_a_copied_disk_and_one_that_lacks_a_file_wait(self):
+        node, copy = self.first(), self.member()
+        node.stop()
+        shutil.copytree(node.data, copy.data, dirs_exist_ok=True, ignore=shutil.ignore_patterns("*.sock"))
+        self.cut_off(node, copy)
+        self.assert_stays_replica(copy.start(wait=False), "it is not the last primary")
+        copy.kill()
+        (node.data / "db/app.db").unlink()
+        self.assert_stays_replica(node.start(wait=False), "the state of 'app.db' is unknown")
+        self.reconnect(node)
+        node.until_rows([1])
+
+    def test_the_key_stops_writes_with_the_lease(self):
+        node = self.first(**{"on-outage": "stop"})
+        self.cut_off(node)
+        node.until_logged("not the primary any more")
+        self.assert_stays_replica(node, "lease.bucket.on-outage is 'stop'")
+        self.assertEqual(node.sql("app.db", ROWS), [(1,)])
+        node.kill()
+        self.assertEqual(node.start().sql("app.db", ROWS), [(1,)])
+
+
+class Containers(OutageCase, ContainerCase):
+    def test_an_application_starts_and_writes_whatever_is_wrong_with_the_store(self):
+        self.use_s3()
+        container = self.container()
+        self.addCleanup(self.relay.heal)
+        self.assertTrue(container.run().add(0))
+        for row, fault in enumerate([self.relay.down, self.relay.hold, lambda: self.relay.answer(403, times=None)], 1):
+            container.stop()
+            fault()
+            self.assertTrue(container.run().add(row))
+            self.until_told(container, GOES_ON)
+            self.relay.heal()
+            self.assert_stored(container, list(range(row + 1)))
+
+    def test_an_empty_disk_waits_and_then_gets_the_writes_of_the_outage(self):
+        self.use_s3()
+        old, new = self.configured().run(), self.configured()
+        self.addCleanup(self.relay.heal)
+        self.assert_stored(old, [])
+        self.relay.down()
+        new.start(wait=False).until_logged("this node waits for its bucket")
+        old.until_logged(GOES_ON)
+        self.assertTrue(old.add(1))
+        self.assertIsNone(new.rows())
+        self.relay.up()
+        until(lambda: new.rows() == [1])
+
+    def test_writes_are_uploaded_if_the_next_holder_has_written_nothing(self):
+        old = self.connected(self.configured()).run()
+        self.assertTrue(old.add(1))
+        self.assert_stored(old, [1])
+        self.cut_off(old)
+        idle = primary_of([self.connected(self.configured()).run()])
+        self.assertTrue(old.add(2))
+        self.reconnect(old)
+        until(lambda: idle.rows() == [1, 2])
+        self.assertEqual(old.lost(), [])
+
+    def test_at_the_level_backup_a_write_fails_and_reads_go_on(self):
+        container = self.connected(self.configured(is_confirmed=True)).run()
+        self.assertTrue(container.add(1))
+        self.cut_off(container)
+        container.until_logged("not the primary any more")
+        self.until_told(container, REFUSES + "its commits are not asynchronous")
+        # Each of the busy handler's dozens of tries would wait for 40 seconds, if the node let it.
+        write = container.litefs("run", "--", "sqlite3", container.file, ".timeout 2000", insert(2))
+        self.assertIn("database is locked", write.stderr)
+        self.assertEqual(container.ask("POST", "/3").status, 503)
+        self.assertEqual(container.rows(), [1])
+        self.reconnect(container)
+        until(lambda: container.add(4))
+        self.assert_stored(container, [1, 4])
+
+
+class Standby(OutageCase, ProxyCase):
+    def member(self, level):
+        node, = self.proxied(1, {"standby": True}, app=None, start=False, lease=None)
+        application = ["sh", "-c", ALONE, str(self.top), sys.executable, str(APPS / "rows_app.py"), str(node.app_port),
+                       node.name, str(node.mount)]
+        return self.connected(node).configure(
+            lease={**LEASE, "bucket": {**LEASE["bucket"], "ttl": "6s"}, "advertise-url": node.url},
+            durability={"level": level}, exec=[{"cmd": shlex.join(application), "if-primary": True}])
+
+    def pair_at(self, level):
+        active = self.member(level).start()
+        active.write("app.db", WAL, CREATE)
+        standby = self.member(level).start()
+        until(lambda: ask(standby, "/1", "POST").status == 200)
+        until(lambda: all("stays" in (node.data / "roster").read_text() for node in (active, standby)))
+        self.addCleanup(lambda: self.assertFalse((self.top / "overlap").exists()))
+        return active, standby
+
+    def test_the_application_runs_on_and_answers_reads(self):
+        active, standby = nodes = self.pair_at("backup")
+        self.cut_off(*nodes)
+        active.until_logged(GOES_ON)
+        with contextlib.closing(sqlite3.connect(active.mount / "app.db", timeout=0.1)) as connection:
+            self.assertRaisesRegex(sqlite3.OperationalError, "locked", connection.execute, insert(2))
+        self.assertEqual([ask(node, "/").text for node in nodes], ["[1]\n"] * 2)
+        self.reconnect(*nodes)
+        self.assertEqual(ask(standby, "/3", "POST").text, "[1, 3]\n")
+        self.assertEqual((self.top / "starts").read_text(), "\n")
+        self.assert_stored(active, [1, 3])
+
+    def test_a_standby_that_has_the_store_takes_over_from_a_frozen_primary(self):
+        active, standby = nodes = self.pair_at("async")
+        self.cut_off(*nodes)
+        active.until_logged(GOES_ON)
+        self.assertEqual(ask(standby, "/2", "POST").status, 200)
+        standby.until_rows([1, 2])
+        active.freeze()
+        self.reconnect(standby)
+        primary_of([standby])
+        self.assertEqual(ask(standby, "/3", "POST").text, "[1, 2, 3]\n")
+        active.process.send_signal(signal.SIGCONT)
+
+    def test_a_new_node_that_reaches_no_voter_does_not_start_a_second_copy(self):
+        for node in (nodes := self.pair_at("async")):
+            self.cut_off(node)
+            node.kill()
+        stranger = self.member("async").start(wait=False)
+        self.until_told(stranger, "the last primary may still run its application")
+        nodes[1].start(wait=False)
+        primary_of([stranger])
+
+
+main()
