@@ -7,6 +7,9 @@ hour of processor time, so a file is left out if it has passed with the same com
 - at the commit in .ci/each-file-base, which --record advances;
 - or in an earlier run in build-ci-files.
 
+With --most, no more than that many of the rest are compiled. Half are those that were edited last, and their content
+draws the others.
+
 The exit status is 0 only if every file compiles without a warning. No code is generated, and nothing is linked.
 """
 
@@ -112,6 +115,15 @@ def digests_at_base() -> set[str]:
             return set()
 
 
+def share_of(units: list[Unit], most: int) -> list[Unit]:
+    if len(units) <= most:
+        return units
+    history = output_of("git", "log", "--format=", "--name-only", "-n", "300").split()
+    age = {path: place for place, path in reversed(list(enumerate(history)))}
+    by_age = sorted(units, key=lambda unit: age.get(unit.path, len(history)))
+    return by_age[:most // 2] + sorted(by_age[most // 2:], key=lambda unit: unit.digest)[:most - most // 2]
+
+
 def compile_all(units: list[Unit], passed: Path) -> int:
     """Returns how many failed. Each digest that passes is noted at once, so an interrupted run can be resumed."""
     def compiles(unit: Unit) -> bool:
@@ -137,19 +149,23 @@ def clean_head() -> str:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--all", action="store_true", help="leave no file out")
-    parser.add_argument("--record", action="store_true", help=f"if all files pass, write HEAD's hash to {BASE}")
+    kind = parser.add_mutually_exclusive_group()
+    kind.add_argument("--most", type=int, default=sys.maxsize, metavar="N", help="compile no more than N files")
+    kind.add_argument("--record", action="store_true", help=f"if all files pass, write HEAD's hash to {BASE}")
     arguments = parser.parse_args()
     head = arguments.record and clean_head()
     units, passed = units_of(TOP), TOP / BUILD / "passed"
     if not units:
         sys.exit("the build has no source files")
     known = set() if arguments.all else digests_at_base() | set(content_of(str(passed)).decode().split())
-    chosen = [unit for unit in units if unit.digest not in known]
-    print(f"compiling {len(chosen)} of {len(units)} files; the others have passed as they are", flush=True)
+    due = [unit for unit in units if unit.digest not in known]
+    chosen = share_of(due, arguments.most)
+    print(f"compiling {len(chosen)} of {len(units)} files; {len(due) - len(chosen)} are left out, and the others have "
+          "passed as they are", flush=True)
     if failed := compile_all(chosen, passed):
         print(f"{failed} of {len(units)} files do not compile by themselves")
         return 1
-    print(f"all {len(units)} files compile by themselves")
+    print(f"{len(units) - len(due) + len(chosen)} files compile by themselves")
     if head:
         if clean_head() != head:
             sys.exit("HEAD has changed during the run, so nothing is recorded")
