@@ -63,6 +63,8 @@ class Recovery:
 
     def test_stray_writes_block_no_election_and_give_way_to_the_same_commits(self):
         first, strayed, clean = self.nodes(3, "raft")
+        strayed.stop()
+        strayed.configure(lease={"candidate": False}).start()  # as the last primary, it would keep its write
         make_primary(first)
         commit([first, strayed, clean], insert(2))
         for node in first, strayed, clean:
@@ -70,7 +72,7 @@ class Recovery:
         for node in first, strayed, clean:
             node.kill()
         write_past_node(strayed, insert(-1))
-        strayed.start(wait=False)
+        strayed.configure(lease={"candidate": True}).start(wait=False)
         clean.configure(lease={"candidate": False}).start()
         commit([strayed, clean], insert(3))
         clean.until_rows([1, 2, 3])
