@@ -5,6 +5,11 @@
 #include "node/authority/lineage.h"
 
 namespace litefs {
+namespace {
+
+constexpr int64_t kTakeAgainMs = 1000;
+
+}  // namespace
 
 void StaticLease::tell(std::function<void()> call) {
   env_.loop.post([alive = std::weak_ptr<char>(alive_), call = std::move(call)] {
@@ -13,6 +18,8 @@ void StaticLease::tell(std::function<void()> call) {
 }
 
 void StaticLease::note(const std::string& holder, Epoch epoch, LeaseDone done) {
+  if (take_again_) take_again_->stop();
+  ++notes_;
   parts_.disk->post([=, this] {
     const Status noted =
         parts_.reserve.lend([&] { return parts_.node.set_promoted(holder, parts_.configured_role, epoch); });
@@ -38,7 +45,7 @@ void StaticLease::release(const std::optional<LeasePeer>& successor, LeaseDone d
   if (!successor) return tell([done] { done({}); });
   note(successor->url, Epoch(), [=, this](const Status& noted) {
     done(noted);
-    if (!noted.ok()) return take(Epoch(), [](const Status&) {});
+    if (!noted.ok()) return take_back();
     parts_.grant(*successor);
     listener_->lease_observed({successor, parts_.node.epoch()});
   });
@@ -49,6 +56,15 @@ void StaticLease::take(Epoch above, LeaseDone done) {
   note(kSelf, epoch, [=, this](const Status& noted) {
     done(noted);
     if (noted.ok()) listener_->lease_acquired({env_.self, epoch}, kLeaseForEver);
+  });
+}
+
+// No other node holds it, so this one tries until its disk takes the note, or it hears of another holder.
+void StaticLease::take_back() {
+  take(Epoch(), [this, number = notes_ + 1](const Status& noted) {
+    if (noted.ok() || number != notes_) return;
+    if (!take_again_) take_again_ = env_.loop.timer([this] { take_back(); });
+    take_again_->start(kTakeAgainMs);
   });
 }
 

@@ -39,11 +39,14 @@ class StaticLease final : public Lease {
 
  private:
   void note(const std::string& holder, Epoch epoch, LeaseDone done);
+  void take_back();
   void tell(std::function<void()> call);
 
   const LeaseEnvironment env_;
   const Parts parts_;
   LeaseListener* listener_ = nullptr;
+  uint64_t notes_ = 0;  // begun so far
+  std::unique_ptr<Timer> take_again_;
   std::shared_ptr<char> alive_ = std::make_shared<char>();  // callbacks watch it
 };
 
