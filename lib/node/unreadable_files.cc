@@ -32,7 +32,7 @@ Status UnreadableFiles::check(const Capture& capture) {
   if (is_first_check_) captured_ns_ = capture.first_term_wall_ms * kNsPerMs;
   std::map<std::string, int64_t> excused;
   for (const auto& [name, why] : capture.unreadable) {
-    const Excuse excuse = excuse_file(name, capture.covers_past);
+    const Excuse excuse = excuse_file(name, capture);
     if (!excuse) return why;
     excused.emplace(name, *excuse);
   }
@@ -42,11 +42,11 @@ Status UnreadableFiles::check(const Capture& capture) {
   return {};
 }
 
-UnreadableFiles::Excuse UnreadableFiles::excuse_file(const std::string& name, bool covers_past) {
+UnreadableFiles::Excuse UnreadableFiles::excuse_file(const std::string& name, const Capture& capture) {
   const std::string path = root_ + name;
   const Result<FileInfo> file = files_.info(path);
-  if (file.ok() && S_ISLNK(file.value().mode)) return excuse_link(name, file.value(), covers_past);
-  if (covers_past || (!file.ok() && file.error().code() != ErrorCode::kNotFound)) return std::nullopt;
+  if (file.ok() && S_ISLNK(file.value().mode)) return excuse_link(name, file.value(), capture);
+  if (capture.covers_past || (!file.ok() && file.error().code() != ErrorCode::kNotFound)) return std::nullopt;
   const std::shared_ptr<Database> database = store_.find(name);
   const bool is_known = is_first_check_ || is_excused(name);
   if (!file.ok()) {
@@ -64,15 +64,18 @@ UnreadableFiles::Excuse UnreadableFiles::excuse_file(const std::string& name, bo
 }
 
 // SQLite keeps the WAL beside the link's target. A connection from before the link has it beside the link.
-UnreadableFiles::Excuse UnreadableFiles::excuse_link(const std::string& name, const FileInfo& link, bool covers_past) {
+UnreadableFiles::Excuse UnreadableFiles::excuse_link(const std::string& name, const FileInfo& link,
+                                                     const Capture& capture) {
   std::error_code error;
   const std::string target = std::filesystem::canonical(root_ + name, error);
   const Result<FileInfo> file = files_.info(target);
   if (error || !file.ok()) return std::nullopt;
   const int64_t written_ns =
       std::max({file.value().mtime_ns, last_write_beside(target), last_write_beside(root_ + name)});
-  if (written_ns <= link.mtime_ns) return written_ns;
-  return covers_past ? std::nullopt : excuse_if_unwritten(name, written_ns);
+  // Until the clock has moved on from the link's time, a write through the link leaves the same time.
+  const bool would_show = link.mtime_ns + file_time_error_ns(link.mtime_ns) < capture.began_wall_ms * kNsPerMs;
+  if (written_ns < link.mtime_ns || (written_ns == link.mtime_ns && would_show)) return written_ns;
+  return capture.covers_past ? std::nullopt : excuse_if_unwritten(name, written_ns);
 }
 
 UnreadableFiles::Excuse UnreadableFiles::excuse_if_unwritten(const std::string& name, int64_t written_ns) const {

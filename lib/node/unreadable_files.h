@@ -42,8 +42,8 @@ class UnreadableFiles {
   // When the file was last written, in nanoseconds since 1970; 0 if it can hold no commit. Nothing: it is not excused.
   using Excuse = std::optional<int64_t>;
 
-  Excuse excuse_file(const std::string& name, bool covers_past);
-  Excuse excuse_link(const std::string& name, const FileInfo& link, bool covers_past);
+  Excuse excuse_file(const std::string& name, const Capture& capture);
+  Excuse excuse_link(const std::string& name, const FileInfo& link, const Capture& capture);
   Excuse excuse_if_unwritten(const std::string& name, int64_t written_ns) const;
   int64_t last_write_beside(const std::string& path);
   bool is_malformed(const std::string& path, uint64_t size_bytes);
