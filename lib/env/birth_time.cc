@@ -27,4 +27,10 @@ Status touch_directory(FileSystem& files, const std::string& path) {
   return {};
 }
 
+Status set_modification_time(File& file, int64_t time_ns) {
+  const timespec times[] = {{.tv_sec = 0, .tv_nsec = UTIME_OMIT},
+                            {.tv_sec = time_ns / 1'000'000'000, .tv_nsec = time_ns % 1'000'000'000}};
+  return futimens(file.fd(), times) == 0 ? Status() : errno_error(errno, "setting the time of " + file.path());
+}
+
 }  // namespace litefs

@@ -16,5 +16,7 @@ int64_t birth_time_ns(const File& file);
 bool is_on_overlay(const File& file);
 // Sets a directory's time of modification to now, which is not before the birth of any file that exists.
 Status touch_directory(FileSystem& files, const std::string& path);
+// Only the file's owner may.
+Status set_modification_time(File& file, int64_t time_ns);
 
 }  // namespace litefs

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "preload/descriptor_table.h"
+#include "preload/exclusive_lock.h"
 #include "preload/file_paths.h"
 #include "preload/node_link.h"
 #include "preload/node_place.h"
@@ -19,12 +20,7 @@ constexpr size_t kSaltsAt = 8;  // after the page's number and the database's si
 constexpr off_t kFirstFrameAt = 32;
 constexpr off_t kPageBytesMin = 512;
 constexpr off_t kPageBytesMax = 65536;
-constexpr off_t kPendingByte = 0x40000000;
-constexpr off_t kReservedByte = kPendingByte + 1;
-constexpr off_t kSharedFirst = kPendingByte + 2;
-constexpr off_t kSharedSize = 510;
-constexpr off_t kFirstReadLockByte = 123;
-constexpr off_t kReadLocks = 5;
+constexpr off_t kReservedByte = kPendingLockByte + 1;
 // For so long a file in no node's directory is left alone.
 constexpr int64_t kUnservedMs = 1000;
 // Longer than a primary lets commits go on without asking.
@@ -32,7 +28,6 @@ constexpr int64_t kAskingMs = 2000;
 
 // The locks of a wal-index. SQLite gives them back before it closes the file, so they need no check of the file's id.
 struct IndexLocks {
-  uint8_t readers;  // a bit for each read lock
   bool has_turn;    // write_turn.h
   bool was_barred;  // when the process last got WAL_WRITE
 };
@@ -208,7 +203,7 @@ int keep_exclusive(int fd) {
     file->committed_end = 0;
     return 0;
   }
-  set_lock(fd, F_SETLK, F_RDLCK, kSharedFirst, kSharedSize);
+  set_lock(fd, F_SETLK, F_RDLCK, kSharedLockFirstByte, kSharedLockBytes);
   return fail(EAGAIN);
 }
 
@@ -219,14 +214,14 @@ int replicate_file(int fd, HookedFile& file) {
   file.is_written = false;
   set_lock(fd, F_SETLK, F_UNLCK, 0, 0);
   const bool is_replicated = is_accepted(fd, file, CommitRequest::Kind::kWritten);
-  while (!set_lock(fd, F_SETLKW, F_RDLCK, kSharedFirst, kSharedSize)) {
+  while (!set_lock(fd, F_SETLKW, F_RDLCK, kSharedLockFirstByte, kSharedLockBytes)) {
     if (errno != EINTR) return -1;
   }
   return is_replicated ? 0 : fail(EIO);
 }
 
 int after_lock(int fd, const struct flock& lock) {
-  const bool is_shared_range = lock.l_start == kSharedFirst && lock.l_len == kSharedSize;
+  const bool is_shared_range = lock.l_start == kSharedLockFirstByte && lock.l_len == kSharedLockBytes;
   if (is_shared_range && lock.l_type == F_WRLCK) return keep_exclusive(fd);
   HookedFile* const file = hooked_files.find(fd);
   if (!file || !file->is_exclusive || !is_current(fd, *file)) return 0;
@@ -298,7 +293,7 @@ long ask_for_write_lock(int fd, HookedFile& file, struct flock* lock) {
 
 long take_write_lock(int fd, HookedFile& file, struct flock* lock) {
   // A checkpoint takes WAL_WRITE too, and so does a reader that mends a torn header. They have no read lock.
-  if (file.locks.readers == 0) return try_write_lock(fd, file, lock);
+  if (!has_read_lock(fd)) return try_write_lock(fd, file, lock);
   // Without a node, and on a mount, nobody keeps the lock. So a writer that waits for its node asks before it tries.
   if (must_ask(fd, "-shm", &file) && file.is_linked) return ask_for_write_lock(fd, file, lock);
   if (try_write_lock(fd, file, lock) == 0) return 0;
@@ -331,18 +326,9 @@ bool prepare_database_lock(int fd, bool reads) {
     may_create(fd, *file);
     return true;
   }
-  set_lock(fd, F_SETLK, F_UNLCK, kSharedFirst, kSharedSize);
+  set_lock(fd, F_SETLK, F_UNLCK, kSharedLockFirstByte, kSharedLockBytes);
   const bool may = may_create(fd, *file);
-  return set_lock(fd, F_SETLK, F_RDLCK, kSharedFirst, kSharedSize) && may && is_empty_file(fd);
-}
-
-void note_read_lock(int fd, const struct flock& lock) {
-  const off_t slot = lock.l_start - kFirstReadLockByte;
-  HookedFile* const file = lock.l_len == 1 && slot >= 0 && slot < kReadLocks ? hooked_files.make(fd) : nullptr;
-  if (!file) return;
-  const unsigned bit = 1u << slot;
-  uint8_t& readers = file->locks.readers;
-  readers = static_cast<uint8_t>(lock.l_type == F_RDLCK ? readers | bit : readers & ~bit);
+  return set_lock(fd, F_SETLK, F_RDLCK, kSharedLockFirstByte, kSharedLockBytes) && may && is_empty_file(fd);
 }
 
 // The node may hold WAL_WRITE for good, so a SQLite with blocking locks must not wait for it in the kernel.
@@ -353,16 +339,17 @@ long set_write_lock(int fd, int command, struct flock* lock) {
   HookedFile* const file = lock->l_type == F_WRLCK ? current(fd) : nullptr;
   if (!file) return next_fcntl(fd, command, lock);
   const long taken = take_write_lock(fd, *file, lock);
+  if (taken == 0) note_write_lock(fd);
   return taken != 0 && command == F_SETLKW && file->served != Served::kYes ? next_fcntl(fd, command, lock) : taken;
 }
 
 long set_hooked_lock(int fd, int command, struct flock* lock) {
   if (is_write_lock(*lock)) return set_write_lock(fd, command, lock);
-  const bool reads = lock->l_start == kPendingByte && lock->l_type == F_RDLCK;
+  const bool reads = lock->l_start == kPendingLockByte && lock->l_type == F_RDLCK;
   const bool writes = lock->l_start == kReservedByte && lock->l_type == F_WRLCK;
   if (lock->l_len == 1 && (reads || writes) && !prepare_database_lock(fd, reads)) return fail(EAGAIN);
-  if (next_fcntl(fd, command, lock) != 0) return -1;
-  note_read_lock(fd, *lock);
+  if (next_fcntl(fd, command, lock) != 0 && !take_exclusive_from_node(fd, *lock)) return -1;
+  note_lock(fd, *lock);
   return after_lock(fd, *lock);
 }
 

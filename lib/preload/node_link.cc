@@ -1,5 +1,6 @@
 #include "preload/node_link.h"
 
+#include <poll.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 
@@ -18,8 +19,11 @@ constexpr int64_t kPatienceMs = 30'000;
 // Then the process's next requests do not wait again, unless it has made none for so long.
 constexpr int64_t kImpatientMs = 1000;
 constexpr long kAskAgainNs = 5'000'000;
+// For so long a close waits for the node's checkpoint. After that the process's closes do not wait for as long.
+constexpr int64_t kCloseMaxMs = 10'000;
 
 std::atomic<int64_t> impatient_until_ms{0};
+std::atomic<int64_t> closes_wait_from_ms{0};
 std::atomic<bool> has_explained{false};
 
 enum class Asked {
@@ -87,6 +91,18 @@ bool borrow_write_lock(int fd, int socket) {
   return false;
 }
 
+bool is_close_answered(int socket) {
+  const int64_t until_ms = boottime_ms() + kCloseMaxMs;
+  for (int64_t left_ms = kCloseMaxMs; left_ms > 0; left_ms = until_ms - boottime_ms()) {
+    pollfd answer{.fd = socket, .events = POLLIN, .revents = 0};
+    timespec left{.tv_sec = left_ms / 1000, .tv_nsec = left_ms % 1000 * 1'000'000};
+    const long ready = syscall(SYS_ppoll, &answer, 1L, &left, nullptr, 0L);
+    if (ready > 0 || (ready < 0 && errno != EINTR)) return true;
+  }
+  closes_wait_from_ms = until_ms + kCloseMaxMs;
+  return false;
+}
+
 Asked ask_once(int fd, const ServedFile& place, const CommitRequest& request, CommitAnswer& answer) {
   const auto socket = static_cast<int>(syscall(SYS_socket, AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0));
   if (socket < 0) return Asked::kUnreachable;
@@ -98,17 +114,15 @@ Asked ask_once(int fd, const ServedFile& place, const CommitRequest& request, Co
   }
   long received = 0;
   const bool is_sent = send_request(socket, fd, request, place.name);
-  if (is_sent) {
+  if (is_sent && (request.kind != CommitRequest::Kind::kClosed || is_close_answered(socket))) {
     do received = syscall(SYS_recvfrom, socket, &answer, sizeof answer, 0, nullptr, nullptr);
     while (received < 0 && errno == EINTR);
   }
   if (received != sizeof answer) answer = {};
   if (answer.is_accepted == CommitAnswer::kBorrow && !borrow_write_lock(fd, socket)) answer = {};
-  if (request.kind == CommitRequest::Kind::kHalt && answer.is_accepted != 0) {
-    syscall(SYS_fcntl, socket, F_SETFD, 0);
-  } else {
-    syscall(SYS_close, socket);
-  }
+  const bool is_lent = request.kind == CommitRequest::Kind::kExclusive && answer.is_accepted != 0;
+  if (is_lent && !set_lock(fd, F_SETLK, F_WRLCK, kSharedLockFirstByte, kSharedLockBytes)) answer = {};
+  if (request.kind != CommitRequest::Kind::kHalt || answer.is_accepted == 0) syscall(SYS_close, socket);
   // A commit that the node has got may be in its log, so it is not sent twice.
   const bool is_final = received == sizeof answer || (is_sent && request.kind == CommitRequest::Kind::kFrame);
   return is_final ? Asked::kAnswered : Asked::kNodeAway;
@@ -122,6 +136,13 @@ void explain_refusal(int fd, const char* reason) {
   line.add("litefs: commits to ").add(find_real_path(fd, path) ? path.text() : "a database");
   line.add(" fail, as they cannot wait for the node: ").add(reason).add("\n");
   syscall(SYS_write, STDERR_FILENO, line.text(), line.size());
+}
+
+void tell_node_of_close(int fd) {
+  ServedFile place;
+  CommitAnswer answer;
+  if (boottime_ms() >= closes_wait_from_ms && find_node(fd, "", place) == Served::kYes)
+    ask_once(fd, place, {.kind = CommitRequest::Kind::kClosed}, answer);
 }
 
 CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request) {

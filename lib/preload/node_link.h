@@ -9,6 +9,8 @@ namespace litefs {
 // takes. A node that is not there, or hangs up, has refused. If the process itself is the cause, as after a chroot(),
 // that is explained.
 CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request);
+// Waits until the node has finished the close of this database, but not for a node that is away or stalled.
+void tell_node_of_close(int fd);
 // Says on standard error why the commits to this file fail. The node never hears of them, so its log cannot. Only the
 // first call in a process does anything.
 void explain_refusal(int fd, const char* reason);

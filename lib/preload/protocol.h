@@ -24,6 +24,12 @@ inline constexpr char kExcludedSign = '-';
 // The variable that names DATA.
 inline constexpr char kDataDirVariable[] = "LITEFS_DATA_DIR";
 
+// Lock bytes of a database.
+inline constexpr int kPendingLockByte = 0x40000000;
+inline constexpr int kSharedLockFirstByte = kPendingLockByte + 2;
+inline constexpr int kSharedLockBytes = 510;
+inline constexpr int kSharedLockLastByte = kSharedLockFirstByte + kSharedLockBytes - 1;
+
 // Lock bytes of a wal-index (write_turn.h). SQLite's own begin with WAL_WRITE.
 inline constexpr int kWriteBarFirstByte = 117;
 inline constexpr int kWriteBarBytes = 2;
@@ -40,6 +46,10 @@ struct CommitRequest {
     kWritten = 3,  // with the database: a transaction without a WAL has ended, and the process has no lock
     kBegin = 4,    // with -shm, or a database that is empty: the process wants to begin a transaction
     kHalt = 5,     // with the database: LiteFS's HALT lock, for as long as the connection stays
+    kClosed = 6,   // with the database: the node's lock has kept the process's last close from checkpointing
+    // With the database: a connection with locking_mode=EXCLUSIVE wants its lock, and has tried it when the process
+    // hangs up. Meanwhile its SHARED lock lacks the last byte, so that the node can tell whether there are others.
+    kExclusive = 7,
   };
 
   uint32_t version = kVersion;

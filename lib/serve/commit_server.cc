@@ -10,6 +10,7 @@ namespace {
 
 // None waits for a replica, but one may be logging a large transaction.
 constexpr int kCommitThreads = 3;
+constexpr size_t kCloseThreads = 3;
 constexpr std::chrono::milliseconds kUnguardedLookEvery{250};
 // A program that confirms its commits by `litefs sync` has so long to do that.
 constexpr int64_t kUnguardedAfterNs = 1'000'000'000;
@@ -40,6 +41,7 @@ Status CommitServer::start() {
   server_ = TRY(PacketServer::listen(directory, kCommitSocketName));
   // The library holds commits back only where it finds the socket, also after a power cut.
   TRY(env_.files.sync_directory(directory));
+  if (!is_mounted_) workers_ = std::make_unique<WorkerPool>(env_.runtime, "closes", kCloseThreads);
   const bool may_wait = !is_mounted_ && !node_.options().durability.is_all_async();
   for (int i = 0; i < kCommitThreads; ++i) {
     threads_.push_back(
@@ -52,6 +54,7 @@ void CommitServer::stop() {
   is_stopping_ = true;
   if (server_) server_->stop();
   threads_.clear();
+  workers_.reset();
   server_.reset();
 }
 
@@ -77,10 +80,14 @@ void CommitServer::take(const Call& call) {
 // Without an error, the call is answered now or later.
 Status CommitServer::decide(const Call& call, const CommitRequest& request, const std::string& name) {
   using Kind = CommitRequest::Kind;
-  if (request.version != CommitRequest::kVersion || request.kind < Kind::kFrame || request.kind > Kind::kHalt)
+  if (request.version != CommitRequest::kVersion || request.kind < Kind::kFrame || request.kind > Kind::kExclusive)
     return Error(ErrorCode::kUnsupported, "the application's library is of a later release");
   if (!node_.options().program.serve.choice.takes(name)) {
     answer(call, name, {}, INT64_MAX);
+    return {};
+  }
+  if (request.kind == Kind::kClosed) {
+    finish_close(call, name);
     return {};
   }
   TRY(check_database_name(name));
@@ -105,6 +112,8 @@ Status CommitServer::decide(const Call& call, const CommitRequest& request, cons
   const auto set_free = [=, this](const Status& outcome) { answer(call, name, outcome, free_until_ms); };
   if (begins) {
     node_.forwarding().wait_for_lock(name, set_free);
+  } else if (request.kind == Kind::kExclusive) {
+    return lend_file(call, name);
   } else if (!node_.options().durability.of(name).waits() || request.kind == Kind::kHalt) {
     set_free({});
   } else if (request.kind == Kind::kLocked) {
@@ -136,6 +145,33 @@ Status CommitServer::commit(const Call& call, const CommitRequest& request, cons
   node_.commits().commit_later(database, {.point = point}, [=, this](const Status& outcome) {
     if (is_mounted_ && outcome.ok()) node_.tail_poller().follow(database);
     answer(call, name, outcome);
+  });
+  return {};
+}
+
+// The answer only tells that the node is done. The checkpoints' own thread reports what fails.
+void CommitServer::finish_close(const Call& call, const std::string& name) {
+  const std::shared_ptr<Database> database = is_mounted_ ? nullptr : node_.store().find(name);
+  if (!database || !has_open(call, name) || database->checkpointer().has_connections()) return send_answer(*call, {});
+  workers_->post([call, database] {
+    static_cast<void>(database->sharing().finish_close().ok());
+    send_answer(*call, {});
+  });
+}
+
+Status CommitServer::lend_file(const Call& call, const std::string& name) {
+  if (node_.options().durability.of(name).waits()) {
+    return Error(ErrorCode::kUnsupported,
+                 "with locking_mode=EXCLUSIVE no commit can wait for replicas: remove that setting from the "
+                 "application, or set 'durability.at: response'");
+  }
+  const std::shared_ptr<Database> database = node_.store().find(name);
+  if (!database) return Error(ErrorCode::kNotFound, "the node does not know the database yet");
+  workers_->post([this, call, database] {
+    const Status lent = database->sharing().lend_file([call] { return call->is_abandoned(); });
+    // Other connections are in the way on plain SQLite too.
+    if (!lent.ok() && lent.error().code() == ErrorCode::kBusy) return send_answer(*call, {});
+    answer(call, database->name(), lent);
   });
   return {};
 }

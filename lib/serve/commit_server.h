@@ -1,4 +1,5 @@
-// Answers the preloaded library (preload/protocol.h), and so lets commits to plain files wait for replicas.
+// Answers the preloaded library (preload/protocol.h). So commits to plain files wait for replicas, and connections get
+// what the node's lock would keep from them (preload/exclusive_lock.h).
 //
 // A commit of a process without the library cannot be held. The server finds it afterwards, and names the programs.
 // Thread rule: start() and stop() by the thread that made the node; unguarded_writers() by any thread.
@@ -11,6 +12,7 @@
 #include <vector>
 
 #include "env/net/packet_server.h"
+#include "env/worker_pool.h"
 #include "node/node.h"
 #include "preload/protocol.h"
 
@@ -37,6 +39,8 @@ class CommitServer {
   Status decide(const Call& call, const CommitRequest& request, const std::string& name);
   bool has_open(const Call& call, const std::string& file);
   Status commit(const Call& call, const CommitRequest& request, const std::string& name);
+  void finish_close(const Call& call, const std::string& name);
+  Status lend_file(const Call& call, const std::string& name);
   void forward(const Call& call, const CommitRequest& request, const std::string& name, bool is_index);
   bool defers(const Call& call, const CommitRequest& request, const std::string& name);
   void answer(const Call& call, const std::string& name, const Status& outcome, int64_t free_until_ms = 0);
@@ -52,6 +56,7 @@ class CommitServer {
   Mutex mutex_;  // a leaf
   RepeatLog repeats_ GUARDED_BY(mutex_){env_.log};
   std::set<std::string> unguarded_ GUARDED_BY(mutex_);
+  std::unique_ptr<WorkerPool> workers_;  // for what waits for the disk, and must not hold up commits
   std::vector<std::unique_ptr<Thread>> threads_;
 };
 

@@ -5,6 +5,7 @@
 #include <chrono>
 
 #include "base/planted_bug.h"
+#include "env/birth_time.h"
 #include "sqlite/empty_wal_index.h"
 #include "sqlite/file_owner.h"
 #include "sqlite/wal_checkpoint.h"
@@ -137,6 +138,14 @@ void WalPin::release() {
 Status WalPin::accept_file() {
   MutexLock lock(mutex_);
   is_copying_ = false;
+  file_ = TRY(database_->info());
+  return {};
+}
+
+Status WalPin::backdate_file() {
+  MutexLock lock(mutex_);
+  if (TRY(find_file_change(files_, path_, file_)) != FileChange::kNone) return {};
+  TRY(set_modification_time(*database_, file_.mtime_ns - 1));
   file_ = TRY(database_->info());
   return {};
 }

@@ -47,6 +47,8 @@ class WalPin final : private LockClient {
   FileInfo file_as_left();
   // The node has written the file past the pin.
   Status accept_file();
+  // Takes a nanosecond off the file's time, so that a write within the same tick of the kernel's clock changes it.
+  Status backdate_file();
   // Whether -wal and -shm still have their names.
   Result<bool> has_files() { return TRY(wal_->has_name()) && TRY(shm_->has_name()); }
   Result<bool> has_connections() { return shm_->is_locked(kDmsByte, 1); }

@@ -154,6 +154,12 @@ Result<bool> WalWriter::is_alone() {
   return alone.error();
 }
 
+Result<bool> WalWriter::has_connections() {
+  if (!TRY(is_alone())) return true;
+  TRY(state_->dms->convert(LockKind::kShared));
+  return false;
+}
+
 Status WalWriter::share_write_lock() {
   State& s = *state_;
   CHECK(s.phase == State::Phase::kIdle && s.write);

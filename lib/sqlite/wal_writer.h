@@ -138,6 +138,8 @@ class WalWriter {
 
   // Whether nobody else uses the wal-index. Then nobody can begin to: only the writer's end may follow.
   Result<bool> is_alone();
+  // Whether somebody else uses the wal-index now.
+  Result<bool> has_connections();
 
   File& database_file();
   File& wal_file();

@@ -18,6 +18,7 @@ if get_option('b_sanitize') == 'none'
   test('recovery', python, args: [files('recovery_test.py'), '--medium'], kwargs: with_extension)
   test('missing-files', python, args: [files('missing_test.py'), '--medium'], kwargs: with_extension)
   test('serve-commits', python, args: files('commits_test.py'), kwargs: web_settings)
+  test('serve-closes', python, args: files('closes_test.py'), kwargs: web_settings)
   test('serve-without-proc', python, args: files('without_proc_test.py'), kwargs: web_settings)
   test('serve-unguarded', python, args: files('unguarded_test.py'), kwargs: web_settings)
   preload_host = executable('preload_host', files('preload_host.cc'), cpp_args: cold_args,

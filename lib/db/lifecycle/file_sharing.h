@@ -39,6 +39,13 @@ class FileSharing {
   virtual Result<bool> take_removal(std::optional<int64_t> seen_ns) REQUIRES(capture_mutex) {
     return parts_.removal.take_unlinked(seen_ns);
   }
+  // A connection to a plain file has closed. If it was the last, the file alone is the whole database afterwards.
+  virtual Status finish_close() { return {}; }
+  // Lets go of a primary's plain file for a connection with locking_mode=EXCLUSIVE, until that has given its lock back.
+  // `has_tried`: whether it has tried to take the lock. kBusy: there are other connections.
+  virtual Status lend_file(const std::function<bool()>& /*has_tried*/) { return {}; }
+  // Captures what was committed to a lent file. kBusy: the connection still has it.
+  virtual Status take_file_back() REQUIRES(capture_mutex) { return {}; }
   virtual Status prepare_demotion() REQUIRES(capture_mutex) { return {}; }
   // Of an open database: drains or finishes, syncs the log, and records a clean stop.
   virtual Status stop() REQUIRES(capture_mutex);

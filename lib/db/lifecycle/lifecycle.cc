@@ -81,6 +81,7 @@ Status Lifecycle::become_replica() {
   {
     CaptureLock lock(state_.mutex);
     if (!state_.captures()) return {};
+    if (state_.status.not_stopped().ok()) TRY(sharing_.take_file_back());
     if (state_.life.is_started() && state_.status.not_stopped().ok()) {
       TRY(sharing_.prepare_demotion());
       if (!state_.captures()) return {};

@@ -2,12 +2,14 @@
 
 #include <sys/stat.h>
 
+#include <chrono>
 #include <memory>
 #include <utility>
 
 #include "db/apply/last_state.h"
 #include "db/capture/lineage.h"
 #include "db/files/companion_owners.h"
+#include "preload/protocol.h"
 
 namespace litefs {
 namespace {
@@ -15,6 +17,11 @@ namespace {
 constexpr int64_t kEmptiedPatienceNs = 2'000'000'000;
 // A file may be locked for good, and writes to all databases wait meanwhile.
 constexpr int64_t kNewFilePatienceNs = 1'000'000'000;
+// For so long a connection may take to lock a file that is lent to it.
+constexpr int64_t kLoanTakenMaxNs = 5'000'000'000;
+// Nothing tells when a checkpoint or a replica's turn to write ends.
+constexpr std::chrono::milliseconds kRepeatMax{5000};
+constexpr std::chrono::milliseconds kRepeatPause{1};
 
 // `rm -r` may take the WAL first, and the file while the node starts the database anew and has no pin. So the file
 // stays open until a start has pinned it again.
@@ -71,9 +78,11 @@ void PlainSharing::start_evicted(Epoch epoch) {
   take_role_evicted(is_replica);
 }
 
-Status PlainSharing::run_start(const PlainStart::Settings& settings) {
+Status PlainSharing::run_start(PlainStart::Settings settings) {
   TRY(state_.status.not_stopped());
+  if (loan_ && settings.epoch.value == 0) settings.epoch = loan_->epoch;
   Status started = settings.epoch.value != 0 ? check_not_just_emptied() : Status();
+  if (is_lent()) started = Error(ErrorCode::kBusy, "a connection keeps it locked, by locking_mode=EXCLUSIVE");
   if (started.ok()) started = state_.open_files();
   if (started.ok()) {
     const std::shared_ptr<File> former = std::exchange(files_.file, nullptr);
@@ -87,6 +96,7 @@ Status PlainSharing::run_start(const PlainStart::Settings& settings) {
     }
   }
   was_started_ = was_started_ || state_.life.is_open();
+  if (state_.life.is_open()) loan_.reset();
   if (files_.writer) static_cast<void>(is_written_past_wal().ok());  // the first look
   if (files_.pin) awaited_since_ns_.reset();
   if (state_.life.is_open() && overwrite_) {
@@ -114,6 +124,7 @@ Result<bool> PlainSharing::follow_file(bool is_patient) {
   TRY(state_.status.not_stopped());
   const Position before = state_.status.info().position;
   if (state_.life.is_evicted() && TRY(parking_.is_touched())) TRY(state_.usable());
+  TRY(take_file_back());
   // The housekeeper starts those that are not started.
   if (!state_.life.is_open() || parts_.snapshot.is_loading()) return state_.status.info().position != before;
   if (!TRY(is_file_changed()) && !(files_.writer && TRY(is_written_past_wal())))
@@ -182,6 +193,69 @@ Status PlainSharing::restart(PlainStart::Settings settings, FileChange change) {
   // Such as a full disk. The housekeeper tries again.
   if (is_failed) state_.life.on(Life::kUnfollow, started.error().message());
   return started;
+}
+
+Status PlainSharing::repeat(const std::function<Result<bool>()>& step) {
+  const Runtime::TimePoint until = env_.runtime->now() + kRepeatMax;
+  for (;; env_.runtime->sleep_for(kRepeatPause)) {
+    CaptureLock lock(state_.mutex);
+    if (TRY(step())) return {};
+    if (env_.runtime->now() >= until) return Error(ErrorCode::kBusy, "the node itself is using the file");
+  }
+}
+
+Status PlainSharing::finish_close() {
+  if (state_.life.is_replica())
+    return repeat([this]() NO_THREAD_SAFETY_ANALYSIS { return checkpoint_closed_replica(); });
+  TRY(follow_file(false));
+  return parts_.checkpointer.finish_close();
+}
+
+Result<bool> PlainSharing::checkpoint_closed_replica() {
+  if (!state_.life.is(Life::kReplica) || !files_.writer || TRY(files_.writer->has_connections())) return true;
+  if (parts_.replica.is_on_loan() || !parts_.records.is_idle()) return false;
+  parts_.applier.try_checkpoint();
+  return true;
+}
+
+Status PlainSharing::lend_file(const std::function<bool()>& has_tried) {
+  if (state_.life.is_evicted() && env_.make_room) env_.make_room();
+  return repeat([&]() NO_THREAD_SAFETY_ANALYSIS { return try_lending(has_tried); });
+}
+
+// False: a checkpoint is under way.
+Result<bool> PlainSharing::try_lending(const std::function<bool()>& has_tried) {
+  if (state_.life.is_evicted()) TRY(state_.usable());
+  const Loan loan{has_tried, loan_ ? loan_->epoch : state_.start_epoch.load(), env_.clock.monotonic_ns()};
+  if (loan_) loan_ = loan;
+  if (!files_.pin) return true;
+  if (TRY(files_.pin->database().is_locked(kSharedLockLastByte, 1)))
+    return Error(ErrorCode::kBusy, "another connection has the database open");
+  const FileChange change = TRY(files_.pin->check_file());
+  if (change == FileChange::kNone) TRY(parts_.wal.drain_locked(true));
+  TRY(state_.sync_log());
+  loan_ = loan;
+  const Status closed = restart({.epoch = loan.epoch}, change);
+  if (!files_.pin) return true;
+  loan_.reset();
+  if (!closed.ok() && closed.error().code() != ErrorCode::kBusy) return closed.error();
+  return false;
+}
+
+bool PlainSharing::is_lent() {
+  if (!loan_) return false;
+  if (env_.clock.monotonic_ns() - loan_->began_ns < kLoanTakenMaxNs && !loan_->has_tried()) return true;
+  if (!files_.file) return false;
+  if (!files_.file->try_lock(kSharedFirst, 1, LockKind::kShared).ok()) return true;
+  return !files_.file->try_lock(kSharedFirst, 1, LockKind::kNone).ok();
+}
+
+Status PlainSharing::take_file_back() {
+  if (!loan_) return {};
+  const Status started = run_start({.epoch = state_.start_epoch, .is_running = true});
+  if (is_lent()) return started;
+  loan_.reset();  // the housekeeper starts a file that has another fault
+  return {};
 }
 
 Status PlainSharing::start_replica() {

@@ -2,6 +2,7 @@
 // (docs/internals/serve.md section 3). Thread rule: as in FileSharing.
 #pragma once
 
+#include <functional>
 #include <optional>
 
 #include "db/lifecycle/file_sharing.h"
@@ -20,6 +21,9 @@ class PlainSharing final : public FileSharing {
   void start_evicted(Epoch epoch) override;
   Status restart_missing() REQUIRES(capture_mutex) override;
   Result<bool> follow_file(bool is_patient) override;
+  Status finish_close() override;
+  Status lend_file(const std::function<bool()>& has_tried) override;
+  Status take_file_back() REQUIRES(capture_mutex) override;
   // Afterwards the database is pinned, or not started, or a replica's already.
   Status prepare_demotion() REQUIRES(capture_mutex) override;
   Status stop() REQUIRES(capture_mutex) override;
@@ -40,11 +44,23 @@ class PlainSharing final : public FileSharing {
     Position position;
   };
 
+  // A connection has the file alone. Its commits are those of this primary, whatever the node has become since.
+  struct Loan {
+    std::function<bool()> has_tried;
+    Epoch epoch;
+    int64_t began_ns = 0;
+  };
+
+  Result<bool> checkpoint_closed_replica() REQUIRES(capture_mutex);
+  Result<bool> try_lending(const std::function<bool()>& has_tried) REQUIRES(capture_mutex);
+  bool is_lent() REQUIRES(capture_mutex);
+  // Repeats the step under the capture mutex until it answers true. kBusy: it has not in time.
+  Status repeat(const std::function<Result<bool>()>& step);
   Status start_replica() REQUIRES(capture_mutex);
   // Lets go of the file, and starts it again. If the file was written in place, a verification tells of the difference.
   // Another file under the name is somebody's purpose, and no damage.
   Status restart(PlainStart::Settings settings, FileChange change) REQUIRES(capture_mutex);
-  Status run_start(const PlainStart::Settings& settings) REQUIRES(capture_mutex);
+  Status run_start(PlainStart::Settings settings) REQUIRES(capture_mutex);
   Status check_not_just_emptied() REQUIRES(capture_mutex);
   Status adopt_before_demotion() REQUIRES(capture_mutex);
   Result<bool> is_file_changed() REQUIRES(capture_mutex);
@@ -55,6 +71,7 @@ class PlainSharing final : public FileSharing {
   bool was_started_ GUARDED_BY(capture_mutex) = false;  // in this run of the node
   std::optional<Overwrite> overwrite_ GUARDED_BY(capture_mutex);
   std::optional<Sighting> sighting_ GUARDED_BY(capture_mutex);
+  std::optional<Loan> loan_ GUARDED_BY(capture_mutex);
   std::optional<int64_t> awaited_since_ns_ GUARDED_BY(capture_mutex);  // a new file, by a demotion
 };
 

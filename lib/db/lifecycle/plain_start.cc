@@ -15,6 +15,7 @@
 #include <algorithm>
 
 #include "db/files/companion_owners.h"
+#include "db/plain/checkpointer.h"
 #include "db/plain/wal_switch.h"
 
 namespace litefs {
@@ -71,6 +72,9 @@ Status PlainStart::prepare() {
 Status PlainStart::start_with_file() {
   const std::shared_ptr<WalPin> pin = TRY(WalPin::take(env_.files, *env_.runtime, paths_.database()));
   files_.pin = pin;
+  // A file that was written a moment ago would keep its time if it were overwritten now.
+  const bool is_young = time_until_writes_show(env_.clock, pin->file_as_left()).count() != 0;
+  if (is_young && settings_.epoch.value != 0 && !files_.at_rest_as_noted()) static_cast<void>(pin->backdate_file().ok());
   TRY(drop_stale_wal());
   TRY(files_.tail.refresh());
   parts_.wal_index.succeed();

@@ -12,6 +12,8 @@ using std::chrono::milliseconds;
 
 constexpr int64_t kNsPerMs = 1'000'000;
 constexpr milliseconds kYieldPause{2};
+// Of the clock from which the kernel takes a file's time.
+constexpr milliseconds kCoarseTickMax{12};
 // A database without connections is checkpointed after this long without a commit, as its last close would have done.
 constexpr milliseconds kClosedQuiet{100};
 constexpr milliseconds kOpenQuiet{1000};
@@ -43,7 +45,7 @@ uint64_t wal_bytes(const WalIndexHeader& header, uint32_t frames) {
 
 milliseconds time_until_writes_show(Clock& clock, const FileInfo& file) {
   const bool has_whole_seconds = file.mtime_ns % (1000 * kNsPerMs) == 0;
-  const int64_t tick_ms = has_whole_seconds ? 2000 : 12;
+  const int64_t tick_ms = has_whole_seconds ? 2000 : kCoarseTickMax.count();
   return milliseconds(std::clamp<int64_t>(file.mtime_ns / kNsPerMs + tick_ms - clock.wall_ms(), 0, tick_ms));
 }
 
@@ -67,10 +69,16 @@ Result<Checkpointer::Pause> Checkpointer::step() {
 }
 
 std::shared_ptr<WalPin> Checkpointer::find_pin() {
-  if (std::shared_ptr<WalPin> pin = pin_.lock()) return pin;
+  if (std::shared_ptr<WalPin> pin = known_pin()) return pin;
   CaptureLock lock(state_.mutex);
+  MutexLock known(pin_mutex_);
   pin_ = files_.pin;
   return files_.pin;
+}
+
+std::shared_ptr<WalPin> Checkpointer::known_pin() {
+  MutexLock lock(pin_mutex_);
+  return pin_.lock();
 }
 
 bool Checkpointer::is_current(const WalPin& pin) {
@@ -302,6 +310,45 @@ Status Checkpointer::shrink_wal(WalPin& pin, const WalIndexHeader& header) {
   return {};
 }
 
+// ---- an application's last close ----
+
+bool Checkpointer::has_connections() {
+  const std::shared_ptr<WalPin> pin = known_pin();
+  const Result<bool> has_any = pin ? pin->has_connections() : Result<bool>(false);
+  return has_any.ok() && has_any.value();
+}
+
+Status Checkpointer::finish_close() {
+  MutexLock lock(mutex_);
+  {
+    CaptureLock capture(state_.mutex);
+    MutexLock known(pin_mutex_);
+    pin_ = files_.pin;
+  }
+  const std::shared_ptr<WalPin> pin = known_pin();
+  if (!pin) return {};
+  Status finished = finish_close_with(pin);
+  pin->allow_checkpoints();
+  return finished;
+}
+
+Status Checkpointer::finish_close_with(const std::shared_ptr<WalPin>& pin) {
+  const std::optional<WalProgress> progress = TRY(pin->index());
+  if (!progress || TRY(pin->has_connections())) return {};
+  if (pin->is_yielding()) TRY(end_yield(*pin, *progress));
+  if (pin->is_yielding() || !TRY(copy_captured(*pin, true))) return {};
+  {
+    CaptureLock lock(state_.mutex);
+    if (!is_current(*pin) || !TRY(has_all_in_file(*pin))) return {};
+    TRY(empty_wal_if_alone(*pin));
+    closed_pin_ = pin;
+  }
+  // The application may overwrite the file at once, and only its time would tell.
+  const milliseconds young = time_until_writes_show(env_.clock, pin->file_as_left());
+  if (young.count() != 0 && !pin->backdate_file().ok()) env_.runtime->sleep_for(std::min(young, kCoarseTickMax));
+  return {};
+}
+
 // ---- under the capture mutex ----
 
 Result<bool> Checkpointer::has_all_in_file(WalPin& pin) {
@@ -318,6 +365,7 @@ Status Checkpointer::empty_wal_if_alone(WalPin& pin) {
   const std::optional<WalProgress> progress = TRY(pin.index());
   if (!progress || progress->frames_left() != 0 || TRY(pin.wal().info()).size_bytes == 0) return {};
   if (!TRY(pin.cut_if_alone(progress->header, 0))) return {};
+  closed_pin_.reset();
   state_.move_anchor(WalAnchor());
   files_.tail.set_anchor(WalAnchor());
   return {};
@@ -389,7 +437,8 @@ void Checkpointer::let_go_unshared() {
   const bool is_moved = !is_unlinked(pin.database()) && !is_at(pin.database(), state_);
   if (is_moved) state_.shared_pages.save_all_from(&pin.wal(), &pin.database());
   LastState last(state_, LastState::cause_of_unlink(state_));
-  OrphanedWal(state_, {.wal = pin.wal(), .shm = pin.shm(), .database = &pin.database(), .as_left = pin.file_as_left()})
+  const bool was_closed = closed_pin_.lock() == files_.pin && state_.current().anchor.frame == 0;
+  OrphanedWal(state_, {pin.wal(), pin.shm(), &pin.database(), pin.file_as_left(), was_closed})
       .dispose([&pin] { pin.release(); }, may_go ? &last : nullptr);
   if (may_go && is_unlinked(pin.database())) last.keep_copy(pin.database());
   files_.pin.reset();

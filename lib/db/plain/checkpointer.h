@@ -4,8 +4,8 @@
 // mutex. Transactions wait only if the WAL nears its limit because writers never pause (docs/internals/serve.md section
 // 2).
 //
-// Thread rule: step() by any thread that may do disk I/O; the rest under the capture mutex. Lock order: mutex_, the
-// capture mutex. Who has the capture mutex only tries mutex_.
+// Thread rule: any thread that may do disk I/O, under the capture mutex where REQUIRES asks for it. Lock order: mutex_,
+// the capture mutex. Who has the capture mutex only tries mutex_.
 #pragma once
 
 #include <chrono>
@@ -31,6 +31,12 @@ class Checkpointer {
   // For another thread than that of step().
   WalBrake& brake() { return brake_; }
 
+  // Whether a connection is known to be open. Waits for no step and no capture.
+  bool has_connections();
+  // Does what SQLite's last close would have done, unless a connection is open: the file gets all commits, and the WAL
+  // is emptied.
+  Status finish_close();
+
   // Brings all that is committed into the file, and notes that; on a replica too. False: a reader, a writer or a
   // step is in the way. `lets_go`: the node's locks end soon.
   Result<bool> finish(bool lets_go) REQUIRES(capture_mutex);
@@ -44,6 +50,8 @@ class Checkpointer {
   static constexpr std::chrono::milliseconds kBackOffMax{250};
 
   std::shared_ptr<WalPin> find_pin() REQUIRES(mutex_);
+  std::shared_ptr<WalPin> known_pin();
+  Status finish_close_with(const std::shared_ptr<WalPin>& pin) REQUIRES(mutex_);
   bool is_current(const WalPin& pin) REQUIRES(capture_mutex);
   Result<Pause> step_with(WalPin& pin) REQUIRES(mutex_);
   bool is_hot(const WalIndexHeader& header) REQUIRES(mutex_);
@@ -73,9 +81,14 @@ class Checkpointer {
   Applier& applier_;
   WalBrake brake_{state_, files_};
 
+  // The pin whose WAL was last emptied for a close. Its applications have the library, so none closes without asking.
+  std::weak_ptr<WalPin> closed_pin_ GUARDED_BY(capture_mutex);
+
+  Mutex pin_mutex_;                                   // a leaf
+  std::weak_ptr<WalPin> pin_ GUARDED_BY(pin_mutex_);  // known without the capture mutex, which may be held for long
+
   Mutex mutex_;
-  std::weak_ptr<WalPin> pin_ GUARDED_BY(mutex_);  // known without the capture mutex, which a capture may hold for long
-  WalIndexHeader seen_ GUARDED_BY(mutex_);        // at the last step
+  WalIndexHeader seen_ GUARDED_BY(mutex_);  // at the last step
   int64_t seen_ns_ GUARDED_BY(mutex_) = 0;
   int64_t changed_ns_ GUARDED_BY(mutex_) = 0;
   int64_t no_pause_until_ns_ GUARDED_BY(mutex_) = 0;              // the last one was in vain

@@ -33,7 +33,7 @@ Result<bool> OrphanedWal::is_orphaned() {
   progress_ = TRY(read_wal_progress(files_.shm));
   change_ = TRY(find_file_change(env_.files, paths_.database(), files_.as_left));
   if (!progress_ || progress_->header.max_frame == 0) return false;
-  if (change_ == FileChange::kWritten && progress_->frames_left() != 0) {
+  if (change_ == FileChange::kWritten && progress_->frames_left() != 0 && !files_.was_closed) {
     // After `touch` or damage the file still needs the frames, and nothing tells these from a copy.
     env_.log
         .error(
@@ -47,7 +47,7 @@ Result<bool> OrphanedWal::is_orphaned() {
   if (change_ == FileChange::kNone || !TRY(files_.shm.has_name())) return false;
   if (change_ == FileChange::kRemoved || progress_->header.anchor() == state_.current().anchor) return true;
   // Otherwise a connection has written to it for the new file.
-  return TRY(files_.wal.info()).mtime_ns <= TRY(env_.files.info(paths_.database())).ctime_ns;
+  return !files_.was_closed && TRY(files_.wal.info()).mtime_ns <= TRY(env_.files.info(paths_.database())).ctime_ns;
 }
 
 Status OrphanedWal::empty_wal() {

@@ -23,6 +23,8 @@ class OrphanedWal {
     File& shm;
     File* database;    // under whatever name it has now; null: it is removed
     FileInfo as_left;  // the database's file, as the node has last seen it
+    // The node has finished the file's last close. So frames that it has not captured are those of the next file.
+    bool was_closed = false;
   };
   OrphanedWal(CommittedState& state, const Files& files)
       : state_(state), env_(state.env), paths_(state.paths), files_(files) {}

@@ -1,0 +1,130 @@
+#include "preload/exclusive_lock.h"
+
+#include <atomic>
+
+#include "preload/descriptor_table.h"
+#include "preload/file_paths.h"
+#include "preload/node_link.h"
+#include "preload/node_place.h"
+#include "preload/system.h"
+#include "preload/write_turn.h"
+
+namespace litefs {
+namespace {
+
+// Lock bytes of a wal-index.
+constexpr off_t kFirstReadLockByte = 123;
+constexpr off_t kReadLocks = 5;
+constexpr off_t kIndexUserByte = 128;
+
+// What is known of a descriptor. All zero: nothing.
+struct LockUse {
+  std::atomic<uint64_t> index_inode;  // of a wal-index that the process has joined. It may be closed by now
+  std::atomic<unsigned> readers;      // an index: a bit for each read lock
+  std::atomic<bool> has_written;      // an index
+  std::atomic<bool> is_closing;       // a database, whose close the node has to finish
+};
+
+constinit DescriptorTable<LockUse> lock_uses;
+std::atomic<int> last_index_fd{-1};
+
+void note_index(int fd) {
+  LockUse* const use = lock_uses.make(fd);
+  if (!use) return;
+  use->readers = 0;
+  use->has_written = false;
+  use->index_inode = regular_file_id(fd).inode;
+  for (int last = last_index_fd; last < fd && !last_index_fd.compare_exchange_weak(last, fd);) continue;
+}
+
+void note_read_lock(int fd, const struct flock& lock) {
+  const off_t slot = lock.l_start - kFirstReadLockByte;
+  LockUse* const use = slot >= 0 && slot < kReadLocks ? lock_uses.make(fd) : nullptr;
+  if (!use) return;
+  const unsigned bit = 1u << slot;
+  use->readers = lock.l_type == F_RDLCK ? use->readers | bit : use->readers & ~bit;
+}
+
+// -1: the process does not use this index.
+int find_index(const struct stat& index) {
+  for (int fd = last_index_fd; fd >= 0; --fd) {
+    const LockUse* const use = lock_uses.find(fd);
+    if (use && use->index_inode == index.st_ino && regular_file_id(fd) == FileId{index.st_dev, index.st_ino}) return fd;
+  }
+  return -1;
+}
+
+// All zero if there is no such file.
+struct stat look_beside(PathText& database, const char* suffix) {
+  struct stat file {};
+  const size_t size = database.size();
+  if (const char* const path = reachable_path(database.add(suffix).text()))
+    syscall(SYS_newfstatat, AT_FDCWD, path, &file, 0);
+  database.cut(size);
+  return file;
+}
+
+bool is_in_wal_mode(int fd) {
+  constexpr long kWriteVersionAt = 18;
+  uint8_t version = 0;
+  return syscall(SYS_pread64, fd, &version, 1, kWriteVersionAt) == 1 && version == 2;
+}
+
+// Readers on a replica would wait for a checkpoint at each close, as the primary's commits keep coming.
+bool needs_checkpoint(PathText& database, int index) {
+  const bool is_replica = is_locked_by_node(index, kWriteLockByte, 1) && !has_write_bar(index);
+  return (!is_replica || lock_uses.find(index)->has_written) && look_beside(database, "-wal").st_size != 0;
+}
+
+// Not inlined, so that only the calls that get here need the stack for a path. True: the connection wants the lock for
+// good.
+__attribute__((noinline)) bool note_purpose(int fd) {
+  PathText database;
+  if (!find_real_path(fd, database)) return false;
+  const struct stat index_file = look_beside(database, "-shm");
+  if (index_file.st_ino == 0) return false;
+  const int index = find_index(index_file);
+  if (index < 0 || has_read_lock(index)) return true;
+  if (LockUse* const use = lock_uses.make(fd)) use->is_closing = needs_checkpoint(database, index);
+  return false;
+}
+
+// SQLite may hold PENDING, which would keep the node from opening the database, or from becoming its primary.
+__attribute__((noinline)) bool borrow_file(int fd) {
+  if (ServedFile place; find_node(fd, "", place) != Served::kYes) return false;
+  set_lock(fd, F_SETLK, F_UNLCK, kPendingLockByte, 1);
+  set_lock(fd, F_SETLK, F_UNLCK, kSharedLockLastByte, 1);
+  const bool is_taken = ask_node(fd, "", {.kind = CommitRequest::Kind::kExclusive}).is_accepted != 0;
+  if (is_taken) set_lock(fd, F_SETLK, F_WRLCK, kPendingLockByte, 1);
+  if (!is_taken) set_lock(fd, F_SETLK, F_RDLCK, kSharedLockFirstByte, kSharedLockBytes);
+  return is_taken;
+}
+
+}  // namespace
+
+void note_lock(int fd, const struct flock& lock) {
+  const KeptErrno kept;
+  if (lock.l_start == kIndexUserByte && lock.l_type == F_RDLCK) return note_index(fd);
+  if (lock.l_len == 1) return note_read_lock(fd, lock);
+  LockUse* const use = lock_uses.find(fd);
+  if (use && lock.l_type == F_UNLCK && lock.l_len == 0 && use->is_closing.exchange(false)) tell_node_of_close(fd);
+}
+
+bool has_read_lock(int fd) {
+  const LockUse* const use = lock_uses.find(fd);
+  return use && use->readers != 0;
+}
+
+void note_write_lock(int fd) {
+  if (LockUse* const use = lock_uses.find(fd)) use->has_written = true;
+}
+
+bool take_exclusive_from_node(int fd, const struct flock& lock) {
+  if (lock.l_type != F_WRLCK || lock.l_start != kSharedLockFirstByte || (errno != EAGAIN && errno != EACCES))
+    return false;
+  const KeptErrno kept;
+  return is_locked_by_node(fd, kSharedLockFirstByte, kSharedLockBytes) && is_in_wal_mode(fd) && note_purpose(fd) &&
+         borrow_file(fd);
+}
+
+}  // namespace litefs

@@ -1,0 +1,26 @@
+// Gives a connection in WAL mode what the node's SHARED lock on the database would keep from it.
+//
+// SQLite asks for the EXCLUSIVE lock of such a database in three cases, which differ in their use of the wal-index:
+//
+// - A connection with locking_mode=EXCLUSIVE has no index yet, or is in a transaction. The node lends it the file.
+// - A connection that closes has an idle index, and would checkpoint if it were the last. The node does that in its
+//   place, and the close waits for it. So the file alone is the whole database when the close returns.
+// - A connection that leaves WAL mode looks the same as one that closes. It does not get the lock either.
+//
+// Thread rule: any thread. SQLite lets one thread of a process at a time lock a database.
+#pragma once
+
+#include <fcntl.h>
+
+namespace litefs {
+
+// After each lock call that has succeeded. Keeps errno.
+void note_lock(int fd, const struct flock& lock);
+// Whether the process has a read lock of this index.
+bool has_read_lock(int fd);
+// The process has got WAL_WRITE of this index.
+void note_write_lock(int fd);
+// After a lock call that has failed. True: the process has that lock now. Keeps errno.
+bool take_exclusive_from_node(int fd, const struct flock& lock);
+
+}  // namespace litefs

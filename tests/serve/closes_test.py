@@ -1,0 +1,156 @@
+"""What a program with the preloaded library can do to a database that it has to itself, as on plain SQLite."""
+
+import contextlib
+import sqlite3
+import subprocess
+import sys
+import textwrap
+
+from support.case import ServeCase, main
+from support.cluster import primary_of
+from support.node import CREATE, ROWS, WAL, insert, until
+from writer import Writer
+
+EXCLUSIVE = "PRAGMA locking_mode=EXCLUSIVE"
+ROUNDS = 10
+PRELUDE = """
+import contextlib, os, shutil, sqlite3, sys
+path, other = sys.argv[1:]
+def sql(file, *statements):
+    with contextlib.closing(sqlite3.connect(file, isolation_level=None, timeout=3600)) as db:
+        return [[value for value, *_ in db.execute(statement)] for statement in statements][-1]
+"""
+
+
+class Preloaded(ServeCase):
+    def node(self, **sections):
+        return super().node(serve={"preload": True}, **sections)
+
+
+class LastClose(Preloaded):
+    def run_rounds(self, node, body):
+        """`body` has the database in `path`, a free name outside its directory in `other`, and a new `row`."""
+        program = f"{PRELUDE}for row in range(2, {2 + ROUNDS}):\n{textwrap.indent(textwrap.dedent(body), '    ')}"
+        words = [node.program, "run", "-config", node.config_file, "--", sys.executable, "-c", program,
+                 node.mount / "app.db", self.top / "other.db"]
+        done = subprocess.run(words, capture_output=True, text=True)
+        self.assertEqual(done.returncode, 0, done.stderr)
+
+    def assert_all_have(self, nodes, rows):
+        for node in nodes:
+            node.until_rows(rows)
+            self.assertEqual(node.sql("app.db", "PRAGMA integrity_check"), [("ok",)])
+        self.assertFalse(nodes[0].logged("ERROR"))
+
+    def test_a_copy_of_the_file_has_the_last_commit(self):
+        for sections in {}, {"durability": {"replicas": 1, "timeout": "1h"}}:
+            nodes = self.cluster(2, **sections)
+            self.run_rounds(nodes[0], f"""
+                sql(path, "{WAL}", "{CREATE}", f"INSERT INTO t VALUES({{row}})")
+                shutil.copyfile(path, other)
+                assert sql(other, "{ROWS}") == list(range(2, row + 1))
+            """)
+            self.assert_all_have(nodes, list(range(2, 2 + ROUNDS)))
+
+    def test_a_rebuilt_file_that_is_renamed_over_it_is_the_database(self):
+        nodes = self.pair()
+        self.run_rounds(nodes[0], f"""
+            sql(path, "INSERT INTO t VALUES(-1)")
+            sql(other, "{WAL}", "CREATE TABLE filler(x)", "{CREATE}", f"INSERT INTO t VALUES({{row}})")
+            os.rename(other, path)
+            assert sql(path, "{ROWS}") == [row]
+        """)
+        self.assert_all_have(nodes, [ROUNDS + 1])
+
+    def test_a_copy_that_is_put_back_is_the_database(self):
+        primary, replica = self.pair()
+        self.run_rounds(primary, f"""
+            sql(path, f"UPDATE t SET x = {{row}}")
+            shutil.copyfile(path, other)
+            sql(path, "DELETE FROM t")
+            shutil.copyfile(other, path)
+            assert sql(path, "{ROWS}") == [row]
+        """)
+        for node in primary, replica:
+            node.until_rows([ROUNDS + 1])
+
+    def test_a_close_works_while_the_node_is_away(self):
+        primary, _ = self.pair()
+        writer = Writer(self, primary)
+        self.assertEqual(writer.run(insert(2)), [])
+        primary.kill()
+        writer.process.stdin.close()
+        self.assertEqual(writer.process.wait(), 0)
+        self.assertEqual(primary.start().sql("app.db", ROWS), [(1,), (2,)])
+
+
+class ExclusiveLocking(Preloaded):
+    def holder(self, node, *statements):
+        holder = Writer(self, node)
+        for statement in statements:
+            self.assertIsInstance(holder.run(statement), list, statement)
+        return holder
+
+    def close(self, holder):
+        holder.process.stdin.close()
+        self.assertEqual(holder.process.wait(), 0)
+
+    def test_the_commits_are_replicated_however_the_connection_ends(self):
+        nodes, rows = self.pair(), [1]
+        for first in [], [ROWS]:
+            for end in self.close, Writer.kill:
+                rows.append(len(rows) + 1)
+                end(self.holder(nodes[0], *first, EXCLUSIVE, insert(rows[-1])))
+                nodes[1].until_rows(rows)
+        self.assert_same(nodes)
+        self.assertEqual([node.lost() for node in nodes], [[], []])
+
+    def test_other_connections_are_kept_out(self):
+        primary, _ = self.pair()
+        self.holder(primary, EXCLUSIVE, insert(2))
+        with contextlib.closing(sqlite3.connect(primary.mount / "app.db", timeout=0)) as other:
+            self.assertRaisesRegex(sqlite3.OperationalError, "locked", other.execute, ROWS)
+
+    def test_another_connection_keeps_it_out(self):
+        primary, replica = self.pair()
+        other = self.connection(primary, ROWS)
+        self.assertEqual(Writer(self, primary, busy_s=0).run(EXCLUSIVE, insert(-1)), "SQLITE_BUSY")
+        other.execute(insert(2))
+        replica.until_rows([1, 2])
+
+    def test_no_sync_confirms_its_commits_before_it_lets_go(self):
+        primary, replica = self.pair(durability={"replicas": 1, "at": "response"})
+        holder = self.holder(primary, EXCLUSIVE, insert(2))
+        self.assertEqual(primary.litefs("sync", "-timeout", "300ms").returncode, 1)
+        self.close(holder)
+        until(lambda: primary.litefs("sync").returncode == 0)
+        primary.kill()
+        replica.until_rows([1, 2])
+
+    def test_it_is_refused_where_commits_wait(self):
+        primary, _ = self.pair(durability={"replicas": 1, "timeout": "1h"})
+        self.assertEqual(Writer(self, primary, busy_s=0).run(EXCLUSIVE, insert(-1)), "SQLITE_BUSY")
+        primary.until_logged("with locking_mode=EXCLUSIVE no commit can wait")
+
+    def test_it_is_refused_on_a_replica(self):
+        primary, replica = self.pair()
+        self.assertEqual(Writer(self, replica, busy_s=0).run(EXCLUSIVE, insert(-1)), "SQLITE_BUSY")
+        primary.sql("app.db", insert(2))
+        replica.until_rows([1, 2])
+
+    def test_a_handoff_takes_its_commits_along(self):
+        nodes = self.cluster(3, "raft")
+        primary = primary_of(nodes)
+        primary.sql("app.db", WAL, CREATE, insert(1))
+        for node in nodes:
+            node.until_rows([1])
+        holder = self.holder(primary, EXCLUSIVE, insert(2))
+        self.assertEqual(primary.litefs("handoff").returncode, 1)
+        self.close(holder)
+        until(lambda: primary.litefs("handoff").returncode == 0 or primary_of(nodes) is not primary)
+        for node in nodes:
+            node.until_rows([1, 2])
+            self.assertEqual(node.lost(), [])
+
+
+main()
