@@ -179,6 +179,16 @@ class Halt(ForwardCase):
                 self.writer(primary).sql(insert(4))
                 self.assert_sound(nodes, [1, 2, 3, 4])
 
+    def test_a_process_that_the_command_leaves_behind_does_not_hold_it(self):
+        for way in "serve", "mount":
+            with self.subTest(way=way):
+                primary, replica = nodes = self.nodes(way, way)
+                left = self.succeeds(replica, "run", "-with-halt-lock-on", replica.mount / "app.db", "--",
+                                     "sh", "-c", "sleep 3600 > /dev/null 2>&1 & echo $!")
+                self.addCleanup(os.kill, int(left), signal.SIGKILL)
+                self.writer(primary).sql(insert(2))
+                self.assert_sound(nodes, [1, 2])
+
     def test_a_command_that_has_lost_it_cannot_write(self):
         for way in "serve", "mount":
             with self.subTest(way=way):

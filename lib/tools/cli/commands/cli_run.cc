@@ -1,9 +1,11 @@
 #include "tools/cli/commands/cli_run.h"
 
 #include <fcntl.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include <chrono>
+#include <csignal>
 #include <cstdlib>
 #include <functional>
 #include <thread>
@@ -33,7 +35,7 @@ void tell_step(CliCall& call, const std::string& step) {
   if (call.has("v")) call.err() << "litefs: " << step << std::endl;
 }
 
-// The primary writes without the lock, as in LiteFS. The command inherits the descriptor that holds it.
+// The primary writes without the lock, as in LiteFS. This process keeps the descriptor that holds it.
 Status take_halt_lock(CliCall& call) {
   const std::string database = call.value("with-halt-lock-on");
   find_own_node(nullptr);
@@ -54,7 +56,7 @@ Status take_halt_lock(CliCall& call) {
   if (!status["lease"]["forwarding"].is_object())
     return Error(ErrorCode::kUnsupported,
                  "no halt lock without 'replica-writes: forward' (-promote lets the command write here)");
-  const bool is_taken = is_mounted ? open((database + "-lock").c_str(), O_RDWR) >= 0  // NOLINT(android-cloexec-open)
+  const bool is_taken = is_mounted ? open((database + "-lock").c_str(), O_RDWR | O_CLOEXEC) >= 0
                                    : ask_node(file.get(), "", {.kind = CommitRequest::Kind::kHalt}).is_accepted != 0;
   if (!is_taken) return Error(ErrorCode::kUnavailable, "the halt lock was not granted; the node's log says why");
   tell_step(call, "this node has the halt lock");
@@ -161,7 +163,12 @@ Result<int> run_command(CliCall& call) {
   if (call.has("if-primary")) return run_while_primary(call);
   if (const auto code = call.has("sync") ? TRY(fork_synced_job(call)) : std::nullopt) return *code;
   TRY(set_preload(call));
-  if (call.has("with-halt-lock-on")) TRY(take_halt_lock(call));
+  if (call.has("with-halt-lock-on")) {
+    TRY(take_halt_lock(call));
+    // If the command had the lock, a process that it leaves in the background would keep all other nodes from writing.
+    if (const std::optional<int> code = TRY(fork_and_wait())) return *code;
+    prctl(PR_SET_PDEATHSIG, SIGKILL);  // the command must not go on without the lock
+  }
   std::vector<std::string> words = call.words();
   std::vector<char*> argv;
   for (std::string& word : words) argv.push_back(word.data());

@@ -69,7 +69,8 @@ Result<int> pass_on_signals(pid_t job, const sigset_t& blocked) {
   }
 }
 
-// Nothing: this is the child, which has the signals as the command has got them.
+}  // namespace
+
 Result<std::optional<int>> fork_and_wait() {
   sigset_t blocked;
   sigset_t mask_before;
@@ -85,8 +86,6 @@ Result<std::optional<int>> fork_and_wait() {
   pthread_sigmask(SIG_SETMASK, &mask_before, nullptr);
   return outcome;
 }
-
-}  // namespace
 
 Result<int> sync_command(CliCall& call) {
   const milliseconds timeout = TRY(call.duration("timeout", milliseconds(0)));

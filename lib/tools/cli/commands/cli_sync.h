@@ -9,8 +9,9 @@ namespace litefs {
 
 Result<int> sync_command(CliCall& call);
 
-// Forks. The child gets nothing, and is to become the job. The parent waits for it, confirms its commits if it has
-// succeeded, and gets the exit code.
+// Forks. The child gets nothing, and is to become the job. The parent passes signals on to it, and gets its exit code.
+Result<std::optional<int>> fork_and_wait();
+// The same, and the parent confirms the job's commits if it has succeeded.
 Result<std::optional<int>> fork_synced_job(CliCall& call);
 
 }  // namespace litefs
