@@ -15,7 +15,7 @@ Status CommandContext::wait(std::chrono::milliseconds time_max) {
     Signals::Event event = signals.wait(until);
     if (event.kind == Signals::Event::Kind::kTimedOut) return {};
     if (event.kind != Signals::Event::Kind::kSignal) continue;
-    if (event.signal != SIGTERM && event.signal != SIGINT && event.signal != SIGHUP) continue;
+    if (!event.stops() && !event.reloads()) continue;
     // Whoever does not want to wait for the end in order sends another.
     signals.release();
     return Error(ErrorCode::kCancelled, "interrupted");

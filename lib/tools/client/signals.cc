@@ -32,11 +32,12 @@ Result<std::unique_ptr<Signals>> Signals::create() {
   std::unique_ptr<Signals> signals(new Signals());
   sigset_t& watched = signals->watched_;
   sigemptyset(&watched);
-  for (int signal : {SIGTERM, SIGINT, SIGUSR1, SIGUSR2, SIGCHLD}) sigaddset(&watched, signal);
+  for (int signal : {SIGTERM, SIGINT, SIGQUIT, SIGUSR1, SIGUSR2, SIGCHLD}) sigaddset(&watched, signal);
   if (!is_ignored(SIGHUP)) sigaddset(&watched, SIGHUP);
-  // A parent may have left these ignored: a shell's background job has SIGINT so, and with SIGCHLD so the kernel
-  // would reap our child and its exit code be lost.
+  // A parent may have left these ignored: a shell's background job has SIGINT and SIGQUIT so, and with SIGCHLD so the
+  // kernel would reap our child and its exit code be lost.
   set_disposition(SIGINT, SIG_DFL);
+  set_disposition(SIGQUIT, SIG_DFL);
   set_disposition(SIGCHLD, SIG_DFL);
   set_disposition(SIGPIPE, SIG_IGN);
   CHECK_EQ(pthread_sigmask(SIG_BLOCK, &watched, nullptr), 0);
@@ -82,7 +83,7 @@ void Signals::release() {
   // Only those that stop: a late SIGUSR1, meant for the application, must not end a clean stop.
   sigset_t stops;
   sigemptyset(&stops);
-  for (int signal : {SIGTERM, SIGINT, SIGHUP}) {
+  for (int signal : {SIGTERM, SIGINT, SIGQUIT, SIGHUP}) {
     if (sigismember(&watched_, signal) != 1) continue;
     set_disposition(signal, SIG_DFL);
     sigaddset(&stops, signal);

@@ -4,6 +4,7 @@
 // inherit that. So no handler runs anywhere, and no system call of another thread is interrupted.
 //
 //   SIGTERM, SIGINT   stop
+//   SIGQUIT           stop. It is the stop signal of the images of nginx and php-fpm
 //   SIGHUP            reload; from a terminal that closes, stop. Stays ignored where litefs was started so (nohup)
 //   SIGUSR1, SIGUSR2  the application's
 //   SIGCHLD           a child may have ended (exec.h)
@@ -39,7 +40,9 @@ class Signals {
 
     // What it asks of `litefs mount`.
     bool reloads() const { return signal == SIGHUP && !from_terminal; }
-    bool stops() const { return signal == SIGTERM || signal == SIGINT || (signal == SIGHUP && from_terminal); }
+    bool stops() const {
+      return signal == SIGTERM || signal == SIGINT || signal == SIGQUIT || (signal == SIGHUP && from_terminal);
+    }
   };
 
   // The next signal, or a wake(), or the deadline. Without a deadline it waits until one of the others comes.

@@ -29,7 +29,7 @@ namespace {
 using Instant = std::chrono::steady_clock::time_point;
 
 constexpr std::chrono::seconds kKilledMax{10};
-// Processes that have got SIGINT get SIGTERM only after this long. A script's background jobs ignore SIGINT.
+// Processes that have got SIGINT or SIGQUIT get SIGTERM only after this long. A script's background jobs ignore both.
 constexpr std::chrono::seconds kInterruptedMax{2};
 // Nothing tells of a process that leaves its group, or of a drained application.
 constexpr std::chrono::milliseconds kExecLookEvery{20};
@@ -107,7 +107,7 @@ struct ChildStart {
     [[maybe_unused]] const bool has_joined = cgroup >= 0 && write(cgroup, "0", 1) == 1;
     struct sigaction defaults = {};
     defaults.sa_handler = SIG_DFL;
-    for (int signal : {SIGPIPE, SIGCHLD, SIGTERM, SIGINT, SIGUSR1, SIGUSR2}) {
+    for (int signal : {SIGPIPE, SIGCHLD, SIGTERM, SIGINT, SIGQUIT, SIGUSR1, SIGUSR2}) {
       if (sigaction(signal, &defaults, nullptr) != 0) return errno;
     }
     sigset_t none;
@@ -284,7 +284,7 @@ class Supervisor {
     if (!ending_.abandoned && !group.is_empty()) {
       log_.info("waiting for the processes that exec has left").kv("pid", child_->pid());
     }
-    const bool was_interrupted = ending_.group_signal == SIGINT || ending_.group_signal == SIGHUP;
+    const bool was_interrupted = ending_.group_signal != 0 && ending_.group_signal != SIGTERM;
     const Instant terminate_at = std::chrono::steady_clock::now() + kInterruptedMax * int{was_interrupted};
     while (!ending_.abandoned && !group.is_empty()) {
       const Instant now = std::chrono::steady_clock::now();
