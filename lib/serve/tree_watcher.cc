@@ -101,7 +101,7 @@ void TreeWatcher::run() {
     auto pause = std::chrono::ceil<std::chrono::milliseconds>(next_scan_ - env_.runtime.now());
     {
       MutexLock lock(mutex_);
-      if (is_stopping_) return;
+      if (is_stopping_) break;
       ticket = flushes_asked_;
       is_flushing = ticket != flushes_done_;
       if (is_flushing) pause = {};
@@ -124,6 +124,7 @@ void TreeWatcher::run() {
     if (events.empty() || !names.empty()) idle_wakes_ = 0;
     if (idle_wakes_ == kIdleWakesMax) env_.runtime.sleep_for(kPauseInNoise);
   }
+  absent_.look(true);
 }
 
 void TreeWatcher::take(const DirectoryWatch::Event& event, std::set<std::string>& names) {
@@ -169,6 +170,7 @@ void TreeWatcher::scan_all(bool tells_of_all) {
   const Runtime::TimePoint ended = env_.runtime.now();
   next_scan_ = ended + std::max<std::chrono::nanoseconds>(kScanEveryMin, (ended - began) * kScanPauseFactor);
   for (const std::string& name : names) changed_(name);
+  absent_.look(false);
 }
 
 void TreeWatcher::scan(const std::string& directory, int64_t since_ns, int depth, std::set<std::string>& names) {

@@ -17,6 +17,7 @@
 
 #include "env/directory_watch.h"
 #include "node/node.h"
+#include "serve/absent_databases.h"
 
 namespace litefs {
 
@@ -59,6 +60,7 @@ class TreeWatcher {
   const Changed changed_;
   const std::unique_ptr<DirectoryWatch> watch_;
   // The thread's own.
+  AbsentDatabases absent_{node_};
   int64_t scanned_wall_ms_ = 0;
   FileInfo scanned_root_;
   Runtime::TimePoint next_scan_;

@@ -166,6 +166,40 @@ class InADirectory(SetUpCase):
             (self.store / name).unlink()
         self.assertEqual(self.shell("$PROGRAM restore -if-replica-exists -o other.db $DB").returncode, 1)
 
+    def test_a_path_may_begin_with_a_tilde_or_a_scheme(self):
+        for path in "~/data/app.db", "sqlite://$DB", "sqlite3://data/app.db":
+            shutil.rmtree(self.store, ignore_errors=True)
+            self.write_config(f"dbs:\n  - path: {path}\n    replica:\n      path: ~/{self.store.name}\n")
+            self.assert_counts(f'HOME={self.top} $PROGRAM replicate -exec "$APP"')
+
+    def test_a_stop_without_a_timeout_uploads_the_last_commit(self):
+        self.write_config("shutdown-sync-timeout: 0\nsync-interval: 24h\n"
+                          "dbs:\n  - path: $DB\n    replica:\n      url: $REPLICA_URL\n")
+        self.assert_counts(ENTRYPOINT)
+
+    def test_sigquit_stops_in_order(self):
+        self.assert_counts("""$PROGRAM replicate $DB $REPLICA_URL -- sh -c "trap 'exit 0' QUIT; $APP; kill -QUIT \\$PPID
+            while :; do sleep 0.1; done"
+        """)
+
+    def test_once_backs_up_and_a_restore_checks_the_file(self):
+        self.write_config()
+        self.assert_counts("""
+            mkdir data; $PROGRAM restore -if-replica-exists -integrity-check full $DB
+            sh -c "$APP"
+            $PROGRAM replicate -once -log-level warn
+        """)
+        self.works("""sqlite3 $DB 'CREATE INDEX i ON t(x)' '.dbconfig defensive off' 'PRAGMA writable_schema=ON' \\
+            "UPDATE sqlite_schema SET sql = 'CREATE INDEX i ON t(x + 1)' WHERE name = 'i'"; $PROGRAM replicate -once""")
+        self.wipe()
+        done = self.shell("$PROGRAM restore -integrity-check full $DB")
+        self.assertEqual((done.returncode, self.file.exists()), (1, False), done.stdout)
+        self.assertIn("app.db.damaged", done.stdout)
+
+    def test_a_database_that_never_appears_is_named(self):
+        self.assertRegex(self.works("$PROGRAM replicate data/typo.db $REPLICA_URL -- sh -c \"$APP\""),
+                         "WARN a named database has not appeared.*typo.db")
+
     def test_several_databases_share_the_first_store_and_a_new_order_is_noticed(self):
         first, second = "  - path: $DB\n    replica:\n      url: $REPLICA_URL\n", \
             "  - dir: data/more\n    pattern: '*.db'\n    replica:\n      path: other\n"
@@ -187,6 +221,7 @@ class Convert(SetUpCase):
     def test_each_kind_of_store_gets_its_url(self):
         for replica, url in (("{type: gcs, bucket: b1, path: p}", "://b1/p"), ("{url: 'gcs://b1/p'}", "://b1/p"),
                              ("{type: abs, account-name: acct, bucket: box, path: p}", "abs://box/p"),
+                             ("{type: s3, bucket: b1, path: ./p//q/}", "s3://b1/p/q"),
                              ("{url: 's3://b1.fra1.digitaloceanspaces.com/p'}", "s3://b1.fra1")):
             self.write_config(f"dbs:\n  - path: /data/a.db\n    replica: {replica}\n")
             self.assertIn(url, self.works("$PROGRAM config convert litestream.yml"))

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <optional>
 #include <set>
 
 #include "base/text.h"
+#include "config/values.h"
 #include "config/variables.h"
 #include "config/yaml_tree.h"
 
@@ -13,6 +15,9 @@ namespace {
 
 using Severity = ConfigFinding::Severity;
 using KeyNames = std::map<std::string_view, std::string_view>;
+
+constexpr int64_t kSyncIntervalMaxMs = 3'600'000;
+constexpr const char* kRetentionForEver = "36500d";
 
 // A replica's keys, which release 0.5 also takes at the top level, and ours for them.
 const KeyNames kStoreKeys = {{"access-key-id", "backup.access-key-id"},
@@ -85,13 +90,33 @@ std::string text_of(const YamlNode& map, const std::string& key) {
 
 bool has_variable(const std::string& text) { return as_written(text) != text; }
 
+// Nothing: it is no duration, or is still a variable.
+std::optional<int64_t> duration_of(const YamlNode& value) {
+  const Result<int64_t> ms = parse_duration_ms(value.text);
+  return ms.ok() ? std::optional(ms.value()) : std::nullopt;
+}
+
+// Litestream takes "." and empty parts out of a prefix. A part ".." is left for the URL's check to refuse.
+std::string with_clean_prefix(std::string url) {
+  const size_t begin = url.find('/', url.find("://") + 3);
+  if (url.starts_with("file:") || has_variable(url) || begin >= url.find('?')) return url;
+  const std::string query = url.substr(std::min(url.find('?'), url.size()));
+  std::string prefix = url.substr(begin, url.size() - query.size() - begin) + "/";
+  for (const std::string_view odd : {"/./", "//"}) {
+    for (size_t at = 0; (at = prefix.find(odd)) != std::string::npos;) prefix.replace(at, odd.size(), "/");
+  }
+  prefix.pop_back();
+  return url.replace(begin, std::string::npos, prefix + query);
+}
+
 class Translation {
  public:
-  explicit Translation(const OptionsContext& context) : context_(context) {}
+  Translation(const OptionsContext& context, const std::string& home) : context_(context), home_(home) {}
 
   YamlNode run(const YamlNode& root, const std::map<std::string, std::string>& own_keys) {
     const YamlNode& databases = *root.find("dbs");
     patterns_ = former_urls_ = list_at(databases.line);
+    bucket_ = text_of(root, "bucket");
     if (databases.items.empty()) say(Severity::kError, databases.line, "dbs", "names no database");
     for (const YamlNode& database : databases.items) take_database(database);
     for (const YamlNode::Entry& entry : root.entries) take_global("", entry);
@@ -101,6 +126,7 @@ class Translation {
     const auto otherwise = [&](const char* key, const char* text) {
       keys_.try_emplace(key, scalar_at(databases.line, text));
     };
+    adapt_durations();
     // Litestream's port has only metrics.
     if (keys_.contains("http.addr")) {
       otherwise("http.control", "none");
@@ -130,16 +156,33 @@ class Translation {
     findings_.push_back({severity, line, key, message});
   }
 
-  std::string absolute(const std::string& path) const {
+  static bool is_in_home(const std::string& path) { return path == "~" || path.starts_with("~/"); }
+
+  std::string absolute(const std::string& given) {
+    if (is_in_home(given) && home_.empty()) say(Severity::kError, 0, "dbs", "has '~', and there is no home directory");
+    const std::string path = is_in_home(given) ? home_ + given.substr(1) : given;
     if (has_variable(path)) return path;
     return (std::filesystem::path(context_.working_directory) / path).lexically_normal();
   }
 
+  void adapt_durations() {
+    // For Litestream 0 is one try, however long that takes.
+    if (const auto stop = keys_.find("backup.stop-timeout"); stop != keys_.end() && duration_of(stop->second) == 0)
+      keys_.erase(stop);
+    const auto interval = keys_.find("backup.interval");
+    if (interval == keys_.end() || duration_of(interval->second) <= kSyncIntervalMaxMs) return;
+    say(Severity::kNote, interval->second.line, "sync-interval", "is taken as 1h, which is the longest");
+    interval->second.text = "1h";
+  }
+
   void leave_out(const std::string& key, const std::string& shown, const YamlNode::Entry& entry) {
-    if (is_empty(entry.value) || (entry.value.text == "false" && key != "retention.enabled")) return;
+    if (is_empty(entry.value) || entry.value.text == "false") return;
     if (kEncryptionKeys.contains(key)) {
       say(Severity::kError, entry.line, shown,
           "is not supported; to encrypt the backup, remove the key and set LITEFS_BACKUP_KEY ('litefs secret new')");
+    } else if (key == "skip-verify") {
+      say(Severity::kWarning, entry.line, shown,
+          "has no effect: certificates are always checked, so name your authority's file in AWS_CA_BUNDLE");
     } else if (kNeedlessKeys.contains(key)) {
       say(Severity::kNote, entry.line, shown, "is not needed here, and has no effect");
     } else {
@@ -150,12 +193,15 @@ class Translation {
   // The first value stays: a replica's own comes before the top level's.
   void take_global(const std::string& section, const YamlNode::Entry& entry) {
     const std::string key = section + entry.key;
-    if (key == "dbs" || is_empty(entry.value)) return;
+    if (key == "dbs" || key == "bucket" || is_empty(entry.value)) return;
     if (section.empty() && !entry.value.entries.empty() && !kEncryptionKeys.contains(key)) {
       for (const YamlNode::Entry& below : entry.value.entries) take_global(key + ".", below);
     } else if (key == "logging.level") {
-      const std::string level = has_variable(entry.value.text) ? entry.value.text : lower_case(entry.value.text);
-      keys_["log.level"] = scalar_at(entry.line, level == "trace" ? "debug" : level == "warning" ? "warn" : level);
+      const std::string& level = entry.value.text;
+      keys_["log.level"] = scalar_at(entry.line, has_variable(level) ? level : log_level_of_litestream(level));
+    } else if (key == "retention.enabled") {
+      const Result<bool> is_on = parse_bool(entry.value.text);
+      if (!is_on.ok() || !is_on.value()) keys_["backup.retention"] = scalar_at(entry.line, kRetentionForEver);
     } else if (kProcessKeys.contains(key) || kStoreKeys.contains(key)) {
       keys_.try_emplace(std::string((kProcessKeys.contains(key) ? kProcessKeys : kStoreKeys).at(key)), entry.value);
     } else {
@@ -167,7 +213,7 @@ class Translation {
     const std::string path = text_of(database, "path"), directory = text_of(database, "dir");
     if (path.empty() == directory.empty())
       return say(Severity::kError, database.line, "dbs", "an item needs either a path or a dir; is a variable empty?");
-    std::string pattern = literal_pattern(absolute(path + directory));
+    std::string pattern = literal_pattern(absolute(without_sqlite_scheme(path + directory)));
     if (!directory.empty()) {
       const Result<bool> is_recursive = parse_bool(text_of(database, "recursive"));
       const std::string files = text_of(database, "pattern");
@@ -180,6 +226,8 @@ class Translation {
         replicas.push_back(&entry.value);
       } else if (entry.key == "replicas") {
         for (const YamlNode& replica : entry.value.items) replicas.push_back(&replica);
+      } else if (entry.key == "snapshot" && entry.value.find("retention")) {
+        take_retention(*entry.value.find("retention"));
       } else if (entry.key != "path" && entry.key != "dir" && entry.key != "pattern" && entry.key != "recursive") {
         leave_out(entry.key, "dbs." + entry.key, entry);
       }
@@ -189,14 +237,26 @@ class Translation {
         replicas.empty() ? "is missing; it names the store" : "names several stores, and a node has one; keep one");
   }
 
+  // A node has one retention, so the longest counts.
+  void take_retention(const YamlNode& retention) {
+    YamlNode& longest = keys_.try_emplace("backup.retention", retention).first->second;
+    if (duration_of(retention) > duration_of(longest)) longest = retention;
+  }
+
+  std::string url_of_directory(int line, const std::string& path) {
+    // Release 0.3.0 took '~' for a directory's name, and may have left the backup there.
+    if (is_in_home(path)) former_urls_.items.push_back(scalar_at(line, "file://" + absolute("./" + path)));
+    return "file://" + absolute(path);
+  }
+
   // Empty after an error.
   std::string url_of(const YamlNode& replica) {
     const std::string type = text_of(replica, "type");
     std::string url = text_of(replica, "url"), path = text_of(replica, "path");
-    if (url.find("://") != std::string::npos || has_variable(url)) return url;
+    if (url.find("://") != std::string::npos || has_variable(url)) return with_clean_prefix(url);
     if (!url.empty() || ((type.empty() || type == "file") && !path.empty()))
-      return "file://" + absolute(url.empty() ? path : url);
-    const std::string bucket = text_of(replica, "bucket");
+      return url_of_directory(replica.line, url.empty() ? path : url);
+    const std::string own_bucket = text_of(replica, "bucket"), bucket = own_bucket.empty() ? bucket_ : own_bucket;
     if (!type.empty() && type != "file" && type != "s3" && type != "gcs" && type != "gs" && type != "abs" &&
         !has_variable(type)) {
       say(Severity::kError, replica.line, "dbs.replica.type",
@@ -204,7 +264,8 @@ class Translation {
       return "";
     }
     path.erase(0, path.find_first_not_of('/'));
-    if (!type.empty() && !bucket.empty()) return type + "://" + bucket + (path.empty() ? "" : "/" + path);
+    if (!type.empty() && !bucket.empty())
+      return with_clean_prefix(type + "://" + bucket + (path.empty() ? "" : "/" + path));
     say(Severity::kError, replica.line, "dbs.replica", "needs a url, or a type and a bucket; is a variable empty?");
     return "";
   }
@@ -235,6 +296,8 @@ class Translation {
   }
 
   const OptionsContext& context_;
+  const std::string& home_;
+  std::string bucket_;                    // the top level's
   std::map<std::string, YamlNode> keys_;  // ours
   YamlNode patterns_;
   YamlNode former_urls_;
@@ -243,13 +306,25 @@ class Translation {
 
 }  // namespace
 
+std::string without_sqlite_scheme(const std::string& path) {
+  for (const std::string_view scheme : {"sqlite://", "sqlite3://"}) {
+    if (path.starts_with(scheme)) return path.substr(scheme.size());
+  }
+  return path;
+}
+
+std::string log_level_of_litestream(const std::string& level) {
+  const std::string word = lower_case(level);
+  return word == "trace" ? "debug" : word == "warning" ? "warn" : word;
+}
+
 bool is_litestream_config(const std::string& text) {
   const Result<YamlNode> root = parse_yaml(expand_file(text, nullptr).text, "");
   return root.ok() && root.value().find("dbs") != nullptr;
 }
 
 ConfigReport check_litestream_config(const std::string& text, const std::string& file_name,
-                                     const OptionsContext& context,
+                                     const OptionsContext& context, const std::string& home,
                                      const std::map<std::string, std::string>& own_keys) {
   OptionsContext plain = context;
   plain.needs_mount = false;
@@ -263,18 +338,18 @@ ConfigReport check_litestream_config(const std::string& text, const std::string&
     return {file_name, Options(), {{.key = "", .message = why}}, {}};
   }
   put_values_back(file, root.value());
-  Translation translation(plain);
+  Translation translation(plain, home);
   ConfigReport report = check_tree(translation.run(root.value(), own_keys), file_name, plain);
   translation.add_findings_to(report);
   return report;
 }
 
 Result<ConvertedConfig> convert_litestream_config(const std::string& text, const std::string& file_name,
-                                                  const OptionsContext& context) {
+                                                  const OptionsContext& context, const std::string& home) {
   OptionsContext plain = context;
   plain.needs_mount = false;
   const YamlNode root = TRY(parse_yaml(expand_file(text, nullptr).text, file_name));
-  Translation translation(plain);
+  Translation translation(plain, home);
   const YamlNode ours = translation.run(root, {});
   ConvertedConfig converted{as_written(yaml_text(ours)), check_without_variables(ours, file_name, plain)};
   translation.add_findings_to(converted.report);

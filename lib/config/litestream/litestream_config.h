@@ -13,13 +13,19 @@ namespace litefs {
 // Whether the file has Litestream's key `dbs`.
 bool is_litestream_config(const std::string& text);
 
-// As check_options(). A variable that is not set is empty, as in Litestream. `own_keys` are set besides.
+// As check_options(). A variable that is not set is empty, as in Litestream. `home` stands for '~', and
+// `own_keys` are set besides.
 ConfigReport check_litestream_config(const std::string& text, const std::string& file_name,
-                                     const OptionsContext& context,
+                                     const OptionsContext& context, const std::string& home,
                                      const std::map<std::string, std::string>& own_keys = {});
 // As convert_config().
 Result<ConvertedConfig> convert_litestream_config(const std::string& text, const std::string& file_name,
-                                                  const OptionsContext& context);
+                                                  const OptionsContext& context, const std::string& home);
+
+// A database's path, which Litestream also takes as sqlite://PATH and sqlite3://PATH.
+std::string without_sqlite_scheme(const std::string& path);
+// The value of log.level that stands for one of Litestream's.
+std::string log_level_of_litestream(const std::string& level);
 
 // The file that stands for `litestream replicate PATH URL`.
 std::string litestream_config_of(const std::string& path, const std::string& url);

@@ -68,7 +68,7 @@ CliCommand mount_entry() {
           .summary = "run a node: mount the directory and replicate",
           .forms = {"[-- COMMAND [ARG...]]"},
           .about = R"(Runs a node in the foreground: mounts fuse.dir, replicates its databases, and ends on
-SIGTERM or SIGINT, unmounting first. SIGHUP reloads the configuration. Log lines go to standard error.)",
+SIGTERM, SIGINT or SIGQUIT, unmounting first. SIGHUP reloads the configuration. Log lines go to standard error.)",
           .terms = {{"COMMAND ...",
                      "run this once the databases are readable, in place of the configuration's exec; litefs ends with "
                      "its exit code. COMMAND may be a whole command line in quotes"},
@@ -133,6 +133,10 @@ Without DB_PATH and URL it is 'litefs serve', which also reads litestream.yml.)"
                     {"-addr ADDRESS", "serve metrics, health checks and the status there"},
                     kConfigFlag,
                     {"-no-expand-env", "as in 'litefs mount'"},
+                    {"-once", "back up what the database has now, and end"},
+                    {"-log-level LEVEL", "debug, info, warn or error"},
+                    {"-force-snapshot", "has no effect: the node decides when a snapshot is due"},
+                    {"-enforce-retention", "has no effect: a node that keeps running removes old history"},
                     {"-restore-if-db-not-exists", "has no effect: a missing database is always restored"},
                     {"-debug", "as in 'litefs mount'"}},
           .notes = R"(For example:
@@ -392,6 +396,7 @@ Litestream's command: for a database of the configuration by its path, or for th
                 {"-if-replica-exists", "with one word: end with 0 if the backup does not have the database"},
                 {"-if-db-not-exists", "with one word: end with 0 if the file exists"},
                 {"-timestamp TIME", "as -time"},
+                {"-integrity-check MODE", "quick or full: run PRAGMA integrity_check on each restored file"},
                 {"-parallelism N", "has no effect"},
                 {"-v", "has no effect"},
                 {"-no-expand-env", "as in 'litefs mount'"},

@@ -122,7 +122,7 @@ Result<ConfigReport> examine_config(const ConfigSource& source) {
   const ConfigText file = TRY(read_config_text(source));
   const OptionsContext context = process_context(source);
   ConfigReport report = is_litestream_config(file.text)
-                            ? check_litestream_config(file.text, file.path, context, source.own_keys)
+                            ? check_litestream_config(file.text, file.path, context, home_directory(), source.own_keys)
                             : check_options(file.text, file.path, context);
   if (!source.text.empty()) {
     for (ConfigFinding& finding : report.findings) finding.line = 0;
@@ -152,7 +152,8 @@ Result<LoadedConfig> load_config(const ConfigSource& source) {
 
 Result<ConvertedConfig> convert_config(const ConfigSource& source) {
   const ConfigText file = TRY(read_config_text(source));
-  if (is_litestream_config(file.text)) return convert_litestream_config(file.text, file.path, process_context(source));
+  if (is_litestream_config(file.text))
+    return convert_litestream_config(file.text, file.path, process_context(source), home_directory());
   return convert_config(file.text, file.path, process_context(source));
 }
 

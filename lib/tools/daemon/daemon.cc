@@ -40,7 +40,7 @@ Result<int> run_application(Node& node, RunningConfig& config, Signals& signals,
     node.requests().keep_lease(false);
   };
   // With lease.promote the commands are to run on the primary.
-  const bool waits = !options.program.skip_sync || (options.lease.promote && options.candidate);
+  const bool waits = !options.program.skip_sync || config.is_once() || (options.lease.promote && options.candidate);
   for (std::string told; waits;) {
     std::optional<std::chrono::steady_clock::time_point> next_look;
     if (node.is_ready()) {
@@ -56,6 +56,7 @@ Result<int> run_application(Node& node, RunningConfig& config, Signals& signals,
     if (event.stops()) return 0;
     if (event.reloads()) supervision.reload();
   }
+  if (config.is_once()) return 0;
   if (waits && !options.exec.empty() && !node.catalog().wait_readable(kReadableMax)) {
     config.log().warning("starting the application before every database can be read");
   }

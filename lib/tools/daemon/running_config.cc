@@ -34,7 +34,8 @@ std::string changed_keys(const KeyValues& before, const KeyValues& now, bool rel
 
 void apply_flags(const MountFlags& flags, Options& options) {
   if (!flags.command.empty()) options.exec = {ExecCommand{flags.command, false}};
-  if (flags.debug) options.log_level = LogLevel::kDebug;
+  if (flags.is_once) options.exec.clear();
+  if (flags.log_level) options.log_level = *flags.log_level;
   if (flags.fuse_debug) options.program.fuse_debug = true;
 }
 

@@ -5,6 +5,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "tools/daemon/cli_config.h"
 
@@ -13,7 +14,8 @@ namespace litefs {
 // What the command line of `litefs mount` sets. It overrides the file, also after a reload.
 struct MountFlags {
   std::vector<std::string> command{};  // replaces `exec`, unless it is empty
-  bool debug = false;
+  bool is_once = false;                // no command runs, and the node stops as soon as it is ready
+  std::optional<LogLevel> log_level{};
   bool fuse_debug = false;
   bool tracing = false;  // the trace goes to standard output, besides its file
 };
@@ -29,6 +31,7 @@ class RunningConfig {
   const Log& log() const { return log_; }
   // For lines that only the trace gets.
   const Log& trace() const { return trace_; }
+  bool is_once() const { return flags_.is_once; }
   bool has_trace() const { return flags_.tracing || !options().program.trace_path.empty(); }
 
   // Reads the file again. Changes the log, and calls `apply`, which takes the retention and the security from the new

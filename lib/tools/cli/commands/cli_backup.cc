@@ -10,6 +10,7 @@
 #include "config/litestream/litestream_config.h"
 #include "config/values.h"
 #include "db/state/paths.h"
+#include "sql/source_database.h"
 #include "tools/backup/backup_list.h"
 #include "tools/backup/backup_verify.h"
 #include "tools/backup/restore_cluster.h"
@@ -207,6 +208,34 @@ Result<RestoreReport> run_restore(CliCall& call, const RestoreRequest& request, 
   });
 }
 
+Result<bool> wants_integrity_check(CliCall& call) {
+  const std::string mode = call.has("integrity-check") ? call.value("integrity-check") : "none";
+  if (mode != "none" && mode != "quick" && mode != "full")
+    return call.wrong_value("-integrity-check is none, quick or full");
+  if (call.has("into-cluster")) TRY(refuse_flags(call, {"integrity-check"}, "is for a restore to files"));
+  return mode != "none";
+}
+
+// A damaged file gets another name, so that an entrypoint's next run does not take it for the database.
+Status check_integrity(FileSystem& files, const std::string& file) {
+  const auto check = [&]() -> Status {
+    return TRY(SourceDatabase::open(files, file, SqliteConnection::Mode::kReadOnly, file))->check();
+  };
+  Status checked = check();
+  if (checked.ok() || checked.error().code() != ErrorCode::kCorrupt) return checked;
+  TRY(files.rename(file, file + ".damaged"));
+  return Error(ErrorCode::kCorrupt, checked.error().message() + "; it is now " + file + ".damaged");
+}
+
+void check_restored_files(RestoreReport& report) {
+  const std::unique_ptr<FileSystem> files = posix_file_system();
+  std::erase_if(report.restored, [&](const RestoredDatabase& database) {
+    const Status checked = check_integrity(*files, database.file);
+    if (!checked.ok()) report.failed.push_back({database.name, checked.error().message()});
+    return !checked.ok();
+  });
+}
+
 // ---- backup ----
 
 Result<int> list_backup(CliCall& call, const BackupOptions& backup, const std::string& pattern) {
@@ -286,6 +315,7 @@ Result<int> restore_command(CliCall& call) {
       (call.words()[0].find('/') != std::string::npos || call.has("o") || call.has("if-replica-exists") ||
        call.has("if-db-not-exists") || (!call.has("from") && backup_named_by(call, call.words()[0]).ok()));
   if (!has_one_word) TRY(check_restore_words(call));
+  const bool checks_integrity = TRY(wants_integrity_check(call));
   RestoreRequest request{.name = call.has("all") ? "" : call.words()[0], .force = call.has("force")};
   request.point = TRY(chosen_transaction(call));
   const std::optional<ParsedTime> time = TRY(chosen_time(call));
@@ -302,7 +332,8 @@ Result<int> restore_command(CliCall& call) {
     // Before the work, so that whoever meant another zone can interrupt it.
     if (!call.has("json")) call.out() << taken_time_text(time_text(call), *time) << std::endl;
   }
-  const RestoreReport report = TRY(run_restore(call, request, file));
+  RestoreReport report = TRY(run_restore(call, request, file));
+  if (checks_integrity) check_restored_files(report);
   if (report.is_ok() && report.restored.empty() && request.may_be_absent) {
     call.show_done(call.out(), "the backup has no " + printable(request.name) + ", so nothing is restored");
     return 0;

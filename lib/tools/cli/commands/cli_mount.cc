@@ -1,6 +1,8 @@
 #include "tools/cli/commands/cli_mount.h"
 
 #include <filesystem>
+#include <map>
+#include <optional>
 
 #include "config/litestream/litestream_config.h"
 #include "config/values.h"
@@ -53,9 +55,20 @@ Result<ConfigSource> source_of_replicate(CliCall& call) {
   if (std::error_code unknown; std::filesystem::is_directory(call.words()[0], unknown))
     return call.wrong(call.words()[0] + " is a directory; name a database, or a pattern such as 'DIRECTORY/*.db'");
   source.expand_variables = true;  // the text has none, but LITEFS_BACKUP_KEY counts
-  source.own_keys["serve.databases"] = has_wildcard(call.words()[0]) ? call.words()[0] : literal_pattern(call.words()[0]);
+  const std::string path = without_sqlite_scheme(call.words()[0]);
+  source.own_keys["serve.databases"] = has_wildcard(path) ? path : literal_pattern(path);
   source.text = litestream_config_of(call.words()[0], call.words()[1]);
   return source;
+}
+
+Result<std::optional<LogLevel>> log_level_of(CliCall& call) {
+  if (call.has("debug")) return std::optional(LogLevel::kDebug);
+  if (!call.has("log-level")) return std::optional<LogLevel>();
+  const std::map<std::string, LogLevel> levels = {
+      {"debug", LogLevel::kDebug}, {"info", LogLevel::kInfo}, {"warn", LogLevel::kWarning}, {"error", LogLevel::kError}};
+  const auto level = levels.find(log_level_of_litestream(call.value("log-level")));
+  if (level == levels.end()) return call.wrong_value("-log-level is trace, debug, info, warn or error");
+  return std::optional(level->second);
 }
 
 Result<int> run_node(CliCall& call, const ConfigSource& source) {
@@ -64,8 +77,10 @@ Result<int> run_node(CliCall& call, const ConfigSource& source) {
     return Error(ErrorCode::kUnsupported, std::string(kNoMount) + "; 'litefs serve' needs none");
   }
   const std::vector<std::string> command = TRY(application_words(call));
+  if (call.has("once") && !command.empty()) return call.wrong("-once and a command exclude each other");
   const MountFlags flags{.command = command,
-                         .debug = call.has("debug"),
+                         .is_once = call.has("once"),
+                         .log_level = TRY(log_level_of(call)),
                          .fuse_debug = call.has("fuse.debug"),
                          .tracing = call.has("tracing")};
   // Before any thread, as threads inherit the mask.
