@@ -120,11 +120,16 @@ void note_write_lock(int fd) {
 }
 
 bool take_exclusive_from_node(int fd, const struct flock& lock) {
-  if (lock.l_type != F_WRLCK || lock.l_start != kSharedLockFirstByte || (errno != EAGAIN && errno != EACCES))
-    return false;
+  const bool is_exclusive = lock.l_start == kSharedLockFirstByte || lock.l_start == kPendingLockByte;
+  if (lock.l_type != F_WRLCK || !is_exclusive || (errno != EAGAIN && errno != EACCES)) return false;
   const KeptErrno kept;
-  return is_locked_by_node(fd, kSharedLockFirstByte, kSharedLockBytes) && is_in_wal_mode(fd) && note_purpose(fd) &&
-         borrow_file(fd);
+  const auto is_nodes = [&] { return is_locked_by_node(fd, lock.l_start, lock.l_len); };
+  // A node that starts the database again lets go of it for a moment.
+  if (!is_nodes()) {
+    if (set_lock(fd, F_SETLK, F_WRLCK, lock.l_start, lock.l_len)) return true;
+    if (!is_nodes()) return false;
+  }
+  return is_in_wal_mode(fd) && note_purpose(fd) && borrow_file(fd);
 }
 
 }  // namespace litefs

@@ -197,17 +197,28 @@ Status PlainSharing::restart(PlainStart::Settings settings, FileChange change) {
 
 Status PlainSharing::repeat(const std::function<Result<bool>()>& step) {
   const Runtime::TimePoint until = env_.runtime->now() + kRepeatMax;
-  for (;; env_.runtime->sleep_for(kRepeatPause)) {
-    CaptureLock lock(state_.mutex);
-    if (TRY(step())) return {};
+  while (!TRY(step())) {
     if (env_.runtime->now() >= until) return Error(ErrorCode::kBusy, "the node itself is using the file");
+    env_.runtime->sleep_for(kRepeatPause);
   }
+  return {};
 }
 
 Status PlainSharing::finish_close() {
-  if (state_.life.is_replica())
-    return repeat([this]() NO_THREAD_SAFETY_ANALYSIS { return checkpoint_closed_replica(); });
-  TRY(follow_file(false));
+  return repeat([this] {
+    const Result<bool> finished = try_finishing_close();
+    return !finished.ok() && finished.error().code() == ErrorCode::kBusy ? Result<bool>(false) : finished;
+  });
+}
+
+Result<bool> PlainSharing::try_finishing_close() {
+  if (!state_.life.is_replica()) TRY(follow_file(false));
+  {
+    CaptureLock lock(state_.mutex);
+    if (state_.life.is_replica()) return checkpoint_closed_replica();
+    // The lock in the way was that of a start, which the housekeeper repeats.
+    if (!state_.life.is_started()) return false;
+  }
   return parts_.checkpointer.finish_close();
 }
 
@@ -220,7 +231,10 @@ Result<bool> PlainSharing::checkpoint_closed_replica() {
 
 Status PlainSharing::lend_file(const std::function<bool()>& has_tried) {
   if (state_.life.is_evicted() && env_.make_room) env_.make_room();
-  return repeat([&]() NO_THREAD_SAFETY_ANALYSIS { return try_lending(has_tried); });
+  return repeat([&] {
+    CaptureLock lock(state_.mutex);
+    return try_lending(has_tried);
+  });
 }
 
 // False: a checkpoint is under way.

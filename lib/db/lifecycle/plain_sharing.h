@@ -51,10 +51,11 @@ class PlainSharing final : public FileSharing {
     int64_t began_ns = 0;
   };
 
+  Result<bool> try_finishing_close();
   Result<bool> checkpoint_closed_replica() REQUIRES(capture_mutex);
   Result<bool> try_lending(const std::function<bool()>& has_tried) REQUIRES(capture_mutex);
   bool is_lent() REQUIRES(capture_mutex);
-  // Repeats the step under the capture mutex until it answers true. kBusy: it has not in time.
+  // Repeats the step until it answers true. kBusy: it has not in time.
   Status repeat(const std::function<Result<bool>()>& step);
   Status start_replica() REQUIRES(capture_mutex);
   // Lets go of the file, and starts it again. If the file was written in place, a verification tells of the difference.

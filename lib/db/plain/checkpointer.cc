@@ -318,7 +318,7 @@ bool Checkpointer::has_connections() {
   return has_any.ok() && has_any.value();
 }
 
-Status Checkpointer::finish_close() {
+Result<bool> Checkpointer::finish_close() {
   MutexLock lock(mutex_);
   {
     CaptureLock capture(state_.mutex);
@@ -326,27 +326,29 @@ Status Checkpointer::finish_close() {
     pin_ = files_.pin;
   }
   const std::shared_ptr<WalPin> pin = known_pin();
-  if (!pin) return {};
-  Status finished = finish_close_with(pin);
+  if (!pin) return true;
+  Result<bool> finished = finish_close_with(pin);
   pin->allow_checkpoints();
   return finished;
 }
 
-Status Checkpointer::finish_close_with(const std::shared_ptr<WalPin>& pin) {
+Result<bool> Checkpointer::finish_close_with(const std::shared_ptr<WalPin>& pin) {
   const std::optional<WalProgress> progress = TRY(pin->index());
-  if (!progress || TRY(pin->has_connections())) return {};
+  if (!progress || TRY(pin->has_connections())) return true;
   if (pin->is_yielding()) TRY(end_yield(*pin, *progress));
-  if (pin->is_yielding() || !TRY(copy_captured(*pin, true))) return {};
+  if (pin->is_yielding()) return false;
+  TRY(copy_captured(*pin, true));
   {
     CaptureLock lock(state_.mutex);
-    if (!is_current(*pin) || !TRY(has_all_in_file(*pin))) return {};
+    if (!is_current(*pin)) return files_.pin == pin;
+    if (!TRY(has_all_in_file(*pin))) return false;
     TRY(empty_wal_if_alone(*pin));
     closed_pin_ = pin;
   }
   // The application may overwrite the file at once, and only its time would tell.
   const milliseconds young = time_until_writes_show(env_.clock, pin->file_as_left());
   if (young.count() != 0 && !pin->backdate_file().ok()) env_.runtime->sleep_for(std::min(young, kCoarseTickMax));
-  return {};
+  return true;
 }
 
 // ---- under the capture mutex ----

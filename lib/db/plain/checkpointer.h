@@ -34,8 +34,8 @@ class Checkpointer {
   // Whether a connection is known to be open. Waits for no step and no capture.
   bool has_connections();
   // Does what SQLite's last close would have done, unless a connection is open: the file gets all commits, and the WAL
-  // is emptied.
-  Status finish_close();
+  // is emptied. False: the file or its WAL has changed meanwhile, and the caller is to try again.
+  Result<bool> finish_close();
 
   // Brings all that is committed into the file, and notes that; on a replica too. False: a reader, a writer or a
   // step is in the way. `lets_go`: the node's locks end soon.
@@ -51,7 +51,7 @@ class Checkpointer {
 
   std::shared_ptr<WalPin> find_pin() REQUIRES(mutex_);
   std::shared_ptr<WalPin> known_pin();
-  Status finish_close_with(const std::shared_ptr<WalPin>& pin) REQUIRES(mutex_);
+  Result<bool> finish_close_with(const std::shared_ptr<WalPin>& pin) REQUIRES(mutex_);
   bool is_current(const WalPin& pin) REQUIRES(capture_mutex);
   Result<Pause> step_with(WalPin& pin) REQUIRES(mutex_);
   bool is_hot(const WalIndexHeader& header) REQUIRES(mutex_);
