@@ -27,6 +27,7 @@ struct LockUse {
 
 constinit DescriptorTable<LockUse> lock_uses;
 std::atomic<int> last_index_fd{-1};
+std::atomic<bool> has_closed{false};
 
 void note_index(int fd) {
   LockUse* const use = lock_uses.make(fd);
@@ -73,7 +74,9 @@ bool is_in_wal_mode(int fd) {
 // Readers on a replica would wait for a checkpoint at each close, as the primary's commits keep coming.
 bool needs_checkpoint(PathText& database, int index) {
   const bool is_replica = is_locked_by_node(index, kWriteLockByte, 1) && !has_write_bar(index);
-  return (!is_replica || lock_uses.find(index)->has_written) && look_beside(database, "-wal").st_size != 0;
+  if (is_replica && !lock_uses.find(index)->has_written) return false;
+  // From the first close the node learns that frames which come after a replacement of the file are the new file's.
+  return !has_closed.exchange(true) || look_beside(database, "-wal").st_size != 0;
 }
 
 // Not inlined, so that only the calls that get here need the stack for a path. True: the connection wants the lock for

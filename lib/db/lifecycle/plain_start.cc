@@ -74,7 +74,8 @@ Status PlainStart::start_with_file() {
   files_.pin = pin;
   // A file that was written a moment ago would keep its time if it were overwritten now.
   const bool is_young = time_until_writes_show(env_.clock, pin->file_as_left()).count() != 0;
-  if (is_young && settings_.epoch.value != 0 && !files_.at_rest_as_noted()) static_cast<void>(pin->backdate_file().ok());
+  if (is_young && settings_.epoch.value != 0 && !files_.at_rest_as_noted())
+    static_cast<void>(pin->backdate_file().ok());
   TRY(drop_stale_wal());
   TRY(files_.tail.refresh());
   parts_.wal_index.succeed();

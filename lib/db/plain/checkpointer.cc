@@ -343,7 +343,7 @@ Result<bool> Checkpointer::finish_close_with(const std::shared_ptr<WalPin>& pin)
     if (!is_current(*pin)) return files_.pin == pin;
     if (!TRY(has_all_in_file(*pin))) return false;
     TRY(empty_wal_if_alone(*pin));
-    closed_pin_ = pin;
+    are_closes_told_ = true;
   }
   // The application may overwrite the file at once, and only its time would tell.
   const milliseconds young = time_until_writes_show(env_.clock, pin->file_as_left());
@@ -367,7 +367,7 @@ Status Checkpointer::empty_wal_if_alone(WalPin& pin) {
   const std::optional<WalProgress> progress = TRY(pin.index());
   if (!progress || progress->frames_left() != 0 || TRY(pin.wal().info()).size_bytes == 0) return {};
   if (!TRY(pin.cut_if_alone(progress->header, 0))) return {};
-  closed_pin_.reset();
+  are_closes_told_ = false;
   state_.move_anchor(WalAnchor());
   files_.tail.set_anchor(WalAnchor());
   return {};
@@ -439,7 +439,7 @@ void Checkpointer::let_go_unshared() {
   const bool is_moved = !is_unlinked(pin.database()) && !is_at(pin.database(), state_);
   if (is_moved) state_.shared_pages.save_all_from(&pin.wal(), &pin.database());
   LastState last(state_, LastState::cause_of_unlink(state_));
-  const bool was_closed = closed_pin_.lock() == files_.pin && state_.current().anchor.frame == 0;
+  const bool was_closed = are_closes_told_ && state_.current().anchor.frame == 0;
   OrphanedWal(state_, {pin.wal(), pin.shm(), &pin.database(), pin.file_as_left(), was_closed})
       .dispose([&pin] { pin.release(); }, may_go ? &last : nullptr);
   if (may_go && is_unlinked(pin.database())) last.keep_copy(pin.database());

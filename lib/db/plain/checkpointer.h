@@ -81,8 +81,8 @@ class Checkpointer {
   Applier& applier_;
   WalBrake brake_{state_, files_};
 
-  // The pin whose WAL was last emptied for a close. Its applications have the library, so none closes without asking.
-  std::weak_ptr<WalPin> closed_pin_ GUARDED_BY(capture_mutex);
+  // The WAL was last emptied for a close. So the applications have the library, and none closes without asking.
+  bool are_closes_told_ GUARDED_BY(capture_mutex) = false;
 
   Mutex pin_mutex_;                                   // a leaf
   std::weak_ptr<WalPin> pin_ GUARDED_BY(pin_mutex_);  // known without the capture mutex, which may be held for long

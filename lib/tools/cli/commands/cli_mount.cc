@@ -64,8 +64,10 @@ Result<ConfigSource> source_of_replicate(CliCall& call) {
 Result<std::optional<LogLevel>> log_level_of(CliCall& call) {
   if (call.has("debug")) return std::optional(LogLevel::kDebug);
   if (!call.has("log-level")) return std::optional<LogLevel>();
-  const std::map<std::string, LogLevel> levels = {
-      {"debug", LogLevel::kDebug}, {"info", LogLevel::kInfo}, {"warn", LogLevel::kWarning}, {"error", LogLevel::kError}};
+  const std::map<std::string, LogLevel> levels = {{"debug", LogLevel::kDebug},
+                                                  {"info", LogLevel::kInfo},
+                                                  {"warn", LogLevel::kWarning},
+                                                  {"error", LogLevel::kError}};
   const auto level = levels.find(log_level_of_litestream(call.value("log-level")));
   if (level == levels.end()) return call.wrong_value("-log-level is trace, debug, info, warn or error");
   return std::optional(level->second);
