@@ -1,0 +1,161 @@
+"""Runs what applications do to their databases, on plain SQLite and under litefs. No result may differ.
+
+LITEFS_HABITS=A..B   the seeds for each set-up
+LITEFS_HABITS_ALL=1  also draws the habits of KNOWN_DIFFERENCES
+A sequence that fails is shrunk and printed. Put it into kept/SET_UP-NAME.txt, and it is played in every run.
+"""
+
+import contextlib
+import json
+import os
+import shutil
+import signal
+import sqlite3
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import sequences
+from support.backed_up import BackupCase, dump
+from support.case import main
+from support.cluster import Cluster, start_all
+from support.node import WAL, until
+
+HERE = Path(__file__).resolve().parent
+FIRST_SEED, LAST_SEED = map(int, os.environ.get("LITEFS_HABITS", "1..6").split(".."))
+ON_FILES = {"copy_out", "copy_back", "rename", "remove"}
+# The habits that do not work yet as on plain SQLite, by set-up. docs/reference/sqlite-compatibility.md has the reasons.
+KNOWN_DIFFERENCES = {
+    "serve": {"journal_mode"},
+    "replicate": {"journal_mode"},
+    "bare": {"journal_mode", "exclusive", *ON_FILES},
+    "mount": {"rename", "copy_back"},
+    "forward": {"journal_mode", "checkpoint", "exclusive", *ON_FILES},
+}
+
+
+class Application:
+    """application.py, which a signal ends and the next step starts again."""
+
+    def __init__(self, prefix, database, spare):
+        self.words, self.process = [*prefix, sys.executable, HERE / "application.py", database, spare], None
+
+    def end(self, number=None):
+        if self.process:
+            with self.process:
+                if number:
+                    self.process.send_signal(number)
+                    self.process.wait()
+        self.process = None
+
+    def do(self, step):
+        if step.startswith("signal"):
+            return self.end(signal.Signals[step.split()[1]])
+        self.process = self.process or subprocess.Popen(self.words, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                                        text=True, bufsize=1)
+        print(step, file=self.process.stdin)
+        return json.loads(self.process.stdout.readline())
+
+
+def prepare(directory):
+    """Gives the directory app.db, and returns a new directory with a copy of it."""
+    with contextlib.closing(sqlite3.connect(directory / "app.db", isolation_level=None)) as connection:
+        connection.executescript(f"{WAL}; CREATE TABLE t(x, y); INSERT INTO t VALUES(1, NULL)")
+    spare = Path(tempfile.mkdtemp())
+    with contextlib.closing(sqlite3.connect(spare / "saved.db", isolation_level=None)) as connection:
+        connection.executescript(f"{WAL}; CREATE TABLE t(x, y); INSERT INTO t VALUES(2, NULL)")
+    return spare
+
+
+def is_busy_checkpoint(step, outcome):
+    """A known difference under `litefs serve`, where the node's own checkpoint may be under way."""
+    return step.startswith("checkpoint") and outcome == 1
+
+
+def judge(steps):
+    """Plain SQLite's outcome of each step, and its last content. Only a step that has found a lock must not wait."""
+    directory = Path(tempfile.mkdtemp())
+    application, outcomes = Application([], directory / "app.db", prepare(directory)), []
+    for step in *steps, "look":
+        outcome = application.do(step if step.startswith("signal") else "!" + step)
+        is_busy = outcome == "SQLITE_BUSY" or is_busy_checkpoint(step, outcome)
+        outcomes.append(("!" * is_busy + step, outcome))
+    application.end()
+    return outcomes, dump(directory / "app.db")
+
+
+class Habits(BackupCase):
+    def start_nodes(self, set_up):
+        """The primary comes first, and the application's node last."""
+        self.url = f"file://{tempfile.mkdtemp()}/store"
+        sections = {"serve": {"serve": {"preload": True}}, "forward": {"replica-writes": "forward"},
+                    "replicate": {"lease": {"type": "bucket", "promote": "on-write",
+                                            "bucket": {"poll-interval": "100ms"}}}}.get(set_up, {})
+        way = "mount" if set_up == "mount" else "serve"
+        nodes = [self.back_up(self.node(**sections).use(way)) for _ in range(1 if set_up == "replicate" else 2)]
+        if set_up == "replicate":
+            return [nodes[0].start()]
+        primary, replica = start_all(Cluster(nodes))
+        return [primary, replica] if set_up == "forward" else [primary, replica, primary]
+
+    def difference(self, set_up, steps):
+        """What differs from plain SQLite; None if nothing does."""
+        outcomes, content = judge(steps)
+        nodes = self.start_nodes(set_up)
+        primary, home = nodes[0], nodes[-1]
+        spare = prepare(primary.mount)
+        until(lambda: home.read("app.db", "SELECT x FROM t") == [(1,)] and home.position("app.db"))
+        prefix = [] if set_up in ("bare", "mount") else [home.program, "run", "-config", home.config_file, "--"]
+        application = Application(prefix, home.mount / "app.db", spare)
+        try:
+            for step, expected in outcomes:
+                found = application.do(step)
+                if found != expected and not (is_busy_checkpoint(step, found) and set_up != "mount"):
+                    return f"'{step}' gives {found}, and on plain SQLite {expected}"
+            application.end()
+            return self.difference_of_copies(nodes, content)
+        finally:
+            application.end(signal.SIGKILL)
+            for node in set(nodes):
+                node.kill()
+                shutil.rmtree(node.data)
+
+    def difference_of_copies(self, nodes, content):
+        primary = nodes[0]
+        until(lambda: primary.litefs("backup", "sync").returncode == 0)
+        if dump(self.restore("app.db")) != content:
+            return "a restore differs"
+        for node in set(nodes):
+            node.reach(primary, "app.db")
+            if dump(node.mount / "app.db") != content:
+                return f"the copy of {node.name} differs"
+        return None
+
+    def play(self, set_up):
+        left_out = set() if os.environ.get("LITEFS_HABITS_ALL") == "1" else KNOWN_DIFFERENCES[set_up]
+        drawn = {seed: sequences.draw(seed, left_out) for seed in range(FIRST_SEED, LAST_SEED + 1)}
+        kept = {path.name: path.read_text().splitlines() for path in HERE.glob(f"kept/{set_up}-*.txt")}
+        for name, steps in (kept | drawn).items():
+            if difference := self.difference(set_up, steps):
+                print(f"{set_up}, {name}: {difference}", flush=True)
+                least = sequences.shrink(steps, lambda fewer: self.difference(set_up, fewer))
+                self.fail("\n".join([f"{name}: {difference}", *least]))
+
+    def test_serve(self):
+        self.play("serve")
+
+    def test_serve_without_the_library(self):
+        self.play("bare")
+
+    def test_the_lease_of_replicate(self):
+        self.play("replicate")
+
+    def test_mount(self):
+        self.play("mount")
+
+    def test_a_replica_that_forwards(self):
+        self.play("forward")
+
+
+main()
