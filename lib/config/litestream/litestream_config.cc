@@ -160,7 +160,7 @@ class Translation {
 
   std::string absolute(const std::string& given) {
     if (is_in_home(given) && home_.empty()) say(Severity::kError, 0, "dbs", "has '~', and there is no home directory");
-    const std::string path = is_in_home(given) ? home_ + given.substr(1) : given;
+    std::string path = is_in_home(given) ? home_ + given.substr(1) : given;
     if (has_variable(path)) return path;
     return (std::filesystem::path(context_.working_directory) / path).lexically_normal();
   }

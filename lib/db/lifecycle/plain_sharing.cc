@@ -266,7 +266,7 @@ bool PlainSharing::is_lent() {
 
 Status PlainSharing::take_file_back() {
   if (!loan_) return {};
-  const Status started = run_start({.epoch = state_.start_epoch, .is_running = true});
+  Status started = run_start({.epoch = state_.start_epoch, .is_running = true});
   if (is_lent()) return started;
   loan_.reset();  // the housekeeper starts a file that has another fault
   return {};
