@@ -4,6 +4,7 @@ import os
 import shlex
 import signal
 import sys
+import time
 
 from support.case import main
 from support.cluster import make_primary, primary_of, start_all, write
@@ -122,8 +123,14 @@ class LateLeaseOnMount(LateLease):
         self.go_on(node)
         self.assertEqual(self.pid(node), pid)
         self.assertEqual(ask(node, "/create", "POST").status, 200)
-        self.until_logged_again(node, FROZEN, node.freeze)
-        self.go_on(node)
+        # The application is frozen before the lease ends. A node that renews it just in time removes no file.
+        terms = node.logged("not the primary any more")
+        while os.path.exists(f"/proc/{pid}") and node.logged("not the primary any more") == terms:
+            thaws = node.logged("the application goes on")
+            self.until_logged_again(node, FROZEN, node.freeze)
+            time.sleep(1)
+            self.go_on(node)
+            until(lambda: node.logged("the application goes on") > thaws or not os.path.exists(f"/proc/{pid}"))
         self.until_ended(pid)
         self.assertNotEqual(self.pid(node), pid)
 
