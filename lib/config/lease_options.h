@@ -41,6 +41,7 @@ struct BucketLeaseOptions {
   int64_t poll_ms = 1000;
   bool is_required = true;       // else a store without conditional writes gets the static lease
   bool stops_at_outage = false;  // no primary goes on past its lease while the store is away
+  bool may_be_quiet = false;     // a holder that is alone renews by reading; set by the node, not by a key
 };
 
 // The value of cluster.first-data that names no node.

@@ -151,6 +151,8 @@ class Lease {
   virtual std::string trouble() = 0;
   // False until a coordinator has answered. Before that, the listener's silence does not mean that there is no lease.
   virtual bool has_been_read() { return true; }
+  // Whether the holder is quiet, and may not have noticed this node yet. A request would take seconds longer then.
+  virtual bool is_holder_waking() { return false; }
   // Null where a coordinator or the configuration decides.
   virtual Membership* membership() { return nullptr; }
   // Takes a connection that began with kLeasePreface. `received` is what came behind that.

@@ -43,6 +43,26 @@ TEST_CASE("a bucket keeps a released lease for its successor beyond the second i
   }
 }
 
+TEST_CASE("a quiet holder's lease ends a TTL after a call, or with its record") {
+  CoordinatorView holder = view_of(1, 1), view = view_of(2, 2);
+  REQUIRE(holder.update({}, 0).ok());
+  const std::string lock = holder.take(Epoch{1}).lock_value;
+  const auto quiet = [&](uint64_t version) {
+    return CoordinatorEntries{.lock = {version, lock},
+                              .record = {version, holder.write(Epoch{1}, std::nullopt, std::nullopt, 200'000).record}};
+  };
+  REQUIRE(view.update(quiet(1), 0).ok());
+  CHECK(view.awaits_call());
+  CHECK(view.free_at_ms(Epoch{1}) == 203'000);
+  view.called(50'000);
+  view.called(55'000);
+  CHECK(view.free_at_ms(Epoch{1}) == 50'000 + 11'100);
+  // The holder may have looked for calls before that one, and written afterwards.
+  REQUIRE(view.update(quiet(2), 56'000).ok());
+  CHECK(view.awaits_call());
+  CHECK(view.free_at_ms(Epoch{1}) == 56'000 + 203'000);
+}
+
 TEST_CASE("a node does not take the lease from a living copy of itself") {
   CoordinatorView view = view_of(1, 2);
   REQUIRE(view.update(written(1, Epoch{1}), 0).ok());

@@ -48,8 +48,9 @@ std::shared_ptr<const BackupChain> Bucket::chain() {
 }
 
 Result<std::unique_ptr<Lease>> Bucket::make_lease(const LeaseEnvironment& environment) {
-  return coordinator_lease(environment, options_.lease,
-                           TRY(bucket_coordinator(environment, env_, options_.backup, options_.lease)));
+  LeaseOptions lease = options_.lease;
+  lease.bucket.may_be_quiet = !options_.takes_peers && lease.promotes_on_write;
+  return coordinator_lease(environment, lease, TRY(bucket_coordinator(environment, env_, options_.backup, lease)));
 }
 
 Result<bool> Bucket::has_next_pack(const BackupChain& chain) {

@@ -207,6 +207,32 @@ class BucketCoordinator final : public Coordinator {
     if (!was_hurried) timer_->start(0);
   }
 
+  void call_holder(const LeaseDone& done) override {
+    // A call must not overwrite this node's own request.
+    lease_lane_.run(request_writer(lease_lane_, asked_epoch_ != Epoch() ? env_.self.node : NodeId()), done);
+  }
+
+  void look_for_calls(const OnLook& done) override {
+    const auto text = std::make_shared<std::string>();
+    const auto is_own = std::make_shared<bool>(false);
+    const auto look = [this, text, is_own, own = request_text(NodeId()), options = options_]() -> Status {
+      const std::shared_ptr<ObjectStore> store = TRY(lease_lane_.store(options));
+      const Result<Bytes> found = store->get(kLeaseRequestKey);
+      if (found.ok()) text->assign(found.value().begin(), found.value().end());
+      if (found.ok() || found.error().code() != ErrorCode::kNotFound) return found.ok() ? Status() : found.error();
+      // By an object of its own the holder will notice if the store is emptied.
+      const Status put = store->put(kLeaseRequestKey, as_bytes(own), ObjectStore::Put::kIfAbsent);
+      *is_own = put.ok();
+      *text = own;
+      return put.ok() || put.error().code() == ErrorCode::kExists ? Status() : put;
+    };
+    lease_lane_.run(look, [this, text, is_own, done](const Status& looked) {
+      if (!looked.ok()) return done(looked.error());
+      const std::string before = std::exchange(last_look_, *text);
+      done(before != *text && !(before.empty() && *is_own));
+    });
+  }
+
  private:
   int64_t now_ms() const { return env_.clock.boottime_ms(); }
   int64_t pause_ms() const { return now_ms() < hurried_until_ms_ ? std::min(poll_ms_, kHurriedPollMs) : poll_ms_; }
@@ -243,19 +269,26 @@ class BucketCoordinator final : public Coordinator {
     });
   }
 
-  void write_request() {
-    const std::string text = Json::object({{"epoch", hex16(asked_epoch_.value)},
-                                           {"node", hex16(env_.self.node.value)},
-                                           {"hostname", env_.self.hostname},
-                                           {"url", env_.self.url},
-                                           {"nonce", hex16(env_.random.u64())}})
-                                 .dump();
-    const auto write = [this, text, options = options_]() -> Status {
-      const std::shared_ptr<ObjectStore> store = TRY(request_lane_.store(options));
+  std::string request_text(NodeId by) const {
+    return Json::object({{"epoch", hex16(asked_epoch_.value)},
+                         {"node", hex16(by.value)},
+                         {"hostname", env_.self.hostname},
+                         {"url", env_.self.url},
+                         {"nonce", hex16(env_.random.u64())}})
+        .dump();
+  }
+
+  std::function<Status()> request_writer(StoreLane& lane, NodeId by) {
+    return [this, &lane, text = request_text(by), options = options_]() -> Status {
+      const std::shared_ptr<ObjectStore> store = TRY(lane.store(options));
       return write_within_rate(
           env_.runtime, [&] { return store->put(kLeaseRequestKey, as_bytes(text), ObjectStore::Put::kReplace); });
     };
-    request_lane_.run(write, [this](const Status& written) { tell_failure(written); });
+  }
+
+  void write_request() {
+    request_lane_.run(request_writer(request_lane_, env_.self.node),
+                      [this](const Status& written) { tell_failure(written); });
   }
 
   void read_request() {
@@ -295,6 +328,7 @@ class BucketCoordinator final : public Coordinator {
   Epoch held_epoch_;
   OnRequest on_request_;
   std::string answered_request_;
+  std::string last_look_;  // the request at the last look for calls
   std::string failure_;
   // Two, so that no request delays a renewal. Their threads end first.
   StoreLane lease_lane_;

@@ -5,7 +5,8 @@
 //   lease          {"litefs-lease":1,"lock":TEXT,"record":TEXT,"note":TEXT}, the three keys of coordinator_view.h.
 //                  It is written only on condition that it is as it was read.
 //   lease-request  {"epoch":HEX,"node":HEX,"hostname":…,"url":…,"nonce":HEX}: that node asks the holder of that
-//                  epoch to hand off. It is a hint, and is written without a condition.
+//                  epoch to hand off. It is written without a condition. With the node 0 it is a call, which only
+//                  wakes a quiet holder.
 //
 // A bucket has neither sessions nor watches. So the lock stays when its holder dies, the holder polls the request, and
 // the other nodes poll the lease.

@@ -63,6 +63,12 @@ class Coordinator {
   virtual void ask_holder(Epoch /*epoch*/) {}
   virtual void watch_requests(Epoch /*epoch*/, OnRequest /*on_request*/) {}  // NOLINT(performance-unnecessary-value-param)
   virtual void hurry() {}
+
+  // For a quiet holder (coordinator_lease.cc). Tells the holder that this node is there.
+  virtual void call_holder(const LeaseDone& /*done*/) {}
+  // Answers whether a node has called or asked since the last answer. It sees every call that has ended before.
+  using OnLook = std::function<void(const Result<bool>&)>;
+  virtual void look_for_calls(const OnLook& /*done*/) {}
 };
 
 std::unique_ptr<Lease> coordinator_lease(const LeaseEnvironment& environment, const LeaseOptions& options,

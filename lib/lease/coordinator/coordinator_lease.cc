@@ -6,6 +6,10 @@
 // 3. Renew: keep the session, then write the record. A note goes with the next write.
 // 4. Release: drop the lock, and name the successor in the record.
 //
+// A store charges for each request, and most for writes. So a holder that is alone becomes *quiet*: its record says
+// that the TTL counts only from another node's call, and it renews by reading that nobody has called. A read that
+// misses a call began before that call's end, so the lease that it wins is over before the caller's wait.
+//
 // A write without an answer may arrive at any later time. It does no harm: the next write has changed the version that
 // it depends on, or else fails itself and is made again.
 #include <algorithm>
@@ -26,6 +30,7 @@ class CoordinatorLease final : public Lease {
         ttl_ms_(options.coordinator.ttl_ms),
         pause_max_ms_(std::max(std::min(options.reconnect_delay_ms, ttl_ms_ / 10), kPauseMinMs)),
         head_start_ms_(options.is_in_bucket() ? ttl_ms_ / 2 + pause_max_ms_ : 0),
+        quiet_ms_(options.bucket.may_be_quiet ? std::min(kQuietTtls * ttl_ms_, kCoordinatorTtlMaxMs) : 0),
         coordinator_(std::move(coordinator)),
         view_(environment.self, environment.random.nonzero_u64(), options.coordinator, options.is_in_bucket()),
         timer_(environment.loop.timer([this] { step(); })) {}
@@ -84,6 +89,10 @@ class CoordinatorLease final : public Lease {
 
   bool has_been_read() override { return view_.was_read(); }
 
+  bool is_holder_waking() override { 
+    return is_candidate_ && failure_.empty() && view_.is_holder_waking(now_ms());
+  }
+
   std::string trouble() override {
     if (!failure_.empty() || tenure_) return failure_;
     if (!view_.was_read()) return "the coordinator has not answered yet";
@@ -99,6 +108,10 @@ class CoordinatorLease final : public Lease {
   static constexpr int64_t kAwayAfterMs = 2000;
   // The loop's timers stand still while the machine is suspended, so the clock is looked at this often.
   static constexpr int64_t kSleepMaxMs = 500;
+  // In TTLs: how long a quiet record lasts, how often another node calls, and how long a call keeps the holder awake.
+  static constexpr int64_t kQuietTtls = 20;
+  static constexpr int64_t kCallEveryTtls = 2;
+  static constexpr int64_t kAwakeTtls = 4;
 
   // From an acquisition to the loss, or to the end of the release.
   struct Tenure {
@@ -109,6 +122,9 @@ class CoordinatorLease final : public Lease {
     std::optional<NodeId> successor{};  // set by the release; 0: any candidate
     std::vector<LeaseDone> on_released{};
     int64_t overstays_until_ms = 0;
+    bool watches = true;  // for requests
+    int64_t awake_until_ms = 0;
+    int64_t quiet_until_ms = 0;  // of the stored record, if nobody has called since
 
     int64_t end_ms() const { return successor ? until_ms : std::max(until_ms, overstays_until_ms); }
   };
@@ -150,10 +166,14 @@ class CoordinatorLease final : public Lease {
   void send_next() {
     if (!is_view_current_) return read();
     if (tenure_) {
-      if (holds() && is_due(tenure_->until_ms - ttl_ms_ * 2 / 3)) return renew();
+      const int64_t left_ms = tenure_->quiet_until_ms != 0 ? ttl_ms_ - quiet_look_ms(ttl_ms_) : ttl_ms_ * 2 / 3;
+      if (holds() && is_due(tenure_->until_ms - left_ms)) return renew();
       if (tenure_->successor || tenure_->note) return write(std::nullopt);
     } else {
       if (wants_lease() && is_due(free_at_ms())) return acquire();
+      const bool is_anothers = view_.state().holder && view_.state().holder->node != environment_.self.node;
+      const bool stays_near = is_anothers && quiet_ms_ != 0 && !is_requesting_;
+      if (is_candidate_ && (view_.awaits_call() || (stays_near && is_due(call_at_ms_)))) return call_holder();
       if (is_due(read_at_ms_)) read();
     }
     recovered();
@@ -193,6 +213,14 @@ class CoordinatorLease final : public Lease {
     });
   }
 
+  void call_holder() {
+    asked_at_ms_ = now_ms();
+    call_at_ms_ = now_ms() + kCallEveryTtls * ttl_ms_;
+    coordinator_->call_holder([this](const Status& called) {
+      if (answered(called)) view_.called(now_ms());
+    });
+  }
+
   void acquire() {
     asked_at_ms_ = now_ms();
     coordinator_->begin_session([this, until_ms = now_ms() + ttl_ms_](const Status& begun) {
@@ -208,21 +236,47 @@ class CoordinatorLease final : public Lease {
     if (now_ms() >= until_ms || epoch <= listener_->highest_epoch()) return;
     tenure_ = Tenure{.epoch = epoch, .until_ms = until_ms};
     if (!wants_lease()) return begin_release(NodeId{});
-    coordinator_->watch_requests(epoch, [this](const LeasePeer& by) { return listener_->lease_requested(by); });
+    watch_requests();
     told_ = {environment_.self, epoch, view_.state().note};
     listener_->lease_acquired(told_, until_ms);
   }
 
+  void watch_requests() {
+    coordinator_->watch_requests(tenure_->epoch,
+                                 [this](const LeasePeer& by) { return listener_->lease_requested(by); });
+  }
+
+  void renew_if_alone() {
+    coordinator_->look_for_calls([this, until_ms = now_ms() + ttl_ms_](const Result<bool>& is_called) {
+      if (!answered(is_called ? Status() : is_called.error()) || !holds()) return;
+      if (is_called.value()) tenure_->awake_until_ms = now_ms() + kAwakeTtls * ttl_ms_;
+      const bool is_awake = now_ms() < tenure_->awake_until_ms;
+      if (is_awake || until_ms > tenure_->quiet_until_ms) return write(until_ms, is_awake ? 0 : quiet_ms_);
+      recovered();
+      extend(until_ms);
+    });
+  }
+
+  void extend(int64_t until_ms) {
+    if (!holds() || now_ms() >= tenure_->end_ms()) return;
+    tenure_->until_ms = until_ms;
+    listener_->lease_renewed(until_ms);
+  }
+
   void renew() {
     asked_at_ms_ = now_ms();
+    if (quiet_ms_ != 0) return renew_if_alone();
     coordinator_->keep_session([this, until_ms = now_ms() + ttl_ms_](const Status& kept) {
       if (answered(kept) && tenure_) write(until_ms);
     });
   }
 
   // Writes the record, with the note and the release that wait. `until_ms` is the deadline that this wins.
-  void write(std::optional<int64_t> until_ms) {
-    commit(view_.write(tenure_->epoch, tenure_->note, tenure_->successor), [this, until_ms, sent = *tenure_] {
+  void write(std::optional<int64_t> until_ms, int64_t quiet_ms = 0) {
+    tenure_->quiet_until_ms = 0;
+    if (quiet_ms == 0 && !std::exchange(tenure_->watches, true)) watch_requests();
+    const CoordinatorChange change = view_.write(tenure_->epoch, tenure_->note, tenure_->successor, quiet_ms);
+    commit(change, [this, until_ms, quiet_ms, sent_ms = now_ms(), sent = *tenure_] {
       view_.committed(sent.epoch, sent.note);
       if (!tenure_) return;
       if (sent.note) {
@@ -230,9 +284,12 @@ class CoordinatorLease final : public Lease {
         finish(std::exchange(tenure_->on_stored, nullptr), {});
       }
       if (sent.successor) return end_tenure({});
-      if (!until_ms || !holds() || now_ms() >= tenure_->end_ms()) return;
-      tenure_->until_ms = *until_ms;
-      listener_->lease_renewed(*until_ms);
+      if (quiet_ms != 0) {
+        tenure_->quiet_until_ms = sent_ms + quiet_ms;
+        tenure_->watches = false;
+        coordinator_->watch_requests(Epoch(), nullptr);
+      }
+      if (until_ms) extend(*until_ms);
     });
   }
 
@@ -304,6 +361,7 @@ class CoordinatorLease final : public Lease {
   const int64_t ttl_ms_;
   const int64_t pause_max_ms_;
   const int64_t head_start_ms_;  // of the holder, after an outage
+  const int64_t quiet_ms_;       // 0: this node is never quiet
   const std::unique_ptr<Coordinator> coordinator_;
   CoordinatorView view_;
   const std::shared_ptr<Timer> timer_;  // shared with nobody: what is posted sees by it whether the lease lives
@@ -318,6 +376,7 @@ class CoordinatorLease final : public Lease {
   int64_t stands_back_until_ms_ = 0;
   int64_t step_at_ms_ = 0;
   int64_t read_at_ms_ = 0;
+  int64_t call_at_ms_ = 0;
   int64_t watch_at_ms_ = 0;
   int64_t retry_at_ms_ = 0;
   Backoff pause_{Backoff::Pause(kPauseMinMs), Backoff::Pause(pause_max_ms_)};

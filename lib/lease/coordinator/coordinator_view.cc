@@ -1,6 +1,7 @@
 #include "lease/coordinator/coordinator_view.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "json/json.h"
 
@@ -26,6 +27,8 @@ Result<CoordinatorView::Record> CoordinatorView::parse_record(const std::string&
   record.node.value = TRY(parse_hex16(json["node"].text()));
   record.run = TRY(parse_hex16(json["run"].text()));
   record.ttl_ms = static_cast<int64_t>(std::min<uint64_t>(json["ttl-ms"].number(), kCoordinatorTtlMaxMs));
+  if (const uint64_t called_ms = json["called-ttl-ms"].number(); called_ms != 0)
+    record.quiet_ms = std::exchange(record.ttl_ms, std::min<uint64_t>(called_ms, kCoordinatorTtlMaxMs));
   if (!json["successor"].text().empty()) record.successor = NodeId{TRY(parse_hex16(json["successor"].text()))};
   if (record.epoch == Epoch{} || record.ttl_ms == 0) return Error(ErrorCode::kCorrupt, "no record");
   return record;
@@ -40,6 +43,7 @@ Status CoordinatorView::update(const CoordinatorEntries& entries, int64_t now_ms
   }
   if (entries.record != record_entry_) {
     ++records_seen_;
+    called_ms_.reset();
     record_since_ms_ = now_ms - entries.record_age_ms;
   }
   record_ = record.value();
@@ -82,11 +86,21 @@ bool CoordinatorView::is_held_by_self(Epoch epoch) const {
 }
 
 int64_t CoordinatorView::free_at_ms(Epoch heard) const {
-  return is_foreign_ ? kLeaseForEver : std::max(record_since_ms_ + wait_ms(heard), foreign_until_ms_);
+  if (is_foreign_) return kLeaseForEver;
+  const int64_t waits_ms = wait_ms(heard);
+  int64_t at_ms = record_since_ms_ + waits_ms;
+  if (is_quiet() && waits_ms != 0) {
+    const int64_t after_call_ms = called_ms_ ? *called_ms_ + outlast(record_.ttl_ms) : kLeaseForEver;
+    at_ms = std::max(at_ms, std::min(record_since_ms_ + outlast(record_.quiet_ms), after_call_ms));
+  }
+  return std::max(at_ms, foreign_until_ms_);
+}
+
+bool CoordinatorView::is_holder_waking(int64_t now_ms) const {
+  return is_quiet() && (!called_ms_ || now_ms < *called_ms_ + quiet_look_ms(record_.ttl_ms) + record_.ttl_ms / 10);
 }
 
 int64_t CoordinatorView::wait_ms(Epoch heard) const {
-  const auto outlast = [&](int64_t ttl_ms) { return ttl_ms + ttl_ms / kClockParts + lock_delay_ms_; };
   // The coordinator has lost its keys, or has those of a backup: there may be a holder that it knows nothing of.
   if (record_.epoch < std::max(heard, highest_epoch_))
     return outlast(std::max({ttl_ms_, record_.ttl_ms, highest_epoch_ttl_ms_}));
@@ -115,12 +129,13 @@ CoordinatorChange CoordinatorView::take(Epoch epoch) {
 }
 
 CoordinatorChange CoordinatorView::write(Epoch epoch, const std::optional<LeaseNote>& note,
-                                         std::optional<NodeId> successor) {
+                                         std::optional<NodeId> successor, int64_t quiet_ms) {
   Json record = Json::object({{"epoch", hex16(epoch.value)},
                               {"node", hex16(self_.node.value)},
                               {"run", hex16(run_)},
-                              {"ttl-ms", static_cast<uint64_t>(ttl_ms_)},
+                              {"ttl-ms", static_cast<uint64_t>(std::max(ttl_ms_, quiet_ms))},
                               {"write", ++writes_}});
+  if (quiet_ms != 0) record.set("called-ttl-ms", static_cast<uint64_t>(ttl_ms_));
   if (successor) record.set("successor", hex16(successor->value));
   CoordinatorChange change{.lock = successor ? CoordinatorChange::Lock::kDrop : CoordinatorChange::Lock::kKeep,
                            .lock_version = lock_version_,

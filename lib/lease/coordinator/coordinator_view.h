@@ -7,7 +7,8 @@
 //                     A lock without "node" is another program's, and is never taken away.
 //   KEY/lease/record  {"epoch":HEX,"node":HEX,"run":HEX,"ttl-ms":N,"write":N}, and after a release "successor":HEX,
 //                     which is 0 for any candidate. "run" is drawn at each start of a node. "write" counts the run's
-//                     writes, as Consul gives no new version to a value that stays the same.
+//                     writes, as Consul gives no new version to a value that stays the same. A quiet holder has a long
+//                     "ttl-ms", and adds "called-ttl-ms":N, which counts from another node's call.
 //   KEY/lease/note    The cluster's id as HEX, a line feed, the note's text.
 //
 // Times are of Clock::boottime_ms(). Thread rule: one thread.
@@ -16,6 +17,9 @@
 #include "lease/coordinator/coordinator.h"
 
 namespace litefs {
+
+// How often a quiet holder looks for calls. Over half of its lease is left for a look that fails.
+constexpr int64_t quiet_look_ms(int64_t ttl_ms) { return ttl_ms * 9 / 20; }
 
 class CoordinatorView {
  public:
@@ -37,14 +41,21 @@ class CoordinatorView {
   bool is_held_by_self(Epoch epoch) const;
   bool is_released_to_self() const { return record_.successor == self_.node; }
   bool is_foreign() const { return is_foreign_; }
+  // Whether the holder is a quiet one that this node has not called since its last write.
+  bool awaits_call() const { return is_quiet() && !called_ms_; }
+  // A call has ended at this time. It began after the last update().
+  void called(int64_t now_ms) { called_ms_ = called_ms_.value_or(now_ms); }
+  // Whether the holder is quiet, and would not have looked for this node's call yet.
+  bool is_holder_waking(int64_t now_ms) const;
   // From when this node may take the lease, if the keys stay as they are. `heard` is LeaseListener::highest_epoch().
   int64_t free_at_ms(Epoch heard) const;
   Epoch next_epoch(Epoch heard) const;
 
   // Both only after an update().
   CoordinatorChange take(Epoch epoch);
-  // A renewal, or with a successor a release.
-  CoordinatorChange write(Epoch epoch, const std::optional<LeaseNote>& note, std::optional<NodeId> successor);
+  // A renewal, or with a successor a release. `quiet_ms`: for so long the holder may renew by reading.
+  CoordinatorChange write(Epoch epoch, const std::optional<LeaseNote>& note, std::optional<NodeId> successor,
+                          int64_t quiet_ms = 0);
   // Names this run for release_for().
   std::string will() const { return hex16(run_); }
   // The release of the lease that a dead run holds. Nothing: it holds none.
@@ -63,11 +74,14 @@ class CoordinatorView {
     NodeId node{};
     uint64_t run = 0;
     int64_t ttl_ms = 0;
+    int64_t quiet_ms = 0;  // not 0: ttl_ms counts from a call, and this from the write
     std::optional<NodeId> successor{};
   };
 
   static Result<Record> parse_record(const std::string& text);
   void update_holder(const std::string& lock, int64_t now_ms);
+  bool is_quiet() const { return record_.quiet_ms != 0 && state_.holder && record_.run != run_; }
+  int64_t outlast(int64_t ttl_ms) const { return ttl_ms + ttl_ms / kClockParts + lock_delay_ms_; }
   int64_t wait_ms(Epoch heard) const;
 
   const LeasePeer self_;
@@ -83,6 +97,7 @@ class CoordinatorView {
   uint64_t lock_version_ = 0;
   uint64_t records_seen_ = 0;
   int64_t record_since_ms_ = 0;
+  std::optional<int64_t> called_ms_;  // the first time since this record was seen
   Epoch highest_epoch_;
   int64_t highest_epoch_ttl_ms_ = 0;
   bool is_foreign_ = false;
