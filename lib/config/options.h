@@ -89,9 +89,10 @@ struct ServeOptions {
   bool switches_to_wal = true;                  // else a database in a rollback mode is not replicated
   bool preloads = false;                        // applications get the preloaded library, even if no commit waits
   uint64_t wal_bytes_max = uint64_t{64} << 20;  // from here on writers wait for a checkpoint
-  // The application's own directory, to which DATA/db is a link. Empty: the databases are in DATA/db itself.
+  // The application's own directory, to which DATA/db leads. Empty: the databases are in DATA/db itself.
   std::string dir{};
   FileChoice choice{};
+  bool is_restore_asked = false;       // by Litestream's restore-if-db-not-exists, for one of several stores
   bool waits_for_predecessor = false;  // `exec` runs while another node still has the databases
 };
 

@@ -31,6 +31,9 @@ struct ConfigReport {
   Options options;                            // of use only where status() is ok
   std::vector<ConfigFinding> findings;        // in the order of their lines
   std::map<std::string, std::string> values;  // of each key that is given, as text that is equal where the values are
+  // A list of Litestream's that names several stores has a node for each. `options` then has all its databases in the
+  // first store, as release 0.3.0 has backed them up (tools/daemon/store_nodes.h).
+  std::vector<Options> of_stores{};
 
   // kInvalid with a line for each error.
   Status status() const;

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "db/state/directories.h"
+#include "env/data_layout.h"
 #include "env/process.h"
 #include "env/worker_pool.h"
 #include "sqlite/header.h"
@@ -33,7 +34,7 @@ Store::Store(const DatabaseEnvironment& environment) : env_(environment), open_(
 }
 
 Status Store::open() {
-  const std::string db_dir = env_.data_dir + "/db";
+  const std::string db_dir = databases_dir(env_.data_dir);
   const std::string meta_dir = env_.data_dir + "/meta";
   TRY(env_.files.make_directories(db_dir));
   if (!TRY(env_.files.exists(meta_dir))) TRY(make_private_directory(env_.files, meta_dir));
@@ -64,7 +65,7 @@ void Store::enter_all(const std::vector<std::string>& names) {
 
 // Enters the databases of a directory (relative to DATA/db) and of those below it.
 Status Store::find_files(const std::string& directory, std::set<std::string>& names) {
-  const std::string root = env_.data_dir + "/db/";
+  const std::string root = databases_dir(env_.data_dir) + "/";
   std::vector<std::string> entries = TRY(env_.files.list(root + directory));
   for (std::string& entry : entries) entry.insert(0, directory.empty() ? "" : directory + "/");
   std::erase_if(entries, [this](const auto& name) { return !choice().takes(name) && !choice().may_contain(name); });
@@ -104,7 +105,7 @@ void Store::leave_alone(const std::string& name, const char* why) {
   if (env_.sharing.finds_databases) return;  // ordinary files lie beside the databases
   MutexLock lock(mutex_);
   foreign_.insert(name);
-  env_.log.warning("left alone and not shown").kv("file", env_.data_dir + "/db/" + name).kv("why", why);
+  env_.log.warning("left alone and not shown").kv("file", databases_dir(env_.data_dir) + "/" + name).kv("why", why);
 }
 
 bool Store::is_database_file(const std::string& path) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "env/data_layout.h"
 #include "node/core/node_file.h"
 
 namespace litefs {
@@ -46,7 +47,8 @@ IpcClient::IpcClient(std::string path) : path_(std::move(path)) {}
 IpcClient::~IpcClient() = default;
 
 Result<std::shared_ptr<IpcClient>> IpcClient::connect(const std::string& data_dir, bool as_guest) {
-  auto client = std::shared_ptr<IpcClient>(new IpcClient(data_dir + "/" + (as_guest ? kGuestSocketName : kIpcSocketName)));
+  auto client = std::shared_ptr<IpcClient>(
+      new IpcClient(as_guest ? sockets_dir(data_dir) + "/" + kGuestSocketName : data_dir + "/" + kIpcSocketName));
   client->events_ = TRY(client->open_channel(IpcConnection::kEvents));
   TRY(client->take_state());
   return client;

@@ -16,6 +16,11 @@ int64_t birth_time_ns(const File& file) {
   return found.stx_btime.tv_sec * 1'000'000'000 + found.stx_btime.tv_nsec;
 }
 
+int64_t file_time_error_ns(int64_t time_ns) {
+  constexpr int64_t kSecondNs = 1'000'000'000, kTickMaxNs = 12'000'000;
+  return time_ns % kSecondNs == 0 ? 2 * kSecondNs : kTickMaxNs;  // some file systems keep only even seconds
+}
+
 bool is_on_overlay(const File& file) {
   struct statfs system = {};
   return fstatfs(file.fd(), &system) == 0 && system.f_type == OVERLAYFS_SUPER_MAGIC;

@@ -12,6 +12,8 @@ namespace litefs {
 
 // In nanoseconds since 1970; 0 where the file system does not tell.
 int64_t birth_time_ns(const File& file);
+// The kernel takes a file's times from a coarse clock, so a write with this time may have come so much later.
+int64_t file_time_error_ns(int64_t time_ns);
 // On overlayfs the first write makes a file of a lower layer anew, with the directories above it.
 bool is_on_overlay(const File& file);
 // Sets a directory's time of modification to now, which is not before the birth of any file that exists.

@@ -2,6 +2,7 @@ env_sources = files(
   'beneath.cc',
   'birth_time.cc',
   'clock_posix.cc',
+  'data_layout.cc',
   'dead_mounts.cc',
   'directory_watch.cc',
   'disk_probe.cc',

@@ -192,7 +192,7 @@ bool has_locked(const OpenFile& file, uint64_t first, uint64_t last) {
   return false;
 }
 
-std::vector<ProcessName> unhooked_writers(const std::set<std::string>& databases) {
+DatabaseUsers find_database_users(const std::set<std::string>& databases) {
   struct Use {
     bool has_index = false;
     bool may_write = false;
@@ -215,11 +215,12 @@ std::vector<ProcessName> unhooked_writers(const std::set<std::string>& databases
     use.may_write = use.may_write || (flags & O_ACCMODE) == O_RDWR;
     use.is_hooked = use.is_hooked || (flags & O_NONBLOCK) != 0;
   });
-  std::vector<ProcessName> found;
+  DatabaseUsers found;
   for (const auto& [user, use] : uses) {
-    if (use.has_index && use.may_write && !use.is_hooked) found.push_back(name_process(user.first));
+    if (use.has_index) found.open.insert(user.second);
+    if (use.has_index && use.may_write && !use.is_hooked && name_process(user.first).command != this_process().command)
+      found.unhooked.insert(user.second);
   }
-  std::erase_if(found, [own = this_process()](const ProcessName& one) { return one.command == own.command; });
   return found;
 }
 

@@ -72,9 +72,13 @@ bool has_locked(const OpenFile& file, uint64_t first, uint64_t last);
 // left out.
 std::vector<ProcessName> processes_with_open(const std::vector<std::string>& paths);
 
-// Other processes that use one of these databases in WAL mode, and may write it, but whose locks the preloaded library
+// Looks for other processes that use one of these databases, and may write it, but whose locks the preloaded library
 // does not see. That library sets O_NONBLOCK on a database's descriptor. The paths have no symbolic links.
-std::vector<ProcessName> unhooked_writers(const std::set<std::string>& databases);
+struct DatabaseUsers {
+  std::set<std::string> open;      // the databases that some process is seen to use in WAL mode
+  std::set<std::string> unhooked;  // those of them that such a process has open
+};
+DatabaseUsers find_database_users(const std::set<std::string>& databases);
 
 // Whether the process is that other one, or has been started by it through any number of others.
 bool descends_from(int pid, int ancestor);

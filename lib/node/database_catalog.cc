@@ -1,6 +1,7 @@
 #include "node/database_catalog.h"
 
 #include "db/apply/deleted_states.h"
+#include "env/data_layout.h"
 #include "node/admin/local_requests.h"
 #include "node/cluster/start_role.h"
 #include "sqlite/whole_database.h"
@@ -150,7 +151,8 @@ Status DatabaseCatalog::may_import(const std::string& name) {
   if (!parts_.options.program.serve.choice.takes(name))
     return Error(ErrorCode::kInvalid, "'" + name + "' is left out by serve.databases or serve.exclude");
   if (parts_.store.is_foreign(name)) {
-    return Error(ErrorCode::kExists, parts_.options.data_dir + "/db/" + name + " is no SQLite database and in the way");
+    return Error(ErrorCode::kExists,
+                 databases_dir(parts_.options.data_dir) + "/" + name + " is no SQLite database and in the way");
   }
   const std::shared_ptr<Database> database = parts_.store.find(name);
   if (!database) return {};
@@ -186,7 +188,7 @@ Result<std::string> DatabaseCatalog::delete_named(const std::string& name) {
     return std::string();
   }
   const std::shared_ptr<Database> database = parts_.store.find(name);
-  if (TRY(parts_.env.files.exists(options.data_dir + "/db/" + name))) return options.fuse_dir + "/" + name;
+  if (TRY(parts_.env.files.exists(databases_dir(options.data_dir) + "/" + name))) return options.fuse_dir + "/" + name;
   // The kernel would refuse to unlink a file that is not there.
   if (!database || database->state() != DatabaseState::kStopped) {
     return Error(ErrorCode::kNotFound, "there is no database '" + name + "'");

@@ -74,7 +74,7 @@ Status DatabaseStarter::start_now(Database& database) {
 Status DatabaseStarter::start_plain(Database& database) {
   const Epoch epoch = parts_.databases.epoch();
   const Status started = database.sharing().start(epoch);
-  if (epoch.value == 0 && database.captures()) {
+  if (epoch.value == 0 && database.captures() && !parts_.databases.keeps_capturing()) {
     // The present primary may lack its last commits, so the node is not ready before the two have compared it.
     if (!phase_.is_ready) database.replica().set_shown(false);
     // At once, as applications can write until then.

@@ -4,6 +4,7 @@
 #include <iterator>
 #include <sstream>
 
+#include "env/data_layout.h"
 #include "node/verify_work.h"
 
 namespace litefs {
@@ -32,7 +33,7 @@ LocalServer::LocalServer(const NodeEnvironment& environment, const Options& opti
 }
 
 Status LocalServer::listen() {
-  listener_ = TRY(threads_.loop.listen_unix(options_.data_dir + "/" + kStatusSocketName,
+  listener_ = TRY(threads_.loop.listen_unix(sockets_dir(options_.data_dir) + "/" + kStatusSocketName,
                                             [this](std::unique_ptr<Stream> stream) { accept(std::move(stream)); }));
   return {};
 }
@@ -111,7 +112,7 @@ Result<std::string> LocalServer::ask_catalog(const LocalRequest& request) const 
     return path.empty() ? "" : path + "\n";
   }
   TRY(handlers_.catalog.may_import(name));
-  if (options_.program.serve.is_on) return kPlainPath + options_.data_dir + "/db/" + name + "\n";
+  if (options_.program.serve.is_on) return kPlainPath + databases_dir(options_.data_dir) + "/" + name + "\n";
   return options_.fuse_dir.empty() ? "" : options_.fuse_dir + "/" + name + "\n";
 }
 

@@ -6,6 +6,7 @@
 
 #include "db/apply/deleted_states.h"
 #include "db/plain/parking.h"
+#include "env/data_layout.h"
 #include "env/lock_kinds.h"
 #include "env/process.h"
 #include "node/cluster/start_checks.h"
@@ -114,7 +115,7 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
 Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, const Options& options,
                                            std::chrono::milliseconds predecessor_max) {
   TRY(check_data_path(environment.files, options));
-  if (options.program.serve.is_on) TRY(probe_locks(options.data_dir + "/db"));
+  if (options.program.serve.is_on) TRY(probe_locks(databases_dir(options.data_dir)));
   std::unique_ptr<NodeFile> node_file = TRY(take_from_predecessor(environment.runtime, predecessor_max, [&] {
     return NodeFile::open(environment.files, options.data_dir, environment.random);
   }));

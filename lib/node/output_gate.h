@@ -22,6 +22,7 @@
 #include <string>
 #include <vector>
 
+#include "env/data_layout.h"
 #include "node/core/database_relay.h"
 #include "node/failover/primary_tracker.h"
 #include "node/failover/role_parts.h"
@@ -88,7 +89,7 @@ class OutputGate final : private NodeWatcher {
   DatabaseRelay& relay_;
   const PrimaryTracker& tracker_;
   std::atomic<bool> is_stopping_{false};
-  UnreadableFiles unreadable_{parts_.env.files, parts_.store, parts_.options.data_dir + "/db/",
+  UnreadableFiles unreadable_{parts_.env.files, parts_.store, databases_dir(parts_.options.data_dir) + "/",
                               parts_.options.program.serve.is_on};  // for the rounds' thread
 
   Mutex mutex_;                     // a leaf

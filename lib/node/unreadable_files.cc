@@ -7,6 +7,7 @@
 #include <memory>
 #include <utility>
 
+#include "env/birth_time.h"
 #include "sqlite/header.h"
 #include "sqlite/whole_database.h"
 
@@ -14,9 +15,6 @@ namespace litefs {
 namespace {
 
 constexpr int64_t kNsPerMs = 1'000'000;
-
-// The kernel takes a file's time from a coarse clock, so the write may have come this much later.
-int64_t file_time_error_ns(int64_t time_ns) { return (time_ns % (1000 * kNsPerMs) == 0 ? 2000 : 12) * kNsPerMs; }
 
 // An encrypted database has whole pages, and about half of its bytes have the highest bit set.
 bool may_be_encrypted(ByteView first, uint64_t size_bytes) {

@@ -6,6 +6,7 @@
 #include "preload/file_paths.h"
 #include "preload/node_link.h"
 #include "preload/node_place.h"
+#include "preload/schema_load.h"
 #include "preload/system.h"
 #include "preload/write_turn.h"
 
@@ -13,35 +14,49 @@ namespace litefs {
 namespace {
 
 // Lock bytes of a wal-index.
+constexpr off_t kCheckpointLockByte = 121;
 constexpr off_t kFirstReadLockByte = 123;
 constexpr off_t kReadLocks = 5;
 constexpr off_t kIndexUserByte = 128;
 
 // What is known of a descriptor. All zero: nothing.
 struct LockUse {
-  std::atomic<uint64_t> index_inode;  // of a wal-index that the process has joined. It may be closed by now
-  std::atomic<unsigned> readers;      // an index: a bit for each read lock
-  std::atomic<bool> has_written;      // an index
-  std::atomic<bool> is_closing;       // a database, whose close the node has to finish
+  std::atomic<uint64_t> index_inode;   // of a wal-index that the process has joined. It may be closed by now
+  std::atomic<uint64_t> raced_inode;   // of an index that the process has made itself, or has found locked
+  std::atomic<unsigned> readers;       // an index: a bit for each read lock
+  std::atomic<unsigned> transactions;  // an index: those that may have loaded the schema, and one more
+  std::atomic<bool> is_checkpointing;  // an index
+  std::atomic<bool> has_written;       // an index
+  std::atomic<bool> is_closing;        // a database, whose close the node has to finish
 };
 
 constinit DescriptorTable<LockUse> lock_uses;
 std::atomic<int> last_index_fd{-1};
 std::atomic<bool> has_closed{false};
 
+// A node that takes the database in makes SQLite begin a transaction more than once.
+void note_race(int fd) {
+  if (LockUse* const use = lock_uses.make(fd)) use->raced_inode = regular_file_id(fd).inode;
+}
+
 void note_index(int fd) {
   LockUse* const use = lock_uses.make(fd);
   if (!use) return;
   use->readers = 0;
+  use->transactions = 0;
+  use->is_checkpointing = false;
   use->has_written = false;
   use->index_inode = regular_file_id(fd).inode;
   for (int last = last_index_fd; last < fd && !last_index_fd.compare_exchange_weak(last, fd);) continue;
 }
 
 void note_read_lock(int fd, const struct flock& lock) {
+  if (LockUse* const use = lock.l_start == kCheckpointLockByte ? lock_uses.find(fd) : nullptr)
+    use->is_checkpointing = lock.l_type == F_WRLCK;
   const off_t slot = lock.l_start - kFirstReadLockByte;
   LockUse* const use = slot >= 0 && slot < kReadLocks ? lock_uses.make(fd) : nullptr;
   if (!use) return;
+  if (lock.l_type == F_RDLCK && use->transactions <= kSchemaTransactionsMax) ++use->transactions;
   const unsigned bit = 1u << slot;
   use->readers = lock.l_type == F_RDLCK ? use->readers | bit : use->readers & ~bit;
 }
@@ -79,25 +94,34 @@ bool needs_checkpoint(PathText& database, int index) {
   return !has_closed.exchange(true) || look_beside(database, "-wal").st_size != 0;
 }
 
-// Not inlined, so that only the calls that get here need the stack for a path. True: the connection wants the lock for
-// good.
-__attribute__((noinline)) bool note_purpose(int fd) {
+// Not inlined, so that only the calls that get here need the stack for a path. Answers what to ask of the node; kClosed
+// comes when the connection has let go.
+__attribute__((noinline)) CommitRequest::Kind note_purpose(int fd) {
+  using Kind = CommitRequest::Kind;
   PathText database;
-  if (!find_real_path(fd, database)) return false;
+  if (!find_real_path(fd, database)) return Kind::kClosed;
   const struct stat index_file = look_beside(database, "-shm");
-  if (index_file.st_ino == 0) return false;
+  if (index_file.st_ino == 0) return Kind::kClosed;
   const int index = find_index(index_file);
-  if (index < 0 || has_read_lock(index)) return true;
-  if (LockUse* const use = lock_uses.make(fd)) use->is_closing = needs_checkpoint(database, index);
-  return false;
+  if (index < 0 || has_read_lock(index)) return Kind::kExclusive;
+  LockUse& uses = *lock_uses.find(index);
+  const bool has_raced = uses.raced_inode.exchange(0) == index_file.st_ino;
+  const bool is_fresh = !uses.has_written && uses.transactions <= kSchemaTransactionsMax &&
+                        (has_raced || uses.transactions <= count_schema_transactions(fd));
+  if (LockUse* const use = lock_uses.make(fd)) use->is_closing = needs_checkpoint(database, index) || is_fresh;
+  return is_fresh ? Kind::kJournal : Kind::kClosed;
 }
 
 // SQLite may hold PENDING, which would keep the node from opening the database, or from becoming its primary.
-__attribute__((noinline)) bool borrow_file(int fd) {
+__attribute__((noinline)) bool borrow_file(int fd, CommitRequest::Kind kind) {
+  if (kind == CommitRequest::Kind::kClosed) return false;
   if (ServedFile place; find_node(fd, "", place) != Served::kYes) return false;
   set_lock(fd, F_SETLK, F_UNLCK, kPendingLockByte, 1);
   set_lock(fd, F_SETLK, F_UNLCK, kSharedLockLastByte, 1);
-  const bool is_taken = ask_node(fd, "", {.kind = CommitRequest::Kind::kExclusive}).is_accepted != 0;
+  // The node may have stopped instead of answering.
+  const bool is_taken = ask_node(fd, "", {.kind = kind}).is_accepted != 0 ||
+                        set_lock(fd, F_SETLK, F_WRLCK, kSharedLockFirstByte, kSharedLockBytes);
+  if (is_taken && kind == CommitRequest::Kind::kJournal) set_lock(fd, F_OFD_SETLK, F_RDLCK, kJournalChoiceByte, 1);
   if (is_taken) set_lock(fd, F_SETLK, F_WRLCK, kPendingLockByte, 1);
   if (!is_taken) set_lock(fd, F_SETLK, F_RDLCK, kSharedLockFirstByte, kSharedLockBytes);
   return is_taken;
@@ -108,9 +132,11 @@ __attribute__((noinline)) bool borrow_file(int fd) {
 void note_lock(int fd, const struct flock& lock) {
   const KeptErrno kept;
   if (lock.l_start == kIndexUserByte && lock.l_type == F_RDLCK) return note_index(fd);
+  if (lock.l_start == kIndexUserByte && lock.l_type == F_WRLCK) return note_race(fd);
   if (lock.l_len == 1) return note_read_lock(fd, lock);
   LockUse* const use = lock_uses.find(fd);
-  if (use && lock.l_type == F_UNLCK && lock.l_len == 0 && use->is_closing.exchange(false)) tell_node_of_close(fd);
+  const bool is_closed = use && lock.l_type == F_UNLCK && lock.l_len == 0 && use->is_closing.exchange(false);
+  if (is_closed && is_in_wal_mode(fd)) tell_node_of_close(fd);
 }
 
 bool has_read_lock(int fd) {
@@ -118,11 +144,29 @@ bool has_read_lock(int fd) {
   return use && use->readers != 0;
 }
 
+bool has_checkpoint_lock(int fd) {
+  const LockUse* const use = lock_uses.find(fd);
+  return use && use->is_checkpointing;
+}
+
+bool has_any_index() {
+  for (int fd = last_index_fd; fd >= 0; --fd) {
+    const LockUse* const use = lock_uses.find(fd);
+    if (use && use->index_inode != 0 && use->index_inode == regular_file_id(fd).inode) return true;
+  }
+  return false;
+}
+
+void join_journal_choice(int fd) {
+  if (is_locked_by_node(fd, kJournalChoiceByte, 1)) set_lock(fd, F_OFD_SETLK, F_RDLCK, kJournalChoiceByte, 1);
+}
+
 void note_write_lock(int fd) {
   if (LockUse* const use = lock_uses.find(fd)) use->has_written = true;
 }
 
 bool take_exclusive_from_node(int fd, const struct flock& lock) {
+  if (const KeptErrno kept; lock.l_start >= kWriteLockByte && lock.l_start <= kIndexUserByte) note_race(fd);
   const bool is_exclusive = lock.l_start == kSharedLockFirstByte || lock.l_start == kPendingLockByte;
   if (lock.l_type != F_WRLCK || !is_exclusive || (errno != EAGAIN && errno != EACCES)) return false;
   const KeptErrno kept;
@@ -132,7 +176,7 @@ bool take_exclusive_from_node(int fd, const struct flock& lock) {
     if (set_lock(fd, F_SETLK, F_WRLCK, lock.l_start, lock.l_len)) return true;
     if (!is_nodes()) return false;
   }
-  return is_in_wal_mode(fd) && note_purpose(fd) && borrow_file(fd);
+  return is_in_wal_mode(fd) && borrow_file(fd, note_purpose(fd));
 }
 
 }  // namespace litefs

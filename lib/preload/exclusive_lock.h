@@ -5,7 +5,9 @@
 // - A connection with locking_mode=EXCLUSIVE has no index yet, or is in a transaction. The node lends it the file.
 // - A connection that closes has an idle index, and would checkpoint if it were the last. The node does that in its
 //   place, and the close waits for it. So the file alone is the whole database when the close returns.
-// - A connection that leaves WAL mode looks the same as one that closes. It does not get the lock either.
+// - A connection that leaves WAL mode looks the same as one that closes. But programs choose their journal first of
+//   all. So the node lends the file to a connection that has only read its schema, and stays away for as long as such
+//   connections are open and keep it out of WAL mode.
 //
 // Thread rule: any thread. SQLite lets one thread of a process at a time lock a database.
 #pragma once
@@ -18,6 +20,12 @@ namespace litefs {
 void note_lock(int fd, const struct flock& lock);
 // Whether the process has a read lock of this index.
 bool has_read_lock(int fd);
+// Whether the process has WAL_CKPT of this index.
+bool has_checkpoint_lock(int fd);
+// Whether the process has some database open in WAL mode.
+bool has_any_index();
+// At a database's first lock: joins the connections that keep it out of WAL mode, if there are any.
+void join_journal_choice(int fd);
 // The process has got WAL_WRITE of this index.
 void note_write_lock(int fd);
 // After a lock call that has failed. True: the process has that lock now. Keeps errno.

@@ -41,10 +41,18 @@ constinit Next<ssize_t(int, const void*, size_t)> real_write("write");
 constinit Next<ssize_t(int, const void*, size_t, off_t)> real_pwrite("pwrite");
 constinit Next<int(int, int, ...)> real_fcntl("fcntl");
 constinit Next<int(const char*, int, ...)> real_open("open");
+constinit Next<int(const char*, const char*)> real_rename("rename");
+constinit Next<int(int, const char*, int, const char*)> real_renameat("renameat");
+constinit Next<int(int, const char*, int, const char*, unsigned)> real_renameat2("renameat2");
 constinit Next<int(const char*)> real_chroot("chroot");
 constinit Next<void*(const char*, int)> real_dlopen("dlopen");
 
 long next_chroot(const char* path) { return real_chroot.get() ? real_chroot.get()(path) : syscall(SYS_chroot, path); }
+
+int refuse_rename() {
+  errno = EROFS;
+  return -1;
+}
 
 int find_own_file(dl_phdr_info* library, size_t /*size*/, void* path) {
   const auto own = reinterpret_cast<uintptr_t>(&real_write) - library->dlpi_addr;
@@ -66,6 +74,9 @@ __attribute__((constructor)) void start_library() {
   real_pwrite.look_up();
   real_fcntl.look_up();
   real_open.look_up();
+  real_rename.look_up();
+  real_renameat.look_up();
+  real_renameat2.look_up();
   real_chroot.look_up();
   real_dlopen.look_up();
   const char* path = nullptr;
@@ -111,6 +122,10 @@ int litefs_fcntl(int fd, int command, ...) __asm__("fcntl");
 int litefs_fcntl64(int fd, int command, ...) __asm__("fcntl64") __attribute__((alias("fcntl")));
 int litefs_open_file(const char* path, int flags, ...) __asm__("open");
 int litefs_open_file64(const char* path, int flags, ...) __asm__("open64") __attribute__((alias("open")));
+int litefs_rename(const char* from, const char* to) __asm__("rename");
+int litefs_renameat(int from_directory, const char* from, int to_directory, const char* to) __asm__("renameat");
+int litefs_renameat2(int from_directory, const char* from, int to_directory, const char* to,
+                     unsigned flags) __asm__("renameat2");
 int litefs_chroot(const char* path) __asm__("chroot");
 void* litefs_dlopen(const char* path, int flags) __asm__("dlopen");
 const char* litefs_sanitizer_options() __asm__("__asan_default_options");
@@ -137,6 +152,25 @@ int litefs_open_file(const char* path, int flags, ...) {  // NOLINT(cert-dcl50-c
   const int mode = va_arg(arguments, int);  // or nothing
   va_end(arguments);
   return litefs::hooked_open(path, flags, mode);
+}
+
+int litefs_rename(const char* from, const char* to) {
+  if (!litefs::may_replace(AT_FDCWD, to)) return litefs::refuse_rename();
+  if (auto* const next = litefs::real_rename.get()) return next(from, to);
+  return static_cast<int>(syscall(SYS_renameat2, AT_FDCWD, from, AT_FDCWD, to, 0L));
+}
+
+int litefs_renameat(int from_directory, const char* from, int to_directory, const char* to) {
+  if (!litefs::may_replace(to_directory, to)) return litefs::refuse_rename();
+  if (auto* const next = litefs::real_renameat.get()) return next(from_directory, from, to_directory, to);
+  return static_cast<int>(syscall(SYS_renameat2, from_directory, from, to_directory, to, 0L));
+}
+
+int litefs_renameat2(int from_directory, const char* from, int to_directory, const char* to, unsigned flags) {
+  constexpr unsigned kNoReplace = 1;
+  if ((flags & kNoReplace) == 0 && !litefs::may_replace(to_directory, to)) return litefs::refuse_rename();
+  if (auto* const next = litefs::real_renameat2.get()) return next(from_directory, from, to_directory, to, flags);
+  return static_cast<int>(syscall(SYS_renameat2, from_directory, from, to_directory, to, static_cast<long>(flags)));
 }
 
 // AddressSanitizer ends a program in which another library comes first, lest that have a malloc(). This one has none.

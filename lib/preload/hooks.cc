@@ -291,9 +291,19 @@ long ask_for_write_lock(int fd, HookedFile& file, struct flock* lock) {
   return 0;
 }
 
+// A checkpoint that is not PASSIVE would wait in vain for a replica's node.
+long take_lock_without_reading(int fd, HookedFile& file, struct flock* lock) {
+  if (try_write_lock(fd, file, lock) == 0) return 0;
+  const int error = errno;
+  if (!has_checkpoint_lock(fd) || !is_locked_by_node(fd, kWriteLockByte, 1) || has_write_bar(fd)) return fail(error);
+  if (look_up(fd, "-shm", nullptr) != Served::kYes) return fail(error);
+  const CommitAnswer answer = ask_node(fd, "-shm", {.kind = CommitRequest::Kind::kCheckpoint});
+  return answer.is_accepted == CommitAnswer::kBorrow ? 0 : fail(error);
+}
+
 long take_write_lock(int fd, HookedFile& file, struct flock* lock) {
   // A checkpoint takes WAL_WRITE too, and so does a reader that mends a torn header. They have no read lock.
-  if (!has_read_lock(fd)) return try_write_lock(fd, file, lock);
+  if (!has_read_lock(fd)) return take_lock_without_reading(fd, file, lock);
   // Without a node, and on a mount, nobody keeps the lock. So a writer that waits for its node asks before it tries.
   if (must_ask(fd, "-shm", &file) && file.is_linked) return ask_for_write_lock(fd, file, lock);
   if (try_write_lock(fd, file, lock) == 0) return 0;
@@ -315,15 +325,17 @@ bool may_create(int fd, HookedFile& file) {
 bool prepare_database_lock(int fd, bool reads) {
   HookedFile* const file = current(fd);
   if (!file) return true;
-  if (!file->is_marked) syscall(SYS_fcntl, fd, F_SETFL, syscall(SYS_fcntl, fd, F_GETFL) | O_NONBLOCK);
-  file->is_marked = true;
+  const bool is_first = !std::exchange(file->is_marked, true);
+  if (is_first) syscall(SYS_fcntl, fd, F_SETFL, syscall(SYS_fcntl, fd, F_GETFL) | O_NONBLOCK);
+  if (is_first) join_journal_choice(fd);
   file->has_pages = file->has_pages || !is_empty_file(fd);
   if (file->has_pages || (syscall(SYS_fcntl, fd, F_GETFL) & O_ACCMODE) == O_RDONLY) return true;
   const bool asks = must_ask(fd, "", file);
   if (file->served == Served::kYes) share_new_database(fd);
   if (!asks) return true;
   if (reads) {
-    may_create(fd, *file);
+    // VACUUM INTO attaches its file, and then refuses one that is not empty.
+    if (!is_first || !has_any_index()) may_create(fd, *file);
     return true;
   }
   set_lock(fd, F_SETLK, F_UNLCK, kSharedLockFirstByte, kSharedLockBytes);
@@ -410,6 +422,21 @@ int hooked_fcntl(int fd, int command, ...) {  // NOLINT(cert-dcl50-cpp): the C l
   if (set_hooked_lock(fd, command, lock) != 0) return -1;
   errno = before;
   return 0;
+}
+
+// Only a database in WAL mode is opened for this, because the close drops the process's locks on it.
+bool may_replace(int directory, const char* path) {
+  const KeptErrno kept;
+  if (PathText index; !path || syscall(SYS_faccessat, directory, index.add(path).add("-shm").text(), F_OK) != 0)
+    return true;
+  const auto fd = static_cast<int>(syscall(SYS_openat, directory, path, O_RDWR | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
+  if (fd < 0) return true;
+  const bool asks = is_locked_by_node(fd, kSharedLockFirstByte, 1) && look_up(fd, "", nullptr) == Served::kYes;
+  const bool may = !asks || ask_node(fd, "", {.kind = CommitRequest::Kind::kLocked}).is_accepted != 0;
+  // Frames that the node has just fetched must not be laid over the other file.
+  if (asks && may) tell_node_of_close(fd);
+  syscall(SYS_close, fd);
+  return may;
 }
 
 // A new file may have both the descriptor and the inode of one that was closed and removed.

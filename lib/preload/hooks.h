@@ -34,6 +34,9 @@ ssize_t hooked_write(int fd, const void* data, size_t size);
 ssize_t hooked_pwrite(int fd, const void* data, size_t size, off_t offset);
 int hooked_fcntl(int fd, int command, ...);  // NOLINT(cert-dcl50-cpp): the C library's signature
 int hooked_open(const char* path, int flags, int mode);
+// Before a rename onto `path`, as for renameat(). That writes a database, so the node has to be the primary, or become
+// it.
+bool may_replace(int directory, const char* path);
 
 // The functions that the hooks stand before. Whoever puts the hooks in place defines them.
 long next_write(int fd, const void* data, size_t size);

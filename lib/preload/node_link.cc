@@ -120,8 +120,14 @@ Asked ask_once(int fd, const ServedFile& place, const CommitRequest& request, Co
   }
   if (received != sizeof answer) answer = {};
   if (answer.is_accepted == CommitAnswer::kBorrow && !borrow_write_lock(fd, socket)) answer = {};
-  const bool is_lent = request.kind == CommitRequest::Kind::kExclusive && answer.is_accepted != 0;
-  if (is_lent && !set_lock(fd, F_SETLK, F_WRLCK, kSharedLockFirstByte, kSharedLockBytes)) answer = {};
+  const bool is_lent =
+      (request.kind == CommitRequest::Kind::kExclusive || request.kind == CommitRequest::Kind::kJournal) &&
+      answer.is_accepted != 0;
+  if (is_lent && !set_lock(fd, F_SETLK, F_WRLCK, kSharedLockFirstByte, kSharedLockBytes)) {
+    // The node had no lock to give up, and has taken the file in since.
+    const bool is_nodes = is_locked_by_node(fd, kSharedLockFirstByte, kSharedLockBytes);
+    answer = {.free_until_ms = is_nodes ? CommitAnswer::kAskAgain : 0};
+  }
   if (request.kind != CommitRequest::Kind::kHalt || answer.is_accepted == 0) syscall(SYS_close, socket);
   // A commit that the node has got may be in its log, so it is not sent twice.
   const bool is_final = received == sizeof answer || (is_sent && request.kind == CommitRequest::Kind::kFrame);
@@ -150,6 +156,10 @@ CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request) 
   const Served served = find_node(fd, suffix, place);
   if (served == Served::kUnknown)
     explain_refusal(fd, "this process cannot see the file's path, or the directories above it");
+  // An asynchronous node has stopped in order. Its successor finds the commit.
+  const bool is_for_lock = request.kind >= CommitRequest::Kind::kHalt;
+  const CommitAnswer alone{.is_accepted = is_for_lock ? 0u : 1u, .free_until_ms = boottime_ms()};
+  if (served == Served::kNo && has_met_asynchronous_node()) return alone;
   if (served != Served::kYes) return {};
   const int64_t began_ms = boottime_ms();
   for (const int64_t until_ms = began_ms + (began_ms < impatient_until_ms ? 0 : kPatienceMs);;) {
@@ -157,8 +167,10 @@ CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request) 
     const Asked asked = ask_once(fd, place, request, answer);
     const int error = errno;
     if (asked == Asked::kAnswered && answer.free_until_ms != CommitAnswer::kAskAgain) return answer;
-    if (asked != Asked::kAnswered && place.is_linked && is_left_out(place.name))
-      return {.is_accepted = 1, .free_until_ms = boottime_ms()};
+    if (asked != Asked::kAnswered && place.is_linked && is_left_out(place.name)) return alone;
+    if (asked == Asked::kNodeAway && has_met_asynchronous_node()) {
+      if (find_node(fd, suffix, place) == Served::kNo) return alone;
+    }
     if (asked == Asked::kUnreachable) explain_refusal(fd, reason_of(error));
     // The own node is waited for while it is away, as in a deploy on a shared volume.
     if (asked == Asked::kUnreachable || (asked == Asked::kNodeAway && !place.is_linked)) return {};

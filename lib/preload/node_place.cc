@@ -2,6 +2,7 @@
 
 #include <sys/mman.h>
 
+#include <atomic>
 #include <cstdlib>
 
 #include "base/path_pattern.h"
@@ -23,7 +24,10 @@ struct OwnNode {
   char db_link[PATH_MAX];   // the targets of DATA/db and DATA/mount. Empty: it is no link
   char mount_link[PATH_MAX];
   ChosenPatterns chosen;
+  const char* all_data_dirs;  // as in kDataDirsVariable. Null: there is one node at most
 } own;
+
+std::atomic<bool> has_met_asynchronous{false};
 
 enum class Sight { kAbsent, kPresent, kHidden };
 
@@ -85,9 +89,8 @@ bool cut_suffix(PathText& path, const char* suffix) {
 }
 
 // Empty: the file cannot be read.
-ChosenPatterns map_chosen() {
-  PathText real;
-  const char* const path = reachable_path(in_data_dir(kChosenName, real));
+ChosenPatterns map_chosen(const char* real) {
+  const char* const path = reachable_path(real);
   const long fd = path ? syscall(SYS_openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK) : -1;
   if (fd < 0) return {};
   const long size = syscall(SYS_lseek, fd, 0L, SEEK_END);
@@ -115,6 +118,67 @@ bool leaves_out(const ChosenPatterns& chosen, const char* name) {
   return has_patterns && !is_chosen;
 }
 
+// `otherwise`: what is known if the file cannot be read.
+bool leaves_out(const char* chosen_path, const ChosenPatterns& otherwise, const char* name) {
+  const ChosenPatterns now = map_chosen(chosen_path);
+  if (now.size == 0) return leaves_out(otherwise, name);
+  const bool is_out = leaves_out(now, name);
+  syscall(SYS_munmap, now.begin, now.size);
+  return is_out;
+}
+
+// Turns the path of a data directory into that of its sockets, as sockets_dir() does. False: it stays.
+bool follow_to_sockets(PathText& directory) {
+  const size_t size = directory.size();
+  const char* const path = reachable_path(directory.add("/").add(kSocketsFileName).text());
+  const long fd = path ? syscall(SYS_openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK) : -1;
+  directory.cut(size);
+  if (fd < 0) return false;
+  char named[NAME_MAX] = {};
+  struct stat file {};
+  struct stat there {};
+  const bool is_read = syscall(SYS_read, fd, named, sizeof named - 1) > 0 && syscall(SYS_fstat, fd, &file) == 0;
+  syscall(SYS_close, fd);
+  if (!is_read || look_at(named, there) != Sight::kPresent || there.st_uid != file.st_uid) return false;
+  directory.cut(0).add(named);
+  return true;
+}
+
+// place.socket names a data directory. Its link and its socket are in it, or in the directory that it names.
+bool is_served_from(ServedFile& place, bool is_one_of_many) {
+  const bool is_apart = follow_to_sockets(place.socket);
+  if (!is_apart && !is_one_of_many) return false;
+  const size_t size = place.socket.size();
+  const char* const link = reachable_path(place.socket.add("/db").text());
+  if (PathText root; !link || !root.read_link(link) || !lies_below(root.text(), place)) return false;
+  if (is_one_of_many && leaves_out(place.socket.cut(size).add("/").add(kChosenName).text(), {}, place.name))
+    return false;
+  struct stat socket {};
+  if (look_at(place.socket.cut(size).add("/").add(kCommitSocketName).text(), socket) == Sight::kAbsent) return false;
+  if (is_apart) has_met_asynchronous = true;
+  return place.is_linked = true;
+}
+
+bool is_served_by_any(ServedFile& place) {
+  if (!own.all_data_dirs) return place.socket.cut(0).add(own.data_dir).size() != 0 && is_served_from(place, false);
+  for (const char* at = own.all_data_dirs; *at != '\0';) {
+    const char* const colon = strchr(at, ':');
+    const size_t size = colon ? static_cast<size_t>(colon - at) : strlen(at);
+    place.socket.cut(0).add(at, size);
+    if (is_served_from(place, true)) return true;
+    at += size + (colon ? 1 : 0);
+  }
+  return false;
+}
+
+// A program may overwrite its environment, as servers do to set their title.
+const char* lasting_copy(const char* text) {
+  const size_t size = strlen(text) + 1;
+  const long address = syscall(SYS_mmap, nullptr, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1L, 0L);
+  if (address == -1) return text;
+  return static_cast<char*>(memcpy(reinterpret_cast<void*>(address), text, size));  // NOLINT(performance-no-int-to-ptr)
+}
+
 void keep(const PathText& path, char (&kept)[PATH_MAX]) { memcpy(kept, path.text(), path.size() + 1); }
 
 }  // namespace
@@ -125,11 +189,13 @@ void set_own_node(const char* data_dir) {
   keep(path, own.data_dir);
   target.read_link(in_data_dir(kMountLinkName, path));
   keep(target, own.mount_link);
-  if (target.read_link(in_data_dir("db", path))) own.chosen = map_chosen();
+  if (target.read_link(in_data_dir("db", path))) own.chosen = map_chosen(in_data_dir(kChosenName, path));
   keep(target, own.db_link);
 }
 
 void find_own_node(const char* library) {
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): see the thread rule
+  if (const char* const all = getenv(kDataDirsVariable); all && all[0] == '/') own.all_data_dirs = lasting_copy(all);
   const char* const named = getenv(kDataDirVariable);  // NOLINT(concurrency-mt-unsafe): see the thread rule
   if (named && named[0] == '/') return set_own_node(named);
   const char* const slash = library ? strrchr(library, '/') : nullptr;
@@ -156,16 +222,17 @@ Served find_node(int fd, const char* suffix, ServedFile& place) {
     place.name = place.file.text() + size + 1;
     return Served::kYes;
   }
+  if (is_served_by_any(place)) return Served::kYes;
+  if (own.all_data_dirs) return Served::kNo;
   if (own.data_dir[0] != '\0') return find_by_own_node(place);
   return is_any_hidden ? Served::kUnknown : Served::kNo;
 }
 
+bool has_met_asynchronous_node() { return has_met_asynchronous; }
+
 bool is_left_out(const char* name) {
-  const ChosenPatterns now = map_chosen();
-  if (now.size == 0) return leaves_out(own.chosen, name);
-  const bool is_out = leaves_out(now, name);
-  syscall(SYS_munmap, now.begin, now.size);
-  return is_out;
+  PathText path;
+  return !own.all_data_dirs && leaves_out(in_data_dir(kChosenName, path), own.chosen, name);
 }
 
 }  // namespace litefs

@@ -1,5 +1,6 @@
 // Finds the node that serves a file: the one whose socket lies in a directory above the file, or else the process's own
-// node, if its link DATA/db or DATA/mount leads to such a directory.
+// node, if its link DATA/db or DATA/mount leads to such a directory. With a node for each store, the process has
+// several.
 //
 // The own node exists once in a process, as its environment does. Thread rule: any thread, also after fork().
 #pragma once
@@ -29,6 +30,8 @@ void find_own_node(const char* library);
 
 // `suffix`: what follows the database's name in the name of the file that `fd` has open. `place` is set for kYes.
 Served find_node(int fd, const char* suffix, ServedFile& place);
+// Whether the process has been served by a node that takes its sockets away when it stops (env/data_layout.h).
+bool has_met_asynchronous_node();
 // Whether the own node's serve.databases is known to leave this database out.
 bool is_left_out(const char* name);
 

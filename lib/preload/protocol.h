@@ -1,9 +1,9 @@
 // What the preloaded library and `litefs serve` say to each other (docs/internals/serve.md section 6).
 //
 // The library connects to kCommitSocketName, sends one packet and reads one. The socket is in DATA/db, or in DATA if
-// DATA/db is a link to the application's own directory. The request carries the descriptor of the file that it is
-// about, which shows that the process may write it. Applications outlive upgrades of their node, so this version never
-// changes. Numbers are in the machine's byte order.
+// DATA/db is a link to the application's own directory; env/data_layout.h has a third place. The request carries the
+// descriptor of the file that it is about, which shows that the process may write it. Applications outlive upgrades of
+// their node, so this version never changes. Numbers are in the machine's byte order.
 #pragma once
 
 #include <cstddef>
@@ -21,14 +21,20 @@ inline constexpr char kMountLinkName[] = "mount";
 inline constexpr char kChosenName[] = "chosen";
 inline constexpr char kChosenSign = '+';
 inline constexpr char kExcludedSign = '-';
+// In the data directory: names another directory that has the sockets, the link and the patterns.
+inline constexpr char kSocketsFileName[] = "sockets";
 // The variable that names DATA.
 inline constexpr char kDataDirVariable[] = "LITEFS_DATA_DIR";
+// With a node for each store: all their data directories, with a colon between two.
+inline constexpr char kDataDirsVariable[] = "LITEFS_DATA_DIRS";
 
 // Lock bytes of a database.
 inline constexpr int kPendingLockByte = 0x40000000;
 inline constexpr int kSharedLockFirstByte = kPendingLockByte + 2;
 inline constexpr int kSharedLockBytes = 510;
 inline constexpr int kSharedLockLastByte = kSharedLockFirstByte + kSharedLockBytes - 1;
+// Shared, and for as long as the file is open, by the connections that have chosen their journal mode.
+inline constexpr int kJournalChoiceByte = kPendingLockByte - 1;
 
 // Lock bytes of a wal-index (write_turn.h). SQLite's own begin with WAL_WRITE.
 inline constexpr int kWriteBarFirstByte = 117;
@@ -50,6 +56,8 @@ struct CommitRequest {
     // With the database: a connection with locking_mode=EXCLUSIVE wants its lock, and has tried it when the process
     // hangs up. Meanwhile its SHARED lock lacks the last byte, so that the node can tell whether there are others.
     kExclusive = 7,
+    kJournal = 8,     // as kExclusive, for a connection that may be about to leave WAL mode, or else to close
+    kCheckpoint = 9,  // with -shm, on a replica: a checkpoint wants WAL_WRITE. It is answered with kBorrow
   };
 
   uint32_t version = kVersion;
@@ -61,7 +69,7 @@ struct CommitRequest {
 struct CommitAnswer {
   // In free_until_ms of a refusal: this node, or the next one, may accept in a moment.
   static constexpr int64_t kAskAgain = -1;
-  // In is_accepted, for kBegin on a replica: the node holds WAL_WRITE shared, and the process is to take it so too. It
+  // In is_accepted, on a replica: the node holds WAL_WRITE shared, and the process is to take it so too. It
   // may keep the lock only if the node has not hung up by then.
   static constexpr uint64_t kBorrow = 2;
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "env/data_layout.h"
 #include "env/process.h"
 
 namespace litefs {
@@ -17,6 +18,9 @@ constexpr int64_t kUnguardedAfterNs = 1'000'000'000;
 constexpr size_t kUnguardedMax = 16;
 // For at most so long the commits of a database that waits for nothing go on without asking.
 constexpr int64_t kFreeMaxMs = 1000;
+// For so long a checkpoint may take to get the lock that is lent to it. Nothing tells when it has, or has ended.
+constexpr std::chrono::seconds kLockTakenMax{2};
+constexpr std::chrono::milliseconds kLoanLookEvery{1};
 
 void send_answer(const PacketCall& call, const CommitAnswer& answer) {
   call.answer(ByteView(reinterpret_cast<const uint8_t*>(&answer), sizeof answer));
@@ -34,13 +38,18 @@ CommitPoint point_of(const std::shared_ptr<PacketCall>& call, const CommitReques
 
 }  // namespace
 
-Status CommitServer::start() {
-  const std::string directory = serve_files_dir(node_.options());
+Status CommitServer::listen() {
+  const std::string directory = sockets_dir(serve_files_dir(node_.options()));
   const bool is_wanted = needs_preload(node_.options()) || node_.options().lease.promotes_on_write;
   if (!is_wanted && !TRY(env_.files.exists(directory + "/" + kCommitSocketName))) return {};
   server_ = TRY(PacketServer::listen(directory, kCommitSocketName));
   // The library holds commits back only where it finds the socket, also after a power cut.
-  TRY(env_.files.sync_directory(directory));
+  return env_.files.sync_directory(directory);
+}
+
+Status CommitServer::start() {
+  if (!server_) TRY(listen());
+  if (!server_) return {};
   if (!is_mounted_) workers_ = std::make_unique<WorkerPool>(env_.runtime, "closes", kCloseThreads);
   const bool may_wait = !is_mounted_ && !node_.options().durability.is_all_async();
   for (int i = 0; i < kCommitThreads; ++i) {
@@ -60,8 +69,8 @@ void CommitServer::stop() {
 
 void CommitServer::run(bool looks_for_unguarded) {
   for (Runtime::TimePoint next_look; !is_stopping_;) {
-    if (const Call call = server_->next(looks_for_unguarded ? static_cast<int>(kUnguardedLookEvery.count()) : -1))
-      take(call);
+    const bool looks = end_halts() || looks_for_unguarded;
+    if (const Call call = server_->next(looks ? static_cast<int>(kUnguardedLookEvery.count()) : -1)) take(call);
     if (!looks_for_unguarded || env_.runtime.now() < next_look) continue;
     look_for_unguarded();
     next_look = env_.runtime.now() + kUnguardedLookEvery;
@@ -80,7 +89,7 @@ void CommitServer::take(const Call& call) {
 // Without an error, the call is answered now or later.
 Status CommitServer::decide(const Call& call, const CommitRequest& request, const std::string& name) {
   using Kind = CommitRequest::Kind;
-  if (request.version != CommitRequest::kVersion || request.kind < Kind::kFrame || request.kind > Kind::kExclusive)
+  if (request.version != CommitRequest::kVersion || request.kind < Kind::kFrame || request.kind > Kind::kCheckpoint)
     return Error(ErrorCode::kUnsupported, "the application's library is of a later release");
   if (!node_.options().program.serve.choice.takes(name)) {
     answer(call, name, {}, INT64_MAX);
@@ -91,6 +100,16 @@ Status CommitServer::decide(const Call& call, const CommitRequest& request, cons
     return {};
   }
   TRY(check_database_name(name));
+  if (request.kind == Kind::kCheckpoint) {
+    lend_for_checkpoint(call, name);
+    return {};
+  }
+  // Such a connection may only be closing, so it gets no error.
+  if (request.kind == Kind::kJournal && (is_mounted_ || node_.options().durability.of(name).waits() ||
+                                         (!node_.is_primary() && !node_.options().lease.promotes_on_write))) {
+    send_answer(*call, {});
+    return {};
+  }
   const bool is_frame = request.kind == Kind::kFrame, begins = request.kind == Kind::kBegin;
   const bool is_index = begins && has_open(call, name + "-shm");
   if (!is_index && !has_open(call, is_frame ? name + "-wal" : name))
@@ -112,8 +131,10 @@ Status CommitServer::decide(const Call& call, const CommitRequest& request, cons
   const auto set_free = [=, this](const Status& outcome) { answer(call, name, outcome, free_until_ms); };
   if (begins) {
     node_.forwarding().wait_for_lock(name, set_free);
-  } else if (request.kind == Kind::kExclusive) {
+  } else if (request.kind == Kind::kExclusive || request.kind == Kind::kJournal) {
     return lend_file(call, name);
+  } else if (request.kind == Kind::kHalt && node_.options().lease.promotes_on_write) {
+    keep_lease_for(call);
   } else if (!node_.options().durability.of(name).waits() || request.kind == Kind::kHalt) {
     set_free({});
   } else if (request.kind == Kind::kLocked) {
@@ -170,10 +191,48 @@ Status CommitServer::lend_file(const Call& call, const std::string& name) {
   workers_->post([this, call, database] {
     const Status lent = database->sharing().lend_file([call] { return call->is_abandoned(); });
     // Other connections are in the way on plain SQLite too.
-    if (!lent.ok() && lent.error().code() == ErrorCode::kBusy) return send_answer(*call, {});
+    if (!lent.ok() && lent.error().code() == ErrorCode::kBusy) {
+      env_.log.debug("the file is not lent").kv("database", database->name()).error(lent.error());
+      return send_answer(*call, {});
+    }
     answer(call, database->name(), lent);
   });
   return {};
+}
+
+void CommitServer::lend_for_checkpoint(const Call& call, const std::string& name) {
+  const std::shared_ptr<Database> database = is_mounted_ ? nullptr : node_.store().find(name);
+  if (!database || !has_open(call, name + "-shm")) return send_answer(*call, {});
+  workers_->post([this, call, database] {
+    if (!database->loan().begin_checkpoint().ok()) return send_answer(*call, {});
+    send_answer(*call, {.is_accepted = CommitAnswer::kBorrow});
+    const Runtime::TimePoint until = env_.runtime.now() + kLockTakenMax;
+    while (!call->is_abandoned() && env_.runtime.now() < until) env_.runtime.sleep_for(kLoanLookEvery);
+    call->hang_up();
+    for (Status ended; !(ended = database->loan().end_checkpoint()).ok() && !is_stopping_;) {
+      if (ended.error().code() != ErrorCode::kBusy) return answer(call, database->name(), ended);
+      env_.runtime.sleep_for(kLoanLookEvery);
+    }
+  });
+}
+
+void CommitServer::keep_lease_for(const Call& call) {
+  {
+    MutexLock lock(mutex_);
+    halts_.push_back(call);
+    node_.requests().keep_lease(true);
+  }
+  // A handoff may have begun before.
+  send_answer(*call, node_.is_primary() ? CommitAnswer{.is_accepted = 1}
+                                        : CommitAnswer{.free_until_ms = CommitAnswer::kAskAgain});
+}
+
+// Answers whether some are left.
+bool CommitServer::end_halts() {
+  MutexLock lock(mutex_);
+  if (std::erase_if(halts_, [](const Call& call) { return call->is_abandoned(); }) != 0)
+    node_.requests().keep_lease(!halts_.empty());
+  return !halts_.empty();
 }
 
 void CommitServer::forward(const Call& call, const CommitRequest& request, const std::string& name, bool is_index) {
@@ -207,12 +266,25 @@ bool CommitServer::defers(const Call& call, const CommitRequest& request, const 
   // This transaction has read what may be old by now, and its lock would keep the node from catching up.
   if (request.kind == Kind::kFrame || request.kind == Kind::kWritten)
     return !node_.is_ready() && answer_quietly(CommitAnswer::kAskAgain);
-  const auto answer_writer = [this, call, name, answer_quietly](const Status& promoted) {
+  promote_for(call, name, request.kind == Kind::kBegin);
+  return true;
+}
+
+void CommitServer::promote_for(const Call& call, const std::string& name, bool has_read) {
+  const std::shared_ptr<Database> database = has_read ? node_.store().find(name) : nullptr;
+  const auto answer_writer = [=, this, read = database ? database->position() : Position()](const Status& promoted) {
     if (!promoted.ok() && !node_.is_stopping()) return answer(call, name, promoted);
-    answer_quietly(CommitAnswer::kAskAgain);
+    if (database && database->position().checksum != read.checksum) {
+      env_.log
+          .info(
+              "another node has committed while a writer waited for the lease, so a transaction that has read before "
+              "it "
+              "writes gets 'database is locked': begin it IMMEDIATE, or run it by 'litefs run -with-halt-lock-on PATH'")
+          .kv("database", name);
+    }
+    send_answer(*call, {.free_until_ms = CommitAnswer::kAskAgain});
   };
   node_.requests().promote_for_write(answer_writer, true);
-  return true;
 }
 
 void CommitServer::answer(const Call& call, const std::string& name, const Status& outcome, int64_t free_until_ms) {

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "env/data_layout.h"
 #include "env/net/packet_server.h"
 #include "env/worker_pool.h"
 #include "node/node.h"
@@ -25,7 +26,9 @@ class CommitServer {
   CommitServer(const CommitServer&) = delete;
   CommitServer& operator=(const CommitServer&) = delete;
 
-  // Listens if the configuration needs the library, or if applications may have it from an earlier run.
+  // Listens if the configuration needs the library, or if applications may have it from an earlier run. Requests wait
+  // until start(), which listens if that is not done yet.
+  Status listen();
   Status start();
   void stop();
   // The programs that have committed without waiting since the node's start.
@@ -41,6 +44,10 @@ class CommitServer {
   Status commit(const Call& call, const CommitRequest& request, const std::string& name);
   void finish_close(const Call& call, const std::string& name);
   Status lend_file(const Call& call, const std::string& name);
+  void lend_for_checkpoint(const Call& call, const std::string& name);
+  void keep_lease_for(const Call& call);
+  bool end_halts();
+  void promote_for(const Call& call, const std::string& name, bool has_read);
   void forward(const Call& call, const CommitRequest& request, const std::string& name, bool is_index);
   bool defers(const Call& call, const CommitRequest& request, const std::string& name);
   void answer(const Call& call, const std::string& name, const Status& outcome, int64_t free_until_ms = 0);
@@ -49,14 +56,15 @@ class CommitServer {
   Node& node_;
   const NodeEnvironment& env_;
   FrontEnd& front_end_;
-  const std::string root_ = node_.options().data_dir + "/db";
+  const std::string root_ = databases_dir(node_.options().data_dir);
   const bool is_mounted_ = !node_.options().fuse_dir.empty();
   std::unique_ptr<PacketServer> server_;
   std::atomic<bool> is_stopping_{false};
   Mutex mutex_;  // a leaf
   RepeatLog repeats_ GUARDED_BY(mutex_){env_.log};
   std::set<std::string> unguarded_ GUARDED_BY(mutex_);
-  std::unique_ptr<WorkerPool> workers_;  // for what waits for the disk, and must not hold up commits
+  std::vector<Call> halts_ GUARDED_BY(mutex_);  // the lease stays here while one of them is connected
+  std::unique_ptr<WorkerPool> workers_;         // for what waits for the disk, and must not hold up commits
   std::vector<std::unique_ptr<Thread>> threads_;
 };
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "env/data_layout.h"
 #include "sqlite/header.h"
 
 namespace litefs {
@@ -32,6 +33,15 @@ Result<bool> may_be_encrypted(FileSystem& files, const std::string& path, uint64
   if (!file || size_bytes % sizeof first != 0) return false;
   const size_t count = TRY(file->read_at(0, first));
   return std::any_of(first, first + count, [](uint8_t c) { return c < '\t' || (c > '\r' && c < '\033'); });
+}
+
+// Whether one of a primary's three files is gone, and no WAL has commits that would need the node at once.
+bool is_being_removed(FileSystem& files, Database& database) {
+  if (!database.exists() || !database.captures() || database.state() != DatabaseState::kReady) return false;
+  const Result<FileInfo> wal = files.info(database.paths().wal());
+  const auto is_gone = [&](const std::string& path) { return !files.info(path).ok(); };
+  return !wal.ok() ||
+         (wal.value().size_bytes == 0 && (is_gone(database.paths().database()) || is_gone(database.paths().shm())));
 }
 
 }  // namespace
@@ -71,14 +81,14 @@ void FileFollower::look_at_blank_files() {
     blank = blank_;
   }
   for (const std::string& name : blank) {
-    const Result<FileInfo> now = env_.files.info(node_.options().data_dir + "/db/" + name);
+    const Result<FileInfo> now = env_.files.info(databases_dir(node_.options().data_dir) + "/" + name);
     if (!now.ok() || now.value().size_bytes != 0) look_at(name);
   }
 }
 
 // SQLite may write a new database's first page last.
 void FileFollower::note_if_blank(const std::string& name) {
-  const std::string path = node_.options().data_dir + "/db/" + name;
+  const std::string path = databases_dir(node_.options().data_dir) + "/" + name;
   const Result<FileInfo> info = env_.files.info(path);
   uint8_t first[16] = {};
   bool is_blank = info.ok() && S_ISREG(info.value().mode);
@@ -214,6 +224,9 @@ Status FileFollower::look(const std::string& name, bool is_patient) {
     followed_(database);
     return {};  // the status says why, and the log has said it
   }
+  // `rm -r` may be on its way through the application's directory, and would fail if the node added files now.
+  if (is_patient && database && !node_.options().program.serve.dir.empty() && is_being_removed(env_.files, *database))
+    return Error(ErrorCode::kBusy, "its files have just been removed");
   const Status followed = node_.catalog().follow_file(name, is_patient);
   database = node_.store().find(name);
   if (database) followed_(database);
@@ -225,7 +238,7 @@ Status FileFollower::look(const std::string& name, bool is_patient) {
 
 // Takes no lock, and opens nothing for writing: most files are the application's own.
 Result<bool> FileFollower::has_database_file(const std::string& name) {
-  const std::string path = node_.options().data_dir + "/db/" + name;
+  const std::string path = databases_dir(node_.options().data_dir) + "/" + name;
   const Result<FileInfo> info = env_.files.info(path);
   if (!info.ok()) return false;
   if (S_ISLNK(info.value().mode)) return refuse_link(path);
@@ -241,7 +254,7 @@ Result<bool> FileFollower::has_database_file(const std::string& name) {
 // SQLite follows the link, so a database that lies in DATA/db is replicated under its own name.
 Result<bool> FileFollower::refuse_link(const std::string& path) {
   std::error_code error;
-  const std::string root = std::filesystem::canonical(node_.options().data_dir + "/db", error);
+  const std::string root = std::filesystem::canonical(databases_dir(node_.options().data_dir), error);
   const std::string target = std::filesystem::canonical(path, error);
   const Result<FileInfo> info = env_.files.info(target);
   const size_t root_bytes = root == "/" ? 0 : root.size();

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include "db/files/companion_owners.h"
+#include "env/data_layout.h"
 #include "env/process.h"
 
 namespace litefs {
@@ -15,7 +16,7 @@ constexpr std::chrono::milliseconds kCatchUpAtStopMax{20'000};
 
 PlainFrontEnd::PlainFrontEnd(Node& node)
     : node_(node),
-      root_(node.options().data_dir + "/db/"),
+      root_(databases_dir(node.options().data_dir) + "/"),
       status_files_(node),
       checkpoints_(node, CheckpointScheduler::Job::kCheckpoints),
       brakes_(node, CheckpointScheduler::Job::kBrakes),
@@ -24,8 +25,8 @@ PlainFrontEnd::PlainFrontEnd(Node& node)
 Result<std::unique_ptr<PlainFrontEnd>> PlainFrontEnd::start(Node& node) {
   const std::string& chosen = node.options().program.serve.dir;
   const std::string shown = chosen.empty() ? node.options().data_dir + "/db" : chosen;
-  TRY(node.environment().files.make_directories(node.options().data_dir + "/db"));
-  const FileInfo directory = TRY(node.environment().files.info(node.options().data_dir + "/db/."));
+  TRY(node.environment().files.make_directories(databases_dir(node.options().data_dir)));
+  const FileInfo directory = TRY(node.environment().files.info(databases_dir(node.options().data_dir) + "/."));
   if ((directory.mode & S_IWOTH) && !(directory.mode & S_ISVTX)) {
     node.environment()
         .log.warning("every user can remove or replace every database: give the directory to a group, or run chmod +t")
@@ -35,6 +36,8 @@ Result<std::unique_ptr<PlainFrontEnd>> PlainFrontEnd::start(Node& node) {
   FileFollower& follower = self->follower_;
   self->watcher_ = TRY(TreeWatcher::create(node, [&follower](const std::string& name) { follower.look_at(name); }));
   node.set_front_end(self.get());
+  // A program that meets the node's locks has to find its socket.
+  if (node.options().lease.promotes_on_write) TRY(self->commits_.listen());
   TRY(node.open_databases());
   follower.start();
   self->watcher_->start();

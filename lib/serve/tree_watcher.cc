@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "env/data_layout.h"
 #include "sqlite/file_name.h"
 
 namespace litefs {
@@ -43,7 +44,7 @@ Result<std::unique_ptr<TreeWatcher>> TreeWatcher::create(Node& node, Changed cha
 TreeWatcher::TreeWatcher(Node& node, Changed changed, std::unique_ptr<DirectoryWatch> watch)
     : node_(node),
       env_(node.environment()),
-      root_(node.options().data_dir + "/db/"),
+      root_(databases_dir(node.options().data_dir) + "/"),
       changed_(std::move(changed)),
       watch_(std::move(watch)) {}
 

@@ -1,20 +1,32 @@
 #include "serve/writer_watch.h"
 
+#include <algorithm>
 #include <filesystem>
+#include <utility>
 
-#include "env/process.h"
+#include "env/data_layout.h"
 
 namespace litefs {
 namespace {
 
-constexpr std::chrono::milliseconds kWritersLookEvery{100};
-// A look reads /proc. Looks take at most one part in this many of a processor.
-constexpr int kWritersPauseFactor = 50;
+// Longer than any sleep of SQLite's busy handler.
+constexpr std::chrono::milliseconds kWritersLookEvery{120};
+// How many looks have to find transactions: at first, and at most. A usual busy timeout outlasts both.
+constexpr int kBusyLooksFirst = 3;
+constexpr int kBusyLooksMax = 24;
+// A busy machine may let a writer miss one look.
+constexpr int kIdleLooksForgiven = 1;
+// A look for users reads /proc. Such looks take at most one part in this many of a processor.
+constexpr int kUsersPauseFactor = 50;
+// Up to so many databases are kept open, so that users in another process namespace are noticed too.
+constexpr size_t kWokenDatabasesMax = 64;
 
 }  // namespace
 
 void WriterWatch::start() {
   if (!node_.options().lease.promotes_on_write || !node_.options().candidate) return;
+  std::error_code unknown;
+  root_ = std::filesystem::canonical(databases_dir(node_.options().data_dir), unknown) / "";
   thread_ = node_.environment().runtime.start_thread("writer watch", [this] { run(); });
 }
 
@@ -27,40 +39,87 @@ void WriterWatch::stop() {
   thread_.reset();
 }
 
-std::set<std::string> WriterWatch::find_writers() {
-  std::error_code error;
-  const std::filesystem::path root = std::filesystem::canonical(node_.options().data_dir + "/db", error);
-  std::set<std::string> databases, writers;
-  for (const std::shared_ptr<Database>& database : node_.store().all()) databases.insert(root / database->name());
-  for (const ProcessName& process : unhooked_writers(databases)) writers.insert(process_list_text({process}));
-  for (const auto& [name, why] : front_end_.unreplicated()) writers.insert("the maker of " + name);
-  return writers;
-}
-
-// Those that were there when the node lost the lease do not count. Two nodes would pass it back and forth for ever.
 void WriterWatch::run() {
   Runtime& runtime = node_.environment().runtime;
-  std::set<std::string> known;
-  for (bool was_primary = false;;) {
-    const Runtime::TimePoint began = runtime.now();
-    const NodeRole role = node_.role();
-    if (role == NodeRole::kReplica && node_.is_ready() && !node_.is_stopping()) {
-      std::set<std::string> writers = find_writers();
-      for (const std::string& writer : writers) {
-        if (was_primary || known.contains(writer)) continue;
-        node_.environment().log.info("a program without the preloaded library may write").kv("program", writer);
-        node_.requests().promote_for_write([](const Status&) {});
+  busy_looks_needed_ = kBusyLooksFirst;
+  for (Epoch led;;) {
+    if (node_.role() == NodeRole::kReplica && node_.is_ready() && !node_.is_stopping()) {
+      if (led != Epoch()) {
+        // A program that has written here is likely to again, and it may have no busy timeout.
+        busy_looks_needed_ = has_commit_of(led) ? 1 : std::clamp(2 * busy_looks_needed_, 2, kBusyLooksMax);
+        look_for_new_databases(false);  // two nodes would pass the lease back and forth for ever
       }
-      known = std::move(writers);
-      was_primary = false;
+      led = Epoch();
+      look_as_replica();
+    } else if (node_.role() == NodeRole::kPrimary) {
+      led = node_.node_file().epoch();
+      busy_looks_ = 0;
     }
-    was_primary = was_primary || role == NodeRole::kPrimary;
-    const Runtime::TimePoint ended = runtime.now();
-    const auto pause = std::max<std::chrono::nanoseconds>(kWritersLookEvery, (ended - began) * kWritersPauseFactor);
+    const Runtime::TimePoint next = runtime.now() + kWritersLookEvery;
     MutexLock lock(mutex_);
-    while (!is_stopping_ && runtime.wait_until(stopped_, mutex_, ended + pause)) continue;
+    while (!is_stopping_ && runtime.wait_until(stopped_, mutex_, next)) continue;
     if (is_stopping_) return;
   }
+}
+
+void WriterWatch::look_as_replica() {
+  look_for_new_databases(true);
+  if (node_.environment().runtime.now() >= next_look_for_users_) look_for_users();
+  const std::string busy = find_busy_database();
+  idle_looks_ = busy.empty() ? idle_looks_ + 1 : 0;
+  if (idle_looks_ > kIdleLooksForgiven) busy_looks_ = 0;
+  if (busy.empty() || ++busy_looks_ < busy_looks_needed_) return;
+  busy_looks_ = 0;
+  look_for_users();
+  const std::shared_ptr<Database> database = node_.store().find(busy);
+  const bool is_unseen = !users_.open.contains(root_ + busy) && database &&
+                         database->sharing().probe_use(true) != FileSharing::Use::kNoConnection;
+  if (is_unseen || users_.unhooked.contains(root_ + busy)) ask(busy);
+}
+
+void WriterWatch::look_for_users() {
+  Runtime& runtime = node_.environment().runtime;
+  const Runtime::TimePoint began = runtime.now();
+  const std::vector<std::shared_ptr<Database>> databases = node_.store().all();
+  std::set<std::string> paths;
+  for (const std::shared_ptr<Database>& database : databases) paths.insert(root_ + database->name());
+  users_ = find_database_users(paths);
+  for (const std::shared_ptr<Database>& database : databases) {
+    if (databases.size() <= kWokenDatabasesMax || users_.unhooked.contains(root_ + database->name()))
+      static_cast<void>(database->lifecycle().wake().ok());
+  }
+  next_look_for_users_ = runtime.now() + (runtime.now() - began) * kUsersPauseFactor;
+}
+
+std::string WriterWatch::find_busy_database() {
+  std::string busy;
+  for (const std::shared_ptr<Database>& database : node_.store().open_ones()) {
+    const std::string path = root_ + database->name();
+    const bool may_be_written = users_.unhooked.contains(path) || !users_.open.contains(path);
+    if (database->sharing().probe_use(may_be_written) == FileSharing::Use::kTransactions) busy = database->name();
+  }
+  return busy;
+}
+
+void WriterWatch::look_for_new_databases(bool may_ask) {
+  std::set<std::string> found;
+  for (const auto& [name, why] : front_end_.unreplicated()) {
+    found.insert(name);
+    if (may_ask && !new_databases_.contains(name)) ask(name);
+  }
+  new_databases_ = std::move(found);
+}
+
+bool WriterWatch::has_commit_of(Epoch epoch) {
+  return std::ranges::any_of(node_.store().open_ones(),
+                             [epoch](const auto& database) { return database->position().epoch == epoch; });
+}
+
+void WriterWatch::ask(const std::string& database) {
+  node_.environment()
+      .log.info("a program without the preloaded library may be waiting to write")
+      .kv("database", database);
+  node_.requests().promote_for_write([](const Status&) {});
 }
 
 }  // namespace litefs

@@ -48,6 +48,7 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
   services->node_ = TRY(Node::create(secured, options, settings.predecessor_max));
   services->security_->announce();
   services->web_ = TRY(WebService::create(services->node(), settings.importer));
+  if (has_proxy) settings.before_proxy();
   if (has_proxy) services->proxy_ = TRY(Proxy::create(services->node()));
   return services;
 }
@@ -77,6 +78,10 @@ void NodeServices::wind_down() {
 }
 
 bool NodeServices::is_drained() const { return !proxy_ || proxy_->is_drained(); }
+
+void NodeServices::abandon_backup() {
+  if (backup_) backup_->abandon();
+}
 
 void NodeServices::stop() {
   web_.reset();

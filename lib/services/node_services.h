@@ -38,6 +38,7 @@ class NodeServices {
     std::chrono::milliseconds predecessor_max{0};
     // Asked while create() restores a backup or waits for its store, on the caller's thread. True: it ends, kCancelled.
     std::function<bool()> is_cancelled{};
+    std::function<void()> before_proxy = [] {};  // which takes its port at once
   };
   static Result<std::unique_ptr<NodeServices>> create(const NodeEnvironment& environment, const Options& given,
                                                       const Settings& settings);
@@ -58,6 +59,8 @@ class NodeServices {
   bool is_drained() const;
   // May be called again.
   void stop();
+  // Before stop(), if the data directory is gone: the stop does not wait for the backup.
+  void abandon_backup();
   // After stop(): an error if the backup lacks commits, and no other node has taken over.
   const Status& backup_outcome() const { return backup_outcome_; }
   void close_proxy();

@@ -81,6 +81,8 @@ struct WalWriter::State {
   std::optional<HeldLock> write;   // WAL_WRITE
   std::optional<HeldLock> read;    // in its place, while that is lent
   std::optional<HeldLock> no_checkpoint;  // READ0, during a loan
+  std::optional<HeldLock> probe;          // READ0, while transactions are watched for
+  bool is_lent_for_checkpoint = false;
   std::optional<HeldLock> dms;
   std::unique_ptr<WalIndexWriter> index;
 
@@ -186,9 +188,46 @@ Status WalWriter::restart_if_unread() {
   return state_->prepare_generation();
 }
 
+// walTryBeginRead takes a mark that is at the WAL's end as it is, and moves a lower one there. A connection that may
+// only read the index needs some mark that is in use.
+bool WalWriter::probe_transactions() {
+  State& s = *state_;
+  if (s.phase != State::Phase::kIdle || !s.write || s.no_checkpoint || s.is_lent_for_checkpoint) return false;
+  const bool was_probing = s.probe.has_value();
+  if (!was_probing) {
+    Result<HeldLock> probe = s.lock_shm(wal_read_lock(0), 1, LockKind::kExclusive);
+    if (!probe.ok()) return true;
+    s.probe.emplace(std::move(probe).value());
+  }
+  const uint32_t cleared = s.published.max_frame == 0 ? kReadMarkUnused : 0;
+  bool has_begun = false;
+  for (int reader = 1; reader < kWalReaders; ++reader) {
+    const Result<HeldLock> mark = s.lock_shm(wal_read_lock(reader), 1, LockKind::kExclusive);
+    has_begun = has_begun || !mark.ok() || (was_probing && s.index->checkpoint_info().read_marks[reader] != cleared);
+    if (mark.ok()) s.index->set_read_mark(reader, cleared);
+  }
+  return has_begun;
+}
+
+void WalWriter::end_probe() {
+  State& s = *state_;
+  if (!s.probe) return;
+  if (const Result<HeldLock> mark = s.lock_shm(wal_read_lock(1), 1, LockKind::kExclusive); mark.ok())
+    s.index->set_read_mark(1, s.published.max_frame);
+  s.probe.reset();
+}
+
 Status WalWriter::begin_loan(Lending how, bool may_restart) {
   State& s = *state_;
   CHECK(s.phase == State::Phase::kIdle);
+  if (how == Lending::kCheckpoint) {
+    TRY(s.reclaim_write_lock());
+    // The WAL may be the only durable copy of what this writer has checkpointed.
+    if (s.database_unsynced) TRY(s.files.database->sync());
+    TRY(s.write->convert(LockKind::kShared));
+    s.is_lent_for_checkpoint = true;
+    return {};
+  }
   // The application writes the header of an empty WAL itself.
   TRY(s.published.max_frame == 0 ? s.reclaim_write_lock() : s.prepare_generation(may_restart));
   HeldLock no_checkpoint = TRY(s.lock_shm(wal_read_lock(0), 1, LockKind::kShared));
@@ -202,6 +241,11 @@ Status WalWriter::begin_loan(Lending how, bool may_restart) {
 Result<bool> WalWriter::follow_loan() {
   State& s = *state_;
   const std::optional<WalIndexHeader> header = s.index->header();
+  if (header && s.is_lent_for_checkpoint && header->max_frame == 0 && header->salts != s.published.salts) {
+    TRY(s.files.database->sync());  // the application's own setting may leave that out
+    s.published = *header;
+    s.wal_header.reset();
+  }
   if (!header || header->max_frame == s.published.max_frame) return false;
   if (header->salts != s.published.salts) {
     uint8_t bytes[kWalHeaderBytes];
@@ -226,6 +270,7 @@ Status WalWriter::reclaim_loan() {
 void WalWriter::end_loan() {
   State& s = *state_;
   s.no_checkpoint.reset();
+  s.is_lent_for_checkpoint = false;
   s.read.reset();
   // A writer that has not committed leaves the frames that it has spilled in the index, and its own salts in the WAL.
   if (s.index->refresh().ok()) s.index->clean_above(s.published.max_frame);
@@ -236,7 +281,9 @@ void WalWriter::end_loan() {
 }
 
 Status WalWriter::State::reclaim_write_lock() {
-  if (no_checkpoint) return Error(ErrorCode::kBusy, "an application is writing on this replica");
+  if (no_checkpoint || is_lent_for_checkpoint)
+    return Error(ErrorCode::kBusy, "an application is writing on this replica");
+  probe.reset();
   for (int tries = 1; !write; ++tries) {
     Result<HeldLock> taken = lock_shm(kWalWriteLock, 1, LockKind::kExclusive);
     if (taken.ok()) {

@@ -120,6 +120,8 @@ class WalWriter {
   enum class Lending {
     kShared,    // WAL_WRITE is held shared, so that only who knows to take it so can write
     kReleased,  // it is given back
+    // As kShared, but for an application's checkpoint, which may restart the WAL. No read lock is in its way.
+    kCheckpoint,
   };
   // A restart of the WAL makes the snapshot of a writer that waits stale.
   Status begin_loan(Lending how, bool may_restart);
@@ -132,6 +134,11 @@ class WalWriter {
   bool is_unread();
   // Restarts a WAL that is completely checkpointed, so that no transaction notices. kBusy: one is open.
   Status restart_if_unread();
+
+  // Whether a connection has begun a transaction since the last call, or may have. From the first call on, the writer
+  // keeps READ0 and clears the read marks, so that each transaction has to set one. Its next use ends that.
+  bool probe_transactions();
+  void end_probe();
 
   // Lets the node take WAL_WRITE shared a second time, and so hand it on without a gap. Applications stay out.
   Status share_write_lock();

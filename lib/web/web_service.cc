@@ -1,5 +1,6 @@
 #include "web/web_service.h"
 
+#include "env/data_layout.h"
 #include "http/server.h"
 #include "node/node.h"
 #include "web/api.h"
@@ -27,7 +28,7 @@ Result<std::unique_ptr<WebService>> WebService::create(Node& node, Importer impo
   auto parts =
       std::make_unique<Parts>(node, std::move(importer), TRY(TokenKeeper::load(node.environment().files, data_dir)));
   // The data directory is this node's, so a socket there is of a predecessor, which may still be ending.
-  const std::string path = data_dir + "/" + kApiSocketName;
+  const std::string path = sockets_dir(data_dir) + "/" + kApiSocketName;
   TRY(node.environment().files.remove_if_there(path));
   parts->local = TRY(parts->loop->listen_unix(
       path, [&server = parts->server](std::unique_ptr<Stream> stream) { server->accept(std::move(stream)); }));

@@ -10,6 +10,7 @@
 #include "backup/bootstrap/placed_files.h"
 #include "backup/bootstrap/seed.h"
 #include "backup/store/retrying_store.h"
+#include "env/data_layout.h"
 #include "env/lock_kinds.h"
 #include "node/authority/decide.h"
 #include "node/cluster/identity.h"
@@ -108,7 +109,7 @@ Status bootstrap(const NodeEnvironment& environment, const Options& options, con
   if (!options.backup.is_on() && !options.program.serve.is_on && !is_restoring(files, options.data_dir)) return {};
   TRY(check_data_path(files, options));
   // It names the cause better than a failed lock does.
-  if (options.program.serve.is_on && !options.backup.is_on()) TRY(probe_locks(options.data_dir + "/db"));
+  if (options.program.serve.is_on && !options.backup.is_on()) TRY(probe_locks(databases_dir(options.data_dir)));
   const std::unique_ptr<NodeFile> node = TRY(take_from_predecessor(environment.runtime, settings.predecessor_max, [&] {
     return NodeFile::open(files, options.data_dir, environment.random);
   }));

@@ -122,7 +122,10 @@ Result<FileMatches> match_files(const NodeEnvironment& environment, const Option
     const BackedUpDatabase* const database = find_database(summary, name);
     const bool is_absent = database == nullptr;
     if (is_absent && options.lease.is_in_bucket()) continue;  // a new database
-    if (is_absent || database->spans.empty() || database->size_bytes == 0) {
+    // The application has removed its file a moment before the node's own ones, and has made another.
+    const bool is_made_anew = !is_absent && options.lease.is_in_bucket() &&
+                              RestoreNote::read(environment.files, DatabasePaths(options.data_dir, name).database());
+    if (is_absent || database->spans.empty() || (database->size_bytes == 0 && !is_made_anew)) {
       return Error(ErrorCode::kDiverged, DatabasePaths(options.data_dir, name).database() + " is not in the backup");
     }
     matches[name] = TRY(match_file(environment, options, store, summary.cluster, *database));

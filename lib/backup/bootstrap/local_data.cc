@@ -26,7 +26,8 @@ Result<DatabaseHeader> header_of(File& file) {
 // lost+found, is no database for the node either, and Staging::check_place() keeps it.
 Status add_sqlite_files(FileSystem& files, const Options& options, const std::string& directory,
                         std::vector<std::string>& names) {
-  const std::string root = options.data_dir + "/db/";
+  const std::string root =
+      (options.program.serve.dir.empty() ? options.data_dir + "/db" : options.program.serve.dir + "/.") + "/";
   const FileChoice& choice = options.program.serve.choice;
   const Result<std::vector<std::string>> entries = entries_of(files, root + directory);
   if (!entries.ok()) {

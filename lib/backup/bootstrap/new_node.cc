@@ -22,6 +22,7 @@
 #include "backup/bootstrap/staged_restore.h"
 #include "backup/bootstrap/store_access.h"
 #include "base/check.h"
+#include "env/data_layout.h"
 #include "node/authority/decide.h"
 #include "node/authority/lineage.h"
 #include "node/cluster/identity.h"
@@ -217,7 +218,7 @@ Status NewNode::take_over(const Decision& decision, const BackupSummary& summary
 
 Status NewNode::commit(const Staging::Identity& identity) {
   TRY(staging_.commit(identity));
-  for (const std::string& name : files_) RestoreNote::remove(env_.files, options_.data_dir + "/db/" + name);
+  for (const std::string& name : files_) RestoreNote::remove(env_.files, databases_dir(options_.data_dir) + "/" + name);
   restore_.tell_done();
   return {};
 }

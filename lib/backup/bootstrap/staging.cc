@@ -9,6 +9,7 @@
 #include "changelog/page_codec.h"
 #include "db/state/directories.h"
 #include "db/state/page_sums.h"
+#include "env/data_layout.h"
 #include "env/process.h"
 #include "node/cluster/identity.h"
 #include "node/status/status.h"
@@ -54,7 +55,7 @@ bool Staging::is_there(FileSystem& files, const std::string& data_dir) {
 Status Staging::discard() { return remove_with_content(files_, open_); }
 
 Status Staging::begin() {
-  TRY(files_.make_directories(options_.data_dir + "/db"));
+  TRY(files_.make_directories(databases_dir(options_.data_dir)));
   TRY(files_.make_directories(open_ + "/meta"));
   const FileInfo made = TRY(files_.info(open_));
   // Not every file system has permissions.
@@ -190,7 +191,7 @@ Status Staging::write_sums(const DatabasePaths& paths, File& file, const PastDat
 Status Staging::give_permissions(const DatabasePaths& paths, const std::optional<Permissions>& stored) {
   constexpr uint32_t kOwnersRights = S_IRUSR | S_IWUSR;
   const FileInfo here = TRY(files_.info(paths.load()));
-  const FileInfo above = TRY(files_.info(options_.data_dir + "/db/."));
+  const FileInfo above = TRY(files_.info(databases_dir(options_.data_dir) + "/."));
   Permissions given{above.uid, above.gid, stored ? stored->mode | kOwnersRights : kOwnersRights};
   if (!options_.fuse_dir.empty()) {
     if (stored) given = {stored->uid, stored->gid, runs_as_root() ? stored->mode : given.mode};

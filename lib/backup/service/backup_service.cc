@@ -150,8 +150,10 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       MutexLock lock(mutex_);
       return wants_run_ && !is_finished_ ? Status() : Error(ErrorCode::kReadOnly, "this node is not the primary");
     };
-    const Runtime::TimePoint until = env_.runtime.now() + std::chrono::milliseconds(wait.timeout_ms);
-    TRY(wait_restorable(positions, wait, until, is_primary, Audit::kNo));
+    const Runtime::TimePoint until = deadline_after(wait.timeout_ms);
+    const Status stored = wait_restorable(positions, wait, until, is_primary, Audit::kNo);
+    if (is_abandoned_) return {};  // the lease is not to wait for what cannot be read any more
+    TRY(stored);
     // A directory that was moved away is made again by the next pack, and that pack alone restores
     // nothing.
     constexpr std::string_view kDirectory = "file://";
@@ -212,8 +214,15 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     return outcome_;
   }
 
+  void abandon() override { is_abandoned_ = true; }
+
  private:
   enum class Audit { kNo, kYes };
+
+  Runtime::TimePoint deadline_after(int64_t ms) const {
+    constexpr int64_t kAbandonedMaxMs = 500;
+    return env_.runtime.now() + std::chrono::milliseconds(is_abandoned_ ? std::min(ms, kAbandonedMaxMs) : ms);
+  }
 
   void position_moved(const std::string& name, std::span<const TransactionInfo> steps) override {
     queue_.note_commit(name, steps.front().wall_ms);
@@ -527,7 +536,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       wants_run_ = true;
       if (!is_running_) retry_now();
     }
-    const Runtime::TimePoint until = env_.runtime.now() + std::chrono::milliseconds(setup_.options.stop_timeout_ms);
+    const Runtime::TimePoint until = deadline_after(setup_.options.stop_timeout_ms);
     BackupProgress::Positions stored;
     Status drained;
     // Applications that `exec` has not started may still be writing.
@@ -573,6 +582,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   std::atomic<Node*> node_{nullptr};      // from start() until finish()
   std::atomic<bool> is_anothers_{false};  // the last run was refused with kDiverged
   std::unique_ptr<UploadRecord> record_;
+  std::atomic<bool> is_abandoned_{false};
   Status outcome_;
   std::optional<Final> final_;  // nothing: there was no need
 

@@ -30,6 +30,8 @@ class BackupService : public BackupControl {
   // After Node::stop(): an error unless a restore would give all that this node has committed as a primary,
   // or has got from a primary that is gone.
   virtual Status outcome(Node& node) = 0;
+  // Before a stop: the node has lost its files, so it uploads only what it can at once.
+  virtual void abandon() = 0;
 };
 
 }  // namespace litefs

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "env/data_layout.h"
+
 namespace litefs {
 namespace {
 
@@ -80,7 +82,7 @@ std::map<std::string, Position> files_left_out(Node& node) {
   for (const std::shared_ptr<Database>& database : node.store().all()) {
     const std::string& name = database->name();
     const bool is_new =
-        !database->exists() && node.environment().files.info(node.options().data_dir + "/db/" + name).ok();
+        !database->exists() && node.environment().files.info(databases_dir(node.options().data_dir) + "/" + name).ok();
     if (is_new || positions.contains(name)) positions[name] = database->position();
   }
   return positions;

@@ -149,7 +149,9 @@ class AwsCredentialSearch {
   Result<AwsCredentials> from_instance() {
     const std::string source = "the instance's metadata service";
     if (variable("AWS_EC2_METADATA_DISABLED") == "true") {
-      return no_credentials("backup.instance-role is true, but AWS_EC2_METADATA_DISABLED forbids its use");
+      return no_credentials(
+          "there are no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. AWS_EC2_METADATA_DISABLED "
+          "forbids the use of backup.instance-role");
     }
     std::string service = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT");
     while (service.ends_with('/')) service.pop_back();

@@ -133,6 +133,9 @@ class Translation {
       otherwise("http.peers", "false");
     }
     if (keys_.contains("backup.sse-kms-key-id")) otherwise("backup.sse", "aws:kms");
+    if (keys_.contains("backup.url") && keys_["backup.url"].text.starts_with("s3://") &&
+        !keys_.contains("backup.endpoint"))
+      otherwise("backup.instance-role", "true");
     otherwise("http.addr", "none");
     otherwise("lease.type", "bucket");
     otherwise("lease.bucket.required", "false");
@@ -142,6 +145,14 @@ class Translation {
     for (const auto& [key, value] : keys_) put_key(ours, key, value);
     return ours;
   }
+
+  // The items of `dbs` that have one store.
+  struct Store {
+    std::string name;
+    std::vector<YamlNode> databases{};
+  };
+  // After run().
+  const std::vector<Store>& stores() const { return stores_; }
 
   // What follows from a finding of the translation would only confuse.
   void add_findings_to(ConfigReport& report) const {
@@ -219,6 +230,8 @@ class Translation {
       const std::string files = text_of(database, "pattern");
       pattern += (is_recursive.ok() && is_recursive.value() ? "/**/" : "/") + (files.empty() ? "*" : files);
     }
+    if (std::ranges::find(patterns_.items, pattern, &YamlNode::text) != patterns_.items.end() && !has_variable(pattern))
+      return say(Severity::kError, database.line, "dbs", "names a database twice, and it can have only one store");
     patterns_.items.push_back(scalar_at(database.line, pattern));
     std::vector<const YamlNode*> replicas;
     for (const YamlNode::Entry& entry : database.entries) {
@@ -232,9 +245,9 @@ class Translation {
         leave_out(entry.key, "dbs." + entry.key, entry);
       }
     }
-    if (replicas.size() == 1) return take_replica(*replicas[0]);
+    if (replicas.size() == 1) return take_replica(database, *replicas[0]);
     say(Severity::kError, database.line, "dbs.replicas",
-        replicas.empty() ? "is missing; it names the store" : "names several stores, and a node has one; keep one");
+        replicas.empty() ? "is missing; it names the store" : "names several stores, and a database has one; keep one");
   }
 
   // A node has one retention, so the longest counts.
@@ -270,15 +283,16 @@ class Translation {
     return "";
   }
 
-  void take_replica(const YamlNode& replica) {
+  void take_replica(const YamlNode& database, const YamlNode& replica) {
     const std::string url = url_of(replica);
     if (url.empty()) return;
     const std::string first = keys_.try_emplace("backup.url", scalar_at(replica.line, url)).first->second.text;
-    if (url != first) {
-      former_urls_.items.push_back(scalar_at(replica.line, url));
-      say(Severity::kWarning, replica.line, "dbs.replica",
-          "a node has one store, so this database is backed up in that of the first one; keep that one first");
-    }
+    if (url != first) former_urls_.items.push_back(scalar_at(replica.line, url));
+    const auto place = [&](const char* key) { return "\n" + text_of(replica, key); };
+    const std::string store = url + place("endpoint") + place("account-name");
+    auto same = std::ranges::find(stores_, store, &Store::name);
+    if (same == stores_.end()) same = stores_.insert(same, {.name = store});
+    same->databases.push_back(database);
     for (const YamlNode::Entry& entry : replica.entries) {
       const std::string shown = "dbs.replica." + entry.key;
       if (entry.key == "url" || entry.key == "type" || entry.key == "bucket" || entry.key == "path") continue;
@@ -290,8 +304,8 @@ class Translation {
       // Another store's endpoint or credentials must not be taken for the first one's.
       const bool is_first = patterns_.items.size() == 1;
       if (is_first) keys_.try_emplace(key, entry.value);
-      if (!keys_.contains(key) || keys_.at(key).text != entry.value.text)
-        say(Severity::kWarning, entry.line, shown, "has no effect: the first database's replica counts for all");
+      if (same == stores_.begin() && (!keys_.contains(key) || keys_.at(key).text != entry.value.text))
+        say(Severity::kWarning, entry.line, shown, "has no effect: of databases in one store, the first one's counts");
     }
   }
 
@@ -301,8 +315,57 @@ class Translation {
   std::map<std::string, YamlNode> keys_;  // ours
   YamlNode patterns_;
   YamlNode former_urls_;
+  std::vector<Store> stores_;
   std::vector<ConfigFinding> findings_;
 };
+
+bool asks_for_restore(const YamlNode& database) {
+  const Result<bool> asks = parse_bool(text_of(database, "restore-if-db-not-exists"));
+  return asks.ok() && asks.value();
+}
+
+// The file as if its list had only these databases.
+YamlNode with_databases(YamlNode root, const std::vector<YamlNode>& databases) {
+  std::ranges::find(root.entries, "dbs", &YamlNode::Entry::key)->value.items = databases;
+  return root;
+}
+
+// A file has one node, so one that is named by its path is none of a pattern's.
+void exclude_named_files(Options& node, const std::vector<Options>& all) {
+  ServeOptions& serve = node.program.serve;
+  const std::string root = serve.dir == "/" ? "/" : serve.dir + "/";
+  for (const Options& other : all) {
+    if (&other == &node) continue;
+    for (const std::string& pattern : other.program.serve.choice.patterns) {
+      const std::string path = std::filesystem::path(other.program.serve.dir) / fixed_path_of(pattern);
+      if (!has_wildcard(pattern) && path.starts_with(root) && serve.choice.takes(path.substr(root.size())))
+        serve.choice.excluded.push_back(literal_pattern(path.substr(root.size())));
+    }
+    if (other.data_dir.starts_with(root))
+      serve.choice.excluded.push_back(literal_pattern(other.data_dir.substr(root.size())));
+  }
+}
+
+void add_nodes_of_stores(ConfigReport& report, const YamlNode& root, const std::vector<Translation::Store>& stores,
+                         const OptionsContext& context, const std::string& home) {
+  for (const Translation::Store& store : stores) {
+    const auto check = [&](const std::map<std::string, std::string>& own_keys) {
+      return check_tree(Translation(context, home).run(with_databases(root, store.databases), own_keys),
+                        report.file_name, context);
+    };
+    ConfigReport own = check({});
+    // Two patterns in one directory.
+    if (std::ranges::find(report.of_stores, own.options.data_dir, &Options::data_dir) != report.of_stores.end())
+      own = check({{"data.dir", own.options.data_dir + "-" + std::to_string(report.of_stores.size() + 1)}});
+    if (!own.status().ok()) {
+      report.findings = own.findings;
+      return;
+    }
+    own.options.program.serve.is_restore_asked = std::ranges::any_of(store.databases, asks_for_restore);
+    report.of_stores.push_back(std::move(own.options));
+  }
+  for (Options& node : report.of_stores) exclude_named_files(node, report.of_stores);
+}
 
 }  // namespace
 
@@ -341,6 +404,8 @@ ConfigReport check_litestream_config(const std::string& text, const std::string&
   Translation translation(plain, home);
   ConfigReport report = check_tree(translation.run(root.value(), own_keys), file_name, plain);
   translation.add_findings_to(report);
+  if (translation.stores().size() > 1 && report.status().ok())
+    add_nodes_of_stores(report, root.value(), translation.stores(), plain, home);
   return report;
 }
 
@@ -353,6 +418,12 @@ Result<ConvertedConfig> convert_litestream_config(const std::string& text, const
   const YamlNode ours = translation.run(root, {});
   ConvertedConfig converted{as_written(yaml_text(ours)), check_without_variables(ours, file_name, plain)};
   translation.add_findings_to(converted.report);
+  if (translation.stores().size() > 1) {
+    converted.report.findings.push_back(
+        {Severity::kWarning, 0, "dbs",
+         "names several stores, and a litefs.yml has one: this one backs all databases up in the first. If they have "
+         "backups of their own already, convert a file for each store, and run a node for each"});
+  }
   converted.report.findings.push_back(
       {Severity::kNote, 0, "",
        "this was a file of Litestream's. Run the new one with 'litefs serve'; there a variable that is not set is an "

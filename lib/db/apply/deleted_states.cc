@@ -68,6 +68,7 @@ Status DeletedStates::admit(uint64_t size_bytes, uint64_t wanted_bytes) {
   trim(wanted_bytes);
   if (lacking_bytes(wanted_bytes) != 0) return Error(ErrorCode::kNoSpace, kNoRoom);
   if (TRY(files_.exists(directory_))) return {};
+  TRY(files_.info(directory_of(directory_)));  // a directory that its application has moved away is not made again
   TRY(make_private_directory(files_, directory_));
   return files_.sync_directory(data_dir_);
 }

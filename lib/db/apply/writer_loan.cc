@@ -40,6 +40,7 @@ Status WriterLoan::begin(WalWriter::Lending how) {
   Status lent = files_.writer->begin_loan(how, paused_at_frame_ != 0);
   if (files_.writer->end() != state_.current().anchor) state_.move_anchor(files_.writer->end());
   proposed_.reset();
+  is_for_checkpoint_ = false;
   replica_.wal_users().set_loan(lent.ok());
   return lent;
 }
@@ -71,7 +72,7 @@ Result<Bytes> WriterLoan::propose(const CommitPoint& point, size_t bytes_max) {
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
   TRY(settle_locked());
-  if (!replica_.is_on_loan() || !point.frame_offset) return no_loan();
+  if (!replica_.is_on_loan() || is_for_checkpoint_ || !point.frame_offset) return no_loan();
   if (proposed_ && proposed_->is_accepted) return TRY(is_padding(point)) ? Result<Bytes>(Bytes()) : no_loan();
   Proposed proposed = TRY(read_frames(point));
   if (state_.received() != state_.current().position)
@@ -213,7 +214,7 @@ Status WriterLoan::plan(const Position& after) {
 
 Status WriterLoan::settle() {
   CaptureLock lock(state_.mutex);
-  return settle_locked();
+  return is_for_checkpoint_ ? Status() : settle_locked();
 }
 
 Status WriterLoan::settle_locked() {
@@ -244,13 +245,39 @@ Status WriterLoan::take_planned() {
   return {};
 }
 
+Status WriterLoan::begin_checkpoint() {
+  CaptureLock lock(state_.mutex);
+  TRY(state_.usable());
+  if (!state_.life.is_replica() || !files_.writer || replica_.is_on_loan() || !replica_.shown())
+    return Error(ErrorCode::kBusy, "'" + state_.paths.name() + "' cannot be checkpointed now");
+  TRY(files_.writer->begin_loan(WalWriter::Lending::kCheckpoint, false));
+  is_for_checkpoint_ = true;
+  replica_.wal_users().set_loan(true);
+  return {};
+}
+
+Status WriterLoan::end_checkpoint() {
+  CaptureLock lock(state_.mutex);
+  if (!is_for_checkpoint_) return {};
+  Status ended = end_locked();
+  is_for_checkpoint_ = replica_.is_on_loan();
+  return ended;
+}
+
 Status WriterLoan::end() {
   CaptureLock lock(state_.mutex);
+  if (is_for_checkpoint_ && replica_.is_on_loan()) return Error(ErrorCode::kBusy, "an application checkpoints");
+  return end_locked();
+}
+
+Status WriterLoan::end_locked() {
   Status settled;
   if (replica_.is_on_loan()) {
     TRY(files_.writer->reclaim_loan());
     settled = settle_locked();
     if (files_.writer) files_.writer->end_loan();
+    if (is_for_checkpoint_ && settled.ok() && files_.writer->end() != state_.current().anchor)
+      state_.move_anchor(files_.writer->end());
     // The writer has died, or its sync has failed.
     if (proposed_ && proposed_->is_accepted) state_.move_anchor(state_.current().anchor);
   }

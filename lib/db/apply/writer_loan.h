@@ -34,6 +34,9 @@ class WriterLoan {
   Status settle();
   // kBusy: the writer still has the lock. Without a loan it does nothing.
   Status end();
+  // Lends WAL_WRITE to an application's checkpoint, which commits nothing. Only end_checkpoint() ends that loan.
+  Status begin_checkpoint();
+  Status end_checkpoint();
   // Whether a loan that goes on has let the WAL grow so far that it should end for a moment.
   bool is_checkpoint_due();
 
@@ -47,6 +50,7 @@ class WriterLoan {
     bool is_accepted = false;
   };
 
+  Status end_locked() REQUIRES(capture_mutex);
   Status make_room() REQUIRES(capture_mutex);
   void restart_wal_if_unread() REQUIRES(capture_mutex);
   Result<Proposed> read_frames(const CommitPoint& point) REQUIRES(capture_mutex);
@@ -63,6 +67,7 @@ class WriterLoan {
   Divergence& divergence_;
   std::optional<Proposed> proposed_ GUARDED_BY(capture_mutex);
   std::vector<std::pair<Pgno, Checksum>> hashes_ GUARDED_BY(capture_mutex);  // of the pages that it changes
+  bool is_for_checkpoint_ GUARDED_BY(capture_mutex) = false;
   uint32_t paused_at_frame_ GUARDED_BY(capture_mutex) = 0;
 };
 

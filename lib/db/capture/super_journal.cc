@@ -20,6 +20,7 @@
 #include <algorithm>
 
 #include "db/files/companion_owners.h"
+#include "env/data_layout.h"
 
 namespace litefs {
 namespace {
@@ -43,7 +44,7 @@ Result<std::string> SuperJournal::name() {
 // bind mount).
 Result<std::string> SuperJournal::find(const std::string& super) {
   if (super.empty()) return std::string();
-  std::string below = env_.data_dir + "/db";
+  std::string below = databases_dir(env_.data_dir);
   for (size_t begin = 0;;) {
     for (size_t slash = super.rfind('/'); slash != std::string::npos;
          slash = slash == 0 ? std::string::npos : super.rfind('/', slash - 1)) {

@@ -18,6 +18,9 @@ std::optional<FilePlace::Identity> FilePlace::find() const {
   const Result<std::unique_ptr<File>> root = files_.open_if_there(paths_.root() + "/.", OpenMode::kReadOnly);
   if (!root.ok()) return std::nullopt;
   if (!root.value()) return Identity();
+  // A program that takes the node's own files away is moving its whole directory, and deletes no database.
+  if (const Result<FileInfo> own = files_.info(directory_of(paths_.meta())); !own.ok())
+    return own.error().code() == ErrorCode::kNotFound ? std::optional(Identity()) : std::nullopt;
   const Result<FileInfo> info = root.value()->info();
   if (!info.ok()) return std::nullopt;
   // overlayfs makes a directory anew at the first write below it, and keeps only its number.

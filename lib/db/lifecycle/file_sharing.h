@@ -41,11 +41,16 @@ class FileSharing {
   }
   // A connection to a plain file has closed. If it was the last, the file alone is the whole database afterwards.
   virtual Status finish_close() { return {}; }
-  // Lets go of a primary's plain file for a connection with locking_mode=EXCLUSIVE, until that has given its lock back.
+  // Lets go of a primary's plain file for a connection with locking_mode=EXCLUSIVE, until that has given its lock back,
+  // or for one that leaves WAL mode, until the last connection has closed.
   // `has_tried`: whether it has tried to take the lock. kBusy: there are other connections.
   virtual Status lend_file(const std::function<bool()>& /*has_tried*/) { return {}; }
   // Captures what was committed to a lent file. kBusy: the connection still has it.
   virtual Status take_file_back() REQUIRES(capture_mutex) { return {}; }
+  // What the connections to a replica's plain file have done since the last call.
+  enum class Use { kNoConnection, kIdle, kTransactions };
+  // `watches`: false ends the watch, which slows transactions a little.
+  virtual Use probe_use(bool /*watches*/) { return Use::kNoConnection; }
   virtual Status prepare_demotion() REQUIRES(capture_mutex) { return {}; }
   // Of an open database: drains or finishes, syncs the log, and records a clean stop.
   virtual Status stop() REQUIRES(capture_mutex);

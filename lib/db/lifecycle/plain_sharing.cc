@@ -10,6 +10,7 @@
 #include "db/capture/lineage.h"
 #include "db/files/companion_owners.h"
 #include "preload/protocol.h"
+#include "sqlite/header.h"
 
 namespace litefs {
 namespace {
@@ -22,6 +23,11 @@ constexpr int64_t kLoanTakenMaxNs = 5'000'000'000;
 // Nothing tells when a checkpoint or a replica's turn to write ends.
 constexpr std::chrono::milliseconds kRepeatMax{5000};
 constexpr std::chrono::milliseconds kRepeatPause{1};
+
+constexpr const char* kKeptLockedText = "a connection keeps it locked, by locking_mode=EXCLUSIVE";
+constexpr const char* kKeptOutOfWalText =
+    "the application has chosen a rollback journal, so its commits are replicated only when it closes the database; "
+    "let it use journal_mode=WAL";
 
 // `rm -r` may take the WAL first, and the file while the node starts the database anew and has no pin. So the file
 // stays open until a start has pinned it again.
@@ -82,7 +88,7 @@ Status PlainSharing::run_start(PlainStart::Settings settings) {
   TRY(state_.status.not_stopped());
   if (loan_ && settings.epoch.value == 0) settings.epoch = loan_->epoch;
   Status started = settings.epoch.value != 0 ? check_not_just_emptied() : Status();
-  if (is_lent()) started = Error(ErrorCode::kBusy, "a connection keeps it locked, by locking_mode=EXCLUSIVE");
+  if (is_lent()) started = Error(ErrorCode::kBusy, is_kept_out_of_wal() ? kKeptOutOfWalText : kKeptLockedText);
   if (started.ok()) started = state_.open_files();
   if (started.ok()) {
     const std::shared_ptr<File> former = std::exchange(files_.file, nullptr);
@@ -260,8 +266,29 @@ bool PlainSharing::is_lent() {
   if (!loan_) return false;
   if (env_.clock.monotonic_ns() - loan_->began_ns < kLoanTakenMaxNs && !loan_->has_tried()) return true;
   if (!files_.file) return false;
+  if (is_kept_out_of_wal()) return true;
   if (!files_.file->try_lock(kSharedFirst, 1, LockKind::kShared).ok()) return true;
   return !files_.file->try_lock(kSharedFirst, 1, LockKind::kNone).ok();
+}
+
+// Back in WAL mode, the next connection that chooses its journal would fail beside those that are open.
+bool PlainSharing::is_kept_out_of_wal() {
+  const Result<bool> is_chosen = files_.file ? files_.file->is_locked(kJournalChoiceByte, 1) : false;
+  uint8_t first[kDatabaseHeaderBytes];
+  if (!is_chosen.ok() || !is_chosen.value() || !files_.file->read_exactly(0, first).ok()) return false;
+  const Result<DatabaseHeader> header = DatabaseHeader::parse(first);
+  return header.ok() && !header.value().is_wal();
+}
+
+FileSharing::Use PlainSharing::probe_use(bool watches) {
+  CaptureLock lock(state_.mutex);
+  if (!state_.life.is(Life::kReplica) || !files_.writer || parts_.replica.is_on_loan() || !parts_.records.is_idle())
+    return Use::kNoConnection;
+  const Result<bool> has_connections = files_.writer->has_connections();
+  const bool is_open = has_connections.ok() && has_connections.value();
+  if (is_open && watches) return files_.writer->probe_transactions() ? Use::kTransactions : Use::kIdle;
+  files_.writer->end_probe();
+  return is_open ? Use::kIdle : Use::kNoConnection;
 }
 
 Status PlainSharing::take_file_back() {

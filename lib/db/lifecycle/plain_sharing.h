@@ -24,6 +24,7 @@ class PlainSharing final : public FileSharing {
   Status finish_close() override;
   Status lend_file(const std::function<bool()>& has_tried) override;
   Status take_file_back() REQUIRES(capture_mutex) override;
+  Use probe_use(bool watches) override;
   // Afterwards the database is pinned, or not started, or a replica's already.
   Status prepare_demotion() REQUIRES(capture_mutex) override;
   Status stop() REQUIRES(capture_mutex) override;
@@ -55,6 +56,7 @@ class PlainSharing final : public FileSharing {
   Result<bool> checkpoint_closed_replica() REQUIRES(capture_mutex);
   Result<bool> try_lending(const std::function<bool()>& has_tried) REQUIRES(capture_mutex);
   bool is_lent() REQUIRES(capture_mutex);
+  bool is_kept_out_of_wal() REQUIRES(capture_mutex);
   // Repeats the step until it answers true. kBusy: it has not in time.
   Status repeat(const std::function<Result<bool>()>& step);
   Status start_replica() REQUIRES(capture_mutex);

@@ -33,6 +33,7 @@ Status Promotion::begin_capture(Epoch epoch) {
     return {};
   }
   TRY(files_.open());
+  if (files_.writer) files_.writer->end_probe();
   TRY(files_.permissions.close_index_to_readers());
   // It opens what the writer has open.
   TRY(files_.tail.refresh());

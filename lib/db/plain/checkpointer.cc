@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "db/plain/orphaned_wal.h"
+#include "env/birth_time.h"
 
 namespace litefs {
 namespace {
@@ -44,8 +45,7 @@ uint64_t wal_bytes(const WalIndexHeader& header, uint32_t frames) {
 }  // namespace
 
 milliseconds time_until_writes_show(Clock& clock, const FileInfo& file) {
-  const bool has_whole_seconds = file.mtime_ns % (1000 * kNsPerMs) == 0;
-  const int64_t tick_ms = has_whole_seconds ? 2000 : kCoarseTickMax.count();
+  const int64_t tick_ms = file_time_error_ns(file.mtime_ns) / kNsPerMs;
   return milliseconds(std::clamp<int64_t>(file.mtime_ns / kNsPerMs + tick_ms - clock.wall_ms(), 0, tick_ms));
 }
 

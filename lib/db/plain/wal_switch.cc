@@ -116,7 +116,9 @@ Status WalSwitch::write_wal_header() {
   set_local_bytes(page, true, header.change_counter + 1, header.effective_size(TRY(file_->info()).size_bytes));
   TRY(file_->write_at(0, ByteView(page).first(kDatabaseHeaderBytes)));
   TRY(file_->sync());
-  env_.log.info("database switched to WAL mode").kv("database", paths_.name());
+  env_.log.info("database switched to WAL mode")
+      .kv("database", paths_.name())
+      .kv("note", "a static or Go program that sets another journal_mode gets 'database is locked'; let it use WAL");
   return {};
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "env/data_layout.h"
 #include "sqlite/file_name.h"
 
 namespace litefs {
@@ -26,6 +27,12 @@ Status check_component(const std::string& part, const std::function<Error(const 
 }  // namespace
 
 bool has_control_characters(const std::string& name) { return std::any_of(name.begin(), name.end(), is_control); }
+
+DatabasePaths::DatabasePaths(const std::string& data_dir, const std::string& name)
+    : name_(name),
+      root_(databases_dir(data_dir)),
+      database_(root_ + "/" + name),
+      meta_(data_dir + "/meta/" + escape_database_name(name)) {}
 
 std::string escape_database_name(const std::string& name) {
   std::string escaped;

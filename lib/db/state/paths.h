@@ -17,11 +17,7 @@ std::optional<std::string> unescape_database_name(const std::string& escaped);
 
 class DatabasePaths {
  public:
-  DatabasePaths(const std::string& data_dir, const std::string& name)
-      : name_(name),
-        database_(data_dir + "/db/" + name),
-        root_(data_dir + "/db"),
-        meta_(data_dir + "/meta/" + escape_database_name(name)) {}
+  DatabasePaths(const std::string& data_dir, const std::string& name);
 
   const std::string& name() const { return name_; }
   const std::string& root() const { return root_; }  // of all databases
@@ -58,8 +54,8 @@ class DatabasePaths {
 
  private:
   std::string name_;
-  std::string database_;
   std::string root_;
+  std::string database_;
   std::string meta_;
 };
 

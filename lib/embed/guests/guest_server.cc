@@ -2,10 +2,12 @@
 
 #include <utility>
 
+#include "env/data_layout.h"
+
 namespace litefs {
 
 Result<std::unique_ptr<GuestServer>> GuestServer::start(Node& node) {
-  const std::string path = node.options().data_dir + "/" + kGuestSocketName;
+  const std::string path = sockets_dir(node.options().data_dir) + "/" + kGuestSocketName;
   return std::unique_ptr<GuestServer>(new GuestServer(node, TRY(IpcServer::start(path, node.environment().log))));
 }
 

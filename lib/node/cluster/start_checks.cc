@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include "db/state/litefs_layout.h"
+#include "env/data_layout.h"
 #include "env/dead_mounts.h"
 #include "lease/coordinator/coordinator_lease.h"
 #include "lease/raft/raft_lease.h"
@@ -64,8 +65,8 @@ Status check_data_path(FileSystem& files, const std::string& data_dir) {
   }
   for (const char* below : {"/db", "/meta"}) {
     const Result<FileInfo> info = files.info(data_dir + below);
-    const bool is_link = info.ok() && S_ISLNK(info.value().mode) && std::string_view(below) == "/db";
-    if (!is_link) TRY(check_may_be_directory(files, data_dir + below));
+    const bool is_link = (info.ok() && S_ISLNK(info.value().mode)) || databases_dir(data_dir) != data_dir + "/db";
+    if (!is_link || std::string_view(below) != "/db") TRY(check_may_be_directory(files, data_dir + below));
   }
   return check_no_litefs(files, data_dir);
 }
@@ -81,6 +82,11 @@ Status check_data_path(FileSystem& files, const Options& options) {
     return Error(ErrorCode::kInvalid, options.data_dir +
                                           "/db is a symbolic link: for databases in another directory, name them in "
                                           "serve.databases and run 'litefs serve'");
+  }
+  if (serve.dir.empty() && databases_dir(options.data_dir) != options.data_dir + "/db") {
+    return Error(ErrorCode::kInvalid, "the databases of " + options.data_dir + " are in " +
+                                          directory_of(databases_dir(options.data_dir)) +
+                                          ": name them in serve.databases and run 'litefs serve'");
   }
   return check_data_path(files, options.data_dir);
 }

@@ -7,6 +7,7 @@ namespace litefs {
 void DatabaseRoles::set_epoch(Epoch epoch) {
   set_due();  // before, for may_capture(); and behind, for an align() that is just beginning
   epoch_ = epoch;
+  keeps_capturing_ = false;
   set_due();
 }
 
@@ -100,6 +101,7 @@ Status DatabaseRoles::align() {
 
 Status DatabaseRoles::align(const std::shared_ptr<Database>& database, Epoch epoch) {
   using Doubt = CommitGate::Doubt;
+  if (keeps_capturing_ && epoch.value == 0) return {};
   if (epoch.value == 0 || gate_.is_paused(database->name())) return database->lifecycle().become_replica();
   if (const Doubt doubt = gate_.doubt_of(*database); doubt != Doubt::kNone) {
     if (const Status follows = database->lifecycle().become_replica(); !follows.ok()) {

@@ -37,7 +37,11 @@ class DatabaseRoles {
   bool is_due() const { return asked_ != aligned_; }
   void set_due() { ++asked_; }
   // Whether any database may be capturing.
-  bool may_capture() const { return is_primary() || is_due(); }
+  bool may_capture() const { return is_primary() || is_due() || keeps_capturing_; }
+  // Until the next set_epoch(), a database that captures goes on in its last epoch. So a primary that restarts does not
+  // lock its writers out while it takes the lease again.
+  void keep_capturing() { keeps_capturing_ = true; }
+  bool keeps_capturing() const { return keeps_capturing_; }
 
   // Calls set_due() if a database captures on a replica. A plain file that this node was the primary of starts so,
   // whoever starts it.
@@ -70,6 +74,7 @@ class DatabaseRoles {
   const BeginsCapture begins_capture_;
   const std::function<void()> catch_up_;
   std::atomic<Epoch> epoch_{};
+  std::atomic<bool> keeps_capturing_{false};
   std::atomic<uint64_t> asked_{0};
   std::atomic<uint64_t> aligned_{0};
   std::vector<std::shared_ptr<Database>> due_;  // of all that there were when asked_ was listed_

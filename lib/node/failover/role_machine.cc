@@ -125,7 +125,8 @@ void RoleMachine::stop(bool has_users) {
     election_.update();
     if (role() == NodeRole::kCatchingUp) release();
     // What is written to a primary's files until the next start is an ordinary commit then.
-    keeps_capturing_ = parts_.env.bucket && !has_users && parts_.followers.all().empty();
+    const bool may_hand_off = has_users && parts_.options.takes_peers;
+    keeps_capturing_ = parts_.env.bucket && !may_hand_off && parts_.followers.all().empty();
     jobs_.post([this, left, &may_release, term = state_.term()] {
       may_release = standby_.stop().ok();
       const bool passed = parts_.elects() && term && !keeps_capturing_ && handoff(term).run_at_stop();

@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "db/state/last_loss.h"
+#include "env/data_layout.h"
 #include "node/core/death_witness.h"
 #include "node/core/standby_protocol.h"
 
@@ -31,9 +32,10 @@ constexpr int64_t kLongAgoMs = 1;
 
 Status StandbyServer::listen() {
   const std::string& data_dir = parts_.options.data_dir;
-  const std::string path = data_dir + "/" + kStandbySocketName;
+  const std::string path = sockets_dir(data_dir) + "/" + kStandbySocketName;
   listener_ = TRY(parts_.threads.loop.listen_unix(path, [this](auto stream) { accept(std::move(stream)); }));
-  const Result<FileInfo> databases = parts_.env.files.info(data_dir + "/db/."), own = parts_.env.files.info(path);
+  const Result<FileInfo> databases = parts_.env.files.info(databases_dir(data_dir) + "/."),
+                         own = parts_.env.files.info(path);
   if (!databases.ok() || !own.ok()) return {};
   const uint32_t mode = S_IRUSR | S_IWUSR | (databases.value().mode & (S_IWGRP | S_IWOTH));
   // Without privilege the socket stays this user's, and perhaps its group's.

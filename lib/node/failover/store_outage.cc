@@ -29,6 +29,8 @@ std::vector<Witness> keep_those_that_wait(std::vector<Witness> voters, const std
 
 void StoreOutage::open() {
   if (is_in_bucket_) last_holder_.read();
+  if (last_holder_.epoch() != Epoch() && !parts_.options.takes_peers && parts_.options.program.serve.is_on)
+    parts_.databases.keep_capturing();
 }
 
 void StoreOutage::tick() {
@@ -157,6 +159,7 @@ void StoreOutage::observe(const LeaseState& state) {
   const bool is_anothers = state.holder ? state.holder->node != parts_.node.node() : state.epoch > parts_.node.epoch();
   if (!is_anothers && (cluster == 0 || cluster == parts_.node.cluster())) return;
   set_last_epoch(Epoch());
+  if (parts_.databases.keeps_capturing()) parts_.databases.set_epoch(Epoch());
   if (is_resumed_) calls_.step_down(Error(ErrorCode::kReadOnly, "another node has held the lease meanwhile"));
 }
 

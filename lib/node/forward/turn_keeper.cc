@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "env/data_layout.h"
 
 namespace litefs {
 namespace {
@@ -181,7 +182,7 @@ Status TurnKeeper::take_lock(const Asker& asker) {
   std::shared_ptr<Database> database = parts_.store.find(name_);
   if (!database || !database->exists()) {
     if (asker.wish != Step::kWantedNew) return Error(ErrorCode::kNotFound, "the primary has no such database");
-    const Result<FileInfo> file = parts_.env.files.info(parts_.options.data_dir + "/db/" + name_);
+    const Result<FileInfo> file = parts_.env.files.info(databases_dir(parts_.options.data_dir) + "/" + name_);
     const bool is_patient =
         now() - asker.since < kEmptyFilePatience * (file.ok() && file.value().size_bytes != 0 ? 10 : 1);
     if (file.ok() && is_patient) return Error(ErrorCode::kBusy, "it is being created");
@@ -202,7 +203,7 @@ Status TurnKeeper::take_lock(const Asker& asker) {
 }
 
 Status TurnKeeper::create() {
-  const FileInfo directory = TRY(parts_.env.files.info(parts_.options.data_dir + "/db/."));
+  const FileInfo directory = TRY(parts_.env.files.info(databases_dir(parts_.options.data_dir) + "/."));
   database_->take_permissions({directory.uid, directory.gid, directory.mode & 0666});
   const Status created = commit(TRY(database_->proposals().creation(epoch_)));
   if (!created.ok())

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "backup/bootstrap/file_match.h"
 #include "backup/bootstrap/restore_note.h"
 #include "base/error_cause.h"
 #include "base/text_table.h"
@@ -88,6 +89,25 @@ Result<const BackedUpDatabase*> find_requested(const BackupSummary& summary, con
                                          (live.empty() ? "" : "; 'litefs backup list' shows those that it has"));
 }
 
+// Litestream gives each file of a directory the URL of that directory and its own name. Null: no backup at a shorter
+// URL has such a database. Otherwise `request` names it.
+std::unique_ptr<BackupSession> open_directorys_backup(FileSystem& files, RestoreRequest& request,
+                                                      const std::string& scratch_dir, CommandContext& context) {
+  constexpr int kLevelsMax = 4;
+  const std::string& url = request.backup.url;
+  BackupOptions above = request.backup;
+  for (int level = 0; level < kLevelsMax && above.url.rfind('/') > url.find("://") + 3; ++level) {
+    above.url.erase(above.url.rfind('/'));
+    const std::string name = url.substr(above.url.size() + 1);
+    Result<std::unique_ptr<BackupSession>> opened = BackupSession::open(files, above, scratch_dir, context);
+    if (!opened.ok() || find_database(opened.value()->summary(), name) == nullptr) continue;
+    request.name = name;
+    request.takes_only_one = false;
+    return std::move(opened).value();
+  }
+  return nullptr;
+}
+
 }  // namespace
 
 Result<FetchedStates> fetch_states(BackupSession& session, const RestoreRequest& request, const TakeRestored& take) {
@@ -112,14 +132,23 @@ Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request
   if (!is_of_all) TRY(target->check(file_of(request.name)));
   Result<std::unique_ptr<BackupSession>> opened =
       BackupSession::open(files, request.backup, target->private_dir(), context);
+  // kExists: Litestream's own objects, which are older than ours.
+  if (request.takes_only_one && !opened.ok() &&
+      (opened.error().cause() == ErrorCause::kNoBackup || opened.error().code() == ErrorCode::kExists)) {
+    if (auto above = open_directorys_backup(files, request, target->private_dir(), context)) opened = std::move(above);
+  }
   if (request.may_be_absent && !opened.ok() && opened.error().cause() == ErrorCause::kNoBackup) return RestoreReport();
   const std::unique_ptr<BackupSession> session = TRY(std::move(opened));
   std::optional<Position> newest;
+  bool is_deleted = false;
   if (request.is_for_node) {
     const BackedUpDatabase* const database = TRY(find_requested(session->summary(), request));
     if (!database) return RestoreReport();
     request.name = database->name;
     if (!database->spans.empty()) newest = database->spans.back().last;
+    // As with Litestream, whoever asks for a removed file gets its last state.
+    is_deleted = newest && database->size_bytes == 0 && !request.point.time_ms && !request.point.txid;
+    if (is_deleted) request.point.txid = TxId{newest->txid.value - 1};
   }
   const auto take = [&](size_t number, PastDatabase& state, RestoredDatabase& entry,
                         const RestoreProgress& progress) -> Status {
@@ -129,6 +158,7 @@ Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request
   };
   FetchedStates fetched = TRY(fetch_states(*session, request, take));
   RestoreReport& report = fetched.report;
+  if (is_deleted) report.warnings.push_back(printable(request.name) + " has been deleted; this is its last state");
   const std::vector<RestoredDatabase> staged = std::exchange(report.restored, {});
   for (size_t i = 0; i < staged.size(); ++i) {
     const Status placed = target->put_in_place(fetched.numbers[i], file_of(staged[i].name));

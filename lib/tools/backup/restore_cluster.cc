@@ -9,6 +9,7 @@
 
 #include "base/mutex.h"
 #include "base/text.h"
+#include "env/data_layout.h"
 #include "node/admin/local_requests.h"
 #include "tools/backup/node_backup.h"
 #include "tools/backup/restore_target.h"
@@ -164,7 +165,7 @@ class ClusterRestore {
       const std::map<std::string, Position> before = TRY(live_positions(context_.node, entry.name));
       const ImportRequest import{.file = path, .name = entry.name, .wait = request_.wait};
       const bool is_missing =
-          !databases_dir_.path.empty() && !files_.info(context_.node.data_dir() + "/db/" + entry.name).ok();
+          !databases_dir_.path.empty() && !files_.info(databases_dir(context_.node.data_dir()) + "/" + entry.name).ok();
       const Status imported =
           before.empty() || is_missing ? import_new(import, entry.state.permissions) : import_file(import);
       static_cast<void>(files_.remove(path).ok());

@@ -2,12 +2,14 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <iostream>
 #include <string>
 #include <vector>
 
 #include "tools/cli/cli_call.h"
 #include "tools/cli/cli_help.h"
+#include "tools/cli/store_choice.h"
 #include "tools/client/terminal.h"
 #include "tools/daemon/guard.h"
 
@@ -19,6 +21,21 @@ int run_guard_of_node(const std::vector<std::string>& words, std::ostream& err) 
   const Result<int> code = settings.ok() ? run_guard(settings.value()) : settings.error();
   if (!code.ok()) err << "litefs: " << code.error().message() << std::endl;
   return code.ok() ? code.value() : kExitFailure;
+}
+
+Result<int> run_for_each_store(const CliCommand& command, CliCall& call) {
+  const std::vector<std::string> stores = TRY(stores_of_call(call, command.name));
+  if (stores.size() == 1) call.set_store_dir(stores.front());
+  if (stores.size() < 2) return command.run(call);
+  int worst = 0;
+  for (const std::string& data_dir : stores) {
+    call.set_store_dir(data_dir);
+    const Result<int> code = command.run(call);
+    if (!code.ok() && call.is_wrong()) return code.error();
+    if (!code.ok()) call.err() << "litefs: " << data_dir << ": " << code.error().message() << std::endl;
+    worst = std::max(worst, code.ok() ? code.value() : kExitFailure);
+  }
+  return worst;
 }
 
 int run_command_line(int argc, const char* const* argv, const CliStreams& streams, const MountSupport& mount) {
@@ -42,7 +59,7 @@ int run_command_line(int argc, const char* const* argv, const CliStreams& stream
     streams.out << command_help(command.value()) << std::flush;
     return 0;
   }
-  const Result<int> code = parsed.ok() ? command.value().run(call) : Result<int>(parsed.error());
+  const Result<int> code = parsed.ok() ? run_for_each_store(command.value(), call) : Result<int>(parsed.error());
   streams.out << std::flush;
   if (code.ok()) return code.value();
   const bool may_be_verb = parsed.ok() && call.needs_help() && !call.words().empty();

@@ -129,6 +129,7 @@ Result<NodeClient> CliCall::find_node() {
     if (!address.ok()) return wrong_value("-url: " + address.error().message());
     return NodeClient("", address.value());
   }
+  if (!store_dir_.empty()) return NodeClient(store_dir_);
   const Result<LoadedConfig> config = load_config({.path = value("config"), .ignores_security_errors = true});
   if (config.ok()) return NodeClient(absolute_path(config.value().options.data_dir), config.value().options.listen);
   // NOLINTNEXTLINE(concurrency-mt-unsafe): the main thread alone changes the environment

@@ -52,6 +52,9 @@ class CliCall {
   std::ostream& err() const { return streams_.err; }
   const MountSupport& mount() const { return mount_; }
 
+  // Of a configuration with a node for each store: the data directory of the one that the command is for now.
+  const std::string& store_dir() const { return store_dir_; }
+  void set_store_dir(const std::string& data_dir) { store_dir_ = data_dir; }
   // The absolute data directory that -data names, or else the configuration.
   Result<std::string> data_dir();
   // The node that -url or -data names, or else the configuration. Without any, a command that takes -url guesses.
@@ -79,6 +82,7 @@ class CliCall {
   const MountSupport& mount_;
   std::vector<std::string> words_;
   std::map<std::string, std::vector<std::string>> flags_;
+  std::string store_dir_;
   size_t words_behind_dashes_ = 0;
   bool takes_url_ = false;
   bool is_wrong_ = false;

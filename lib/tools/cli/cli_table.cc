@@ -137,7 +137,7 @@ Without DB_PATH and URL it is 'litefs serve', which also reads litestream.yml.)"
                     {"-log-level LEVEL", "debug, info, warn or error"},
                     {"-force-snapshot", "has no effect: the node decides when a snapshot is due"},
                     {"-enforce-retention", "has no effect: a node that keeps running removes old history"},
-                    {"-restore-if-db-not-exists", "has no effect: a missing database is always restored"},
+                    {"-restore-if-db-not-exists", "restore each missing database, also with several stores"},
                     {"-debug", "as in 'litefs mount'"}},
           .notes = R"(For example:
 
@@ -455,6 +455,16 @@ CliCommand snapshots_entry() {
           .run = snapshots_command};
 }
 
+CliCommand databases_entry() {
+  return {.name = "databases",
+          .summary = "list the configured databases, as Litestream's command is written",
+          .forms = {""},
+          .about = R"(Prints each path of serve.databases or of a litestream.yml, with the kind of its store.)",
+          .terms = {kConfigFlag, {"-no-expand-env", "as in 'litefs mount'"}},
+          .takes = CliCommand::Takes::kNothing,
+          .run = databases_command};
+}
+
 CliCommand verify_entry() {
   return {.name = "verify",
           .summary = "check the pages of databases against their checksums",
@@ -680,7 +690,8 @@ std::vector<CliCommand> cli_commands() {
   std::vector<CliCommand> commands = {
       init_entry(),     mount_entry(),    serve_entry(), replicate_entry(), status_entry(),     run_entry(),     list_entry(),
       position_entry(), wait_entry(), sync_entry(), events_entry(),  log_entry(),        doctor_entry(),  verify_entry(),
-      lost_entry(),     import_entry(),   export_entry(),  restore_entry(),    backup_entry(), snapshots_entry(), delete_entry(),
+      lost_entry(),     import_entry(),   export_entry(),  restore_entry(),    backup_entry(), snapshots_entry(),
+      databases_entry(), delete_entry(),
       deleted_entry(),  undelete_entry(), migrate_entry(), promote_entry(),    handoff_entry(), cluster_entry(),
       secret_entry(),   token_entry(),    config_entry(),  completion_entry(), version_entry(), help_entry()};
   for (CliCommand& command : commands) {

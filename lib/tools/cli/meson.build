@@ -4,5 +4,6 @@ tools_sources += files(
   'cli_completion.cc',
   'cli_help.cc',
   'cli_table.cc',
+  'store_choice.cc',
 )
 subdir('commands')

@@ -4,6 +4,7 @@
 
 #include "base/text_table.h"
 #include "config/options.h"
+#include "env/data_layout.h"
 #include "env/file.h"
 #include "env/net/unix_client.h"
 #include "node/admin/local_requests.h"
@@ -20,7 +21,7 @@ constexpr size_t kAnswerBytesMax = 64 << 20;
 
 }  // namespace
 
-std::string NodeClient::socket_path() const { return data_dir_ + "/" + kStatusSocketName; }
+std::string NodeClient::socket_path() const { return sockets_dir(data_dir_) + "/" + kStatusSocketName; }
 
 Error NodeClient::explained(const Error& error) const {
   if (error.code() == ErrorCode::kReadOnly) {
@@ -134,7 +135,7 @@ Status NodeClient::connect(BlockingHttp& http) {
   const std::optional<HostPort> address = TRY(find_address());
   // The socket comes first, as `http.control` allows more there. Other users, and nodes before 0.2.0, need the port.
   if (!is_remote()) {
-    Status local = http.connect_local(data_dir_ + "/" + kApiSocketName);
+    Status local = http.connect_local(sockets_dir(data_dir_) + "/" + kApiSocketName);
     if (local.ok() || !address) return local;
   }
   const Status connected = http.connect(*address, login_sources_ ? TRY(NodeLogin::find(*login_sources_)) : NodeLogin());

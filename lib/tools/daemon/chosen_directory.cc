@@ -1,9 +1,14 @@
 #include "tools/daemon/chosen_directory.h"
 
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <filesystem>
 
 #include "changelog/page_codec.h"
+#include "config/values.h"
+#include "env/data_layout.h"
 #include "preload/protocol.h"
 
 namespace litefs {
@@ -18,7 +23,38 @@ std::vector<uint64_t> lock_bytes_of(const FileChoice& choice) {
   return bytes;
 }
 
+// A node that root runs must not take the place of a directory that its application would have made.
+Status make_directory_for_owner(FileSystem& files, const std::string& path) {
+  if (geteuid() != 0 || files.info(path).ok()) return files.make_directories(path);
+  if (path != directory_of(path)) TRY(make_directory_for_owner(files, directory_of(path)));
+  TRY(files.make_directories(path));
+  const FileInfo above = TRY(files.info(directory_of(path) + "/."));
+  if (above.uid != 0 && lchown(path.c_str(), above.uid, above.gid) != 0)
+    return errno_error(errno, "change the owner of " + path);
+  return {};
+}
+
+// Commits that have to fail while no node runs need a socket that lasts. And whoever has named a data.dir may count on
+// the sockets in it.
+bool keeps_sockets_apart(const Options& options) {
+  const std::string name = std::filesystem::path(options.data_dir).filename();
+  const bool has_default_name = name.starts_with(".litefs") || (name.starts_with('.') && name.ends_with("-litefs"));
+  return has_default_name && is_data_dir_among_databases(options) && !needs_preload(options) &&
+         !(options.takes_peers && options.lease.promotes_on_write);
+}
+
 }  // namespace
+
+bool is_data_dir_among_databases(const Options& options) {
+  const std::string& chosen = options.program.serve.dir;
+  return !chosen.empty() && (chosen == "/" || is_inside(options.data_dir, chosen));
+}
+
+ChosenDirectory::~ChosenDirectory() {
+  if (sockets_dir_.empty()) return;
+  std::error_code ignored;
+  std::filesystem::remove_all(sockets_dir_, ignored);
+}
 
 bool ChosenDirectory::is_data_dir_taken() {
   const Result<std::unique_ptr<File>> lock = files_.open(options_.data_dir + "/lock", OpenMode::kReadOnly);
@@ -47,7 +83,7 @@ Status ChosenDirectory::take() {
   if (serve.dir.empty()) return {};
   if (is_data_dir_taken())
     return Error(ErrorCode::kBusy, "another litefs runs on the data directory " + options_.data_dir);
-  TRY(files_.make_directories(serve.dir));
+  TRY(make_directory_for_owner(files_, serve.dir));
   std::error_code error;
   const std::string root = std::filesystem::canonical(serve.dir, error);
   if (error) return errno_error(error.value(), "find " + serve.dir);
@@ -57,8 +93,12 @@ Status ChosenDirectory::take() {
     static_cast<void>(directory->try_lock(byte, 1, LockKind::kShared).ok());
   if (has_rival(*directory))
     return Error(ErrorCode::kBusy, "another litefs, with another data.dir, replicates these databases in " + serve.dir);
-  TRY(make_link(root));
-  TRY(write_patterns());
+  TRY(files_.make_directories(options_.data_dir));
+  TRY(clear_place_of_link(root));
+  TRY(write_patterns(options_.data_dir));
+  const bool is_apart = keeps_sockets_apart(options_) && take_sockets_dir();
+  if (!is_apart) TRY(files_.remove_if_there(options_.data_dir + "/" + kSocketsFileName));
+  TRY(is_apart ? keep_sockets_apart(root) : make_link(options_.data_dir, root));
   lock_ = std::move(directory);
   return {};
 }
@@ -77,33 +117,83 @@ Status ChosenDirectory::check_no_links(const std::string& root) const {
 }
 
 // By them the preloaded library knows which new databases have to wait for a node that is away.
-Status ChosenDirectory::write_patterns() {
+Status ChosenDirectory::write_patterns(const std::string& directory) {
   const FileChoice& choice = options_.program.serve.choice;
   std::string text;
   for (const std::string& pattern : choice.patterns) text += kChosenSign + parts_of_path(pattern);
   for (const std::string& pattern : choice.excluded) text += kExcludedSign + parts_of_path(pattern);
-  const std::string path = options_.data_dir + "/" + kChosenName;
+  const std::string path = directory + "/" + kChosenName;
   const Result<Bytes> present = files_.read_all(path, text.size());
   if (present.ok() && std::ranges::equal(present.value(), as_bytes(text))) return {};
   // Without the file the library takes every database for chosen, so a full disk need not stop the start.
   return files_.write_atomically(path, as_bytes(text)).ok() ? Status() : files_.remove_if_there(path);
 }
 
-Status ChosenDirectory::make_link(const std::string& root) {
+Status ChosenDirectory::clear_place_of_link(const std::string& root) {
   namespace fs = std::filesystem;
-  const std::string link = options_.data_dir + "/db", next = link + ".new";
+  const std::string link = options_.data_dir + "/db";
+  if (std::error_code error; !fs::is_directory(fs::symlink_status(link, error)) || fs::remove(link, error)) return {};
+  return Error(ErrorCode::kExists, link + " is not empty, but the databases are to be in " + root +
+                                       ": move them there, and remove that directory");
+}
+
+Status ChosenDirectory::make_link(const std::string& directory, const std::string& root) {
+  const std::string link = directory + "/db", next = link + ".new";
   std::error_code error;
-  if (fs::read_symlink(link, error) == root) return {};
-  TRY(files_.make_directories(options_.data_dir));
-  if (fs::is_directory(fs::symlink_status(link, error)) && !fs::remove(link, error)) {
-    return Error(ErrorCode::kExists, link + " is not empty, but the databases are to be in " + root +
-                                         ": move them there, and remove that directory");
-  }
+  if (std::filesystem::read_symlink(link, error) == root) return {};
   TRY(files_.remove_if_there(next));
-  fs::create_directory_symlink(root, next, error);
+  std::filesystem::create_directory_symlink(root, next, error);
   if (error) return errno_error(error.value(), "make the link " + link);
   TRY(files_.rename(next, link));
-  return files_.sync_directory(options_.data_dir);
+  return files_.sync_directory(directory);
+}
+
+// The name is the same at each start, so what a killed node has left is used again. False: no such directory can be
+// had.
+bool ChosenDirectory::take_sockets_dir() {
+  const Result<FileInfo> data = files_.info(options_.data_dir + "/.");
+  if (!data.ok()) return false;
+  const std::string name = "/litefs-" + std::to_string(geteuid()) + "-" +
+                           hex16(page_hash(0, as_bytes(options_.data_dir + hex16(data.value().device))).value);
+  for (const std::string above : {"/dev/shm", "/tmp"}) {
+    const std::string path = above + name;
+    mkdir(path.c_str(), S_IRWXU);
+    const Result<FileInfo> made = files_.info(path);
+    if (!made.ok() || !S_ISDIR(made.value().mode) || made.value().uid != geteuid()) continue;
+    Result<std::unique_ptr<File>> lock = files_.open(path + "/lock", OpenMode::kCreate);
+    if (!lock.ok() || !lock.value()->try_lock(0, 1, LockKind::kExclusive).ok()) continue;
+    // Those who may enter the data directory reach the sockets.
+    const uint32_t mode = data.value().mode & (S_IRWXU | S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH);
+    if (!files_.set_owner(path, geteuid(), data.value().gid, mode).ok()) chmod(path.c_str(), mode & ~S_IRWXG);
+    sockets_dir_ = path;
+    sockets_lock_ = std::move(lock).value();
+    return true;
+  }
+  return false;
+}
+
+Status ChosenDirectory::write_path(const std::string& name, const std::string& path) {
+  const std::string file = options_.data_dir + "/" + name;
+  const Result<FileInfo> info = files_.info(file);
+  if (info.ok() && S_ISREG(info.value().mode) && info.value().uid == geteuid()) {
+    const Result<Bytes> present = files_.read_all(file, path.size());
+    if (present.ok() && std::ranges::equal(present.value(), as_bytes(path))) return {};
+  }
+  TRY(files_.remove_if_there(file + ".new"));
+  TRY(files_.write_atomically(file, as_bytes(path)));
+  constexpr mode_t kReadByAll = 0644;
+  return chmod(file.c_str(), kReadByAll) == 0 ? Status() : errno_error(errno, "change the mode of " + file);
+}
+
+Status ChosenDirectory::keep_sockets_apart(const std::string& root) {
+  TRY(make_link(sockets_dir_, root));
+  TRY(write_patterns(sockets_dir_));
+  TRY(write_path("db", root));
+  TRY(write_path(kSocketsFileName, sockets_dir_));
+  for (const std::string& name : TRY(files_.list(options_.data_dir))) {
+    if (name.ends_with(".sock")) TRY(files_.remove_if_there(options_.data_dir + "/" + name));
+  }
+  return {};
 }
 
 }  // namespace litefs

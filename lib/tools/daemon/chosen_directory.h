@@ -1,7 +1,12 @@
 // The application's own directory, in which `litefs serve` replicates the files that serve.databases names.
 //
-// The node reaches it by a symbolic link, DATA/db, and puts nothing else of its own there. A lock on the directory
-// keeps a node with another data.dir from choosing the same files. Thread rule: one thread at a time.
+// The node reaches it by a symbolic link, DATA/db. A lock on the directory keeps a node with another data.dir from
+// choosing the same files.
+//
+// By default data.dir lies in that directory, where the application's own archives and copies meet it. So the link and
+// the sockets are kept in a directory in memory instead (env/data_layout.h), which ends with this object.
+//
+// Thread rule: one thread at a time.
 #pragma once
 
 #include <memory>
@@ -11,10 +16,16 @@
 
 namespace litefs {
 
+// Whether the node's own files are among those of the application.
+bool is_data_dir_among_databases(const Options& options);
+
 class ChosenDirectory {
  public:
   // Both outlive this object. Without serve.dir it does nothing but is_taken().
   ChosenDirectory(FileSystem& files, const Options& options) : files_(files), options_(options) {}
+  ~ChosenDirectory();
+  ChosenDirectory(const ChosenDirectory&) = delete;
+  ChosenDirectory& operator=(const ChosenDirectory&) = delete;
 
   // Whether another node has the data directory, or one of the patterns.
   bool is_taken();
@@ -25,12 +36,18 @@ class ChosenDirectory {
   bool is_data_dir_taken();
   bool has_rival(File& directory) const;
   Status check_no_links(const std::string& root) const;
-  Status write_patterns();
-  Status make_link(const std::string& root);
+  Status write_patterns(const std::string& directory);
+  Status make_link(const std::string& directory, const std::string& root);
+  Status clear_place_of_link(const std::string& root);
+  Status write_path(const std::string& name, const std::string& path);
+  bool take_sockets_dir();
+  Status keep_sockets_apart(const std::string& root);
 
   FileSystem& files_;
   const Options& options_;
   std::unique_ptr<File> lock_;
+  std::string sockets_dir_;  // empty: the sockets are in the data directory
+  std::unique_ptr<File> sockets_lock_;
 };
 
 }  // namespace litefs

@@ -3,6 +3,7 @@
 #include <pwd.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <filesystem>
 
@@ -91,8 +92,7 @@ void check_backup_is_apart(ConfigReport& report) {
   }
 }
 
-void adapt_to_plain_files(ConfigReport& report) {
-  Options& options = report.options;
+void adapt_to_plain_files(Options& options) {
   options.program.serve.is_on = true;
   options.fuse_dir.clear();
   options.fuse_other_files = OtherFiles::kRefuse;
@@ -133,7 +133,8 @@ Result<ConfigReport> examine_config(const ConfigSource& source) {
     });
   }
   const ServeOptions& serve = report.options.program.serve;
-  if (source.serves || !serve.dir.empty() || !serve.choice.takes_all()) adapt_to_plain_files(report);
+  if (source.serves || !serve.dir.empty() || !serve.choice.takes_all()) adapt_to_plain_files(report.options);
+  for (Options& node : report.of_stores) adapt_to_plain_files(node);
   if (report.status().ok() && !source.ignores_security_errors) check_backup_is_apart(report);
   if (!report.status().ok() || report.options.fuse_dir.empty()) return report;
   std::string data = resolved(report.options.data_dir), mount = resolved(report.options.fuse_dir);
@@ -147,7 +148,9 @@ Result<ConfigReport> examine_config(const ConfigSource& source) {
 Result<LoadedConfig> load_config(const ConfigSource& source) {
   ConfigReport report = TRY(examine_config(source));
   TRY(report.status());
-  return LoadedConfig{report.file_name, std::move(report.options)};
+  const auto chosen = std::ranges::find(report.of_stores, source.store_dir, &Options::data_dir);
+  if (chosen != report.of_stores.end()) report.options = *chosen;
+  return LoadedConfig{report.file_name, std::move(report.options), std::move(report.of_stores)};
 }
 
 Result<ConvertedConfig> convert_config(const ConfigSource& source) {

@@ -22,11 +22,14 @@ struct ConfigSource {
   // In place of a file: a configuration that the command line stands for, in Litestream's form, and keys of ours.
   std::string text{};
   std::map<std::string, std::string> own_keys{};
+  // For load_config(): of the nodes of a list with several stores, the one with this data directory.
+  std::string store_dir{};
 };
 
 struct LoadedConfig {
   std::string path;
   Options options;
+  std::vector<Options> of_stores{};  // as in ConfigReport
 };
 
 // litefs.yml in the working directory, in the home directory, in /etc, as LiteFS has it. Then Litestream's file.

@@ -1,128 +1,133 @@
 #include "tools/daemon/daemon.h"
 
-#include "db/files/companion_owners.h"
-#include "env/beneath.h"
+#include <algorithm>
+#include <list>
+#include <set>
+
+#include "backup/bootstrap/bootstrap.h"
+#include "env/data_layout.h"
 #include "env/process.h"
-#include "node/cluster/start_checks.h"
 #include "node/readiness.h"
+#include "preload/protocol.h"
 #include "proxy/proxy.h"
-#include "services/node_services.h"
 #include "tools/client/node_client.h"
-#include "tools/daemon/chosen_directory.h"
+#include "tools/daemon/daemon_node.h"
 #include "tools/daemon/exec.h"
 #include "tools/daemon/guard.h"
 #include "tools/daemon/hidden_secrets.h"
+#include "tools/daemon/interim_proxy.h"
 #include "tools/daemon/preload.h"
-#include "tools/daemon/primary_service.h"
 #include "tools/daemon/privileges.h"
-#include "tools/daemon/trace_file.h"
+#include "tools/daemon/serve_front_end.h"
 #include "tools/daemon/witness_process.h"
-#include "tools/transfer/import_process.h"
 
 namespace litefs {
 namespace {
 
 constexpr std::chrono::milliseconds kFilesLookEvery{100};
+// Nothing tells when a lock is given up.
 constexpr std::chrono::milliseconds kPredecessorLookEvery{20};
+constexpr std::chrono::milliseconds kDirectoryLookEvery{200};
 // An application is started when its databases can be read, or after this long.
 constexpr std::chrono::seconds kReadableMax{30};
 // How often a stop asks the proxy whether its requests have ended.
 constexpr std::chrono::milliseconds kProxyLookEvery{5};
 
-// Waits until applications may begin, and runs `exec` until it ends, a signal asks to stop, or the front end fails.
-// Answers the exit code.
-Result<int> run_application(Node& node, RunningConfig& config, Signals& signals, Supervision supervision) {
-  const Options& options = config.options();
-  supervision.before_last = [&] {
-    // A replica that starts from now on must find the databases that the migrations have made.
-    if (FrontEnd* front_end = node.front_end(); front_end && options.exec.size() > 1 && node.is_primary())
-      front_end->catch_up();
-    node.requests().keep_lease(false);
-  };
-  // With lease.promote the commands are to run on the primary.
-  const bool waits = !options.program.skip_sync || config.is_once() || (options.lease.promote && options.candidate);
-  for (std::string told; waits;) {
-    std::optional<std::chrono::steady_clock::time_point> next_look;
-    if (node.is_ready()) {
-      const Status safe = options.exec.empty() ? Status() : check_files_are_safe(node);
-      if (safe.ok()) break;
-      if (told != safe.error().message())
-        config.log().warning("the application does not start yet").error(safe.error());
-      told = safe.error().message();
-      next_look = std::chrono::steady_clock::now() + kFilesLookEvery;
-    }
-    const Signals::Event event = signals.wait(next_look);
-    if (supervision.node_failed()) return 1;
-    if (event.stops()) return 0;
-    if (event.reloads()) supervision.reload();
-  }
-  if (config.is_once()) return 0;
-  if (waits && !options.exec.empty() && !node.catalog().wait_readable(kReadableMax)) {
-    config.log().warning("starting the application before every database can be read");
-  }
-  if (FrontEnd* front_end = node.front_end()) front_end->before_exec();
-  supervision.candidate = node.options().candidate || node.is_primary();
-  return supervise(supervision, signals, config.log());
+// Whether the node that has this data directory is past its start. Its sockets may be in another container.
+bool is_serving_elsewhere(const std::string& data_dir) {
+  const Result<NodeClient::Report> report = NodeClient(data_dir).status(NodeClient::no_databases());
+  if (report.ok()) return !report.value().is_starting;
+  const std::unique_ptr<FileSystem> files = posix_file_system();
+  const bool are_out_of_reach =
+      files->info(data_dir + "/" + kSocketsFileName).ok() && sockets_dir(data_dir) == data_dir;
+  return are_out_of_reach && files->info(data_dir + "/.role").ok() && !is_restoring(*files, data_dir);
 }
 
-// Waits until the proxy, which has the limits of time, is ready for the next step of a stop, or a signal says not to.
-void wait_for_proxy(const NodeServices& services, Signals& signals) {
-  while (!services.is_drained() && !signals.wait(std::chrono::steady_clock::now() + kProxyLookEvery).stops()) {
+// Wakes the main thread at intervals.
+class Ticker {
+ public:
+  Ticker(Signals& signals, const std::atomic<std::chrono::milliseconds>& interval)
+      : thread_(system_runtime().start_thread("directories", [this, &signals, &interval] {
+          while (sleeps_through(interval)) signals.wake();
+        })) {}
+  ~Ticker() {
+    MutexLock lock(mutex_);
+    is_stopping_ = true;
+    stopped_.notify_all();
   }
-}
+  Ticker(const Ticker&) = delete;
+  Ticker& operator=(const Ticker&) = delete;
 
-void stop_daemon(NodeServices& services, DaemonFrontEnd& front_end, const RunningConfig& config, Signals& signals) {
-  if (const char* failure = front_end.failure()) config.log().error(failure);
-  services.wind_down();
-  if (config.options().exec.empty())
-    wait_for_proxy(services, signals);  // requests under way still have their databases
-  services.stop();
-  services.node().set_front_end(nullptr);
-  services.close_proxy();  // after the handoff, so that requests which have waited go to the next primary
-  front_end.stop();
-  wait_for_proxy(services, signals);
-  services.end_proxy();
-}
+ private:
+  bool sleeps_through(std::chrono::milliseconds time) {
+    const Runtime::TimePoint until = system_runtime().now() + time;
+    MutexLock lock(mutex_);
+    while (!is_stopping_ && system_runtime().wait_until(stopped_, mutex_, until)) continue;
+    return !is_stopping_;
+  }
 
-// One run. If serve.wait-for-predecessor lets the application begin beside another node, this one starts later.
+  Mutex mutex_;  // a leaf
+  CondVar stopped_;
+  bool is_stopping_ GUARDED_BY(mutex_) = false;
+  std::unique_ptr<Thread> thread_;  // joined first
+};
+
+// One run: its nodes, of which there is mostly one, and its application.
 class Daemon {
  public:
   struct Parts {
-    RunningConfig& config;
-    Signals& signals;
-    const NodeEnvironment& env;
+    DaemonNode::Parts of_nodes;
     const Privileges& privileges;
     rlimit descriptors;  // the application's limit of open files
-    std::chrono::milliseconds predecessor_max;
   };
-  Daemon(const Parts& parts, std::unique_ptr<DaemonFrontEnd> front_end)
-      : parts_(parts), front_end_(std::move(front_end)) {}
+  explicit Daemon(const Parts& parts) : parts_(parts) {}
 
-  Result<int> run() {
-    if (!wait_for_turn()) return 0;
-    const bool is_beside = options_.program.serve.waits_for_predecessor && directory_.is_taken();
-    const Status started = is_beside ? drop_privileges() : start_node();
-    if (is_stopped_) return 0;
-    TRY(started);
-    Result<int> exit_code = is_beside ? run_beside_predecessor()
-                                      : run_application(services_->node(), parts_.config, signals_, supervision());
-    if (!is_serving_) return exit_code;
-    stop_daemon(*services_, *front_end_, parts_.config, signals_);
-    if (exit_code.ok() && !services_->backup_outcome().ok()) return 1;
-    return exit_code;
+  Result<int> run(std::unique_ptr<DaemonFrontEnd> front_end) {
+    const Status started = start(std::move(front_end));
+    Result<int> exit_code = is_stopped_ ? 0 : started.ok() ? run_application() : started.error();
+    const bool is_uploaded = stop();
+    return exit_code.ok() && !is_uploaded ? 1 : exit_code;
   }
 
  private:
+  bool is_cancelled() { return is_stopped_ = is_stopped_ || signals_.wait(std::chrono::steady_clock::now()).stops(); }
+
+  std::vector<NodeServices*> serving() {
+    std::vector<NodeServices*> found;
+    for (DaemonNode& node : nodes_) {
+      if (node.services()) found.push_back(node.services());
+    }
+    return found;
+  }
+
+  Status start(std::unique_ptr<DaemonFrontEnd> front_end) {
+    const StoreList list{parts_.privileges.options(), config_.of_stores()};
+    for (PlannedNode& plan : TRY(plan_nodes(list, log_, [this] { return is_cancelled(); })))
+      nodes_.emplace_back(parts_.of_nodes, std::move(plan), front_end ? std::move(front_end) : serve_front_end());
+    for (DaemonNode& node : nodes_) {
+      if (!wait_for_turn(node)) return {};
+      if (node.is_due()) TRY(start_node(node));
+    }
+    TRY(drop_privileges());
+    // The library has to be there for a node that starts later.
+    const auto waits = std::ranges::find_if(nodes_, &DaemonNode::has_predecessor);
+    if (serving().empty() && !options_.exec.empty())
+      TRY(find_preload((waits != nodes_.end() ? *waits : nodes_.front()).options()));
+    if (waits == nodes_.end() || !options_.proxy.is_wanted()) return {};
+    Result<std::unique_ptr<InterimProxy>> proxy = InterimProxy::start(system_runtime(), options_, log_);
+    if (proxy.ok()) interim_proxy_ = std::move(proxy).value();
+    // The predecessor may have the same port.
+    if (!proxy.ok()) log_.info("the proxy opens when the other node has ended").error(proxy.error());
+    return {};
+  }
+
   // A predecessor that is still restoring has no databases for the application. False: a signal says to stop.
-  bool wait_for_turn() {
-    const auto serves = [this] {
-      const Result<NodeClient::Report> report = NodeClient(options_.data_dir).status(NodeClient::no_databases());
-      return report.ok() && !report.value().is_starting;
-    };
-    for (bool has_told = false; options_.program.serve.waits_for_predecessor && directory_.is_taken();) {
+  bool wait_for_turn(DaemonNode& node) {
+    for (bool has_told = false; node.has_predecessor();) {
       if (!std::exchange(has_told, true)) log_.info("another node has these databases; this one waits until it ends");
-      if (!options_.exec.empty() && serves()) break;
-      if (signals_.wait(std::chrono::steady_clock::now() + kPredecessorLookEvery).stops()) return false;
+      if (!options_.exec.empty() && is_serving_elsewhere(node.options().data_dir)) break;
+      is_stopped_ = signals_.wait(std::chrono::steady_clock::now() + kPredecessorLookEvery).stops();
+      if (is_stopped_) return false;
     }
     return true;
   }
@@ -139,9 +144,10 @@ class Daemon {
     if (!(options.program.serve.is_on || options.replica_writes.forwards) ||
         !(is_wanted || wants_preload(options.data_dir)))
       return {};
-    const Status installed = install_preload(options.data_dir);
+    Status installed = posix_file_system()->make_directories(options.data_dir);
+    if (installed.ok()) installed = install_preload(options.data_dir);
     if (!installed.ok()) log_.warning("cannot write the preloaded library").error(installed.error());
-    if (options.exec.empty() || !is_wanted) return {};
+    if (options.exec.empty() || !is_wanted || has_begun_) return {};
     const Result<std::vector<std::string>> variables = preload_variables(options.data_dir);
     if (variables.ok()) variables_ = variables.value();
     if (variables.ok() || is_needed) return variables.ok() ? Status() : variables.error();
@@ -149,134 +155,207 @@ class Daemon {
     return {};
   }
 
-  Status start_node() {
-    TRY(take_from_predecessor(parts_.env.runtime, parts_.predecessor_max, [this] { return directory_.take(); }));
-    const NodeServices::Settings settings{
-        .importer = std::bind_front(import_by_process, options_.data_dir),
-        .runs_proxy = true,
-        .predecessor_max = parts_.predecessor_max,
-        .is_cancelled = [this] { return is_stopped_ = signals_.wait(std::chrono::steady_clock::now()).stops(); }};
-    services_ = TRY(NodeServices::create(parts_.env, parts_.privileges.options(), settings));
-    if (is_stopped_) return Error(ErrorCode::kCancelled, "the start is cancelled");
-    Node& node = services_->node();
-    primary_service_ = TRY(PrimaryService::start(node));
-    if (parts_.config.has_trace()) trace_.emplace(node.watchers(), parts_.config.trace());
-    TRY(find_preload(node.options()));
-    TRY(front_end_->start(node, [this] { signals_.wake(); }));
-    TRY(drop_privileges());
-    node.set_ready_callback([&signals = signals_] { signals.wake(); });
-    // The commands before the last are migrations, mostly.
-    node.requests().keep_lease(options_.lease.promote && options_.exec.size() > 1 && !has_begun_);
-    TRY(services_->serve());
-    is_serving_ = true;
+  Status start_node(DaemonNode& node) {
+    if (port_holder_ && port_holder_ != &node) node.give_up_port();
+    const auto before_front_end = [this](Node& made) -> Status {
+      if (is_stopped_) return Error(ErrorCode::kCancelled, "the start is cancelled");
+      return find_preload(made.options());
+    };
+    const auto before_serving = [this](Node& made) -> Status {
+      // The commands before the last are migrations, mostly.
+      made.requests().keep_lease(options_.lease.promote && options_.exec.size() > 1 && !has_begun_);
+      return drop_privileges();
+    };
+    TRY(node.start({.is_cancelled = [this] { return is_cancelled(); },
+                    .before_proxy = [this] { interim_proxy_ ? interim_proxy_->stop_listening() : void(); },
+                    .before_front_end = before_front_end,
+                    .before_serving = before_serving}));
+    if (!port_holder_) port_holder_ = &node;
     return {};
   }
 
-  Supervision supervision() {
+  // While the application runs. False: it has to stop.
+  bool tend_nodes(bool is_last_look = false) {
+    bool has_predecessor = false;
+    for (DaemonNode& node : nodes_) {
+      node.stop_if_displaced();
+      if (late_start_.ok() && node.is_due(is_last_look)) {
+        late_nodes_.insert(&node);
+        late_start_ = start_node(node);
+        // A third node was quicker.
+        if (!late_start_.ok() && late_start_.error().code() == ErrorCode::kBusy && node.has_predecessor())
+          late_start_ = {};
+      }
+      has_predecessor = has_predecessor || node.has_predecessor();
+    }
+    look_every_ = has_predecessor ? kPredecessorLookEvery : kDirectoryLookEvery;
+    return late_start_.ok() && std::ranges::none_of(nodes_, &DaemonNode::failure);
+  }
+
+  // Until applications may begin. Answers the exit code if they are not to.
+  std::optional<int> wait_until_ready(Node& node, const Supervision& supervision) {
+    for (std::string told;;) {
+      std::optional<std::chrono::steady_clock::time_point> next_look;
+      if (node.is_ready()) {
+        const Status safe = options_.exec.empty() ? Status() : check_files_are_safe(node);
+        if (safe.ok()) return std::nullopt;
+        if (told != safe.error().message()) log_.warning("the application does not start yet").error(safe.error());
+        told = safe.error().message();
+        next_look = std::chrono::steady_clock::now() + kFilesLookEvery;
+      }
+      const Signals::Event event = signals_.wait(next_look);
+      if (std::ranges::any_of(nodes_, &DaemonNode::failure)) return 1;
+      if (event.stops()) return 0;
+      if (event.reloads()) supervision.reload();
+    }
+  }
+
+  // Waits until applications may begin, and runs `exec` until it ends, a signal asks to stop, or a node fails. Answers
+  // the exit code.
+  Result<int> run_application() {
+    Supervision supervision = make_supervision();
+    // With lease.promote the commands are to run on the primary.
+    const bool waits =
+        !options_.program.skip_sync || config_.is_once() || (options_.lease.promote && options_.candidate);
+    for (NodeServices* services : serving()) {
+      Node& node = services->node();
+      if (const std::optional<int> code = waits ? wait_until_ready(node, supervision) : std::nullopt) return *code;
+      if (waits && !options_.exec.empty() && !node.catalog().wait_readable(kReadableMax))
+        log_.warning("starting the application before every database can be read");
+      if (FrontEnd* front_end = node.front_end()) front_end->before_exec();
+      supervision.candidate = node.options().candidate || node.is_primary();
+    }
+    if (config_.is_once()) return 0;
+    std::optional<Ticker> ticker;
+    if (serving().size() < nodes_.size() || std::ranges::any_of(nodes_, &DaemonNode::may_be_displaced))
+      ticker.emplace(signals_, look_every_);
+    Result<int> exit_code = supervise(supervision, signals_, log_);
+    ticker.reset();
+    TRY(start_last_nodes());
+    return exit_code;
+  }
+
+  // Only a node that has got going uploads what the application has written before its start.
+  Status start_last_nodes() {
+    tend_nodes(true);
+    TRY(late_start_);
+    const auto until = std::chrono::steady_clock::now() + std::chrono::milliseconds(options_.backup.stop_timeout_ms);
+    for (DaemonNode& node : nodes_) {
+      while (node.services() && late_nodes_.contains(&node) && !node.services()->node().is_ready()) {
+        if (signals_.wait(until).kind == Signals::Event::Kind::kTimedOut)
+          return Error(ErrorCode::kTimedOut,
+                       "the application has ended, and the node is not ready to upload its writes");
+      }
+    }
+    return {};
+  }
+
+  Supervision make_supervision() {
     has_begun_ = true;
     Supervision supervision{.commands = commands_,
-                            .node_failed = [this] { return is_serving_ && front_end_->failure() != nullptr; },
+                            .candidate = options_.candidate,
+                            .node_failed = [this] { return !tend_nodes(); },
                             .child = {.descriptors = parts_.descriptors, .variables = variables_}};
+    if (nodes_.size() > 1) supervision.child.variables.push_back(data_dirs_variable(config_.of_stores()));
     const std::string& chosen = options_.program.serve.dir;
     const std::string databases = !options_.fuse_dir.empty() ? options_.fuse_dir
                                   : chosen.empty()           ? options_.data_dir + "/db"
                                                              : chosen;
     supervision.child.variables.push_back("LITEFS_DB_DIR=" + databases);
     supervision.exit_on_error = options_.program.exit_on_error;
-    supervision.reload = [this] {
-      parts_.config.reload([this](const Options& now) -> Status {
-        if (!is_serving_) return Error(ErrorCode::kBusy, "the node waits for its predecessor");
-        TRY(services_->reload_security(now.security));
-        services_->node().set_retention(now);
-        return {};
+    const auto for_each = [this](const std::function<void(NodeServices&)>& act) {
+      for (NodeServices* services : serving()) act(*services);
+    };
+    supervision.before_last = [this, for_each] {
+      for_each([this](NodeServices& services) {
+        Node& node = services.node();
+        // A replica that starts from now on must find the databases that the migrations have made.
+        if (node.front_end() && options_.exec.size() > 1 && node.is_primary()) node.front_end()->catch_up();
+        node.requests().keep_lease(false);
       });
     };
+    supervision.reload = [this] { config_.reload([this](const Options& now) { return reload(now); }); };
     // No health check may pass without an application.
-    supervision.gave_up = [this] { is_serving_ ? services_->end_proxy() : void(); };
-    supervision.crash_loop = [this](std::chrono::milliseconds duration) {
-      if (Proxy* proxy = is_serving_ ? services_->proxy() : nullptr) proxy->report_crash_loop(duration);
+    supervision.gave_up = [for_each] { for_each(&NodeServices::end_proxy); };
+    supervision.crash_loop = [for_each](std::chrono::milliseconds duration) {
+      for_each([duration](NodeServices& services) {
+        if (Proxy* proxy = services.proxy()) proxy->report_crash_loop(duration);
+      });
     };
-    supervision.wind_down = [this] { is_serving_ ? services_->wind_down() : void(); };
-    supervision.is_drained = [this] { return !is_serving_ || services_->is_drained(); };
+    supervision.wind_down = [for_each] { for_each(&NodeServices::wind_down); };
+    supervision.is_drained = [this] { return std::ranges::all_of(serving(), &NodeServices::is_drained); };
     return supervision;
   }
 
-  Result<int> run_beside_predecessor() {
-    TRY(find_preload(options_));
-    Status started;
-    std::atomic<bool> waits{true};
-    const auto start_if_free = [&] {
-      if (!waits || directory_.is_taken()) return;
-      started = start_node();
-      // A third node was quicker.
-      if (!started.ok() && started.error().code() == ErrorCode::kBusy && !services_ && directory_.is_taken()) {
-        started = {};
-      } else {
-        waits = false;
-      }
-    };
-    // Nothing tells when a lock is given up.
-    std::unique_ptr<Thread> ticker = parts_.env.runtime.start_thread("predecessor", [&] {
-      for (; waits; parts_.env.runtime.sleep_for(kPredecessorLookEvery)) signals_.wake();
-    });
-    Supervision beside = supervision();
-    beside.candidate = options_.candidate;
-    beside.node_failed = [&, has_failed = beside.node_failed] {
-      start_if_free();
-      return !started.ok() || has_failed();
-    };
-    Result<int> exit_code = supervise(beside, signals_, log_);
-    start_if_free();
-    waits = false;
-    ticker.reset();
-    TRY(started);
-    // Only a node that has got going uploads what the application has written since the predecessor's end.
-    const auto until = std::chrono::steady_clock::now() + std::chrono::milliseconds(options_.backup.stop_timeout_ms);
-    while (is_serving_ && !services_->node().is_ready()) {
-      if (signals_.wait(until).kind == Signals::Event::Kind::kTimedOut)
-        return Error(ErrorCode::kTimedOut, "the application has ended, and the node is not ready to upload its writes");
+  Status reload(const Options& now) {
+    if (nodes_.size() > 1) return {};  // each has a retention of its own, which `now` does not tell
+    NodeServices* const services = nodes_.front().services();
+    if (!services) return Error(ErrorCode::kBusy, "the node waits for its predecessor");
+    TRY(services->reload_security(now.security));
+    services->node().set_retention(now);
+    return {};
+  }
+
+  // Waits until the proxy, which has the limits of time, is ready for the next step of a stop, or a signal says not to.
+  void wait_for_proxy() {
+    while (!std::ranges::all_of(serving(), &NodeServices::is_drained) &&
+           !signals_.wait(std::chrono::steady_clock::now() + kProxyLookEvery).stops()) {
     }
-    return exit_code;
+  }
+
+  // False: a backup lacks commits.
+  bool stop() {
+    for (DaemonNode& node : nodes_) {
+      if (const char* failure = node.failure()) log_.error(failure);
+    }
+    for (NodeServices* services : serving()) services->wind_down();
+    if (options_.exec.empty()) wait_for_proxy();  // requests under way still have their databases
+    {
+      // One store that is away must not use up the time of the others.
+      std::vector<std::unique_ptr<Thread>> others;
+      for (DaemonNode& node : nodes_) {
+        if (node.services() && &node != &nodes_.back())
+          others.push_back(system_runtime().start_thread("stop", [&node] { node.stop(); }));
+      }
+      if (!nodes_.empty() && nodes_.back().services()) nodes_.back().stop();
+    }
+    wait_for_proxy();
+    for (NodeServices* services : serving()) services->end_proxy();
+    return std::ranges::all_of(serving(), [](NodeServices* services) { return services->backup_outcome().ok(); });
   }
 
   const Parts parts_;
-  const Options& options_ = parts_.config.options();
-  const Log& log_ = parts_.config.log();
-  Signals& signals_ = parts_.signals;
+  RunningConfig& config_ = parts_.of_nodes.config;
+  const Options& options_ = config_.options();
+  const Log& log_ = config_.log();
+  Signals& signals_ = parts_.of_nodes.signals;
   const std::vector<ExecCommand> commands_ = with_guard(options_, options_.candidate || may_be_primary(options_));
   std::vector<std::string> variables_;
-  bool is_stopped_ = false;  // by a signal, during the start
+  bool is_stopped_ = false;  // by a signal, during a start
   bool has_dropped_privileges_ = false;
-  bool is_serving_ = false;
   bool has_begun_ = false;  // the application
-  // Each uses those before it.
-  ChosenDirectory directory_{parts_.env.files, options_};
-  std::unique_ptr<NodeServices> services_;
-  std::unique_ptr<PrimaryService> primary_service_;
-  std::optional<TransactionTrace> trace_;
-  std::unique_ptr<DaemonFrontEnd> front_end_;
+  Status late_start_;       // of the nodes that start beside it
+  std::atomic<std::chrono::milliseconds> look_every_{kPredecessorLookEvery};
+  std::list<DaemonNode> nodes_;
+  std::set<const DaemonNode*> late_nodes_;
+  const DaemonNode* port_holder_ = nullptr;
+  std::unique_ptr<InterimProxy> interim_proxy_;
 };
 
 }  // namespace
 
 Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<DaemonFrontEnd> front_end) {
   const Options& options = config.options();
-  NodeMetrics metrics;
-  SharedDirectory databases{options.data_dir + "/db"};
-  if (front_end->shows_real_files()) databases.admit = admit_companion;
-  const std::unique_ptr<FileSystem> files = posix_file_system(&metrics.fsync, databases);
-  const std::unique_ptr<Clock> clock = system_clock();
-  const std::unique_ptr<Random> random = system_random();
-  NodeEnvironment environment{*files, *clock, *random, system_runtime(), config.log(), metrics};
   const rlimit descriptors = TRY(open_files_limit());
+  const SharedDirectory databases{databases_dir(options.data_dir)};
+  const std::unique_ptr<FileSystem> files = posix_file_system(nullptr, databases);
   const std::chrono::milliseconds predecessor_max = TRY(front_end->prepare(*files));
   // The usual 1,024 would do for some hundred databases.
   share_open_files(TRY(raise_open_files_max()));
   const Privileges privileges = TRY(Privileges::become_user(options, config.log()));
   if (has_secrets(options)) forbid_core_dumps();  // each change of the process's user resets that
   const std::unique_ptr<WitnessProcess> witness = WitnessProcess::start(options, config.log());
-  environment.witness = witness.get();
-  return Daemon({config, signals, environment, privileges, descriptors, predecessor_max}, std::move(front_end)).run();
+  return Daemon({{config, signals, witness.get(), predecessor_max}, privileges, descriptors}).run(std::move(front_end));
 }
 
 }  // namespace litefs

@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <string_view>
 
+#include "env/data_layout.h"
 #include "env/file.h"
 #include "preload/protocol.h"
 
@@ -58,11 +59,17 @@ Status install_preload(const std::string& data_dir) {
 
 bool wants_preload(const std::string& data_dir) {
   const auto has_socket = [](const std::string& path) { return access((path + kCommitSocketName).c_str(), F_OK) == 0; };
-  return has_socket(data_dir + "/db/") || has_socket(data_dir + "/");
+  return has_socket(data_dir + "/db/") || has_socket(sockets_dir(data_dir) + "/");
 }
 
 Result<std::vector<std::string>> preload_variables(const std::string& data_dir) {
   return std::vector<std::string>{"LD_PRELOAD=" + TRY(preload_list(data_dir)), kDataDirVariable + ("=" + data_dir)};
+}
+
+std::string data_dirs_variable(const std::vector<Options>& nodes) {
+  std::string list;
+  for (const Options& node : nodes) list += (list.empty() ? "" : ":") + node.data_dir;
+  return kDataDirsVariable + ("=" + list);
 }
 
 }  // namespace litefs

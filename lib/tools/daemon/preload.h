@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "config/options.h"
 
 namespace litefs {
 
@@ -16,5 +17,7 @@ bool wants_preload(const std::string& data_dir);
 // "NAME=VALUE" for each variable that they need for it. LD_PRELOAD keeps what this process has. An error says why
 // programs could not load the library.
 Result<std::vector<std::string>> preload_variables(const std::string& data_dir);
+// One more of them, for a node for each store.
+std::string data_dirs_variable(const std::vector<Options>& nodes);
 
 }  // namespace litefs

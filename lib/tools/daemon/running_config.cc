@@ -96,6 +96,10 @@ Result<std::unique_ptr<RunningConfig>> RunningConfig::load(ConfigSource source, 
   ConfigReport report = TRY(examine_config(source));
   TRY(report.status());
   apply_flags(flags, report.options);
+  for (Options& node : report.of_stores) {
+    apply_flags(flags, node);
+    node.program.serve.is_restore_asked = node.program.serve.is_restore_asked || flags.restores_missing;
+  }
   source.path = report.file_name;  // a reload does not search again
   if (has_secrets(report.options)) forbid_core_dumps();
   source.withdrawn_variables = withdraw_secret_variables(secrets_and_keys(report.options));

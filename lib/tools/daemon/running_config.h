@@ -15,6 +15,7 @@ namespace litefs {
 struct MountFlags {
   std::vector<std::string> command{};  // replaces `exec`, unless it is empty
   bool is_once = false;                // no command runs, and the node stops as soon as it is ready
+  bool restores_missing = false;       // as Litestream's restore-if-db-not-exists, for each store
   std::optional<LogLevel> log_level{};
   bool fuse_debug = false;
   bool tracing = false;  // the trace goes to standard output, besides its file
@@ -28,6 +29,7 @@ class RunningConfig {
 
   // As they were at the start: other threads read them.
   const Options& options() const { return started_.options; }
+  const std::vector<Options>& of_stores() const { return started_.of_stores; }
   const Log& log() const { return log_; }
   // For lines that only the trace gets.
   const Log& trace() const { return trace_; }

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/text.h"
+#include "env/data_layout.h"
 #include "env/file.h"
 #include "node/core/standby_protocol.h"
 
@@ -28,7 +29,7 @@ StandbyClient::StandbyClient(Clock& clock, Descriptor socket) : clock_(&clock), 
 
 // By a descriptor of the directory, whose path may be too long for an address.
 Result<StandbyClient> StandbyClient::connect(Clock& clock, const std::string& data_dir, int64_t stop_timeout_ms) {
-  const Descriptor directory(open(data_dir.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+  const Descriptor directory(open(sockets_dir(data_dir).c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
   sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
   ("/proc/self/fd/" + std::to_string(directory.get()) + "/" + kStandbySocketName)
       .copy(address.sun_path, sizeof address.sun_path - 1);

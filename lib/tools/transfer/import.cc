@@ -7,6 +7,7 @@
 
 #include "db/state/paths.h"
 #include "env/beneath.h"
+#include "env/data_layout.h"
 #include "node/admin/local_requests.h"
 #include "preload/file_paths.h"
 #include "sql/vfs_destination.h"
@@ -55,7 +56,7 @@ class PlainDestination final : public ImportDestination {
   PlainDestination(FileSystem& files, NodeClient& node, std::string name) : files_(files), node_(node), name_(std::move(name)) {}
 
   // By this process's path of the data directory, which in another container is not the node's.
-  std::string path() const override { return node_.data_dir() + "/db/" + name_; }
+  std::string path() const override { return databases_dir(node_.data_dir()) + "/" + name_; }
   bool can_leave_wal() const override { return false; }
 
   Result<std::unique_ptr<SqliteConnection>> connect() override {
@@ -117,7 +118,7 @@ Result<std::unique_ptr<ImportDestination>> reach_destination(FileSystem& files, 
     return vfs_destination(client->access(), name);
   }
   if (!answer.starts_with(std::string(kLocalOk) + kPlainPath)) return mount_destination(files, name, answer);
-  const std::string root = node.data_dir() + "/db";
+  const std::string root = databases_dir(node.data_dir());
   TRY(check_import_name(files, root, name, "in " + root));
   return std::unique_ptr<ImportDestination>(std::make_unique<PlainDestination>(files, node, name));
 }
@@ -159,7 +160,7 @@ Result<std::string> import_database(FileSystem& files, const ImportRequest& requ
   TemporaryDirectory private_staging;
   std::unique_ptr<ImportSource> file;
   std::unique_ptr<EffectiveUser> node_user;
-  const FileInfo socket = TRY(files.info(context.node.data_dir() + "/" + kStatusSocketName));
+  const FileInfo socket = TRY(files.info(sockets_dir(context.node.data_dir()) + "/" + kStatusSocketName));
   if (geteuid() == 0 && socket.uid != 0) {
     const std::string staging = TRY(private_staging.make("import"));
     file = TRY(open_source(staging));
@@ -173,7 +174,7 @@ Result<std::string> import_database(FileSystem& files, const ImportRequest& requ
     return {};
   };
   // Other users may write the directory, so none of their links is followed.
-  const SharedDirectory shared{.path = context.node.data_dir() + "/db"};
+  const SharedDirectory shared{.path = databases_dir(context.node.data_dir())};
   const std::unique_ptr<FileSystem> place = posix_file_system(nullptr, shared);
   if (!file) file = TRY(open_source(context.node.data_dir() + "/import"));
   return import_file(*file, request, {*place, context.node.data_dir(), reach, remove}, context);

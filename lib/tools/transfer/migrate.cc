@@ -7,6 +7,7 @@
 
 #include "db/state/litefs_layout.h"
 #include "db/state/paths.h"
+#include "env/data_layout.h"
 #include "node/admin/local_requests.h"
 #include "node/core/node_file.h"
 #include "node/status/status.h"
@@ -92,7 +93,7 @@ class Migration {
     TRY(check_database_name(name));
     const LitefsFiles from = litefs_files(request_.directory, name);
     if (TRY(was_deleted(from))) return "'" + name + "' was deleted in LiteFS";
-    const std::string path = node_file_ ? data_dir_ + "/db/" + name : TRY(ask_path(name));
+    const std::string path = node_file_ ? databases_dir(data_dir_) + "/" + name : TRY(ask_path(name));
     Result<FileInfo> there = files_.info(path);
     if (there.ok() && there.value().size_bytes > 0) return compare(from, name, path);
     if (node_file_) return put_in_place(from, name, path);

@@ -8,6 +8,7 @@
 #include "db/state/litefs_layout.h"
 #include "db/state/paths.h"
 #include "env/clock.h"
+#include "env/data_layout.h"
 #include "sqlite/header.h"
 #include "tools/ltx/ltx.h"
 #include "tools/transfer/export.h"
@@ -21,7 +22,7 @@ constexpr size_t kPositionTextBytes = 16 + 1 + 16;
 class Departure {
  public:
   Departure(FileSystem& files, const MigrateRequest& request, CommandContext& context)
-      : files_(files), request_(request), context_(context), root_(context.node.data_dir() + "/db") {}
+      : files_(files), request_(request), context_(context), root_(databases_dir(context.node.data_dir())) {}
   ~Departure() {
     std::error_code ignored;
     if (!made_.empty()) std::filesystem::remove_all(made_, ignored);

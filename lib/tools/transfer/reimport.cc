@@ -5,6 +5,7 @@
 
 #include <memory>
 
+#include "env/data_layout.h"
 #include "node/admin/local_requests.h"
 #include "tools/client/effective_user.h"
 
@@ -13,7 +14,7 @@ namespace {
 
 // The import writes as the node's user.
 Status make_folders_as_node(FileSystem& place, const std::string& path, const NodeClient& node) {
-  const FileInfo socket = TRY(place.info(node.data_dir() + "/" + kStatusSocketName));
+  const FileInfo socket = TRY(place.info(sockets_dir(node.data_dir()) + "/" + kStatusSocketName));
   std::unique_ptr<EffectiveUser> node_user;
   if (geteuid() == 0 && socket.uid != 0) node_user = TRY(EffectiveUser::become(socket.uid, socket.gid));
   return place.make_directories(path);
@@ -24,7 +25,7 @@ Status make_folders_as_node(FileSystem& place, const std::string& path, const No
 Result<SharedDirectory> find_databases_directory(FileSystem& files, NodeClient& node) {
   const Json status = TRY(parse_answer(TRY(node.status(NodeClient::no_databases())).text));
   const std::string mount = status["mount"].text();
-  if (mount.empty()) return SharedDirectory{.path = node.data_dir() + "/db"};
+  if (mount.empty()) return SharedDirectory{.path = databases_dir(node.data_dir())};
   return SharedDirectory{.path = TRY(files.exists(mount + "/.lag")) ? mount : ""};
 }
 

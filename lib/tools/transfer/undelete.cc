@@ -5,6 +5,7 @@
 
 #include "db/apply/deleted_states.h"
 #include "db/state/paths.h"
+#include "env/data_layout.h"
 #include "tools/transfer/delete.h"
 #include "tools/transfer/reimport.h"
 
@@ -14,7 +15,7 @@ namespace {
 constexpr std::chrono::milliseconds kRemovalPause{100};
 
 bool has_database_file(FileSystem& files, const NodeClient& node, const std::string& name) {
-  const Result<FileInfo> file = files.info(node.data_dir() + "/db/" + name);
+  const Result<FileInfo> file = files.info(databases_dir(node.data_dir()) + "/" + name);
   return file.ok() && file.value().size_bytes != 0;
 }
 

@@ -42,8 +42,10 @@ std::string repeated_flags(const CliCall& call, const FlagNames& flags) {
 bool names_a_node(const CliCall& call) { return call.has("url") || call.has("data"); }
 
 Result<LoadedConfig> config_of_call(const CliCall& call) {
-  return load_config(
-      {.path = call.value("config"), .expand_variables = !call.has("no-expand-env"), .ignores_security_errors = true});
+  return load_config({.path = call.value("config"),
+                      .expand_variables = !call.has("no-expand-env"),
+                      .ignores_security_errors = true,
+                      .store_dir = call.store_dir()});
 }
 
 Status take_store_flag(CliCall& call, const std::string& flag, Result<std::string> (*parse)(const std::string&),
@@ -108,8 +110,10 @@ Result<NamedBackup> backup_named_by(CliCall& call, const std::string& word) {
     const ConfigSource source{.path = "", .text = litestream_config_of("/none/none.db", word)};
     return NamedBackup{TRY(with_store_flags(call, TRY(load_config(source)).options.backup))};
   }
-  const LoadedConfig config =
-      TRY(load_config({.path = call.value("config"), .expand_variables = !call.has("no-expand-env"), .serves = true}));
+  const LoadedConfig config = TRY(load_config({.path = call.value("config"),
+                                               .expand_variables = !call.has("no-expand-env"),
+                                               .serves = true,
+                                               .store_dir = call.store_dir()}));
   const Options& options = config.options;
   const std::string path = absolute_path(word), &chosen = options.program.serve.dir;
   const std::string root = chosen.empty() ? options.data_dir + "/db/" : chosen == "/" ? chosen : chosen + "/";
@@ -347,6 +351,20 @@ Result<int> snapshots_command(CliCall& call) {
   if (call.words().size() != 1) return call.wrong("snapshots takes a database's path or a URL");
   const NamedBackup named = TRY(backup_named_by(call, call.words()[0]));
   return list_backup(call, named.backup, named.name);
+}
+
+Result<int> databases_command(CliCall& call) {
+  const LoadedConfig config = TRY(config_of_call(call));
+  call.out() << "path  replica\n";
+  for (const Options& node : config.of_stores.empty() ? std::vector{config.options} : config.of_stores) {
+    const std::string &url = node.backup.url, &directory = node.program.serve.dir;
+    for (const std::string& pattern : node.program.serve.choice.patterns) {
+      call.out() << (directory == "/" ? "" : directory) << "/"
+                 << (has_wildcard(pattern) ? pattern : fixed_path_of(pattern)) << "  " << url.substr(0, url.find(':'))
+                 << "\n";
+    }
+  }
+  return 0;
 }
 
 Result<int> backup_command(CliCall& call) {

@@ -9,5 +9,6 @@ namespace litefs {
 Result<int> restore_command(CliCall& call);
 Result<int> backup_command(CliCall& call);
 Result<int> snapshots_command(CliCall& call);
+Result<int> databases_command(CliCall& call);
 
 }  // namespace litefs

@@ -82,6 +82,7 @@ Result<int> run_node(CliCall& call, const ConfigSource& source) {
   if (call.has("once") && !command.empty()) return call.wrong("-once and a command exclude each other");
   const MountFlags flags{.command = command,
                          .is_once = call.has("once"),
+                         .restores_missing = call.has("restore-if-db-not-exists"),
                          .log_level = TRY(log_level_of(call)),
                          .fuse_debug = call.has("fuse.debug"),
                          .tracing = call.has("tracing")};

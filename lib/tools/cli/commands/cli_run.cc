@@ -10,6 +10,7 @@
 #include <functional>
 #include <thread>
 
+#include "env/data_layout.h"
 #include "env/descriptor.h"
 #include "env/lock_kinds.h"
 #include "json/json.h"
@@ -21,6 +22,7 @@
 #include "tools/daemon/cli_config.h"
 #include "tools/daemon/guard.h"
 #include "tools/daemon/preload.h"
+#include "tools/daemon/store_nodes.h"
 
 namespace litefs {
 namespace {
@@ -52,8 +54,11 @@ Status take_halt_lock(CliCall& call) {
   }
   NodeClient node = TRY(call.node());
   const Json status = TRY(parse_answer(TRY(node.status(NodeClient::no_databases())).text));
-  if (status["role"].text() == "primary") return {};
-  if (!status["lease"]["forwarding"].is_object())
+  // Containers that pass the lease at each write keep it while they have the lock.
+  const bool passes_lease = !is_mounted && status["lease"]["type"].text() == "bucket" &&
+                            !status["lease"]["forwarding"].is_object();
+  if (status["role"].text() == "primary" && !passes_lease) return {};
+  if (!status["lease"]["forwarding"].is_object() && !passes_lease)
     return Error(ErrorCode::kUnsupported,
                  "no halt lock without 'replica-writes: forward' (-promote lets the command write here)");
   const bool is_taken = is_mounted ? open((database + "-lock").c_str(), O_RDWR | O_CLOEXEC) >= 0
@@ -112,9 +117,11 @@ Status await_first_start(CliCall& call, const std::string& data_dir) {
 // there, it may be running in another container, where it would not see the command's locks.
 Status await_shared_locks(CliCall& call, const std::string& data_dir) {
   const auto has = [&](const std::string& name) { return access((data_dir + "/" + name).c_str(), F_OK) == 0; };
-  const auto sees_node = [&] { return has(kStatusSocketName) || wants_preload(data_dir); };
+  const auto sees_node = [&] { 
+    return access((sockets_dir(data_dir) + "/" + kStatusSocketName).c_str(), F_OK) == 0 || wants_preload(data_dir);
+  };
   if (sees_node() || (!has("db/.role") && !has(".role"))) return {};
-  const Result<LockSupport> locks = probe_locks(data_dir + "/db");
+  const Result<LockSupport> locks = probe_locks(databases_dir(data_dir));
   if (!locks.ok() || locks.value() != LockSupport::kWithTwins) return {};
   const std::string rule = "under gVisor, a node in another container would not see the command's file locks";
   call.err() << "litefs: waiting for a node in this container: " << rule << std::endl;
@@ -122,13 +129,28 @@ Status await_shared_locks(CliCall& call, const std::string& data_dir) {
   return Error(ErrorCode::kUnavailable, "the command is not run: " + rule + ". Start both in one container");
 }
 
-Status set_preload(CliCall& call) {
+// Empty unless the configuration has a node for each store. Then the call is for one that runs.
+std::vector<Options> choose_among_stores(CliCall& call) {
+  const Result<LoadedConfig> config = load_config({.path = call.value("config"), .ignores_security_errors = true});
+  if (call.has("data") || call.has("url") || !config.ok()) return {};
+  const StoreList list{config.value().options, config.value().of_stores};
+  if (list.of_stores.empty() || is_kept_together_here(list)) return {};
+  for (const Options& node : list.of_stores) {
+    const bool is_halted = absolute_path(call.value("with-halt-lock-on")) ==
+                           node.program.serve.dir + "/" + fixed_path_of(node.program.serve.choice.patterns.front());
+    if (wants_preload(node.data_dir) && (call.store_dir().empty() || is_halted)) call.set_store_dir(node.data_dir);
+  }
+  return list.of_stores;
+}
+
+Status set_preload(CliCall& call, const std::vector<Options>& of_stores) {
   const Result<std::string> data_dir = call.data_dir();
   if (!data_dir.ok() || data_dir.value().empty()) return {};  // the command may need no node
   TRY(await_shared_locks(call, data_dir.value()));
   if (!wants_preload(data_dir.value())) TRY(await_first_start(call, data_dir.value()));
   if (!wants_preload(data_dir.value())) return {};
-  const std::vector<std::string> variables = TRY(preload_variables(data_dir.value()));
+  std::vector<std::string> variables = TRY(preload_variables(data_dir.value()));
+  if (!of_stores.empty()) variables.push_back(data_dirs_variable(of_stores));
   for (const std::string& variable : variables) {
     const size_t end = variable.find('=');
     setenv(variable.substr(0, end).c_str(), &variable[end + 1], 1);  // NOLINT(concurrency-mt-unsafe): one thread
@@ -156,13 +178,16 @@ Result<int> run_command(CliCall& call) {
   if (call.has("stop-timeout") && !call.has("if-primary")) return call.wrong("-stop-timeout is for -if-primary");
   if (call.has("timeout") && !call.has("sync")) return call.wrong("-timeout is for -sync");
   TRY(call.exclude({"sync", "if-primary"}));
+  const std::vector<Options> of_stores = choose_among_stores(call);
+  if (!of_stores.empty() && (call.has("sync") || call.has("promote") || call.has("if-primary")))
+    return call.wrong_value("there is a node for each store, so name one with -data; 'litefs sync' asks them all");
   if (!TRY(prepare_node(call))) {
     call.err() << "litefs: this node is not a candidate, so the command is skipped" << std::endl;
     return 0;
   }
   if (call.has("if-primary")) return run_while_primary(call);
   if (const auto code = call.has("sync") ? TRY(fork_synced_job(call)) : std::nullopt) return *code;
-  TRY(set_preload(call));
+  TRY(set_preload(call, of_stores));
   if (call.has("with-halt-lock-on")) {
     TRY(take_halt_lock(call));
     // If the command had the lock, a process that it leaves in the background would keep all other nodes from writing.

@@ -10,8 +10,10 @@ namespace litefs {
 namespace {
 
 void examine_configuration(CliCall& call, Examination& exam) {
-  const Result<LoadedConfig> config =
-      load_config({.path = call.value("config"), .needs_mount = call.mount().exists(), .serves = call.has("serve")});
+  const Result<LoadedConfig> config = load_config({.path = call.value("config"),
+                                                   .needs_mount = call.mount().exists(),
+                                                   .serves = call.has("serve"),
+                                                   .store_dir = call.store_dir()});
   if (config.ok()) {
     exam.options = config.value().options;
     return exam.ok("configuration", config.value().path);

@@ -12,6 +12,7 @@
 #include <cerrno>
 #include <cstdlib>
 
+#include "env/data_layout.h"
 #include "env/descriptor.h"
 #include "env/disk_probe.h"
 #include "env/lock_kinds.h"
@@ -96,7 +97,7 @@ bool does_disk_answer(const std::string& data_dir) {
   const pid_t child = fork();
   if (child == 0) {
     for (const int standard : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) close(standard);
-    for (const std::string& directory : {data_dir, data_dir + "/db"})
+    for (const std::string& directory : {data_dir, databases_dir(data_dir)})
       static_cast<void>(DiskProbe(directory).touch().ok());
     _exit(0);
   }
@@ -108,7 +109,7 @@ bool does_disk_answer(const std::string& data_dir) {
 }
 
 void examine_locks(Examination& exam) {
-  const std::string directory = exam.data_dir + "/db";
+  const std::string directory = databases_dir(exam.data_dir);
   const Result<LockSupport> found = probe_locks(directory);
   if (!found.ok()) {
     return exam.problem("locks", found.error().message(), "put data.dir on a local disk, or use a later kernel");

@@ -5,6 +5,7 @@
 
 #include <cerrno>
 
+#include "env/data_layout.h"
 #include "env/descriptor.h"
 #include "node/cluster/start_checks.h"
 #include "node/status/status.h"
@@ -42,7 +43,7 @@ void examine_user(Examination& exam) {
 
 // The kernel names the process that listens, by its number in this process's namespace. The node need not answer.
 std::optional<pid_t> find_node_process(const std::string& data_dir) {
-  const std::string path = data_dir + "/" + kStatusSocketName;
+  const std::string path = sockets_dir(data_dir) + "/" + kStatusSocketName;
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof address.sun_path) return std::nullopt;

@@ -1,0 +1,42 @@
+#include "env/data_layout.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <climits>
+
+#include "env/descriptor.h"
+#include "preload/protocol.h"
+
+namespace litefs {
+namespace {
+
+// Empty: that is no regular file with an absolute path in it.
+std::string path_named_by(const std::string& file) {
+  struct stat info {};
+  if (lstat(file.c_str(), &info) != 0 || !S_ISREG(info.st_mode)) return "";
+  const Descriptor opened(open(file.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
+  char path[PATH_MAX];
+  const ssize_t size = read(opened.get(), path, sizeof path);
+  return size > 0 && path[0] == '/' ? std::string(path, static_cast<size_t>(size)) : "";
+}
+
+}  // namespace
+
+std::string databases_dir(const std::string& data_dir) {
+  const std::string usual = data_dir + "/db", named = path_named_by(usual);
+  return named.empty() ? usual : named + (named == "/" ? "." : "/.");
+}
+
+// After a restart of the machine anybody may have made a directory of that name.
+std::string sockets_dir(const std::string& data_dir) {
+  const std::string file = data_dir + "/" + kSocketsFileName, named = path_named_by(file);
+  struct stat own {};
+  struct stat there {};
+  const bool is_own = !named.empty() && stat(file.c_str(), &own) == 0 && lstat(named.c_str(), &there) == 0 &&
+                      own.st_uid == there.st_uid;
+  return is_own ? named : data_dir;
+}
+
+}  // namespace litefs

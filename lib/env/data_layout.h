@@ -1,0 +1,18 @@
+// Finds a node's databases and sockets from its data directory.
+//
+// Usually both are in it. But a data directory may lie among an application's own files, where a link or a socket would
+// make the application's archives and copies fail. Then it has only regular files: DATA/db names the directory of the
+// databases, and DATA/sockets a directory in memory that has the sockets (tools/daemon/chosen_directory.h).
+//
+// Thread rule: any thread. Each call reads the real file system.
+#pragma once
+
+#include <string>
+
+namespace litefs {
+
+// Without a slash at its end. It is never a prefix of `data_dir`, so that a path tells whose file it is.
+std::string databases_dir(const std::string& data_dir);
+std::string sockets_dir(const std::string& data_dir);
+
+}  // namespace litefs

@@ -1,0 +1,128 @@
+#include "tools/daemon/daemon_node.h"
+
+#include <filesystem>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "backup/bootstrap/local_data.h"
+#include "backup/bootstrap/placed_notes.h"
+#include "db/files/companion_owners.h"
+#include "env/data_layout.h"
+#include "node/cluster/start_checks.h"
+#include "tools/daemon/serve_front_end.h"
+#include "tools/transfer/import_process.h"
+
+namespace litefs {
+namespace {
+
+// For so long a program that unpacks its directory may take from its first database to its last.
+constexpr std::chrono::seconds kUnpackedWithin{1};
+
+}  // namespace
+
+DaemonNode::DaemonNode(const Parts& parts, PlannedNode plan, std::unique_ptr<DaemonFrontEnd> front_end)
+    : parts_(parts),
+      options_(std::move(plan.options)),
+      awaits_file_(plan.awaits_file),
+      takes_new_file_(plan.takes_new_file),
+      front_end_(std::move(front_end)) {
+  if (front_end_->shows_real_files()) databases_.admit = admit_companion;
+  env_.witness = parts_.witness;
+  directory_.emplace(*files_, options_);
+}
+
+bool DaemonNode::may_be_displaced() const {
+  return is_data_dir_among_databases(options_) && options_.backup.is_on() && options_.lease.is_in_bucket() &&
+         options_.candidate && !options_.takes_peers;
+}
+
+bool DaemonNode::is_due(bool is_last_look) {
+  if (services_) return false;
+  if (awaits_file_) {
+    const Result<std::vector<std::string>> files = find_sqlite_files(*files_, options_);
+    if (!files.ok() || files.value().empty()) {
+      has_files_since_.reset();
+      return false;
+    }
+    has_files_since_ = has_files_since_.value_or(env_.runtime.now());
+    if (displaced_from_ && !is_last_look && env_.runtime.now() < *has_files_since_ + kUnpackedWithin) return false;
+  }
+  return !has_predecessor();
+}
+
+Status DaemonNode::start(const Start& how) {
+  if (displaced_from_) TRY(put_copied_state_aside());
+  TRY(take_from_predecessor(env_.runtime, parts_.predecessor_max, [this] { return directory_->take(); }));
+  databases_.path = databases_dir(options_.data_dir);
+  if (displaced_from_) TRY(note_files_as_placed(env_, options_, *displaced_from_, how.is_cancelled));
+  const NodeServices::Settings settings{.importer = std::bind_front(import_by_process, options_.data_dir),
+                                        .runs_proxy = true,
+                                        .predecessor_max = parts_.predecessor_max,
+                                        .is_cancelled = how.is_cancelled,
+                                        .before_proxy = how.before_proxy};
+  Result<std::unique_ptr<NodeServices>> made = NodeServices::create(env_, options_, settings);
+  if (!made.ok() && made.error().code() == ErrorCode::kInvalid && takes_new_file_ && !displaced_from_) {
+    TRY(note_files_as_placed(env_, options_, Epoch{UINT64_MAX}, how.is_cancelled));
+    made = NodeServices::create(env_, options_, settings);
+  }
+  if (!made.ok() && awaits_file_ && !displaced_from_ && made.error().code() == ErrorCode::kInvalid) {
+    return made.error().with_context(
+        "a listed database was missing and not restored (restore-if-db-not-exists does that), and is there now");
+  }
+  services_ = TRY(std::move(made));
+  displaced_from_.reset();
+  Node& node = services_->node();
+  lock_file_ = TRY(files_->info(options_.data_dir + "/lock"));
+  primary_service_ = TRY(PrimaryService::start(node));
+  if (parts_.config.has_trace()) trace_.emplace(node.watchers(), parts_.config.trace());
+  TRY(how.before_front_end(node));
+  TRY(front_end_->start(node, [&signals = parts_.signals] { signals.wake(); }));
+  node.set_ready_callback([&signals = parts_.signals] { signals.wake(); });
+  TRY(how.before_serving(node));
+  TRY(services_->serve());
+  is_serving_ = true;
+  return {};
+}
+
+// What is in the data directory's place has come out of the application's own archive, and is out of date.
+Status DaemonNode::put_copied_state_aside() {
+  const std::string& data_dir = options_.data_dir;
+  if (!TRY(files_->exists(data_dir))) return {};
+  const std::string aside = data_dir + ".replaced";
+  std::error_code ignored;
+  std::filesystem::remove_all(aside, ignored);
+  std::filesystem::remove_all(data_dir + "/replaced", ignored);
+  TRY(files_->rename(data_dir, aside));
+  TRY(files_->make_directories(data_dir));
+  return files_->rename(aside, data_dir + "/replaced");
+}
+
+void DaemonNode::stop_if_displaced() {
+  if (!is_serving_ || !may_be_displaced()) return;
+  const Result<FileInfo> lock = files_->info(options_.data_dir + "/lock");
+  if (lock.ok() ? lock.value().is_same_file(lock_file_) : lock.error().code() != ErrorCode::kNotFound) return;
+  env_.log.warning("the node's own files have been moved or removed; it begins anew with the databases that come there")
+      .kv("directory", options_.data_dir);
+  displaced_from_ = services_->node().is_primary() ? services_->node().node_file().epoch() : Epoch();
+  services_->abandon_backup();
+  services_->wind_down();
+  stop();
+  is_serving_ = false;
+  awaits_file_ = true;
+  has_files_since_.reset();
+  front_end_ = serve_front_end();
+  trace_.reset();
+  primary_service_.reset();
+  services_.reset();
+  directory_.emplace(*files_, options_);
+}
+
+void DaemonNode::stop() {
+  services_->stop();
+  services_->node().set_front_end(nullptr);
+  services_->close_proxy();  // after the handoff, so that requests which have waited go to the next primary
+  front_end_->stop();
+}
+
+}  // namespace litefs
