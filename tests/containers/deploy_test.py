@@ -75,7 +75,8 @@ class OnMinio(ContainerCase):
         for flags in ["-readonly"], []:
             job = self.job("SELECT 'rows: ' || count(*) FROM t", flags=flags)
             self.assertEqual(job.logged("rows: 1"), 1)
-        self.assertEqual({each.key for each in self.relay.seen("PUT")} - {f"{self.prefix}/lease"}, set())
+        lease_keys = {f"{self.prefix}/lease", f"{self.prefix}/lease-request"}
+        self.assertEqual({each.key for each in self.relay.seen("PUT")} - lease_keys, set())
         self.assertTrue(production.add(2))
         self.assertEqual(production.status()["epoch"], epoch)
 
@@ -96,7 +97,7 @@ class InADirectory(ContainerCase):
         self.assertEqual(old.litefs("run", "--", "sqlite3", old.file, CREATE, insert(1)).returncode, 0)
         self.assertEqual(self.job(WAL, CREATE, insert(2), "SELECT 'rows: ' || count(*) FROM t").logged("rows: 2"), 1)
 
-    def test_a_program_without_the_library_gets_the_lease_by_opening_the_database_for_writing(self):
+    def test_a_program_without_the_library_gets_the_lease_by_waiting_to_write(self):
         old = self.container().run()
         self.assertTrue(old.add(1))
         self.succeeds(old, "backup", "sync")

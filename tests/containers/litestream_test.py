@@ -6,50 +6,16 @@ import shutil
 import subprocess
 import textwrap
 
-from container import ContainerCase
+from set_up import SetUpCase
 from support.case import main_without_root
 from support.node import CREATE, LITEFS, TOP, WAL, insert, new_port
 
 INSTALLED = TOP / "build/litestream/bin/litestream"
 LITESTREAM = os.environ.get("LITEFS_LITESTREAM") or (INSTALLED if INSTALLED.exists() else shutil.which("litestream"))
-# Each start adds a row.
-COUNT = f"sqlite3 -bail $DB '.timeout 60000' '{CREATE}' 'INSERT INTO t SELECT count(*) + 1 FROM t'"
 ENTRYPOINT = """
     if [ ! -f "$DB" ]; then $PROGRAM restore -v -if-replica-exists -o "$DB" "$REPLICA_URL"; fi
     exec $PROGRAM replicate -exec "$APP"
 """
-
-
-class SetUpCase(ContainerCase):
-    def setUp(self):
-        super().setUp()
-        self.file, self.config = self.top / "data/app.db", self.top / "litestream.yml"
-
-    def shell(self, script, program=LITEFS):
-        variables = {"PROGRAM": str(program), "DB": str(self.file), "LITESTREAM_CONFIG": str(self.config),
-                     "REPLICA_URL": self.url, "APP": COUNT.replace("$DB", str(self.file)), **self.variables,
-                     "AWS_CA_BUNDLE": ""}  # with one, Litestream 0.5.10 cannot reach a plain endpoint
-        return subprocess.run(["sh", "-ec", textwrap.dedent(script)], env={**os.environ, **variables}, cwd=self.top,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-
-    def works(self, script, **options):
-        done = self.shell(script, **options)
-        self.assertEqual(done.returncode, 0, done.stdout)
-        return done.stdout
-
-    def write_config(self, text="dbs:\n  - path: $DB\n    replica:\n      url: $REPLICA_URL\n"):
-        self.config.write_text(textwrap.dedent(text))
-
-    def wipe(self):
-        shutil.rmtree(self.file.parent, ignore_errors=True)
-
-    def assert_counts(self, script):
-        """Two containers with empty disks, one after the other."""
-        for _ in range(2):
-            self.wipe()
-            said = self.works(script)
-        self.assertEqual(self.stored_rows(), [1, 2], said)
-        return said
 
 
 class OnS3(SetUpCase):
@@ -199,16 +165,6 @@ class InADirectory(SetUpCase):
     def test_a_database_that_never_appears_is_named(self):
         self.assertRegex(self.works("$PROGRAM replicate data/typo.db $REPLICA_URL -- sh -c \"$APP\""),
                          "WARN a named database has not appeared.*typo.db")
-
-    def test_several_databases_share_the_first_store_and_a_new_order_is_noticed(self):
-        first, second = "  - path: $DB\n    replica:\n      url: $REPLICA_URL\n", \
-            "  - dir: data/more\n    pattern: '*.db'\n    replica:\n      path: other\n"
-        self.write_config("dbs:\n" + first + second)
-        self.works(f"""mkdir -p data/more; sqlite3 data/more/b.db '{CREATE}'; $PROGRAM replicate -exec "$APP" """)
-        self.assertEqual(self.rows_in(self.restore("more/b.db")), [])
-        self.wipe()
-        self.write_config("dbs:\n" + second + first)
-        self.assertIn("name that one first", self.shell("$PROGRAM replicate -exec true").stdout)
 
 
 class Convert(SetUpCase):

@@ -1,5 +1,5 @@
-# One container and a bucket: chosen paths, the lease in the bucket, Litestream's set-ups, and placed files.
-foreach name : ['chosen', 'deploy', 'litestream', 'placed']
+# One container and a bucket: chosen paths, deploys, Litestream's set-ups, and what happens to its directory.
+foreach name : ['chosen', 'deploy', 'directory', 'litestream', 'overlap', 'placed', 'stores']
   test('containers-' + name, python, args: [files(name + '_test.py'), '--medium'], kwargs: web_settings)
 endforeach
 # Python cannot load an extension that is built with a sanitizer.

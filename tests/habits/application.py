@@ -12,6 +12,8 @@ import sqlite3
 import subprocess
 import sys
 import tarfile
+import tempfile
+import time
 from pathlib import Path
 
 PATIENCE_MS = 20_000
@@ -91,9 +93,18 @@ def exclusive(row):
     alone(DATABASE, "PRAGMA locking_mode=EXCLUSIVE", f"INSERT INTO t VALUES({row}, NULL)")
 
 
-def journal_mode(mode):
+def journal_mode(mode, row=0):
     close_all()
-    return alone(DATABASE, f"PRAGMA journal_mode={mode}")
+    return alone(DATABASE, f"PRAGMA journal_mode={mode}", f"INSERT INTO t VALUES({row}, NULL)")
+
+
+def back_to_wal():
+    alone(DATABASE, "PRAGMA journal_mode=WAL")
+
+
+def until_wal():
+    while alone(DATABASE, "SELECT count(*) FROM t", "PRAGMA journal_mode") != [("wal",)]:
+        time.sleep(0.01)
 
 
 def back_up():
@@ -147,6 +158,31 @@ def start_anew(row):
     close_all()
     DATABASE.unlink()
     alone(DATABASE, "PRAGMA journal_mode=WAL", "CREATE TABLE t(x, y)", f"INSERT INTO t VALUES({row}, NULL)")
+
+
+def archive_directory():
+    """Opens each entry that is no directory. Another program's files may come and go meanwhile."""
+    close_all()
+    for path in DATABASE.parent.rglob("*"):
+        if path.is_symlink() or not path.is_dir():
+            with contextlib.suppress(FileNotFoundError):
+                path.open("rb").close()
+
+
+def replace_directory():
+    close_all()
+    DATABASE.parent.rename(tempfile.mkdtemp(dir=SPARE))
+    DATABASE.parent.mkdir()
+    shutil.copyfile(SPARE / "saved.db", DATABASE)
+
+
+def empty_directory():
+    close_all()
+    away = Path(tempfile.mkdtemp(dir=SPARE))
+    for path in sorted(DATABASE.parent.iterdir()):
+        with contextlib.suppress(FileNotFoundError):
+            path.rename(away / path.name)
+    shutil.copyfile(SPARE / "saved.db", DATABASE)
 
 
 def look():

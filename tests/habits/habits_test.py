@@ -17,7 +17,8 @@ import tempfile
 from pathlib import Path
 
 import sequences
-from support.backed_up import BackupCase, dump
+from container import ContainerCase
+from support.backed_up import dump
 from support.case import main
 from support.cluster import Cluster, start_all
 from support.node import WAL, until
@@ -25,13 +26,15 @@ from support.node import WAL, until
 HERE = Path(__file__).resolve().parent
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("LITEFS_HABITS", "1..6").split(".."))
 ON_FILES = {"copy_out", "copy_back", "rename", "remove"}
-# The habits that do not work yet as on plain SQLite, by set-up. docs/reference/sqlite-compatibility.md has the reasons.
+# Only under `litefs replicate` is the directory the application's own.
+ON_DIRECTORY = {"archive_directory", "replace_directory"}
+# The habits that do not work as on plain SQLite, by set-up. docs/reference/sqlite-compatibility.md has the reasons.
 KNOWN_DIFFERENCES = {
-    "serve": {"journal_mode"},
-    "replicate": {"journal_mode"},
+    "serve": set(),
+    "replicate": set(),
     "bare": {"journal_mode", "exclusive", *ON_FILES},
     "mount": {"rename", "copy_back"},
-    "forward": {"journal_mode", "checkpoint", "exclusive", *ON_FILES},
+    "forward": {"journal_mode", "exclusive", *ON_FILES},
 }
 
 
@@ -73,44 +76,50 @@ def is_busy_checkpoint(step, outcome):
     return step.startswith("checkpoint") and outcome == 1
 
 
-def judge(steps):
-    """Plain SQLite's outcome of each step, and its last content. Only a step that has found a lock must not wait."""
+def judge(steps, keeps_wal):
+    """Plain SQLite's outcome of each step, and its last content. Only a step that has found a lock must not wait.
+
+    `keeps_wal`: as under `litefs serve`, a closed database goes back to WAL mode."""
     directory = Path(tempfile.mkdtemp())
     application, outcomes = Application([], directory / "app.db", prepare(directory)), []
     for step in *steps, "look":
         outcome = application.do(step if step.startswith("signal") else "!" + step)
         is_busy = outcome == "SQLITE_BUSY" or is_busy_checkpoint(step, outcome)
+        if keeps_wal and step.startswith("journal_mode"):
+            application.do("back_to_wal")
         outcomes.append(("!" * is_busy + step, outcome))
     application.end()
     return outcomes, dump(directory / "app.db")
 
 
-class Habits(BackupCase):
+class Habits(ContainerCase):
     def start_nodes(self, set_up):
         """The primary comes first, and the application's node last."""
         self.url = f"file://{tempfile.mkdtemp()}/store"
-        sections = {"serve": {"serve": {"preload": True}}, "forward": {"replica-writes": "forward"},
-                    "replicate": {"lease": {"type": "bucket", "promote": "on-write",
-                                            "bucket": {"poll-interval": "100ms"}}}}.get(set_up, {})
-        way = "mount" if set_up == "mount" else "serve"
-        nodes = [self.back_up(self.node(**sections).use(way)) for _ in range(1 if set_up == "replicate" else 2)]
         if set_up == "replicate":
-            return [nodes[0].start()]
+            node = self.container()
+            del node.words[3:]
+            return [node.start()]
+        sections = {"serve": {"serve": {"preload": True}}, "forward": {"replica-writes": "forward"}}.get(set_up, {})
+        way = "mount" if set_up == "mount" else "serve"
+        nodes = [self.back_up(self.node(**sections).use(way)) for _ in range(2)]
         primary, replica = start_all(Cluster(nodes))
         return [primary, replica] if set_up == "forward" else [primary, replica, primary]
 
     def difference(self, set_up, steps):
         """What differs from plain SQLite; None if nothing does."""
-        outcomes, content = judge(steps)
+        outcomes, content = judge(steps, keeps_wal=set_up != "mount")
         nodes = self.start_nodes(set_up)
         primary, home = nodes[0], nodes[-1]
         spare = prepare(primary.mount)
         until(lambda: home.read("app.db", "SELECT x FROM t") == [(1,)] and home.position("app.db"))
-        prefix = [] if set_up in ("bare", "mount") else [home.program, "run", "-config", home.config_file, "--"]
+        prefix = [] if set_up in ("bare", "mount") else [home.program, "run", "-data", home.data, "--"]
         application = Application(prefix, home.mount / "app.db", spare)
         try:
             for step, expected in outcomes:
                 found = application.do(step)
+                if set_up != "mount" and step.startswith("journal_mode"):
+                    application.do("until_wal")
                 if found != expected and not (is_busy_checkpoint(step, found) and set_up != "mount"):
                     return f"'{step}' gives {found}, and on plain SQLite {expected}"
             application.end()
@@ -119,7 +128,7 @@ class Habits(BackupCase):
             application.end(signal.SIGKILL)
             for node in set(nodes):
                 node.kill()
-                shutil.rmtree(node.data)
+                shutil.rmtree(node.directory / "volume" if set_up == "replicate" else node.data)
 
     def difference_of_copies(self, nodes, content):
         primary = nodes[0]
@@ -134,6 +143,7 @@ class Habits(BackupCase):
 
     def play(self, set_up):
         left_out = set() if os.environ.get("LITEFS_HABITS_ALL") == "1" else KNOWN_DIFFERENCES[set_up]
+        left_out = left_out | (set() if set_up == "replicate" else ON_DIRECTORY)
         drawn = {seed: sequences.draw(seed, left_out) for seed in range(FIRST_SEED, LAST_SEED + 1)}
         kept = {path.name: path.read_text().splitlines() for path in HERE.glob(f"kept/{set_up}-*.txt")}
         for name, steps in (kept | drawn).items():
@@ -148,7 +158,7 @@ class Habits(BackupCase):
     def test_serve_without_the_library(self):
         self.play("bare")
 
-    def test_the_lease_of_replicate(self):
+    def test_replicate(self):
         self.play("replicate")
 
     def test_mount(self):

@@ -153,4 +153,49 @@ class ExclusiveLocking(Preloaded):
             self.assertEqual(node.lost(), [])
 
 
+class RollbackJournal(Preloaded):
+    def test_each_connection_of_a_pool_chooses_it_and_the_commits_come_at_the_end(self):
+        nodes = self.pair()
+        pool = [Writer(self, nodes[0]) for _ in range(2)]
+        for row, writer in enumerate(pool, 2):
+            self.assertEqual(writer.run("PRAGMA journal_mode=DELETE"), [["delete"]])
+            self.assertEqual(writer.run(insert(row)), [])
+            nodes[0].until_logged("has chosen a rollback journal")
+        pool[0].kill()
+        self.assertEqual(Writer(self, nodes[0]).run("PRAGMA journal_mode=TRUNCATE", WAL), [["wal"]])
+        nodes[1].until_rows([1, 2, 3])
+        self.assert_same(nodes)
+
+    def test_it_is_refused_where_commits_wait(self):
+        primary, _ = self.pair(durability={"replicas": 1, "timeout": "1h"})
+        self.assertEqual(Writer(self, primary).run("PRAGMA journal_mode=DELETE"), "SQLITE_BUSY")
+
+
+class OnAReplica(ServeCase):
+    def test_a_checkpoint_empties_the_wal_and_replication_goes_on(self):
+        primary, replica = self.pair(**{"replica-writes": "forward"})
+        writer = Writer(self, replica)
+        for row in 2, 4, 6:
+            self.assertEqual(writer.run(insert(row), "PRAGMA wal_checkpoint(TRUNCATE)"), [[0, 0, 0]])
+            primary.sql("app.db", insert(row + 1))
+            replica.until_rows(range(1, row + 2))
+        writer.kill()
+        replica.kill()
+        self.assert_same([primary, replica.start()])
+        self.assertEqual(replica.lost(), [])
+
+    def test_vacuum_into_makes_a_database_beside_it(self):
+        primary, replica = self.pair(**{"replica-writes": "forward"})
+        self.assertEqual(Writer(self, replica).run(ROWS, f"VACUUM INTO '{replica.mount}/copy.db'"), [])
+        for node in primary, replica:
+            node.until_rows([1], "copy.db")
+
+    def test_a_rename_over_its_database_fails(self):
+        primary, replica = self.pair(**{"replica-writes": "forward"})
+        (other := self.top / "other.db").write_bytes(b"")
+        self.assertIn("Read-only", replica.litefs("run", "--", "mv", other, replica.mount / "app.db").stderr)
+        primary.sql("app.db", insert(2))
+        replica.until_rows([1, 2])
+
+
 main()

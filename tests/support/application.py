@@ -14,11 +14,20 @@ class NotThereYet(sqlite3.OperationalError):
     sqlite_errorname = "SQLITE_CANTOPEN"
 
 
+def sockets_of(data):
+    """The directory that has the sockets of the node of that data directory."""
+    try:
+        with open(f"{data}/sockets") as named:
+            return named.read()
+    except OSError:
+        return data
+
+
 def status_of(data):
     """What `litefs status --json` says of the node of that data directory; empty where no node runs."""
     try:
         with socket.socket(socket.AF_UNIX) as asker:
-            asker.connect(f"{data}/status.sock")
+            asker.connect(f"{sockets_of(data)}/status.sock")
             asker.sendall(b"json\n")
             with asker.makefile() as answer:
                 return json.loads(answer.read().removeprefix("starting\n"))

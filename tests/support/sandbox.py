@@ -98,6 +98,7 @@ def run_inside(libc, function, directory):
         command("mount", "-t", "proc", "proc", "/proc")
         os.environ["PATH"] += ":/usr/sbin:/sbin"
         os.environ["no_proxy"] = "*"
+        os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
         command("ip", "link", "set", "lo", "up")
         status = function(directory)
     except Exception:

@@ -1,0 +1,86 @@
+"""What an application does to its own directory, in which `litefs replicate` keeps the node's files."""
+
+import shlex
+import shutil
+from pathlib import Path
+
+from container import ContainerCase
+from support.application import sockets_of
+from support.case import main_without_root
+from support.node import CREATE, WAL, insert, until
+
+
+def adds(path, row):
+    return shlex.join(["sqlite3", "-bail", str(path), ".timeout 60000", WAL, CREATE, insert(row)])
+
+
+class OwnDirectory(ContainerCase):
+    def test_it_has_only_files_and_directories(self):
+        container = self.container().run()
+        self.assertTrue(container.add(1))
+        odd = [path for path in container.volume.rglob("*") if path.is_symlink() or path.is_socket()]
+        self.assertEqual(odd, [])
+        until(lambda: container.output("list", "-names") == "app.db")
+        sockets = Path(sockets_of(container.data))
+        container.stop()
+        self.assertFalse(sockets.exists())
+
+    def test_the_link_and_the_sockets_of_an_earlier_release_go(self):
+        earlier = self.configured(serve={"preload": True}).run()  # that keeps both there
+        self.assertTrue(earlier.add(1))
+        earlier.stop()
+        self.assertTrue((earlier.data / "db").is_symlink())
+        later = self.container().use_volume(earlier.volume)
+        later.words = ["replicate", later.file, self.url, "--", *later.app()]
+        self.assertEqual(later.run().rows(), [1])
+        self.assertEqual([path for path in later.data.iterdir() if path.is_symlink() or path.is_socket()], [])
+
+    def outlives(self, change, expected):
+        """`change` is a script that ends with a database in $dir, after the node has stored the row 1."""
+        for prefix in "", "unset LD_PRELOAD;":
+            shutil.rmtree(self.store, ignore_errors=True)
+            self.assertEqual(self.rows_after(prefix, change), expected)
+
+    def rows_after(self, prefix, change):
+        container = self.container()
+        container.words[4:] = ["sh", "-ec", f"""{prefix} dir={container.volume} spare={container.directory}
+            PROGRAM={container.program}; {adds(container.directory / 'other.db', 2)}; {adds(container.file, 1)}
+            $PROGRAM backup sync -data {container.data}; {change}
+            {adds(container.file, 3)}; touch $spare/done; exec sleep infinity"""]
+        container.start(wait=False)
+        until(lambda: (container.directory / "done").exists() and container.logged("INFO primary") == 2)
+        self.assertEqual(container.litefs("run", "--", "sh", "-c", adds(container.file, 4)).returncode, 0)
+        until(lambda: container.litefs("backup", "sync").returncode == 0)
+        container.destroy()
+        return self.stored_rows()
+
+    def test_all_in_it_is_moved_away_and_a_backup_is_moved_in(self):
+        self.outlives("mkdir $spare/old; mv $dir/.app* $dir/* $spare/old; mv $spare/other.db $dir/app.db", [2, 3, 4])
+
+    def test_it_is_renamed_and_made_anew(self):
+        self.outlives("mv $dir $dir.old; mkdir $dir; cp $spare/other.db $dir/app.db", [2, 3, 4])
+
+    def test_an_archive_of_it_is_unpacked_with_the_nodes_files(self):
+        self.outlives("mkdir $spare/copy; cp -a $dir/.app.db-litefs $spare/other.db $spare/copy || true; "
+                      "mv $spare/copy/other.db $spare/copy/app.db; mv $dir $dir.old; mv $spare/copy $dir", [2, 3, 4])
+
+    def test_it_is_removed(self):
+        self.outlives("until rm -rf $dir; do :; done; mkdir -p $dir", [3, 4])
+
+    def test_only_the_nodes_files_are_removed(self):
+        self.outlives("mv $dir/.app.db-litefs $spare/gone; rm -r $spare/gone || true", [1, 3, 4])
+
+    def test_the_database_is_removed_first_and_the_rest_later(self):
+        self.outlives("rm $dir/app.db*; "
+                      "until $PROGRAM deleted -data $dir/.app.db-litefs | grep -q app.db; do sleep 0.1; done; "
+                      "$PROGRAM backup sync -data $dir/.app.db-litefs; mv $dir $dir.old; mkdir $dir", [3, 4])
+
+    def test_an_application_that_ends_at_once_is_backed_up(self):
+        container = self.container()
+        container.words[4:] = ["sh", "-ec", f"{adds(container.file, 1)}; mv {container.volume} {container.volume}.old; "
+                                            f"mkdir {container.volume}; {adds(container.file, 2)}"]
+        self.assertEqual(container.start(wait=False).end(), 0)
+        self.assertEqual(self.stored_rows(), [2])
+
+
+main_without_root()

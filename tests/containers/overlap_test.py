@@ -1,0 +1,181 @@
+"""Two containers at once, or one after the other, with programs of each kind."""
+
+import concurrent.futures
+import contextlib
+import json
+import signal
+import sqlite3
+import subprocess
+
+from container import QUICK_LEASE, ContainerCase, Writers
+from support.case import main_without_root
+from support.node import CREATE, ROWS, insert, until
+
+BARE = ["env", "-u", "LD_PRELOAD"]
+
+
+class Overlap(ContainerCase):
+    def serving(self, *prefix):
+        """A container whose application has written the row 1, which the store has."""
+        container = self.container()
+        container.words[4:] = [*prefix, *container.app()]
+        self.assertTrue(container.run().add(1))
+        self.succeeds(container, "backup", "sync")
+        return container
+
+    def waiting(self):
+        container = self.container("sleep", "infinity").start(wait=False)
+        until(container.is_ready)
+        return container
+
+    def test_a_program_without_the_library_gets_the_lease_back(self):
+        old = self.serving(*BARE)
+        for row in 2, 4:
+            self.job(insert(row))
+            self.assertTrue(old.add(row + 1))
+        self.assertEqual(old.rows(), [1, 2, 3, 4, 5])
+
+    def test_such_a_program_asks_for_nothing_by_opening_its_database(self):
+        old, new = self.serving(), self.waiting()
+        with contextlib.closing(sqlite3.connect(new.file)) as opened:
+            self.assertEqual(opened.execute(ROWS).fetchall(), [(1,)])
+            self.assertTrue(old.add(2))
+            until(lambda: new.position("app.db") == old.position("app.db"))
+        self.assertEqual(new.logged("INFO primary"), 0)
+
+    def test_a_writer_that_a_sidecar_cannot_see_gets_the_lease(self):
+        self.serving()
+        sidecar = self.container()
+        sidecar.words[3:] = []
+        hidden = ["unshare", "--user", "--map-current-user", "--pid", "--fork", "--mount-proc", "--kill-child"]
+        with subprocess.Popen([*hidden, *sidecar.command([])]) as process:
+            try:
+                until(sidecar.is_ready)
+                with contextlib.closing(sqlite3.connect(sidecar.file, timeout=3600, isolation_level=None)) as writer:
+                    writer.execute(insert(2))
+                self.succeeds(sidecar, "backup", "sync")
+            finally:
+                process.kill()
+        self.assertEqual(self.stored_rows(), [1, 2])
+
+    def test_a_migration_that_reads_first_keeps_the_lease_by_the_halt_lock(self):
+        old = self.serving()
+        writers = Writers(lambda: old)
+        new = self.waiting()
+        for table in "abc":
+            writers.until_more()
+            done = new.litefs("run", "-with-halt-lock-on", new.file, "--", "sqlite3", "-bail", new.file, "BEGIN", ROWS,
+                              ".shell sleep 1", f"CREATE TABLE {table}(x)", "COMMIT")
+            self.assertEqual(done.returncode, 0, done.stderr)
+        writers.until_more()
+        self.assertEqual(writers.stop() | {1}, set(old.rows()))
+
+    def test_the_log_tells_why_such_a_migration_fails_without_it(self):
+        old = self.configured(backup={"interval": "1h"}).run()
+        self.assertTrue(old.add(1))
+        self.succeeds(old, "backup", "sync")
+        new = self.waiting()
+        self.assertTrue(old.add(2))
+        done = new.litefs("run", "--", "sqlite3", "-bail", new.file, "BEGIN", ROWS, "CREATE TABLE a(x)")
+        self.assertIn("database is locked", done.stderr)
+        new.until_logged("-with-halt-lock-on")
+
+    def test_a_file_that_is_renamed_over_the_database_gets_the_lease(self):
+        old, built = self.serving(), self.top / "built.db"
+        new = self.waiting()
+        subprocess.run(["sqlite3", built, CREATE, insert(7)], check=True)
+        self.assertEqual(new.litefs("run", "--", "mv", built, new.file).returncode, 0)
+        until(lambda: old.rows() == [7])
+
+    def test_a_restart_beside_a_writer_without_a_busy_timeout_fails_no_write(self):
+        service, rows = self.container(), []
+        service.words[3:] = []
+        service.volume.mkdir(parents=True, exist_ok=True)
+        writer = self.enterContext(contextlib.closing(sqlite3.connect(service.file, timeout=0, isolation_level=None)))
+        writer.executescript(f"PRAGMA journal_mode=WAL; {CREATE}")
+
+        def write_until(holds):
+            def look():
+                rows.append(len(rows))
+                writer.execute(insert(rows[-1]))
+                return holds()
+            until(look)
+
+        service.start()
+        for _ in range(3):
+            service.process.send_signal(signal.SIGTERM)
+            write_until(lambda: service.process.poll() is not None and (service.end() or True))
+            service.start(wait=False)
+            write_until(service.is_ready)
+        service.stop()
+        self.assertEqual((self.stored_rows(), service.lost(), service.logged("has a gap")), (rows, [], 0))
+
+    def behind_proxy(self, volume=None):
+        container = self.configured(is_confirmed=True, serve={"wait-for-predecessor": True})
+        container.use_volume(volume or container.volume).configure(serve={"databases": [str(container.file)]})
+        container.words[4:] = container.app()
+        return container.run()
+
+    def test_a_proxy_that_cannot_ask_its_predecessor_holds_only_writes(self):
+        old = self.behind_proxy()
+        self.assertTrue(old.add(1))
+        (old.data / "sockets").write_text("/dev/shm/of-another-container")
+        new = self.behind_proxy(old.volume)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            added = pool.submit(new.add, 2)
+            until(lambda: new.rows() == [1, 2])
+            self.assertFalse(added.done())
+            old.stop()
+            self.assertTrue(added.result())
+        self.assertEqual(self.stored_rows(), [1, 2])
+
+    def test_the_proxy_answers_beside_its_predecessor_on_one_volume(self):
+        old = self.behind_proxy()
+        self.assertTrue(old.add(1))
+        new = self.behind_proxy(old.volume)
+        self.assertEqual(new.ask("GET", "/litefs/health").status, 200)
+        self.assertTrue(new.add(2))
+        self.assertEqual(self.stored_rows(), [1, 2])
+        old.stop()
+        new.until_logged("INFO primary")
+        self.assertTrue(new.add(3))
+        self.assertEqual(self.stored_rows(), [1, 2, 3])
+
+
+class Quiet(ContainerCase):
+    def quiet(self):
+        container = self.configured(lease={**QUICK_LEASE, "bucket": {"ttl": "3s"}}).run()
+        self.assertTrue(container.add(1))
+        self.succeeds(container, "backup", "sync")
+        return container
+
+    def until_quiet(self):
+        until(lambda: "called-ttl-ms" in json.loads((self.store / "lease").read_text())["record"])
+
+    def test_a_holder_that_is_alone_renews_by_one_read(self):
+        self.use_s3()
+        self.quiet()
+
+        def has_only_read():
+            last = self.relay.seen()[-4:]
+            return [(each.method, each.key) for each in last] == [("GET", f"{self.prefix}/lease-request")] * 4
+        until(lambda: self.relay.count("PUT", "lease-request") and has_only_read())
+
+    def test_it_hands_off(self):
+        old = self.quiet()
+        self.until_quiet()
+        self.job(insert(2))
+        self.assertTrue(old.add(3))
+        self.assertEqual((old.rows(), old.lost()), ([1, 2, 3], []))
+
+    def test_its_successor_takes_over_from_a_frozen_one(self):
+        old = self.quiet()
+        self.until_quiet()
+        old.signal_all(signal.SIGSTOP)
+        self.job(insert(2))
+        old.signal_all(signal.SIGCONT)
+        until(lambda: old.add(3))
+        self.assertEqual((old.rows(), old.lost()), ([1, 2, 3], []))
+
+
+main_without_root()
