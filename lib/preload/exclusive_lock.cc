@@ -21,22 +21,25 @@ constexpr off_t kIndexUserByte = 128;
 
 // What is known of a descriptor. All zero: nothing.
 struct LockUse {
-  std::atomic<uint64_t> index_inode;   // of a wal-index that the process has joined. It may be closed by now
-  std::atomic<uint64_t> raced_inode;   // of an index that the process has made itself, or has found locked
-  std::atomic<unsigned> readers;       // an index: a bit for each read lock
-  std::atomic<unsigned> transactions;  // an index: those that may have loaded the schema, and one more
-  std::atomic<bool> is_checkpointing;  // an index
-  std::atomic<bool> has_written;       // an index
-  std::atomic<bool> is_closing;        // a database, whose close the node has to finish
+  std::atomic<uint64_t> index_inode;    // of a wal-index that the process has joined. It may be closed by now
+  std::atomic<uint64_t> first_version;  // of an index, when the process joined it
+  std::atomic<unsigned> readers;        // an index: a bit for each read lock
+  std::atomic<unsigned> transactions;   // an index: those that may have loaded the schema, and one more
+  std::atomic<bool> is_checkpointing;   // an index
+  std::atomic<bool> has_written;        // an index
+  std::atomic<bool> is_closing;         // a database, whose close the node has to finish
 };
 
 constinit DescriptorTable<LockUse> lock_uses;
 std::atomic<int> last_index_fd{-1};
 std::atomic<bool> has_closed{false};
 
-// A node that takes the database in makes SQLite begin a transaction more than once.
-void note_race(int fd) {
-  if (LockUse* const use = lock_uses.make(fd)) use->raced_inode = regular_file_id(fd).inode;
+// The checksum of a wal-index's header.
+uint64_t index_version(int fd) {
+  constexpr long kHeaderChecksumAt = 40;
+  uint64_t checksum = 0;
+  syscall(SYS_pread64, fd, &checksum, sizeof checksum, kHeaderChecksumAt);
+  return checksum;
 }
 
 void note_index(int fd) {
@@ -44,6 +47,7 @@ void note_index(int fd) {
   if (!use) return;
   use->readers = 0;
   use->transactions = 0;
+  use->first_version = index_version(fd);
   use->is_checkpointing = false;
   use->has_written = false;
   use->index_inode = regular_file_id(fd).inode;
@@ -104,10 +108,13 @@ __attribute__((noinline)) CommitRequest::Kind note_purpose(int fd) {
   if (index_file.st_ino == 0) return Kind::kClosed;
   const int index = find_index(index_file);
   if (index < 0 || has_read_lock(index)) return Kind::kExclusive;
-  LockUse& uses = *lock_uses.find(index);
-  const bool has_raced = uses.raced_inode.exchange(0) == index_file.st_ino;
+  const LockUse& uses = *lock_uses.find(index);
+  // SQLite begins a transaction twice if the node builds or empties the index at that moment.
+  const auto has_raced = [&] {
+    return index_version(index) != uses.first_version && look_beside(database, "-wal").st_size == 0;
+  };
   const bool is_fresh = !uses.has_written && uses.transactions <= kSchemaTransactionsMax &&
-                        (has_raced || uses.transactions <= count_schema_transactions(fd));
+                        (has_raced() || uses.transactions <= count_schema_transactions(fd));
   if (LockUse* const use = lock_uses.make(fd)) use->is_closing = needs_checkpoint(database, index) || is_fresh;
   return is_fresh ? Kind::kJournal : Kind::kClosed;
 }
@@ -132,7 +139,6 @@ __attribute__((noinline)) bool borrow_file(int fd, CommitRequest::Kind kind) {
 void note_lock(int fd, const struct flock& lock) {
   const KeptErrno kept;
   if (lock.l_start == kIndexUserByte && lock.l_type == F_RDLCK) return note_index(fd);
-  if (lock.l_start == kIndexUserByte && lock.l_type == F_WRLCK) return note_race(fd);
   if (lock.l_len == 1) return note_read_lock(fd, lock);
   LockUse* const use = lock_uses.find(fd);
   const bool is_closed = use && lock.l_type == F_UNLCK && lock.l_len == 0 && use->is_closing.exchange(false);
@@ -162,11 +168,11 @@ void join_journal_choice(int fd) {
 }
 
 void note_write_lock(int fd) {
-  if (LockUse* const use = lock_uses.find(fd)) use->has_written = true;
+  // Without a read lock it is a checkpoint, or the index's recovery.
+  if (has_read_lock(fd)) lock_uses.find(fd)->has_written = true;
 }
 
 bool take_exclusive_from_node(int fd, const struct flock& lock) {
-  if (const KeptErrno kept; lock.l_start >= kWriteLockByte && lock.l_start <= kIndexUserByte) note_race(fd);
   const bool is_exclusive = lock.l_start == kSharedLockFirstByte || lock.l_start == kPendingLockByte;
   if (lock.l_type != F_WRLCK || !is_exclusive || (errno != EAGAIN && errno != EACCES)) return false;
   const KeptErrno kept;

@@ -18,7 +18,7 @@ constexpr int64_t kUnguardedAfterNs = 1'000'000'000;
 constexpr size_t kUnguardedMax = 16;
 // For at most so long the commits of a database that waits for nothing go on without asking.
 constexpr int64_t kFreeMaxMs = 1000;
-// For so long a checkpoint may take to get the lock that is lent to it. Nothing tells when it has, or has ended.
+// For so long a checkpoint may take to get the lock that is lent to it, and a close waits for the node's start.
 constexpr std::chrono::seconds kLockTakenMax{2};
 constexpr std::chrono::milliseconds kLoanLookEvery{1};
 
@@ -173,8 +173,12 @@ Status CommitServer::commit(const Call& call, const CommitRequest& request, cons
 // The answer only tells that the node is done. The checkpoints' own thread reports what fails.
 void CommitServer::finish_close(const Call& call, const std::string& name) {
   const std::shared_ptr<Database> database = is_mounted_ ? nullptr : node_.store().find(name);
-  if (!database || !has_open(call, name) || database->checkpointer().has_connections()) return send_answer(*call, {});
-  workers_->post([call, database] {
+  // While a node that is alone takes its lease, its own locks look like a connection's.
+  const auto is_starting = [this] { return !node_.is_ready() && !node_.options().takes_peers && !is_stopping_; };
+  if (!database || !has_open(call, name) || (!is_starting() && database->checkpointer().has_connections()))
+    return send_answer(*call, {});
+  workers_->post([this, call, database, is_starting, until = env_.runtime.now() + kLockTakenMax] {
+    while (is_starting() && env_.runtime.now() < until) env_.runtime.sleep_for(kLoanLookEvery);
     static_cast<void>(database->sharing().finish_close().ok());
     send_answer(*call, {});
   });

@@ -10,6 +10,7 @@
 #include "db/files/companion_owners.h"
 #include "env/data_layout.h"
 #include "node/cluster/start_checks.h"
+#include "preload/protocol.h"
 #include "tools/daemon/serve_front_end.h"
 #include "tools/transfer/import_process.h"
 
@@ -51,9 +52,23 @@ bool DaemonNode::is_due(bool is_last_look) {
   return !has_predecessor();
 }
 
+// The application may move its directory once more while the node starts.
 Status DaemonNode::start(const Start& how) {
+  const std::string own_file = options_.data_dir + "/" + kChosenName;
   if (displaced_from_) TRY(put_copied_state_aside());
-  TRY(take_from_predecessor(env_.runtime, parts_.predecessor_max, [this] { return directory_->take(); }));
+  Status started = take_from_predecessor(env_.runtime, parts_.predecessor_max, [this] { return directory_->take(); });
+  const Result<FileInfo> before = files_->info(own_file);
+  if (started.ok()) started = start_in_directory(how);
+  if (started.ok()) displaced_from_.reset();
+  const Result<FileInfo> after = files_->info(own_file);
+  const bool has_moved = !after.ok() || !before.ok() || !after.value().is_same_file(before.value());
+  if (started.ok() || !displaced_from_ || !has_moved || started.error().code() == ErrorCode::kCancelled) return started;
+  env_.log.warning("the node's start is put off, as its files have been moved again").error(started.error());
+  begin_anew();
+  return {};
+}
+
+Status DaemonNode::start_in_directory(const Start& how) {
   databases_.path = databases_dir(options_.data_dir);
   if (displaced_from_) TRY(note_files_as_placed(env_, options_, *displaced_from_, how.is_cancelled));
   const NodeServices::Settings settings{.importer = std::bind_front(import_by_process, options_.data_dir),
@@ -71,7 +86,6 @@ Status DaemonNode::start(const Start& how) {
         "a listed database was missing and not restored (restore-if-db-not-exists does that), and is there now");
   }
   services_ = TRY(std::move(made));
-  displaced_from_.reset();
   Node& node = services_->node();
   lock_file_ = TRY(files_->info(options_.data_dir + "/lock"));
   primary_service_ = TRY(PrimaryService::start(node));
@@ -108,6 +122,10 @@ void DaemonNode::stop_if_displaced() {
   services_->abandon_backup();
   services_->wind_down();
   stop();
+  begin_anew();
+}
+
+void DaemonNode::begin_anew() {
   is_serving_ = false;
   awaits_file_ = true;
   has_files_since_.reset();

@@ -59,7 +59,9 @@ class DaemonNode {
   void stop();
 
  private:
+  Status start_in_directory(const Start& how);
   Status put_copied_state_aside();
+  void begin_anew();
 
   const Parts parts_;
   Options options_;
