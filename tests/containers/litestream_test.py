@@ -3,12 +3,10 @@
 import datetime
 import os
 import shutil
-import subprocess
-import textwrap
 
 from set_up import SetUpCase
 from support.case import main_without_root
-from support.node import CREATE, LITEFS, TOP, WAL, insert, new_port
+from support.node import CREATE, TOP, WAL, insert, new_port
 
 INSTALLED = TOP / "build/litestream/bin/litestream"
 LITESTREAM = os.environ.get("LITEFS_LITESTREAM") or (INSTALLED if INSTALLED.exists() else shutil.which("litestream"))

@@ -115,9 +115,9 @@ class Daemon {
       TRY(find_preload((waits != nodes_.end() ? *waits : nodes_.front()).options()));
     if (waits == nodes_.end() || !options_.proxy.is_wanted()) return {};
     Result<std::unique_ptr<InterimProxy>> proxy = InterimProxy::start(system_runtime(), options_, log_);
-    if (proxy.ok()) interim_proxy_ = std::move(proxy).value();
     // The predecessor may have the same port.
     if (!proxy.ok()) log_.info("the proxy opens when the other node has ended").error(proxy.error());
+    if (proxy.ok()) interim_proxy_ = std::move(proxy).value();
     return {};
   }
 
