@@ -117,6 +117,8 @@ class Habits(ContainerCase):
         application = Application(prefix, home.mount / "app.db", spare)
         try:
             for step, expected in outcomes:
+                if not application.process:
+                    until(home.is_ready)  # `litefs run` gives the library only while there is a node
                 found = application.do(step)
                 if set_up != "mount" and step.startswith("journal_mode"):
                     application.do("until_wal")

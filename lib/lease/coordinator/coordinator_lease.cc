@@ -89,7 +89,7 @@ class CoordinatorLease final : public Lease {
 
   bool has_been_read() override { return view_.was_read(); }
 
-  bool is_holder_waking() override { 
+  bool is_holder_waking() override {
     return is_candidate_ && failure_.empty() && view_.is_holder_waking(now_ms());
   }
 

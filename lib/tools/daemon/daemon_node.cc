@@ -10,6 +10,7 @@
 #include "db/files/companion_owners.h"
 #include "env/data_layout.h"
 #include "node/cluster/start_checks.h"
+#include "node/failover/last_holder_file.h"
 #include "preload/protocol.h"
 #include "tools/daemon/serve_front_end.h"
 #include "tools/transfer/import_process.h"
@@ -71,6 +72,12 @@ Status DaemonNode::start(const Start& how) {
 Status DaemonNode::start_in_directory(const Start& how) {
   databases_.path = databases_dir(options_.data_dir);
   if (displaced_from_) TRY(note_files_as_placed(env_, options_, *displaced_from_, how.is_cancelled));
+  if (displaced_from_ && !options_.durability.wants_copies()) {
+    // So the node goes on as after a restart, and never takes the application's files for a replica's.
+    LastHolderFile last_holder(*files_, options_.data_dir, env_.log);
+    last_holder.set_epoch(*displaced_from_);
+    last_holder.store();
+  }
   const NodeServices::Settings settings{.importer = std::bind_front(import_by_process, options_.data_dir),
                                         .runs_proxy = true,
                                         .predecessor_max = parts_.predecessor_max,
