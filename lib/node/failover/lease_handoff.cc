@@ -42,15 +42,23 @@ class ProxiedWritesPause {
 
 Status LeaseHandoff::run(const std::string& name, int64_t max_ms) {
   TRY(find_successor(name, max_ms));
+  // A command may have taken the HALT lock since the request came. The other node will ask again.
+  const auto check_not_kept = [this]() -> Status {
+    return distant_ && state_.keeps_lease() ? Error(ErrorCode::kBusy, "a command keeps the lease here") : Status();
+  };
+  TRY(check_not_kept());
   const ProxiedWritesPause proxied_writes(parts_.env);
   TRY(calls_.stop_application());
   parts_.databases.catch_up();
   bool stops = false;
+  Status may_pause;
   const auto pause = [&] {
-    calls_.pause_writes();
+    may_pause = check_not_kept();
+    if (may_pause.ok()) calls_.pause_writes();
     stops = state_.is_stopping();
   };
   if (!term_->run(pause)) return term_is_over();
+  TRY(may_pause);
   const Status paused = jobs_.align_for(max_ms);
   const Result<LeasePeer> successor =
       paused.ok() ? find_successor(name, max_ms)
