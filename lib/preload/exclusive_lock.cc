@@ -21,13 +21,13 @@ constexpr off_t kIndexUserByte = 128;
 
 // What is known of a descriptor. All zero: nothing.
 struct LockUse {
-  std::atomic<uint64_t> index_inode;    // of a wal-index that the process has joined. It may be closed by now
-  std::atomic<uint64_t> first_version;  // of an index, when the process joined it
-  std::atomic<unsigned> readers;        // an index: a bit for each read lock
-  std::atomic<unsigned> transactions;   // an index: those that may have loaded the schema, and one more
-  std::atomic<bool> is_checkpointing;   // an index
-  std::atomic<bool> has_written;        // an index
-  std::atomic<bool> is_closing;         // a database, whose close the node has to finish
+  std::atomic<uint64_t> index_inode;       // of a wal-index that the process has joined. It may be closed by now
+  std::atomic<uint64_t> first_version;     // of an index, when the process joined it
+  std::atomic<unsigned> readers;           // an index: a bit for each read lock
+  std::atomic<unsigned> transactions;      // an index: those that may have loaded the schema, and one more
+  std::atomic<long> checkpointing_thread;  // an index. 0: none
+  std::atomic<bool> has_written;           // an index
+  std::atomic<bool> is_closing;            // a database, whose close the node has to finish
 };
 
 constinit DescriptorTable<LockUse> lock_uses;
@@ -48,7 +48,7 @@ void note_index(int fd) {
   use->readers = 0;
   use->transactions = 0;
   use->first_version = index_version(fd);
-  use->is_checkpointing = false;
+  use->checkpointing_thread = 0;
   use->has_written = false;
   use->index_inode = regular_file_id(fd).inode;
   for (int last = last_index_fd; last < fd && !last_index_fd.compare_exchange_weak(last, fd);) continue;
@@ -56,7 +56,7 @@ void note_index(int fd) {
 
 void note_read_lock(int fd, const struct flock& lock) {
   if (LockUse* const use = lock.l_start == kCheckpointLockByte ? lock_uses.find(fd) : nullptr)
-    use->is_checkpointing = lock.l_type == F_WRLCK;
+    use->checkpointing_thread = lock.l_type == F_WRLCK ? syscall(SYS_gettid) : 0;
   const off_t slot = lock.l_start - kFirstReadLockByte;
   LockUse* const use = slot >= 0 && slot < kReadLocks ? lock_uses.make(fd) : nullptr;
   if (!use) return;
@@ -152,7 +152,7 @@ bool has_read_lock(int fd) {
 
 bool has_checkpoint_lock(int fd) {
   const LockUse* const use = lock_uses.find(fd);
-  return use && use->is_checkpointing;
+  return use && use->checkpointing_thread != 0 && use->checkpointing_thread == syscall(SYS_gettid);
 }
 
 bool has_any_index() {

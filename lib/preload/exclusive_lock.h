@@ -20,7 +20,7 @@ namespace litefs {
 void note_lock(int fd, const struct flock& lock);
 // Whether the process has a read lock of this index.
 bool has_read_lock(int fd);
-// Whether the process has WAL_CKPT of this index.
+// Whether this thread has WAL_CKPT of this index.
 bool has_checkpoint_lock(int fd);
 // Whether the process has some database open in WAL mode.
 bool has_any_index();

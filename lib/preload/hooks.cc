@@ -30,6 +30,7 @@ constexpr int64_t kAskingMs = 2000;
 struct IndexLocks {
   bool has_turn;    // write_turn.h
   bool was_barred;  // when the process last got WAL_WRITE
+  bool has_loan;    // a checkpoint has borrowed WAL_WRITE
 };
 
 // What is known of a descriptor. All zero: nothing.
@@ -298,12 +299,28 @@ long take_lock_without_reading(int fd, HookedFile& file, struct flock* lock) {
   if (!has_checkpoint_lock(fd) || !is_locked_by_node(fd, kWriteLockByte, 1) || has_write_bar(fd)) return fail(error);
   if (look_up(fd, "-shm", nullptr) != Served::kYes) return fail(error);
   const CommitAnswer answer = ask_node(fd, "-shm", {.kind = CommitRequest::Kind::kCheckpoint});
-  return answer.is_accepted == CommitAnswer::kBorrow ? 0 : fail(error);
+  file.locks.has_loan = answer.is_accepted == CommitAnswer::kBorrow;
+  return file.locks.has_loan ? 0 : fail(error);
+}
+
+// Until the node has its lock back it refuses writers, and a transaction that has read would not try again.
+long end_checkpoint_loan(int fd, struct flock* unlock) {
+  constexpr int kLooksMax = 1000;
+  constexpr timespec kLookEvery{.tv_sec = 0, .tv_nsec = 500'000};
+  if (next_fcntl(fd, F_SETLK, unlock) != 0) return -1;
+  for (int looks = 0; looks < kLooksMax && is_locked_by_node(fd, kWriteLockByte, 1); ++looks) {
+    struct flock holder = *unlock;
+    holder.l_type = F_RDLCK;
+    if (syscall(SYS_fcntl, fd, F_GETLK, &holder) != 0 || holder.l_type != F_UNLCK) break;
+    syscall(SYS_nanosleep, &kLookEvery, nullptr);
+  }
+  return 0;
 }
 
 long take_write_lock(int fd, HookedFile& file, struct flock* lock) {
-  // A checkpoint takes WAL_WRITE too, and so does a reader that mends a torn header. They have no read lock.
-  if (!has_read_lock(fd)) return take_lock_without_reading(fd, file, lock);
+  // A checkpoint takes WAL_WRITE too, and so does a reader that mends a torn header. They have no read lock, but
+  // another connection of the process may.
+  if (!has_read_lock(fd) || has_checkpoint_lock(fd)) return take_lock_without_reading(fd, file, lock);
   // Without a node, and on a mount, nobody keeps the lock. So a writer that waits for its node asks before it tries.
   if (must_ask(fd, "-shm", &file) && file.is_linked) return ask_for_write_lock(fd, file, lock);
   if (try_write_lock(fd, file, lock) == 0) return 0;
@@ -348,6 +365,8 @@ long set_write_lock(int fd, int command, struct flock* lock) {
   HookedFile* const known = hooked_files.find(fd);
   if (lock->l_type == F_UNLCK && known && std::exchange(known->locks.has_turn, false))
     return end_write_turn(fd) ? 0 : -1;
+  if (lock->l_type == F_UNLCK && known && std::exchange(known->locks.has_loan, false))
+    return end_checkpoint_loan(fd, lock);
   HookedFile* const file = lock->l_type == F_WRLCK ? current(fd) : nullptr;
   if (!file) return next_fcntl(fd, command, lock);
   const long taken = take_write_lock(fd, *file, lock);

@@ -115,6 +115,7 @@ class Habits(ContainerCase):
         until(lambda: home.read("app.db", "SELECT x FROM t") == [(1,)] and home.position("app.db"))
         prefix = [] if set_up in ("bare", "mount") else [home.program, "run", "-data", home.data, "--"]
         application = Application(prefix, home.mount / "app.db", spare)
+        has_missed_checkpoint = False
         try:
             for step, expected in outcomes:
                 if not application.process:
@@ -122,7 +123,11 @@ class Habits(ContainerCase):
                 found = application.do(step)
                 if set_up != "mount" and step.startswith("journal_mode"):
                     application.do("until_wal")
-                if found != expected and not (is_busy_checkpoint(step, found) and set_up != "mount"):
+                if found != expected and is_busy_checkpoint(step, found) and set_up != "mount":
+                    has_missed_checkpoint = True
+                elif found != expected and expected == "SQLITE_BUSY_SNAPSHOT" and has_missed_checkpoint:
+                    return None  # on plain SQLite that checkpoint has made the reader's snapshot stale
+                elif found != expected:
                     return f"'{step}' gives {found}, and on plain SQLite {expected}"
             application.end()
             return self.difference_of_copies(nodes, content)
