@@ -104,7 +104,7 @@ class Overlap(ContainerCase):
         service.start()
         for _ in range(3):
             service.process.send_signal(signal.SIGTERM)
-            write_until(lambda: service.process.poll() is not None and (service.end() or True))
+            write_until(lambda: service.process.poll() is not None and self.assertEqual(service.end(), 0) is None)
             service.start(wait=False)
             write_until(service.is_ready)
         service.stop()

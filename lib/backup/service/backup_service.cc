@@ -152,7 +152,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     };
     const Runtime::TimePoint until = deadline_after(wait.timeout_ms);
     const Status stored = wait_restorable(positions, wait, until, is_primary, Audit::kNo);
-    if (is_abandoned_) return {};  // the lease is not to wait for what cannot be read any more
+    if (ending_.is_abandoned) return {};  // the lease is not to wait for what cannot be read any more
     TRY(stored);
     // A directory that was moved away is made again by the next pack, and that pack alone restores
     // nothing.
@@ -205,23 +205,29 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   }
 
   Status outcome(Node& node) override {
-    if (!final_) return outcome_;
+    if (!ending_.left) return outcome_;
     for (const auto& [name, position] : positions_of(node.store().all())) {
-      if (!outcome_.ok() || position.epoch > final_->epoch || final_->positions[name].txid >= position.txid) continue;
-      outcome_ =
-          Error(ErrorCode::kBusy, name + " was written after the last upload; stop the applications before the node");
+      if (!outcome_.ok() || position.epoch > ending_.left->epoch || ending_.left->positions[name].txid >= position.txid)
+        continue;
+      const Error late(ErrorCode::kBusy,
+                       name + " was written after the last upload; stop the applications before the node");
+      // A service that restarts beside its application, or the old container on a shared volume.
+      const bool goes_on =
+          setup_.bucket && !node.options().takes_peers && node.front_end() && node.front_end()->has_users();
+      if (!goes_on) outcome_ = late;
+      if (goes_on) env_.log.warning("the next start on this disk uploads what is written from now on").error(late);
     }
     return outcome_;
   }
 
-  void abandon() override { is_abandoned_ = true; }
+  void abandon() override { ending_.is_abandoned = true; }
 
  private:
   enum class Audit { kNo, kYes };
 
   Runtime::TimePoint deadline_after(int64_t ms) const {
     constexpr int64_t kAbandonedMaxMs = 500;
-    return env_.runtime.now() + std::chrono::milliseconds(is_abandoned_ ? std::min(ms, kAbandonedMaxMs) : ms);
+    return env_.runtime.now() + std::chrono::milliseconds(ending_.is_abandoned ? std::min(ms, kAbandonedMaxMs) : ms);
   }
 
   void position_moved(const std::string& name, std::span<const TransactionInfo> steps) override {
@@ -548,7 +554,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       stored = std::move(positions);
       if (round == 0 && node.node_file().epoch() <= epoch) queue_.wind_up(wind_up_deadline(until));
     }
-    final_ = Final{epoch, {stored.begin(), stored.end()}};
+    ending_.left = Final{epoch, {stored.begin(), stored.end()}};
     TRY(drained);
     return was_primary ? check_captured(node.store(), "") : Status();
   }
@@ -570,6 +576,10 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     Epoch epoch;
     std::map<std::string, Position> positions;
   };
+  struct Ending {
+    std::atomic<bool> is_abandoned{false};
+    std::optional<Final> left;  // nothing: there was no need
+  };
 
   const Setup setup_;
   const BackupEnvironment& env_;
@@ -582,9 +592,8 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   std::atomic<Node*> node_{nullptr};      // from start() until finish()
   std::atomic<bool> is_anothers_{false};  // the last run was refused with kDiverged
   std::unique_ptr<UploadRecord> record_;
-  std::atomic<bool> is_abandoned_{false};
   Status outcome_;
-  std::optional<Final> final_;  // nothing: there was no need
+  Ending ending_;
 
   Mutex mutex_;  // behind the watchers', before the queue's and the node file's
   CondVar changed_;
