@@ -4,6 +4,7 @@
 #include <atomic>
 #include <cstring>
 
+#include "db/capture/journal_capture.h"
 #include "sqlite/locks.h"
 #include "sqlite/wal.h"
 #include "vfs/answers.h"

@@ -1,5 +1,7 @@
 #include "fuse/databases/access_policy.h"
 
+#include "node/primary/commit_gate.h"
+
 namespace litefs {
 
 ReplicaOpen AccessPolicy::replica_open() const {

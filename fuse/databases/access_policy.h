@@ -5,6 +5,7 @@
 
 #include <memory>
 
+#include "db/database.h"
 #include "fuse/databases/refusal_log.h"
 #include "node/node.h"
 

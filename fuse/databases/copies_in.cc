@@ -4,6 +4,9 @@
 #include <string_view>
 #include <utility>
 
+#include "db/lifecycle/adoption.h"
+#include "node/database_catalog.h"
+
 namespace litefs {
 namespace {
 

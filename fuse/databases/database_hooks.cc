@@ -2,8 +2,13 @@
 
 #include <chrono>
 
+#include "db/apply/replica_files.h"
+#include "db/capture/wal_capture.h"
+#include "db/lifecycle/lifecycle.h"
+#include "db/store.h"
 #include "fuse/kernel/cached_file.h"
 #include "fuse/kernel/file_locks.h"
+#include "node/primary/tail_poller.h"
 
 namespace litefs {
 

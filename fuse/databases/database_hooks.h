@@ -19,6 +19,7 @@
 #include "fuse/databases/virtual_files.h"
 #include "fuse/fs/hooks.h"
 #include "fuse/fs/mount.h"
+#include "node/core/front_end.h"
 #include "node/node.h"
 
 namespace litefs {

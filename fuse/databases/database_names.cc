@@ -1,5 +1,10 @@
 #include "fuse/databases/database_names.h"
 
+#include "db/capture/capture_gate.h"
+#include "db/lifecycle/adoption.h"
+#include "db/lifecycle/lifecycle.h"
+#include "node/database_catalog.h"
+
 namespace litefs {
 
 Status DatabaseNames::before_unlink(const FileName& file) {

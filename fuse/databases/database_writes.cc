@@ -1,6 +1,11 @@
 #include "fuse/databases/database_writes.h"
 
+#include "db/capture/capture_gate.h"
+#include "db/lifecycle/adoption.h"
 #include "fuse/kernel/file_locks.h"
+#include "node/database_catalog.h"
+#include "node/forward/forwarding.h"
+#include "node/primary/tail_poller.h"
 
 namespace litefs {
 

@@ -2,6 +2,12 @@
 
 #include <utility>
 
+#include "db/apply/replica_files.h"
+#include "db/capture/wal_index_use.h"
+#include "db/lifecycle/lifecycle.h"
+#include "node/database_catalog.h"
+#include "node/forward/forwarding.h"
+
 namespace litefs {
 namespace {
 

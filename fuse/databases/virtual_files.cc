@@ -1,6 +1,9 @@
 #include "fuse/databases/virtual_files.h"
 
+#include "db/apply/replica_files.h"
 #include "fuse/fs/commit_outcomes.h"
+#include "node/forward/forwarding.h"
+#include "node/status/status.h"
 
 namespace litefs {
 

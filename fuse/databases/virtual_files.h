@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "db/database.h"
 #include "fuse/fs/hooks.h"
 #include "node/node.h"
 

@@ -11,4 +11,6 @@ void check_failed(const char* file, int line, const char* condition, const std::
   std::abort();
 }
 
+void check_failed(const char* file, int line, const char* condition) { check_failed(file, line, condition, ""); }
+
 }  // namespace litefs

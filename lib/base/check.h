@@ -8,6 +8,7 @@
 namespace litefs {
 
 [[noreturn]] void check_failed(const char* file, int line, const char* condition, const std::string& values);
+[[noreturn]] void check_failed(const char* file, int line, const char* condition);
 
 template <class A, class B>
 std::string check_values(const A& a, const B& b) {
@@ -19,10 +20,10 @@ std::string check_values(const A& a, const B& b) {
 }  // namespace litefs
 
 // In headers, as doctest takes the names below for its own.
-#define LITEFS_CHECK(condition)                                              \
-  do {                                                                       \
-    if (!(condition)) [[unlikely]]                                           \
-      ::litefs::check_failed(__FILE__, __LINE__, #condition, std::string()); \
+#define LITEFS_CHECK(condition)                               \
+  do {                                                        \
+    if (!(condition)) [[unlikely]]                            \
+      ::litefs::check_failed(__FILE__, __LINE__, #condition); \
   } while (0)
 
 #define LITEFS_CHECK_OP(a, op, b)                                                                      \

@@ -7,10 +7,10 @@
 #pragma once
 
 #include <cstdint>
+#include <new>
 #include <optional>
 #include <string>
 #include <utility>
-#include <variant>
 
 #include "base/check.h"
 
@@ -61,34 +61,65 @@ class [[nodiscard]] Error {
   std::string message_;
 };
 
+// It holds a union, as a std::variant for each T takes much longer to compile.
 template <class T>
 class [[nodiscard]] Result {
  public:
-  Result(T value) : state_(std::in_place_index<0>, std::move(value)) {}      // NOLINT: implicit on purpose
-  Result(Error error) : state_(std::in_place_index<1>, std::move(error)) {}  // NOLINT
+  Result(T value) : value_(std::move(value)), ok_(true) {}       // NOLINT: implicit on purpose
+  Result(Error error) : error_(std::move(error)), ok_(false) {}  // NOLINT
+  Result(const Result& other) : ok_(other.ok_) {
+    if (ok_) {
+      new (&value_) T(other.value_);
+    } else {
+      new (&error_) Error(other.error_);
+    }
+  }
+  Result(Result&& other) noexcept : ok_(other.ok_) {
+    if (ok_) {
+      new (&value_) T(std::move(other.value_));
+    } else {
+      new (&error_) Error(std::move(other.error_));
+    }
+  }
+  // By value, as the argument may be a part of this result.
+  Result& operator=(Result other) noexcept {
+    this->~Result();
+    return *new (this) Result(std::move(other));
+  }
+  ~Result() {
+    if (ok_) {
+      value_.~T();
+    } else {
+      error_.~Error();
+    }
+  }
 
-  bool ok() const { return state_.index() == 0; }
+  bool ok() const { return ok_; }
   explicit operator bool() const { return ok(); }
 
   T& value() & {
     LITEFS_CHECK(ok());
-    return std::get<0>(state_);
+    return value_;
   }
   const T& value() const& {
     LITEFS_CHECK(ok());
-    return std::get<0>(state_);
+    return value_;
   }
   T&& value() && {
     LITEFS_CHECK(ok());
-    return std::get<0>(std::move(state_));
+    return std::move(value_);
   }
   const Error& error() const {
     LITEFS_CHECK(!ok());
-    return std::get<1>(state_);
+    return error_;
   }
 
  private:
-  std::variant<T, Error> state_;
+  union {
+    T value_;
+    Error error_;
+  };
+  bool ok_;
 };
 
 // Result without a value. A default-constructed Status is success.

@@ -20,6 +20,7 @@
 #include "changes/feed_board.h"
 #include "changes/transcriber.h"
 #include "node/node.h"
+#include "node/output_gate.h"
 
 namespace litefs::changes {
 

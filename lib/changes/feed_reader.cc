@@ -2,6 +2,9 @@
 
 #include <utility>
 
+#include "node/core/front_end.h"
+#include "node/status/status.h"
+
 namespace litefs::changes {
 namespace {
 

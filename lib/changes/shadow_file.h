@@ -13,6 +13,7 @@
 
 #include "changes/feed_state.h"
 #include "db/database.h"
+#include "db/state/history.h"
 #include "rows/page_overlay.h"
 
 namespace litefs::changes {

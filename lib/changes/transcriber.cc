@@ -4,6 +4,7 @@
 
 #include "changelog/record_hints.h"
 #include "changes/event_lines.h"
+#include "db/capture/page_reader.h"
 
 namespace litefs::changes {
 

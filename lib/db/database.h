@@ -1,7 +1,7 @@
 // One replicated database: its SQLite files, its change log, its position.
 //
 // This class is a face: it opens the database, and leads to its parts, each of which has one subject. None of them
-// knows this class.
+// knows this class. The parts are only declared here, so that an edit of one recompiles only the files that use it.
 //
 // On a primary the database captures: CaptureGate is asked before an application's request takes effect, and finds out
 // by WalCapture or JournalCapture what is committed. On a replica it applies: IncomingRecords takes what the primary
@@ -19,11 +19,37 @@
 #include <memory>
 #include <string>
 
-#include "db/apply/page_repair.h"
-#include "db/capture/group_commit.h"
-#include "db/lifecycle/lifecycle.h"
+#include "base/mutex.h"
+#include "db/state/paths.h"
+#include "db/state/status_board.h"
 
 namespace litefs {
+
+class Adoption;
+class CaptureGate;
+class Checkpointer;
+class CommittedState;
+class Divergence;
+class FileSharing;
+class ForeignWrites;
+class History;
+class IncomingRecords;
+class JournalCapture;
+class Lifecycle;
+class OpenFiles;
+class PageReader;
+class PageRepair;
+class PreparedCommit;
+class Proposals;
+class Removal;
+class ReplicaFiles;
+class SnapshotReceiver;
+class SuperJournal;
+class WalCapture;
+class WalIndexUse;
+class WriterLoan;
+struct DatabaseParts;
+struct GroupMember;
 
 class Database {
  public:
@@ -33,35 +59,36 @@ class Database {
   enum class How { kNew, kExisting, kClosed };
   static Result<std::shared_ptr<Database>> open(const DatabaseEnvironment& environment, const std::string& name,
                                                 How how);
+  ~Database();
 
-  const std::string& name() const { return state_.paths.name(); }
-  const DatabasePaths& paths() const { return state_.paths; }
-  DatabaseInfo info() { return state_.status.info(); }
-  DatabaseState state() { return state_.status.state(); }
+  const std::string& name() const;
+  const DatabasePaths& paths() const;
+  DatabaseInfo info();
+  DatabaseState state();
   DatabaseId id() { return info().id; }
   Position position() { return info().position; }
   bool exists() { return info().size_pages != 0; }  // has at least one page
 
   // Whether the database is a primary's, or a replica's. One that has not been started may be neither.
-  bool captures() const { return state_.captures(); }
-  Epoch capture_epoch() const { return state_.start_epoch; }
-  bool is_replica() const { return state_.life.is_replica(); }
+  bool captures() const;
+  Epoch capture_epoch() const;
+  bool is_replica() const;
   // On a replica, to be called every few seconds: where nothing has come since the last call, brings what is in the WAL
   // alone into the database's file. So a copy of that file by itself has all of it.
   void checkpoint_if_quiet();
-  bool is_resting() const { return state_.life.is_evicted(); }
+  bool is_resting() const;
   // Captures what was committed before this call, so that the position is exact. That is no use: it neither ends a
   // rest, nor puts one off.
   Status update_position();
 
   // Refuses work from here on, for this reason.
-  void stop_for(const Error& why) { state_.stop_for(why); }
+  void stop_for(const Error& why);
   // Is shown beside the state, which stays: empty, or until the next change of state.
-  void set_detail(const std::string& text) { state_.status.set_detail(text); }
+  void set_detail(const std::string& text);
 
   // What applications may see (db/apply/replica_files.h).
-  bool attached() const { return parts_.replica.attached() || !state_.life.is_awake(); }
-  bool readable() const { return attached() && parts_.replica.shown(); }
+  bool attached() const;
+  bool readable() const;
   // Lends WAL_WRITE to a replica's applications, where ReplicaFiles::lends_write_lock() says so.
   void lend_write_lock();
 
@@ -75,38 +102,38 @@ class Database {
 
   // ---- parts ----
 
-  Lifecycle& lifecycle() { return lifecycle_; }
+  Lifecycle& lifecycle() { return *lifecycle_; }
   FileSharing& sharing() { return *sharing_; }
-  History& history() { return parts_.history; }
-  OpenFiles& files() { return parts_.files; }
-  SuperJournal& super_journal() { return parts_.super; }
-  JournalCapture& journal() { return parts_.journal; }
-  WalIndexUse& wal_index() { return parts_.wal_index; }
-  WalCapture& wal() { return parts_.wal; }
-  ForeignWrites& foreign_writes() { return parts_.foreign; }
-  CaptureGate& gate() { return parts_.gate; }
-  PreparedCommit& commit() { return parts_.commit; }
-  ReplicaFiles& replica() { return parts_.replica; }
-  PageReader& pages() { return parts_.pages; }
-  Divergence& divergence() { return parts_.divergence; }
-  SnapshotReceiver& snapshot() { return parts_.snapshot; }
-  IncomingRecords& records() { return parts_.records; }
-  WriterLoan& loan() { return parts_.loan; }
-  Proposals proposals() { return {state_, parts_.files, parts_.applier}; }
-  Removal& removal() { return parts_.removal; }
-  Adoption& adoption() { return parts_.adoption; }
-  Checkpointer& checkpointer() { return parts_.checkpointer; }
-  PageRepair page_repair() { return {state_, parts_.files, parts_.wal, parts_.foreign, parts_.pages}; }
-  GroupMember group_member() { return {state_, parts_.files, parts_.super, parts_.recorder, parts_.journal}; }
+  History& history();
+  OpenFiles& files();
+  SuperJournal& super_journal();
+  JournalCapture& journal();
+  WalIndexUse& wal_index();
+  WalCapture& wal();
+  ForeignWrites& foreign_writes();
+  CaptureGate& gate();
+  PreparedCommit& commit();
+  ReplicaFiles& replica();
+  PageReader& pages();
+  Divergence& divergence();
+  SnapshotReceiver& snapshot();
+  IncomingRecords& records();
+  WriterLoan& loan();
+  Proposals proposals();
+  Removal& removal();
+  Adoption& adoption();
+  Checkpointer& checkpointer();
+  PageRepair page_repair();
+  GroupMember group_member();
 
  private:
   Database(const DatabaseEnvironment& environment, const std::string& name);
 
-  DatabaseParts parts_;
-  CommittedState& state_ = parts_.state;
+  const std::unique_ptr<DatabaseParts> parts_;
+  CommittedState& state_;
   Mutex client_end_;
   const std::unique_ptr<FileSharing> sharing_;
-  Lifecycle lifecycle_{parts_, *sharing_};
+  const std::unique_ptr<Lifecycle> lifecycle_;
 };
 
 }  // namespace litefs

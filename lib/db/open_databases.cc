@@ -1,5 +1,7 @@
 #include "db/open_databases.h"
 
+#include "db/lifecycle/lifecycle.h"
+
 namespace litefs {
 
 void OpenDatabases::opened(std::shared_ptr<Database> database) {

@@ -22,6 +22,7 @@
 #include <optional>
 #include <vector>
 
+#include "db/capture/page_reader.h"
 #include "db/database.h"
 #include "sqlite/journal.h"
 

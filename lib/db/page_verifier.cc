@@ -1,5 +1,8 @@
 #include "db/page_verifier.h"
 
+#include "db/apply/replica_files.h"
+#include "db/lifecycle/lifecycle.h"
+
 namespace litefs {
 namespace {
 // It stays in the processor's cache between the read and the hash.

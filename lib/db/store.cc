@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "db/capture/group_commit.h"
 #include "db/files/companion_owners.h"
 #include "db/state/directories.h"
 #include "env/data_layout.h"

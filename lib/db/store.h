@@ -14,6 +14,8 @@
 
 namespace litefs {
 
+struct OpenGroup;
+
 class Store {
  public:
   explicit Store(const DatabaseEnvironment& environment);

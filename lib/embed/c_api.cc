@@ -13,6 +13,7 @@
 #include "env/process.h"
 #include "env/quiet_signals.h"
 #include "litefs/litefs.h"
+#include "node/failover/role_requests.h"
 
 using namespace litefs;
 

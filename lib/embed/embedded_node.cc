@@ -1,6 +1,9 @@
 #include "embed/embedded_node.h"
 
+#include "db/capture/wal_capture.h"
 #include "env/process.h"
+#include "node/database_catalog.h"
+#include "node/primary/tail_poller.h"
 #include "sqlite/locks.h"
 
 namespace litefs {

@@ -10,8 +10,10 @@
 #include <memory>
 #include <string>
 
+#include "db/database.h"
 #include "embed/node_calls.h"
 #include "embed/node_listener.h"
+#include "node/core/front_end.h"
 #include "services/node_services.h"
 #include "sqlite/deferred_close.h"
 

@@ -3,8 +3,12 @@
 #include <list>
 #include <type_traits>
 
+#include "db/capture/capture_gate.h"
 #include "db/state/paths.h"
 #include "embed/local_gate.h"
+#include "node/forward/forwarding.h"
+#include "node/primary/commit_gate.h"
+#include "node/status_reporter.h"
 #include "sqlite/journal.h"
 
 namespace litefs {

@@ -1,6 +1,10 @@
 #include "embed/local_gate.h"
 
+#include "db/apply/replica_files.h"
+#include "db/capture/capture_gate.h"
 #include "env/file.h"
+#include "node/database_catalog.h"
+#include "node/forward/forwarding.h"
 #include "sqlite/locks.h"
 
 namespace litefs {

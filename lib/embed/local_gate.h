@@ -11,6 +11,7 @@
 #include "base/mutex.h"
 #include "embed/embedded_node.h"
 #include "embed/role_gate.h"
+#include "node/primary/tail_poller.h"
 
 namespace litefs {
 

@@ -5,9 +5,11 @@
 #include "backup/bootstrap/bootstrap.h"
 #include "base/error_cause.h"
 #include "db/files/companion_owners.h"
+#include "db/store.h"
 #include "env/quiet_signals.h"
 #include "env/worker_pool.h"
 #include "node/core/node_file.h"
+#include "node/status_reporter.h"
 
 namespace litefs {
 namespace {

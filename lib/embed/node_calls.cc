@@ -1,6 +1,8 @@
 #include "embed/node_calls.h"
 
+#include "db/state/history.h"
 #include "node/core/backup_control.h"
+#include "node/forward/forwarding.h"
 
 namespace litefs {
 namespace {

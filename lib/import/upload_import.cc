@@ -4,6 +4,7 @@
 #include <thread>
 
 #include "import/vfs_destination.h"
+#include "node/database_catalog.h"
 #include "node/node.h"
 #include "sql/sqlite_api.h"
 

@@ -9,6 +9,7 @@
 #include <optional>
 
 #include "node/core/bucket_control.h"
+#include "node/failover/role_machine.h"
 #include "node/failover/role_requests.h"
 
 namespace litefs {

@@ -1,9 +1,17 @@
 #include "node/database_catalog.h"
 
 #include "db/apply/deleted_states.h"
+#include "db/lifecycle/adoption.h"
+#include "db/lifecycle/file_sharing.h"
+#include "db/lifecycle/lifecycle.h"
 #include "env/data_layout.h"
 #include "node/admin/local_requests.h"
 #include "node/cluster/start_role.h"
+#include "node/core/database_relay.h"
+#include "node/core/front_end.h"
+#include "node/database_starter.h"
+#include "node/failover/role_machine.h"
+#include "node/housekeeper.h"
 #include "sqlite/whole_database.h"
 
 namespace litefs {
@@ -195,6 +203,10 @@ Result<std::string> DatabaseCatalog::delete_named(const std::string& name) {
   }
   TRY(delete_closed(*database));
   return std::string();
+}
+
+void DatabaseCatalog::compare_with_primary(const std::string& name, const Error& why) {
+  if (roles_.replica()) roles_.replica()->files_changed(name, why);
 }
 
 }  // namespace litefs

@@ -10,12 +10,14 @@
 #include <string>
 #include <vector>
 
-#include "node/core/database_relay.h"
-#include "node/database_starter.h"
-#include "node/failover/role_machine.h"
-#include "node/housekeeper.h"
+#include "node/failover/role_parts.h"
 
 namespace litefs {
+
+class DatabaseRelay;
+class DatabaseStarter;
+class Housekeeper;
+class RoleMachine;
 
 class DatabaseCatalog {
  public:
@@ -63,9 +65,7 @@ class DatabaseCatalog {
   // Whether every database that is here can be read, waiting until it is so or the deadline has passed.
   bool wait_readable(std::chrono::milliseconds deadline);
   // For the loop's thread: what a replica has of this database is no state of the primary's any more.
-  void compare_with_primary(const std::string& name, const Error& why) {
-    if (roles_.replica()) roles_.replica()->files_changed(name, why);
-  }
+  void compare_with_primary(const std::string& name, const Error& why);
 
  private:
   Error not_the_primary(const std::string& what);

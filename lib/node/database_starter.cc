@@ -1,5 +1,10 @@
 #include "node/database_starter.h"
 
+#include "db/apply/replica_files.h"
+#include "db/capture/prepared_commit.h"
+#include "db/lifecycle/file_sharing.h"
+#include "db/lifecycle/lifecycle.h"
+
 namespace litefs {
 namespace {
 

@@ -3,6 +3,9 @@
 #include <algorithm>
 
 #include "db/apply/deleted_states.h"
+#include "db/capture/journal_capture.h"
+#include "db/lifecycle/lifecycle.h"
+#include "db/state/history.h"
 #include "env/process.h"
 
 namespace litefs {

@@ -5,15 +5,27 @@
 #include <future>
 
 #include "db/apply/deleted_states.h"
+#include "db/lifecycle/lifecycle.h"
 #include "db/plain/parking.h"
 #include "env/data_layout.h"
 #include "env/lock_kinds.h"
 #include "env/process.h"
+#include "node/bucket_follower.h"
+#include "node/cluster/address_check.h"
 #include "node/cluster/start_checks.h"
+#include "node/cluster/start_role.h"
 #include "node/core/backup_control.h"
-#include "node/core/files_control.h"
 #include "node/core/data_formats.h"
+#include "node/core/deferred_jobs.h"
+#include "node/core/files_control.h"
+#include "node/database_starter.h"
+#include "node/forward/forwarding.h"
+#include "node/housekeeper.h"
 #include "node/incidents/incident_watch.h"
+#include "node/local_server.h"
+#include "node/output_gate.h"
+#include "node/primary/tail_poller.h"
+#include "node/scrubber.h"
 #include "preload/protocol.h"
 
 namespace litefs {
@@ -85,14 +97,16 @@ Status take_in_last_files(Node& node, const BucketFollower* follower) {
   return take_in_files(node.environment(), files);
 }
 
+// `jobs` is not made yet, as it has to end before the store.
 DatabaseEnvironment database_environment(const NodeEnvironment& env, const Options& options, NodeId node,
-                                         DatabaseRelay& relay, DeadMounts& dead_mounts, DeferredJobs& jobs,
-                                         const std::atomic<bool>& live, bool was_served) {
+                                         DatabaseRelay& relay, DeadMounts& dead_mounts,
+                                         const std::unique_ptr<DeferredJobs>& jobs, const std::atomic<bool>& live,
+                                         bool was_served) {
   DatabaseEnvironment environment{env.files, env.clock, env.random, env.log, options.data_dir, node, relay, relay};
   environment.runtime = &env.runtime;
   environment.metrics = &env.metrics;
   environment.dead_mounts = &dead_mounts;
-  environment.run_later = [&jobs](std::function<void()> job) { jobs.post(std::move(job)); };
+  environment.run_later = [&jobs](std::function<void()> job) { jobs->post(std::move(job)); };
   if (!options.fuse_dir.empty()) environment.sharing = {SharingTraits::kMount};
   environment.shares_directory = {.now = options.fuse_dir.empty(), .until_this_start = was_served};
   environment.deleted = std::make_shared<DeletedStates>(env.files, env.clock, env.log, options.data_dir);
@@ -121,6 +135,12 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
 }
 
 }  // namespace
+
+struct Node::TakenFiles {
+  std::unique_ptr<NodeFile> node_file;
+  std::unique_ptr<DeadMounts> dead_mounts;
+  bool was_served = false;  // by `litefs serve`
+};
 
 Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, const Options& options,
                                            std::chrono::milliseconds predecessor_max) {
@@ -163,25 +183,29 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
       configured_(configured),
       node_file_(std::move(taken.node_file)),
       dead_mounts_(std::move(taken.dead_mounts)),
-      reserve_(environment.files, options.data_dir, options.lease.elects() && LeaseFitness::confirms_alone(options)),
+      reserve_(std::make_unique<Reserve>(environment.files, options.data_dir,
+                                         options.lease.elects() && LeaseFitness::confirms_alone(options))),
       was_primary_(options.candidate && !options.lease.elects()),
-      store_(database_environment(env_, options_, node_file_->node(), relay_, *dead_mounts_, deferred_jobs_, live_,
-                                  taken.was_served)),
+      relay_(std::make_unique<DatabaseRelay>()),
+      store_(std::make_unique<Store>(database_environment(env_, options_, node_file_->node(), *relay_, *dead_mounts_,
+                                                          deferred_jobs_, live_, taken.was_served))),
       workers_(env_.runtime, "worker", kWorkers),
-      deferred_jobs_(env_.runtime),
+      deferred_jobs_(std::make_unique<DeferredJobs>(env_.runtime)),
       loop_(env_.runtime.make_loop(env_.log)),
-      access_(env_.runtime, *loop_),
-      followers_(node_file_->node()),
-      commits_(env_, options_, store_, followers_, workers_,
-               {.want_sync = [this](const std::string& name,
-                                    TxId through) { loop_->post([=, this] { server_->want_sync(name, through); }); },
-                .doubts_changed =
-                    [this] {
-                      databases_.set_due();
-                      roles_->align_soon();
-                    }}),
-      databases_(
-          env_, options_.lease.elects(), store_, commits_,
+      access_(std::make_unique<LoopAccess>(env_.runtime, *loop_)),
+      disk_(std::make_unique<DiskMonitor>(env_, options_, *loop_)),
+      followers_(std::make_unique<Followers>(node_file_->node())),
+      commits_(new CommitGate(
+          env_, options_, *store_, *followers_, workers_,
+          {.want_sync = [this](const std::string& name,
+                               TxId through) { loop_->post([=, this] { server_->want_sync(name, through); }); },
+           .doubts_changed =
+               [this] {
+                 databases_->set_due();
+                 roles_->align_soon();
+               }})),
+      databases_(std::make_unique<DatabaseRoles>(
+          env_, options_.lease.elects(), *store_, *commits_,
           [this](const std::shared_ptr<Database>& database) {
             if (FrontEnd* files = front_end(); files && database->exists()) files->begins_capture(database);
             poller_->follow(database);
@@ -189,20 +213,20 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
           [this] {
             const Status followed = take_in_files(env_, front_end());
             if (phase_.is_stopping && env_.backup) env_.backup->note_followed(followed);
-          }) {}
+          })) {}
 
 // These live until now, as a front end may still serve requests after stop(). What such a request captures is posted to
 // the loop, for the server.
 Node::~Node() {
   stop();
   incidents_.reset();
-  disk_.stop();
+  disk_->stop();
   housekeeper_.reset();
   scrubber_.reset();
   requests_.reset();
   bucket_follower_.reset();
   roles_.reset();
-  relay_.end();
+  relay_->end();
   server_.reset();
   primary_role_.reset();
   loop_.reset();
@@ -212,8 +236,8 @@ Node::~Node() {
 Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   // At most half of the files that may be open are for databases that nobody uses.
   const size_t idle_max = TRY(open_files_limit()).rlim_cur / 2 / OpenDatabases::kFilesEach;
-  store_.open_databases().set_limits(std::min(OpenDatabases::kMax, idle_max),
-                                     std::min(OpenDatabases::kRecentMax, idle_max));
+  store_->open_databases().set_limits(std::min(OpenDatabases::kMax, idle_max),
+                                      std::min(OpenDatabases::kRecentMax, idle_max));
   poller_ = TRY(TailPoller::start(env_.runtime, env_.clock, env_.log));
   PrimaryRoleOptions primary;
   primary.hostname = options_.hostname;
@@ -225,34 +249,34 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   };
   primary.replica_left = [this](NodeId replica) { forwarding_->replica_left(replica); };
   const NodeThreads threads{*loop_, workers_};
-  primary_role_ = std::make_unique<PrimaryRole>(store_, *node_file_, followers_, threads, env_.log, primary);
+  primary_role_ = std::make_unique<PrimaryRole>(*store_, *node_file_, *followers_, threads, env_.log, primary);
   server_ = TRY(take_from_predecessor(env_.runtime, predecessor_max, [&] {
     return PeerServer::listen(*loop_, *primary_role_, env_.clock, env_.log, PrimarySessionOptions(),
                               options_.listens ? options_.listen.text() : "");
   }));
   if (!options_.takes_peers) server_->take_only_http();
-  relay_.set_peers(*loop_, *server_, env_.metrics.send);
+  relay_->set_peers(*loop_, *server_, env_.metrics.send);
   address_ = server_->address();
-  const RoleParts parts{env_,    options_,       *node_file_, store_,     reserve_, {*loop_, workers_},
-                        access_, *primary_role_, *server_,    followers_, commits_, databases_,
-                        disk_};
+  const RoleParts parts{env_,     options_,       *node_file_, *store_,     *reserve_, {*loop_, workers_},
+                        *access_, *primary_role_, *server_,    *followers_, *commits_, *databases_,
+                        *disk_};
   TRY(make_roles(parts));
-  outputs_ = std::make_unique<OutputGate>(parts, relay_, roles_->tracker());
+  outputs_ = std::make_unique<OutputGate>(parts, *relay_, roles_->tracker());
   starter_ = std::make_unique<DatabaseStarter>(phase_, parts, *dead_mounts_, live_);
   incidents_ = std::make_unique<IncidentWatch>(parts, *roles_, watchers());
   reporter_ =
-      std::make_unique<StatusReporter>(relay_, parts, *roles_, *incidents_, address_check_, bucket_follower_.get());
+      std::make_unique<StatusReporter>(*relay_, parts, *roles_, *incidents_, address_check_, bucket_follower_.get());
   housekeeper_ = std::make_unique<Housekeeper>(
-      env_, options_, store_, reserve_, threads,
+      env_, options_, *store_, *reserve_, threads,
       [this](Database& database) { return starter_->start_fenced(database); }, [this] { return is_primary(); });
-  catalog_ = std::make_unique<DatabaseCatalog>(phase_, parts, *roles_, *starter_, *housekeeper_, relay_);
-  const LocalServer::Handlers handlers{store_, *catalog_, *reporter_, *requests_, *node_file_, disk_};
+  catalog_ = std::make_unique<DatabaseCatalog>(phase_, parts, *roles_, *starter_, *housekeeper_, *relay_);
+  const LocalServer::Handlers handlers{*store_, *catalog_, *reporter_, *requests_, *node_file_, *disk_};
   local_server_ = std::make_unique<LocalServer>(env_, options_, threads, handlers);
   TRY(take_from_predecessor(env_.runtime, predecessor_max, [&] { return local_server_->listen(); }));
   housekeeper_->start();
-  disk_.start();
+  disk_->start();
   const PrimaryRepair::Context repairs{threads, env_.log, phase_, *node_file_};
-  scrubber_ = std::make_unique<Scrubber>(repairs, store_, *catalog_, *roles_, *server_, options_.verify_interval_ms);
+  scrubber_ = std::make_unique<Scrubber>(repairs, *store_, *catalog_, *roles_, *server_, options_.verify_interval_ms);
   loop_thread_ = env_.runtime.start_thread("loop", [this] { loop_->run(); });
   return {};
 }
@@ -286,28 +310,28 @@ Status Node::make_roles(const RoleParts& parts) {
   return roles_->open();
 }
 
-void Node::share_port(ByteView preface, PeerServer::Accept accept) {
-  if (loop_thread_) access_.run([&] { server_->share_port(preface, std::move(accept)); });
+void Node::share_port(ByteView preface, AcceptConnection accept) {
+  if (loop_thread_) access_->run([&] { server_->share_port(preface, std::move(accept)); });
 }
 
 Status Node::open_databases(bool live) {
   live_ = live;
-  TRY(store_.open());
-  if (const Status found = store_.deleted_states().open(); !found.ok()) {
+  TRY(store_->open());
+  if (const Status found = store_->deleted_states().open(); !found.ok()) {
     env_.log.warning("cannot read the deleted states").error(found.error());
   }
   starter_->start_all();
   roles_->look_for_lost_transactions();
-  reserve_.fill();
+  reserve_->fill();
   return {};
 }
 
 Status Node::serve() {
   // The process that ran the node until a moment ago has shown the databases.
   roles_->serve(live_ ? 0 : options_.primary_wait_ms);
-  if (bucket_follower_) access_.run([this] { bucket_follower_->start(); });
+  if (bucket_follower_) access_->run([this] { bucket_follower_->start(); });
   if (options_.lease.elects() || !options_.candidate || options_.primary.port == 0 || !options_.takes_peers) return {};
-  access_.run([this] {
+  access_->run([this] {
     address_check_ =
         std::make_unique<AddressCheck>(*loop_, env_.log, node_file_->node(), "http://" + options_.primary.text());
   });
@@ -316,7 +340,7 @@ Status Node::serve() {
 
 std::string Node::waits_for() {
   std::string text;
-  access_.run([&] {
+  access_->run([&] {
     if (roles_->replica()) text = roles_->replica()->first_sync().waits_for();
   });
   return text;
@@ -345,36 +369,36 @@ void Node::stop() {
     if (!followed.ok()) env_.log.warning("the primary stops without having read all files").error(followed.error());
     if (env_.backup) env_.backup->note_followed(followed);
     if (options_.fuse_dir.empty()) housekeeper_->take_removals();
-    access_.run([this] { incidents_->begin_stop(); });
+    access_->run([this] { incidents_->begin_stop(); });
     requests_->stop();
-    if (bucket_follower_) access_.run([this] { bucket_follower_->stop(); });
+    if (bucket_follower_) access_->run([this] { bucket_follower_->stop(); });
     roles_->stop(env_.bucket && front_end() && front_end()->has_users());
     if (env_.keeper) env_.keeper->stop();
     outputs_->stop();
     forwarding_->stop();
-    if (role() == NodeRole::kPrimary) send_rest(env_.runtime, store_, access_, *server_);
+    if (role() == NodeRole::kPrimary) send_rest(env_.runtime, *store_, *access_, *server_);
     if (env_.backup) env_.backup->finish();
-    access_.run([this] { housekeeper_->stop(); });
-    access_.run([this] { scrubber_->stop(); });
+    access_->run([this] { housekeeper_->stop(); });
+    access_->run([this] { scrubber_->stop(); });
   }
   if (poller_) poller_->stop();
   workers_.stop();
   if (local_server_) local_server_->stop();
-  deferred_jobs_.stop();
+  deferred_jobs_->stop();
   // What an application commits behind its database's last drain no replica gets.
   bool has_all = !is_primary() || !server_ || !server_->has_peers() || wait_unused(env_.runtime, options_, front_end());
-  for (const std::shared_ptr<Database>& database : store_.all()) {
+  for (const std::shared_ptr<Database>& database : store_->all()) {
     Status stopped = database->lifecycle().stop();
     if (stopped.ok()) continue;
     has_all = false;
     env_.log.warning("unclean stop").kv("database", database->name()).error(stopped.error());
   }
   if (loop_thread_) {
-    access_.run([this, has_all] {
+    access_->run([this, has_all] {
       // A replica that came again would take the end of that connection for a death.
       server_->stop_listening();
       // What the last drain captured has been posted before this.
-      relay_.send_commits();
+      relay_->send_commits();
       const auto reason = has_all ? wire::GoodbyeReason::kStopping : wire::GoodbyeReason::kOther;
       server_->goodbye(reason, "the node stops", "");
     });
@@ -384,6 +408,36 @@ void Node::stop() {
   }
   address_check_.reset();
   local_server_.reset();
+}
+
+void Node::start_released() { starter_->start_released(); }
+void Node::set_front_end(FrontEnd* front_end) { relay_->set_front_end(front_end); }
+FrontEnd* Node::front_end() const { return relay_->front_end(); }
+NodeWatchers& Node::watchers() { return relay_->watchers(); }
+NodeRole Node::role() const { return roles_->role(); }
+bool Node::is_primary() const { return databases_->is_primary(); }
+bool Node::takes_writes() { return catalog_->takes_writes(); }
+Error Node::read_only() { return catalog_->read_only(); }
+bool Node::may_capture() const { return databases_->may_capture(); }
+void Node::set_retention(const Options& options) { housekeeper_->set_retention(options); }
+std::string Node::primary_hostname() { return roles_->primary_hostname(); }
+bool Node::reaches_primary() const { return roles_->reaches_primary(); }
+std::string Node::primary_url() { return roles_->primary_url(); }
+std::optional<int64_t> Node::lag_ms() { return roles_->lag_ms(); }
+ApplicationState Node::application() const { return roles_->application(); }
+
+bool Node::captures(const Database& database) const {
+  return database.captures() || (is_primary() && !database.is_replica());
+}
+
+Status Node::mounting(uint64_t device) {
+  mounted_device_ = device;
+  return note_mount(options_.candidate || is_configured_candidate() ||
+                    options_.fuse_replica_open >= ReplicaOpen::kWritable);
+}
+
+Status Node::note_mount(bool writable) {
+  return reserve_->lend([&] { return dead_mounts_->add(mounted_device_, !writable); });
 }
 
 }  // namespace litefs

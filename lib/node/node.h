@@ -2,7 +2,8 @@
 //
 // Node makes the node's parts in the one right order, and ends them: the loop's thread, the worker pool, the store, the
 // sessions of both roles, the local socket, the housekeeping. A front end (the mount, the VFS) asks it what
-// applications may do, and takes the node's locks and tells the kernel for it (front_end.h).
+// applications may do, and takes the node's locks and tells the kernel for it (front_end.h). The parts are only
+// declared here, so that an edit of one recompiles only the files that use it.
 //
 // The order of a start is docs/internals/architecture.md section 12's: create() takes the data directory and the port,
 // open_databases() recovers, then the front end shows itself (set_front_end), serve() begins to replicate. Until then
@@ -21,36 +22,44 @@
 #include <string>
 #include <vector>
 
-#include "base/log.h"
-#include "base/mutex.h"
 #include "config/options.h"
-#include "db/state/reserve.h"
-#include "db/store.h"
-#include "env/clock.h"
-#include "env/dead_mounts.h"
-#include "env/file.h"
-#include "env/net/loop.h"
-#include "env/worker_pool.h"
-#include "node/bucket_follower.h"
-#include "node/cluster/address_check.h"
-#include "node/cluster/start_role.h"
-#include "node/core/database_relay.h"
-#include "node/core/deferred_jobs.h"
-#include "node/core/front_end.h"
 #include "node/core/node_environment.h"
-#include "node/core/node_file.h"
-#include "node/database_catalog.h"
-#include "node/failover/role_requests.h"
-#include "node/forward/forwarding.h"
-#include "node/housekeeper.h"
-#include "node/local_server.h"
-#include "node/output_gate.h"
-#include "node/primary/tail_poller.h"
-#include "node/scrubber.h"
-#include "node/status_reporter.h"
-#include "repl/peer_server.h"
 
 namespace litefs {
+
+class AddressCheck;
+class BucketFollower;
+class CommitGate;
+class Database;
+class DatabaseCatalog;
+class DatabaseRelay;
+class DatabaseRoles;
+class DatabaseStarter;
+class DeadMounts;
+class DeferredJobs;
+class DiskMonitor;
+class Followers;
+class Forwarding;
+class FrontEnd;
+class Housekeeper;
+class IncidentWatch;
+class LocalServer;
+class LoopAccess;
+class NodeFile;
+class NodeWatchers;
+class OutputGate;
+class PeerServer;
+class PrimaryRole;
+class Reserve;
+class RoleMachine;
+class RoleRequests;
+class Scrubber;
+class StatusReporter;
+class Store;
+class TailPoller;
+struct ApplicationState;
+struct RoleParts;
+enum class NodeRole;
 
 class Node {
  public:
@@ -67,10 +76,10 @@ class Node {
   Status open_databases(bool live = false);
   // Starts databases that only a mount that has just gone may have kept from it: the kernel closes its files a moment
   // later, and tells nobody. Ends after a second, or when all that is left is open in processes. Before serve().
-  void start_released() { starter_->start_released(); }
-  void set_front_end(FrontEnd* front_end) { relay_.set_front_end(front_end); }
+  void start_released();
+  void set_front_end(FrontEnd* front_end);
   // Null: there is none yet, or none any more.
-  FrontEnd* front_end() const { return relay_.front_end(); }
+  FrontEnd* front_end() const;
   // Called once, on any thread, when is_ready() has become true; to be set before serve().
   void set_ready_callback(std::function<void()> ready) { ready_callback_ = std::move(ready); }
   // Begins to replicate.
@@ -85,24 +94,22 @@ class Node {
 
   // For the node's services. See PeerServer::share_port(); `accept` is called on the loop's thread, and the one that it
   // replaces is not called any more when this returns. By the thread that made the node; nothing after stop().
-  void share_port(ByteView preface, PeerServer::Accept accept);
-  NodeWatchers& watchers() { return relay_.watchers(); }
+  void share_port(ByteView preface, AcceptConnection accept);
+  NodeWatchers& watchers();
   const NodeEnvironment& environment() const { return env_; }
 
-  NodeRole role() const { return roles_->role(); }
+  NodeRole role() const;
   // Whether databases are to be a primary's: a moment before role() says so, and not while the node steps down.
-  bool is_primary() const { return databases_.is_primary(); }
-  bool takes_writes() { return catalog_->takes_writes(); }
+  bool is_primary() const;
+  bool takes_writes();
   // What a writer is told where it does not: kReadOnly.
-  Error read_only() { return catalog_->read_only(); }
+  Error read_only();
   // Whether requests on a database's files are a primary's. Each database changes by itself.
-  bool captures(const Database& database) const {
-    return database.captures() || (is_primary() && !database.is_replica());
-  }
+  bool captures(const Database& database) const;
   // Whether any database may be so; whether any has been since the start.
-  bool may_capture() const { return databases_.may_capture(); }
+  bool may_capture() const;
   bool was_primary() const { return was_primary_; }
-  CommitGate& commits() { return commits_; }
+  CommitGate& commits() { return *commits_; }
   OutputGate& outputs() { return *outputs_; }
   Forwarding& forwarding() { return *forwarding_; }
   RoleRequests& requests() { return *requests_; }
@@ -113,9 +120,9 @@ class Node {
   const std::string& address() const { return address_; }
   const Options& options() const { return options_; }
   // Takes the keys data.retention* from `options`. What options() says stays as it is.
-  void set_retention(const Options& options) { housekeeper_->set_retention(options); }
-  DiskMonitor& disk() { return disk_; }
-  Store& store() { return store_; }
+  void set_retention(const Options& options);
+  DiskMonitor& disk() { return *disk_; }
+  Store& store() { return *store_; }
   DatabaseCatalog& catalog() { return *catalog_; }
   TailPoller& tail_poller() { return *poller_; }
   StatusReporter& reporter() { return *reporter_; }
@@ -124,57 +131,47 @@ class Node {
   NodeFile& node_file() { return *node_file_; }
 
   // Notes the mount that is about to be put where applications find it.
-  Status mounting(uint64_t device) {
-    mounted_device_ = device;
-    return note_mount(options_.candidate || is_configured_candidate() ||
-                      options_.fuse_replica_open >= ReplicaOpen::kWritable);
-  }
+  Status mounting(uint64_t device);
 
   // The primary's hostname as this node knows it; empty on the primary and while unknown.
-  std::string primary_hostname() { return roles_->primary_hostname(); }
+  std::string primary_hostname();
   // Whether this is a replica that is connected to the primary, or to its replication.source.
-  bool reaches_primary() const { return roles_->reaches_primary(); }
+  bool reaches_primary() const;
   // The URL at which this node looks for the primary, or has found it last.
-  std::string primary_url() { return roles_->primary_url(); }
+  std::string primary_url();
   // Milliseconds behind the primary; 0 on the primary, nothing while unknown.
-  std::optional<int64_t> lag_ms() { return roles_->lag_ms(); }
-  ApplicationState application() const { return roles_->application(); }
+  std::optional<int64_t> lag_ms();
+  ApplicationState application() const;
 
  private:
-  struct TakenFiles {
-    std::unique_ptr<NodeFile> node_file;
-    std::unique_ptr<DeadMounts> dead_mounts;
-    bool was_served = false;  // by `litefs serve`
-  };
+  struct TakenFiles;
   // `configured`: before the start role was found (start_role.h).
   Node(const NodeEnvironment& environment, const Options& options, const Options& configured, TakenFiles taken);
 
   Status start_loop(std::chrono::milliseconds predecessor_max);
   Status make_roles(const RoleParts& parts);
   void has_caught_up();
-  Status note_mount(bool writable) {
-    return reserve_.lend([&] { return dead_mounts_->add(mounted_device_, !writable); });
-  }
+  Status note_mount(bool writable);
 
   const NodeEnvironment env_;
   const Options options_;
   const Options configured_;
   std::unique_ptr<NodeFile> node_file_;
   std::unique_ptr<DeadMounts> dead_mounts_;
-  Reserve reserve_;
+  const std::unique_ptr<Reserve> reserve_;
   std::atomic<bool> was_primary_;
   std::atomic<uint64_t> mounted_device_{0};
   std::atomic<bool> live_{false};  // other processes use the databases, which are never fenced
-  DatabaseRelay relay_;
-  Store store_;
+  const std::unique_ptr<DatabaseRelay> relay_;
+  const std::unique_ptr<Store> store_;
   WorkerPool workers_;
-  DeferredJobs deferred_jobs_;
+  const std::unique_ptr<DeferredJobs> deferred_jobs_;
   std::unique_ptr<EventLoop> loop_;
-  LoopAccess access_;
-  DiskMonitor disk_{env_, options_, *loop_};
-  Followers followers_;
-  CommitGate commits_;
-  DatabaseRoles databases_;
+  const std::unique_ptr<LoopAccess> access_;
+  const std::unique_ptr<DiskMonitor> disk_;
+  const std::unique_ptr<Followers> followers_;
+  const std::unique_ptr<CommitGate> commits_;
+  const std::unique_ptr<DatabaseRoles> databases_;
   std::unique_ptr<TailPoller> poller_;
   std::unique_ptr<Thread> loop_thread_;
   std::string address_;  // from create() on

@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "base/check.h"
+#include "db/capture/foreign_writes.h"
+#include "db/lifecycle/lifecycle.h"
 #include "node/core/backup_control.h"
 #include "node/core/files_control.h"
 

@@ -1,5 +1,6 @@
 #include "node/primary_repair.h"
 
+#include "db/lifecycle/lifecycle.h"
 #include "db/page_copier.h"
 
 namespace litefs {

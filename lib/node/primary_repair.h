@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "db/apply/page_repair.h"
 #include "db/database.h"
 #include "node/core/node_environment.h"
 #include "node/database_catalog.h"

@@ -1,7 +1,9 @@
 #include "node/readiness.h"
 
+#include "node/authority/decide.h"
 #include "node/core/backup_control.h"
 #include "node/core/files_control.h"
+#include "node/failover/application_fitness.h"
 #include "node/node.h"
 
 namespace litefs {

@@ -17,6 +17,7 @@
 #include "env/net/loop.h"
 #include "env/worker_pool.h"
 #include "node/core/node_environment.h"
+#include "node/failover/role_machine.h"
 #include "node/primary_repair.h"
 #include "node/verify_work.h"
 #include "repl/peer_server.h"

@@ -1,10 +1,15 @@
 #include "node/status_reporter.h"
 
+#include "db/apply/replica_files.h"
 #include "litefs/litefs.h"
 #include "node/bucket_follower.h"
+#include "node/cluster/address_check.h"
 #include "node/core/backup_control.h"
+#include "node/core/database_relay.h"
 #include "node/core/files_control.h"
+#include "node/core/front_end.h"
 #include "node/core/version.h"
+#include "node/failover/role_machine.h"
 #include "node/incidents/incident_watch.h"
 #include "node/status/loss.h"
 

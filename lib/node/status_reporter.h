@@ -7,15 +7,16 @@
 #include <optional>
 #include <vector>
 
-#include "node/cluster/address_check.h"
-#include "node/core/database_relay.h"
-#include "node/failover/role_machine.h"
+#include "node/failover/role_parts.h"
 #include "node/status/status.h"
 
 namespace litefs {
 
+class AddressCheck;
 class BucketFollower;
+class DatabaseRelay;
 class IncidentWatch;
+class RoleMachine;
 
 class StatusReporter {
  public:

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/json_writer.h"
+#include "db/lifecycle/lifecycle.h"
 
 namespace litefs {
 namespace {

@@ -11,6 +11,7 @@
 
 #include <charconv>
 
+#include "node/failover/role_requests.h"
 #include "proxy/rewrite.h"
 
 namespace litefs {

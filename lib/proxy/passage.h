@@ -6,6 +6,7 @@
 #include "http/exchange.h"
 #include "node/core/request_gate.h"
 #include "node/incidents/incident_watch.h"
+#include "node/output_gate.h"
 #include "proxy/held_response.h"
 #include "proxy/positions.h"
 #include "proxy/upstream.h"

@@ -1,6 +1,8 @@
 #include "proxy/positions.h"
 
+#include "db/store.h"
 #include "node/core/files_control.h"
+#include "node/core/front_end.h"
 
 namespace litefs {
 

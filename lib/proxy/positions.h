@@ -5,7 +5,10 @@
 #include <map>
 #include <unordered_map>
 
+#include "node/core/node_file.h"
+#include "node/core/watchers.h"
 #include "node/node.h"
+#include "node/status/status.h"
 #include "proxy/cookie.h"
 
 namespace litefs {

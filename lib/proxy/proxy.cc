@@ -2,6 +2,7 @@
 
 #include "env/process.h"
 #include "http/server.h"
+#include "node/failover/role_requests.h"
 #include "node/readiness.h"
 #include "proxy/application_probe.h"
 #include "proxy/passage.h"

@@ -23,8 +23,6 @@ inline constexpr size_t kSessionsMax = 256;
 // room.
 inline constexpr size_t kUnknownPeersMax = 160;
 
-// Takes a connection, and what has been read of it.
-using AcceptConnection = std::function<void(std::unique_ptr<Stream>, ByteView received)>;
 // Makes a function for share_port() that moves each connection to another loop, and calls `accept` there. Connections
 // are closed while kUnknownPeersMax are on their way. Both must live until the share has ended and that loop has
 // stopped.

@@ -3,6 +3,8 @@
 #include <chrono>
 #include <string>
 
+#include "db/store.h"
+
 namespace litefs {
 namespace {
 

@@ -1,6 +1,8 @@
 #include "serve/checkpoint_scheduler.h"
 
 #include "base/check.h"
+#include "db/plain/checkpointer.h"
+#include "db/store.h"
 #include "env/write_watch.h"
 
 namespace litefs {

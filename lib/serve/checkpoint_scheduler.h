@@ -10,6 +10,7 @@
 #include <set>
 #include <string>
 
+#include "base/repeat_log.h"
 #include "node/node.h"
 
 namespace litefs {

@@ -3,8 +3,15 @@
 #include <algorithm>
 #include <cstring>
 
+#include "db/apply/writer_loan.h"
+#include "db/lifecycle/file_sharing.h"
+#include "db/plain/checkpointer.h"
 #include "env/data_layout.h"
 #include "env/process.h"
+#include "node/failover/role_requests.h"
+#include "node/forward/forwarding.h"
+#include "node/output_gate.h"
+#include "node/primary/tail_poller.h"
 
 namespace litefs {
 namespace {

@@ -11,9 +11,11 @@
 #include <string>
 #include <vector>
 
+#include "base/repeat_log.h"
 #include "env/data_layout.h"
 #include "env/net/packet_server.h"
 #include "env/worker_pool.h"
+#include "node/core/front_end.h"
 #include "node/node.h"
 #include "preload/protocol.h"
 

@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "env/data_layout.h"
+#include "node/database_catalog.h"
 #include "sqlite/header.h"
 
 namespace litefs {

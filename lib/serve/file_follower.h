@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "db/database.h"
 #include "node/node.h"
 
 namespace litefs {

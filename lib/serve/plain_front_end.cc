@@ -3,8 +3,11 @@
 #include <sys/stat.h>
 
 #include "db/files/companion_owners.h"
+#include "db/lifecycle/file_sharing.h"
 #include "env/data_layout.h"
 #include "env/process.h"
+#include "node/database_catalog.h"
+#include "node/primary/tail_poller.h"
 
 namespace litefs {
 namespace {

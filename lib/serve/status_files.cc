@@ -4,6 +4,8 @@
 
 #include <utility>
 
+#include "node/status/status.h"
+
 namespace litefs {
 namespace {
 

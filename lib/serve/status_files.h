@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 
+#include "base/repeat_log.h"
 #include "node/node.h"
 
 namespace litefs {

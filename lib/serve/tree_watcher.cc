@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "db/files/companion_owners.h"
+#include "db/store.h"
 #include "env/data_layout.h"
 #include "sqlite/file_name.h"
 

@@ -4,7 +4,11 @@
 #include <filesystem>
 #include <utility>
 
+#include "db/lifecycle/file_sharing.h"
+#include "db/lifecycle/lifecycle.h"
 #include "env/data_layout.h"
+#include "node/failover/role_requests.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

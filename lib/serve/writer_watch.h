@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "env/process.h"
+#include "node/core/front_end.h"
 #include "node/node.h"
 
 namespace litefs {

@@ -6,6 +6,7 @@
 #include "changes/feed_service.h"
 #include "env/log_thread.h"
 #include "node/core/request_gate.h"
+#include "node/failover/role_requests.h"
 #include "proxy/proxy.h"
 #include "tls/secure_loop.h"
 #include "web/web_service.h"

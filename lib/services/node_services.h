@@ -18,6 +18,7 @@
 #include <memory>
 
 #include "node/node.h"
+#include "tls/security.h"
 #include "web/command_runner.h"
 #include "web/importer.h"
 

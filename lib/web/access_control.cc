@@ -1,7 +1,9 @@
 #include "web/access_control.h"
 
 #include "base/json_writer.h"
+#include "db/state/status_board.h"
 #include "node/node.h"
+#include "repl/session_times.h"
 #include "web/answers.h"
 
 namespace litefs {

@@ -6,6 +6,8 @@
 // Thread rule: the web loop's thread.
 #pragma once
 
+#include <variant>
+
 #include "base/repeat_log.h"
 #include "http/exchange.h"
 #include "tls/failure_limit.h"

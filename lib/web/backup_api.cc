@@ -2,8 +2,10 @@
 
 #include <sstream>
 
+#include "db/state/paths.h"
 #include "node/node.h"
 #include "node/status/backup_status.h"
+#include "node/status/status.h"
 #include "web/answers.h"
 
 namespace litefs {

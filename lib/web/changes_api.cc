@@ -4,6 +4,7 @@
 
 #include "base/json_writer.h"
 #include "base/time_text.h"
+#include "db/store.h"
 #include "node/node.h"
 #include "web/answers.h"
 #include "web/database_api.h"

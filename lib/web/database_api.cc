@@ -1,5 +1,9 @@
 #include "web/database_api.h"
 
+#include "db/apply/replica_files.h"
+#include "db/state/history.h"
+#include "db/store.h"
+#include "node/core/front_end.h"
 #include "node/node.h"
 #include "web/answers.h"
 

@@ -3,7 +3,9 @@
 #include <unordered_map>
 
 #include "base/time_text.h"
+#include "db/store.h"
 #include "node/node.h"
+#include "node/status/status.h"
 #include "web/answers.h"
 #include "web/event_replay.h"
 

@@ -1,5 +1,7 @@
 #include "web/event_replay.h"
 
+#include "db/state/history.h"
+
 namespace litefs {
 namespace {
 

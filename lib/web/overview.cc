@@ -2,6 +2,7 @@
 
 #include <cstring>
 
+#include "node/core/node_file.h"
 #include "node/node.h"
 #include "web/answers.h"
 

@@ -1,6 +1,7 @@
 #include "web/report.h"
 
 #include "node/node.h"
+#include "node/status_reporter.h"
 #include "web/answers.h"
 
 namespace litefs {

@@ -5,6 +5,7 @@
 #include "base/json_writer.h"
 #include "changelog/page_codec.h"
 #include "config/values.h"
+#include "node/output_gate.h"
 #include "web/answers.h"
 #include "web/backup_api.h"
 

@@ -1,5 +1,6 @@
 #include "web/token_keeper.h"
 
+#include "node/core/node_file.h"
 #include "node/node.h"
 #include "repl/replica_connector.h"
 #include "web/answers.h"

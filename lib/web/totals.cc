@@ -1,5 +1,6 @@
 #include "web/totals.h"
 
+#include "db/store.h"
 #include "node/node.h"
 
 namespace litefs {

@@ -1,7 +1,9 @@
 #include "web/transfers.h"
 
+#include "db/store.h"
 #include "node/admin/export_copy.h"
 #include "node/node.h"
+#include "node/status/status.h"
 #include "web/answers.h"
 
 namespace litefs {

@@ -3,6 +3,7 @@
 #include "env/data_layout.h"
 #include "http/server.h"
 #include "node/node.h"
+#include "repl/peer_server.h"
 #include "web/api.h"
 
 namespace litefs {

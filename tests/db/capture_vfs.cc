@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 
+#include "db/capture/capture_gate.h"
 #include "faulty_file_system.h"
 #include "test.h"
 

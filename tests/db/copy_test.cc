@@ -4,8 +4,10 @@
 #include <atomic>
 #include <thread>
 
+#include "db/apply/incoming_records.h"
 #include "db/capture_vfs.h"
 #include "db/page_copier.h"
+#include "db/state/history.h"
 #include "node_fixture.h"
 #include "share.h"
 

@@ -2,10 +2,12 @@
 #include <filesystem>
 #include <utility>
 
+#include "db/apply/page_repair.h"
 #include "db/capture_vfs.h"
 #include "db/connection.h"
 #include "db/page_verifier.h"
 #include "db/power_cut.h"
+#include "db/state/history.h"
 
 using namespace litefs;
 using namespace litefs::test;

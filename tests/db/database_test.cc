@@ -1,5 +1,8 @@
 #include <filesystem>
 
+#include "db/apply/incoming_records.h"
+#include "db/capture/capture_gate.h"
+#include "db/lifecycle/removal.h"
 #include "db/page_copier.h"
 #include "faulty_file_system.h"
 #include "node_fixture.h"

@@ -8,6 +8,7 @@
 #include "db/capture_vfs.h"
 #include "db/log_replay.h"
 #include "db/random_application.h"
+#include "db/state/history.h"
 #include "faulty_file_system.h"
 #include "node_fixture.h"
 #include "share.h"

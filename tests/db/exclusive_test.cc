@@ -7,6 +7,8 @@
 #include <random>
 #include <thread>
 
+#include "db/apply/incoming_records.h"
+#include "db/capture/capture_gate.h"
 #include "db/page_copier.h"
 #include "node_fixture.h"
 #include "seed.h"

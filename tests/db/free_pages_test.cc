@@ -1,6 +1,7 @@
 // Where the writes to the database are not seen, SQLite may have written free pages of which its journal says nothing.
 #include <fstream>
 
+#include "db/capture/journal_capture.h"
 #include "db/capture_vfs.h"
 #include "db/connection.h"
 #include "db/log_replay.h"

@@ -4,6 +4,7 @@
 
 #include <fstream>
 
+#include "db/capture/capture_gate.h"
 #include "db/state/reserve.h"
 #include "faulty_file_system.h"
 #include "node_fixture.h"

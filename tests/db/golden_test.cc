@@ -12,6 +12,8 @@
 #include <map>
 #include <random>
 
+#include "db/capture/journal_capture.h"
+#include "db/capture/wal_capture.h"
 #include "db/capture_vfs.h"
 #include "db/random_application.h"
 #include "faulty_file_system.h"

@@ -1,7 +1,10 @@
 // A primary whose log reaches the device a moment after the commit, as SQLite's journal leaves it.
 #include <filesystem>
 
+#include "db/capture/capture_gate.h"
+#include "db/capture/journal_capture.h"
 #include "db/capture_vfs.h"
+#include "db/lifecycle/removal.h"
 #include "db/log_replay.h"
 #include "faulty_file_system.h"
 #include "node_fixture.h"

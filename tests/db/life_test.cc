@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "db/capture/group_commit.h"
 #include "node_fixture.h"
 
 using namespace litefs;

@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "changelog/record.h"
+#include "db/capture/page_reader.h"
+#include "db/state/history.h"
 #include "sqlite/header.h"
 
 namespace litefs::test {

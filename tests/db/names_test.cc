@@ -3,6 +3,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "db/lifecycle/adoption.h"
 #include "db/state/paths.h"
 #include "db/state/rejected_files.h"
 #include "node_fixture.h"

@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "db/lifecycle/lifecycle.h"
 #include "db/lifecycle/vfs_sharing.h"
 #include "db/state/control.h"
 #include "db/store.h"

@@ -3,6 +3,7 @@
 #include <fstream>
 
 #include "db/apply/lost_state.h"
+#include "db/capture/page_reader.h"
 #include "faulty_file_system.h"
 #include "resting_pair.h"
 

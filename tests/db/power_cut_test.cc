@@ -6,11 +6,15 @@
 
 #include <set>
 
+#include "db/apply/incoming_records.h"
+#include "db/capture/capture_gate.h"
 #include "db/capture_vfs.h"
 #include "db/connection.h"
+#include "db/lifecycle/removal.h"
 #include "db/log_replay.h"
 #include "db/page_copier.h"
 #include "db/random_application.h"
+#include "db/state/history.h"
 #include "faulty_file_system.h"
 #include "seed.h"
 #include "share.h"

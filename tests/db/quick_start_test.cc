@@ -1,6 +1,9 @@
 // After a SIGKILL at any step a start reads what has changed, not the whole database.
+#include "db/apply/incoming_records.h"
+#include "db/capture/wal_capture.h"
 #include "db/capture_vfs.h"
 #include "db/connection.h"
+#include "db/state/history.h"
 #include "faulty_file_system.h"
 #include "node_fixture.h"
 

@@ -8,9 +8,12 @@
 #include <iostream>
 #include <random>
 
+#include "db/apply/incoming_records.h"
+#include "db/capture/wal_capture.h"
 #include "db/capture_vfs.h"
 #include "db/log_replay.h"
 #include "db/random_application.h"
+#include "db/state/history.h"
 #include "faulty_file_system.h"
 #include "node_fixture.h"
 #include "seed.h"

@@ -4,6 +4,10 @@
 #include <fstream>
 #include <thread>
 
+#include "db/capture/foreign_writes.h"
+#include "db/capture/journal_capture.h"
+#include "db/lifecycle/adoption.h"
+#include "db/lifecycle/removal.h"
 #include "faulty_file_system.h"
 #include "resting_pair.h"
 #include "share.h"

@@ -3,6 +3,7 @@
 
 #include <filesystem>
 
+#include "db/apply/incoming_records.h"
 #include "node_fixture.h"
 
 namespace litefs::test {

@@ -3,8 +3,10 @@
 #include <functional>
 #include <set>
 
+#include "db/apply/incoming_records.h"
 #include "db/apply/lost_pages.h"
 #include "db/apply/lost_state.h"
+#include "db/capture/capture_gate.h"
 #include "db/page_copier.h"
 #include "db/page_difference.h"
 #include "faulty_file_system.h"

@@ -7,6 +7,9 @@
 #include <iostream>
 #include <map>
 
+#include "db/capture/capture_gate.h"
+#include "db/capture/journal_capture.h"
+#include "db/capture/wal_capture.h"
 #include "db/capture_vfs.h"
 #include "db/log_replay.h"
 #include "db/random_application.h"

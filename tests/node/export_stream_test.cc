@@ -1,5 +1,6 @@
 #include "node/admin/export_stream.h"
 
+#include "db/capture/capture_gate.h"
 #include "db/node_fixture.h"
 #include "node/admin/local_requests.h"
 

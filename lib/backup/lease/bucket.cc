@@ -9,6 +9,8 @@
 #include "backup/store/retrying_store.h"
 #include "backup/write/run.h"
 #include "config/backup_keys.h"
+#include "db/apply/replica_files.h"
+#include "db/lifecycle/lifecycle.h"
 #include "node/cluster/identity.h"
 
 namespace litefs {

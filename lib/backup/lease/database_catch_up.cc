@@ -5,6 +5,7 @@
 #include "backup/read/parallel.h"
 #include "backup/read/replay.h"
 #include "changelog/page_ranges.h"
+#include "db/apply/incoming_records.h"
 #include "sqlite/header.h"
 
 namespace litefs {

@@ -15,7 +15,10 @@
 #include "node/authority/decide.h"
 #include "node/authority/lineage.h"
 #include "node/core/files_control.h"
+#include "node/core/node_file.h"
+#include "node/core/watchers.h"
 #include "node/node.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

@@ -6,6 +6,7 @@
 
 #include "backup/write/data_writer.h"
 #include "db/database.h"
+#include "db/state/history.h"
 
 namespace litefs {
 

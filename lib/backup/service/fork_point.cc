@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "db/state/history.h"
+
 namespace litefs {
 namespace {
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "db/state/history.h"
 #include "env/data_layout.h"
 
 namespace litefs {

@@ -3,6 +3,8 @@
 #pragma once
 
 #include "backup/service/backup_progress.h"
+#include "db/store.h"
+#include "node/core/front_end.h"
 #include "node/node.h"
 
 namespace litefs {

@@ -1,9 +1,11 @@
 #include "backup/service/stale_disk.h"
 
+#include "db/state/history.h"
 #include "node/authority/decide.h"
 #include "node/authority/lineage.h"
 #include "node/cluster/identity.h"
 #include "node/cluster/other_nodes.h"
+#include "node/failover/role_requests.h"
 #include "node/node.h"
 
 namespace litefs {

@@ -6,6 +6,10 @@
 
 namespace litefs {
 
+FileSharing::FileSharing(DatabaseParts& parts) : parts_(parts), state_(parts.state), files_(parts.files) {}
+
+Result<bool> FileSharing::take_removal(std::optional<int64_t> seen_ns) { return parts_.removal.take_unlinked(seen_ns); }
+
 Status FileSharing::start(Epoch epoch) {
   const bool as_replica = epoch.value == 0;
   TRY(fence_.close(as_replica));

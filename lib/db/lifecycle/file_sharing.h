@@ -13,13 +13,14 @@
 #include <functional>
 
 #include "db/files/fence.h"
-#include "db/lifecycle/database_parts.h"
 
 namespace litefs {
 
+struct DatabaseParts;
+
 class FileSharing {
  public:
-  explicit FileSharing(DatabaseParts& parts) : parts_(parts) {}
+  explicit FileSharing(DatabaseParts& parts);
   virtual ~FileSharing() = default;
 
   // Starts the database as a primary's in `epoch`, or as a replica's if that is 0. Idempotent. kBusy: call again.
@@ -36,9 +37,7 @@ class FileSharing {
   virtual Result<bool> follow_file(bool /*is_patient*/) { return false; }
   // Deals with a primary's file that has lost its name past the front end: deletes or stops the database. Answers
   // whether it has. `seen_ns`: as in Removal::take_unlinked().
-  virtual Result<bool> take_removal(std::optional<int64_t> seen_ns) REQUIRES(capture_mutex) {
-    return parts_.removal.take_unlinked(seen_ns);
-  }
+  virtual Result<bool> take_removal(std::optional<int64_t> seen_ns) REQUIRES(capture_mutex);
   // A connection to a plain file has closed. If it was the last, the file alone is the whole database afterwards.
   virtual Status finish_close() { return {}; }
   // Lets go of a primary's plain file for a connection with locking_mode=EXCLUSIVE, until that has given its lock back,
@@ -81,8 +80,8 @@ class FileSharing {
   Error stay_evicted(const Error& why) REQUIRES(capture_mutex);
 
   DatabaseParts& parts_;
-  CommittedState& state_ = parts_.state;
-  OpenFiles& files_ = parts_.files;
+  CommittedState& state_;
+  OpenFiles& files_;
   const DatabaseEnvironment& env_ = state_.env;
   const DatabasePaths& paths_ = state_.paths;
   Fence fence_{state_, files_};

@@ -1,12 +1,14 @@
 #include "db/lifecycle/lifecycle.h"
 
 #include "db/lifecycle/demotion.h"
+#include "db/lifecycle/file_sharing.h"
 #include "db/lifecycle/promotion.h"
 #include "env/process.h"
 
 namespace litefs {
 
-Lifecycle::Lifecycle(DatabaseParts& parts, FileSharing& sharing) : parts_(parts), sharing_(sharing) {
+Lifecycle::Lifecycle(DatabaseParts& parts, FileSharing& sharing)
+    : parts_(parts), sharing_(sharing), state_(parts.state), env_(state_.env) {
   CaptureLock lock(state_.mutex);
   state_.wake = [this]() NO_THREAD_SAFETY_ANALYSIS {
     return state_.life.hold_opens([this]() NO_THREAD_SAFETY_ANALYSIS { return sharing_.reopen(); });
@@ -138,5 +140,11 @@ Status Lifecycle::mark_diverged(const std::string& why) {
   parts_.snapshot.abort_locked();
   return parts_.divergence.mark_diverged(why, Divergence::Cause::kUnknown);
 }
+
+bool Lifecycle::is_awake() const { return state_.life.is_awake(); }
+bool Lifecycle::take_used() { return state_.used.exchange(false); }
+void Lifecycle::note_used() { state_.used = true; }
+void Lifecycle::set_file_open(bool open) { sharing_.is_file_open = open; }
+bool Lifecycle::is_file_open() const { return sharing_.is_file_open; }
 
 }  // namespace litefs

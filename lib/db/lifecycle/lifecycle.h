@@ -6,9 +6,15 @@
 
 #include <string>
 
-#include "db/lifecycle/file_sharing.h"
+#include "base/result.h"
+#include "base/types.h"
 
 namespace litefs {
+
+class CommittedState;
+class FileSharing;
+struct DatabaseEnvironment;
+struct DatabaseParts;
 
 class Lifecycle {
  public:
@@ -50,19 +56,19 @@ class Lifecycle {
   // real file, past the mount; or the node has too many files open.
   Status wake();
   // Whether it can be opened without wake(): it does not rest, and is neither beginning nor ending to.
-  bool is_awake() const { return state_.life.is_awake(); }
+  bool is_awake() const;
   // Whether anything was asked of the database since the last call.
-  bool take_used() { return state_.used.exchange(false); }
-  void note_used() { state_.used = true; }
+  bool take_used();
+  void note_used();
   // Whether the file is open on the mount, which tells. On a primary only applications open it.
-  void set_file_open(bool open) { sharing_.is_file_open = open; }
-  bool is_file_open() const { return sharing_.is_file_open; }
+  void set_file_open(bool open);
+  bool is_file_open() const;
 
  private:
   DatabaseParts& parts_;
   FileSharing& sharing_;
-  CommittedState& state_ = parts_.state;
-  const DatabaseEnvironment& env_ = state_.env;
+  CommittedState& state_;
+  const DatabaseEnvironment& env_;
 };
 
 }  // namespace litefs

@@ -2,6 +2,7 @@
 
 #include <sys/stat.h>
 
+#include "db/lifecycle/database_parts.h"
 #include "db/lifecycle/recovery.h"
 
 namespace litefs {

@@ -1,5 +1,6 @@
 #include "db/lifecycle/vfs_sharing.h"
 
+#include "db/lifecycle/database_parts.h"
 #include "db/lifecycle/promotion.h"
 #include "db/lifecycle/takeover.h"
 

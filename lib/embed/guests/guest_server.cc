@@ -3,6 +3,8 @@
 #include <utility>
 
 #include "env/data_layout.h"
+#include "node/core/front_end.h"
+#include "node/database_catalog.h"
 
 namespace litefs {
 

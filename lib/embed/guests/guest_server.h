@@ -7,6 +7,7 @@
 #include <memory>
 
 #include "embed/ipc_server.h"
+#include "node/core/watchers.h"
 
 namespace litefs {
 

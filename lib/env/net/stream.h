@@ -111,4 +111,7 @@ class Stream {
   virtual uint64_t bytes_written() const = 0;
 };
 
+// Takes a connection, and what has been read of it.
+using AcceptConnection = std::function<void(std::unique_ptr<Stream>, ByteView received)>;
+
 }  // namespace litefs

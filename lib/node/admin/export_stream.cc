@@ -5,6 +5,8 @@
 #include "base/error_cause.h"
 #include "base/position_codec.h"
 #include "changelog/file_record_source.h"
+#include "db/apply/replica_files.h"
+#include "db/state/history.h"
 #include "sqlite/header.h"
 
 namespace litefs {

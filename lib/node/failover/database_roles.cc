@@ -2,6 +2,9 @@
 
 #include <algorithm>
 
+#include "db/apply/replica_files.h"
+#include "db/capture/prepared_commit.h"
+#include "db/lifecycle/lifecycle.h"
 #include "env/worker_pool.h"
 
 namespace litefs {

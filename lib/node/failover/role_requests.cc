@@ -5,6 +5,7 @@
 #include "node/authority/lineage.h"
 #include "node/cluster/other_nodes.h"
 #include "node/core/backup_control.h"
+#include "node/failover/role_machine.h"
 #include "tls/security.h"
 
 namespace litefs {
@@ -399,5 +400,10 @@ Result<std::string> RoleRequests::remove(const std::string& name) {
   return Error(ErrorCode::kTimedOut,
                "'" + name + "' still counts: it runs, or too few of the other voters have caught up");
 }
+
+bool RoleRequests::refuses_writers() { return machine_.outage().refuses_writers(); }
+bool RoleRequests::is_joining() { return machine_.outage().is_joining(); }
+bool RoleRequests::is_resumed() { return machine_.outage().is_resumed(); }
+void RoleRequests::keep_lease(bool keeps) { machine_.keep_lease(keeps); }
 
 }  // namespace litefs

@@ -3,9 +3,11 @@
 // Thread rule: any thread. Requests are carried out one at a time, by a thread of their own, which calls `done`.
 #pragma once
 
-#include "node/failover/role_machine.h"
+#include "node/failover/role_parts.h"
 
 namespace litefs {
+
+class RoleMachine;
 
 class RoleRequests {
  public:
@@ -26,11 +28,11 @@ class RoleRequests {
   // waiting too. `is_of_sqlite`: so does a call after a failure, while the node tries again. SQLite's busy timeout
   // counts only its own sleeps, so each of its tries would wait anew.
   void promote_for_write(const LeaseDone& done, bool is_of_sqlite = false);
-  bool refuses_writers() { return machine_.outage().refuses_writers(); }
-  bool is_joining() { return machine_.outage().is_joining(); }
+  bool refuses_writers();
+  bool is_joining();
   // Whether this node has become the primary without the store, and has not had the lease since.
-  bool is_resumed() { return machine_.outage().is_resumed(); }
-  void keep_lease(bool keeps) { machine_.keep_lease(keeps); }
+  bool is_resumed();
+  void keep_lease(bool keeps);
   // On the primary. `name` as RoleMachine::hand_off() has it.
   void hand_off(const std::string& name, Done done);
   // `words`: init | join URL CLUSTER [non-voter] | add URL [non-voter] | remove NODE | recover

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "db/apply/writer_loan.h"
 #include "env/process.h"
 
 namespace litefs {

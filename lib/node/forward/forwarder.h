@@ -14,6 +14,7 @@
 #include "node/forward/task_threads.h"
 #include "node/forward/turn_state.h"
 #include "repl/wire_turn.h"
+#include "sqlite/wal_writer.h"
 
 namespace litefs {
 

@@ -1,5 +1,7 @@
 #include "node/forward/forwarding.h"
 
+#include "node/failover/role_machine.h"
+
 namespace litefs {
 
 Forwarding::Forwarding(const RoleParts& parts, RoleMachine& roles,
@@ -93,6 +95,10 @@ void Forwarding::send(const std::vector<wire::Turn>& frames) {
 
 void Forwarding::heard_from_primary(const wire::Turn& said) {
   forwarders_.post(said.database, false, [said](Forwarder& forwarder) { forwarder.heard(said); });
+}
+
+bool Forwarding::forwards() const {
+  return parts_.options.replica_writes.forwards && roles_.role() == NodeRole::kReplica;
 }
 
 }  // namespace litefs

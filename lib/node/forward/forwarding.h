@@ -4,11 +4,13 @@
 // Thread rule: any thread. A `done` is called once, on any thread.
 #pragma once
 
-#include "node/failover/role_machine.h"
+#include "node/failover/role_parts.h"
 #include "node/forward/forwarder.h"
 #include "node/forward/turn_keeper.h"
 
 namespace litefs {
+
+class RoleMachine;
 
 class Forwarding {
  public:
@@ -20,7 +22,7 @@ class Forwarding {
   void stop();
 
   // Whether a write on this node is to be forwarded now.
-  bool forwards() const { return parts_.options.replica_writes.forwards && roles_.role() == NodeRole::kReplica; }
+  bool forwards() const;
   void begin(const std::string& name, const Borrower& borrower);
   void commit(const std::string& name, const CommitPoint& point, const Done& done);
   // On a primary: if a replica has its turn, asks for it back, and waits for a moment.

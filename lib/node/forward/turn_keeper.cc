@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "db/apply/proposals.h"
 #include "env/data_layout.h"
 
 namespace litefs {

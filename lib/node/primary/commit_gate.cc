@@ -3,6 +3,7 @@
 #include <future>
 
 #include "base/check.h"
+#include "db/capture/prepared_commit.h"
 
 namespace litefs {
 namespace {

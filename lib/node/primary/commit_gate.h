@@ -13,6 +13,7 @@
 #include <set>
 
 #include "config/options.h"
+#include "db/capture/commit_point.h"
 #include "db/store.h"
 #include "node/core/node_environment.h"
 #include "node/primary/followers.h"

@@ -6,6 +6,7 @@
 #include "db/apply/snapshot_codec.h"
 #include "db/page_copier.h"
 #include "db/page_difference.h"
+#include "db/state/history.h"
 
 namespace litefs {
 namespace {

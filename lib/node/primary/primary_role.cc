@@ -1,5 +1,6 @@
 #include "node/primary/primary_role.h"
 
+#include "db/state/history.h"
 #include "node/core/version.h"
 
 namespace litefs {

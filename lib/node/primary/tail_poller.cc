@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "db/capture/capture_gate.h"
+#include "db/lifecycle/lifecycle.h"
 #include "env/worker_pool.h"
 
 namespace litefs {

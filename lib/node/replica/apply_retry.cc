@@ -2,6 +2,9 @@
 
 #include <utility>
 
+#include "db/apply/incoming_records.h"
+#include "db/lifecycle/lifecycle.h"
+
 namespace litefs {
 namespace {
 

@@ -4,7 +4,9 @@
 #include <set>
 #include <utility>
 
+#include "db/apply/incoming_records.h"
 #include "db/apply/snapshot_codec.h"
+#include "db/lifecycle/lifecycle.h"
 
 namespace litefs {
 namespace {

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "db/apply/replica_files.h"
+
 namespace litefs {
 namespace {
 

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "db/apply/incoming_records.h"
+
 namespace litefs {
 
 Status note_synced(Store& store, NodeFile& node, Epoch epoch) {

@@ -10,6 +10,7 @@
 #include "db/files/companion_owners.h"
 #include "env/data_layout.h"
 #include "node/cluster/start_checks.h"
+#include "node/core/node_file.h"
 #include "node/failover/last_holder_file.h"
 #include "preload/protocol.h"
 #include "tools/daemon/serve_front_end.h"

@@ -8,6 +8,8 @@
 
 #include "backup/bootstrap/local_data.h"
 #include "env/data_layout.h"
+#include "node/failover/role_requests.h"
+#include "node/status/status.h"
 #include "tools/files/survey.h"
 
 namespace litefs {

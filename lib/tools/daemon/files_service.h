@@ -11,7 +11,9 @@
 
 #include "base/repeat_log.h"
 #include "node/core/files_control.h"
+#include "node/core/watchers.h"
 #include "node/node.h"
+#include "node/status/files_status.h"
 #include "tools/files/keeper_process.h"
 
 namespace litefs {

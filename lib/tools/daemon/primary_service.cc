@@ -3,8 +3,11 @@
 #include <cstdlib>
 
 #include "base/repeat_log.h"
+#include "db/state/status_board.h"
 #include "env/net/http_pool.h"
 #include "json/json.h"
+#include "node/core/watchers.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

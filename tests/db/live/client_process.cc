@@ -10,6 +10,8 @@
 #include <cstring>
 #include <iostream>
 
+#include "db/capture/capture_gate.h"
+#include "db/capture/wal_capture.h"
 #include "sqlite/journal.h"
 
 namespace litefs::test {

@@ -7,7 +7,9 @@
 
 #include <random>
 
+#include "db/apply/incoming_records.h"
 #include "db/live/live_story.h"
+#include "db/state/history.h"
 #include "faulty_file_system.h"
 #include "seed.h"
 

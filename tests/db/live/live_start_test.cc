@@ -1,4 +1,6 @@
 // A node is taken over while other processes use its databases: owners die and follow each other, clients go on.
+#include "db/capture/capture_gate.h"
+#include "db/capture/prepared_commit.h"
 #include "db/live/live_story.h"
 
 using namespace litefs;

@@ -3,6 +3,7 @@
 
 #include <filesystem>
 
+#include "db/capture/page_reader.h"
 #include "db/live/client_process.h"
 #include "db/log_replay.h"
 #include "share.h"

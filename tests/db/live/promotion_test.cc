@@ -1,5 +1,7 @@
 // A replica's database becomes a primary's while applications read it, and then write it.
+#include "db/apply/incoming_records.h"
 #include "db/live/live_story.h"
+#include "db/state/history.h"
 #include "faulty_file_system.h"
 
 using namespace litefs;
