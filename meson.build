@@ -1,16 +1,27 @@
 project('liblitefs', 'cpp',
-  version: '0.4.0',
+  version: '0.5.0',
   license: 'Apache-2.0',
   meson_version: '>=1.0',
   default_options: ['cpp_std=c++20', 'warning_level=3', 'buildtype=debugoptimized',
                     'default_library=both', 'b_lundef=false', 'b_ndebug=false',
-                    'unity_size=1000'])
+                    'unity=on', 'unity_size=50'])
 
 cpp = meson.get_compiler('cpp')
-add_project_arguments('-D_GNU_SOURCE', '-D_FILE_OFFSET_BITS=64', '-fno-strict-aliasing', language: 'cpp')
+project_args = ['-D_GNU_SOURCE', '-D_FILE_OFFSET_BITS=64', '-fno-strict-aliasing']
 if cpp.get_id() == 'clang'
-  add_project_arguments('-Wthread-safety', language: 'cpp')
+  project_args += '-Wthread-safety'
 endif
+if get_option('planted_bugs')
+  project_args += '-DLITEFS_PLANTED_BUGS'
+endif
+if get_option('precompiled_headers')
+  if cpp.get_id() != 'clang' or get_option('optimization') != '0' or get_option('cold_optimization') == 's'
+    error('-Dprecompiled_headers=true needs clang and -Doptimization=0.')
+  endif
+  # A precompiled header and all its users must agree in the first two. clang 22 warns of libstdc++ 12's stable_sort.
+  project_args += ['-fPIC', '-pthread', '-Wno-deprecated-declarations']
+endif
+add_project_arguments(project_args, language: 'cpp')
 
 is_top = not meson.is_subproject()
 if not is_top
@@ -64,12 +75,8 @@ subdir('lib')
 subdir('vfs')
 
 # Both libraries contain those of subprojects/ that these link, except SQLite.
-liblitefs_rooms = [base_lib, env_lib, tls_lib, auth_lib, config_lib, changelog_lib, sqlite_room_lib, db_lib, repl_lib,
-                   lease_lib, node_lib, build_commit_lib, backup_store_lib, backup_lib,
-                   http_lib, proxy_lib, web_lib, services_lib, embed_lib, hooks_lib, sql_lib, rows_lib, changes_lib,
-                   import_lib, vfs_lib, curl_client_lib, json_lib]
 liblitefs_settings = {
-  'link_whole': liblitefs_rooms,
+  'link_whole': library_parts,
   'dependencies': [openssl_dep, raft_dep, sqlite_library_dep, threads_dep, uv_dep, xxhash_dep, yaml_dep, zstd_dep],
   'link_language': 'cpp',
   'build_by_default': is_installed,

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Compiles by itself each source file that a change can affect, as `meson setup build && ninja -C build` would.
+"""Compiles by itself each source file that a change can affect, as a plain build with -Dunity=off would.
 
 A unity build hides that a file lacks an #include which the file before it has. To check all files takes over half an
 hour of processor time, so a file is left out if it has passed with the same command, text and included files:
@@ -87,7 +87,7 @@ def units_of(top: Path) -> list[Unit]:
     """Configures the tree, and makes the sources that its build generates."""
     build = top / BUILD
     if not (build / "build.ninja").exists():
-        output_of("meson", "setup", BUILD, "-Dwerror=true", directory=top)
+        output_of("meson", "setup", BUILD, "-Dwerror=true", "-Dunity=off", directory=top)
     output_of("ninja", "build.ninja", directory=build)
     rules = (build / "build.ninja").read_text(encoding="utf-8")
     if generated := re.findall(r"^build (\S+\.(?:h|inc|cc)): CUSTOM_COMMAND", rules, re.MULTILINE):

@@ -2,8 +2,6 @@
 # Sourced by the scripts that run tests: the long suites run few rounds. A variable that is set already keeps its value.
 # The seed decides which rounds run. docs/internals/testing.md describes the variables.
 export LITEFS_TEST_SHARE=${LITEFS_TEST_SHARE:-15}
-export LITEFS_TEST_CASES=${LITEFS_TEST_CASES:-6}
-export LITEFS_TEST_MEDIUM_CASES=${LITEFS_TEST_MEDIUM_CASES:-6}
 export LITEFS_KILLS=${LITEFS_KILLS:-1}
 export LITEFS_TORTURE_SECONDS=${LITEFS_TORTURE_SECONDS:-2}
 export LITEFS_TEST_SECONDS=${LITEFS_TEST_SECONDS:-1}

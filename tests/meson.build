@@ -6,7 +6,7 @@ tests_inc = include_directories('.')
 test_options = ['optimization=0']
 test_args = ['-g1']
 # Suites: 'slow' ones are for g++'s build alone in CI, and 'one-thread' ones have nothing for the thread sanitizer.
-# Each program ends itself before, and says what it has waited for (wait.h).
+# The limit of a whole suite. Each case has a shorter one, at which it says what it has waited for (wait.h).
 test_seconds = 1800
 # The suites NAME-cached run NAME on mounts without passthrough. Only `tests/run --full` runs the suite 'full'.
 no_passthrough_env = ['LITEFS_TEST_PASSTHROUGH=off']
@@ -14,8 +14,8 @@ no_passthrough_env = ['LITEFS_TEST_PASSTHROUGH=off']
 # doctest and its main() once for all. A program with a main() of its own takes test_doctest_dep alone.
 test_doctest_lib = static_library('test-doctest', files('doctest.cc'), dependencies: [base_dep, doctest_dep],
   include_directories: tests_inc, override_options: test_options, cpp_args: test_args)
-test_doctest_dep = declare_dependency(link_with: test_doctest_lib, dependencies: [base_dep, doctest_dep],
-  include_directories: tests_inc)
+test_doctest_dep = declare_dependency(link_with: test_doctest_lib, include_directories: tests_inc,
+  dependencies: [base_dep, doctest_dep, precompiled['tests']])
 test_main_lib = static_library('test-main', files('main.cc'), dependencies: test_doctest_dep,
   override_options: test_options, cpp_args: test_args)
 test_main_dep = declare_dependency(link_with: test_main_lib, dependencies: test_doctest_dep)

@@ -20,7 +20,8 @@
 
 namespace litefs::test {
 
-// Runs the program's cases. With the argument --long it runs one in LITEFS_TEST_CASES of them, chosen by the seed.
+// Runs the program's cases, or those that have LITEFS_TEST_CASE in their name. Returns the exit status.
+int run_cases(doctest::Context& context);
 int run_cases(int argc, char** argv);
 
 // A directory of its own, removed with everything in it.

@@ -21,7 +21,7 @@ endforeach
 static_library_args += ['-Wl,--gc-sections']
 
 program_objects = []
-foreach part : [litefs_exe, fuse_room_lib, cli_lib, serve_lib, name_services_lib] + bundle_libs
+foreach part : [litefs_exe, name_services_lib] + program_parts + bundle_libs
   program_objects += part.extract_all_objects(recursive: false)
 endforeach
 # Saves 0.7 MB. Debian 12's linker can do it only for x86.

@@ -6,7 +6,10 @@ if xxhash_dep.type_name() != 'internal' and cpp.has_function('XXH3_64bits_withSe
     prefix: '#include <xxh_x86dispatch.h>', dependencies: xxhash_dep)
   changelog_args += '-DLITEFS_HAS_XXH_DISPATCH'
 endif
-changelog_lib = static_library('litefs-changelog', changelog_sources,
-  dependencies: [env_dep, zstd_dep, xxhash_dep], include_directories: lib_inc, cpp_args: room_args + changelog_args,
-  pic: true)
-changelog_dep = declare_dependency(link_with: changelog_lib, dependencies: [env_dep, zstd_dep, xxhash_dep])
+rooms += {'changelog': {
+  'sources': changelog_sources,
+  'uses': ['env'],
+  'dependencies': [zstd_dep, xxhash_dep],
+  'private': declare_dependency(compile_args: changelog_args),
+  'precompiled': 'none',
+}}

@@ -13,6 +13,7 @@ subdir('apply')
 subdir('plain')
 subdir('lifecycle')
 
-db_lib = static_library('litefs-db', db_sources,
-  dependencies: [env_dep, changelog_dep, sqlite_room_dep], include_directories: lib_inc, cpp_args: room_args, pic: true)
-db_dep = declare_dependency(link_with: db_lib, dependencies: [env_dep, changelog_dep, sqlite_room_dep])
+rooms += {'db': {
+  'sources': db_sources,
+  'uses': ['sqlite_room'],
+}}

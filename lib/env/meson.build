@@ -21,14 +21,16 @@ env_sources = files(
 )
 subdir('net')
 
-env_lib = static_library('litefs-env', env_sources,
-  dependencies: [base_dep, threads_dep, uv_dep], include_directories: lib_inc, cpp_args: room_args, pic: true)
-env_dep = declare_dependency(link_with: env_lib, dependencies: [base_dep, threads_dep, uv_dep])
+rooms += {'env': {
+  'sources': env_sources,
+  'uses': ['base'],
+  'dependencies': [threads_dep, uv_dep],
+}}
 
 # libcurl is loaded at run time. Its own dependency object would link it all the same.
 curl_dep = dependency('libcurl', version: '>=7.87', required: get_option('coordinators').enabled(),
   include_type: 'system')
-curl_client_deps = [env_dep]
+curl_client_deps = []
 if curl_dep.type_name() == 'internal'
   # A parent project builds it.
   curl_client_deps += [curl_dep.partial_dependency(compile_args: true, includes: true), dependency('dl')]
@@ -36,11 +38,11 @@ elif curl_dep.found()
   curl_client_deps += [declare_dependency(compile_args: '-idirafter' + curl_dep.get_variable('includedir')),
     dependency('dl')]
 endif
-curl_client_lib = static_library('litefs-curl-client',
-  curl_dep.found() ? files('net/curl_library.cc', 'net/curl_request.cc', 'net/http_pool.cc')
-    : files('net/http_pool_absent.cc'),
-  dependencies: curl_client_deps, include_directories: lib_inc, cpp_args: room_args, pic: true)
-curl_client_dep = declare_dependency(link_with: curl_client_lib, dependencies: curl_client_deps)
+curl_sources = files('net/curl_library.cc', 'net/curl_request.cc', 'net/http_pool.cc')
+rooms += {'curl_client': {
+  'sources': curl_dep.found() ? curl_sources : files('net/http_pool_absent.cc'),
+  'uses': ['env'],
+  'dependencies': curl_client_deps,
+}}
 # Tells the linters how to read the stand-in.
-static_library('litefs-no-curl', files('net/http_pool_absent.cc'), dependencies: env_dep, include_directories: lib_inc,
-  build_by_default: false)
+static_library('litefs-no-curl', files('net/http_pool_absent.cc'), include_directories: lib_inc, build_by_default: false)

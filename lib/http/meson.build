@@ -10,7 +10,9 @@ if not llhttp_dep.found()
     override_options: ['c_std=none', 'unity=off'], pic: true).extract_all_objects(recursive: false)
 endif
 
-http_lib = static_library('litefs-http', files('connection.cc', 'exchange.cc', 'message.cc', 'parser.cc', 'server.cc'),
-  objects: llhttp_objects, dependencies: [env_dep, llhttp_dep], include_directories: lib_inc, cpp_args: room_args,
-  pic: true)
-http_dep = declare_dependency(link_with: http_lib, dependencies: env_dep)
+rooms += {'http': {
+  'sources': files('connection.cc', 'exchange.cc', 'message.cc', 'parser.cc', 'server.cc'),
+  'uses': ['env'],
+  'private': llhttp_dep,
+  'objects': llhttp_objects,
+}}

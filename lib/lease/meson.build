@@ -40,9 +40,12 @@ if raft_dep.type_name() != 'internal' and meson.can_run_host_binaries()
   endif
 endif
 
-lease_deps = [config_dep, env_dep, raft_dep, xxhash_dep]
+lease_uses = ['config']
 subdir('coordinator')
 
-lease_lib = static_library('litefs-lease', lease_sources,
-  dependencies: lease_deps, include_directories: lib_inc, cpp_args: cold_room_args, pic: true)
-lease_dep = declare_dependency(link_with: lease_lib, dependencies: lease_deps)
+rooms += {'lease': {
+  'sources': lease_sources,
+  'uses': lease_uses,
+  'dependencies': [raft_dep, xxhash_dep],
+  'is_cold': true,
+}}

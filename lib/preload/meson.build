@@ -17,8 +17,9 @@ preload_library = custom_target('litefs-preload', output: 'litefs-preload.so',
 preload_bytes = custom_target('litefs-preload-bytes', input: preload_library, output: 'litefs-preload.so.h',
   command: [find_program('python3'), files('../web/embed.py'), '@INPUT@', '@OUTPUT@'])
 preload_dep = declare_dependency(sources: preload_bytes, include_directories: include_directories('.'))
-hooks_lib = static_library('litefs-hooks', hooks_sources, include_directories: lib_inc,
-  cpp_args: room_args, pic: true)
+rooms += {'hooks': {
+  'sources': hooks_sources,
+}}
 # Tells the linters how to read the source.
 static_library('litefs-preload-exports', exports_sources, include_directories: lib_inc, cpp_args: preload_args,
   build_by_default: false)

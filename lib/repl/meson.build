@@ -16,6 +16,7 @@ repl_sources = files(
   'wire_stream.cc',
   'wire_version.cc',
 )
-repl_lib = static_library('litefs-repl', repl_sources,
-  dependencies: [changelog_dep, env_dep], include_directories: lib_inc, cpp_args: room_args, pic: true)
-repl_dep = declare_dependency(link_with: repl_lib, dependencies: [changelog_dep, env_dep])
+rooms += {'repl': {
+  'sources': repl_sources,
+  'uses': ['changelog'],
+}}

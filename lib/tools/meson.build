@@ -11,11 +11,11 @@ subdir('changes')
 subdir('daemon')
 subdir('cli')
 
-cli_deps = [files_dep, history_dep, json_dep, lz4_dep, serve_dep, services_dep, sqlite_dep, vfs_dep]
-cli_lib = static_library('litefs-cli', tools_sources, dependencies: [cli_deps, preload_dep],
-  include_directories: [lib_inc, public_inc], cpp_args: cold_args)
-cli_dep = declare_dependency(link_with: cli_lib, dependencies: cli_deps)
+cli_deps = [lz4_dep, vfs_dep]
+program_parts += static_library('litefs-cli', tools_sources, dependencies: [cli_deps, preload_dep, precompiled['node']],
+  cpp_args: cold_args, override_options: unit_options[tools_sources.length()])
+cli_dep = declare_dependency(link_with: program_parts, dependencies: cli_deps)
 
 # The program without the mount. A build with the mount links it too, for a test that it needs no libfuse.
 litefs_no_mount_exe = executable(fuse_dep.found() ? 'litefs-no-mount' : 'litefs', files('main.cc'),
-  dependencies: cli_dep, install: not fuse_dep.found())
+  dependencies: [cli_dep, precompiled['node']], install: not fuse_dep.found())

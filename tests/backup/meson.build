@@ -1,6 +1,6 @@
 # The backup. Suites that need MinIO (minio.py) are skipped without it.
-store_driver = executable('store_driver', files('store_driver.cc'), dependencies: backup_store_dep,
-  override_options: test_options, cpp_args: test_args)
+store_driver = executable('store_driver', files('store_driver.cc'),
+  dependencies: [backup_store_dep, precompiled['base']], override_options: test_options, cpp_args: test_args)
 test('backup-stores', python, args: files('stores_test.py'), timeout: test_seconds, depends: store_driver,
   env: python_env + ['LITEFS_STORE_DRIVER=' + store_driver.full_path()])
 cloud_settings = web_settings + {'depends': [litefs_exe, store_driver],

@@ -1,6 +1,6 @@
 # One container and a bucket: chosen paths, deploys, Litestream's set-ups, and what happens to its directory.
 foreach name : ['chosen', 'deploy', 'directory', 'litestream', 'overlap', 'placed', 'stores']
-  test('containers-' + name, python, args: [files(name + '_test.py'), '--medium'], kwargs: web_settings)
+  test('containers-' + name, python, args: files(name + '_test.py'), kwargs: web_settings)
 endforeach
 # Python cannot load an extension that is built with a sanitizer.
 if get_option('b_sanitize') == 'none'

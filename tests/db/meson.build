@@ -2,7 +2,7 @@ test_db = executable('test_db',
   files('database_test.cc', 'exclusive_test.cc', 'file_place_test.cc', 'full_disk_test.cc', 'life_test.cc',
     'lost_state_test.cc', 'names_test.cc', 'own_files_test.cc', 'page_encoders_test.cc', 'rest_test.cc', 'resync_test.cc'),
   dependencies: [db_dep, test_main_dep], override_options: test_options, cpp_args: test_args)
-test('db', test_db, args: '--medium', timeout: test_seconds)
+test('db', test_db, timeout: test_seconds)
 
 random_application_lib = static_library('test-random-application', files('random_application.cc'),
   dependencies: [db_dep, test_doctest_dep, sqlite_dep], override_options: test_options, cpp_args: test_args)

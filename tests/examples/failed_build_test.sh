@@ -8,6 +8,7 @@ cp "$1" "$scratch/.ci/setup"
 # A test installs nothing.
 printf '#!/bin/sh\necho install ok installed 1.0\n' > "$scratch/bin/dpkg-query"
 chmod +x "$scratch/bin/dpkg-query"
+ln -s /bin/true "$scratch/bin/micromamba"
 
 builds_by() {
   printf 'rule run\n  command = %s\nbuild all: run\n' "$1" > "$scratch/build/build.ninja"

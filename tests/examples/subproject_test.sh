@@ -14,8 +14,7 @@ commit_all() {
   quietly git -C "$1" -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commit -m "$1"
 }
 configure() {
-  quietly meson setup "$@" --force-fallback-for=litefs -Doptimization=0 -Ddebug=false -Dunity=on -Dunity_size=1000 \
-    -Dwerror=true -Dlitefs:werror=true
+  quietly meson setup "$@" --force-fallback-for=litefs -Dbuildtype=plain -Dwerror=true -Dlitefs:werror=true
   if grep WARNING "$scratch/log"; then fail "meson warns"; fi
 }
 # The names of the files that a build directory would install, on one line.
@@ -58,7 +57,7 @@ echo "passed: a parent in C"
 
 sed -i "s/^project('guestbook', 'c',/project('guestbook', 'c', 'cpp',/" meson.build
 configure old -Dcpp_std=c++11 -Dc_std=c89 -Dcpp_eh=none -Dcpp_rtti=false -Ddefault_library=static
-quietly ninja -C old subprojects/litefs/lib/{env/liblitefs-env.a,http/liblitefs-http.a}
+quietly ninja -C old subprojects/litefs/lib/liblitefs-{env,http}.a
 echo "passed: a parent with older standards"
 
 configure program -Dlitefs:program=true -Dlitefs:fuse=disabled

@@ -9,7 +9,7 @@ import unittest
 
 import checker
 from checker import Read, Write
-from support.case import run_unittest
+from support.runner import run_unittest
 
 SEED = int(os.environ.get("LITEFS_TEST_SEED", random.randrange(1 << 31)))
 

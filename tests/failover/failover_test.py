@@ -199,6 +199,7 @@ class Trial:
             self.settle(self.wait_for_writes())
             (self.top / "created").touch()
             for _ in range(self.options.rounds):
+                limit_time()
                 self.play_round()
             (self.top / "finish").touch()
             for database in client.DATABASES:

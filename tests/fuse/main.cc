@@ -13,6 +13,6 @@ int main(int argc, char** argv) {
     std::printf("skipped: the tests that mount (%s)\n", missing.c_str());
     context.addFilter("test-suite-exclude", "mount");
   }
-  int failed = context.run();
+  int failed = litefs::test::run_cases(context);
   return failed != 0 || missing.empty() ? failed : 77;
 }

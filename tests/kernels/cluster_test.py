@@ -14,8 +14,8 @@ USERS = ("root", "ordinary", "namespace")
 
 
 def share_of_users():
-    """One kind of user in LITEFS_TEST_CASES and at least one, chosen by LITEFS_TEST_SEED."""
-    share = min(max(1, int(os.environ.get("LITEFS_TEST_CASES", 1))), len(USERS))
+    """One kind of user in LITEFS_TEST_SHARE and at least one, chosen by LITEFS_TEST_SEED."""
+    share = min(max(1, int(os.environ.get("LITEFS_TEST_SHARE", 1))), len(USERS))
     return USERS[int(os.environ.get("LITEFS_TEST_SEED", time.time())) % share::share]
 
 

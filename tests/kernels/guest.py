@@ -11,7 +11,7 @@ from pathlib import Path
 from support import debian_kernel
 from support.debian_kernel import Unavailable
 from support.guest import Guest, GuestFailed, prepare
-from support.node import LIMIT_S
+from support.node import GUEST_LIMIT_S
 
 
 def main():
@@ -20,7 +20,7 @@ def main():
                         help="an ext4 image, made if it is missing. The first is on /mnt/0, the second on /mnt/1")
     parser.add_argument("--copy", type=Path, action="append", default=[], metavar="FILE",
                         help="a file that the guest gets in /opt")
-    parser.add_argument("--limit", type=float, default=LIMIT_S, metavar="SECONDS", help="the guest's time limit")
+    parser.add_argument("--limit", type=float, default=GUEST_LIMIT_S, metavar="SECONDS", help="the guest's time limit")
     parser.add_argument("kernel", choices=debian_kernel.SUITES)
     parser.add_argument("command", nargs=argparse.REMAINDER)
     arguments = parser.parse_args()

@@ -12,7 +12,7 @@ import tempfile
 from pathlib import Path
 
 from support.backed_up import BackupCase, dump, sync
-from support.case import run_unittest
+from support.runner import run_unittest
 from support.cluster import make_primary, start_all
 from support.node import CREATE, EXTENSION, LOAD, ROWS, WAL, insert, state_of, until
 

@@ -146,7 +146,7 @@ Status LeaseCluster::await(const std::string& what, const std::function<void(Lea
 
 void LeaseCluster::until(const std::string& what, const std::function<bool()>& condition) {
   while (!condition()) {
-    if (std::chrono::steady_clock::now() > program_deadline()) {
+    if (std::chrono::steady_clock::now() > case_deadline()) {
       std::string troubles;
       for (Node& node : nodes_) troubles += "\n" + (node.lease ? "trouble: " + node.lease->trouble() : "dead");
       FAIL("waited in vain until " << what << troubles);

@@ -98,7 +98,7 @@ class ThreadedNode final : private LeaseListener {
 
 void wait_on_threads(const char* what, const std::function<bool()>& condition) {
   while (!condition()) {
-    REQUIRE_MESSAGE(std::chrono::steady_clock::now() < program_deadline(), "waited in vain until " << what);
+    REQUIRE_MESSAGE(std::chrono::steady_clock::now() < case_deadline(), "waited in vain until " << what);
     system_runtime().sleep_for(std::chrono::milliseconds(5));
   }
 }

@@ -24,8 +24,7 @@ test('lease-raft', test_raft, timeout: test_seconds)
 test('lease-static', executable('test_static', lease_contract_sources, files('static_test.cc'),
   dependencies: [node_dep, test_main_dep], override_options: test_options, cpp_args: test_args), timeout: test_seconds)
 
-# Optimised, unlike other tests: the simulation's own work is a good part of each seed.
 test_raft_simulation = executable('test_raft_simulation',
   files('raft_claims_test.cc', 'raft_format_test.cc', 'raft_simulation.cc', 'raft_simulation_test.cc'),
-  dependencies: [lease_dep, test_main_dep], override_options: ['optimization=1'], cpp_args: test_args)
+  dependencies: [lease_dep, test_main_dep], override_options: test_options, cpp_args: test_args)
 test('lease-raft-simulation', test_raft_simulation, suite: 'one-thread', timeout: test_seconds)

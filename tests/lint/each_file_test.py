@@ -7,9 +7,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from support.case import run_unittest
 from support.node import TOP
 
+from support.runner import run_unittest
 PROJECT = """project('scratch', 'cpp')
 static_library('scratch', 'user.cc', 'tests/other.cc', include_directories: 'include', cpp_args: '-DLIMIT=1')
 """

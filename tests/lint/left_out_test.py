@@ -9,9 +9,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from support.case import run_unittest
 from support.node import TOP
 
+from support.runner import run_unittest
 DOCTEST = os.environ.get("LITEFS_DOCTEST_PROGRAM", str(TOP / "build/tests/base/test_base"))
 SIX_CASES = ("import unittest\nfrom support.case import run_unittest\nclass Six(unittest.TestCase):\n"
              + "".join(f"    def test_{number}(self): pass\n" for number in range(6)) + "run_unittest()\n")

@@ -5,9 +5,9 @@ endforeach
 
 # Python cannot load an extension that is built with a sanitizer.
 extension_env = get_option('b_sanitize') == 'none' ? ['LITEFS_EXTENSION=' + litefs_extension.full_path()] : []
-test('broken-disks', python, args: [files('broken_disks_test.py'), '--medium'],
+test('broken-disks', python, args: files('broken_disks_test.py'),
   kwargs: web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + extension_env})
-test('pools', python, args: [files('pools_test.py'), '--medium'],
+test('pools', python, args: files('pools_test.py'),
   kwargs: web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + extension_env})
 test('incidents', python, args: files('incidents_test.py'),
   kwargs: web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + extension_env})

@@ -10,9 +10,9 @@ import textwrap
 import unittest
 from pathlib import Path
 
-from support.case import run_unittest
 from support.node import LIMIT_S, TOP, embedded_node
 
+from support.runner import run_unittest
 ENVIRONMENT = {name: value for name, value in os.environ.items()
                if not name.startswith(("LITEFS_", "PYTHON", "NODE_PATH"))}
 ENVIRONMENT["LITEFS_SECRET"] = secrets.token_hex(32)

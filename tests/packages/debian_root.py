@@ -12,11 +12,11 @@ from pathlib import Path
 
 from built_files import ARCH, built
 from support import debian_kernel, sandbox
-from support.case import run_unittest
 from support.debian_kernel import Unavailable
 from support.guest import find_tool
 from support.node import LIMIT_S, TOP
 
+from support.runner import run_unittest
 CACHE = Path(os.environ.get("LITEFS_ROOT_CACHE") or TOP / "build/roots").absolute()
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin", "HOME": "/root", "LANG": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
 

@@ -94,7 +94,7 @@ class Machine:
     def __init__(self, system, number, files):
         kernel, disk = system
         self.name = f"db{number}"
-        self._deadline = time.monotonic() + guest.LIMIT_S
+        self._deadline = time.monotonic() + guest.GUEST_LIMIT_S
         self._work = tempfile.TemporaryDirectory(prefix="litefs-machine-")
         self._console, self.witness = Path(self._work.name, "console"), Path(self._work.name, "witness")
         self._received = b""

@@ -17,7 +17,7 @@ bool LineSink::has(const std::string& part) {
 }
 
 bool LineSink::comes(const std::string& part) {
-  auto deadline = program_deadline();
+  auto deadline = case_deadline();
   MutexLock lock(mutex_);
   while (!has_locked(part)) {
     if (!changed_.wait_until(mutex_, deadline)) return has_locked(part);
@@ -38,8 +38,8 @@ bool Signal::wait(const std::function<bool()>& condition) {
   MutexLock lock(mutex_);
   while (!condition()) {
     const auto now = std::chrono::steady_clock::now();
-    if (now >= program_deadline()) return false;
-    changed_.wait_until(mutex_, std::min(program_deadline(), now + kAgain));
+    if (now >= case_deadline()) return false;
+    changed_.wait_until(mutex_, std::min(case_deadline(), now + kAgain));
   }
   return true;
 }

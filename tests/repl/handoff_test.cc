@@ -24,7 +24,7 @@ TEST_CASE("a replica changes to another primary when it is told to, and finds on
   TestReplica replica;
   replica.follow("127.0.0.1:1");  // nobody listens there
   auto attempts = [&] { return replica.thread().call([&] { return replica.connector().status().attempts; }); };
-  const auto until = program_deadline();
+  const auto until = case_deadline();
   while (attempts() < 3 && std::chrono::steady_clock::now() < until) std::this_thread::yield();
   CHECK(attempts() >= 3);
   replica.follow(primary.address());

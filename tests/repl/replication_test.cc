@@ -429,7 +429,7 @@ TEST_CASE("of a database that a replica refuses it is sent nothing until it asks
     }
     return std::string();
   };
-  const auto until = program_deadline();
+  const auto until = case_deadline();
   while (trouble() != "its disk is full" && std::chrono::steady_clock::now() < until) std::this_thread::yield();
   REQUIRE(trouble() == "its disk is full");
   pieces = 1;

@@ -11,7 +11,7 @@ if is_variable('litefs_exe')
   foreach name : roles_suites
     test('roles-' + name, test_roles, args: '--test-suite=' + name, suite: 'fast',
       timeout: test_seconds, env: system_env + linked_env, depends: system_programs + [linked_app])
-    test('roles-' + name + '-cached', test_roles, args: ['--test-suite=' + name, '--medium'],
+    test('roles-' + name + '-cached', test_roles, args: '--test-suite=' + name,
       suite: name == 'durability' ? 'fast' : ['fast', 'full'], timeout: test_seconds,
       env: system_env + linked_env + no_passthrough_env, depends: system_programs + [linked_app])
   endforeach

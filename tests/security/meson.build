@@ -3,8 +3,8 @@ security_settings = web_settings + {
   'depends': [litefs_exe, stepped_clock],
   'env': web_settings['env'] + ['LITEFS_STEPPED_CLOCK=' + stepped_clock.full_path()],
 }
-test('security-tls', python, args: [files('tls_test.py'), '--medium'], kwargs: security_settings)
-test('security-tokens', python, args: [files('tokens_test.py'), '--medium'], kwargs: web_settings)
+test('security-tls', python, args: files('tls_test.py'), kwargs: security_settings)
+test('security-tokens', python, args: files('tokens_test.py'), kwargs: web_settings)
 test('security-outside', python, args: files('outside_test.py'), kwargs: web_settings)
 # Python cannot load an extension that is built with a sanitizer.
 if is_variable('example_guestbook') and get_option('b_sanitize') == 'none'
@@ -14,4 +14,4 @@ if is_variable('example_guestbook') and get_option('b_sanitize') == 'none'
       'LITEFS_GUESTBOOK=' + example_guestbook.full_path()])
 endif
 test('security-matrix', python, args: files('matrix_test.py'), kwargs: web_settings)
-test('security-checks', python, args: [files('checks_test.py'), '--medium'], kwargs: web_settings)
+test('security-checks', python, args: files('checks_test.py'), kwargs: web_settings)

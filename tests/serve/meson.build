@@ -1,10 +1,10 @@
 # `litefs serve`, seen from outside.
 foreach name : ['node', 'files', 'downtime', 'programs', 'orphans', 'outgoing', 'lost']
-  test('serve-' + name, python, args: [files(name + '_test.py'), '--medium'], kwargs: web_settings)
+  test('serve-' + name, python, args: files(name + '_test.py'), kwargs: web_settings)
 endforeach
 test('serve-roles', python, args: files('roles_test.py'), kwargs: web_settings)
 test('serve-guard', python, args: files('guard_test.py'), kwargs: web_settings)
-test('serve-torture', python, args: [files('torture_test.py'), '--medium'], suite: 'slow', kwargs: web_settings)
+test('serve-torture', python, args: files('torture_test.py'), suite: 'slow', kwargs: web_settings)
 if has_coordinators
   test('serve-witness', python, args: files('witness_test.py'), kwargs: web_settings)
   test('serve-kubernetes', python, args: files('kubernetes_test.py'), kwargs: web_settings)
@@ -14,9 +14,9 @@ endif
 # Python cannot load an extension that is built with a sanitizer.
 if get_option('b_sanitize') == 'none'
   with_extension = web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + extension_env}
-  test('serve-mixed', python, args: [files('mixed_test.py'), '--medium'], kwargs: with_extension)
-  test('recovery', python, args: [files('recovery_test.py'), '--medium'], kwargs: with_extension)
-  test('missing-files', python, args: [files('missing_test.py'), '--medium'], kwargs: with_extension)
+  test('serve-mixed', python, args: files('mixed_test.py'), kwargs: with_extension)
+  test('recovery', python, args: files('recovery_test.py'), kwargs: with_extension)
+  test('missing-files', python, args: files('missing_test.py'), kwargs: with_extension)
   test('serve-commits', python, args: files('commits_test.py'), kwargs: web_settings)
   test('serve-closes', python, args: files('closes_test.py'), kwargs: web_settings)
   test('serve-without-proc', python, args: files('without_proc_test.py'), kwargs: web_settings)

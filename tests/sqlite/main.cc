@@ -12,5 +12,5 @@ int main(int argc, char** argv) {
   if (child >= 0) return child;
   // Nothing here depends on a device, and SQLite syncs a lot.
   if (access("/dev/shm", W_OK) == 0) setenv("TMPDIR", "/dev/shm", 0);
-  return doctest::Context(argc, argv).run();
+  return litefs::test::run_cases(argc, argv);
 }

@@ -10,8 +10,7 @@
 
     main()
 
-LITEFS_TEST_LIMIT_S after its start the program fails, and says where it stood. Arguments are unittest's: `-k WORD` runs
-some cases.
+Each case has a time limit (runner.py). Arguments are unittest's: `-k WORD` runs some cases.
 
 The cases are applications themselves. Closing any descriptor of a file drops the process's locks on it, so a case must
 not read a database's files while it has a connection open.
@@ -24,23 +23,17 @@ import signal
 import sqlite3
 import sys
 import tempfile
-import time
-import traceback
 import unittest
 from pathlib import Path
 
 from support import leases, sandbox
 from support.cluster import Cluster, start_all
 from support.node import CREATE, LIMIT_S, LITEFS, ROWS, WAL, Node, insert, until, watched
+from support.runner import run_unittest, show_logs
 
 FULL = os.environ.get("LITEFS_TEST_FULL") == "1"
 # Set once root is given up: the directory for the cases.
 DIRECTORY_VARIABLE = "LITEFS_TEST_SERVE_DIRECTORY"
-
-
-def show_logs():
-    for node in watched:
-        print(f"---- {node.name}", *node.log.read_text(errors="replace").splitlines()[-60:], sep="\n")
 
 
 class Case(unittest.TestCase):
@@ -147,43 +140,6 @@ class Case(unittest.TestCase):
 
 class ServeCase(Case):
     way = "serve"
-
-
-def give_up(_, frame):
-    print("ERROR: the time is over", "".join(traceback.format_stack(frame, 8)), sep="\n")
-    show_logs()
-    os._exit(1)
-
-
-class ShareLoader(unittest.TestLoader):
-    """With the argument --medium it loads one case in LITEFS_TEST_MEDIUM_CASES of each class, chosen by the seed."""
-
-    def __init__(self, is_medium):
-        super().__init__()
-        self.share = max(1, int(os.environ.get("LITEFS_TEST_MEDIUM_CASES", 1))) if is_medium else 1
-        self.seed = int(os.environ.get("LITEFS_TEST_SEED", time.time()))
-        self.left_out = 0
-
-    def getTestCaseNames(self, case):
-        names = super().getTestCaseNames(case)
-        chosen = names and names[self.seed % min(self.share, len(names))::self.share]
-        self.left_out += len(names) - len(chosen)
-        return chosen
-
-
-def run_unittest(limit_s=LIMIT_S):
-    """Runs the program's cases, prints their counts for tests/sum_results.py, and returns the exit status."""
-    signal.signal(signal.SIGALRM, give_up)
-    signal.alarm(limit_s)
-    words = [word for word in sys.argv if word != "--medium"]
-    loader = ShareLoader(words != sys.argv)
-    result = unittest.main(argv=words, testLoader=loader, exit=False, verbosity=2).result
-    if loader.left_out:
-        print(f"left out: {loader.left_out} cases")
-    failed, skipped = len(result.failures) + len(result.errors), len(result.skipped)
-    passed = max(result.testsRun - failed - skipped, 0)
-    print(f"[unittest] test cases: {result.testsRun} | {passed} passed | {failed} failed | {skipped} skipped")
-    return 1 if failed else 0
 
 
 def run_cases(directory):

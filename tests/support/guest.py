@@ -19,6 +19,7 @@ from support import debian_kernel, initramfs
 from support.debian_kernel import Unavailable
 from support.node import LIMIT_S
 
+GUEST_LIMIT_S = 5 * LIMIT_S  # a guest runs many cases, on an emulated processor
 QEMU = "qemu-system-x86_64"
 DISK_BYTES = 2 << 30
 # A panic ends qemu. The other words save time, or keep a starved guest from distrusting its timers.
@@ -67,7 +68,7 @@ class Guest:
     `exit_code` is None until the command has ended.
     """
 
-    def __init__(self, kernel, command, files=None, disks=(), limit_s=LIMIT_S):
+    def __init__(self, kernel, command, files=None, disks=(), limit_s=GUEST_LIMIT_S):
         self.exit_code = None
         self._deadline = time.monotonic() + limit_s
         self._has_power = True

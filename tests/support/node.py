@@ -23,7 +23,7 @@ from support.application import status_of
 TOP = Path(__file__).resolve().parents[2]
 LITEFS = os.path.abspath(os.environ.get("LITEFS_BIN", TOP / "build/fuse/litefs"))
 EXTENSION = os.path.abspath(os.environ.get("LITEFS_EXTENSION", TOP / "build/vfs/litefs_vfs.so"))
-LIMIT_S = int(os.environ.get("LITEFS_TEST_LIMIT_S", 1500))
+LIMIT_S = int(os.environ.get("LITEFS_TEST_LIMIT_S", 300))
 PAUSE_MIN_S, PAUSE_MAX_S = 0.02, 0.1
 
 WAL = "PRAGMA journal_mode=WAL"
@@ -59,7 +59,7 @@ def new_port():
 
 
 def until(look):
-    """Returns the first true value of look(). The program's time limit is the only one."""
+    """Returns the first true value of look(). The case's time limit is the only one."""
     while True:
         start = time.monotonic()
         if found := look():

@@ -207,7 +207,5 @@ TEST_CASE("the janitor unmounts and removes what a killed owner leaves") {
 
 int main(int argc, char** argv) {
   signal(SIGPIPE, SIG_IGN);
-  alarm(static_cast<unsigned>(program_limit().count()) + 60);
-  doctest::Context context(argc, argv);
-  return context.run();
+  return run_cases(argc, argv);
 }

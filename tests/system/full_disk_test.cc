@@ -35,7 +35,7 @@ class SmallDisk {
 
 template <class Condition>
 void wait_until(Condition condition) {
-  const auto deadline = program_deadline();
+  const auto deadline = case_deadline();
   while (!condition()) {
     REQUIRE(std::chrono::steady_clock::now() < deadline);
     std::this_thread::sleep_for(kPause);

@@ -15,7 +15,7 @@ namespace {
 
 template <class Condition>
 void wait_until(Condition condition) {
-  const auto deadline = program_deadline();
+  const auto deadline = case_deadline();
   while (!condition()) {
     REQUIRE(std::chrono::steady_clock::now() < deadline);
     std::this_thread::sleep_for(Millis(20));
@@ -140,7 +140,7 @@ TEST_CASE("the lag of a replica counts the primary's silence, through the end of
     const int64_t now_ms = lag_file(cluster, 1);
     CHECK(now_ms >= last_ms);
     last_ms = now_ms;
-    REQUIRE(std::chrono::steady_clock::now() < program_deadline());
+    REQUIRE(std::chrono::steady_clock::now() < case_deadline());
   }
   // All of the silence counts, when the node has looked again.
   wait_until([&] {

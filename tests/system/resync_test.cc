@@ -131,7 +131,7 @@ TEST_CASE("a replica whose epoch is above the primary's is followed after one re
   nodes.cluster.start(0);
   nodes.cluster.launch(1);
   nodes.cluster.wait_until_up(1);
-  const auto deadline = program_deadline();
+  const auto deadline = case_deadline();
   while (!nodes.cluster.log_contains(1, "restart the primary")) {
     REQUIRE(std::chrono::steady_clock::now() < deadline);
     std::this_thread::sleep_for(Millis(20));

@@ -20,5 +20,5 @@ if is_variable('litefs_exe')
   test('exec-groups', python, args: files('exec_test.py'), suite: 'one-thread', kwargs: web_settings)
   # It also has a thread that takes no signal, and so cannot drop its capabilities.
   test('privileges', python, args: files('privileges_test.py'), suite: 'one-thread', kwargs: web_settings)
-  test('verify', python, args: [files('verify_test.py'), '--medium'], kwargs: web_settings)
+  test('verify', python, args: files('verify_test.py'), kwargs: web_settings)
 endif

@@ -11,8 +11,10 @@
 #include <mutex>
 #include <thread>
 
+#include "db/lifecycle/adoption.h"
 #include "litefs/litefs.h"
 #include "litefs/litefs.hpp"
+#include "node/database_catalog.h"
 #include "test.h"
 
 namespace litefs::test {
@@ -196,7 +198,7 @@ TEST_CASE("databases, positions and waits of a primary and its replica") {
   CHECK(litefs_wait_position(replica.handle(), "none", &any, 0) == LITEFS_TIMED_OUT);
   CHECK(litefs_wait_position(replica.handle(), "a.db-wal", &any, kSoonMs) == LITEFS_INVALID);
   CHECK(litefs_wait_position(replica.handle(), "../a.db", &any, kSoonMs) == LITEFS_INVALID);
-  const auto until = program_deadline();
+  const auto until = case_deadline();
   while (!replica.lag() && std::chrono::steady_clock::now() < until) std::this_thread::yield();
   CHECK(replica.lag().has_value());
   CHECK(primary.lag() == std::chrono::milliseconds(0));

@@ -16,9 +16,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from support.case import run_unittest
 from support.node import EXTENSION, address_of, embedded_node, until
 
+from support.runner import run_unittest
 WAIT_MS = 20000
 
 

@@ -14,8 +14,8 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from support.case import run_unittest
 from support.node import LITEFS, embedded_node, until
+from support.runner import run_unittest
 from support.sandbox import NOBODY
 
 ROWS = "SELECT count(*), min(v) FROM t"

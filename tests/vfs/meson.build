@@ -2,7 +2,7 @@
 test_vfs = executable('test_vfs', files('c_api_test.cc', 'main.cc', 'vfs_test.cc'),
   dependencies: [random_application_dep, cluster_dep, vfs_dep, embed_dep, sqlite_dep, test_doctest_dep],
   override_options: test_options, cpp_args: test_args)
-test('vfs', test_vfs, args: '--medium', timeout: test_seconds)
+test('vfs', test_vfs, timeout: test_seconds)
 
 linked_tests = {}
 foreach name : ['pair', 'clients', 'fork', 'stopped', 'delete']
@@ -10,18 +10,18 @@ foreach name : ['pair', 'clients', 'fork', 'stopped', 'delete']
     dependencies: [cluster_dep, embed_dep, sql_dep, sqlite_dep, test_main_dep], include_directories: public_inc,
     override_options: test_options, cpp_args: test_args)}
 endforeach
-test('vfs-pair', linked_tests['pair'], args: '--medium', timeout: test_seconds,
+test('vfs-pair', linked_tests['pair'], timeout: test_seconds,
   env: linked_env, depends: linked_app)
-test('vfs-clients', linked_tests['clients'], args: '--medium', timeout: test_seconds,
+test('vfs-clients', linked_tests['clients'], timeout: test_seconds,
   env: linked_env, depends: linked_app)
 # What the address sanitizer allocates with may be locked by another thread when a process is forked (LLVM 14), and the
 # child, which opens a node here, then waits for ever.
 if not get_option('b_sanitize').contains('address')
   test('vfs-fork', linked_tests['fork'], timeout: test_seconds, env: linked_env, depends: linked_app)
 endif
-test('vfs-stopped', linked_tests['stopped'], args: '--long', suite: 'slow', priority: 1, timeout: test_seconds,
+test('vfs-stopped', linked_tests['stopped'], suite: 'slow', priority: 1, timeout: test_seconds,
   env: linked_env, depends: linked_app)
-test('vfs-delete', linked_tests['delete'], args: '--medium', timeout: test_seconds,
+test('vfs-delete', linked_tests['delete'], timeout: test_seconds,
   env: linked_env, depends: linked_app)
 if is_variable('litefs_exe')
   test('vfs-mixed', executable('test_vfs_mixed', files('mixed_test.cc'),

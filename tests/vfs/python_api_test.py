@@ -9,9 +9,9 @@ import textwrap
 import unittest
 from pathlib import Path
 
-from support.case import run_unittest
 from support.node import EXTENSION, embedded_node
 
+from support.runner import run_unittest
 PACKAGE = Path(__file__).resolve().parents[2] / "vfs/python"
 PRELUDE = """
 import datetime, os, pathlib, sqlite3, sys, threading, unittest

@@ -7,6 +7,7 @@
 
 #include "db/random_application.h"
 #include "db/stale_checkpoint.h"
+#include "db/store.h"
 #include "embed/c_api.h"
 #include "litefs/litefs.hpp"
 #include "seed.h"
@@ -366,7 +367,7 @@ TEST_CASE("a commit wakes the capture, which nobody has to ask for") {
       ++wanted;
       // Not by litefs_wait_position, which captures.
       EmbeddedNode& node = *f.node.handle()->access()->own_node();
-      const auto until = program_deadline();
+      const auto until = case_deadline();
       while (node.node().store().find(name)->position().txid.value < wanted &&
              std::chrono::steady_clock::now() < until) {
         std::this_thread::yield();

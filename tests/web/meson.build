@@ -7,6 +7,6 @@ if has_coordinators
     kwargs: web_settings)
   test('identity', python, args: files('identity_test.py'), kwargs: web_settings)
 endif
-test('name-lookups', python, args: [files('names_test.py'), '--medium'], kwargs: web_settings)
+test('name-lookups', python, args: files('names_test.py'), kwargs: web_settings)
 test('web-metrics', python, args: files('metrics_test.py'), kwargs: web_settings)
 test('web-page', python, args: files('page_test.py'), suite: 'slow', kwargs: web_settings)

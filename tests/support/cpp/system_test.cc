@@ -128,6 +128,5 @@ int main(int argc, char** argv) {
   }
   // A child that is gone shows as an error of the write, not as our end.
   signal(SIGPIPE, SIG_IGN);
-  alarm(static_cast<unsigned>(litefs::test::program_limit().count()) + 60);
   return litefs::test::run_cases(argc, argv);
 }
