@@ -212,12 +212,27 @@ TEST_CASE("a database that is copied over an ordinary file waits for the close o
   cluster.start_primary();
   const std::string made = cluster.scratch("made.db");
   run_command({"/usr/bin/env", "sqlite3", made, "CREATE TABLE t(v)"});
-  const auto begun = std::chrono::steady_clock::now();
-  const std::string said =
-      run(cluster.node(0), "exec 3> over.db; sleep 0.1 >&- & exec 3>&-; cp " + made + " over.db 2>&1 || true; wait");
-  // A machine that is too slow for the mount's patience refuses it.
-  CHECK((said.empty() || std::chrono::steady_clock::now() - begun >= Millis(500)));
-  if (said.empty()) cluster.check_same("over.db");
+  // Answers whether the copy has succeeded. A refusal must come after the mount's wait, and must leave the file empty.
+  const auto copies = [&](const std::string& name, const std::string& writer) {
+    const auto begun = std::chrono::steady_clock::now();
+    const std::string said = run(cluster.node(0), "exec 3> " + name + "; " + writer + "; LC_ALL=C cp " + made + " " +
+                                                      name + " 2>&1 || true; wait");
+    if (said.empty()) return true;
+    REQUIRE(std::chrono::steady_clock::now() - begun >= Millis(500));
+    REQUIRE(said.find("Device or resource busy") != std::string::npos);
+    REQUIRE(run(cluster.node(0), "cat " + name).empty());
+    return false;
+  };
+  CHECK_FALSE(copies("open.db", "true"));
+  // On a slow machine the writer's close can come too late.
+  std::string name = "over.db";
+  for (int tries = 1; !copies(name, "sleep 0.1 >&- & exec 3>&-"); ++tries) {
+    REQUIRE(std::chrono::steady_clock::now() < program_deadline());
+    name = "over" + std::to_string(tries) + ".db";
+  }
+  cluster.wait_for_state(0, name, "ready");
+  cluster.check_same(name);
+  CHECK(cluster.open(0, name).value("SELECT name FROM sqlite_schema") == "t");
 }
 
 TEST_CASE("a database that SQLite has made can be copied over") {
