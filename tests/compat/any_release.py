@@ -8,6 +8,18 @@ from support.node import Node
 
 
 class ReleaseNode(Node):
+    _databases = None
+
+    def use_default_data_dir(self, databases):
+        """`databases` is the directory that the section `serve` names."""
+        del self.config["data"]["dir"]
+        self._databases, self.data = databases, databases / ".litefs"
+        return self
+
+    @property
+    def mount(self):
+        return self._databases or super().mount
+
     def litefs(self, *words):
         return super().litefs(*words, stdin=subprocess.DEVNULL)
 

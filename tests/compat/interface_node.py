@@ -24,6 +24,11 @@ def has_backup(node):
     return "backup" in command_names(node)
 
 
+def has_feed(node):
+    """It came together with `files.dir`, `history` and `undo`."""
+    return "changes" in command_names(node)
+
+
 def static_pair(case):
     """A primary and a replica that has a lost state, both with a recent transaction."""
     primary, replica = StoredCluster(RELEASES[0].commit, "static", "stopped").restore(case)
@@ -34,6 +39,8 @@ def static_pair(case):
     replica.start()
     primary.sql("wal.db", "INSERT INTO t(text) VALUES('today')")
     replica.reach(primary, "wal.db")
+    if "timeline" in primary.status():
+        until(lambda: (status := primary.status())["timeline"] and any(node["proxy"] for node in status["nodes"]))
     return primary, replica
 
 
@@ -138,17 +145,47 @@ def raft_cluster(case):
 
 
 def backed_up_node(case):
-    """A node of `serve` with a backup and a secret, which still answers without TLS."""
+    """A node of `serve` with a backup and a secret, which still answers without TLS.
+
+    If the release can, the node also has files, a feed and an application."""
     node = case.node(backup={"url": f"file://{case.top}/store"}, security={"secret": SECRET, "accept-plain": True})
+    if has_feed(node):
+        files = node.directory / "files"
+        files.mkdir()
+        (files / "upload").write_text("text")
+        node.configure(files={"dir": str(files)}, changes={"databases": ["wal.db"]}, exec="sleep infinity")
     node.use("serve").start().sql("wal.db", "PRAGMA journal_mode=WAL", "CREATE TABLE t(x)")
     node.output("backup", "sync", "-timeout", "10m")
+    if "changes" in node.config:
+        until(lambda: [feed["state"] for feed in node.json("/changes")["feeds"]] == ["following"])
+        until(lambda: any(run["pid"] for each in node.status()["nodes"] for run in each["applications"]))
     return node
+
+
+def keys_of_rows(node):
+    """Of the commands that print changed rows, as a line of JSON for each event."""
+    def keys(*words):
+        for event in map(json.loads, node.output(*words).splitlines()):
+            name = f"litefs {words[0]}" + (f", {event['op']}" if "op" in event else "")
+            yield from key_paths(event, f"{name}: ")
+    node.sql("wal.db", "INSERT INTO t VALUES(1), (2)")
+    node.output("backup", "sync", "-timeout", "10m")
+    since = node.position("wal.db")
+    node.sql("wal.db", "BEGIN", "INSERT INTO t VALUES(3)", "UPDATE t SET x = 0 WHERE x = 1",
+             "DELETE FROM t WHERE x = 2", "COMMIT")
+    node.output("backup", "sync", "-timeout", "10m")
+    for command in ("history", "diff"):
+        yield from keys(command, "wal.db", "-since", since, "-json")
+    yield from keys_of_commands(node, "undo wal.db " + node.position("wal.db").partition("/")[0])
+    for form in ("json", "debezium"):
+        for start in (f"-since={since}", "-snapshot"):
+            yield from keys("changes", "wal.db", "-no-follow", "-format", form, start)
 
 
 def json_keys(case, product):
     primary, replica = static_pair(case)
     for node in (primary, replica):
-        yield from keys_of_commands(node, "status", "lost", "list")
+        yield from keys_of_commands(node, "status", "lost", "list", "kept list")
     (primary.directory / "wrong.yml").write_text("wrong: 1")
     yield from keys_of_commands(
         primary, "version", "position wal.db", "wait", "wait wal.db 1", "log list wal.db", "log show wal.db 1",
@@ -162,9 +199,13 @@ def json_keys(case, product):
         yield from described_paths(schema, f"schema {name}: ")
     yield from keys_of_commands(raft_cluster(case), "status", "cluster list")
     if has_backup(primary):
+        node = backed_up_node(case)
         yield from keys_of_commands(
-            backed_up_node(case), "status", "verify", "backup status", "backup list", "backup sync wal.db",
+            node, "status", "verify", "backup status", "backup list", "backup sync wal.db",
             "sync", "backup verify", "restore -time=now wal.db copy.db", "token new -role=read", "init -dir=new")
+        if has_feed(node):
+            yield from keys_of_commands(node, "files list", "page", "config keys")
+            yield from keys_of_rows(node)
 
 
 def metrics(case, product):

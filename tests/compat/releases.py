@@ -29,6 +29,11 @@ class Release(NamedTuple):
         states of deleted databases came in the same release."""
         return self.version not in ("0.1.0", "0.2.0")
 
+    @property
+    def has_files(self):
+        """Whether it has `files.dir`. The feed, the timeline and lost states that share pages came with that."""
+        return self.has_preload and self.version != "0.3.0"
+
     def _git(self, *words, **options):
         # Tests run as root, also in a checkout that another user owns.
         return subprocess.run(["git", "-c", f"safe.directory={TOP}", "-C", TOP, *words], **options)
@@ -55,6 +60,7 @@ RELEASES = [
     Release("0bef75e", "0.1.0", "liblitefs.so.0.1"),
     Release("eb50e74", "0.2.0", "liblitefs.so.0.1"),
     Release("33a03828", "0.3.0", "liblitefs.so.0.1"),
+    Release("c2f3576c", "0.4.0", "liblitefs.so.0.1"),
 ]
 LAST = RELEASES[-1]
 

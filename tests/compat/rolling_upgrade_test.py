@@ -21,6 +21,8 @@ from releases import HERE, LAST, TOP, release_of
 from stored_backups import BUCKET_LEASE
 from support.case import main
 from support.cluster import make_primary, primary_of, start_all
+from support.files import tree_of
+from support.follower import Follower
 from support.node import CREATE, LITEFS, ROWS, WAL, insert, until
 from support.secured import new_secret
 
@@ -275,6 +277,30 @@ class ServedUpgrade(BackedUpCase):
         self.check_backup(primary, ["app.db"])
 
 
+class FilesAndFeed(ReleaseCase):
+    def test_files_and_a_readers_position_pass_between_the_releases(self):
+        old, new = nodes = self.cluster(2, start=False, changes={"databases": ["app.db"]})
+        for node in nodes:
+            (node.directory / "files").mkdir()
+            node.use("serve").configure(files={"dir": str(node.directory / "files")})
+        old.program = OLD
+        start_all(nodes)
+        old.sql("app.db", WAL, CREATE)
+        new.until_rows([])
+        follower = Follower()
+        for node in new, old:
+            until(lambda: Follower().catch_up(node))
+        until(lambda: follower.catch_up(old))
+        for row, (primary, replica) in enumerate(((old, new), (new, old))):
+            make_primary(primary)
+            primary.sql("app.db", insert(row))
+            (primary.directory / "files" / primary.name).write_text("uploaded")
+            until(lambda: tree_of(replica.directory / "files") == tree_of(primary.directory / "files"))
+            until(lambda: follower.catch_up(replica) and follower.counts["insert"] == row + 1)
+        self.assertEqual(len(tree_of(old.directory / "files")), 2)
+        self.assertEqual(follower.counts["snapshot"], 1)
+
+
 class WithoutForwarding(ReleaseCase):
     def test_a_replica_that_forwards_writes_tells_an_old_primary_to_upgrade(self):
         primary, replica = nodes = [node.use("serve") for node in self.cluster(2, start=False)]
@@ -410,5 +436,7 @@ elif RELEASE.has_preload:
     del LeftBehind, WithoutForwarding
 else:
     del LeftBehind, OldLibrary
+if not RELEASE.has_files:
+    del FilesAndFeed
 
 main()

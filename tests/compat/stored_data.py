@@ -70,9 +70,9 @@ def application_directory(node):
 
 
 class StoredCluster:
-    def __init__(self, commit, lease, ending, way="mount"):
+    def __init__(self, commit, lease, ending, way="mount", name=None):
         self.commit, self.lease, self.ending, self.way = commit, lease, ending, way
-        self.name = f"{way}-{lease}-{ending}".removeprefix("mount-")
+        self.name = name or f"{way}-{lease}-{ending}".removeprefix("mount-")
         self.has_tokens = self.knows_its_place = not release_of(commit).is_early
         self.keeps_deleted = release_of(commit).has_preload
         self.archive = HERE / "data" / commit / f"{self.name}.tar.xz"
