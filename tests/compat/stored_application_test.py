@@ -12,6 +12,7 @@ from any_release import ReleaseCase
 from releases import RELEASES
 from stored_application import (CURSOR, FOLLOWED, LARGE, StoredApplication, digest_of_lost_state, events_since,
                                 uploads_in)
+from stored_data import StoredCluster, application_directory, rows_of
 from support.application import sockets_of
 from support.backed_up import sync
 from support.case import main
@@ -118,6 +119,29 @@ for release in RELEASES:
     if release.has_files:
         name = f"Application_{release.commit}"
         globals()[name] = type(name, (ApplicationCases, ReleaseCase), {"stored": StoredApplication(release.commit)})
+
+
+class DefaultDataDirOf030(ReleaseCase):
+    """Scripts that were written for release 0.3.0 find `api.sock` and the link `db` in it."""
+
+    def setUp(self):
+        stored = StoredCluster("33a03828", "bucket", "killed", "chosen")
+        self.rows = stored.record()["databases"]["wal.db"]["rows"]
+        self.old = stored.restore(self)[0]
+        named = self.old.data
+        named.rename(self.old.use_default_data_dir(application_directory(self.old)).data)
+
+    def test_it_keeps_its_socket_and_its_link_until_the_link_is_removed(self):
+        node = self.old
+        for end in node.stop, node.kill, node.stop:
+            node.start()
+            self.assertEqual((node.data / "db").resolve(), node.mount.resolve())
+            self.assertTrue(answers_on_api_socket(node.data))
+            self.assertEqual(rows_of(node, "wal.db"), self.rows)
+            end()
+        (node.data / "db").unlink()
+        self.assertEqual(rows_of(node.start(), "wal.db"), self.rows)
+        self.assertEqual([path for path in node.data.iterdir() if path.is_symlink() or path.is_socket()], [])
 
 
 main()

@@ -25,7 +25,7 @@ class OwnDirectory(ContainerCase):
         container.stop()
         self.assertFalse(sockets.exists())
 
-    def test_the_link_and_the_sockets_of_an_earlier_release_go(self):
+    def test_the_link_and_the_sockets_go_once_the_configuration_does_not_need_them(self):
         earlier = self.configured(serve={"preload": True}).run()  # that keeps both there
         self.assertTrue(earlier.add(1))
         earlier.stop()
@@ -34,6 +34,19 @@ class OwnDirectory(ContainerCase):
         later.words = ["replicate", later.file, self.url, "--", *later.app()]
         self.assertEqual(later.run().rows(), [1])
         self.assertEqual([path for path in later.data.iterdir() if path.is_symlink() or path.is_socket()], [])
+
+    def test_a_node_with_the_link_of_an_earlier_release_outlives_its_files(self):
+        container = self.container()
+        container.data.mkdir(parents=True)
+        (container.data / "db").symlink_to(container.volume)  # as 0.3.0 begins it
+        self.assertTrue(container.run().add(1))
+        self.assertTrue((container.data / "api.sock").is_socket())
+        self.succeeds(container, "backup", "sync")
+        container.data.rename(container.directory / "gone")
+        until(lambda: container.logged("INFO primary") >= 2)
+        until(lambda: container.add(2))
+        until(lambda: container.litefs("backup", "sync").returncode == 0)
+        self.assertEqual(self.stored_rows(), [1, 2])
 
     def outlives(self, change, expected):
         """`change` is a script that ends with a database in $dir, after the node has stored the row 1."""
