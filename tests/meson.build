@@ -4,7 +4,8 @@ tests_inc = include_directories('.')
 # Tests are compiled to be compiled fast: what they test is not (it is in liblitefs and the programs), nor are the
 # benchmarks. A test target takes these two, and what it says more of its own goes behind them.
 test_options = ['optimization=0']
-test_args = ['-g1']
+# clang 22 warns of the __COUNTER__ in doctest's macros.
+test_args = ['-g1'] + cpp.get_supported_arguments('-Wno-c2y-extensions')
 # Suites: 'slow' ones are for g++'s build alone in CI, and 'one-thread' ones have nothing for the thread sanitizer.
 # The limit of a whole suite. Each case has a shorter one, at which it says what it has waited for (wait.h).
 test_seconds = 1800

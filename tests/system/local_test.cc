@@ -227,7 +227,7 @@ TEST_CASE("a database that is copied over an ordinary file waits for the close o
   // On a slow machine the writer's close can come too late.
   std::string name = "over.db";
   for (int tries = 1; !copies(name, "sleep 0.1 >&- & exec 3>&-"); ++tries) {
-    REQUIRE(std::chrono::steady_clock::now() < program_deadline());
+    REQUIRE(std::chrono::steady_clock::now() < case_deadline());
     name = "over" + std::to_string(tries) + ".db";
   }
   cluster.wait_for_state(0, name, "ready");

@@ -1,0 +1,64 @@
+#!/usr/bin/python3 -B
+"""Runs one suite for `meson test --wrapper`, and ends its output with the processor time that it took.
+
+With --programs, each file of the build that the other directory has too is taken from there. So one list of suites
+serves the developer's build, a sanitizer's and the optimized one.
+
+A sanitizer's report fails the suite, also if it comes from a process whose end no case looks at.
+"""
+
+import argparse
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+SANITIZER_VARIABLES = ("ASAN_OPTIONS", "TSAN_OPTIONS", "UBSAN_OPTIONS")
+
+
+def replaced(word, build, other):
+    """meson names a program by its path from the build directory in a command, and by its whole path in a variable."""
+    path = Path(build, word)
+    if path.is_relative_to(build) and os.path.isfile(twin := other / path.relative_to(build)):
+        return str(twin)
+    return word
+
+
+def run(command, environment):
+    """Returns the exit status, as a shell gives it, and the seconds of processor time."""
+    process = subprocess.Popen(command, env=environment)
+    for ending in signal.SIGINT, signal.SIGTERM:  # meson sends them to the whole group, and the suite cleans up
+        signal.signal(ending, signal.SIG_IGN)
+    _, status, usage = os.wait4(process.pid, 0)
+    process.returncode = code = os.waitstatus_to_exitcode(status)
+    return (code if code >= 0 else 128 - code), usage.ru_utime + usage.ru_stime
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--programs", type=Path, metavar="DIR", help="another build of the same tree")
+    parser.add_argument("command", nargs=argparse.REMAINDER)
+    arguments = parser.parse_args()
+    command, environment = arguments.command, dict(os.environ)
+    if other := arguments.programs:
+        command = [replaced(word, Path.cwd(), other) for word in command]
+        environment |= {name: replaced(value, Path.cwd(), other) for name, value in environment.items()
+                        if name.startswith("LITEFS_")}
+    with tempfile.TemporaryDirectory(prefix="litefs-reports-") as reports:
+        os.chmod(reports, 0o1777)  # nodes run as other users too
+        environment |= {name: f"{environment[name]}:log_path={reports}/report" for name in SANITIZER_VARIABLES
+                        if name in environment}
+        status, seconds = run(command, environment)
+        for report in sorted(Path(reports).iterdir()):
+            text = report.read_text(errors="replace")
+            if "SUMMARY: " in text:  # else it is a notice, or the process was killed before it had found anything
+                print(text, file=sys.stderr)
+                status = 1
+    print(f"\nprocessor time: {seconds:.1f} s")
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main())
