@@ -21,10 +21,6 @@ def cases_in(command):
     return 1
 
 
-def whole(command):
-    return tuple(word for word in command if word not in ("--medium", "--long"))
-
-
 def paragraph(title, counts):
     """No line ends within a suite's name."""
     ordered = sorted(counts.items(), key=lambda pair: (-pair[1], pair[0]))
@@ -42,8 +38,8 @@ def report(build, runs):
             sampled[name] = left_out
         sizes[name] = cases + left_out
     # A suite NAME-cached repeats the command of NAME.
-    known = {whole(test["cmd"]): sizes[test["name"]] for test in planned if test["name"] in sizes}
-    absent = {test["name"]: known.get(whole(test["cmd"])) or cases_in(test["cmd"])
+    known = {tuple(test["cmd"]): sizes[test["name"]] for test in planned if test["name"] in sizes}
+    absent = {test["name"]: known.get(tuple(test["cmd"])) or cases_in(test["cmd"])
               for test in planned if test["name"] not in sizes}
     if not sampled and not absent:
         return ["left out: no case"]

@@ -6,10 +6,11 @@ tests_inc = include_directories('.')
 test_options = ['optimization=0']
 # clang 22 warns of the __COUNTER__ in doctest's macros.
 test_args = ['-g1'] + cpp.get_supported_arguments('-Wno-c2y-extensions')
-# Suites: 'slow' ones are for g++'s build alone in CI, and 'one-thread' ones have nothing for the thread sanitizer.
+# A suite's marks: `tests/run --fast` leaves out the 'slow' ones, and only `--full` runs the 'full' ones. The 'packaged'
+# ones need the packages, and the 'one-thread' ones have nothing for the thread sanitizer.
 # The limit of a whole suite. Each case has a shorter one, at which it says what it has waited for (wait.h).
 test_seconds = 1800
-# The suites NAME-cached run NAME on mounts without passthrough. Only `tests/run --full` runs the suite 'full'.
+# The suites NAME-cached run NAME on mounts without passthrough.
 no_passthrough_env = ['LITEFS_TEST_PASSTHROUGH=off']
 
 # doctest and its main() once for all. A program with a main() of its own takes test_doctest_dep alone.
@@ -30,6 +31,10 @@ if is_variable('litefs_exe')
     'timeout': test_seconds,
     'depends': litefs_exe,
     'env': python_env + ['LITEFS_BIN=' + litefs_exe.full_path()],
+  }
+  with_extension = web_settings + {
+    'depends': [litefs_exe, litefs_extension],
+    'env': web_settings['env'] + ['LITEFS_EXTENSION=' + litefs_extension.full_path()],
   }
 endif
 
@@ -76,7 +81,4 @@ subdir('sqlite_suite')
 subdir('examples')
 subdir('lint')
 subdir('model')
-# A sanitizer's figures would mean nothing.
-if get_option('b_sanitize') == 'none'
-  subdir('bench')
-endif
+subdir('bench')

@@ -45,7 +45,9 @@ def main():
     if other := arguments.programs:
         command = [replaced(word, Path.cwd(), other) for word in command]
         environment |= {name: replaced(value, Path.cwd(), other) for name, value in environment.items()
-                        if name.startswith("LITEFS_")}
+                        if name.startswith("LITEFS")}
+        if "LD_LIBRARY_PATH" in environment:  # meson sets it for the programs that link liblitefs.so
+            environment["LD_LIBRARY_PATH"] = f"{other}:{environment['LD_LIBRARY_PATH']}"
     with tempfile.TemporaryDirectory(prefix="litefs-reports-") as reports:
         os.chmod(reports, 0o1777)  # nodes run as other users too
         environment |= {name: f"{environment[name]}:log_path={reports}/report" for name in SANITIZER_VARIABLES

@@ -2,7 +2,7 @@
 
 Arguments: the JSON logs that `meson test` writes. A program of doctest counts with its test cases, SQLite's test files
 count each; one that fails without saying so (it crashed, ran into its time limit) with one failure more, and any other
-program as one test. The slowest programs are named, as their time is everybody's. The last line is "N passed, N failed",
+program as one test. The costliest programs are named, as their time is everybody's. The last line is "N passed, N failed",
 with ", N skipped" when some were. Exit status 1 when a test failed or a log is missing.
 
 --passed NAME and --failed NAME count a check that has no log. With --must-mount a program has failed that was skipped
@@ -24,7 +24,8 @@ CASES = re.compile(
 # doctest also counts as skipped what a filter on the command line leaves out.
 FILTER = re.compile(r"^--?(dt-)?(tc|ts|sf|test-case|test-suite|source-file|tce|tse|sfe|long|medium)")
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
-SLOWEST = 10
+COSTLIEST = 10
+COST = re.compile(r"\s*processor time: ([\d.]+) s\s*$")  # by suite_wrapper.py
 # The lines in which doctest, a sanitizer or SQLite's suite say what went wrong.
 REASON = re.compile(r"^TEST CASE:|ERROR: |^  values: |^SUMMARY: |runtime error: |^FAILED")
 REASONS_MAX = 4
@@ -54,15 +55,23 @@ def in_short(test, build):
     return "\n".join([f"failed: {test['name']} ({build})"] + ["  " + line[:200] for line in reasons])
 
 
-def name_slowest(durations):
-    print("the slowest tests:")
-    for seconds, name, build in sorted(durations, reverse=True)[:SLOWEST]:
-        print(f"{seconds:7.1f} s  {name}  ({build})")
+def take_cost(test):
+    """Takes the wrapper's line out of the program's output, and returns its seconds; 0 if there is none."""
+    found = COST.search(test.get("stdout") or "")
+    if found:
+        test["stdout"] = test["stdout"][:found.start()]
+    return float(found[1]) if found else 0
+
+
+def name_costliest(costs):
+    print(f"{len(costs)} suites took {sum(cost[0] for cost in costs) / 60:.1f} minutes of processor time; the most:")
+    for processor_s, elapsed_s, name, build in sorted(costs, reverse=True)[:COSTLIEST]:
+        print(f"{processor_s:6.0f} s in {elapsed_s:4.0f} s  {name}  ({build})")
 
 
 def main(logs, passed, failed, must_mount, with_left_out):
     total = [len(passed), len(failed), 0]
-    durations = []
+    costs = []
     omissions = []
     failures = [f"failed: {name}; see above" for name in failed]
     broken = False
@@ -78,13 +87,13 @@ def main(logs, passed, failed, must_mount, with_left_out):
             print(f"{log}: no test ran")
             broken = True
         directory = os.path.dirname(os.path.dirname(os.path.abspath(log)))
-        build = os.path.basename(directory)
+        build = os.path.basename(log).partition("-suite_wrapper")[0]
         if with_left_out and log == logs[0]:
             omissions += left_out.report(directory, [(test, sum(count(test))) for test in tests])
         elif with_left_out:
-            omissions.insert(0, f"{build} has repeated only {len(tests)} of the suites")
+            omissions.insert(0, f"{build} has repeated {len(tests)} of the suites")
         for test in tests:
-            durations.append((test.get("duration") or 0, test["name"], build))
+            costs.append((take_cost(test), test.get("duration") or 0, test["name"], build))
             counts = count(test)
             if must_mount and not counts[1] and CANNOT_MOUNT.search(test.get("stdout") or ""):
                 counts = (counts[0], max(counts[2], 1), 0)
@@ -98,7 +107,7 @@ def main(logs, passed, failed, must_mount, with_left_out):
                 for line in (test.get("stdout") or "").splitlines():
                     if line.startswith("skipped: "):
                         print(f"{test['name']}: {line}")
-    name_slowest(durations)
+    name_costliest(costs)
     for line in failures + omissions:
         print(line)
     if broken:

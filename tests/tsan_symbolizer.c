@@ -69,4 +69,13 @@ bool __sanitizer_symbolize_data(const char* module, uint64_t offset, char* answe
   return snprintf(answer, (size_t)size, "%s\n%" PRIu64 " %" PRIu64 "\n\n", symbol.name, symbol.start, symbol.size) <
          size;
 }
+
+// The sanitizer calls these too if the first is there.
+bool __sanitizer_symbolize_set_demangle(bool is_on) { return is_on; }
+bool __sanitizer_symbolize_set_inline_frames(bool is_on) { return is_on; }
+void __sanitizer_symbolize_flush(void) {}
+
+bool __sanitizer_symbolize_demangle(const char* name, char* answer, int size) {
+  return snprintf(answer, (size_t)size, "%s", name) < size;
+}
 // NOLINTEND(bugprone-reserved-identifier)

@@ -18,14 +18,9 @@ test('backup-maintenance', python, args: files('maintenance_test.py'), kwargs: w
   'depends': [litefs_exe, stepped_clock],
   'env': web_settings['env'] + ['LITEFS_STEPPED_CLOCK=' + stepped_clock.full_path()]})
 
-# Python cannot load an extension that is built with a sanitizer.
-past_env = get_option('b_sanitize') == 'none' ? ['LITEFS_EXTENSION=' + litefs_extension.full_path()] : []
-test('backup-past', python, args: files('past_test.py'),
-  kwargs: web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + past_env})
-if get_option('b_sanitize') == 'none'
-  test('backup-restorable', python, args: files('restorable_test.py'), kwargs: with_extension)
-endif
-if has_coordinators and get_option('b_sanitize') == 'none'
+test('backup-past', python, args: files('past_test.py'), kwargs: with_extension)
+test('backup-restorable', python, args: files('restorable_test.py'), kwargs: with_extension)
+if has_coordinators
   foreach name : ['bootstrap', 'disaster', 'own_files']
     test('backup-' + name.replace('_', '-'), with_consul,
       args: with_consul_args + [python.full_path(), files(name + '_test.py')], kwargs: with_extension)

@@ -11,15 +11,13 @@ import sqlite3
 import subprocess
 import sys
 import time
-import unittest
 from pathlib import Path
 
 from support.backed_up import begin_without_backup, sync
 from support.case import Case, main
-from support.node import until
+from support.node import EXTENSION, until
 from support.sandbox import NOBODY, without_capabilities
 
-EXTENSION = os.environ.get("LITEFS_EXTENSION")
 ROWS = "SELECT x FROM t ORDER BY x"
 LARGE = ("CREATE TABLE t(id INTEGER PRIMARY KEY, x)",
          "WITH n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < 8000) "
@@ -115,7 +113,6 @@ class PastCase(Case):
                         file.write(b"damaged!")
 
 
-@unittest.skipUnless(EXTENSION, "Python cannot load an extension that has a sanitizer")
 class ThroughTheExtension(PastCase):
     def test_deleted_rows_come_back_in_the_owner_and_in_a_client(self):
         node = self.node(backup=self.backup())

@@ -28,13 +28,10 @@ foreach name : ['later_data', 'stored_application', 'stored_backups', 'versions'
   test('compat-' + name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: compat_settings)
 endforeach
 
-# A sanitized library cannot be loaded by other programs, and each build directory would build the release again.
-if get_option('b_sanitize') == 'none'
-  foreach name : ['interface', 'old_programs', 'rolling_upgrade']
-    test('compat-' + name.replace('_', '-'), python, args: files(name + '_test.py'), priority: 1, kwargs: compat_settings)
-  endforeach
-  foreach release : ['0bef75e', 'eb50e74', '33a03828']
-    test('compat-rolling-upgrade-' + release, python, args: files('rolling_upgrade_test.py'), suite: ['slow', 'full'],
-      kwargs: compat_settings + {'env': compat_settings['env'] + ['LITEFS_RELEASE=' + release]})
-  endforeach
-endif
+foreach name : ['interface', 'old_programs', 'rolling_upgrade']
+  test('compat-' + name.replace('_', '-'), python, args: files(name + '_test.py'), priority: 1, kwargs: compat_settings)
+endforeach
+foreach release : ['0bef75e', 'eb50e74', '33a03828']
+  test('compat-rolling-upgrade-' + release, python, args: files('rolling_upgrade_test.py'), suite: ['slow', 'full'],
+    kwargs: compat_settings + {'env': compat_settings['env'] + ['LITEFS_RELEASE=' + release]})
+endforeach

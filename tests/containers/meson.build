@@ -2,8 +2,5 @@
 foreach name : ['chosen', 'deploy', 'directory', 'litestream', 'overlap', 'placed', 'stores']
   test('containers-' + name, python, args: files(name + '_test.py'), kwargs: web_settings)
 endforeach
-# Python cannot load an extension that is built with a sanitizer.
-if get_option('b_sanitize') == 'none'
-  test('containers-lease', python, args: files('lease_test.py'), kwargs: with_extension)
-  test('containers-outage', python, args: files('outage_test.py'), kwargs: with_extension)
-endif
+test('containers-lease', python, args: files('lease_test.py'), kwargs: with_extension)
+test('containers-outage', python, args: files('outage_test.py'), kwargs: with_extension)

@@ -5,20 +5,17 @@ if is_variable('example_guestbook')
   test('examples', test_examples, timeout: test_seconds, depends: [example_guestbook, example_kv],
     env: ['LITEFS_GUESTBOOK=' + example_guestbook.full_path(), 'LITEFS_KV=' + example_kv.full_path()])
 
-  # A program that is built without a sanitizer cannot load a library that is built with one.
-  if get_option('b_sanitize') == 'none'
-    test('install', find_program('install_test.sh'),
-      args: [meson.project_source_root(), meson.project_build_root(), test_examples],
-      depends: [liblitefs_shared, liblitefs_static, litefs_program, cli_documents, test_examples],
-      timeout: test_seconds)
-    # It compiles the whole library once more.
-    test('subproject', find_program('subproject_test.sh'), args: [meson.project_source_root(), test_examples],
-      suite: ['slow', 'full'], timeout: test_seconds)
-    test('linking', find_program('linking_test.sh'),
-      args: [meson.project_source_root(), meson.project_build_root(), test_examples],
-      depends: [liblitefs_shared, liblitefs_static, litefs_program, litefs_extension, cli_documents],
-      timeout: test_seconds)
-  endif
+  test('install', find_program('install_test.sh'),
+    args: [meson.project_source_root(), meson.project_build_root(), test_examples],
+    depends: [liblitefs_shared, liblitefs_static, litefs_program, cli_documents, test_examples],
+    timeout: test_seconds)
+  # It compiles the whole library once more.
+  test('subproject', find_program('subproject_test.sh'), args: [meson.project_source_root(), test_examples],
+    suite: ['slow', 'full'], timeout: test_seconds)
+  test('linking', find_program('linking_test.sh'),
+    args: [meson.project_source_root(), meson.project_build_root(), test_examples],
+    depends: [liblitefs_shared, liblitefs_static, litefs_program, litefs_extension, cli_documents],
+    timeout: test_seconds)
 endif
 
 test('failed-build', find_program('failed_build_test.sh'), args: meson.project_source_root() / '.ci/setup',

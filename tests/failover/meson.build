@@ -1,10 +1,9 @@
-# tests/security preloads it too, also into a node that has a sanitizer.
+# tests/security preloads it too.
 stepped_clock = shared_module('stepped_clock', files('stepped_clock.cc'), name_prefix: '',
-  dependencies: meson.get_compiler('cpp').find_library('dl', required: false),
-  cpp_args: '-fno-sanitize=all', link_args: '-fno-sanitize=all')
+  dependencies: meson.get_compiler('cpp').find_library('dl', required: false))
 
-# Clusters under faults. Python runs the VFS nodes, and cannot load an extension that is built with a sanitizer.
-if is_variable('litefs_exe') and get_option('b_sanitize') == 'none'
+# Clusters under faults.
+if is_variable('litefs_exe')
   test('failover-checker', python, args: files('checker_test.py'), env: python_env, timeout: test_seconds)
 
   failover = files('failover_test.py')
@@ -19,7 +18,7 @@ if is_variable('litefs_exe') and get_option('b_sanitize') == 'none'
   test('failover-async', python, args: [failover, '--durability=async', '--rounds=18'], kwargs: failover_settings)
   test('failover-five', python, args: [failover, '--nodes=5', '--rounds=8'], kwargs: failover_settings)
   test('failover-cached', python, args: [failover, '--rounds=18'],
-    kwargs: failover_settings + {'suite': ['slow', 'full'], 'env': failover_settings['env'] + no_passthrough_env})
+    kwargs: failover_settings + {'env': failover_settings['env'] + no_passthrough_env})
   benchmark('failover-resume', python, args: [failover, '--resume-within=5'], kwargs: failover_settings)
   if has_coordinators
     test('failover-etcd', python, args: [failover, '--lease=etcd', '--rounds=8'], kwargs: failover_settings)

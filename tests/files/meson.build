@@ -2,7 +2,4 @@
 foreach name : ['copies', 'moving', 'restore']
   test('files-' + name, python, args: files(name + '_test.py'), kwargs: web_settings)
 endforeach
-# Python cannot load an extension that is built with a sanitizer.
-if get_option('b_sanitize') == 'none'
-  test('files-failures', python, args: files('failures_test.py'), kwargs: with_extension)
-endif
+test('files-failures', python, args: files('failures_test.py'), kwargs: with_extension)

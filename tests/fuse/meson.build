@@ -4,7 +4,7 @@ test_fuse = executable('test_fuse',
   dependencies: [fuse_room_dep, sqlite_dep, test_doctest_dep],
   override_options: test_options, cpp_args: test_args)
 test('fuse', test_fuse, timeout: test_seconds)
-test('fuse-cached', test_fuse, args: ['--test-suite=mount'], suite: 'full', env: no_passthrough_env,
+test('fuse-cached', test_fuse, args: ['--test-suite=mount'], env: no_passthrough_env,
   timeout: test_seconds)
 
 # The bare mount that the benchmarks compare with.

@@ -12,8 +12,8 @@ if has_coordinators
   test_coordinator = executable('test_coordinator', lease_contract_sources,
     files('coordinator_test.cc', 'coordinator_view_test.cc', 'http_relay.cc'),
     dependencies: servers_dep, override_options: test_options, cpp_args: test_args)
-  test('lease-etcd', test_coordinator, args: 'etcd', suite: 'fast', timeout: test_seconds)
-  test('lease-consul', with_consul, args: with_consul_args + [test_coordinator, 'consul'], suite: 'fast',
+  test('lease-etcd', test_coordinator, args: 'etcd', timeout: test_seconds)
+  test('lease-consul', with_consul, args: with_consul_args + [test_coordinator, 'consul'],
     timeout: test_seconds)
 endif
 

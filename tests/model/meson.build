@@ -1,6 +1,3 @@
-# Spin's searches run no code of the product, so a sanitizer has nothing to add.
-if get_option('b_sanitize') == 'none'
-  test('model', python, args: files('authority_test.py'), env: python_env, timeout: test_seconds, priority: 1)
-  test('model-deep', python, args: [files('authority_test.py'), '--deep'], env: python_env, timeout: test_seconds,
-    suite: ['slow', 'full'])
-endif
+test('model', python, args: files('authority_test.py'), env: python_env, timeout: test_seconds, priority: 1)
+test('model-deep', python, args: [files('authority_test.py'), '--deep'], env: python_env, timeout: test_seconds,
+  suite: ['slow', 'full'])

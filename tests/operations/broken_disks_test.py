@@ -144,8 +144,6 @@ class Hung(DiskCase):
         self.check_hang(self.nodes(durability=QUORUM))
 
     def test_with_the_vfs(self):
-        if "LITEFS_EXTENSION" not in os.environ:
-            self.skipTest("Python cannot load this build's extension")
         self.way = "vfs"
         self.check_hang(self.nodes())
 

@@ -125,7 +125,7 @@ class Output(ServeCase):
 class Timeline(ServeCase):
     def test_changes_of_the_primary_are_merged_over_all_front_ends_and_outlast_a_restart(self):
         nodes = self.cluster(3, "raft", start=False)
-        for node, way in zip(nodes, ("serve", "mount", "vfs" if os.environ.get("LITEFS_EXTENSION") else "serve")):
+        for node, way in zip(nodes, ("serve", "mount", "vfs")):
             node.use(way).config["lease"]["raft"]["election-timeout"] = "10s"  # the witness tells of the kill
         start_all(nodes)
         make_primary(nodes[1])

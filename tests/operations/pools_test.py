@@ -10,7 +10,6 @@ import signal
 import sqlite3
 import subprocess
 import sys
-import unittest
 
 from support import sandbox
 from support.case import Case, main
@@ -196,7 +195,6 @@ class Pools(Case):
         write([primary], "app.db", "INSERT OR IGNORE INTO t VALUES(2)")
         self.check_rows(primary, replica, [1, 2])
 
-    @unittest.skipUnless("LITEFS_EXTENSION" in os.environ, "there is no extension that Python can load")
     def test_connections_to_the_original_keep_nobody_from_a_copy_without_a_mount(self):
         original = self.node().start()
         original.sql("app.db", "PRAGMA journal_mode=WAL", CREATE)

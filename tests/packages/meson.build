@@ -1,11 +1,10 @@
 # What `.ci/package` makes, and the files of the deployment guides, used as a user would.
 
-# NAME runs NAME_test.py on the files in LITEFS_DIST. `tests/run --full` makes them first.
+# NAME runs NAME_test.py on the files in LITEFS_DIST. `tests/run --packaged` and `--full` make them first.
 package_suites = [
   'npm',
   'wheel',
   'deb',
-  'empty-root',
   'systemd',
   'kubernetes',
   'containers',
@@ -15,9 +14,13 @@ foreach name : package_suites
   test('package-' + name, python, args: files(name.underscorify() + '_test.py'), env: python_env,
     suite: ['slow', 'full'], timeout: 2 * test_seconds)
 endforeach
+packaged_settings = {'env': python_env, 'suite': 'packaged', 'timeout': test_seconds}
+test('package-empty-root', python, args: files('empty_root_test.py'), kwargs: packaged_settings)
+test('package-program', python, args: [files('program_test.py'), 'Files', 'FirstSteps', 'OtherMachines'],
+  kwargs: packaged_settings)
 if has_coordinators
-  test('package-program', with_consul, args: with_consul_args + [python.full_path(), files('program_test.py')],
-    env: python_env, suite: ['slow', 'full'], timeout: 2 * test_seconds)
+  test('package-program-suites', with_consul,
+    args: with_consul_args + [python.full_path(), files('program_test.py'), 'OrdinarySuites'], kwargs: packaged_settings)
 endif
 
 test('container-files', python, args: files('container_files_test.py'), kwargs: web_settings)

@@ -101,12 +101,19 @@ class OtherMachines(BackupCase):
         self.assertIn("VALUES(1)", dump(self.restore("app.db")))
 
 
-class OrdinarySuites(Case):
+class SuiteCase(Case):
     def passes(self, suite, *words):
         done = subprocess.run([sys.executable, TOP / "tests" / suite, *words], stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, text=True)
         self.assertTrue(re.search(r"\| [1-9]\d* passed \| 0 failed \| 0 skipped", done.stdout), done.stdout)
 
+
+class FirstSteps(SuiteCase):
+    def test_the_readmes_cluster(self):
+        self.passes("tools/init_test.py", "-kreadme")
+
+
+class OrdinarySuites(SuiteCase):
     def test_tls(self):
         # The other cases set the clock by LD_PRELOAD, which a static program ignores.
         self.passes("security/tls_test.py", *(f"-k{word}" for word in ("secret", "reload", "authority", "host_name")))

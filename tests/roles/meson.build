@@ -9,10 +9,9 @@ if is_variable('litefs_exe')
     dependencies: [system_test_dep] + (has_coordinators ? [servers_dep] : []),
     override_options: test_options, cpp_args: test_args)
   foreach name : roles_suites
-    test('roles-' + name, test_roles, args: '--test-suite=' + name, suite: 'fast',
+    test('roles-' + name, test_roles, args: '--test-suite=' + name,
       timeout: test_seconds, env: system_env + linked_env, depends: system_programs + [linked_app])
-    test('roles-' + name + '-cached', test_roles, args: '--test-suite=' + name,
-      suite: name == 'durability' ? 'fast' : ['fast', 'full'], timeout: test_seconds,
+    test('roles-' + name + '-cached', test_roles, args: '--test-suite=' + name, timeout: test_seconds,
       env: system_env + linked_env + no_passthrough_env, depends: system_programs + [linked_app])
   endforeach
   test('roles-warnings', python, args: files('warnings_test.py'), kwargs: web_settings)

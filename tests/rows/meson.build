@@ -10,7 +10,6 @@ endif
 
 if is_variable('web_settings')
   foreach name : ['history', 'undo']
-    test('rows-' + name, python, args: files(name + '_test.py'),
-      kwargs: web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + extension_env})
+    test('rows-' + name, python, args: files(name + '_test.py'), kwargs: with_extension)
   endforeach
 endif

@@ -3,7 +3,6 @@
 import contextlib
 import itertools
 import json
-import os
 import re
 import sqlite3
 import subprocess
@@ -239,7 +238,7 @@ class Undo(PastCase):
 
     def test_each_front_end_undoes_with_a_quorum_and_a_replica_refuses(self):
         nodes = self.cluster(3, "raft", start=False, durability={"level": "quorum", "timeout": "10m"})
-        for node, way in zip(nodes, ("mount", "serve", "vfs" if os.environ.get("LITEFS_EXTENSION") else "mount")):
+        for node, way in zip(nodes, ("mount", "serve", "vfs")):
             self.back_up(node.use(way)).config["lease"]["raft"]["election-timeout"] = "10s"
         self.primary = start_all(nodes)[0]
         make_primary(self.primary)

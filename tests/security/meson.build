@@ -6,8 +6,7 @@ security_settings = web_settings + {
 test('security-tls', python, args: files('tls_test.py'), kwargs: security_settings)
 test('security-tokens', python, args: files('tokens_test.py'), kwargs: web_settings)
 test('security-outside', python, args: files('outside_test.py'), kwargs: web_settings)
-# Python cannot load an extension that is built with a sanitizer.
-if is_variable('example_guestbook') and get_option('b_sanitize') == 'none'
+if is_variable('example_guestbook')
   test('security-front-ends', python, args: files('front_ends_test.py'), timeout: test_seconds,
     depends: [litefs_exe, litefs_extension, example_guestbook],
     env: web_settings['env'] + ['LITEFS_EXTENSION=' + litefs_extension.full_path(),

@@ -11,26 +11,22 @@ if has_coordinators
   test('serve-coordinators', with_consul,
     args: with_consul_args + [python.full_path(), files('coordinators_test.py')], kwargs: web_settings)
 endif
-# Python cannot load an extension that is built with a sanitizer.
-if get_option('b_sanitize') == 'none'
-  with_extension = web_settings + {'depends': [litefs_exe, litefs_extension], 'env': web_settings['env'] + extension_env}
-  test('serve-mixed', python, args: files('mixed_test.py'), kwargs: with_extension)
-  test('recovery', python, args: files('recovery_test.py'), kwargs: with_extension)
-  test('missing-files', python, args: files('missing_test.py'), kwargs: with_extension)
-  test('serve-commits', python, args: files('commits_test.py'), kwargs: web_settings)
-  test('serve-closes', python, args: files('closes_test.py'), kwargs: web_settings)
-  test('serve-without-proc', python, args: files('without_proc_test.py'), kwargs: web_settings)
-  test('serve-unguarded', python, args: files('unguarded_test.py'), kwargs: web_settings)
-  preload_host = executable('preload_host', files('preload_host.cc'), cpp_args: cold_args,
-    dependencies: [sqlite_dep, threads_dep, cpp.find_library('dl')])
-  test('serve-hosts', python, args: files('hosts_test.py'), kwargs: web_settings + {
-    'depends': [litefs_exe, preload_host],
-    'env': web_settings['env'] + ['LITEFS_PRELOAD_HOST=' + preload_host.full_path()]})
-  held_sync = shared_module('held_sync', files('held_sync.cc'), name_prefix: '')
-  test('serve-wal-limit', python, args: files('wal_limit_test.py'), kwargs: web_settings + {
-    'depends': [litefs_exe, held_sync],
-    'env': web_settings['env'] + ['LITEFS_HELD_SYNC=' + held_sync.full_path()]})
-  test('serve-sync', python, args: files('sync_test.py'), kwargs: with_extension)
-  test('serve-guests', python, args: files('guests_test.py'), kwargs: with_extension)
-  test('other-users', python, args: files('other_users_test.py'), kwargs: with_extension)
-endif
+test('serve-mixed', python, args: files('mixed_test.py'), kwargs: with_extension)
+test('recovery', python, args: files('recovery_test.py'), kwargs: with_extension)
+test('missing-files', python, args: files('missing_test.py'), kwargs: with_extension)
+test('serve-commits', python, args: files('commits_test.py'), kwargs: web_settings)
+test('serve-closes', python, args: files('closes_test.py'), kwargs: web_settings)
+test('serve-without-proc', python, args: files('without_proc_test.py'), kwargs: web_settings)
+test('serve-unguarded', python, args: files('unguarded_test.py'), kwargs: web_settings)
+preload_host = executable('preload_host', files('preload_host.cc'), cpp_args: cold_args,
+  dependencies: [sqlite_dep, threads_dep, cpp.find_library('dl')])
+test('serve-hosts', python, args: files('hosts_test.py'), kwargs: web_settings + {
+  'depends': [litefs_exe, preload_host],
+  'env': web_settings['env'] + ['LITEFS_PRELOAD_HOST=' + preload_host.full_path()]})
+held_sync = shared_module('held_sync', files('held_sync.cc'), name_prefix: '')
+test('serve-wal-limit', python, args: files('wal_limit_test.py'), kwargs: web_settings + {
+  'depends': [litefs_exe, held_sync],
+  'env': web_settings['env'] + ['LITEFS_HELD_SYNC=' + held_sync.full_path()]})
+test('serve-sync', python, args: files('sync_test.py'), kwargs: with_extension)
+test('serve-guests', python, args: files('guests_test.py'), kwargs: with_extension)
+test('other-users', python, args: files('other_users_test.py'), kwargs: with_extension)

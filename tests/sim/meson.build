@@ -1,5 +1,4 @@
-# A sanitizer's runtime cannot run under ptrace.
-if host_machine.cpu_family() == 'x86_64' and get_option('b_sanitize') == 'none'
+if host_machine.cpu_family() == 'x86_64'
   simulator = executable('litefs-sim',
     files('tracer/disk.cc', 'tracer/files.cc', 'tracer/kernel.cc', 'tracer/main.cc', 'tracer/network.cc',
       'tracer/processes.cc', 'tracer/scheduler.cc', 'tracer/tracee.cc', 'tracer/waits.cc'),

@@ -152,6 +152,28 @@ TEST_CASE("the modules of lib/db include each other in no cycle") {
   for (const auto& [module, needed] : needs) FAIL_CHECK(module << " is in a cycle, or above one");
 }
 
+// An edit of a header compiles all source files that reach it.
+TEST_CASE("few source files reach a part of the node or of a database") {
+  std::multimap<std::string, std::string> includers;
+  for (const char* directory : {"lib", "fuse", "vfs"}) {
+    for (const Include& include : includes_below(LITEFS_SOURCE_DIR, directory))
+      includers.emplace(include.header, include.file.starts_with("lib/") ? include.file.substr(4) : include.file);
+  }
+  for (const char* header : {"db/plain/checkpointer.h", "node/scrubber.h"}) {
+    std::set<std::string> reached;
+    for (std::vector<std::string> waiting = {header}; !waiting.empty();) {
+      auto [at, end] = includers.equal_range(waiting.back());
+      for (waiting.pop_back(); at != end; ++at) {
+        if (reached.insert(at->second).second) waiting.push_back(at->second);
+      }
+    }
+    std::erase_if(reached, [](const std::string& file) { return !file.ends_with(".cc"); });
+    INFO(header, ": node.h and database.h must only declare their parts");
+    CHECK(reached.size() > 0);
+    CHECK(reached.size() <= 30);
+  }
+}
+
 // Else it would mean something else in a test than in the library.
 TEST_CASE("no header uses a macro whose name doctest takes") {
   const fs::path top = LITEFS_SOURCE_DIR;

@@ -4,8 +4,5 @@ test_source = executable('test_source',
     'runtime_test.cc', 'sizes_test.cc'),
   dependencies: [config_dep, test_main_dep], override_options: test_options,
   cpp_args: test_args + ['-DLITEFS_SOURCE_DIR="' + meson.project_source_root() + '"'])
-# It reads files and starts no node, so a sanitizer has nothing to add.
-if get_option('b_sanitize') == 'none'
-  test('source', test_source, suite: 'one-thread', timeout: test_seconds)
-  test('site', python, args: files('site_test.py'), env: python_env, suite: 'one-thread', timeout: test_seconds)
-endif
+test('source', test_source, suite: 'one-thread', timeout: test_seconds)
+test('site', python, args: files('site_test.py'), env: python_env, suite: 'one-thread', timeout: test_seconds)

@@ -1,5 +1,4 @@
-# SQLite's shell cannot load an extension that is built with a sanitizer.
-if has_coordinators and get_option('b_sanitize') == 'none'
+if has_coordinators
   stories = [files('run'), '--build', meson.project_build_root()]
   stories_settings = with_extension + {'depends': [litefs_exe, litefs_extension, stepped_clock]}
   test('stories-coverage', python, args: files('coverage_test.py'), kwargs: stories_settings)

@@ -1,7 +1,7 @@
 """Runs a program's unittest cases, each under a time limit of its own.
 
-LITEFS_TEST_LIMIT_S after its start a case fails, with the line at which it stood. LITEFS_TEST_CASE chooses cases as
-unittest's argument `-k` does.
+LITEFS_TEST_LIMIT_S after its start a case fails, with the line at which it stood, and no further case runs.
+LITEFS_TEST_CASE chooses cases as unittest's argument `-k` does.
 """
 
 import faulthandler
@@ -56,6 +56,7 @@ class TimedResult(unittest.TextTestResult):
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
     def interrupt(self, *_):
+        self.stop()  # the other cases would likely wait as long, and for the same reason
         raise TimeIsOver(f"the case still waits after {self.limit_s} s, the limit that LITEFS_TEST_LIMIT_S sets")
 
     def end_program(self, subject):

@@ -14,39 +14,33 @@ test('vfs-pair', linked_tests['pair'], timeout: test_seconds,
   env: linked_env, depends: linked_app)
 test('vfs-clients', linked_tests['clients'], timeout: test_seconds,
   env: linked_env, depends: linked_app)
-# What the address sanitizer allocates with may be locked by another thread when a process is forked (LLVM 14), and the
-# child, which opens a node here, then waits for ever.
-if not get_option('b_sanitize').contains('address')
-  test('vfs-fork', linked_tests['fork'], timeout: test_seconds, env: linked_env, depends: linked_app)
-endif
+test('vfs-fork', linked_tests['fork'], timeout: test_seconds, env: linked_env, depends: linked_app)
 test('vfs-stopped', linked_tests['stopped'], suite: 'slow', priority: 1, timeout: test_seconds,
   env: linked_env, depends: linked_app)
 test('vfs-delete', linked_tests['delete'], timeout: test_seconds,
   env: linked_env, depends: linked_app)
 if is_variable('litefs_exe')
   test('vfs-mixed', executable('test_vfs_mixed', files('mixed_test.cc'),
-    dependencies: [system_test_dep], override_options: test_options, cpp_args: test_args), suite: 'fast', timeout: test_seconds,
+    dependencies: [system_test_dep], override_options: test_options, cpp_args: test_args), timeout: test_seconds,
     env: system_env + linked_env, depends: system_programs + [linked_app])
 endif
 
-# The loadable extension, in programs that know nothing of it. A sanitizer would have to be loaded before the program.
+# The loadable extension, in programs that know nothing of it.
 test('extension-symbols', find_program('extension_symbols_test.sh'), args: litefs_extension,
   timeout: test_seconds)
-if get_option('b_sanitize') == 'none'
-  test('extension', python, args: files('extension_test.py'), timeout: test_seconds, depends: litefs_extension,
-    env: python_env + ['LITEFS_EXTENSION=' + litefs_extension.full_path()])
-  test('vfs-import', python, args: files('import_test.py'), timeout: test_seconds,
-    depends: [litefs_program, litefs_extension, liblitefs_shared],
-    env: python_env + ['LITEFS_BIN=' + litefs_program.full_path(), 'LITEFS_EXTENSION=' + litefs_extension.full_path(),
-      'LITEFS_LIBRARY=' + liblitefs_shared.full_path()])
-  package_env = python_env + ['LITEFS_EXTENSION=' + litefs_extension.full_path(),
-    'PYTHONPATH=' + (meson.project_source_root() / 'vfs/python')]
-  test('python-api', python, args: files('python_api_test.py'), depends: litefs_extension, env: package_env,
-    timeout: test_seconds)
-  examples = meson.project_source_root() / 'examples'
-  test('example-python', python, args: [examples / 'python/notes.py'], depends: litefs_extension,
-    env: package_env, timeout: test_seconds)
-  # It compiles SQLite.
-  test('example-node', find_program('node_example_test.sh'), args: [examples / 'node', litefs_extension],
-    suite: ['slow', 'full'], priority: 1, timeout: test_seconds)
-endif
+test('extension', python, args: files('extension_test.py'), timeout: test_seconds, depends: litefs_extension,
+  env: python_env + ['LITEFS_EXTENSION=' + litefs_extension.full_path()])
+test('vfs-import', python, args: files('import_test.py'), timeout: test_seconds,
+  depends: [litefs_program, litefs_extension, liblitefs_shared],
+  env: python_env + ['LITEFS_BIN=' + litefs_program.full_path(), 'LITEFS_EXTENSION=' + litefs_extension.full_path(),
+    'LITEFS_LIBRARY=' + liblitefs_shared.full_path()])
+package_env = python_env + ['LITEFS_EXTENSION=' + litefs_extension.full_path(),
+  'PYTHONPATH=' + (meson.project_source_root() / 'vfs/python')]
+test('python-api', python, args: files('python_api_test.py'), depends: litefs_extension, env: package_env,
+  timeout: test_seconds)
+examples = meson.project_source_root() / 'examples'
+test('example-python', python, args: [examples / 'python/notes.py'], depends: litefs_extension,
+  env: package_env, timeout: test_seconds)
+# It compiles SQLite.
+test('example-node', find_program('node_example_test.sh'), args: [examples / 'node', litefs_extension],
+  suite: ['slow', 'full'], priority: 1, timeout: test_seconds)
