@@ -199,6 +199,11 @@ int lock_file(sqlite3_file* f, int level) {
   }
   auto lock = [&] { return methods_of(f).xLock(real_of(f), level); };
   const int code = level == SQLITE_LOCK_SHARED ? apart_from_others(f, lock) : lock();
+  // The node keeps a database's former file locked for good (db/files/outgoing_file.h), so waiting is of no use.
+  int moved = 0;
+  if (code == SQLITE_BUSY && level == SQLITE_LOCK_SHARED)
+    methods_of(f).xFileControl(real_of(f), SQLITE_FCNTL_HAS_MOVED, &moved);
+  if (moved) return SQLITE_CANTOPEN;
   if (code != SQLITE_OK) return code;
   const bool plays_back = level == SQLITE_LOCK_EXCLUSIVE && state.level < SQLITE_LOCK_RESERVED;
   state.level = std::max(state.level, level);

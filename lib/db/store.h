@@ -35,6 +35,7 @@ class Store {
   std::vector<std::shared_ptr<Database>> open_ones() { return open_.all(); }
   OpenDatabases& open_databases() { return open_; }
   DeletedStates& deleted_states() { return *env_.deleted; }
+  RetiredFiles& retired_files() { return *env_.retired; }
   // The databases whose journals name the super-journal of this name (below DATA/db), always in the same order.
   Result<std::vector<std::shared_ptr<Database>>> group_members(const std::string& super_journal);
   // The super-journal of this name (below DATA/db) is about to be unlinked: this commits, in all databases whose

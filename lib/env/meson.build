@@ -16,6 +16,7 @@ env_sources = files(
   'process.cc',
   'process_usage.cc',
   'quiet_signals.cc',
+  'sole_opener.cc',
   'worker_pool.cc',
   'write_watch.cc',
 )

@@ -4,6 +4,7 @@
 
 #include "db/apply/deleted_states.h"
 #include "db/capture/journal_capture.h"
+#include "db/files/retired_files.h"
 #include "db/lifecycle/lifecycle.h"
 #include "db/state/history.h"
 #include "env/process.h"
@@ -93,6 +94,7 @@ void Housekeeper::tick() {
     post_once("removals", [this] { take_removals(); });
   }
   if (!store_.deleted_states().is_empty()) post_once("deleted states", [this] { store_.deleted_states().trim(); });
+  if (!store_.retired_files().is_empty()) post_once("retired files", [this] { store_.retired_files().trim(); });
   trim_logs();
   trim_grown_logs();
   tell_of_limit();

@@ -167,6 +167,12 @@ Result<std::optional<WalIndexHeader>> poison_wal_index(File& shm, Runtime& runti
   return Error(ErrorCode::kBusy, shm.path() + " is being written");
 }
 
+Result<bool> is_poisoned(File& shm) {
+  RawHeader raw{};
+  TRY(shm.read_at(0, MutableByteView(reinterpret_cast<uint8_t*>(&raw), sizeof raw)));
+  return raw.version == kPoisonVersion;
+}
+
 Status reset_backfill(File& shm) {
   const uint8_t none[sizeof(uint32_t)] = {};
   return shm.write_at(kInfoOffset + offsetof(RawCheckpointInfo, backfilled), none);

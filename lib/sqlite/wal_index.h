@@ -83,6 +83,7 @@ Status store_backfill_attempted(File& shm, uint32_t frame);
 // its own, to be overwritten in place (sqlite3WalFrames). With a smaller mxFrame it would write uncommitted pages over
 // committed frames.
 Result<std::optional<WalIndexHeader>> poison_wal_index(File& shm, Runtime& runtime);
+Result<bool> is_poisoned(File& shm);
 
 // For transactions that are under way, which do not look at the header again: fills all slots of the hash tables.
 // SQLite then answers SQLITE_CORRUPT when it looks a page up in the WAL or appends a frame, before it publishes a

@@ -271,12 +271,15 @@ class Node:
     def read(self, database, query):
         """The query's rows; None while the database or its table is not there. Creates nothing."""
         uri = f"file:{urllib.parse.quote(str(self.mount / database))}?mode=rw"
-        try:
-            with contextlib.closing(sqlite3.connect(uri, uri=True, timeout=LIMIT_S)) as connection:
-                return connection.execute(query).fetchall()
-        except sqlite3.OperationalError as error:
-            if error.sqlite_errorname != "SQLITE_CANTOPEN" and "no such table" not in str(error):
-                raise
+        while True:  # a file that was replaced after the open stays locked, so each wait has a new connection
+            try:
+                with contextlib.closing(sqlite3.connect(uri, uri=True, timeout=1)) as connection:
+                    return connection.execute(query).fetchall()
+            except sqlite3.OperationalError as error:
+                if error.sqlite_errorname in ("SQLITE_CANTOPEN", "SQLITE_IOERR_FSTAT") or "no such table" in str(error):
+                    return None
+                if not error.sqlite_errorname.startswith("SQLITE_BUSY"):
+                    raise
 
     def until_rows(self, values, database="app.db"):
         if self.way != "vfs":

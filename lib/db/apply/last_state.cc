@@ -77,16 +77,14 @@ void LastState::keep_named(Keep keep) {
   keep_file(keep);
 }
 
-void LastState::empty_for_writers() {
-  attempt([this]() -> Status {
-    const Status unused = TRY(env_.files.open(image_path_, OpenMode::kReadOnly))->check_no_writers();
-    if (unused.ok() || unused.error().code() != ErrorCode::kBusy) return {};
-    const std::unique_ptr<File> theirs = TRY(env_.files.open(image_path_, OpenMode::kReadWrite));
-    Status copied = move_to_new_inode(env_.files, image_path_, image_path_ + "-part");
-    is_unfinished_ = !copied.ok();
-    TRY(theirs->truncate(0));
-    return copied;
-  });
+void LastState::leave_inode() {
+  if (!is_moved_) return;
+  const Status copied = move_to_new_inode(env_.files, image_path_, image_path_ + "-part");
+  if (copied.ok()) return;
+  static_cast<void>(env_.files.remove_if_there(image_path_ + "-part").ok());
+  env_.log.warning("the database's last state stays locked until its connections are closed")
+      .kv("database", paths_.name())
+      .error(copied.error());
 }
 
 void LastState::add_wal(File& wal, const WalAnchor& end, bool with_rest) {

@@ -37,9 +37,8 @@ class LastState {
   void keep_file(Keep keep);
   // Does both.
   void keep_named(Keep keep);
-  bool is_moved() const { return is_moved_; }
-  // After a move: if processes still have the file open for writing, keeps a copy instead, and empties their file.
-  void empty_for_writers();
+  // If the file was moved, keeps a copy instead, so that the connections that have it open cannot reach the state.
+  void leave_inode();
 
   // ---- of files that are unlinked; lost states get the pages that they shared with them, too ----
 

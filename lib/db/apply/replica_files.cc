@@ -4,12 +4,10 @@
 
 #include <algorithm>
 #include <functional>
-#include <optional>
 #include <utility>
 
 #include "db/apply/last_state.h"
 #include "db/files/companion_owners.h"
-#include "db/files/outgoing_file.h"
 #include "db/state/last_loss.h"
 #include "db/state/rejected_files.h"
 
@@ -120,8 +118,8 @@ Status ReplicaFiles::put_file_in_place() {
   Result<FileInfo> like = env_.files.info(paths_.database());
   std::unique_ptr<LockClient> locks = std::move(next_locks_);
   OutgoingFile outgoing(state_, files_);
-  TRY(outgoing.spoil());
-  TRY(remove_companions());
+  TRY(stop_connections(outgoing));
+  TRY(outgoing.prepare_replacement());
   if (locks && like.ok() && like.value().size_bytes == 0) {
     next_locks_ = std::move(locks);
     return fill_empty_file(like.value());
@@ -131,10 +129,13 @@ Status ReplicaFiles::put_file_in_place() {
   constexpr int kTries = 10;
   Status placed;
   for (int i = 0; i < kTries; ++i) {
-    placed = try_put_file_in_place(like.ok() ? &like.value() : nullptr);
-    if (placed.ok()) return env_.files.sync_directory(directory_of(paths_.database()));
-    if (placed.error().code() != ErrorCode::kNotFound) break;
+    placed = try_put_file_in_place(like.ok() ? &like.value() : nullptr, outgoing);
+    if (placed.ok() || placed.error().code() != ErrorCode::kNotFound) break;
   }
+  TRY(outgoing.finish());
+  // Else a connection that has waited for the file could close as its last one, and remove the writer's WAL.
+  if (placed.ok() && outgoing.is_exposed()) TRY(take_next_locks(paths_.database()));
+  if (placed.ok()) return env_.files.sync_directory(directory_of(paths_.database()));
   Result<FileInfo> in_the_way = env_.files.info(paths_.database());
   if (in_the_way.ok() && S_ISDIR(in_the_way.value().mode)) {
     return Error(ErrorCode::kBusy, paths_.database() + " is a directory with other databases");
@@ -142,12 +143,24 @@ Status ReplicaFiles::put_file_in_place() {
   return placed;
 }
 
-Status ReplicaFiles::try_put_file_in_place(const FileInfo* like) {
+Status ReplicaFiles::finish_replacement() {
+  if (!TRY(env_.files.exists(paths_.load()))) return remove_outgoing_index(state_, files_);
+  // It was whole and synced before it was planned.
+  Status placed = put_file_in_place();
+  next_locks_.reset();  // the start may make no writer
+  return placed;
+}
+
+Status ReplicaFiles::try_put_file_in_place(const FileInfo* like, OutgoingFile& outgoing) {
   if (!TRY(env_.files.exists(paths_.root()))) TRY(env_.files.make_directories(paths_.root()));
   const FileInfo above = TRY(env_.files.info(paths_.root() + "/."));
   // After a crash the primary has not told yet who may read a new one.
   TRY(files_.permissions.give_to(paths_.load(), like ? like->permissions() : Permissions{above.uid, above.gid, 0600}));
   TRY(make_parents(files_.directories(), paths_.name(), TRY(env_.files.info(paths_.load())).uid));
+  if (outgoing.is_exposed()) {
+    return move_file(env_.files, paths_.load(), paths_.database(),
+                     std::bind_front(&OutgoingFile::lock_successor, &outgoing));
+  }
   if (env_.sharing.writes_unasked) return put_plain_file_in_place();
   TRY(move_file(env_.files, paths_.load(), paths_.database()));
   files_.end_guard();
@@ -166,13 +179,15 @@ Status ReplicaFiles::put_plain_file_in_place() {
   }
   if (!fills) {
     return move_file(env_.files, paths_.load(), paths_.database(),
-                     [&](const std::string& path) NO_THREAD_SAFETY_ANALYSIS -> Status {
-                       next_locks_ = TRY(direct_lock_client(env_.files, paths_.database(), path));
-                       TRY(next_locks_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kExclusive));
-                       return next_locks_->try_lock(LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared);
-                     });
+                     [&](const std::string& path) NO_THREAD_SAFETY_ANALYSIS { return take_next_locks(path); });
   }
   return fill_empty_file(there.value());
+}
+
+Status ReplicaFiles::take_next_locks(const std::string& path) {
+  next_locks_ = TRY(direct_lock_client(env_.files, paths_.database(), path));
+  TRY(next_locks_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kExclusive));
+  return next_locks_->try_lock(LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared);
 }
 
 Status ReplicaFiles::fill_empty_file(const FileInfo& there) {
@@ -207,13 +222,13 @@ Status ReplicaFiles::keep_stray_file() {
   return {};
 }
 
-Status ReplicaFiles::remove_companions() {
+Status ReplicaFiles::stop_connections(OutgoingFile& outgoing) {
   // In a plain file a writer that waits for the lock would commit between the two.
   if (!env_.sharing.writes_unasked) end_writer();
-  Result<std::unique_ptr<File>> shm = open_shared_index(state_);
-  if (shm.ok()) TRY(poison_wal_index(*shm.value(), *env_.runtime));
+  TRY(outgoing.poison());
   end_writer();
-  return files_.remove_companions();
+  files_.file.reset();  // else its blocks stay, and it counts as open
+  return {};
 }
 
 Status ReplicaFiles::remove_files(const Position& after) {
@@ -225,17 +240,14 @@ Status ReplicaFiles::remove_files(const Position& after) {
   // A database that the primary does not know is a lost state by now.
   const Keep keep = after == Position() ? Keep::kNothing : Keep::kMove;
   LastState last(state_, LastState::kDeleted);
-  std::optional<OutgoingFile> outgoing(std::in_place, state_, files_);
-  const bool is_moved = keep == Keep::kMove && outgoing->complete();
   if (keep != Keep::kNothing) last.add_companions();
-  if (keep != Keep::kNothing && !is_moved) last.keep_file(Keep::kCopy);
-  if (!is_moved) TRY(outgoing->spoil());
-  TRY(remove_companions());
+  OutgoingFile outgoing(state_, files_);
+  TRY(stop_connections(outgoing));
+  TRY(outgoing.prepare_removal());
   files_.end_guard();
-  files_.file.reset();  // else its blocks stay
-  if (is_moved) last.keep_file(keep);
+  last.keep_file(keep);
   TRY(files_.remove_file());
-  outgoing.reset();
+  TRY(outgoing.finish([&last] { last.leave_inode(); }));
   files_.place.note_found();
   state_.sums().shrink(0);
   state_.advance(state.planned);

@@ -11,6 +11,7 @@
 #include "db/apply/snapshot_load.h"
 #include "db/apply/wal_users.h"
 #include "db/files/open_files.h"
+#include "db/files/outgoing_file.h"
 
 namespace litefs {
 
@@ -57,16 +58,20 @@ class ReplicaFiles {
   void keep_empty_file(std::unique_ptr<LockClient> locks) REQUIRES(capture_mutex) { next_locks_ = std::move(locks); }
   // Makes the copy the database's file. Connections on an older file get an error at their next statement.
   Status rename_into_place(SnapshotLoad& copy) REQUIRES(capture_mutex);
-  // Renames the loaded file to the database's name. Where its owner does not follow from the primary's, it is that
-  // of the database that was there, else that of DATA/db. What lay beside that database is removed first.
-  Status put_file_in_place() REQUIRES(capture_mutex);
+  // Goes on with a replacement that was planned before a crash.
+  Status finish_replacement() REQUIRES(capture_mutex);
   // Removes the database, which is deleted at this position.
   Status remove_files(const Position& after) REQUIRES(capture_mutex);
 
  private:
-  // Poisons and removes -wal and -shm, and lets go of them.
-  Status remove_companions() REQUIRES(capture_mutex);
-  Status try_put_file_in_place(const FileInfo* like) REQUIRES(capture_mutex);
+  // Renames the loaded file to the database's name. Where its owner does not follow from the primary's, it is that
+  // of the database that was there, else that of DATA/db. What lay beside that database is removed.
+  Status put_file_in_place() REQUIRES(capture_mutex);
+  // Poisons the wal-index, and lets go of the files.
+  Status stop_connections(OutgoingFile& outgoing) REQUIRES(capture_mutex);
+  Status try_put_file_in_place(const FileInfo* like, OutgoingFile& outgoing) REQUIRES(capture_mutex);
+  // `path` is the file that has the database's name, or is about to get it.
+  Status take_next_locks(const std::string& path) REQUIRES(capture_mutex);
   Status put_plain_file_in_place() REQUIRES(capture_mutex);
   Status fill_empty_file(const FileInfo& there) REQUIRES(capture_mutex);
   Status keep_stray_file() REQUIRES(capture_mutex);

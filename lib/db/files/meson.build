@@ -8,5 +8,6 @@ db_sources += files(
   'frames_ahead.cc',
   'open_files.cc',
   'outgoing_file.cc',
+  'retired_files.cc',
   'wal_tail.cc',
 )

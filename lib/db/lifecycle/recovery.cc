@@ -233,8 +233,7 @@ Status Recovery::finish_planned_file_change() {
   Result<FileInfo> there = env_.files.info(paths_.database());
   const bool directory_has_name = there.ok() && !S_ISREG(there.value().mode);
   if (state.planned_kind == PlannedKind::kRename && !directory_has_name) {
-    // It was whole and synced before it was planned.
-    if (TRY(env_.files.exists(paths_.load()))) TRY(parts_.replica.put_file_in_place());
+    TRY(parts_.replica.finish_replacement());
     state.id = state.planned_id;
     state.page_size = state.planned_page_size;
     state.current = state.planned;

@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "db/files/outgoing_file.h"
 #include "db/lifecycle/missing_file.h"
 #include "sqlite/deferred_close.h"
 
@@ -116,24 +117,19 @@ Status Removal::remove_closed() {
     return Error(ErrorCode::kBusy, "'" + paths_.name() + "' has just been opened: close it, then delete it");
   }
   if (state_.life.is_evicted() && state_.status.not_stopped().ok()) TRY(state_.usable());  // the next lock forbids it
-  // A connection that begins to read between the removal of the WAL and that of the file would find an earlier state.
-  if (file.ok()) static_cast<void>(file.value()->try_lock(kPendingByte, 1, LockKind::kExclusive).ok());
   // A plain file that is no database any more is not stopped, but tried again and again.
   const bool is_unstarted = env_.sharing.writes_unasked && !state_.life.is_started() && state_.captures();
   LastState last(state_, LastState::kDeleted);
   last.add_companions();
   TRY(state_.status.not_stopped().ok() && !is_unstarted ? drop_locked(Keep::kNothing) : drop_stopped_locked());
-  TRY(files_.remove_companions());
+  // Connections that have opened it past the VFS, or that the node cannot see.
+  OutgoingFile outgoing(state_, files_);
+  TRY(outgoing.poison());
+  TRY(outgoing.lock_and_remove_companions());
   last.keep_file(Keep::kMove);
-  // A connection that has opened it past the VFS must find an empty database, as SQLite refuses every write to one
-  // without a name. Else it would commit to a WAL that nobody reads.
-  if (last.is_moved()) {
-    if (file.ok()) file.value().reset();
-    last.empty_for_writers();
-  } else {
-    if (file.ok()) static_cast<void>(file.value()->truncate(0).ok());
-    TRY(env_.files.remove_if_there(paths_.database()));
-  }
+  TRY(env_.files.remove_if_there(paths_.database()));
+  if (file.ok()) file.value().reset();
+  TRY(outgoing.finish([&last] { last.leave_inode(); }));
   TRY(files_.sync_removal());
   free_name();
   return {};

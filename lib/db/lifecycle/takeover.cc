@@ -160,8 +160,7 @@ Status Takeover::finish_file_change() {
   const ControlState state = state_.control();
   if (state.planned_kind == PlannedKind::kRemove) return parts_.replica.remove_files(state.planned.position);
   if (state.planned_kind != PlannedKind::kRename) return {};
-  // It was whole and synced before it was planned.
-  if (TRY(env_.files.exists(paths_.load()))) TRY(parts_.replica.put_file_in_place());
+  TRY(parts_.replica.finish_replacement());
   files_.writer = TRY(parts_.replica.open_writer(state.planned_page_size));
   TRY(position_by_content(state.planned_page_size, {state.planned}));
   env_.observer.file_created(paths_.name());

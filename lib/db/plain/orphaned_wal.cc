@@ -3,6 +3,7 @@
 #include <chrono>
 
 #include "db/files/open_files.h"
+#include "db/files/outgoing_file.h"
 #include "db/state/last_loss.h"
 #include "db/state/rejected_files.h"
 #include "env/process.h"
@@ -62,8 +63,20 @@ Status OrphanedWal::empty_wal() {
     TRY(keep_aside());
   }
   if (!is_named) return {};
+  if (!is_alone && TRY(files_.shm.is_locked(kShmLockBase, kDmsByte - kShmLockBase))) return leave_to_transactions();
   TRY(files_.wal.truncate(0));
   return is_alone ? files_.shm.try_lock(kDmsByte, 1, LockKind::kNone) : env_.files.remove_if_there(paths_.shm());
+}
+
+// They would read the next file's frames in an emptied WAL, or write over them. So the WAL loses its name instead.
+Status OrphanedWal::leave_to_transactions() {
+  // Only a recovery reads the header.
+  constexpr uint8_t kNoHeader[kWalHeaderBytes] = {};
+  TRY(files_.wal.write_at(0, kNoHeader));
+  if (TRY(files_.wal.has_name())) TRY(env_.files.remove_if_there(paths_.wal()));
+  // A connection to the next file that has just opened this WAL is to find the poison.
+  if (change_ != FileChange::kRemoved) env_.runtime->sleep_for(std::chrono::milliseconds(OutgoingFile::kAttachMaxMs));
+  return env_.files.remove_if_there(paths_.shm());
 }
 
 // `rm app.db*` may take the WAL next, and then the file, while the node has neither open.

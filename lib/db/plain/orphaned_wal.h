@@ -36,6 +36,7 @@ class OrphanedWal {
  private:
   Result<bool> is_orphaned() REQUIRES(capture_mutex);
   Status empty_wal();
+  Status leave_to_transactions();
   Status checkpoint_if_index_is_removed();
   Result<bool> copy_into_file();
   Status keep_aside();

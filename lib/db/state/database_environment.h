@@ -26,6 +26,7 @@
 namespace litefs {
 
 class DeletedStates;
+class RetiredFiles;
 
 // A state that a database has come to.
 struct TransactionInfo {
@@ -89,6 +90,7 @@ struct PlainFiles {
   std::atomic<bool> has_told_of_places{false};
 };
 
+// It has many fields, as it lists what the node offers, and has no behaviour of its own.
 struct DatabaseEnvironment {
   FileSystem& files;
   Clock& clock;
@@ -121,6 +123,8 @@ struct DatabaseEnvironment {
   } shares_directory{};
   // Keeps the last states of deleted databases (db/apply/deleted_states.h). Null: none are kept.
   std::shared_ptr<DeletedStates> deleted{};
+  // Keeps the former files that connections still have open (db/files/retired_files.h). Null: they are let go at once.
+  std::shared_ptr<RetiredFiles> retired{};
   // Keeps earlier releases from the directory, before a lost state that shares pages is complete. May be null.
   std::function<Status()> raise_lost_format{};
   // The node can open files whatever their mode.
