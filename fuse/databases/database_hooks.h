@@ -51,6 +51,9 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   void closed(const FileName& file) override;
   bool may_pass_through(const FileName& journal) override;
   bool guards_wal(const FileName& wal) override;
+  bool add_wal_user(uint32_t pid, bool writes_past_node) override {
+    return node_.dead_mounts().add_wal_user(pid, writes_past_node);
+  }
   bool takes_databases() override { return node_.is_primary(); }
 
   // FrontEnd

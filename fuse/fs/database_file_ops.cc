@@ -243,6 +243,11 @@ int DatabaseFileOps::open_locked(NameState& name, NodeView view, int flags, Open
     reply->fh |= kInterceptedFlag;
     if (view.file->mode() == IoMode::kPassthrough) reply->open_flags |= FOPEN_DIRECT_IO;
   }
+  if (name.file.kind == FileKind::kWal && reply->fh != kOwnHandle) {
+    const bool writes_past_node = view.file->mode() == IoMode::kPassthrough && writes(flags) && !is_guarded;
+    const auto pid = static_cast<uint32_t>(opener_of(reply->fh));
+    if (!parts_.hooks.add_wal_user(pid, writes_past_node)) reply->open_flags |= FOPEN_DIRECT_IO;
+  }
   return 0;
 }
 

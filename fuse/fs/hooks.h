@@ -191,6 +191,9 @@ class MountHooks {
 
   // Whether the writes of a -wal that an application is opening are to be requests, so that they can be refused.
   virtual bool guards_wal(const FileName&) { return false; }
+  // An application is opening a -wal; `pid` as in Opening. False: its writes are to be requests, so that they end with
+  // the mount. The hooks do not hear of them.
+  virtual bool add_wal_user(uint32_t /*pid*/, bool /*writes_past_node*/) { return true; }
 
   // Whether applications can make databases here now. Must be quick.
   virtual bool takes_databases() { return true; }

@@ -19,6 +19,8 @@ namespace litefs {
 namespace {
 constexpr size_t kFileBytesMax = 1 << 20;
 constexpr const char* kReadOnly = " read-only";
+constexpr const char* kUsersInfix = ".users-";
+constexpr std::string_view kOutsiderLine = "outsider\n";
 // Many databases ask at once, and then the new mount is added.
 constexpr int64_t kScanAgainNs = 200'000'000;
 
@@ -30,6 +32,8 @@ std::string device_text(uint64_t device, bool read_only, bool expires) {
   return (expires ? "+" : "") + std::to_string(major(device)) + ":" + std::to_string(minor(device)) +
          (read_only ? kReadOnly : "") + "\n";
 }
+
+std::string users_path(const std::string& path, uint64_t device) { return path + kUsersInfix + std::to_string(device); }
 
 // Also where the kernel has forgotten the name, as it does when it is told that the entry has changed.
 bool had_name(const OpenFile& file, const std::string& name) {
@@ -93,10 +97,31 @@ Status DeadMounts::parse(const std::string& text) {
     devices_.push_back(makedev(major_number, minor_number));
     if (!rest.empty()) read_only_.insert(devices_.back());
     if (line.starts_with('+')) expiring_.insert(devices_.back());
+    TRY(read_users(devices_.back()));
   }
   listed_ = devices_.size();
   // As long as this lives: a process that cannot be seen may have files open of one that is forgotten.
   were_read_only_ = !devices_.empty() && read_only_.size() == devices_.size();
+  return {};
+}
+
+Status DeadMounts::read_users(uint64_t device) {
+  if (!TRY(files_.exists(users_path(path_, device)))) {
+    const bool is_cached = TRY(files_.exists(marker_path(path_, device)));
+    if (!read_only_.contains(device) && !is_cached) may_hide_writers_ = true;
+    return {};
+  }
+  const Bytes bytes = TRY(files_.read_all(users_path(path_, device), kFileBytesMax));
+  std::string lines(bytes.begin(), bytes.end());
+  if (const size_t at = lines.find(kOutsiderLine); at != lines.npos) {
+    had_outsiders_ = true;
+    lines.erase(at, kOutsiderLine.size());
+  }
+  if (lines.empty() || read_only_.contains(device)) {
+    without_writers_.insert(device);
+  } else if (lines != namespace_line_) {
+    may_hide_writers_ = true;
+  }
   return {};
 }
 
@@ -110,7 +135,39 @@ Status DeadMounts::add(uint64_t device, bool read_only) {
   if (replaced_ns_ != 0) return {};
   replaced_ns_ = clock_.monotonic_ns();
   remove_markers(device);
+  const std::string path = users_path(path_, device);
+  TRY(files_.remove_if_there(path));
+  TRY(files_.open(path, OpenMode::kCreateNew));
+  MutexLock users_lock(users_mutex_);
+  users_path_ = path;
   return {};
+}
+
+bool DeadMounts::add_wal_user(uint32_t pid, bool writes_past_node) {
+  if (pid != 0) return !writes_past_node || add_user_line(namespace_line_);
+  static_cast<void>(add_user_line(std::string(kOutsiderLine)));
+  return !writes_past_node;
+}
+
+// Without a sync: the list means nothing after the machine's next start.
+bool DeadMounts::add_user_line(const std::string& line) {
+  MutexLock lock(users_mutex_);
+  if (users_.find(line) != users_.npos) return true;
+  if (users_path_.empty()) return false;
+  const Result<std::unique_ptr<File>> file = files_.open(users_path_, OpenMode::kReadWrite);
+  if (!file.ok() || !file.value()->write_at(users_.size(), as_bytes(line)).ok()) return false;
+  users_ += line;
+  return true;
+}
+
+bool DeadMounts::may_hide_writers() {
+  MutexLock lock(mutex_);
+  return may_hide_writers_;
+}
+
+bool DeadMounts::had_outsiders() {
+  MutexLock lock(mutex_);
+  return had_outsiders_;
 }
 
 std::string DeadMounts::marker_path(const std::string& path, uint64_t device) {
@@ -120,13 +177,14 @@ std::string DeadMounts::marker_path(const std::string& path, uint64_t device) {
 // Those of mounts that are forgotten. One that stays does no harm.
 void DeadMounts::remove_markers(uint64_t kept) {
   std::set<std::string> needed = {marker_path(path_, kept)};
-  for (const uint64_t device : devices_) needed.insert(marker_path(path_, device));
+  for (const uint64_t device : devices_) needed.insert({marker_path(path_, device), users_path(path_, device)});
   const std::string directory = directory_of(path_);
   const Result<std::vector<std::string>> names = files_.list(directory);
   if (!names.ok()) return;
   for (const std::string& name : names.value()) {
     const std::string path = directory + "/" + name;
-    if (path.starts_with(path_ + ".cached-") && !needed.contains(path)) static_cast<void>(files_.remove(path).ok());
+    const bool is_of_mount = path.starts_with(path_ + ".cached-") || path.starts_with(path_ + kUsersInfix);
+    if (is_of_mount && !needed.contains(path)) static_cast<void>(files_.remove(path).ok());
   }
 }
 
@@ -183,9 +241,13 @@ void DeadMounts::scan_when_due() {
   if (scanned_ns_ != 0 && now_ns - scanned_ns_ <= kScanAgainNs) return;
   scanned_ns_ = now_ns;
   open_ = devices_.empty() ? std::vector<OpenFile>() : open_on_dead_devices(devices_);
-  std::erase_if(devices_, [&](uint64_t device) NO_THREAD_SAFETY_ANALYSIS {
-    return std::none_of(open_.begin(), open_.end(), [&](const OpenFile& file) { return file.device == device; });
-  });
+  std::set<uint64_t> used;
+  if (has_hidden_ && !devices_.empty()) {
+    for (const HiddenLock& lock : hidden_locks()) used.insert(lock.device);
+  }
+  has_hidden_ = std::any_of(devices_.begin(), devices_.end(), [&](uint64_t device) { return used.contains(device); });
+  for (const OpenFile& file : open_) used.insert(file.device);
+  std::erase_if(devices_, [&](uint64_t device) { return !used.contains(device); });
 }
 
 template <class Counts>
@@ -224,10 +286,31 @@ std::vector<ProcessName> DeadMounts::beginners(const std::string& database) {
   });
 }
 
-// The last scan knows all such files, as none can be opened there any more.
 std::vector<ProcessName> DeadMounts::lockers(const std::string& file_name, uint64_t first, uint64_t last) {
   MutexLock lock(mutex_);
-  return find([&](const OpenFile& file) { return had_name(file, file_name) && has_locked(file, first, last); });
+  return lockers_except({}, file_name, first, last);
+}
+
+std::vector<ProcessName> DeadMounts::wal_writers(const std::string& file_name, uint64_t byte) {
+  MutexLock lock(mutex_);
+  return lockers_except(without_writers_, file_name, byte, byte);
+}
+
+// The last scan knows all such files, as none can be opened there any more.
+std::vector<ProcessName> DeadMounts::lockers_except(const std::set<uint64_t>& devices, const std::string& file_name,
+                                                    uint64_t first, uint64_t last) {
+  std::vector<ProcessName> found = find([&](const OpenFile& file) {
+    return !devices.contains(file.device) && had_name(file, file_name) && has_locked(file, first, last);
+  });
+  if (!has_hidden_ || devices_.empty()) return found;
+  for (const HiddenLock& lock : hidden_locks()) {
+    const bool is_dead = std::find(devices_.begin(), devices_.end(), lock.device) != devices_.end();
+    const bool is_known = !found.empty() && found.back().pid == lock.process.pid;
+    if (is_dead && !is_known && !devices.contains(lock.device) && lock.first <= last && lock.last >= first) {
+      found.push_back(lock.process);
+    }
+  }
+  return found;
 }
 
 }  // namespace litefs

@@ -10,7 +10,13 @@
 // not, and those releases read the "+" as a sign. One of which nobody has a file open is forgotten.
 //
 // A mount without passthrough also has a *marker*: a file beside that one, named after the device. It is empty until
-// the wal-indexes in the mount's cache have been made invalid (fuse/kernel/index_watchdog.h). Thread rule: any thread.
+// the wal-indexes in the mount's cache have been made invalid (fuse/kernel/index_watchdog.h).
+//
+// Each mount also has a *list of users* there, which tells the next node whom it may be unable to find. The line
+// "outsider" says that a process outside the node's PID namespace has opened a WAL. Any other line is that namespace,
+// and says that a WAL was passed through to a writer. Mounts of releases before 0.5.0 have no list.
+//
+// Thread rule: any thread.
 #pragma once
 
 #include <cstdint>
@@ -40,6 +46,13 @@ class DeadMounts {
 
   // A mount with this device (as stat has it) begins: it will be a dead one at the next start.
   Status add(uint64_t device, bool read_only);
+  // A process is opening a WAL on that mount; `pid` is 0 for an outsider. False: it must not write the WAL past the
+  // node, as the next node could not find its transaction.
+  bool add_wal_user(uint32_t pid, bool writes_past_node);
+  // Whether an earlier mount may have passed a WAL through to a process outside this PID namespace.
+  bool may_hide_writers();
+  // Whether an earlier mount had WAL users outside its PID namespace.
+  bool had_outsiders();
   // Processes that have a file open of which the path in its mount ends with one of these names. Processes that this
   // user may not look at are left out. Who has none will have none, but by way of somebody who has.
   std::vector<ProcessName> holders(const std::vector<std::string>& file_names);
@@ -53,8 +66,11 @@ class DeadMounts {
   // Those that have this database open more often than its -wal, on a mount that has not expired: a connection that
   // has read nothing yet may be among them.
   std::vector<ProcessName> beginners(const std::string& database);
-  // Those that have one of these bytes locked, in a file with such a name: as of now.
+  // Those that have one of these bytes locked, in a file with such a name: as of now. For a process that this user may
+  // not look at, a file with any name counts.
   std::vector<ProcessName> lockers(const std::string& file_name, uint64_t first, uint64_t last);
+  // The lockers of this byte, on the mounts that have passed a WAL through to a writer.
+  std::vector<ProcessName> wal_writers(const std::string& file_name, uint64_t byte);
 
   // The path of a mount's marker, where `path` is that of open().
   static std::string marker_path(const std::string& path, uint64_t device);
@@ -75,6 +91,10 @@ class DeadMounts {
  private:
   DeadMounts(FileSystem& files, Clock& clock, const std::string& path) : files_(files), clock_(clock), path_(path) {}
   Status parse(const std::string& text) REQUIRES(mutex_);
+  Status read_users(uint64_t device) REQUIRES(mutex_);
+  bool add_user_line(const std::string& line);
+  std::vector<ProcessName> lockers_except(const std::set<uint64_t>& devices, const std::string& file_name,
+                                          uint64_t first, uint64_t last) REQUIRES(mutex_);
   void remove_markers(uint64_t kept) REQUIRES(mutex_);
   void scan_when_due() REQUIRES(mutex_);
   bool have_expired_locked() REQUIRES(mutex_);
@@ -96,6 +116,16 @@ class DeadMounts {
   int64_t replaced_ns_ GUARDED_BY(mutex_) = 0;      // 0: this run has no mount yet
   OpenFilesView view_ GUARDED_BY(mutex_);
   int64_t viewed_ns_ GUARDED_BY(mutex_) = 0;  // 0: never
+
+  bool has_hidden_ GUARDED_BY(mutex_) = true;              // the last scan, if any, found hidden_locks() on `devices_`
+  std::set<uint64_t> without_writers_ GUARDED_BY(mutex_);  // no WAL was passed through to a writer there
+  bool may_hide_writers_ GUARDED_BY(mutex_) = false;
+  bool had_outsiders_ GUARDED_BY(mutex_) = false;
+  // After `mutex_`. An open on the mount takes only this one, as a scan may wait for the mount.
+  Mutex users_mutex_;
+  std::string users_path_ GUARDED_BY(users_mutex_);  // empty: this run's mount has no list
+  std::string users_ GUARDED_BY(users_mutex_);
+  const std::string namespace_line_ = pid_namespace() + "\n";
 };
 
 }  // namespace litefs

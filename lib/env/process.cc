@@ -17,6 +17,7 @@
 #include <fstream>
 #include <limits>
 #include <map>
+#include <sstream>
 
 #include "env/file.h"
 
@@ -190,6 +191,39 @@ bool has_locked(const OpenFile& file, uint64_t first, uint64_t last) {
     if (start <= last && (to_end || std::strtoull(line.c_str() + end_at, nullptr, 10) >= first)) return true;
   }
   return false;
+}
+
+// A line is "1: POSIX  ADVISORY  READ 4711 00:3c:17 123 123". That of a waiter has "->" before the kind.
+std::vector<HiddenLock> hidden_locks() {
+  // The kernel hands out a page at a time, and skips lines if locks are released between two pages.
+  constexpr size_t kOnePageBytes = 3900;
+  constexpr int kReadsMax = 3;
+  std::stringstream table;
+  for (int i = 0; i < kReadsMax && (i == 0 || table.str().size() > kOnePageBytes); ++i) {
+    table << std::ifstream("/proc/locks").rdbuf();
+  }
+  std::vector<HiddenLock> found;
+  for (std::string line; std::getline(table, line);) {
+    std::istringstream words(line);
+    std::string number, kind, advisory, type, pid, file, last;
+    uint64_t first = 0;
+    if (!(words >> number >> kind >> advisory >> type >> pid >> file >> first >> last) || kind != "POSIX") continue;
+    const std::string directory = "/proc/" + pid;
+    char target[1];
+    const bool is_shown = readlink((directory + "/exe").c_str(), target, sizeof target) >= 0 &&
+                          faccessat(AT_FDCWD, (directory + "/fd").c_str(), R_OK, AT_EACCESS) == 0;
+    if (is_shown) continue;
+    const auto major_number = static_cast<unsigned>(std::strtoul(file.c_str(), nullptr, 16));
+    const auto minor_number = static_cast<unsigned>(std::strtoul(file.c_str() + file.find(':') + 1, nullptr, 16));
+    found.push_back({name_process(pid), makedev(major_number, minor_number), first,
+                     last == "EOF" ? UINT64_MAX : std::strtoull(last.c_str(), nullptr, 10)});
+  }
+  return found;
+}
+
+std::string pid_namespace() {
+  std::error_code ignored;
+  return std::filesystem::read_symlink("/proc/self/ns/pid", ignored);
 }
 
 DatabaseUsers find_database_users(const std::set<std::string>& databases) {

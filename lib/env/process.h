@@ -68,6 +68,17 @@ OpenFilesView view_open_files();
 // Whether the process has a POSIX lock on one of these bytes, taken by that descriptor: as of now.
 bool has_locked(const OpenFile& file, uint64_t first, uint64_t last);
 
+struct HiddenLock {
+  ProcessName process;
+  uint64_t device = 0;
+  uint64_t first = 0;
+  uint64_t last = 0;
+};
+// The POSIX locks of the processes in this PID namespace that this user may not look at. It may take some milliseconds.
+std::vector<HiddenLock> hidden_locks();
+// Tells this process's PID namespace from the others that exist now. Empty if it is unknown.
+std::string pid_namespace();
+
 // Other processes that have one of these files open, by whatever path. Processes that this user may not look at are
 // left out.
 std::vector<ProcessName> processes_with_open(const std::vector<std::string>& paths);

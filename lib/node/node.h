@@ -123,6 +123,7 @@ class Node {
   void set_retention(const Options& options);
   DiskMonitor& disk() { return *disk_; }
   Store& store() { return *store_; }
+  DeadMounts& dead_mounts() { return *dead_mounts_; }
   DatabaseCatalog& catalog() { return *catalog_; }
   TailPoller& tail_poller() { return *poller_; }
   StatusReporter& reporter() { return *reporter_; }

@@ -44,7 +44,7 @@ struct RawCheckpointInfo {
 static_assert(sizeof(RawCheckpointInfo) == kWalCheckpointInfoBytes);
 
 constexpr size_t kInfoOffset = 2 * kWalIndexHeaderBytes;
-constexpr size_t kInterceptedOffset = kInfoOffset + offsetof(RawCheckpointInfo, locks);
+constexpr size_t kUnseenWritersOffset = kInfoOffset + offsetof(RawCheckpointInfo, locks) + 1;
 constexpr size_t kEntriesOffset = kInfoOffset + kWalCheckpointInfoBytes;
 constexpr uint32_t kBlockEntries = 4096;
 constexpr uint32_t kFirstBlockEntries = kBlockEntries - kEntriesOffset / sizeof(Pgno);
@@ -184,75 +184,15 @@ Status store_backfill_attempted(File& shm, uint32_t frame) {
   return shm.write_at(kInfoOffset + offsetof(RawCheckpointInfo, backfill_attempted), word);
 }
 
-Result<bool> are_writers_intercepted(File& shm) {
+Status note_unseen_writers(File& shm) {
+  const uint8_t mark[] = {1};
+  return shm.write_at(kUnseenWritersOffset, mark);
+}
+
+Result<bool> has_unseen_writers(File& shm) {
   uint8_t mark[1] = {};
-  TRY(shm.read_at(kInterceptedOffset, mark));
+  TRY(shm.read_at(kUnseenWritersOffset, mark));
   return mark[0] == 1;
-}
-
-Status jam_wal_index(File& shm) {
-  // As if nothing were checkpointed: else a writer would begin the WAL anew, with a header that is not poisoned.
-  TRY(reset_backfill(shm));
-  const uint64_t blocks = TRY(shm.info()).size_bytes / kWalIndexBlockBytes;
-  std::vector<uint16_t> slots(kSlots);
-  const MutableByteView bytes(reinterpret_cast<uint8_t*>(slots.data()), kSlots * sizeof(uint16_t));
-  for (uint64_t block = 0; block < blocks; ++block) {
-    const uint64_t offset_bytes = block * kWalIndexBlockBytes + kBlockEntries * sizeof(Pgno);
-    TRY(shm.read_exactly(offset_bytes, bytes));
-    // 1 is the block's first entry, which outlasts a rollback (walCleanupHash). The free slots come first: a look-up
-    // that misses its page must not find the end of its chain. The others follow, as a rollback would free them.
-    std::replace(slots.begin(), slots.end(), uint16_t{0}, uint16_t{1});
-    TRY(shm.write_at(offset_bytes, bytes));
-    std::fill(slots.begin(), slots.end(), uint16_t{1});
-    TRY(shm.write_at(offset_bytes, bytes));
-  }
-  return {};
-}
-
-namespace {
-
-// Whether the WAL's first frame is of the generation that the WAL's header names, and the index has not left that
-// generation. A writer that restarts the WAL raises the index's salt (walRestartHdr), and may fail before it writes.
-Result<bool> has_first_frame(File& wal, const RawHeader& index) {
-  constexpr size_t kSaltsInHeader = 16, kSaltsInFrame = 8;
-  uint8_t bytes[kWalHeaderBytes + kWalFrameHeaderBytes];
-  if (TRY(wal.read_at(0, bytes)) < sizeof bytes) return false;
-  const WalSalts salts = load_salts(bytes + kSaltsInHeader);
-  return salts == load_salts(bytes + kWalHeaderBytes + kSaltsInFrame) && salts.salt1 + 1 != load_be32(index.salts);
-}
-
-// Whether the index has an entry for the last frame of this frame's block.
-Result<bool> is_block_full(File& shm, uint32_t frame) {
-  uint8_t pgno[sizeof(Pgno)] = {};
-  TRY(shm.read_at(block_of(frame) * kWalIndexBlockBytes + (kBlockEntries - 1) * sizeof(Pgno), pgno));
-  return load_be32(pgno) != 0;
-}
-
-Result<RawHeader> read_second_copy(File& shm) {
-  RawHeader raw{};
-  TRY(shm.read_at(kWalIndexHeaderBytes, MutableByteView(reinterpret_cast<uint8_t*>(&raw), sizeof raw)));
-  return raw;
-}
-
-}  // namespace
-
-Result<bool> can_commit_despite_jam(File& shm, File* wal) {
-  const RawHeader index = TRY(read_second_copy(shm));
-  // Before it writes the WAL's first frame a writer looks at the header again, and finds the poison (walRestartLog).
-  const bool can_reach_block =
-      index.max_frame > 0 ? TRY(is_block_full(shm, index.max_frame)) : wal && TRY(has_first_frame(*wal, index));
-  // Read last: with the poison still there, nothing was published meanwhile.
-  return can_reach_block || TRY(read_second_copy(shm)).version != kPoisonVersion;
-}
-
-Result<std::optional<WalAnchor>> find_unpublished_first_commit(File& shm, File& wal) {
-  uint8_t bytes[kWalHeaderBytes] = {};
-  TRY(wal.read_at(0, bytes));
-  const std::optional<WalHeader> header = TRY(WalHeader::parse(bytes));
-  if (!header || TRY(read_second_copy(shm)).max_frame != 0) return std::optional<WalAnchor>();
-  const auto until_commit = [](uint32_t, const WalFrame& frame, ByteView) { return frame.commit_size == 0; };
-  const WalAnchor end = TRY(scan_wal(wal, *header, {header->salts, 0, {}}, until_commit)).end;
-  return end.frame != 0 ? std::optional(end) : std::nullopt;
 }
 
 // One block's entries. Readers of other processes look at them while they change: slots are stored
@@ -410,13 +350,6 @@ void WalIndexWriter::set_read_mark(int reader, uint32_t frame) {
   __atomic_store_n(&raw->read_marks[reader], frame, __ATOMIC_SEQ_CST);
   const size_t place = static_cast<size_t>(reader) * sizeof frame;
   write_copy(0, kInfoOffset + offsetof(RawCheckpointInfo, read_marks) + place, sizeof frame);
-}
-
-void WalIndexWriter::set_writers_intercepted(bool are_intercepted) {
-  uint8_t& mark = blocks_[0]->data()[kInterceptedOffset];
-  if (mark == uint8_t{are_intercepted}) return;
-  mark = are_intercepted;
-  write_copy(0, kInterceptedOffset, 1);
 }
 
 void WalIndexWriter::reset() {

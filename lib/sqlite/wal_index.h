@@ -85,22 +85,10 @@ Status store_backfill_attempted(File& shm, uint32_t frame);
 Result<std::optional<WalIndexHeader>> poison_wal_index(File& shm, Runtime& runtime);
 Result<bool> is_poisoned(File& shm);
 
-// For transactions that are under way, which do not look at the header again: fills all slots of the hash tables.
-// SQLite then answers SQLITE_CORRUPT when it looks a page up in the WAL or appends a frame, before it publishes a
-// commit (walIndexAppend).
-Status jam_wal_index(File& shm);
-
-// Whether every connection of this wal-index writes the WAL through the node, so that none can once the node is gone.
-// The node notes that in the byte of WAL_WRITE, which SQLite only locks.
-Result<bool> are_writers_intercepted(File& shm);
-
-// Whether a write transaction, if one is under way, may still commit after the poison and the jam. SQLite empties a
-// block at the block's first frame, so this is true if a writer stands before such a frame, or can go back there with
-// ROLLBACK TO. It is also true if the poison is gone. `wal` is null if there is no WAL.
-Result<bool> can_commit_despite_jam(File& shm, File* wal);
-
-// The end of the WAL's first transaction, if that is written whole and the index, poisoned or not, is still empty.
-Result<std::optional<WalAnchor>> find_unpublished_first_commit(File& shm, File& wal);
+// The fence's note that a process which no node can find may be writing the WAL. It is in the byte of WAL_CKPT, which
+// SQLite only locks, and so it lasts as long as the index.
+Status note_unseen_writers(File& shm);
+Result<bool> has_unseen_writers(File& shm);
 
 // The wal-index as a writer sees it: blocks mapped from the file, which it grows. The file must not
 // be truncated while this lives: hold DMS. Machines whose memory pages are larger than a block are
@@ -127,8 +115,6 @@ class WalIndexWriter {
   void set_backfilled(uint32_t frame);
   void set_backfill_attempted(uint32_t frame);
   void set_read_mark(int reader, uint32_t frame);
-  // See are_writers_intercepted().
-  void set_writers_intercepted(bool are_intercepted);
   // Zeroes block 0: headers, checkpoint info, its entries. Those of later blocks go when they are
   // first appended to.
   void reset();

@@ -171,14 +171,11 @@ Status WalWriter::share_write_lock() {
 void WalWriter::lend() {
   State& s = *state_;
   if (!s.write || s.no_checkpoint || s.phase != State::Phase::kIdle || !s.options.lends || !s.options.lends()) return;
-  s.index->set_writers_intercepted(true);
   Result<HeldLock> read = s.lock_shm(wal_read_lock(kWalReaders - 1), 1, LockKind::kShared);
   if (!read.ok()) return;  // a reader is just moving that mark
   s.read.emplace(std::move(read).value());
   s.write.reset();
 }
-
-void WalWriter::end_lending() { state_->index->set_writers_intercepted(false); }
 
 bool WalWriter::is_unread() { return state_->lock_shm(wal_read_lock(0), kWalReaders, LockKind::kExclusive).ok(); }
 
@@ -502,7 +499,6 @@ Result<std::unique_ptr<WalWriter>> WalWriter::attach(WalWriterFiles files, std::
   TRY(state->join_shared_memory());
   state->index = TRY(WalIndexWriter::open(*state->files.shm));
   TRY(state->load_or_recover());
-  state->index->set_writers_intercepted(false);
   TRY(state->check_database());
   TRY(state->index->status());
   return std::unique_ptr<WalWriter>(new WalWriter(std::move(state)));

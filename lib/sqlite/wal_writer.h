@@ -112,8 +112,6 @@ class WalWriter {
   // lock, so that none restarts it. Those two answer kBusy while an application has the lock, and lend it again at
   // their end.
   void lend();
-  // Before applications may write the WAL by themselves: takes back what lend() has noted in the wal-index.
-  void end_lending();
 
   // A loan lets applications append transactions. Until its end begin() and checkpoint() answer kBusy, and read locks
   // keep applications from checkpointing and from restarting the WAL.

@@ -67,7 +67,6 @@ void fuzz_wal(ByteView input) {
   CHECK(std::equal(stored, stored + sizeof stored, bytes.begin()));
   MemoryFiles files;
   const std::unique_ptr<File> wal = files.put("wal", bytes), shm = files.put("shm", {}), database = files.put("db", {});
-  (void)find_unpublished_first_commit(*shm, *wal);
   const std::unique_ptr<WalIndexWriter> index = WalIndexWriter::open(*shm).value();
   const WalIndexHeader found = rebuild_wal_index(*index, *wal, header.value()).value();
   CHECK(index->header() == found);
@@ -132,8 +131,6 @@ void fuzz_wal_index(ByteView input) {
   MemoryFiles files;
   const std::unique_ptr<File> wal = files.put("wal", wal_bytes), shm = files.put("shm", bytes);
   (void)read_wal_progress(*shm);
-  (void)can_commit_despite_jam(*shm, wal.get());
-  (void)find_unpublished_first_commit(*shm, *wal);
   const std::unique_ptr<WalIndexWriter> index = WalIndexWriter::open(*shm).value();
   (void)index->header();
   // A caller holds max_frame against the WAL. The rest it takes as it is.

@@ -1,9 +1,11 @@
-"""Connections that stay open across a restart of their node get errors, harm nothing, and keep nobody out.
+"""Connections that stay open across a restart of their node get errors, harm nothing, and keep nobody out. No error
+says that the database is damaged.
 
 The sandbox is a PID namespace, so here a node cannot know that it sees all processes, and moves the files.
 """
 
 import contextlib
+import itertools
 import os
 import shutil
 import signal
@@ -19,7 +21,9 @@ from support.node import state_of, until
 ROWS = "SELECT x FROM t ORDER BY x"
 CREATE = "CREATE TABLE IF NOT EXISTS t(x PRIMARY KEY)"
 SPILL = ("INSERT INTO t VALUES(-1)", "INSERT INTO filler VALUES(zeroblob(1000000))")
+FILLER = "SELECT sum(length(x)) FROM filler"
 FIRST_BLOCK_FRAMES = 4062
+IN_A_CONTAINER = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation=unchanged"]
 READ_BY_THE_VFS = f"""
 import os, sqlite3
 loader = sqlite3.connect(":memory:")
@@ -30,8 +34,14 @@ print(sqlite3.connect("file:app.db?vfs=litefs", uri=True).execute("{ROWS}").fetc
 
 
 class Pools(Case):
+    """Python raises OperationalError for all but damage, which is a DatabaseError."""
+
+    def setUp(self):
+        self.connections = []
+
     def connection(self, node, *statements):
         connection = self.enterContext(contextlib.closing(node.connect("app.db")))
+        self.connections.append(connection)
         for statement in ("PRAGMA busy_timeout=0", *statements):
             connection.execute(statement).fetchall()
         return connection
@@ -43,9 +53,9 @@ class Pools(Case):
 
     def check_is_cut_off(self, connection):
         for statement in (ROWS, "INSERT INTO t VALUES(-1)"):
-            with self.assertRaises(sqlite3.Error, msg=statement):
+            with self.assertRaises(sqlite3.OperationalError, msg=statement):
                 connection.execute(statement).fetchall()
-        with contextlib.suppress(sqlite3.Error):  # in a rollback mode it does nothing
+        with contextlib.suppress(sqlite3.OperationalError):  # in a rollback mode it does nothing
             connection.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()
 
     def check_rows(self, primary, replica, rows):
@@ -84,21 +94,110 @@ class Pools(Case):
     def test_idle_in_a_rollback_mode_across_a_stop(self):
         self.idle_connections("persist", "stop")
 
-    def open_transaction(self, mode, *statements):
-        primary, replica = self.cluster(2)
+    def open_transaction(self, mode, *statements, nodes=None):
+        primary, replica = nodes or self.cluster(2)
         primary.sql("app.db", f"PRAGMA journal_mode={mode}", CREATE)
         old = self.connection(primary, "PRAGMA synchronous=OFF", "INSERT INTO t VALUES(1)", "BEGIN", *statements)
         self.restart(primary, "kill")
         new = self.connection(primary, "INSERT INTO t VALUES(2)", "BEGIN", "INSERT INTO t VALUES(3)")
-        with self.assertRaises(sqlite3.Error):
+        with self.assertRaises(sqlite3.OperationalError):
             old.execute("INSERT INTO t VALUES(-2)")
             old.execute("COMMIT")
         old.close()
         new.execute("COMMIT")
         self.check_rows(primary, replica, [1, 2, 3])
 
-    def test_a_write_transaction_in_wal_mode_cannot_commit_once_it_is_cut_off(self):
-        self.open_transaction("wal", "INSERT INTO t VALUES(-1)")
+    def in_containers(self):
+        """Each start of the primary has a new PID namespace, from which it cannot see the case's connections."""
+        sandbox.command("mount", "--bind", "--make-shared", self.top, self.top)
+        self.addCleanup(sandbox.command, "umount", "--lazy", self.top)
+        primary, replica = self.cluster(2, start=False)
+        primary.prefix = IN_A_CONTAINER
+        self.addCleanup(lambda: primary.process and primary.kill())
+        return primary.start(), replica.start()
+
+    def test_a_write_transaction_that_the_node_cannot_see_cannot_commit(self):
+        self.open_transaction("wal", "INSERT INTO t VALUES(-1)", nodes=self.in_containers())
+
+    def test_a_write_transaction_whose_commit_would_wait_for_replicas_cannot_commit(self):
+        nodes = self.cluster(2, durability={"replicas": 1, "timeout": "1h"})
+        write(nodes[:1], "app.db", "PRAGMA journal_mode=WAL", CREATE)
+        self.open_transaction("wal", "INSERT INTO t VALUES(-1)", nodes=nodes)
+
+    def test_a_read_transaction_in_wal_mode_cannot_go_on_to_write(self):
+        self.open_transaction("wal", ROWS)
+
+    def long_reader(self, primary, node, mode="wal"):
+        """It is in a transaction, has few pages cached, and needs some from the WAL."""
+        self.connection(primary, f"PRAGMA journal_mode={mode}", CREATE, "CREATE TABLE filler(x)",
+                        "INSERT INTO filler VALUES(hex(zeroblob(250000)))")
+        node.reach(primary, "app.db")
+        return self.connection(node, "PRAGMA cache_size=1", "BEGIN", ROWS)
+
+    def check_keeps_its_snapshot(self, reader, primary, node):
+        write([primary], "app.db", "DELETE FROM filler", "VACUUM", "PRAGMA wal_checkpoint(TRUNCATE)")
+        node.reach(primary, "app.db")
+        with contextlib.suppress(sqlite3.OperationalError):
+            self.assertEqual(reader.execute(FILLER).fetchall(), [(500000,)])
+        reader.rollback()
+        self.check_is_cut_off(reader)
+
+    def test_a_long_reader_keeps_its_snapshot_or_fails(self):
+        for passthrough, (mode, number) in itertools.product(("auto", "off"), (("wal", 0), ("wal", 1), ("delete", 0))):
+            with self.subTest(passthrough=passthrough, mode=mode, node=number):
+                nodes = self.cluster(2, fuse={"passthrough": passthrough})
+                reader = self.long_reader(nodes[0], nodes[number], mode)
+                self.restart(nodes[number], "kill")
+                self.check_keeps_its_snapshot(reader, nodes[0], nodes[number])
+
+    def test_a_long_reader_that_the_node_cannot_see_keeps_its_snapshot_or_fails(self):
+        primary, _ = self.in_containers()
+        reader = self.long_reader(primary, primary)
+        self.restart(primary, "kill")
+        self.check_keeps_its_snapshot(reader, primary, primary)
+
+    def writer_is_waited_for(self, nodes, while_down=lambda: None):
+        primary = nodes[0]
+        if not primary.status()["passthrough"]["on"]:
+            self.skipTest("the mount has no passthrough")
+        reader = self.long_reader(primary, primary)
+        old = self.connection(primary, "PRAGMA synchronous=OFF", "BEGIN", "INSERT INTO t VALUES(1)")
+        for _ in range(2):
+            primary.kill()
+            while_down()
+            primary.start(wait=False)
+            until(lambda: (database := state_of(primary, "app.db")).get("state") == "ready"
+                  or "cannot be cut off" in str(database))
+        self.assertEqual(reader.execute(FILLER).fetchall(), [(500000,)])
+        old.execute("COMMIT")
+        return old
+
+    def check_commit_is_kept(self, nodes):
+        write(nodes[:1], "app.db", "INSERT OR IGNORE INTO t VALUES(2)")
+        self.check_rows(*nodes, [1, 2])
+
+    def test_a_write_transaction_in_wal_mode_is_waited_for(self):
+        nodes = self.cluster(2)
+        old = self.writer_is_waited_for(nodes)
+        self.check_commit_is_kept(nodes)
+        self.check_is_cut_off(old)
+
+    def test_a_writer_that_the_node_may_not_look_at_is_waited_for(self):
+        nodes = self.cluster(2, start=False)
+        nodes[0].prefix = ["setpriv", "--bounding-set=-sys_ptrace"]
+        self.writer_is_waited_for([node.start() for node in nodes])
+        self.check_commit_is_kept(nodes)
+
+    def test_a_mount_whose_writers_are_unknown_is_waited_for_until_it_is_closed(self):
+        def forget_users():  # as if an earlier release had mounted
+            for users in nodes[0].data.glob("mounts.users-*"):
+                users.unlink()
+        nodes = self.cluster(2)
+        self.writer_is_waited_for(nodes, forget_users)
+        self.assertIn("cannot see may be writing", str(state_of(nodes[0], "app.db")))
+        for connection in self.connections:
+            connection.close()
+        self.check_commit_is_kept(nodes)
 
     def test_a_write_transaction_in_a_rollback_mode_cannot_commit_once_it_is_cut_off(self):
         self.open_transaction("delete", "INSERT INTO t VALUES(-1)")
@@ -120,7 +219,7 @@ class Pools(Case):
         until(lambda: (database := state_of(primary, "app.db")).get("state") == "ready"
               or "cannot be cut off" in str(database))
         kept = []
-        with contextlib.suppress(sqlite3.Error):
+        with contextlib.suppress(sqlite3.OperationalError):
             for statement in (*statements, "COMMIT"):
                 old.execute(statement)
             kept = [1]

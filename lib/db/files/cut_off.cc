@@ -1,8 +1,8 @@
 // 1. No connection of an earlier mount can begin a transaction. With a wal-index it finds the poison. Without one
 //    SQLite asks for the database's size first, which fails on a mount that has expired.
 // 2. Transactions that are under way get kTransactionMaxMs to end. If none is left, nothing more is needed.
-// 3. If a writer is left, or there may be one that the node cannot see, the wal-index is jammed so that no commit
-//    succeeds. The rare writer that the jam cannot stop is waited for, and its commit is kept.
+// 3. A write transaction whose WAL is passed through is waited for, and its commit is kept. Only SQLITE_CORRUPT could
+//    stop it, and applications discard a file of which SQLite says that.
 // 4. The database and its WAL move to new inodes, in this order: a checkpoint that is under way writes only pages that
 //    the WAL has, and a transaction in a rollback mode only pages that its journal has.
 //
@@ -57,7 +57,7 @@ Status CutOff::run(File* shm, WalTail& tail) {
   }
   // Without passthrough a dead mount reaches no real file.
   if (env_.dead_mounts->were_cached()) return {};
-  Status moved = shm ? stop_commits(*shm, tail, sees_all) : Status();
+  Status moved = shm ? check_no_commit_follows(*shm, tail, sees_all) : Status();
   if (moved.ok()) moved = move_files();
   if (!moved.ok()) {
     return Error(ErrorCode::kBusy, "connections from before this start cannot be cut off, and must be closed: " +
@@ -121,30 +121,21 @@ std::vector<ProcessName> CutOff::in_transaction() {
   return active;
 }
 
-Status CutOff::stop_commits(File& shm, WalTail& tail, bool sees_all) {
-  const std::vector<ProcessName> writers =
-      env_.dead_mounts->lockers(paths_.name() + "-shm", kWalWriteLock, kWalWriteLock);
-  // Readers would take the jam for a corrupt database. None of them can begin to write while the poison is there.
-  const bool has_only_readers =
-      writers.empty() && (sees_all || env_.dead_mounts->were_read_only() || TRY(are_writers_intercepted(shm)));
-  if (has_only_readers && !TRY(poison_for_fence(shm, tail, *env_.runtime))) return {};
-  TRY(jam_wal_index(shm));
-  const std::unique_ptr<File> wal = TRY(env_.files.open_if_there(paths_.wal(), OpenMode::kReadOnly));
-  if (!TRY(can_commit_despite_jam(shm, wal.get()))) return {};
-  // Without a writer only the poison counts.
-  const bool has_no_writer = writers.empty() && (sees_all || (wal && TRY(has_first_commit_failed(shm, *wal))));
-  if (has_no_writer && !TRY(poison_for_fence(shm, tail, *env_.runtime))) return {};
-  return Error(ErrorCode::kBusy,
-               "a transaction" + (writers.empty() ? "" : " of " + process_list_text(writers)) + " may still commit");
-}
-
-// SQLite publishes a commit right after its last frame, unless the sync in between fails, as it does when the node is
-// killed. So the writer of a commit that stays unpublished has rolled back.
-Result<bool> CutOff::has_first_commit_failed(File& shm, File& wal) {
-  const std::optional<WalAnchor> end = TRY(find_unpublished_first_commit(shm, wal));
-  const int64_t now_ns = env_.clock.monotonic_ns();
-  if (std::exchange(unpublished_, end) != end) unpublished_since_ns_ = now_ns;
-  return end && now_ns - unpublished_since_ns_ >= kPublishMaxMs * 1'000'000;
+// No connection can begin to write while the poison is there.
+Status CutOff::check_no_commit_follows(File& shm, WalTail& tail, bool sees_all) {
+  if (!sees_all && TRY(has_unseen_writers(shm))) {
+    return Error(ErrorCode::kBusy,
+                 "a process that this node cannot see may be writing, on a mount of another container or of an earlier "
+                 "release; also unmount bind mounts of that mount");
+  }
+  const std::vector<ProcessName> writers = env_.dead_mounts->wal_writers(paths_.name() + "-shm", kWalWriteLock);
+  if (!writers.empty()) {
+    return Error(ErrorCode::kBusy, "a transaction of " + process_list_text(writers) + " may still commit");
+  }
+  // A writer that is bound to fail could still begin a checkpointed WAL anew, with a header that is not poisoned.
+  TRY(reset_backfill(shm));
+  if (!TRY(poison_for_fence(shm, tail, *env_.runtime))) return {};
+  return Error(ErrorCode::kBusy, "a transaction has just ended, and the next one may have begun");
 }
 
 Status CutOff::move_files() {

@@ -1,6 +1,6 @@
 // Cuts connections of earlier mounts off from a database, so that the fence (fence.h) need not wait until they are
-// closed. A connection that is cut off gets errors, and can change nothing. docs/internals/fuse.md section 6 has the
-// reasons.
+// closed. A connection that is cut off gets errors, none of which says that the database is damaged, and can change
+// nothing. docs/internals/fuse.md section 6 has the reasons.
 //
 // Thread rule: under the database's capture mutex.
 #pragma once
@@ -20,10 +20,8 @@ Result<bool> poison_for_fence(File& shm, WalTail& tail, Runtime& runtime);
 
 class CutOff {
  public:
-  // How long a transaction of an earlier mount may keep its database from everybody else.
+  // How long a transaction of an earlier mount may keep its database from everybody else, unless it can still commit.
   static constexpr int64_t kTransactionMaxMs = 3000;
-  // How long a writer that the node cannot see may take from its last frame to publishing the commit.
-  static constexpr int64_t kPublishMaxMs = 1000;
 
   CutOff(const DatabaseEnvironment& environment, const DatabasePaths& paths) : env_(environment), paths_(paths) {}
 
@@ -37,15 +35,12 @@ class CutOff {
   Status check_no_direct_user();
   Status check_all_will_fail(bool has_index, bool sees_all);
   std::vector<ProcessName> in_transaction();
-  Status stop_commits(File& shm, WalTail& tail, bool sees_all);
-  Result<bool> has_first_commit_failed(File& shm, File& wal);
+  Status check_no_commit_follows(File& shm, WalTail& tail, bool sees_all);
   Status move_files();
 
   const DatabaseEnvironment& env_;
   const DatabasePaths& paths_;
   std::optional<int64_t> waits_since_ns_;
-  std::optional<WalAnchor> unpublished_;  // the end of a commit that is in the WAL, but not in the index
-  int64_t unpublished_since_ns_ = 0;
 };
 
 }  // namespace litefs

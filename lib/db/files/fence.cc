@@ -19,12 +19,14 @@ Status Fence::close(bool as_replica) {
     // A process that still maps this index cannot start another statement. A writer in the middle of one may publish
     // over it, which is why the whole fence is tried again until nobody is left.
     TRY(poison_for_fence(*shm.value(), files_.tail, *env_.runtime));
+    // The next start may have forgotten that mount.
+    if (env_.dead_mounts && env_.dead_mounts->may_hide_writers()) TRY(note_unseen_writers(*shm.value()));
   } else if (shm.error().code() != ErrorCode::kNotFound) {
     return shm.error();
   }
   // Where nobody can be seen there, the lease tells of those who cannot.
-  const bool only_reads =
-      as_replica && env_.dead_mounts && env_.dead_mounts->were_read_only() && !env_.dead_mounts->users().empty();
+  const bool only_reads = as_replica && env_.dead_mounts && env_.dead_mounts->were_read_only() &&
+                          !env_.dead_mounts->had_outsiders() && !env_.dead_mounts->users().empty();
   if (const Status kept_out = keep_out(shm.ok() ? shm.value().get() : nullptr, only_reads); !kept_out.ok()) {
     if (kept_out.error().code() == ErrorCode::kBusy) state_.life.on(Life::kBlock, kept_out.error().message());
     return kept_out;

@@ -50,7 +50,6 @@ void Promotion::become_primary(Epoch epoch, bool wal_is_open) {
   CHECK_NE(epoch.value, 0u);
   CHECK(!parts_.snapshot.is_loading());
   CHECK(!state_.control().log_uncommitted);
-  if (files_.writer) files_.writer->end_lending();
   state_.life.on(Life::kPromote);
   state_.start_epoch = state_.epoch = epoch;
   parts_.replica.set_shown(true);
