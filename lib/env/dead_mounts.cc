@@ -19,7 +19,6 @@ namespace litefs {
 namespace {
 constexpr size_t kFileBytesMax = 1 << 20;
 constexpr const char* kReadOnly = " read-only";
-constexpr const char* kUsersInfix = ".users-";
 constexpr std::string_view kOutsiderLine = "outsider\n";
 // Many databases ask at once, and then the new mount is added.
 constexpr int64_t kScanAgainNs = 200'000'000;
@@ -33,7 +32,10 @@ std::string device_text(uint64_t device, bool read_only, bool expires) {
          (read_only ? kReadOnly : "") + "\n";
 }
 
-std::string users_path(const std::string& path, uint64_t device) { return path + kUsersInfix + std::to_string(device); }
+// Named like a marker, so that an earlier release removes it before it has a mount with the same device.
+std::string users_path(const std::string& path, uint64_t device) {
+  return DeadMounts::marker_path(path, device) + ".users";
+}
 
 // Also where the kernel has forgotten the name, as it does when it is told that the entry has changed.
 bool had_name(const OpenFile& file, const std::string& name) {
@@ -183,8 +185,7 @@ void DeadMounts::remove_markers(uint64_t kept) {
   if (!names.ok()) return;
   for (const std::string& name : names.value()) {
     const std::string path = directory + "/" + name;
-    const bool is_of_mount = path.starts_with(path_ + ".cached-") || path.starts_with(path_ + kUsersInfix);
-    if (is_of_mount && !needed.contains(path)) static_cast<void>(files_.remove(path).ok());
+    if (path.starts_with(path_ + ".cached-") && !needed.contains(path)) static_cast<void>(files_.remove(path).ok());
   }
 }
 

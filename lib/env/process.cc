@@ -202,20 +202,24 @@ std::vector<HiddenLock> hidden_locks() {
   for (int i = 0; i < kReadsMax && (i == 0 || table.str().size() > kOnePageBytes); ++i) {
     table << std::ifstream("/proc/locks").rdbuf();
   }
+  const auto may_look_at = [](const std::string& pid) {
+    char target[1];
+    return readlink(("/proc/" + pid + "/exe").c_str(), target, sizeof target) >= 0 &&
+           faccessat(AT_FDCWD, ("/proc/" + pid + "/fd").c_str(), R_OK, AT_EACCESS) == 0;
+  };
+  std::map<std::string, std::optional<ProcessName>> hidden;  // by pid; nothing for a process that is not hidden
   std::vector<HiddenLock> found;
   for (std::string line; std::getline(table, line);) {
     std::istringstream words(line);
     std::string number, kind, advisory, type, pid, file, last;
     uint64_t first = 0;
     if (!(words >> number >> kind >> advisory >> type >> pid >> file >> first >> last) || kind != "POSIX") continue;
-    const std::string directory = "/proc/" + pid;
-    char target[1];
-    const bool is_shown = readlink((directory + "/exe").c_str(), target, sizeof target) >= 0 &&
-                          faccessat(AT_FDCWD, (directory + "/fd").c_str(), R_OK, AT_EACCESS) == 0;
-    if (is_shown) continue;
+    const auto [owner, is_new] = hidden.try_emplace(pid);
+    if (is_new && !may_look_at(pid)) owner->second = name_process(pid);
+    if (!owner->second) continue;
     const auto major_number = static_cast<unsigned>(std::strtoul(file.c_str(), nullptr, 16));
     const auto minor_number = static_cast<unsigned>(std::strtoul(file.c_str() + file.find(':') + 1, nullptr, 16));
-    found.push_back({name_process(pid), makedev(major_number, minor_number), first,
+    found.push_back({*owner->second, makedev(major_number, minor_number), first,
                      last == "EOF" ? UINT64_MAX : std::strtoull(last.c_str(), nullptr, 10)});
   }
   return found;

@@ -111,7 +111,7 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
   if (!options.fuse_dir.empty()) environment.sharing = {SharingTraits::kMount};
   environment.shares_directory = {.now = options.fuse_dir.empty(), .until_this_start = was_served};
   environment.deleted = std::make_shared<DeletedStates>(env.files, env.clock, env.log, options.data_dir);
-  environment.retired = std::make_shared<RetiredFiles>(env.clock);
+  environment.retired = std::make_shared<RetiredFiles>();
   environment.raise_lost_format = [&files = env.files, dir = options.data_dir, mutex = std::make_shared<Mutex>()] {
     MutexLock lock(*mutex);
     return raise_lost_format(files, dir);

@@ -182,6 +182,20 @@ class Pools(Case):
         self.check_commit_is_kept(nodes)
         self.check_is_cut_off(old)
 
+    def test_a_writer_that_has_turned_to_exclusive_locking_is_waited_for(self):
+        nodes = primary, _ = self.cluster(2)
+        if not primary.status()["passthrough"]["on"]:
+            self.skipTest("the mount has no passthrough")
+        old = self.connection(primary, "PRAGMA journal_mode=WAL", CREATE, ROWS, "PRAGMA synchronous=OFF",
+                              "PRAGMA locking_mode=EXCLUSIVE", "BEGIN", "INSERT INTO t VALUES(1)")
+        primary.kill()
+        primary.start(wait=False)
+        until(lambda: (database := state_of(primary, "app.db")).get("state") == "ready"
+              or "cannot be cut off" in str(database))
+        old.execute("COMMIT")
+        old.close()
+        self.check_commit_is_kept(nodes)
+
     def test_a_writer_that_the_node_may_not_look_at_is_waited_for(self):
         nodes = self.cluster(2, start=False)
         nodes[0].prefix = ["setpriv", "--bounding-set=-sys_ptrace"]
@@ -190,7 +204,7 @@ class Pools(Case):
 
     def test_a_mount_whose_writers_are_unknown_is_waited_for_until_it_is_closed(self):
         def forget_users():  # as if an earlier release had mounted
-            for users in nodes[0].data.glob("mounts.users-*"):
+            for users in nodes[0].data.glob("mounts.*.users"):
                 users.unlink()
         nodes = self.cluster(2)
         self.writer_is_waited_for(nodes, forget_users)

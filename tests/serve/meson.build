@@ -1,5 +1,5 @@
 # `litefs serve`, seen from outside.
-foreach name : ['node', 'files', 'downtime', 'programs', 'orphans', 'outgoing', 'lost']
+foreach name : ['node', 'files', 'downtime', 'programs', 'orphans', 'lost']
   test('serve-' + name, python, args: files(name + '_test.py'), kwargs: web_settings)
 endforeach
 test('serve-roles', python, args: files('roles_test.py'), kwargs: web_settings)
@@ -11,6 +11,7 @@ if has_coordinators
   test('serve-coordinators', with_consul,
     args: with_consul_args + [python.full_path(), files('coordinators_test.py')], kwargs: web_settings)
 endif
+test('serve-outgoing', python, args: files('outgoing_test.py'), priority: 1, kwargs: with_extension)
 test('serve-mixed', python, args: files('mixed_test.py'), kwargs: with_extension)
 test('recovery', python, args: files('recovery_test.py'), kwargs: with_extension)
 test('missing-files', python, args: files('missing_test.py'), kwargs: with_extension)

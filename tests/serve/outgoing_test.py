@@ -222,6 +222,17 @@ class PlainFiles(OnMount):
         self.assert_harmless(late.run(FILLER))
         self.assert_next_is_sound(5)
 
+    def test_a_deletion_waits_for_a_writer_that_the_node_may_not_look_at(self):
+        self.primary.stop()
+        self.primary.prefix = ["setpriv", "--bounding-set=-sys_ptrace"]
+        writer = Reader(self, self.primary.start())
+        self.assertEqual(writer.run("PRAGMA busy_timeout=3600000", "BEGIN", insert(3)), [])
+        self.assertIn("a connection is writing 'app.db'", self.primary.litefs("delete", "app.db").stderr)
+        self.assertEqual(writer.run("COMMIT"), [])
+        self.replica.until_rows([1, 2, 3])
+        self.delete()
+        self.assert_harmless(writer.run(insert(4)))
+
     def test_the_node_lets_go_of_a_former_file_when_it_is_closed(self):
         def holds_it():
             with contextlib.suppress(FileNotFoundError):
@@ -242,8 +253,6 @@ class Preloaded(PlainFiles):
 class Vfs(OnMount):
     def cluster(self, count, **sections):
         primary, replica = super().cluster(count, start=False, **sections)
-        if "LITEFS_EXTENSION" not in os.environ:
-            self.skipTest("there is no extension that Python can load")
         return primary.start(), replica.use("vfs").start()
 
 

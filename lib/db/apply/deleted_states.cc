@@ -39,6 +39,7 @@ Status DeletedStates::open() {
   for (const std::string& file : TRY(files_.list(directory_))) {
     const std::string key = file.substr(0, file.find('.'));
     if (!TRY(files_.exists(lost_image_path(directory_, key)))) remove_files(key);
+    if (file.ends_with("-part")) TRY(files_.remove_if_there(directory_ + "/" + file));
   }
   const LostStates states = TRY(list_deleted_states(files_, data_dir_));
   for (const LostStates::Entry& entry : states.entries) add(entry.state);

@@ -128,7 +128,9 @@ Status CutOff::check_no_commit_follows(File& shm, WalTail& tail, bool sees_all) 
                  "a process that this node cannot see may be writing, on a mount of another container or of an earlier "
                  "release; also unmount bind mounts of that mount");
   }
-  const std::vector<ProcessName> writers = env_.dead_mounts->wal_writers(paths_.name() + "-shm", kWalWriteLock);
+  std::vector<ProcessName> writers = env_.dead_mounts->wal_writers(paths_.name() + "-shm", kWalWriteLock);
+  // A connection that has turned to locking_mode=EXCLUSIVE locks the database instead of the index.
+  if (writers.empty()) writers = env_.dead_mounts->wal_writers(paths_.name(), kPendingByte);
   if (!writers.empty()) {
     return Error(ErrorCode::kBusy, "a transaction of " + process_list_text(writers) + " may still commit");
   }

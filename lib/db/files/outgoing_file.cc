@@ -51,7 +51,8 @@ OutgoingFile::OutgoingFile(CommittedState& state, OpenFiles& files) : state_(sta
 
 Status OutgoingFile::poison() {
   const Result<std::unique_ptr<File>> shm = open_shared_index(state_);
-  if (shm.ok()) TRY(poison_wal_index(*shm.value(), *state_.env.runtime));
+  if (!shm.ok()) return shm.error().code() == ErrorCode::kNotFound ? Status() : shm.error();
+  TRY(poison_wal_index(*shm.value(), *state_.env.runtime));
   return {};
 }
 

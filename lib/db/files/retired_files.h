@@ -3,12 +3,10 @@
 #pragma once
 
 #include <cstddef>
-#include <cstdint>
 #include <deque>
 #include <memory>
 
 #include "base/mutex.h"
-#include "env/clock.h"
 #include "env/file.h"
 
 namespace litefs {
@@ -17,10 +15,6 @@ class RetiredFiles {
  public:
   // Each takes a descriptor. Beyond this the oldest is let go.
   static constexpr size_t kFilesMax = 128;
-  // For how long a file is kept if the kernel does not tell whether it is open.
-  static constexpr int64_t kUnknownKeptMs = 10'000;
-
-  explicit RetiredFiles(Clock& clock) : clock_(clock) {}
 
   void add(std::unique_ptr<File> file);
   bool is_empty();
@@ -28,14 +22,8 @@ class RetiredFiles {
   void trim();
 
  private:
-  struct Entry {
-    std::shared_ptr<File> file;
-    int64_t since_ns = 0;
-  };
-
-  Clock& clock_;
   Mutex mutex_;
-  std::deque<Entry> entries_ GUARDED_BY(mutex_);  // the oldest first
+  std::deque<std::shared_ptr<File>> entries_ GUARDED_BY(mutex_);  // the oldest first
 };
 
 }  // namespace litefs

@@ -17,6 +17,8 @@
 #include "db/files/outgoing_file.h"
 #include "db/lifecycle/missing_file.h"
 #include "sqlite/deferred_close.h"
+#include "sqlite/locks.h"
+#include "sqlite/wal_index.h"
 
 namespace litefs {
 
@@ -119,12 +121,19 @@ Status Removal::remove_closed() {
   if (state_.life.is_evicted() && state_.status.not_stopped().ok()) TRY(state_.usable());  // the next lock forbids it
   // A plain file that is no database any more is not stopped, but tried again and again.
   const bool is_unstarted = env_.sharing.writes_unasked && !state_.life.is_started() && state_.captures();
+  // A writer's commit would undo the poison, and it would go on in a WAL that nobody reads.
+  const std::unique_ptr<File> shm = TRY(env_.files.open_if_there(paths_.shm(), OpenMode::kReadWrite));
+  const bool is_written = (shm && !shm->try_lock(kWalWriteLock, 1, LockKind::kShared).ok()) ||
+                          (file.ok() && TRY(file.value()->is_locked(kPendingByte, 1)));
+  if (is_written) {
+    return Error(ErrorCode::kBusy, "a connection is writing '" + paths_.name() + "': close it, then delete it");
+  }
   LastState last(state_, LastState::kDeleted);
   last.add_companions();
   TRY(state_.status.not_stopped().ok() && !is_unstarted ? drop_locked(Keep::kNothing) : drop_stopped_locked());
-  // Connections that have opened it past the VFS, or that the node cannot see.
+  // Connections that have opened it past the VFS, or that the node cannot see. The index may have lost its name.
   OutgoingFile outgoing(state_, files_);
-  TRY(outgoing.poison());
+  if (shm) TRY(poison_wal_index(*shm, *env_.runtime));
   TRY(outgoing.lock_and_remove_companions());
   last.keep_file(Keep::kMove);
   TRY(env_.files.remove_if_there(paths_.database()));
