@@ -1,7 +1,7 @@
 // The power fails at any moment, and the device has of each file what was synced, and any part of the rest. The node
 // that starts then finds log and files the same, at a position that the last run had been at, so that replicas go on.
 //
-// LITEFS_TEST_SEED: of the lives. LITEFS_POWER_CUTS: how many there are in each test.
+// LITEFS_TEST_SEED: of the lives. LITEFS_SIMULATED_CUTS: how many there are in each test.
 #include "db/power_cut.h"
 
 #include <set>
@@ -24,7 +24,7 @@ using namespace litefs::test;
 
 namespace {
 
-uint64_t power_cuts() { return times_told("LITEFS_POWER_CUTS", 300); }
+uint64_t power_cuts() { return times_told("LITEFS_SIMULATED_CUTS", 300); }
 
 struct Past {
   std::vector<Bytes> records;
@@ -174,7 +174,12 @@ void check_cuts(PrimaryLife& life, bool whole) {
   for (const Remains& remains : life.left) {
     CAPTURE(remains.directory);
     TestNode node(remains.directory);
-    std::shared_ptr<Database> db = node.start_primary("app.db", 3);
+    std::shared_ptr<Database> db = node.database("app.db");
+    const Status started = db->sharing().start(Epoch{3});
+    const std::string refusal = started.ok() ? "" : started.error().message();
+    // Without syncs SQLite's file may be shorter than its header says, and the node must not go on with that.
+    if (!whole && refusal.find("app.db is not whole") != std::string::npos) continue;
+    REQUIRE(refusal == "");
     CHECK_FALSE(std::filesystem::exists(remains.directory + "/meta/app.db/lost"));
     // In rollback modes the file may be ahead of its log.
     if (whole && life.mode == "WAL") CHECK(history.positions.contains(position_text(db->position())));

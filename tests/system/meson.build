@@ -1,6 +1,6 @@
 # Clusters of real nodes with real mounts. `app` is an ordinary SQLite application; the harness is in
 # tests/support/cpp. The suites need the program and root with FUSE, and say so when they are skipped.
-# A suite is a file of one program, which compiles faster than a program for each.
+# A suite is a file of one program, which is linked once. The files' own helpers have equal names.
 system_files = ['end_to_end', 'remake', 'replaced', 'promote', 'exclusive', 'names', 'start', 'damage', 'unjournaled',
   'unseen', 'local', 'at_once', 'full_disk', 'fossil', 'programs', 'link', 'users', 'delete', 'migrate', 'cached',
   'replica']
@@ -9,8 +9,8 @@ system_sources = []
 foreach name : system_files + long_system_files
   system_sources += files(name + '_test.cc')
 endforeach
-test_system = executable('test_system', system_sources, dependencies: system_test_dep, override_options: test_options,
-  cpp_args: test_args)
+test_system = executable('test_system', system_sources, dependencies: system_test_dep,
+  override_options: test_options + ['unity=off'], cpp_args: test_args)
 test_fixture = executable('test_fixture', files('fixture_test.cc'), link_with: [log_counters_lib, workload_lib],
   dependencies: [cluster_dep, changelog_dep, test_doctest_dep],
   override_options: test_options, cpp_args: test_args)

@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include <filesystem>
+#include <fstream>
 
 #include "support/cpp/system_test.h"
 
@@ -112,6 +113,11 @@ TEST_CASE("no copy is written while a connection from before a replica's death i
   };
   wait_for(begun, ".");
   cluster.kill9(1);
+  // Without the sign the dead mount never expires, as one of an early release. Else the wait ends after half a second.
+  const std::string mounts = cluster.node(1).data() + "/mounts";
+  std::string listed = read_text_file(mounts);
+  REQUIRE(std::erase(listed, '+') == 1);
+  std::ofstream(mounts) << listed;
   cluster.start(1);
   cluster.wait_for_state(1, "db", "ready");
   App writer = cluster.open(0, "db");
