@@ -9,6 +9,7 @@ A sanitizer's report fails the suite, also if it comes from a process whose end 
 
 import argparse
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -16,6 +17,8 @@ import tempfile
 from pathlib import Path
 
 SANITIZER_VARIABLES = ("ASAN_OPTIONS", "TSAN_OPTIONS", "UBSAN_OPTIONS")
+# A report's first line, as its process may be killed before the last. Other texts are notices.
+FINDING = re.compile(r"(ERROR|WARNING): \w+Sanitizer|runtime error:|CHECK failed")
 
 
 def replaced(word, build, other):
@@ -55,7 +58,7 @@ def main():
         status, seconds = run(command, environment)
         for report in sorted(Path(reports).iterdir()):
             text = report.read_text(errors="replace")
-            if "SUMMARY: " in text:  # else it is a notice, or the process was killed before it had found anything
+            if FINDING.search(text):
                 print(text, file=sys.stderr)
                 status = 1
     print(f"\nprocessor time: {seconds:.1f} s")

@@ -12,6 +12,8 @@ library_parts += templates_lib
 precompiled += {'none': declare_dependency(compile_args: '-O1')}
 
 compiled_headers = {}
+# ninja knows when a header is out of date. clang's own check fails the build after apt has touched a system header.
+trust_args = ['-Xclang', '-fno-validate-pch']
 # Each header, and the one that it extends.
 foreach name, header : {'base': ['base.h'], 'node': ['node.h', 'base'], 'roles': ['roles.h', 'node'],
                         'tests': ['../../tests/precompiled.h', 'base']}
@@ -20,9 +22,9 @@ foreach name, header : {'base': ['base.h'], 'node': ['node.h', 'base'], 'roles':
     command: [cpp.cmd_array(), '-std=c++20', '-O0', project_args, room_args, get_option('cpp_args'),
               get_option('b_sanitize') == 'none' ? [] : '-fsanitize=' + get_option('b_sanitize'),
               '-Wall', '-Wextra', get_option('werror') ? '-Werror' : [], '-I' + meson.project_source_root() / 'lib',
-              header.length() == 2 ? ['-include-pch', compiled_headers[header[1]]] : [],
+              header.length() == 2 ? trust_args + ['-include-pch', compiled_headers[header[1]]] : [],
               '-x', 'c++-header', '-fpch-instantiate-templates', '-MD', '-MF', '@DEPFILE@', '@INPUT@', '-o', '@OUTPUT@'])
   compiled_headers += {name: compiled}
   precompiled += {name: declare_dependency(sources: compiled, link_with: templates_lib,
-    compile_args: room_args + ['-include-pch', compiled.full_path()])}
+    compile_args: room_args + trust_args + ['-include-pch', compiled.full_path()])}
 endforeach
