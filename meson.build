@@ -15,8 +15,9 @@ if get_option('planted_bugs')
   project_args += '-DLITEFS_PLANTED_BUGS'
 endif
 if get_option('precompiled_headers')
-  if cpp.get_id() != 'clang' or get_option('optimization') != '0' or get_option('cold_optimization') == 's'
-    error('-Dprecompiled_headers=true needs clang and -Doptimization=0.')
+  is_clang_22 = cpp.get_id() == 'clang' and cpp.version().version_compare('>=22')
+  if not is_clang_22 or get_option('optimization') != '0' or get_option('cold_optimization') == 's'
+    error('-Dprecompiled_headers=true needs clang 22 and -Doptimization=0.')
   endif
   # A precompiled header and all its users must agree in the first two. clang 22 warns of libstdc++ 12's stable_sort.
   project_args += ['-fPIC', '-pthread', '-Wno-deprecated-declarations']

@@ -19,6 +19,10 @@ from pathlib import Path
 SANITIZER_VARIABLES = ("ASAN_OPTIONS", "TSAN_OPTIONS", "UBSAN_OPTIONS")
 # A report's first line, as its process may be killed before the last. Other texts are notices.
 FINDING = re.compile(r"(ERROR|WARNING): \w+Sanitizer|runtime error:|CHECK failed")
+# The thread sanitizer reports who uses a descriptor's number while another thread opens or closes it. Here equal
+# numbers mean different files: some threads of the mount have descriptor tables of their own
+# (fuse/kernel/quiet_thread.h), and libuv closes with a system call that the sanitizer does not see.
+DESCRIPTOR = "Location is file descriptor"
 
 
 def replaced(word, build, other):
@@ -39,6 +43,13 @@ def run(command, environment):
     return (code if code >= 0 else 128 - code), usage.ru_utime + usage.ru_stime
 
 
+def findings_in(directory):
+    for file in sorted(directory.iterdir()):
+        for report in re.split(r"(?m)^={18}$", file.read_text(errors="replace")):  # the thread sanitizer's line
+            if FINDING.search(report) and DESCRIPTOR not in report:
+                yield report
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--programs", type=Path, metavar="DIR", help="another build of the same tree")
@@ -56,11 +67,9 @@ def main():
         environment |= {name: f"{environment[name]}:log_path={reports}/report" for name in SANITIZER_VARIABLES
                         if name in environment}
         status, seconds = run(command, environment)
-        for report in sorted(Path(reports).iterdir()):
-            text = report.read_text(errors="replace")
-            if FINDING.search(text):
-                print(text, file=sys.stderr)
-                status = 1
+        for finding in findings_in(Path(reports)):
+            print(finding, file=sys.stderr)
+            status = 1
     print(f"\nprocessor time: {seconds:.1f} s")
     return status
 

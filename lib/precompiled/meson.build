@@ -14,6 +14,8 @@ precompiled += {'none': declare_dependency(compile_args: '-O1')}
 compiled_headers = {}
 # ninja knows when a header is out of date. clang's own check fails the build after apt has touched a system header.
 trust_args = ['-Xclang', '-fno-validate-pch']
+# Without that check a user's __COUNTER__ begins at 0 again, and doctest makes names of it.
+counter_args = ['-Xclang', '-finitial-counter-value=1000000']
 # Each header, and the one that it extends.
 foreach name, header : {'base': ['base.h'], 'node': ['node.h', 'base'], 'roles': ['roles.h', 'node'],
                         'tests': ['../../tests/precompiled.h', 'base']}
@@ -23,6 +25,7 @@ foreach name, header : {'base': ['base.h'], 'node': ['node.h', 'base'], 'roles':
               get_option('b_sanitize') == 'none' ? [] : '-fsanitize=' + get_option('b_sanitize'),
               '-Wall', '-Wextra', get_option('werror') ? '-Werror' : [], '-I' + meson.project_source_root() / 'lib',
               header.length() == 2 ? trust_args + ['-include-pch', compiled_headers[header[1]]] : [],
+              name == 'tests' ? counter_args : [],
               '-x', 'c++-header', '-fpch-instantiate-templates', '-MD', '-MF', '@DEPFILE@', '@INPUT@', '-o', '@OUTPUT@'])
   compiled_headers += {name: compiled}
   precompiled += {name: declare_dependency(sources: compiled, link_with: templates_lib,

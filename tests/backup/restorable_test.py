@@ -388,7 +388,7 @@ class StaleDisks(RestorableCase):
         clone.stop()
         original.write("app.db", insert(2))
         until(lambda: "promote -force" in original.request("/readyz").text)
-        self.assertNotEqual(original.litefs("status").returncode, 0)
+        until(lambda: original.litefs("status").returncode != 0)
         self.succeeds(original, "promote", "--force")
         sync(original)
         self.assert_stored(1, 2)

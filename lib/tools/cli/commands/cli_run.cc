@@ -186,7 +186,9 @@ Result<int> run_command(CliCall& call) {
     return 0;
   }
   if (call.has("if-primary")) return run_while_primary(call);
-  if (const auto code = call.has("sync") ? TRY(fork_synced_job(call)) : std::nullopt) return *code;
+  if (call.has("sync")) {
+    if (const std::optional<int> code = TRY(fork_synced_job(call))) return *code;
+  }
   TRY(set_preload(call, of_stores));
   if (call.has("with-halt-lock-on")) {
     TRY(take_halt_lock(call));
