@@ -2,7 +2,7 @@
 """Runs one suite for `meson test --wrapper`, and ends its output with the processor time that it took.
 
 With --programs, each file of the build that the other directory has too is taken from there. So one list of suites
-serves the developer's build, a sanitizer's and the optimized one.
+serves the developer's build, a sanitizer's and the optimized one. A suite with LITEFS_NEEDS_PLANTED_BUGS keeps its own.
 
 A sanitizer's report fails the suite, also if it comes from a process whose end no case looks at.
 """
@@ -56,7 +56,7 @@ def main():
     parser.add_argument("command", nargs=argparse.REMAINDER)
     arguments = parser.parse_args()
     command, environment = arguments.command, dict(os.environ)
-    if other := arguments.programs:
+    if (other := arguments.programs) and "LITEFS_NEEDS_PLANTED_BUGS" not in environment:
         command = [replaced(word, Path.cwd(), other) for word in command]
         environment |= {name: replaced(value, Path.cwd(), other) for name, value in environment.items()
                         if name.startswith("LITEFS")}

@@ -18,7 +18,7 @@ TURNS = {
     "2": {"sqlite-suite", "failover-etcd"},
     "3": {"application temporal", "recipe django", "recipe php", "failover-consul"},
     "4": {"whole ntfy", "recipe sqlalchemy", "gvisor", "subprocesses debian", "subprocesses conda"},
-    "5": {"package-program-suites", "torture", "serve-torture", "backup-chaos"},
+    "5": {"package-program-suites", "torture", "torture-planted", "serve-torture", "backup-chaos"},
 }
 
 

@@ -38,7 +38,8 @@ class Watched(ProxyCase):
         return [primary, *(node for node in nodes if node is not primary)]
 
     def pid(self, node):
-        return until(lambda: (response := ask(node, "/health")).status == 200 and int(response.text))
+        """An application that is ended between a response's head and its body is asked again."""
+        return until(lambda: (response := ask(node, "/health")).status == 200 and int(response.text or 0))
 
     def until_ended(self, pid):
         until(lambda: not os.path.exists(f"/proc/{pid}"))

@@ -15,9 +15,9 @@ AT_RESPONSE = {"replicas": 1, "at": "response", "timeout": "300ms"}
 
 
 def connections_to(port):
-    """The unacknowledged bytes of each established connection from or to the port, by its local port."""
+    """The most unacknowledged bytes of an established connection from or to the port, by its local port."""
     rows = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()[1:]]
-    return {int(row[1][-4:], 16): int(row[4][:8], 16) for row in rows
+    return {int(row[1][-4:], 16): int(row[4][:8], 16) for row in sorted(rows, key=lambda row: row[4])
             if row[3] == "01" and f"{port:04X}" in (row[1][-4:], row[2][-4:])}
 
 
@@ -163,7 +163,7 @@ class LargeThings(ProxyCase):
             writer.executescript(f"BEGIN; DROP TABLE IF EXISTS big; CREATE TABLE big AS SELECT randomblob({5 * MB})")
             replica.freeze()
             writer.execute("COMMIT")
-            until(lambda: connections_to(primary.port).get(primary.port) != 0)
+            until(lambda: connections_to(primary.port).get(primary.port) or not primary.status()["peers"])
             time.sleep(0.5)  # a shorter look only finds less
             unsent = connections_to(primary.port).get(primary.port)
             replica.process.send_signal(signal.SIGCONT)

@@ -26,9 +26,15 @@ if is_variable('litefs_exe')
     'LITEFS_PYTHON=' + find_program('/usr/bin/python3', 'python3').full_path(),
     'LITEFS_DIRECTORY_TOOL=' + meson.current_source_dir() / 'litefs_directory.py']
   system_programs = [litefs_exe, system_app, system_folder]
+  planted_case = 'without drains *'
+  if get_option('planted_bugs')
+    test('torture-planted', test_system, args: '--test-case=' + planted_case, suite: 'slow', timeout: test_seconds,
+      env: system_env + ['LITEFS_NEEDS_PLANTED_BUGS=1'], depends: system_programs)
+  endif
   foreach file : system_files + long_system_files
     name = file.replace('_', '-')
-    settings = {'args': '--source-file=*/' + file + '_test.cc', 'timeout': test_seconds, 'depends': system_programs,
+    settings = {'args': ['--source-file=*/' + file + '_test.cc', '--test-case-exclude=' + planted_case],
+      'timeout': test_seconds, 'depends': system_programs,
       'suite': file in long_system_files ? 'slow' : [], 'priority': file in long_system_files ? 1 : 0}
     test(name, test_system, env: system_env, kwargs: settings)
     if name != 'cached'
