@@ -257,7 +257,8 @@ class Damage(MountCase):
     def test_the_node_fills_a_store_that_was_emptied_under_it(self):
         node = self.backed_up_node({"hourly_ms": 50}).start()
         write_until(node, lambda: backup_of(node)["verified_at"])
-        while "format was missing" not in node.log.read_text():
+        # A line of the log may come late, and be about the store that was emptied before.
+        while "format was missing" not in node.log.read_text() or not (self.store / "format").exists():
             node.sql("busy.db", insert(next(VALUES)))
             sync(node)
             # In one step: what goes after the node has listed the objects is missed only a day later.

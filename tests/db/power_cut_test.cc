@@ -177,8 +177,8 @@ void check_cuts(PrimaryLife& life, bool whole) {
     std::shared_ptr<Database> db = node.database("app.db");
     const Status started = db->sharing().start(Epoch{3});
     const std::string refusal = started.ok() ? "" : started.error().message();
-    // Without syncs SQLite's file may be shorter than its header says, and the node must not go on with that.
-    if (!whole && refusal.find("app.db is not whole") != std::string::npos) continue;
+    // Without syncs SQLite's file may lack pages, and the node must not go on with that.
+    if (!whole && refusal.find("but the database was not deleted") != std::string::npos) continue;
     REQUIRE(refusal == "");
     CHECK_FALSE(std::filesystem::exists(remains.directory + "/meta/app.db/lost"));
     // In rollback modes the file may be ahead of its log.
