@@ -1,4 +1,5 @@
 // Callers recognise an error by a value (lib/base/error_cause.h), so that rewording a message changes no behaviour.
+#include <algorithm>
 #include <filesystem>
 #include <fstream>
 #include <string>
@@ -28,6 +29,22 @@ TEST_CASE("the product does not search the message of an error") {
       std::ifstream in(entry.path());
       for (std::string line; std::getline(in, line);) {
         if (searches_message(line)) FAIL_CHECK(path << ": " << line << ": give the error a cause");
+      }
+    }
+  }
+}
+
+// `new` allocates before it evaluates the arguments, and TRY returns from among them.
+TEST_CASE("no argument of new has a TRY, which would leak the memory") {
+  for (const char* folder : {"lib", "fuse", "vfs"}) {
+    for (const auto& entry :
+         std::filesystem::recursive_directory_iterator(std::string(LITEFS_SOURCE_DIR "/") + folder)) {
+      if (entry.path().extension() != ".cc") continue;
+      std::ifstream in(entry.path());
+      for (std::string statement; std::getline(in, statement, ';');) {
+        const size_t at = std::min(statement.find("(new "), statement.find("  new "));
+        INFO(entry.path().string(), ": ", statement);
+        CHECK(statement.find("TRY(", at) == std::string::npos);
       }
     }
   }

@@ -11,7 +11,8 @@ constexpr Pgno kCapacityMax = 0xfffffffe;
 
 Result<std::unique_ptr<PageSums>> PageSums::open(FileSystem& files, const std::string& path) {
   std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kCreate));
-  auto sums = std::unique_ptr<PageSums>(new PageSums(files, path, TRY(file->info()).size_bytes));
+  const uint64_t file_bytes = TRY(file->info()).size_bytes;
+  auto sums = std::unique_ptr<PageSums>(new PageSums(files, path, file_bytes));
   TRY(sums->map(*file, sums->capacity_));
   return sums;
 }

@@ -10,7 +10,8 @@ namespace litefs {
 
 Result<std::unique_ptr<GuestServer>> GuestServer::start(Node& node) {
   const std::string path = sockets_dir(node.options().data_dir) + "/" + kGuestSocketName;
-  return std::unique_ptr<GuestServer>(new GuestServer(node, TRY(IpcServer::start(path, node.environment().log))));
+  auto listener = TRY(IpcServer::start(path, node.environment().log));
+  return std::unique_ptr<GuestServer>(new GuestServer(node, std::move(listener)));
 }
 
 GuestServer::GuestServer(Node& node, std::unique_ptr<IpcServer> server) : server_(std::move(server)) {

@@ -126,22 +126,23 @@ Status Archive::make_tables() {
 }
 
 Result<std::unique_ptr<Archive>> Archive::blank() {
-  std::unique_ptr<Archive> archive(
-      new Archive(TRY(SqliteConnection::open(":memory:", SqliteConnection::Mode::kCreate))));
+  auto connection = TRY(SqliteConnection::open(":memory:", SqliteConnection::Mode::kCreate));
+  std::unique_ptr<Archive> archive(new Archive(std::move(connection)));
   TRY(archive->make_tables());
   archive->is_blank_ = true;
   return archive;
 }
 
 Result<std::unique_ptr<Archive>> Archive::open_for_reading(const std::string& path, const char* vfs) {
-  std::unique_ptr<Archive> archive(
-      new Archive(TRY(SqliteConnection::open(path, SqliteConnection::Mode::kReadOnly, vfs))));
+  auto connection = TRY(SqliteConnection::open(path, SqliteConnection::Mode::kReadOnly, vfs));
+  std::unique_ptr<Archive> archive(new Archive(std::move(connection)));
   if (TRY(archive->version()) == 0) return blank();
   return archive;
 }
 
 Result<std::unique_ptr<Archive>> Archive::open_for_writing(const std::string& path) {
-  std::unique_ptr<Archive> archive(new Archive(TRY(SqliteConnection::open(path, SqliteConnection::Mode::kReadWrite))));
+  auto connection = TRY(SqliteConnection::open(path, SqliteConnection::Mode::kReadWrite));
+  std::unique_ptr<Archive> archive(new Archive(std::move(connection)));
   const bool is_new = TRY(archive->version()) == 0;
   // The directories are this machine's copy, so the archive need not reach the disk at each commit.
   for (const char* sql : {"PRAGMA secure_delete = OFF", "PRAGMA synchronous = NORMAL", "PRAGMA page_size = 8192",
