@@ -6,7 +6,9 @@
 #include <string_view>
 #include <vector>
 
+// NOLINTBEGIN(bugprone-std-namespace-modification): only the developer's build has these, with libstdc++.
 extern template class std::basic_string<char>;
 extern template class std::basic_string_view<char>;
 extern template class std::vector<uint8_t>;
 extern template class std::vector<std::string>;
+// NOLINTEND(bugprone-std-namespace-modification)

@@ -97,7 +97,7 @@ Status OutgoingFile::finish(const std::function<void()>& unname) {
   return has_companions ? files_.remove_companions() : Status();
 }
 
-bool OutgoingFile::wait_until(int64_t max_ms, const std::function<bool()>& is_done) {
+bool OutgoingFile::wait_until(int64_t max_ms, const std::function<bool()>& is_done) const {
   Runtime& runtime = *state_.env.runtime;
   const Runtime::TimePoint until = runtime.now() + std::chrono::milliseconds(max_ms);
   while (!is_done()) {

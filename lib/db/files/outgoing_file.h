@@ -51,7 +51,7 @@ class OutgoingFile {
 
  private:
   // Polls, as nothing tells of a close or an unlock. False: the time is over.
-  bool wait_until(int64_t max_ms, const std::function<bool()>& is_done);
+  bool wait_until(int64_t max_ms, const std::function<bool()>& is_done) const;
   void lock();
   Status retire(const std::function<void()>& unname) REQUIRES(capture_mutex);
   Status spoil();
