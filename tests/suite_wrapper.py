@@ -18,7 +18,7 @@ from pathlib import Path
 
 SANITIZER_VARIABLES = ("ASAN_OPTIONS", "TSAN_OPTIONS", "UBSAN_OPTIONS")
 # A report's first line, as its process may be killed before the last. Other texts are notices.
-FINDING = re.compile(r"(ERROR|WARNING): \w+Sanitizer|runtime error:|CHECK failed")
+FINDING = re.compile(r"(ERROR|WARNING|FATAL): \w+Sanitizer|Sanitizer: .* Dying|runtime error:|CHECK failed")
 # The thread sanitizer reports who uses a descriptor's number while another thread opens or closes it. Here equal
 # numbers mean different files: some threads of the mount have descriptor tables of their own
 # (fuse/kernel/quiet_thread.h), and libuv closes with a system call that the sanitizer does not see.

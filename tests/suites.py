@@ -1,7 +1,8 @@
 """Prints the suites of a build that a run takes, one on a line.
 
 Every ordinary suite always runs. Kernels, large applications, the packages' suites and repeated torture take turns.
-LITEFS_TEST_TURN names the turn, or is "all"; without it LITEFS_TEST_SEED draws one.
+LITEFS_TEST_TURN names the turn, or is "all"; without it LITEFS_TEST_SEED draws one. LITEFS_TEST_DONE names meson's
+log of an earlier run, whose suites are not repeated.
 """
 
 import argparse
@@ -19,6 +20,7 @@ TURNS = {
     "3": {"application temporal", "recipe django", "recipe php", "failover-consul"},
     "4": {"whole ntfy", "recipe sqlalchemy", "gvisor", "subprocesses debian", "subprocesses conda"},
     "5": {"package-program-suites", "torture", "torture-planted", "serve-torture", "backup-chaos"},
+    "6": {"power-cuts-mount", "power-cuts-serve"},
 }
 
 
@@ -35,6 +37,13 @@ def turn_of_each(names):
             | {name: list(TURNS)[place % len(TURNS)] for place, name in enumerate(cached)})
 
 
+def done_before():
+    """The suites in the log LITEFS_TEST_DONE that have skipped nothing. A run that did not start has no log."""
+    log = Path(os.environ.get("LITEFS_TEST_DONE", ""))
+    tests = map(json.loads, log.read_bytes().splitlines()) if log.is_file() else ()
+    return {test["name"].rpartition(" / ")[2] for test in tests if "skipped: " not in test["stdout"]}
+
+
 def chosen(suites, unwanted_marks):
     # A remainder of the seed would give a suite the same rounds in each of its turns.
     turn = os.environ.get("LITEFS_TEST_TURN") or random.Random(os.environ.get("LITEFS_TEST_SEED")).choice(list(TURNS))
@@ -43,7 +52,8 @@ def chosen(suites, unwanted_marks):
     print(f"== LITEFS_TEST_TURN={turn}", file=sys.stderr)
     names = [name for name, suite in suites.items() if not suite["marks"] & unwanted_marks]
     turns = turn_of_each(names)
-    return [name for name in names if turn in (turns.get(name, turn), "all")]
+    done = done_before()
+    return [name for name in names if turn in (turns.get(name, turn), "all") and name not in done]
 
 
 def build_for(build, name):

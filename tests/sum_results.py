@@ -5,9 +5,9 @@ count each; one that fails without saying so (it crashed, ran into its time limi
 program as one test. The costliest programs are named, as their time is everybody's. The last line is "N passed, N failed",
 with ", N skipped" when some were. Exit status 1 when a test failed or a log is missing.
 
---passed NAME and --failed NAME count a check that has no log. With --must-mount a program has failed that was skipped
-as it could not mount, not boot a guest, or not find MinIO or Temporal. With --left-out the lines before the last say
-which cases of the first log's build have not run.
+--passed NAME and --failed NAME count a check that has no log. With --must-run a program has failed that skipped
+anything for a reason that EXCUSED does not name. With --left-out the lines before the last say which cases of the build
+are in none of the logs.
 """
 
 import argparse
@@ -27,9 +27,11 @@ COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 COSTLIEST = 10
 COST = re.compile(r"\s*processor time: ([\d.]+) s\s*$")  # by suite_wrapper.py
 # The lines in which doctest, a sanitizer or SQLite's suite say what went wrong.
-REASON = re.compile(r"^TEST CASE:|ERROR: |^  values: |^SUMMARY: |runtime error: |^FAILED")
+REASON = re.compile(r"^TEST CASE:|ERROR: |^  values: |^SUMMARY: |runtime error: |^FAILED|skipped: ")
 REASONS_MAX = 4
-CANNOT_MOUNT = re.compile(r"skipped: .*(mount|fuse|root|CAP_SYS_ADMIN|Linux 6|boot a guest|MinIO|temporal)", re.IGNORECASE)
+SKIP = re.compile(r"(?:^|MESSAGE: )(skipped: .*)", re.MULTILINE)
+# What a machine with Debian 12, root and /dev/fuse may lack after .ci/setup.
+EXCUSED = re.compile(r"no runsc of 2024|no IPv6|shares blocks|the thread sanitizer allows no")
 
 
 def count(test):
@@ -69,10 +71,10 @@ def name_costliest(costs):
         print(f"{processor_s:6.0f} s in {elapsed_s:4.0f} s  {name}  ({build})")
 
 
-def main(logs, passed, failed, must_mount, with_left_out):
+def main(logs, passed, failed, must_run, with_left_out):
     total = [len(passed), len(failed), 0]
     costs = []
-    omissions = []
+    runs = []
     failures = [f"failed: {name}; see above" for name in failed]
     broken = False
     for log in logs:
@@ -86,16 +88,13 @@ def main(logs, passed, failed, must_mount, with_left_out):
         if not tests:
             print(f"{log}: no test ran")
             broken = True
-        directory = os.path.dirname(os.path.dirname(os.path.abspath(log)))
         build = os.path.basename(log).partition("-suite_wrapper")[0]
-        if with_left_out and log == logs[0]:
-            omissions += left_out.report(directory, [(test, sum(count(test))) for test in tests])
-        elif with_left_out:
-            omissions.insert(0, f"{build} has repeated {len(tests)} of the suites")
         for test in tests:
             costs.append((take_cost(test), test.get("duration") or 0, test["name"], build))
             counts = count(test)
-            if must_mount and not counts[1] and CANNOT_MOUNT.search(test.get("stdout") or ""):
+            runs.append((test, sum(counts)))
+            skips = SKIP.findall(COLOUR.sub("", test.get("stdout") or ""))
+            if must_run and not counts[1] and (test["result"] == "SKIP" or not all(map(EXCUSED.search, skips))):
                 counts = (counts[0], max(counts[2], 1), 0)
             total = [a + b for a, b in zip(total, counts)]
             if counts[1]:
@@ -103,12 +102,11 @@ def main(logs, passed, failed, must_mount, with_left_out):
                 print(f"FAILED: {test['name']} ({test['result']})")
                 print("\n".join((test.get("stdout") or "").splitlines()[-60:]))
                 print("\n".join((test.get("stderr") or "").splitlines()[-60:]))
-            elif counts[2]:
-                for line in (test.get("stdout") or "").splitlines():
-                    if line.startswith("skipped: "):
-                        print(f"{test['name']}: {line}")
+            for line in dict.fromkeys(skips):
+                print(f"{test['name']}: {line}")
     name_costliest(costs)
-    for line in failures + omissions:
+    directory = os.path.dirname(os.path.dirname(os.path.abspath(logs[0]))) if logs else None
+    for line in failures + (left_out.report(directory, runs) if with_left_out and runs else []):
         print(line)
     if broken:
         total[1] += 1
@@ -122,6 +120,6 @@ if __name__ == "__main__":
     parser.add_argument("logs", nargs="*")
     parser.add_argument("--passed", action="append", default=[], metavar="NAME")
     parser.add_argument("--failed", action="append", default=[], metavar="NAME")
-    parser.add_argument("--must-mount", action="store_true")
+    parser.add_argument("--must-run", action="store_true")
     parser.add_argument("--left-out", action="store_true", dest="with_left_out")
     sys.exit(main(**vars(parser.parse_args())))

@@ -150,10 +150,6 @@ def main():
     parser.add_argument("front_end", choices=DATABASES)
     front_end = parser.parse_args().front_end
     cuts = int(os.environ.get("LITEFS_POWER_CUTS", 6))
-    if cuts == 0:
-        print("left out: 1 cases")
-        print("[unittest] test cases: 0 | 0 passed | 0 failed | 0 skipped")
-        return 0
     kernels = [(version, suite.kernel_or_skip(version)) for version in suite.versions()]
     seed = int(os.environ.get("LITEFS_TEST_SEED", time.time()))
     sys.stdout.reconfigure(line_buffering=True)

@@ -61,18 +61,30 @@ class LeftOut(ScratchCase):
         self.assertEqual(lines[-1], f"{wanted} passed, 0 failed")
 
 
+class Skips(ScratchCase):
+    def test_in_ci_a_skip_fails_unless_it_is_excused(self):
+        for reason, line in ("no Consul", "5 passed, 1 failed"), ("no IPv6", "5 passed, 0 failed, 1 skipped"):
+            done = self.outcome(sys.executable, "-c", SIX_CASES.replace("pass", f"self.skipTest('{reason}')", 1))
+            (self.top / "log").write_text(json.dumps({"name": "six", "result": "OK", "stdout": done.stdout}))
+            summed = self.outcome(sys.executable, TOP / "tests/sum_results.py", "--must-run", "log")
+            self.assertEqual(summed.stdout.splitlines()[-1], line)
+
+    def test_a_filter_that_leaves_no_case_fails(self):
+        self.assertEqual(self.outcome(DOCTEST, "--test-case=no such case").returncode, 1)
+
+
 class Turns(ScratchCase):
     ORDINARY = ["compat-stored-data", "end-to-end", "habits", "model", "proxy application", "sim", "stories"]
     COSTLY = ["end-to-end-cached", "kernels", "sqlite-suite"]
     MARKED = {"package-deb": "full", "package-program": "packaged"}
 
-    def chosen(self, *words, turn="", seed=0):
+    def chosen(self, *words, turn="", seed=0, done=""):
         (self.top / "meson-info").mkdir(exist_ok=True)
         (self.top / "meson-info/intro-tests.json").write_text(json.dumps([
             {"name": name, "suite": ["scratch:" + self.MARKED.get(name, "")]}
             for name in [*self.ORDINARY, *self.COSTLY, *self.MARKED]]))
         return self.outcome(sys.executable, TOP / "tests/suites.py", ".", *words, LITEFS_TEST_TURN=turn,
-                            LITEFS_TEST_SEED=str(seed))
+                            LITEFS_TEST_SEED=str(seed), LITEFS_TEST_DONE=done)
 
     def test_seeds_reach_each_costly_suite_and_the_others_always_run(self):
         runs = [set(self.chosen(seed=seed).stdout.splitlines()) for seed in range(16)]
@@ -85,6 +97,14 @@ class Turns(ScratchCase):
     def test_marked_suites_run_on_request(self):
         self.assertEqual(self.chosen("--packaged", turn="3").stdout.splitlines(), [*self.ORDINARY, "package-program"])
         self.assertEqual(self.chosen("--full").stdout.splitlines(), [*self.ORDINARY, *self.COSTLY, *self.MARKED])
+
+    def test_only_a_suite_that_has_run_whole_is_not_repeated(self):
+        every = self.ORDINARY + self.COSTLY
+        self.assertEqual(self.chosen(turn="all", done="log").stdout.splitlines(), every)
+        (self.top / "log").write_text('{"name": "scratch:slow / sim", "stdout": ""}\n'
+                                      '{"name": "scratch / model", "stdout": "skipped: no threads"}\n')
+        every.remove("sim")
+        self.assertEqual(self.chosen(turn="all", done="log").stdout.splitlines(), every)
 
     def test_an_unknown_turn_is_refused(self):
         done = self.chosen(turn="0")

@@ -3,6 +3,7 @@ foreach name : ['authority', 'unknown_databases', 'lease_change', 'commit_outcom
   test(name.replace('_', '-'), python, args: files(name + '_test.py'), kwargs: web_settings)
 endforeach
 
-test('broken-disks', python, args: files('broken_disks_test.py'), kwargs: with_extension)
+test('broken-disks', has_coordinators ? with_consul : python, kwargs: with_extension,
+  args: (has_coordinators ? with_consul_args + [python.full_path()] : []) + files('broken_disks_test.py'))
 test('pools', python, args: files('pools_test.py'), kwargs: with_extension)
 test('incidents', python, args: files('incidents_test.py'), kwargs: with_extension)

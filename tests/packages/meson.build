@@ -20,7 +20,9 @@ test('package-program', python, args: [files('program_test.py'), 'Files', 'First
   kwargs: packaged_settings)
 if has_coordinators
   test('package-program-suites', with_consul,
-    args: with_consul_args + [python.full_path(), files('program_test.py'), 'OrdinarySuites'], kwargs: packaged_settings)
+    args: with_consul_args + [python.full_path(), files('program_test.py'), 'OrdinarySuites'],
+    # Each of its cases is a whole suite.
+    kwargs: packaged_settings + {'env': python_env + ['LITEFS_TEST_LIMIT_S=1500']})
 endif
 
 test('container-files', python, args: files('container_files_test.py'), kwargs: web_settings)

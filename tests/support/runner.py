@@ -84,6 +84,8 @@ def run_unittest(limit_s=LIMIT_S):
     if not (result.testsRun or failed or skipped):
         print(f"ERROR: no case has '{word}' in its name" if word else "ERROR: no case has run")
         return 1
+    for reason in sorted({reason for _, reason in result.skipped}):
+        print(f"skipped: {reason}")
     passed = max(result.testsRun - failed - skipped, 0)
     print(f"[unittest] test cases: {result.testsRun} | {passed} passed | {failed} failed | {skipped} skipped")
     return 1 if failed else 0

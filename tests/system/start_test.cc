@@ -9,7 +9,6 @@
 #include <fstream>
 #include <random>
 
-#include "share.h"
 #include "support/cpp/janitor.h"
 #include "support/cpp/system_test.h"
 
@@ -271,13 +270,9 @@ void check_reads_after_death(const std::string& mode, bool in_wal_at_first, bool
 // What was written into the database before the commit is in the kernel's cache of that mount; the journal that takes
 // it back is looked for by its name, which the dead mount does not answer.
 TEST_CASE("who has a database open on a mount that is gone never reads half a transaction") {
-  int step = 1;
   for (const std::string mode : {"delete", "truncate", "persist"}) {
     for (bool in_wal_at_first : {false, true}) {
-      for (bool stopped : {false, true}) {
-        if (step++ % test_share() == first_step() % test_share())
-          check_reads_after_death(mode, in_wal_at_first, stopped);
-      }
+      for (bool stopped : {false, true}) check_reads_after_death(mode, in_wal_at_first, stopped);
     }
   }
 }
