@@ -17,6 +17,7 @@ import tempfile
 from pathlib import Path
 
 SANITIZER_VARIABLES = ("ASAN_OPTIONS", "TSAN_OPTIONS", "UBSAN_OPTIONS")
+PRELOADED = ("LITEFS_HELD_SYNC", "LITEFS_PRELOAD", "LITEFS_STEPPED_CLOCK")
 # A report's first line, as its process may be killed before the last. Other texts are notices.
 FINDING = re.compile(r"(ERROR|WARNING|FATAL): \w+Sanitizer|Sanitizer: .* Dying|runtime error:|CHECK failed")
 # The thread sanitizer reports who uses a descriptor's number while another thread opens or closes it. Here equal
@@ -33,6 +34,14 @@ def replaced(word, build, other):
     return word
 
 
+def preloadable(library, directory):
+    """The loader splits LD_PRELOAD at spaces, so such a path gets a link in the directory."""
+    if " " not in library:
+        return library
+    (link := Path(directory, Path(library).name)).symlink_to(library)
+    return str(link)
+
+
 def run(command, environment):
     """Returns the exit status, as a shell gives it, and the seconds of processor time."""
     process = subprocess.Popen(command, env=environment)
@@ -44,7 +53,7 @@ def run(command, environment):
 
 
 def findings_in(directory):
-    for file in sorted(directory.iterdir()):
+    for file in sorted(directory.glob("report*")):
         for report in re.split(r"(?m)^={18}$", file.read_text(errors="replace")):  # the thread sanitizer's line
             if FINDING.search(report) and DESCRIPTOR not in report:
                 yield report
@@ -66,6 +75,7 @@ def main():
         os.chmod(reports, 0o1777)  # nodes run as other users too
         environment |= {name: f"{environment[name]}:log_path={reports}/report" for name in SANITIZER_VARIABLES
                         if name in environment}
+        environment |= {name: preloadable(environment[name], reports) for name in PRELOADED if name in environment}
         status, seconds = run(command, environment)
         for finding in findings_in(Path(reports)):
             print(finding, file=sys.stderr)

@@ -61,7 +61,7 @@ def build_for(build, name):
     if status := subprocess.run(["ninja", "--quiet", "-C", build, "build.ninja"]).returncode:  # it may add the suite
         return status
     if not (suite := planned(build).get(name)):
-        sys.exit(f"there is no suite '{name}'; 'meson test -C build --list' names them")
+        sys.exit(f"there is no suite '{name}'; these exist: {', '.join(sorted(planned(build)))}")
     targets = json.loads(Path(build, "meson-info/intro-targets.json").read_bytes())
     files = [os.path.relpath(file, build) for target in targets if target["id"] in suite["depends"]
              for file in target["filename"]]

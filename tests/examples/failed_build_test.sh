@@ -20,3 +20,13 @@ if builds_by false; then
   exit 1
 fi
 grep -q "the build failed" "$scratch/output"
+grep -q "build is no developer's build" "$scratch/output"
+
+# meson writes build.ninja last, so an interrupted set-up has all but that.
+mkdir "$scratch/again"
+echo "project('scratch')" > "$scratch/meson.build"
+printf "option('%s', type: 'boolean')\n" precompiled_headers planted_bugs > "$scratch/meson_options.txt"
+for _ in 1 2; do
+  PATH=$scratch/bin:$PATH bash "$scratch/.ci/setup" again
+  rm "$scratch/again/build.ninja"
+done

@@ -7,5 +7,6 @@ kernel_settings = web_settings + {
 test('kernels', python, args: files('cluster_test.py'), priority: 1, kwargs: kernel_settings)
 test('gvisor', python, args: files('gvisor_test.py'), kwargs: with_extension)
 foreach front_end : ['mount', 'serve']
-  test('power-cuts-' + front_end, python, args: [files('power_cut_test.py'), front_end], kwargs: kernel_settings)
+  test('power-cuts-' + front_end, python, args: [files('power_cut_test.py'), front_end], priority: 1,
+    kwargs: kernel_settings)
 endforeach

@@ -130,6 +130,13 @@ class Wrapper(ScratchCase):
                             "one", LITEFS_A=str(self.top / "both"), LITEFS_B=str(self.top / "one"))
         self.assertEqual(done.stdout.splitlines()[0].replace(f"{self.top}/", ""), "other/both one other/both one")
 
+    def test_a_library_with_a_space_in_its_path_can_be_preloaded(self):
+        (self.top / "a b").mkdir()
+        self.assertEqual(self.outcome("cc", "-shared", "-xc", "/dev/null", "-o", "a b/own.so").returncode, 0)
+        done = self.wrapped("sh", "-c", "LD_PRELOAD=$LITEFS_PRELOAD cat /proc/self/maps",
+                            LITEFS_PRELOAD=str(self.top / "a b/own.so"))
+        self.assertIn("a b/own.so", done.stdout)
+
     def test_a_report_of_a_process_that_nobody_looks_at_fails_the_suite(self):
         (self.top / "bad.c").write_text("#include <stdlib.h>\n"
                                         "int main() { char* p = malloc(1); free(p); return *p; }\n")

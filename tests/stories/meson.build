@@ -1,6 +1,8 @@
 if has_coordinators
   stories = [files('run'), '--build', meson.project_build_root()]
-  stories_settings = with_extension + {'depends': [litefs_exe, litefs_extension, stepped_clock]}
+  stories_settings = with_extension + {'depends': [litefs_exe, litefs_extension, stepped_clock], 'priority': 1,
+    'env': with_extension['env'] + ['LITEFS_STEPPED_CLOCK=' + stepped_clock.full_path(),
+                                    'LITEFS_PRELOAD=' + preload_library.full_path()]}
   test('stories-coverage', python, args: files('coverage_test.py'), kwargs: stories_settings)
   test('stories', python, args: [stories, meson.current_source_dir() / 'kept'], suite: 'slow', kwargs: stories_settings)
   test('stories-drawn', python, args: [stories, '--seeds', '1..20'], suite: 'slow', kwargs: stories_settings)

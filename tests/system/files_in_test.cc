@@ -92,7 +92,7 @@ TEST_CASE("a database that was being copied over is back after the node's death"
   SUBCASE("emptied") { written = "b''"; }
   SUBCASE("half written") { written = "open('" + source + "', 'rb').read(6000)"; }
   SpawnOptions options;
-  options.argv = {"/usr/bin/env", "python3", "-c",
+  options.argv = {"/usr/bin/python3", "-c",
                   "import os, sys\nfile = open('" + path + "', 'wb', buffering=0)\nfile.write(" + written +
                       ")\nprint('written', flush=True)\nsys.stdin.readline()\nos._exit(0)"};
   std::unique_ptr<Process> copier = Process::spawn(options);
@@ -164,7 +164,7 @@ TEST_CASE("a database that an application makes before a copy's first byte costs
   App app = pair.cluster.open(0, "app.db");
   CHECK(app.value("SELECT count(*) FROM t") == "500");
   SpawnOptions options;
-  options.argv = {"/usr/bin/env", "python3", "-c",
+  options.argv = {"/usr/bin/python3", "-c",
                   "import sys\nfile = open('" + path + "', 'wb', buffering=0)\nprint('empty', flush=True)\n" +
                       "sys.stdin.readline()\ntry: file.write(open('" + source +
                       "', 'rb').read())\nexcept OSError: print('refused', flush=True)\nfile.close()"};
@@ -251,7 +251,7 @@ TEST_CASE("a copy that the node's death cut off is kept aside") {
   const std::string source = pair.cluster.scratch("source.db");
   make_database(source);
   SpawnOptions options;
-  options.argv = {"/usr/bin/env", "python3", "-c",
+  options.argv = {"/usr/bin/python3", "-c",
                   "import os, sys\nfile = open('" + pair.at("app.db") + "', 'wb', buffering=0)\nfile.write(open('" +
                       source + "', 'rb').read())\nprint('written', flush=True)\nsys.stdin.readline()\nos._exit(0)"};
   std::unique_ptr<Process> copier = Process::spawn(options);

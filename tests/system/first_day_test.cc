@@ -69,7 +69,7 @@ class Web {
   bool applications_run(size_t index) { return std::filesystem::exists(report(index)); }
   Seen ask(size_t index, const std::string& how, const std::string& path) {
     const std::string port = std::to_string(parse_seen(read_text_file(report(index))).port);
-    return parse_seen(run_command({"/usr/bin/env", "python3", program(), how, port, path}));
+    return parse_seen(run_command({"/usr/bin/python3", program(), how, port, path}));
   }
   Seen now(size_t index) {
     Seen seen = ask(index, "get", "/notes");
@@ -106,7 +106,7 @@ class Web {
     ClusterOptions options = cluster_options(2);
     options.exec = [](const Node& node) {
       const std::string scratch = std::filesystem::path(node.directory()).parent_path().string() + "/scratch";
-      return "python3 " + program() + " serve " + node.mount() + " " + scratch + "/report" +
+      return "/usr/bin/python3 " + program() + " serve " + node.mount() + " " + scratch + "/report" +
              std::to_string(node.index());
     };
     return options;

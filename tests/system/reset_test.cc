@@ -56,7 +56,7 @@ TEST_CASE("a backup is copied over an empty database whose maker has it open") {
   App maker = pair.cluster.open(0, "app.db");
   maker.sql("PRAGMA schema_version; PRAGMA busy_timeout=0");
   SpawnOptions options;
-  options.argv = {"/usr/bin/env", "python3", "-c",
+  options.argv = {"/usr/bin/python3", "-c",
                   "import sys\ndata = open('" + source + "', 'rb').read()\nwith open('" + path +
                       "', 'wb', buffering=0) as file:\n  file.write(data[:5000])\n  print('half', flush=True)\n  "
                       "sys.stdin.readline()\n  file.write(data[5000:])"};
@@ -111,7 +111,7 @@ TEST_CASE("transactions begin at any moment while a database is emptied again an
   SpawnOptions options;
   // Without a cache of statements: by one that has made the table SQLite would take the old schema for that of the
   // empty database, in a plain directory, too.
-  options.argv = {"/usr/bin/env", "python3", "-c", R"(
+  options.argv = {"/usr/bin/python3", "-c", R"(
 import sqlite3, sys
 db = sqlite3.connect(sys.argv[1], timeout=60, isolation_level=None, cached_statements=0)
 print('open', flush=True)
@@ -142,7 +142,7 @@ TEST_CASE("transactions begin at any moment while a database is copied over agai
   make_database(source);
   SpawnOptions options;
   // It is refused what it begins under a copy, and may then have read half of one.
-  options.argv = {"/usr/bin/env", "python3", "-c", R"(
+  options.argv = {"/usr/bin/python3", "-c", R"(
 import sqlite3, sys
 print('open', flush=True)
 for round in range(40):

@@ -9,6 +9,7 @@
 #include <fstream>
 #include <random>
 
+#include "share.h"
 #include "support/cpp/janitor.h"
 #include "support/cpp/system_test.h"
 

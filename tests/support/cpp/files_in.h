@@ -18,7 +18,7 @@ inline std::string failure(const std::string& command) {
   return text;
 }
 
-inline void python(const std::string& script) { run_command({"/usr/bin/env", "python3", "-c", script}, wait_max()); }
+inline void python(const std::string& script) { run_command({"/usr/bin/python3", "-c", script}, wait_max()); }
 
 // The kernel tells of a close some time after it, and the mount waits for that for a moment only.
 inline std::string move_when_closed(const std::string& from, const std::string& to) {
