@@ -16,6 +16,7 @@
 #include "base/check.h"
 #include "db/files/outgoing_file.h"
 #include "db/lifecycle/missing_file.h"
+#include "preload/protocol.h"
 #include "sqlite/deferred_close.h"
 #include "sqlite/locks.h"
 #include "sqlite/wal_index.h"
@@ -121,9 +122,12 @@ Status Removal::remove_closed() {
   if (state_.life.is_evicted() && state_.status.not_stopped().ok()) TRY(state_.usable());  // the next lock forbids it
   // A plain file that is no database any more is not stopped, but tried again and again.
   const bool is_unstarted = env_.sharing.writes_unasked && !state_.life.is_started() && state_.captures();
-  // A writer's commit would undo the poison, and it would go on in a WAL that nobody reads.
-  const std::unique_ptr<File> shm = TRY(env_.files.open_if_there(paths_.shm(), OpenMode::kReadWrite));
-  const bool is_written = (shm && !shm->try_lock(kWalWriteLock, 1, LockKind::kShared).ok()) ||
+  std::unique_ptr<File> shm = TRY(env_.files.open_if_there(paths_.shm(), OpenMode::kReadWrite));
+  if (shm) shm = env_.observer.shared_index(std::move(shm), false);
+  // A writer's commit would undo the poison, and it would go on in a WAL that nobody reads. Behind a write bar it has
+  // the turn's byte exclusively, and otherwise WAL_WRITE.
+  static_assert(kWriteTurnByte + 1 == kWalWriteLock);
+  const bool is_written = (shm && !shm->try_lock(kWriteTurnByte, 2, LockKind::kShared).ok()) ||
                           (file.ok() && TRY(file.value()->is_locked(kPendingByte, 1)));
   if (is_written) {
     return Error(ErrorCode::kBusy, "a connection is writing '" + paths_.name() + "': close it, then delete it");
