@@ -8,8 +8,9 @@
 
 namespace litefs {
 
-// Whether the file is open through any other description, in this process too. Nothing if the kernel does not tell: the
-// file system has no leases, or the file is another user's.
+// Whether the file is open through any other description, in this process too. The kernel does not tell if the
+// file system has no leases, or the file is another user's. Then a file with a name counts as open if it has a lock or
+// /proc shows it, and for a file without a name the answer is nothing.
 std::optional<bool> is_open_elsewhere(File& file);
 
 }  // namespace litefs

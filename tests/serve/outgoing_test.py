@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 from support.case import Case, main
-from support.node import EXTENSION, LOAD, ROWS, WAL, insert, until
+from support.node import EXTENSION, LOAD, ROWS, WAL, insert, state_of, until
 
 ROUNDS = 10
 FILLER = "SELECT count(*), sum(length(x)) FROM filler"
@@ -169,6 +169,23 @@ class OnMount(Case):
             for answer in set(racer.run("")) - {"ok"}:
                 self.assert_harmless(answer)
 
+    def restart_without(self, node, *capabilities):
+        node.stop()
+        node.prefix = ["setpriv", "--bounding-set=" + ",".join(f"-{name}" for name in capabilities)]
+        return node.start()
+
+    def lose_file(self):
+        (self.primary.data / "db/app.db").unlink()
+
+    def test_the_deletion_of_a_stopped_database_ends_its_connections(self):
+        self.replica.stop()
+        old = Reader(self, self.restart_without(self.primary, "sys_ptrace"))
+        self.assertEqual(old.run("PRAGMA busy_timeout=3600000", "PRAGMA synchronous=OFF", insert(3)), [])
+        self.lose_file()
+        until(lambda: state_of(self.primary, "app.db").get("state") == "stopped")
+        self.succeeds(self.primary, "delete", "app.db")
+        self.assert_harmless(old.run(insert(4)))
+
 
 class WithoutPassthrough(OnMount):
     sections = {"fuse": {"passthrough": "off"}}
@@ -179,6 +196,11 @@ class PlainFiles(OnMount):
 
     def replace(self, row):
         self.plain_file(*content(row, 1024 << row % 2)).replace(self.primary.mount / "app.db")
+
+    def lose_file(self):
+        self.primary.stop()
+        super().lose_file()
+        self.primary.start()
 
     def test_a_kill_right_after_the_next_file_has_got_the_name(self):
         self.hold_readers()
@@ -212,9 +234,7 @@ class PlainFiles(OnMount):
         self.replica.until_rows([5, 6])
 
     def test_a_deletion_on_the_primary_past_a_connection_that_the_node_may_not_look_at(self):
-        self.primary.stop()
-        self.primary.prefix = ["setpriv", "--bounding-set=-sys_ptrace"]
-        late, busy = Reader(self, self.primary.start()), Reader(self, self.primary)
+        late, busy = Reader(self, self.restart_without(self.primary, "sys_ptrace")), Reader(self, self.primary)
         busy.run("PRAGMA cache_size=1", "BEGIN", ROWS)
         self.make_anew(5)
         self.connection(self.primary, "CREATE TABLE later(x)", insert(6))
@@ -223,15 +243,38 @@ class PlainFiles(OnMount):
         self.assert_next_is_sound(5)
 
     def test_a_deletion_waits_for_a_writer_that_the_node_may_not_look_at(self):
-        self.primary.stop()
-        self.primary.prefix = ["setpriv", "--bounding-set=-sys_ptrace"]
-        writer = Reader(self, self.primary.start())
+        writer = Reader(self, self.restart_without(self.primary, "sys_ptrace"))
         self.assertEqual(writer.run("PRAGMA busy_timeout=3600000", "BEGIN", insert(3)), [])
         self.assertIn("a connection is writing 'app.db'", self.primary.litefs("delete", "app.db").stderr)
         self.assertEqual(writer.run("COMMIT"), [])
         self.replica.until_rows([1, 2, 3])
         self.delete()
         self.assert_harmless(writer.run(insert(4)))
+
+    def without_leases(self, *capabilities):
+        """The primary neither owns the file, nor sees who has it open."""
+        os.chown(self.primary.mount / "app.db", 1234, 1234)
+        return self.restart_without(self.primary, "lease", "sys_ptrace", *capabilities)
+
+    def assert_late_reader_fails(self, node):
+        late = Reader(self, node)
+        self.make_anew(5)
+        self.connection(node, "CREATE TABLE later(x)", insert(6))
+        self.assert_harmless(late.run(FILLER))
+        self.assert_next_is_sound(5)
+
+    def test_without_leases_a_closed_file_is_kept_without_a_copy(self):
+        inode = (self.without_leases("setuid").mount / "app.db").stat().st_ino
+        self.delete()
+        kept, = (self.primary.data / "deleted").glob("*.db")
+        self.assertEqual((kept.stat().st_ino, self.rows_in(kept)), (inode, [1, 2]))
+
+    def test_without_leases_a_former_file_that_is_not_kept_stays_locked(self):
+        self.primary.configure(data={"deleted-retention": "0s"})
+        self.assert_late_reader_fails(self.without_leases("setuid"))
+
+    def test_without_leases_root_in_a_container_still_finds_that_a_file_is_open(self):
+        self.assert_late_reader_fails(self.without_leases())
 
     def test_the_node_lets_go_of_a_former_file_when_it_is_closed(self):
         def holds_it():
@@ -248,6 +291,10 @@ class PlainFiles(OnMount):
 
 class Preloaded(PlainFiles):
     preloads, sections = True, {"serve": {"preload": True}}
+
+    def test_a_deletion_waits_for_a_writer_behind_the_write_bar(self):
+        self.primary.configure(durability={"replicas": 1, "timeout": "1h", "unguarded-writers": "refuse"})
+        self.test_a_deletion_waits_for_a_writer_that_the_node_may_not_look_at()
 
 
 class Vfs(OnMount):
