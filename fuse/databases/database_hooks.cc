@@ -1,6 +1,7 @@
 #include "fuse/databases/database_hooks.h"
 
 #include <chrono>
+#include <fstream>
 
 #include "db/apply/replica_files.h"
 #include "db/capture/wal_capture.h"
@@ -8,6 +9,7 @@
 #include "db/store.h"
 #include "fuse/kernel/cached_file.h"
 #include "fuse/kernel/file_locks.h"
+#include "fuse/kernel/mount_point.h"
 #include "node/primary/tail_poller.h"
 
 namespace litefs {
@@ -19,11 +21,23 @@ constexpr std::chrono::seconds kPagesDroppedMax{2};
 constexpr std::chrono::seconds kCopyTakenInMax{2};
 constexpr std::chrono::milliseconds kCopyLookPause{1};
 
+// Whether other containers may use the mount, and the next node will probably have a new PID namespace. From there it
+// could not tell that this one has ended, unless this node is its first process. A namespace stays if the node has
+// joined it, or systemd runs it. A wrong guess costs time, and no commit.
+bool is_sidecar_under_init(const std::string& directory) {
+  std::string init;
+  std::ifstream("/proc/1/comm") >> init;
+  if (process_id() == 1 || init == "systemd" || !descends_from(process_id(), 1)) return false;
+  const Result<std::string> path = canonical_mount_point(directory);
+  return path.ok() && is_shared_beyond_pid_namespace(path.value());
+}
+
 }  // namespace
 
 DatabaseHooks::DatabaseHooks(Node& node, const Log& log)
     : node_(node),
       log_(log),
+      is_sidecar_under_init_(is_sidecar_under_init(node.options().fuse_dir)),
       refusals_(log),
       access_(node, refusals_),
       copies_(
@@ -44,6 +58,11 @@ DatabaseHooks::DatabaseHooks(Node& node, const Log& log)
 void DatabaseHooks::serves_from(const std::shared_ptr<PageCache>& cache) {
   cache_ = cache;
   node_.set_front_end(this);
+}
+
+bool DatabaseHooks::add_wal_user(uint32_t pid, bool writes_past_node) {
+  if (is_sidecar_under_init_ && pid != 0) return !writes_past_node;
+  return node_.dead_mounts().add_wal_user(pid, writes_past_node);
 }
 
 void DatabaseHooks::not_opened(const Opening& opening) {

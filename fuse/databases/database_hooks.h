@@ -51,8 +51,9 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   void closed(const FileName& file) override;
   bool may_pass_through(const FileName& journal) override;
   bool guards_wal(const FileName& wal) override;
-  bool add_wal_user(uint32_t pid, bool writes_past_node) override {
-    return node_.dead_mounts().add_wal_user(pid, writes_past_node);
+  bool add_wal_user(uint32_t pid, bool writes_past_node) override;
+  void add_lockable(const std::string& file_name, uint64_t inode, int descriptor) override {
+    node_.dead_mounts().add_file(file_name, inode, descriptor);
   }
   bool takes_databases() override { return node_.is_primary(); }
 
@@ -77,6 +78,7 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
  private:
   Node& node_;
   Log log_;
+  const bool is_sidecar_under_init_;
   std::atomic<Mount*> mount_{nullptr};
   std::shared_ptr<PageCache> cache_;  // null: the mount has passthrough. Set before any other thread calls
   RefusalLog refusals_;

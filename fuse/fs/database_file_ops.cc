@@ -243,6 +243,9 @@ int DatabaseFileOps::open_locked(NameState& name, NodeView view, int flags, Open
     reply->fh |= kInterceptedFlag;
     if (view.file->mode() == IoMode::kPassthrough) reply->open_flags |= FOPEN_DIRECT_IO;
   }
+  if ((name.file.kind == FileKind::kDatabase || name.file.kind == FileKind::kShm) && reply->fh != kOwnHandle) {
+    parts_.hooks.add_lockable(name.text, view.node.id, view.file->fd());
+  }
   if (name.file.kind == FileKind::kWal && reply->fh != kOwnHandle) {
     const bool writes_past_node = view.file->mode() == IoMode::kPassthrough && writes(flags) && !is_guarded;
     const auto pid = static_cast<uint32_t>(opener_of(reply->fh));

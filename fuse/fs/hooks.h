@@ -194,6 +194,8 @@ class MountHooks {
   // An application is opening a -wal; `pid` as in Opening. False: its writes are to be requests, so that they end with
   // the mount. The hooks do not hear of them.
   virtual bool add_wal_user(uint32_t /*pid*/, bool /*writes_past_node*/) { return true; }
+  // An application is opening a database or a -shm, which the mount serves from `descriptor`.
+  virtual void add_lockable(const std::string& /*file_name*/, uint64_t /*inode*/, int /*descriptor*/) {}
 
   // Whether applications can make databases here now. Must be quick.
   virtual bool takes_databases() { return true; }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstdio>
 #include <map>
@@ -19,7 +20,10 @@ namespace litefs {
 namespace {
 constexpr size_t kFileBytesMax = 1 << 20;
 constexpr const char* kReadOnly = " read-only";
-constexpr std::string_view kOutsiderLine = "outsider\n";
+constexpr size_t kOutsiderEntry = 0, kNamespaceEntry = 1, kFirstFileEntry = 2;
+constexpr size_t kEntryBytes = 16;
+constexpr size_t kUsersBytesMax = 1 << 28;
+constexpr uint64_t kAnyName = 0;
 // Many databases ask at once, and then the new mount is added.
 constexpr int64_t kScanAgainNs = 200'000'000;
 
@@ -35,6 +39,12 @@ std::string device_text(uint64_t device, bool read_only, bool expires) {
 // Named like a marker, so that an earlier release removes it before it has a mount with the same device.
 std::string users_path(const std::string& path, uint64_t device) {
   return DeadMounts::marker_path(path, device) + ".users";
+}
+
+uint64_t name_hash(const std::string& name) {
+  uint64_t hash = 0xcbf29ce484222325;
+  for (const char c : name) hash = (hash ^ static_cast<uint8_t>(c)) * 0x100000001b3;
+  return hash;
 }
 
 // Also where the kernel has forgotten the name, as it does when it is told that the entry has changed.
@@ -113,16 +123,18 @@ Status DeadMounts::read_users(uint64_t device) {
     if (!read_only_.contains(device) && !is_cached) may_hide_writers_ = true;
     return {};
   }
-  const Bytes bytes = TRY(files_.read_all(users_path(path_, device), kFileBytesMax));
-  std::string lines(bytes.begin(), bytes.end());
-  if (const size_t at = lines.find(kOutsiderLine); at != lines.npos) {
-    had_outsiders_ = true;
-    lines.erase(at, kOutsiderLine.size());
-  }
-  if (lines.empty() || read_only_.contains(device)) {
-    without_writers_.insert(device);
-  } else if (lines != namespace_line_) {
-    may_hide_writers_ = true;
+  const Bytes bytes = TRY(files_.read_all(users_path(path_, device), kUsersBytesMax));
+  std::multimap<uint64_t, uint64_t>& names = names_[device];
+  without_writers_.insert(device);
+  for (size_t index = 0; index < bytes.size() / kEntryBytes; ++index) {
+    const uint64_t number = load_le64(&bytes[index * kEntryBytes]), name = load_le64(&bytes[index * kEntryBytes + 8]);
+    if (number == 0) continue;
+    if (index == kOutsiderEntry) had_outsiders_ = true;
+    if (index >= kFirstFileEntry) names.emplace(number, name);
+    if (index == kNamespaceEntry && !read_only_.contains(device)) {
+      without_writers_.erase(device);
+      if (name != name_hash(namespace_)) may_hide_writers_ = true;
+    }
   }
   return {};
 }
@@ -139,31 +151,36 @@ Status DeadMounts::add(uint64_t device, bool read_only) {
   remove_markers(device);
   const std::string path = users_path(path_, device);
   TRY(files_.remove_if_there(path));
-  TRY(files_.open(path, OpenMode::kCreateNew));
   MutexLock users_lock(users_mutex_);
-  users_path_ = path;
+  users_ = TRY(files_.open(path, OpenMode::kCreateNew));
   return {};
 }
 
 bool DeadMounts::add_wal_user(uint32_t pid, bool writes_past_node) {
-  if (pid != 0) return !writes_past_node || add_user_line(namespace_line_);
-  static_cast<void>(add_user_line(std::string(kOutsiderLine)));
-  return !writes_past_node;
+  if (pid == 0) static_cast<void>(set_user_entry(kOutsiderEntry, 1, 0));
+  if (pid == 0 || !writes_past_node) return !writes_past_node;
+  // The kernel ends all processes of a namespace with its first.
+  return process_id() == 1 || (can_list_locks_ && set_user_entry(kNamespaceEntry, 1, name_hash(namespace_)));
+}
+
+void DeadMounts::add_file(const std::string& file_name, uint64_t inode, int descriptor) {
+  static_cast<void>(set_user_entry(kFirstFileEntry + static_cast<size_t>(descriptor), inode, name_hash(file_name)));
 }
 
 // Without a sync: the list means nothing after the machine's next start.
-bool DeadMounts::add_user_line(const std::string& line) {
+bool DeadMounts::set_user_entry(size_t index, uint64_t number, uint64_t name) {
+  std::array<uint8_t, kEntryBytes> entry{}, stored{};
+  store_le64(entry.data(), number);
+  store_le64(entry.data() + 8, name);
   MutexLock lock(users_mutex_);
-  if (users_.find(line) != users_.npos) return true;
-  if (users_path_.empty()) return false;
-  const Result<std::unique_ptr<File>> file = files_.open(users_path_, OpenMode::kReadWrite);
-  if (!file.ok() || !file.value()->write_at(users_.size(), as_bytes(line)).ok()) return false;
-  users_ += line;
-  return true;
+  if (!users_) return false;
+  if (users_->read_at(index * kEntryBytes, stored).ok() && stored == entry) return true;
+  return users_->write_at(index * kEntryBytes, entry).ok() || files_.remove_if_there(users_->path()).ok();
 }
 
 bool DeadMounts::may_hide_writers() {
   MutexLock lock(mutex_);
+  if (scanned_ns_ == 0) scan_when_due();
   return may_hide_writers_;
 }
 
@@ -237,16 +254,43 @@ bool DeadMounts::is_name_open(const std::string& name) {
   return view().names.contains(name.substr(name.rfind('/') + 1));
 }
 
+// An inode that the list lacks is an ordinary file, or belongs to another mount that has the device's number by now.
+std::set<uint64_t> DeadMounts::names_of(const HiddenLock& lock) {
+  std::set<uint64_t> found;
+  if (std::find(devices_.begin(), devices_.end(), lock.device) == devices_.end()) return found;
+  if (const auto names = names_.find(lock.device); names != names_.end()) {
+    for (auto [at, end] = names->second.equal_range(lock.inode); at != end; ++at) found.insert(at->second);
+  } else if (lock.process.pid != 0) {
+    found.insert(kAnyName);
+  }
+  return found;
+}
+
+void DeadMounts::scan_hidden_locks() {
+  if (devices_.empty() || (hidden_ && hidden_->empty())) return;
+  const std::optional<std::vector<HiddenLock>> locks = hidden_locks();
+  if (!locks) {
+    const auto had_writers = [&](const auto& listed)
+                                 NO_THREAD_SAFETY_ANALYSIS { return !without_writers_.contains(listed.first); };
+    if (!hidden_ && std::any_of(names_.begin(), names_.end(), had_writers)) may_hide_writers_ = true;
+    return;
+  }
+  auto& hidden = hidden_.emplace();
+  for (const HiddenLock& lock : *locks) {
+    for (const uint64_t name : names_of(lock)) hidden[lock.device].insert(name);
+  }
+}
+
 void DeadMounts::scan_when_due() {
   const int64_t now_ns = clock_.monotonic_ns();
   if (scanned_ns_ != 0 && now_ns - scanned_ns_ <= kScanAgainNs) return;
   scanned_ns_ = now_ns;
   open_ = devices_.empty() ? std::vector<OpenFile>() : open_on_dead_devices(devices_);
+  scan_hidden_locks();
   std::set<uint64_t> used;
-  if (has_hidden_ && !devices_.empty()) {
-    for (const HiddenLock& lock : hidden_locks()) used.insert(lock.device);
+  if (hidden_) {
+    for (const auto& [device, names] : *hidden_) used.insert(device);
   }
-  has_hidden_ = std::any_of(devices_.begin(), devices_.end(), [&](uint64_t device) { return used.contains(device); });
   for (const OpenFile& file : open_) used.insert(file.device);
   std::erase_if(devices_, [&](uint64_t device) { return !used.contains(device); });
 }
@@ -289,6 +333,11 @@ std::vector<ProcessName> DeadMounts::beginners(const std::string& database) {
 
 std::vector<ProcessName> DeadMounts::lockers(const std::string& file_name, uint64_t first, uint64_t last) {
   MutexLock lock(mutex_);
+  return find([&](const OpenFile& file) { return had_name(file, file_name) && has_locked(file, first, last); });
+}
+
+std::vector<ProcessName> DeadMounts::all_lockers(const std::string& file_name, uint64_t first, uint64_t last) {
+  MutexLock lock(mutex_);
   return lockers_except({}, file_name, first, last);
 }
 
@@ -297,17 +346,23 @@ std::vector<ProcessName> DeadMounts::wal_writers(const std::string& file_name, u
   return lockers_except(without_writers_, file_name, byte, byte);
 }
 
-// The last scan knows all such files, as none can be opened there any more.
+// The last scan knows all such files, as none can be opened there any more, and in WAL mode a connection keeps a
+// lock on both.
 std::vector<ProcessName> DeadMounts::lockers_except(const std::set<uint64_t>& devices, const std::string& file_name,
                                                     uint64_t first, uint64_t last) {
   std::vector<ProcessName> found = find([&](const OpenFile& file) {
     return !devices.contains(file.device) && had_name(file, file_name) && has_locked(file, first, last);
   });
-  if (!has_hidden_ || devices_.empty()) return found;
-  for (const HiddenLock& lock : hidden_locks()) {
-    const bool is_dead = std::find(devices_.begin(), devices_.end(), lock.device) != devices_.end();
+  const auto counts = [&, name = name_hash(file_name)](uint64_t device, const std::set<uint64_t>& names) {
+    return !devices.contains(device) && (names.contains(name) || names.contains(kAnyName));
+  };
+  const auto has_file = [&](const auto& mount) { return counts(mount.first, mount.second); };
+  if (!found.empty() || !hidden_ || std::none_of(hidden_->begin(), hidden_->end(), has_file)) return found;
+  const std::optional<std::vector<HiddenLock>> locks = hidden_locks();
+  if (!locks) return {ProcessName()};
+  for (const HiddenLock& lock : *locks) {
     const bool is_known = !found.empty() && found.back().pid == lock.process.pid;
-    if (is_dead && !is_known && !devices.contains(lock.device) && lock.first <= last && lock.last >= first) {
+    if (!is_known && lock.first <= last && lock.last >= first && counts(lock.device, names_of(lock))) {
       found.push_back(lock.process);
     }
   }

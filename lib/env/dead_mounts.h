@@ -12,14 +12,22 @@
 // A mount without passthrough also has a *marker*: a file beside that one, named after the device. It is empty until
 // the wal-indexes in the mount's cache have been made invalid (fuse/kernel/index_watchdog.h).
 //
-// Each mount also has a *list of users* there, which tells the next node whom it may be unable to find. The line
-// "outsider" says that a process outside the node's PID namespace has opened a WAL. Any other line is that namespace,
-// and says that a WAL was passed through to a writer. Mounts of releases before 0.5.0 have no list.
+// Each mount also has a *list of users* there, which tells the next node whom it may be unable to find. It is an array
+// of pairs of 64-bit numbers, which are zero until they are set:
+//
+//   0       1, 0             a process outside the node's PID namespace has opened a WAL
+//   1       1, NAMESPACE     a WAL was passed through to a writer in that namespace, which may outlive the node
+//   2 + N   INODE, NAME      the database or -shm that the node's descriptor N served last
+//
+// Names are FNV-1a hashes. Mounts of releases before 0.5.0 have no list, and one that cannot be written is removed.
 //
 // Thread rule: any thread.
 #pragma once
 
 #include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -49,7 +57,9 @@ class DeadMounts {
   // A process is opening a WAL on that mount; `pid` is 0 for an outsider. False: it must not write the WAL past the
   // node, as the next node could not find its transaction.
   bool add_wal_user(uint32_t pid, bool writes_past_node);
-  // Whether an earlier mount may have passed a WAL through to a process outside this PID namespace.
+  // A file that SQLite locks is being opened there. The node has `descriptor` for as long as the file is open.
+  void add_file(const std::string& file_name, uint64_t inode, int descriptor);
+  // Whether an earlier mount may have passed a WAL through to a process whose locks this node cannot find.
   bool may_hide_writers();
   // Whether an earlier mount had WAL users outside its PID namespace.
   bool had_outsiders();
@@ -66,10 +76,12 @@ class DeadMounts {
   // Those that have this database open more often than its -wal, on a mount that has not expired: a connection that
   // has read nothing yet may be among them.
   std::vector<ProcessName> beginners(const std::string& database);
-  // Those that have one of these bytes locked, in a file with such a name: as of now. For a process that this user may
-  // not look at, a file with any name counts.
+  // Those that have one of these bytes locked, in a file with such a name: as of now. Processes that this user may not
+  // look at are left out.
   std::vector<ProcessName> lockers(const std::string& file_name, uint64_t first, uint64_t last);
-  // The lockers of this byte, on the mounts that have passed a WAL through to a writer.
+  // The same with those processes, for a database in WAL mode or its -shm. If there are some, it takes milliseconds.
+  std::vector<ProcessName> all_lockers(const std::string& file_name, uint64_t first, uint64_t last);
+  // All lockers of this byte, on the mounts that have passed a WAL through to a writer.
   std::vector<ProcessName> wal_writers(const std::string& file_name, uint64_t byte);
 
   // The path of a mount's marker, where `path` is that of open().
@@ -92,7 +104,9 @@ class DeadMounts {
   DeadMounts(FileSystem& files, Clock& clock, const std::string& path) : files_(files), clock_(clock), path_(path) {}
   Status parse(const std::string& text) REQUIRES(mutex_);
   Status read_users(uint64_t device) REQUIRES(mutex_);
-  bool add_user_line(const std::string& line);
+  bool set_user_entry(size_t index, uint64_t number, uint64_t name);
+  std::set<uint64_t> names_of(const HiddenLock& lock) REQUIRES(mutex_);
+  void scan_hidden_locks() REQUIRES(mutex_);
   std::vector<ProcessName> lockers_except(const std::set<uint64_t>& devices, const std::string& file_name,
                                           uint64_t first, uint64_t last) REQUIRES(mutex_);
   void remove_markers(uint64_t kept) REQUIRES(mutex_);
@@ -117,15 +131,17 @@ class DeadMounts {
   OpenFilesView view_ GUARDED_BY(mutex_);
   int64_t viewed_ns_ GUARDED_BY(mutex_) = 0;  // 0: never
 
-  bool has_hidden_ GUARDED_BY(mutex_) = true;              // the last scan, if any, found hidden_locks() on `devices_`
+  std::map<uint64_t, std::multimap<uint64_t, uint64_t>> names_ GUARDED_BY(mutex_);  // by device and inode, as listed
+  // By device, the names of the files with hidden_locks(). Nothing until a scan has succeeded.
+  std::optional<std::map<uint64_t, std::set<uint64_t>>> hidden_ GUARDED_BY(mutex_);
   std::set<uint64_t> without_writers_ GUARDED_BY(mutex_);  // no WAL was passed through to a writer there
   bool may_hide_writers_ GUARDED_BY(mutex_) = false;
   bool had_outsiders_ GUARDED_BY(mutex_) = false;
   // After `mutex_`. An open on the mount takes only this one, as a scan may wait for the mount.
   Mutex users_mutex_;
-  std::string users_path_ GUARDED_BY(users_mutex_);  // empty: this run's mount has no list
-  std::string users_ GUARDED_BY(users_mutex_);
-  const std::string namespace_line_ = pid_namespace() + "\n";
+  std::unique_ptr<File> users_ GUARDED_BY(users_mutex_);  // null: this run has no mount yet
+  const std::string namespace_ = pid_namespace();
+  const bool can_list_locks_ = can_list_locks();
 };
 
 }  // namespace litefs

@@ -175,7 +175,9 @@ OpenFilesView view_open_files() {
     if (pid != own) view.names.insert(path.substr(path.rfind('/') + 1));
   });
   struct stat space;
-  view.is_complete = sees_all && stat("/proc/self/ns/pid", &space) == 0 && space.st_ino == kFirstPidNamespace;
+  // With hidepid, /proc does not even list the processes of other users.
+  view.is_complete = sees_all && access("/proc/1", F_OK) == 0 && stat("/proc/self/ns/pid", &space) == 0 &&
+                     space.st_ino == kFirstPidNamespace;
   return view;
 }
 
@@ -194,7 +196,7 @@ bool has_locked(const OpenFile& file, uint64_t first, uint64_t last) {
 }
 
 // A line is "1: POSIX  ADVISORY  READ 4711 00:3c:17 123 123". That of a waiter has "->" before the kind.
-std::vector<HiddenLock> hidden_locks() {
+std::optional<std::vector<HiddenLock>> hidden_locks() {
   // The kernel hands out a page at a time, and skips lines if locks are released between two pages.
   constexpr size_t kOnePageBytes = 3900;
   constexpr int kReadsMax = 3;
@@ -202,27 +204,36 @@ std::vector<HiddenLock> hidden_locks() {
   for (int i = 0; i < kReadsMax && (i == 0 || table.str().size() > kOnePageBytes); ++i) {
     table << std::ifstream("/proc/locks").rdbuf();
   }
+  if (!table) return std::nullopt;
   const auto may_look_at = [](const std::string& pid) {
     char target[1];
     return readlink(("/proc/" + pid + "/exe").c_str(), target, sizeof target) >= 0 &&
            faccessat(AT_FDCWD, ("/proc/" + pid + "/fd").c_str(), R_OK, AT_EACCESS) == 0;
   };
   std::map<std::string, std::optional<ProcessName>> hidden;  // by pid; nothing for a process that is not hidden
+  hidden["-1"] = ProcessName();
   std::vector<HiddenLock> found;
   for (std::string line; std::getline(table, line);) {
     std::istringstream words(line);
     std::string number, kind, advisory, type, pid, file, last;
     uint64_t first = 0;
-    if (!(words >> number >> kind >> advisory >> type >> pid >> file >> first >> last) || kind != "POSIX") continue;
+    if (!(words >> number >> kind >> advisory >> type >> pid >> file >> first >> last)) continue;
+    if (kind != "POSIX" && kind != "OFDLCK") continue;
     const auto [owner, is_new] = hidden.try_emplace(pid);
     if (is_new && !may_look_at(pid)) owner->second = name_process(pid);
     if (!owner->second) continue;
     const auto major_number = static_cast<unsigned>(std::strtoul(file.c_str(), nullptr, 16));
     const auto minor_number = static_cast<unsigned>(std::strtoul(file.c_str() + file.find(':') + 1, nullptr, 16));
-    found.push_back({*owner->second, makedev(major_number, minor_number), first,
+    const uint64_t inode = std::strtoull(file.c_str() + file.rfind(':') + 1, nullptr, 10);
+    found.push_back({*owner->second, makedev(major_number, minor_number), inode, first,
                      last == "EOF" ? UINT64_MAX : std::strtoull(last.c_str(), nullptr, 10)});
   }
   return found;
+}
+
+bool can_list_locks() {
+  struct stat info;
+  return stat("/proc/locks", &info) == 0 && S_ISREG(info.st_mode) && std::ifstream("/proc/locks").is_open();
 }
 
 std::string pid_namespace() {
@@ -342,7 +353,8 @@ std::string process_list_text(const std::vector<ProcessName>& processes) {
   std::string text;
   for (size_t i = 0; i < processes.size() && i < kNamedMax; ++i) {
     if (i > 0) text += ", ";
-    text += processes[i].command + " (pid " + std::to_string(processes[i].pid) + ")";
+    text += processes[i].pid == 0 ? "an unknown process"
+                                  : processes[i].command + " (pid " + std::to_string(processes[i].pid) + ")";
   }
   if (processes.size() > kNamedMax) text += ", …";
   return text;

@@ -5,6 +5,7 @@
 #include <sys/resource.h>
 
 #include <cstdint>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -69,13 +70,17 @@ OpenFilesView view_open_files();
 bool has_locked(const OpenFile& file, uint64_t first, uint64_t last);
 
 struct HiddenLock {
-  ProcessName process;
+  ProcessName process;  // pid 0: it is an open-file-description lock, whose owner the kernel does not name
   uint64_t device = 0;
+  uint64_t inode = 0;
   uint64_t first = 0;
   uint64_t last = 0;
 };
-// The POSIX locks of the processes in this PID namespace that this user may not look at. It may take some milliseconds.
-std::vector<HiddenLock> hidden_locks();
+// The POSIX locks of the processes in this PID namespace that this user may not look at, and all open-file-description
+// locks. It may take some milliseconds. Nothing if the kernel lists no lock at all, although a node always has one.
+std::optional<std::vector<HiddenLock>> hidden_locks();
+// False if /proc/locks is masked or missing.
+bool can_list_locks();
 // Tells this process's PID namespace from the others that exist now. Empty if it is unknown.
 std::string pid_namespace();
 

@@ -74,3 +74,16 @@ TEST_CASE("earlier mounts were read-only when each was") {
   write(*files, path, clock->boot_id() + "\n4095:1 read-only\n4095:2\n");
   CHECK_FALSE(were_read_only());
 }
+
+TEST_CASE("a mount does not inherit the users of an earlier one with the same device") {
+  TempDir directory;
+  auto files = posix_file_system();
+  auto clock = system_clock();
+  const auto open = [&] { return DeadMounts::open(*files, *clock, directory.file("mounts")).value(); };
+  const auto first = open();
+  REQUIRE(first->add(makedev(4095, 1), false).ok());
+  CHECK_FALSE(first->add_wal_user(0, true));
+  CHECK(open()->had_outsiders());
+  REQUIRE(open()->add(makedev(4095, 1), false).ok());
+  CHECK_FALSE(open()->had_outsiders());
+}

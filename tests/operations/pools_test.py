@@ -5,11 +5,13 @@ The sandbox is a PID namespace, so here a node cannot know that it sees all proc
 """
 
 import contextlib
+import fcntl
 import itertools
 import os
 import shutil
 import signal
 import sqlite3
+import struct
 import subprocess
 import sys
 
@@ -24,6 +26,9 @@ SPILL = ("INSERT INTO t VALUES(-1)", "INSERT INTO filler VALUES(zeroblob(1000000
 FILLER = "SELECT sum(length(x)) FROM filler"
 FIRST_BLOCK_FRAMES = 4062
 IN_A_CONTAINER = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation=unchanged"]
+UNDER_AN_INIT = ["sh", "-c", '"$@"; exit', "init"]
+WITHOUT_TRACING = ["setpriv", "--bounding-set=-sys_ptrace"]
+WAL_WRITE = 120
 READ_BY_THE_VFS = f"""
 import os, sqlite3
 loader = sqlite3.connect(":memory:")
@@ -50,6 +55,12 @@ class Pools(Case):
         getattr(node, ending)()
         node.start()
         until(lambda: state_of(node, "app.db").get("state") == "ready")
+
+    def settled_state(self, node, name="app.db"):
+        def look():
+            database = state_of(node, name)
+            return (database.get("state") == "ready" or "cannot be cut off" in str(database)) and database["state"]
+        return until(look)
 
     def check_is_cut_off(self, connection):
         for statement in (ROWS, "INSERT INTO t VALUES(-1)"):
@@ -107,17 +118,33 @@ class Pools(Case):
         new.execute("COMMIT")
         self.check_rows(primary, replica, [1, 2, 3])
 
-    def in_containers(self):
+    def in_containers(self, init=(), **sections):
         """Each start of the primary has a new PID namespace, from which it cannot see the case's connections."""
         sandbox.command("mount", "--bind", "--make-shared", self.top, self.top)
         self.addCleanup(sandbox.command, "umount", "--lazy", self.top)
         primary, replica = self.cluster(2, start=False)
-        primary.prefix = IN_A_CONTAINER
+        primary.configure(**sections).prefix = [*IN_A_CONTAINER, *init]
         self.addCleanup(lambda: primary.process and primary.kill())
         return primary.start(), replica.start()
 
     def test_a_write_transaction_that_the_node_cannot_see_cannot_commit(self):
         self.open_transaction("wal", "INSERT INTO t VALUES(-1)", nodes=self.in_containers())
+
+    def sidecar_with_a_writer_of_its_own(self, *init):
+        (files := self.top / "files").mkdir()
+        (files / "upload").write_text("for the keeper to write")
+        primary, _ = self.in_containers(init, files={"dir": str(files)})
+        self.succeeds(primary, "sync")
+        old = self.connection(primary, "PRAGMA journal_mode=WAL", CREATE)
+        primary.kill()
+        self.assertEqual(self.settled_state(primary.start(wait=False)), "ready")
+        self.check_is_cut_off(old)
+
+    def test_a_writer_that_ended_with_its_sidecar_keeps_nobody_out(self):
+        self.sidecar_with_a_writer_of_its_own()
+
+    def test_a_writer_that_ended_with_its_sidecar_under_an_init_keeps_nobody_out(self):
+        self.sidecar_with_a_writer_of_its_own(*UNDER_AN_INIT)
 
     def test_a_write_transaction_whose_commit_would_wait_for_replicas_cannot_commit(self):
         nodes = self.cluster(2, durability={"replicas": 1, "timeout": "1h"})
@@ -156,7 +183,7 @@ class Pools(Case):
         self.restart(primary, "kill")
         self.check_keeps_its_snapshot(reader, primary, primary)
 
-    def writer_is_waited_for(self, nodes, while_down=lambda: None):
+    def writer_is_waited_for(self, nodes, while_down=lambda: None, before_commit=lambda: None):
         primary = nodes[0]
         if not primary.status()["passthrough"]["on"]:
             self.skipTest("the mount has no passthrough")
@@ -166,9 +193,9 @@ class Pools(Case):
             primary.kill()
             while_down()
             primary.start(wait=False)
-            until(lambda: (database := state_of(primary, "app.db")).get("state") == "ready"
-                  or "cannot be cut off" in str(database))
+            self.settled_state(primary)
         self.assertEqual(reader.execute(FILLER).fetchall(), [(500000,)])
+        before_commit()
         old.execute("COMMIT")
         return old
 
@@ -190,21 +217,51 @@ class Pools(Case):
                               "PRAGMA locking_mode=EXCLUSIVE", "BEGIN", "INSERT INTO t VALUES(1)")
         primary.kill()
         primary.start(wait=False)
-        until(lambda: (database := state_of(primary, "app.db")).get("state") == "ready"
-              or "cannot be cut off" in str(database))
+        self.settled_state(primary)
         old.execute("COMMIT")
         old.close()
         self.check_commit_is_kept(nodes)
 
-    def test_a_writer_that_the_node_may_not_look_at_is_waited_for(self):
+    def with_hidden_connections(self):
+        """The primary may not look at the case's process."""
         nodes = self.cluster(2, start=False)
-        nodes[0].prefix = ["setpriv", "--bounding-set=-sys_ptrace"]
-        self.writer_is_waited_for([node.start() for node in nodes])
+        nodes[0].prefix = WITHOUT_TRACING
+        return [node.start() for node in nodes]
+
+    def mask_the_list_of_locks(self):
+        sandbox.command("mount", "--bind", "/dev/null", "/proc/locks")
+        self.addCleanup(sandbox.command, "umount", "--lazy", "/proc/locks")
+
+    def test_a_hidden_writer_is_waited_for_only_by_its_own_database(self):
+        nodes = self.with_hidden_connections()
+        super().connection(nodes[0], "PRAGMA journal_mode=WAL", CREATE, database="other.db")
+        self.writer_is_waited_for(nodes, before_commit=lambda: self.assertEqual(
+            self.settled_state(nodes[0], "other.db"), "ready"))
         self.check_commit_is_kept(nodes)
 
+    def test_a_hidden_writer_with_open_file_description_locks_is_waited_for(self):
+        nodes = primary, _ = self.with_hidden_connections()
+        old = self.connection(primary, "PRAGMA journal_mode=WAL", CREATE, "PRAGMA synchronous=OFF", "BEGIN",
+                              "INSERT INTO t VALUES(1)")
+        index = os.open(primary.mount / "app.db-shm", os.O_RDWR)
+        fcntl.lockf(index, fcntl.LOCK_UN, 1, WAL_WRITE)
+        fcntl.fcntl(index, fcntl.F_OFD_SETLK, struct.pack("hhqqq", fcntl.F_WRLCK, os.SEEK_SET, WAL_WRITE, 1, 0))
+        self.check_commit_fails_or_is_kept(*nodes, old, descriptor=index)
+
+    def test_a_hidden_writer_is_waited_for_if_the_list_of_locks_has_gone(self):
+        nodes = self.with_hidden_connections()
+        self.writer_is_waited_for(nodes, self.mask_the_list_of_locks)
+        for connection in self.connections:
+            connection.close()
+        self.check_commit_is_kept(nodes)
+
+    def test_a_hidden_writer_cannot_commit_if_there_never_was_a_list_of_locks(self):
+        self.mask_the_list_of_locks()
+        self.open_transaction("wal", "INSERT INTO t VALUES(-1)", nodes=self.with_hidden_connections())
+
     def test_a_mount_whose_writers_are_unknown_is_waited_for_until_it_is_closed(self):
-        def forget_users():  # as if an earlier release had mounted
-            for users in nodes[0].data.glob("mounts.*.users"):
+        def forget_users():  # as 0.4.0 does when it mounts, so that no list is stale after it
+            for users in nodes[0].data.glob("mounts.cached-*"):
                 users.unlink()
         nodes = self.cluster(2)
         self.writer_is_waited_for(nodes, forget_users)
@@ -227,17 +284,18 @@ class Pools(Case):
         return primary, replica, self.connection(primary, "PRAGMA synchronous=OFF", "PRAGMA wal_autocheckpoint=0",
                                                  "PRAGMA cache_size=10", *statements)
 
-    def check_commit_fails_or_is_kept(self, primary, replica, old, *statements):
+    def check_commit_fails_or_is_kept(self, primary, replica, old, *statements, descriptor=None):
         primary.kill()
         primary.start()
-        until(lambda: (database := state_of(primary, "app.db")).get("state") == "ready"
-              or "cannot be cut off" in str(database))
+        self.settled_state(primary)
         kept = []
         with contextlib.suppress(sqlite3.OperationalError):
             for statement in (*statements, "COMMIT"):
                 old.execute(statement)
             kept = [1]
         old.close()
+        if descriptor:
+            os.close(descriptor)
         write([primary], "app.db", "INSERT OR IGNORE INTO t VALUES(2)")
         self.check_rows(primary, replica, [*kept, 2])
 
@@ -270,8 +328,7 @@ class Pools(Case):
         primary.kill()
         wal.write_bytes(frames)
         primary.start()
-        until(lambda: (database := state_of(primary, "app.db")).get("state") == "ready"
-              or "cannot be cut off" in str(database))
+        self.settled_state(primary)
         self.assertEqual(state_of(primary, "app.db")["state"], "ready")
         self.check_is_cut_off(old)
         primary.sql("app.db", "INSERT INTO t VALUES(2)")

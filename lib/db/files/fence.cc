@@ -81,7 +81,7 @@ Status Fence::check_readers(File* shm) {
   // A program that uses the real file, past the mount.
   if (file && TRY(file->is_locked(kPendingByte, kAllLockBytes))) return check_users();
   const std::vector<ProcessName> readers =
-      env_.dead_mounts->lockers(paths_.name() + "-shm", kShmLockBase, kDmsByte - 1);
+      env_.dead_mounts->all_lockers(paths_.name() + "-shm", kShmLockBase, kDmsByte - 1);
   if (!readers.empty()) return held_by(readers, "");
   if (shm && TRY(poison_for_fence(*shm, files_.tail, *env_.runtime)))
     return held_by(left_over(), "its index has just been built anew");
