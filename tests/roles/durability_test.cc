@@ -48,6 +48,22 @@ int fail_in_doubt(Nodes& nodes, Session& writer) {
   return error;
 }
 
+// Returns when a commit of the first row of "wal" is logged, and waits for node 1, which stands still.
+void begin_waiting(Nodes& nodes, Session& writer) {
+  until("a commit to be logged", [&] {
+    const std::string before = nodes.status(0, "databases[3].log_bytes");
+    const auto is_logged = [&] { return nodes.status(0, "databases[3].log_bytes") != before; };
+    nodes.freeze(1);
+    writer.send("REPLACE INTO t(rowid, v) VALUES(1, random())");
+    // If the primary has given the replica up by now, it logs nothing.
+    until("the commit to wait", [&] { return is_logged() || nodes.status(0, "peers[0]").empty(); });
+    if (is_logged()) return true;
+    nodes.thaw(1);
+    writer.answer();
+    return false;
+  });
+}
+
 }  // namespace
 
 TEST_SUITE_BEGIN("durability");
@@ -197,6 +213,32 @@ TEST_CASE("a commit whose writer is killed while it waits comes about on all nod
       nodes.check_same(mode);
     }
     CHECK_FALSE(nodes.has_lost(1));
+  }
+}
+
+TEST_CASE("a writer that stalls after its commit is accepted is waited for, until it goes on or dies") {
+  for (const Door door : {Door::kMount, Door::kClient}) {
+    for (const int signal : {SIGCONT, SIGKILL}) {
+      CAPTURE(door);
+      CAPTURE(signal);
+      Nodes nodes(2, door);
+      start_with(nodes, "replicas: 1, timeout: 1h");
+      Session writer = writer_of(nodes, "wal"), reader = nodes.open(0, "wal");
+      CHECK(reader.value(kRows) == "0");
+      begin_waiting(nodes, writer);
+      writer.process().signal(SIGSTOP);
+      nodes.thaw(1);
+      const auto is_in_doubt = [&] { return nodes.status(0, "databases").find("has failed") != std::string::npos; };
+      until("the node to notice", [&] { return nodes.cluster.log_contains(0, "a writer is slow") || is_in_doubt(); });
+      CHECK_FALSE(is_in_doubt());
+      writer.process().signal(signal);
+      if (signal == SIGCONT) {
+        CHECK(writer.answer().error == 0);
+        writer.sql("UPDATE t SET v = 7");
+      }
+      reader.wait_for(kRows, "1");
+      nodes.check_same("wal");
+    }
   }
 }
 

@@ -84,10 +84,24 @@ class Commits(ServeCase):
         primary, replica = self.waiting_pair()
         self.begin_waiting(primary, replica, insert(2)).kill()
         replica.process.send_signal(signal.SIGCONT)
+        primary.until_rows([1, 2])
         writer = Writer(self, primary)
         until(lambda: writer.run(insert(3)) == [])
         replica.until_rows([1, 2, 3])
         self.assert_same([primary, replica])
+
+    def test_a_writer_that_stalls_after_its_commit_is_accepted_is_waited_for(self):
+        primary, replica = self.waiting_pair()
+        writer = self.begin_waiting(primary, replica, insert(2))
+        writer.process.send_signal(signal.SIGSTOP)
+        os.waitpid(writer.process.pid, os.WUNTRACED)
+        replica.process.send_signal(signal.SIGCONT)
+        until(lambda: primary.logged("a writer is slow") or "has failed" in primary.litefs("status").stdout)
+        self.assertNotIn("has failed", primary.litefs("status").stdout)
+        writer.process.send_signal(signal.SIGCONT)
+        self.assertEqual(writer.answer(), [])
+        self.assertEqual(writer.run("PRAGMA busy_timeout=0", insert(3)), [])
+        replica.until_rows([1, 2, 3])
 
     def test_the_death_of_node_and_writer_leaves_no_commit_in_the_wal(self):
         primary, replica = self.waiting_pair()

@@ -65,4 +65,36 @@ Status PreparedCommit::accept(const CommitPoint& point) {
   return {};
 }
 
+bool PreparedCommit::is_abandoned() {
+  const std::optional<TxId> txid = find_unpublished();
+  if (!txid) return false;
+  const Status unlocked = check_no_writer();
+  // A writer publishes before it unlocks, and may have done both just now.
+  if (find_unpublished() != txid) return false;
+  if (unlocked.ok()) return true;
+  if (unlocked.error().code() != ErrorCode::kBusy && unlocked.error().code() != ErrorCode::kTimedOut) return true;
+  if (reported_slow_.exchange(*txid) != *txid)
+    state_.env.log.info("a writer is slow to end its commit").kv("database", state_.paths.name()).kv("txid", *txid);
+  return false;
+}
+
+std::optional<TxId> PreparedCommit::find_unpublished() {
+  static_cast<void>(wal_.poll().ok());  // the tail thread reports what fails
+  const DatabaseInfo info = state_.status.info();
+  return info.position != info.received ? std::optional(info.received.txid) : std::nullopt;
+}
+
+Status PreparedCommit::check_no_writer() {
+  {
+    CaptureLock lock(state_.mutex);
+    // Only the pin can tell a writer's lock from its own bar.
+    if (files_.pin) return TRY(files_.pin->has_writer()) ? Error(ErrorCode::kBusy, "a connection writes") : Status();
+  }
+  const std::unique_ptr<LockClient> locks = TRY(state_.env.lock_provider.open(state_.paths.name()));
+  const HeldLock shared = TRY(take_shared(*locks));
+  if (TRY(state_.env.files.exists(state_.paths.shm())))
+    TRY(HeldLock::take(*locks, LockFile::kShm, kWalWriteLock, 1, LockKind::kExclusive));
+  return {};
+}
+
 }  // namespace litefs

@@ -13,6 +13,7 @@
 // Thread rule: any thread. Takes the capture mutex, and does not hold it between the steps.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <optional>
 
@@ -39,15 +40,23 @@ class PreparedCommit {
 
   // Whether a commit has begun, and has not been captured. The next one must call begin() then, even if async.
   bool is_open() const { return wal_.is_withholding() || recorder_.has_prepared(); }
+  // Whether the prepared record's writer has let go of its lock without publishing. Not for a thread that serves the
+  // mount.
+  bool is_abandoned();
 
  private:
   Result<bool> begin_in_wal(const CommitPoint& point) REQUIRES(capture_mutex);
+  // The prepared record that a drain leaves, if any.
+  std::optional<TxId> find_unpublished();
+  // kBusy: a connection has the write lock, or the database alone.
+  Status check_no_writer();
 
   CommittedState& state_;
   OpenFiles& files_;
   TransactionRecorder& recorder_;
   JournalCapture& journal_;
   WalCapture& wal_;
+  std::atomic<TxId> reported_slow_{};
 };
 
 }  // namespace litefs

@@ -8,8 +8,8 @@
 namespace litefs {
 namespace {
 
-// A writer that has not published its accepted commit after this long is taken for dead. If it lives, it is waited for.
-constexpr int64_t kPublishMaxMs = 1000;
+// While an accepted commit is not published, the node checks so often whether its writer is gone.
+constexpr int64_t kWriterCheckEveryMs = 1000;
 
 int64_t monotonic_ms(Clock& clock) { return clock.monotonic_ns() / 1'000'000; }
 
@@ -38,8 +38,10 @@ bool CommitGate::must_ask(Database& database) {
 
 CommitGate::Commit CommitGate::commit_of(const std::shared_ptr<Database>& database, const Request& request) {
   const Durability durability = request.durability.value_or(options_.durability.of(database->name()));
-  return {
-      database, request.point, {.name = database->name(), .durability = durability}, monotonic_ms(env_.clock) + durability.timeout_ms};
+  return {database,
+          request.point,
+          {.name = database->name(), .durability = durability},
+          monotonic_ms(env_.clock) + durability.timeout_ms};
 }
 
 Status CommitGate::commit(const std::shared_ptr<Database>& database, const Request& request) {
@@ -304,12 +306,18 @@ void CommitGate::tick() {
       const DatabaseInfo info = database->info();
       if (info.received.txid != watched.txid) watched = {info.received.txid, now};
       const bool is_open = database->captures() && info.position != info.received;
-      const bool is_late = is_open && now - watched.since_ms >= kPublishMaxMs;
+      const bool is_late =
+          is_open && now - watched.since_ms >= kWriterCheckEveryMs && !followers_.has_waiting(info.name);
       if (is_late) unpublished.push_back(database);
       next = is_open && !is_late ? std::next(next) : watched_.erase(next);
     }
   }
-  for (const auto& database : unpublished) begin_doubt(*database, options_.durability.of(database->name()));
+  for (const auto& database : unpublished) {
+    workers_.post([this, database] {
+      if (!database->commit().is_abandoned()) return watch(database);
+      begin_doubt(*database, options_.durability.of(database->name()));
+    });
+  }
 }
 
 }  // namespace litefs
