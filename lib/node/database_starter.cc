@@ -78,7 +78,8 @@ Status DatabaseStarter::start_now(Database& database) {
 }
 
 Status DatabaseStarter::start_plain(Database& database) {
-  const Epoch epoch = parts_.databases.epoch();
+  // If the database captures while the lease is awaited, a replica's start would put the application's new file aside.
+  const Epoch epoch = parts_.databases.keeps_capturing() ? database.capture_epoch() : parts_.databases.epoch();
   const Status started = database.sharing().start(epoch);
   if (epoch.value == 0 && database.captures() && !parts_.databases.keeps_capturing()) {
     // The present primary may lack its last commits, so the node is not ready before the two have compared it.

@@ -1,13 +1,17 @@
 """What an application does to its own directory, in which `litefs replicate` keeps the node's files."""
 
+import contextlib
+import fcntl
 import shlex
 import shutil
+import sqlite3
+import subprocess
 from pathlib import Path
 
 from container import ContainerCase
 from support.application import sockets_of
 from support.case import main_without_root
-from support.node import CREATE, WAL, insert, until
+from support.node import CREATE, WAL, insert, state_of, until
 
 
 def adds(path, row):
@@ -87,6 +91,33 @@ class OwnDirectory(ContainerCase):
         self.outlives("rm $dir/app.db*; "
                       "until $PROGRAM deleted -data $dir/.app.db-litefs | grep -q app.db; do sleep 0.1; done; "
                       "$PROGRAM backup sync -data $dir/.app.db-litefs; mv $dir $dir.old; mkdir $dir", [3, 4])
+
+    def test_a_database_that_is_made_anew_before_the_lease_comes_stays(self):
+        def write(row):
+            subprocess.run(shlex.split(adds(container.file, row)), check=True, capture_output=True)
+
+        container = self.container("sleep", "infinity").start()
+        write(1)
+        self.succeeds(container, "backup", "sync")
+        sockets = Path(sockets_of(container.data))
+        container.volume.rename(container.directory / "old")
+        until(lambda: not sockets.exists())
+        with next(self.store.rglob(".lock")).open("w") as lock:
+            fcntl.lockf(lock, fcntl.LOCK_EX)  # the store can be read, but gives no lease
+            container.volume.mkdir(exist_ok=True)
+            write(2)
+            until(lambda: container.status().get("role") == "replica")
+            before = container.position("app.db")
+            with contextlib.closing(sqlite3.connect(container.directory / "new.db")) as new:
+                new.executescript(f"PRAGMA locking_mode=EXCLUSIVE; {CREATE}; {insert(3)}")
+                (container.directory / "new.db").rename(container.file)
+                until(lambda: state_of(container, "app.db").get("state") == "fenced")  # so the node has to try again
+            until(lambda: container.position("app.db") != before)
+            self.assertEqual(container.read("app.db", "SELECT x FROM t"), [(3,)])
+            container.file.unlink()
+            write(4)
+        until(lambda: container.litefs("backup", "sync").returncode == 0)
+        self.assertEqual((self.stored_rows(), container.lost()), ([4], []))
 
     def test_an_application_that_ends_at_once_is_backed_up(self):
         container = self.container()

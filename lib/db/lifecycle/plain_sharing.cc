@@ -311,7 +311,7 @@ Status PlainSharing::start_replica() {
 
 Status PlainSharing::start_announced() {
   CaptureLock lock(state_.mutex);
-  return state_.life.is_started() ? Status() : start_replica();
+  return state_.life.is_started() || state_.captures() ? Status() : start_replica();
 }
 
 Status PlainSharing::restart_missing() {

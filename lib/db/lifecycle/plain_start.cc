@@ -89,14 +89,16 @@ Status PlainStart::start_with_file() {
     if (state_.control().file_suspect || state_.control().wal_in_file) TRY(check_backfilled_pages(disk));
     if (!sums_hold_) sums_hold_ = is_as_left_before_boot(disk);
     const bool is_new = state_.current().size_pages == 0 && state_.received() == state_.current().position;
-    if (!state_.control().applied_last && (sums_hold_ || is_new)) {
+    const bool is_other_boot = state_.control().boot != state_.boot_hash;
+    // The file was put in the place of a backup's state (backup/bootstrap/staging.h), so there is no log to apply.
+    const bool is_placed = state_.control().sums_in_doubt && !state_.log().last() && !is_other_boot;
+    if (!state_.control().applied_last && (sums_hold_ || is_new || is_placed)) {
       TRY(capture_missed_commits(disk));
       begin_capturing();
       return {};
     }
     TRY(take_write_lock());
     const OnDisk locked = TRY(look_at_files(state_, files_));
-    const bool is_other_boot = state_.control().boot != state_.boot_hash;
     const Status found = find_position(locked);
     if (!found.ok() && found.error().code() != ErrorCode::kDiverged) return found.error();
     if (!found.ok()) {
@@ -167,7 +169,10 @@ Result<bool> PlainStart::continues_anchor(const OnDisk& disk) {
 
 Status PlainStart::capture_missed_commits(const OnDisk& disk) {
   const ControlPoint before = state_.current();
-  if (TRY(continues_anchor(disk))) {
+  if (!sums_hold_ && before.size_pages != 0) {
+    TRY(parts_.recorder.forget_failed(recovery_.find_by_content(disk)));
+    files_.tail.set_anchor(disk.end);
+  } else if (TRY(continues_anchor(disk))) {
     files_.tail.set_anchor(before.anchor.frame != 0 ? before.anchor : WalAnchor());
   } else if (before.size_pages == 0) {
     // Else a power cut may leave a log without a file.
