@@ -5,7 +5,7 @@ tests_inc = include_directories('.')
 # benchmarks. A test target takes these two, and what it says more of its own goes behind them.
 test_options = ['optimization=0']
 # clang 22 warns of the __COUNTER__ in doctest's macros.
-test_args = ['-g1'] + cpp.get_supported_arguments('-Wno-c2y-extensions')
+test_args = (get_option('debug') ? ['-g1'] : []) + cpp.get_supported_arguments('-Wno-c2y-extensions')
 # A suite's marks: `tests/run --fast` leaves out the 'slow' ones, and only `--full` runs the 'full' ones. The 'packaged'
 # ones need the packages, and the 'one-thread' ones have nothing for the thread sanitizer.
 # The limit of a whole suite. Each case has a shorter one, at which it says what it has waited for (wait.h).
