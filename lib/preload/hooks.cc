@@ -405,6 +405,18 @@ ssize_t write_in_transaction(int fd, HookedFile& file, const void* data, size_t 
   return written;
 }
 
+// The process may use its connection at once, so the node has to know first (db/plain/overwritten_file.h). The close
+// drops the process's locks on the file, as that of the program's own descriptor will.
+__attribute__((noinline)) void tell_node_of_emptying(const char* path) {
+  if (PathText index;
+      !has_any_index() || syscall(SYS_faccessat, AT_FDCWD, index.add(path).add("-shm").text(), F_OK) != 0)
+    return;
+  const auto fd = static_cast<int>(syscall(SYS_openat, AT_FDCWD, path, O_RDWR | O_CLOEXEC | O_NONBLOCK));
+  if (fd < 0) return;
+  tell_node_of_close(fd);
+  syscall(SYS_close, fd);
+}
+
 }  // namespace
 
 ssize_t hooked_pwrite(int fd, const void* data, size_t size, off_t offset) {
@@ -461,8 +473,9 @@ bool may_replace(int directory, const char* path) {
 // A new file may have both the descriptor and the inode of one that was closed and removed.
 int hooked_open(const char* path, int flags, int mode) {
   const auto fd = static_cast<int>(next_open(path, flags, mode));
-  if (fd < 0 || !has_sqlite_flags(flags)) return fd;
   const KeptErrno kept;
+  if (fd >= 0 && (flags & O_TRUNC) != 0) tell_node_of_emptying(path);
+  if (fd < 0 || !has_sqlite_flags(flags)) return fd;
   if (HookedFile* file = hooked_files.find(fd); file && file->pid == this_pid()) *file = {};
   note_opened_path(fd, path);
   return fd;

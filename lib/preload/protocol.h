@@ -52,7 +52,7 @@ struct CommitRequest {
     kWritten = 3,  // with the database: a transaction without a WAL has ended, and the process has no lock
     kBegin = 4,    // with -shm, or a database that is empty: the process wants to begin a transaction
     kHalt = 5,     // with the database: LiteFS's HALT lock, for as long as the connection stays
-    kClosed = 6,   // with the database: the node's lock has kept the process's last close from checkpointing
+    kClosed = 6,   // with the database: the process has emptied it, or could not checkpoint at its last close
     // With the database: a connection with locking_mode=EXCLUSIVE wants its lock, and has tried it when the process
     // hangs up. Meanwhile its SHARED lock lacks the last byte, so that the node can tell whether there are others.
     kExclusive = 7,

@@ -182,7 +182,10 @@ void CommitServer::finish_close(const Call& call, const std::string& name) {
   const std::shared_ptr<Database> database = is_mounted_ ? nullptr : node_.store().find(name);
   // While a node that is alone takes its lease, its own locks look like a connection's.
   const auto is_starting = [this] { return !node_.is_ready() && !node_.options().takes_peers && !is_stopping_; };
-  if (!database || !has_open(call, name) || (!is_starting() && database->checkpointer().has_connections()))
+  if (!database || !has_open(call, name)) return send_answer(*call, {});
+  const Result<FileInfo> file = env_.files.info(database->paths().database());
+  const bool is_emptied = file.ok() && file.value().size_bytes == 0;
+  if (is_emptied ? database->is_replica() : !is_starting() && database->checkpointer().has_connections())
     return send_answer(*call, {});
   workers_->post([this, call, database, is_starting, until = env_.runtime.now() + kLockTakenMax] {
     while (is_starting() && env_.runtime.now() < until) env_.runtime.sleep_for(kLoanLookEvery);

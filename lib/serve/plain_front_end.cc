@@ -71,7 +71,7 @@ void PlainFrontEnd::follow(const std::shared_ptr<Database>& database) {
   if (database->state() == DatabaseState::kReady && database->exists()) {
     tend_companions(node_.environment().files, node_.environment().log, database->paths(), database->captures());
   }
-  // Each watch counts against a limit of the kernel, and only those who wait for copies need that of the file.
+  // Each watch counts against a limit of the kernel, so an evicted file gets one only if copies are awaited.
   const bool is_awaited = node_.options().durability.wants_copies() || node_.environment().backup != nullptr;
   // An evicted database is promoted without a look.
   if (database->is_resting() && database->exists() && !database->captures()) {
@@ -81,7 +81,7 @@ void PlainFrontEnd::follow(const std::shared_ptr<Database>& database) {
   if (!database->captures() || !database->exists()) return;
   if (database->state() == DatabaseState::kStopped) return checkpoints_.schedule(database->name());  // ends the pin
   database->files().permissions.refresh();
-  const bool was_unwatched = is_awaited && watcher_->watch_file(database->name());
+  const bool was_unwatched = (is_awaited || !database->is_resting()) && watcher_->watch_file(database->name());
   if (database->is_resting()) {
     watcher_->watch_wal(database->name());
     // A commit before the watch has raised no event. If this wakes the database, that leads here again.

@@ -21,6 +21,7 @@ constexpr int64_t kScanOverlapMs = 1000;
 // After so many wake-ups in a row that brought nothing, events are read in batches.
 constexpr int kIdleWakesMax = 16;
 constexpr std::chrono::milliseconds kPauseInNoise{1};
+constexpr std::chrono::milliseconds kBatchEvery{20};
 // A bind mount may form a loop.
 constexpr int kScanDepthMax = 32;
 
@@ -67,7 +68,7 @@ bool TreeWatcher::watch_file(const std::string& database) {
   const Result<int> watch = watch_->add_file(root_ + database);
   const auto known = watch.ok() ? watched_.find(watch.value()) : watched_.end();
   if (known != watched_.end() && known->second.name == database) return false;
-  remember(watch, {.name = database, .is_for_flush = true});
+  remember(watch, {.name = database, .is_batched = true});
   return watch.ok();
 }
 
@@ -102,7 +103,8 @@ void TreeWatcher::run() {
     uint64_t ticket = 0;
     bool is_flushing = false;
     bool lacks_watches = false;
-    auto pause = std::chrono::ceil<std::chrono::milliseconds>(next_scan_ - env_.runtime.now());
+    const Runtime::TimePoint due = written_.empty() ? next_scan_ : next_batch_;
+    auto pause = std::chrono::ceil<std::chrono::milliseconds>(due - env_.runtime.now());
     {
       MutexLock lock(mutex_);
       if (is_stopping_) break;
@@ -120,7 +122,10 @@ void TreeWatcher::run() {
     }
     const std::vector<DirectoryWatch::Event> events = watch_->take();
     for (const DirectoryWatch::Event& event : events) take(event, names);
-    if (is_flushing) names.merge(std::exchange(written_, {}));
+    if (!written_.empty() && (is_flushing || env_.runtime.now() >= next_batch_)) {
+      names.merge(std::exchange(written_, {}));
+      next_batch_ = env_.runtime.now() + kBatchEvery;
+    }
     for (const std::string& name : names) changed_(name);
     if (has_lost_track_) continue;  // a flush waits for the scan
     {
@@ -170,7 +175,7 @@ void TreeWatcher::take(const DirectoryWatch::Event& event, std::set<std::string>
     if (event.is_last) watched_.erase(found);
   }
   if (!watched.is_directory) {
-    (watched.is_for_flush ? written_ : names).insert(watched.name);
+    (watched.is_batched ? written_ : names).insert(watched.name);
   } else if (event.name.empty() || is_chown_of_companion(event)) {
     return;
   } else if (!event.is_directory) {

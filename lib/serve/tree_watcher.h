@@ -3,8 +3,8 @@
 // inotify tells of names that come and go, and of the next write to an evicted database's WAL. A slow scan of the
 // files' times finds the rest: files that are written in place, and all that inotify has dropped or has no watches for.
 //
-// A flush cannot wait for that scan, so a database's own file can be watched too. The node's checkpoints write it all
-// the time, so such a write is only noted, and the next flush tells of it.
+// Neither a flush nor a connection to an overwritten file can wait for that scan, so a database's own file can be
+// watched too. The node's checkpoints write it all the time, so such writes are told of in batches.
 //
 // Thread rule: any thread. `changed` is called on the watcher's own.
 #pragma once
@@ -34,7 +34,7 @@ class TreeWatcher {
   void stop();
   // Tells of the next write to this database's WAL.
   void watch_wal(const std::string& database);
-  // Has a flush tell of the next write to this database's file. True: a write before this call has raised no event.
+  // Tells of the next write to this database's file. True: a write before this call has raised no event.
   bool watch_file(const std::string& database);
   // Waits until `changed` has been called for all events so far, or the deadline has passed: then false.
   bool flush(Runtime::TimePoint deadline);
@@ -45,7 +45,7 @@ class TreeWatcher {
   struct Watched {
     std::string name;  // a directory's with a slash at its end, or a database's
     bool is_directory = false;
-    bool is_for_flush = false;
+    bool is_batched = false;
   };
   TreeWatcher(Node& node, Changed changed, std::unique_ptr<DirectoryWatch> watch);
   void run();
@@ -70,7 +70,8 @@ class TreeWatcher {
   Runtime::TimePoint next_scan_;
   bool has_lost_track_ = true;
   int idle_wakes_ = 0;
-  std::set<std::string> written_;  // since the last flush
+  std::set<std::string> written_;  // since the last batch
+  Runtime::TimePoint next_batch_;
 
   Mutex mutex_;  // a leaf
   CondVar flushed_;

@@ -1,5 +1,6 @@
 #include "sqlite/whole_database.h"
 
+#include <algorithm>
 #include <string>
 
 namespace litefs {
@@ -18,6 +19,18 @@ Status check_size_is_possible(const std::string& path, Pgno size_pages, uint64_t
   if (size_pages <= present_pages + kAbsentPagesMax) return {};
   return Error(ErrorCode::kCorrupt, path + " is damaged: it names a size of " + std::to_string(size_pages) +
                                         " pages, and at most " + std::to_string(present_pages) + " are there");
+}
+
+Bytes empty_first_page() {
+  constexpr char kMagic[] = "SQLite format 3";
+  constexpr uint8_t kPayloadFractions[] = {64, 32, 32}, kLeafOfTable = 13;
+  Bytes page(kNewPageSize);
+  std::ranges::copy(kMagic, page.begin());
+  page[16] = page[kDatabaseHeaderBytes + 5] = kNewPageSize >> 8;  // the page size; where the cells begin
+  std::ranges::copy(kPayloadFractions, page.begin() + 21);
+  store_be32(page.data() + 28, 1);
+  page[kDatabaseHeaderBytes] = kLeafOfTable;
+  return page;
 }
 
 }  // namespace litefs

@@ -1,4 +1,4 @@
-// Whether a closed database's file is all there. Thread rule: pure functions.
+// Whether a closed database's file is all there, and the smallest one that is. Thread rule: pure functions.
 #pragma once
 
 #include "sqlite/header.h"
@@ -15,5 +15,10 @@ inline constexpr uint64_t kAbsentPagesMax = uint64_t{1} << 24;
 // Whether a header or a commit frame can mean the size that it names, if the files have at most `present_pages`. To be
 // asked before anything is kept for each page. kCorrupt names `path`.
 Status check_size_is_possible(const std::string& path, Pgno size_pages, uint64_t present_pages);
+
+inline constexpr uint32_t kNewPageSize = 4096;
+
+// As `PRAGMA journal_mode=WAL` leaves a new database, but for the local bytes.
+Bytes empty_first_page();
 
 }  // namespace litefs

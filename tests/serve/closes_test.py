@@ -28,9 +28,9 @@ class Preloaded(ServeCase):
 
 
 class LastClose(Preloaded):
-    def run_rounds(self, node, body):
+    def run_rounds(self, node, body, rounds=ROUNDS):
         """`body` has the database in `path`, a free name outside its directory in `other`, and a new `row`."""
-        program = f"{PRELUDE}for row in range(2, {2 + ROUNDS}):\n{textwrap.indent(textwrap.dedent(body), '    ')}"
+        program = f"{PRELUDE}for row in range(2, {2 + rounds}):\n{textwrap.indent(textwrap.dedent(body), '    ')}"
         words = [node.program, "run", "-config", node.config_file, "--", sys.executable, "-c", program,
                  node.mount / "app.db", self.top / "other.db"]
         done = subprocess.run(words, capture_output=True, text=True)
@@ -41,6 +41,22 @@ class LastClose(Preloaded):
             node.until_rows(rows)
             self.assertEqual(node.sql("app.db", "PRAGMA integrity_check"), [("ok",)])
         self.assertFalse(nodes[0].logged("ERROR"))
+
+    def test_a_connection_goes_on_with_a_file_that_its_program_has_emptied(self):
+        """As Laravel's migrate:fresh does."""
+        for sections in {}, {"durability": {"replicas": 1, "timeout": "1h"}}:
+            nodes = self.pair(**sections)
+            self.run_rounds(nodes[0], f"""
+                db = sqlite3.connect(path, isolation_level=None, timeout=3600)
+                db.execute("{ROWS}").fetchall()
+                open(path, "w").close()
+                assert db.execute("SELECT name FROM sqlite_schema").fetchall() == []
+                db.execute("{CREATE}")
+                db.execute("{insert(7)}")
+                """, rounds=1)
+            nodes[1].until_rows([7])
+            nodes[0].litefs("verify")  # tells of the overwrite once
+            self.assert_same(nodes)
 
     def test_a_copy_of_the_file_has_the_last_commit(self):
         for sections in {}, {"durability": {"replicas": 1, "timeout": "1h"}}:

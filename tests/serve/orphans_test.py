@@ -124,34 +124,6 @@ class InPlace(ServeCase):
         replica.until_rows([1, 2])
         self.assert_same([primary, replica])
 
-    def test_a_file_that_is_overwritten_under_a_connection_is_reported_until_that_closes(self):
-        primary, replica = self.pair()
-        # Another size shows even within one tick of the clock for files.
-        larger = self.plain_file(WAL, CREATE, insert(7), "CREATE TABLE more(x)")
-        idle = self.connection(primary, insert(2))
-        until(lambda: is_checkpointed(primary))
-        before = primary.position("app.db")
-        subprocess.run(["cp", larger, primary.mount / "app.db"], check=True)
-        until(lambda: "close all of them" in state_of(primary, "app.db").get("detail", ""))
-        idle.close()
-        until(lambda: state_of(primary, "app.db").get("state") == "ready")
-        self.assert_overwritten(primary, before)
-        self.assert_same([primary, replica])
-
-    def test_the_wal_of_a_killed_connection_is_not_laid_over_a_copy_that_was_reported(self):
-        primary, replica = self.pair()
-        larger = self.plain_file(WAL, CREATE, insert(7), "CREATE TABLE more(x)")
-        with subprocess.Popen(["sqlite3", "-cmd", ".timeout 1000000", primary.mount / "app.db"], bufsize=0,
-                              stdin=subprocess.PIPE, stdout=subprocess.PIPE) as shell:
-            shell.stdin.write(f"{insert(2)}; SELECT 1;\n".encode())
-            shell.stdout.readline()
-            while not is_checkpointed(primary):  # without a pause, to come before the node has noted the file
-                pass
-            shutil.copyfile(larger, primary.mount / "app.db")
-            until(lambda: "close all of them" in state_of(primary, "app.db").get("detail", ""))
-            shell.kill()
-        replica.until_rows([7])
-
     def test_links_and_encrypted_files_are_reported(self):
         primary, _ = self.pair()
         for name in "travel-journal", "travel":
@@ -163,6 +135,112 @@ class InPlace(ServeCase):
         until(lambda: "symbolic link" in state_of(primary, "link.db").get("detail", ""))
         until(lambda: "encrypted" in state_of(primary, "secret.db").get("detail", ""))
         self.assertEqual(primary.names(), ["app.db", "link.db", "secret.db"])
+
+
+class Overwritten(ServeCase):
+    """The file is written in place while a connection is open. Other processes do that, to keep our locks."""
+
+    def setUp(self):
+        self.primary, self.replica = self.pair()
+        self.file = self.primary.mount / "app.db"
+
+    def larger(self, *settings):
+        """Another size shows even within one tick of the clock for files."""
+        return self.plain_file(*settings, "CREATE TABLE more(x)", CREATE, insert(7), "CREATE TABLE last(x)")
+
+    def copy(self, source):
+        subprocess.run(["cp", source, self.file], check=True)
+
+    def idle_writer(self):
+        idle = self.connection(self.primary, insert(2))
+        until(lambda: is_checkpointed(self.primary))
+        return idle
+
+    def assert_goes_on(self, idle):
+        self.replica.until_rows([7])
+        self.assertEqual(idle.execute(ROWS).fetchall(), [(7,)])
+        idle.execute(insert(8))
+        self.primary.sql("app.db", insert(9))
+        self.replica.until_rows([7, 8, 9])
+        idle.close()
+        self.primary.litefs("verify")  # tells of the overwrite once
+        self.assert_same([self.primary, self.replica])
+
+    def test_a_connection_goes_on_with_the_copy(self):
+        idle = self.idle_writer()
+        self.copy(self.larger(WAL))
+        self.assert_goes_on(idle)
+
+    def test_the_copy_may_have_a_rollback_journal_and_another_page_size(self):
+        idle = self.idle_writer()
+        self.copy(self.larger("PRAGMA page_size=8192"))
+        self.assert_goes_on(idle)
+
+    def test_a_reader_of_an_evicted_database_goes_on_with_a_copy_of_the_same_size(self):
+        self.primary.stop()
+        self.primary.start()
+        idle = self.connection(self.primary, ROWS)
+        self.copy(self.plain_file(WAL, CREATE, insert(7)))
+        self.assert_goes_on(idle)
+
+    def test_connections_wait_for_the_rest_of_the_copy(self):
+        idle, source, half = self.idle_writer(), self.larger(), self.top / "half"
+        half.write_bytes(source.read_bytes()[:4096])
+        self.copy(half)
+        until(lambda: "connections wait" in state_of(self.primary, "app.db").get("detail", ""))
+        shell = subprocess.run(["sqlite3", self.file, ROWS], capture_output=True, text=True)
+        self.assertIn("database is locked", shell.stderr)
+        self.copy(source)
+        self.assert_goes_on(idle)
+
+    def test_a_commit_to_the_former_content_is_reported_and_spares_the_copy(self):
+        with standing_still(self.primary):
+            idle = self.connection(self.primary, "BEGIN", insert(2))
+            self.copy(self.larger())
+        self.primary.until_logged("overwritten during a write transaction")
+        idle.execute("COMMIT")
+        self.primary.until_logged("while a database was overwritten are lost")
+        self.assertIn("app.db-wal", self.succeeds(self.primary, "kept", "list"))
+        self.assert_goes_on(idle)
+
+    def test_a_commit_to_the_copy_stays_although_the_node_is_late(self):
+        with standing_still(self.primary):
+            self.copy(self.larger(WAL))
+            self.connection(self.primary, insert(8))
+        self.replica.until_rows([7, 8])
+
+    def test_a_wal_that_comes_with_the_copy_stays(self):
+        source = self.larger(WAL)
+        with standing_still(self.primary), contextlib.closing(sqlite3.connect(source, isolation_level=None)) as other:
+            other.execute(insert(8))
+            self.copy(source)
+            shutil.copyfile(f"{source}-wal", f"{self.file}-wal")
+        self.replica.until_rows([7, 8])
+
+    def test_commits_in_the_wal_survive_a_touch_but_are_not_laid_over_a_copy(self):
+        reader = self.connection(self.primary, "BEGIN", ROWS)  # prevents checkpoints
+        idle = self.connection(self.primary, insert(2))
+        self.replica.until_rows([1, 2])
+        until(lambda: os.utime(self.file) or self.primary.logged("which are now laid over it"))
+        idle.execute(insert(3))
+        self.replica.until_rows([1, 2, 3])
+        self.copy(self.larger())
+        self.primary.until_logged("its former WAL is kept aside")
+        reader.close()
+        self.assert_goes_on(idle)
+
+    def test_a_copy_while_no_node_runs_is_reported_until_the_connection_is_killed(self):
+        with subprocess.Popen(["sqlite3", "-cmd", ".timeout 1000000", self.file], bufsize=0,
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE) as shell:
+            shell.stdin.write(f"{insert(2)}; SELECT 1;\n".encode())
+            shell.stdout.readline()
+            until(lambda: is_checkpointed(self.primary))
+            self.primary.stop()
+            self.copy(self.plain_file(WAL, CREATE, insert(7), "CREATE TABLE more(x)"))
+            self.primary.start()
+            until(lambda: "close all of them" in state_of(self.primary, "app.db").get("detail", ""))
+            shell.kill()
+        self.replica.until_rows([7])
 
 
 class Stop(ServeCase):

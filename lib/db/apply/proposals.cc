@@ -2,25 +2,9 @@
 
 #include <algorithm>
 
+#include "sqlite/whole_database.h"
+
 namespace litefs {
-namespace {
-
-constexpr uint32_t kNewPageSize = 4096;
-
-// As `PRAGMA journal_mode=WAL` leaves a new database, but for the local bytes.
-Bytes empty_first_page() {
-  constexpr char kMagic[] = "SQLite format 3";
-  constexpr uint8_t kPayloadFractions[] = {64, 32, 32}, kLeafOfTable = 13;
-  Bytes page(kNewPageSize);
-  std::ranges::copy(kMagic, page.begin());
-  page[16] = page[kDatabaseHeaderBytes + 5] = kNewPageSize >> 8;  // the page size; where the cells begin
-  std::ranges::copy(kPayloadFractions, page.begin() + 21);
-  store_be32(page.data() + 28, 1);
-  page[kDatabaseHeaderBytes] = kLeafOfTable;
-  return page;
-}
-
-}  // namespace
 
 RecordHeader Proposals::next_header(Epoch epoch) {
   const Position position = state_.current().position;

@@ -16,7 +16,7 @@
 namespace litefs {
 namespace {
 
-constexpr int64_t kEmptiedPatienceNs = 2'000'000'000;
+constexpr int64_t kEmptiedPatienceNs = OverwrittenFile::kEmptiedPatienceMs * 1'000'000;
 // A file may be locked for good, and writes to all databases wait meanwhile.
 constexpr int64_t kNewFilePatienceNs = 1'000'000'000;
 // For so long a connection may take to lock a file that is lent to it.
@@ -90,7 +90,10 @@ void PlainSharing::start_evicted(Epoch epoch) {
 Status PlainSharing::run_start(PlainStart::Settings settings) {
   TRY(state_.status.not_stopped());
   if (loan_ && settings.epoch.value == 0) settings.epoch = loan_->epoch;
-  Status started = settings.epoch.value != 0 ? check_not_just_emptied() : Status();
+  Status started = overwritten_ ? overwritten_->finish(settings.is_patient) : Status();
+  if (overwritten_ && overwritten_->has_resumed()) settings.is_patient = false;
+  if (started.ok()) overwritten_.reset();
+  if (started.ok() && settings.epoch.value != 0) started = check_not_just_emptied();
   if (is_lent()) started = Error(ErrorCode::kBusy, is_kept_out_of_wal() ? kKeptOutOfWalText : kKeptLockedText);
   if (started.ok()) started = state_.open_files();
   if (started.ok()) {
@@ -118,6 +121,14 @@ Status PlainSharing::run_start(PlainStart::Settings settings) {
   return started;
 }
 
+// Before the node gives up its locks on a primary's file that was written in place.
+Status PlainSharing::take_wal_from_overwritten(const FileInfo& as_left) {
+  if (!overwritten_) overwritten_ = TRY(OverwrittenFile::lock(state_, as_left));
+  if (!overwritten_) return {};
+  TRY(take_published_commit());
+  return overwritten_->empty_wal();
+}
+
 // `cp` empties a file before it writes it, and that must not delete the database on all nodes. The file's own time does
 // not tell for how long it has been empty: the kernel sets it when the truncation ends.
 Status PlainSharing::check_not_just_emptied() {
@@ -134,7 +145,9 @@ Result<bool> PlainSharing::follow_file(bool is_patient) {
   const Position before = state_.status.info().position;
   if (state_.life.is_evicted() && TRY(parking_.is_touched())) TRY(state_.usable());
   TRY(take_file_back());
-  // The housekeeper starts those that are not started.
+  if (overwrite_ && !state_.life.is_started() && state_.captures())
+    TRY(run_start({.epoch = state_.start_epoch, .is_running = true, .is_patient = is_patient}));
+  // The housekeeper starts the others that are not started.
   if (!state_.life.is_open() || parts_.snapshot.is_loading()) return state_.status.info().position != before;
   if (!TRY(is_file_changed()) && !(files_.writer && TRY(is_written_past_wal())))
     return state_.status.info().position != before;
@@ -184,6 +197,7 @@ Status PlainSharing::take_published_commit() {
 Status PlainSharing::restart(PlainStart::Settings settings, FileChange change) {
   settings.is_running = true;
   TRY(take_published_commit());
+  if (files_.pin && change == FileChange::kWritten) TRY(take_wal_from_overwritten(files_.pin->file_as_left()));
   sighting_.reset();
   if (files_.pin && !files_.file) static_cast<void>(files_.open().ok());
   std::shared_ptr<File> former = state_.life.is_replica() ? nullptr : files_.file;
@@ -221,9 +235,12 @@ Status PlainSharing::finish_close() {
 }
 
 Result<bool> PlainSharing::try_finishing_close() {
-  if (!state_.life.is_replica()) TRY(follow_file(false));
+  const Result<bool> followed = state_.life.is_replica() ? Result<bool>(false) : follow_file(false);
   {
     CaptureLock lock(state_.mutex);
+    // The node has no lock on a file that is not whole yet, and the caller may be the one that writes it.
+    if (overwrite_ && !state_.life.is_started()) return true;
+    if (!followed.ok()) return followed;
     if (state_.life.is_replica()) return checkpoint_closed_replica();
     // The lock in the way was that of a start, which the housekeeper repeats.
     if (!state_.life.is_started()) return false;
@@ -332,7 +349,10 @@ bool PlainSharing::evict() {
 
 Status PlainSharing::reopen() {
   TRY(open_own_files());
-  const Status locked = parking_.end();
+  const bool is_written =
+      !state_.life.is_replica() && parking_.is_touched().ok() && parking_.change() == FileChange::kWritten;
+  Status locked = is_written ? take_wal_from_overwritten(parking_.file_as_left()) : Status();
+  if (locked.ok()) locked = parking_.end();
   if (locked.ok()) return {};
   if (locked.error().code() != ErrorCode::kDiverged) return stay_evicted(locked.error());
   return restart({.epoch = state_.start_epoch, .is_patient = true}, parking_.change());

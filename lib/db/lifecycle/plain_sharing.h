@@ -7,6 +7,7 @@
 
 #include "db/lifecycle/file_sharing.h"
 #include "db/lifecycle/plain_start.h"
+#include "db/plain/overwritten_file.h"
 #include "db/plain/parking.h"
 
 namespace litefs {
@@ -65,6 +66,7 @@ class PlainSharing final : public FileSharing {
   // Another file under the name is somebody's purpose, and no damage.
   Status restart(PlainStart::Settings settings, FileChange change) REQUIRES(capture_mutex);
   Status run_start(PlainStart::Settings settings) REQUIRES(capture_mutex);
+  Status take_wal_from_overwritten(const FileInfo& as_left) REQUIRES(capture_mutex);
   Status check_not_just_emptied() REQUIRES(capture_mutex);
   Status adopt_before_demotion() REQUIRES(capture_mutex);
   Result<bool> is_file_changed() REQUIRES(capture_mutex);
@@ -74,6 +76,7 @@ class PlainSharing final : public FileSharing {
   Parking parking_{state_, files_, parts_.wal_index, parts_.checkpointer, parts_.replica};
   bool was_started_ GUARDED_BY(capture_mutex) = false;  // in this run of the node
   std::optional<Overwrite> overwrite_ GUARDED_BY(capture_mutex);
+  std::unique_ptr<OverwrittenFile> overwritten_ GUARDED_BY(capture_mutex);  // while its connections wait
   std::optional<Sighting> sighting_ GUARDED_BY(capture_mutex);
   std::optional<Loan> loan_ GUARDED_BY(capture_mutex);
   std::optional<int64_t> awaited_since_ns_ GUARDED_BY(capture_mutex);  // a new file, by a demotion

@@ -177,8 +177,11 @@ Result<bool> Parking::are_files_changed() {
   return false;
 }
 
+FileInfo Parking::file_as_left() const { return locks_->database; }
+
 Result<bool> Parking::is_touched() {
   if (!locks_) {
+    change_ = FileChange::kNone;
     const Result<FileInfo> file = env_.files.info(paths_.database());
     return file.ok() && file.value().size_bytes != 0;
   }

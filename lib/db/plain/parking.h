@@ -40,6 +40,8 @@ class Parking {
   Status end() REQUIRES(capture_mutex);
   // After end(): what has happened to the database's own file.
   FileChange change() const REQUIRES(capture_mutex) { return change_; }
+  // The database's file when it was parked. Only after is_touched() has found a change, and before end().
+  FileInfo file_as_left() const REQUIRES(capture_mutex);
 
  private:
   class Locks;

@@ -11,7 +11,6 @@
 namespace litefs {
 namespace {
 
-constexpr int64_t kSettledAfterMs = 100;
 constexpr int kSwitchTries = 100;
 constexpr std::chrono::microseconds kSwitchPause{100};
 
@@ -106,20 +105,24 @@ Status WalSwitch::roll_back_journal() {
   return env_.files.remove_if_there(paths_.journal());
 }
 
-// Connections find the new mode by the change counter, as after another connection's PRAGMA.
 Status WalSwitch::write_wal_header() {
   const DatabaseHeader header = TRY(read_header());
   if (header.is_wal()) return {};
-  Bytes page(header.page_size);
-  TRY(file_->read_exactly(0, page));
-  mask_local_bytes(page);
-  set_local_bytes(page, true, header.change_counter + 1, header.effective_size(TRY(file_->info()).size_bytes));
-  TRY(file_->write_at(0, ByteView(page).first(kDatabaseHeaderBytes)));
-  TRY(file_->sync());
+  TRY(write_wal_mode(*file_, header));
   env_.log.info("database switched to WAL mode")
       .kv("database", paths_.name())
       .kv("note", "a static or Go program that sets another journal_mode gets 'database is locked'; let it use WAL");
   return {};
+}
+
+// Connections find the new mode by the change counter, as after another connection's PRAGMA.
+Status write_wal_mode(File& file, const DatabaseHeader& header) {
+  Bytes page(header.page_size);
+  TRY(file.read_exactly(0, page));
+  mask_local_bytes(page);
+  set_local_bytes(page, true, header.change_counter + 1, header.effective_size(TRY(file.info()).size_bytes));
+  TRY(file.write_at(0, ByteView(page).first(kDatabaseHeaderBytes)));
+  return file.sync();
 }
 
 }  // namespace litefs

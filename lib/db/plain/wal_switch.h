@@ -13,6 +13,8 @@ namespace litefs {
 // It lives for one start of a database.
 class WalSwitch {
  public:
+  static constexpr int64_t kSettledAfterMs = 100;
+
   struct Settings {
     bool may_switch = true;
     // Leaves a file alone that was written a moment ago: it may be a copy on its way, or about to be renamed, or its
@@ -40,5 +42,8 @@ class WalSwitch {
   const Settings settings_;
   std::unique_ptr<File> file_;  // its locks end with it
 };
+
+// Puts WAL mode into the header of a whole database, which no connection can write meanwhile.
+Status write_wal_mode(File& file, const DatabaseHeader& header);
 
 }  // namespace litefs

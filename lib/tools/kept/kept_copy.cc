@@ -149,7 +149,7 @@ class KeptFinder {
         }
       }
       copy.name = unescape_database_name(copy.name).value_or(copy.name);
-      copy.why = copy.name.ends_with("-wal") ? "its database was moved away without these commits"
+      copy.why = copy.name.ends_with("-wal") ? "its database was moved or overwritten without these commits"
                                              : "the file was no whole database, or another database had its name";
       copies_.push_back(std::move(copy));
     }
