@@ -5,6 +5,7 @@ A case stops the node with SIGSTOP, so that the node is always too late.
 
 import contextlib
 import itertools
+import json
 import os
 import shutil
 import signal
@@ -21,7 +22,7 @@ from support.node import CREATE, ROWS, WAL, insert, state_of, until
 def standing_still(node):
     """From a moment at which the node has nothing to do, and so holds no lock that an application needs."""
     until(lambda: os.stat(node.mount / "app.db-wal").st_size == 0 and state_of(node, "app.db").get("state") == "ready")
-    node.sql("app.db", ROWS)  # waits for the end of the node's checkpoint
+    node.sql("app.db", "PRAGMA schema_version")  # waits for the end of the node's checkpoint
     node.freeze()
     try:
         yield
@@ -121,6 +122,7 @@ class InPlace(ServeCase):
         with standing_still(primary):
             primary.sql("app.db", insert(2))
             os.remove(primary.mount / "app.db-wal")
+        primary.until_logged("comparing all pages")  # until then the index points into the removed WAL
         replica.until_rows([1, 2])
         self.assert_same([primary, replica])
 
@@ -228,6 +230,63 @@ class Overwritten(ServeCase):
         self.primary.until_logged("its former WAL is kept aside")
         reader.close()
         self.assert_goes_on(idle)
+
+    def write_stray_bytes(self):
+        """Into unused room of the first page. The time shows even within one tick of the clock for files."""
+        subprocess.run(["dd", f"of={self.file}", "bs=1", "seek=2000", "conv=notrunc", "status=none"], input=b"stray",
+                       check=True)
+        os.utime(self.file, (1, 1))
+
+    def test_commits_in_the_wal_survive_a_stray_write(self):
+        self.connection(self.primary, "BEGIN", ROWS)  # prevents checkpoints
+        self.connection(self.primary, insert(2))
+        self.replica.until_rows([1, 2])
+        self.write_stray_bytes()
+        self.primary.until_logged("comparing all pages")
+        self.assertEqual(self.primary.sql("app.db", ROWS), [(1,), (2,)])
+        self.replica.until_rows([1, 2])
+
+    def test_an_open_transaction_survives_a_stray_write(self):
+        with standing_still(self.primary):
+            writer = self.connection(self.primary, "BEGIN", insert(2))
+            self.write_stray_bytes()
+        until(lambda: self.primary.logged("comparing all pages") or self.primary.logged("is not replicated"))
+        self.assertFalse(self.primary.logged("during a write transaction"))
+        writer.execute("COMMIT")
+        self.replica.until_rows([1, 2])
+
+    def test_commits_are_not_laid_over_a_copy_of_the_same_size_with_mostly_other_pages(self):
+        ballast = "CREATE TABLE ballast AS SELECT randomblob(40000)"
+        self.primary.sql("app.db", ballast)
+        with standing_still(self.primary):
+            idle = self.connection(self.primary, insert(2))
+            self.copy(self.plain_file(WAL, CREATE, insert(7), ballast))
+        self.assert_goes_on(idle)
+
+    def test_connections_go_on_if_the_wal_cannot_be_kept(self):
+        shutil.rmtree(self.primary.data / "rejected", ignore_errors=True)
+        (self.primary.data / "rejected").touch()
+        with standing_still(self.primary):
+            idle = self.connection(self.primary, insert(2))
+            self.copy(self.larger())
+        self.primary.until_logged("cannot be kept")
+        self.assert_goes_on(idle)
+
+    def test_a_replica_keeps_the_state_of_an_emptied_file_and_a_late_copy_still_arrives(self):
+        idle, content = self.idle_writer(), self.larger(WAL).read_bytes()
+        with subprocess.Popen(["dd", f"of={self.file}", "bs=4096", "status=none"], bufsize=0,
+                              stdin=subprocess.PIPE) as slow:
+            until(lambda: self.replica.sql("app.db", "SELECT name FROM sqlite_schema") == [])
+            kept, = json.loads(self.succeeds(self.replica, "kept", "list", "-json"))["kept"]
+            with standing_still(self.primary):
+                idle.execute("CREATE TABLE meanwhile(x)")
+                slow.stdin.write(content[:8192])
+                until(lambda: self.file.stat().st_size == 8192)
+            self.primary.until_logged("WAL is kept aside")
+            slow.stdin.write(content[8192:])
+        self.assert_goes_on(idle)
+        self.succeeds(self.replica, "kept", "restore", kept["id"])
+        self.primary.until_rows([1, 2])
 
     def test_a_copy_while_no_node_runs_is_reported_until_the_connection_is_killed(self):
         with subprocess.Popen(["sqlite3", "-cmd", ".timeout 1000000", self.file], bufsize=0,

@@ -35,7 +35,7 @@ Result<bool> OrphanedWal::is_orphaned() {
   change_ = TRY(find_file_change(env_.files, paths_.database(), files_.as_left));
   if (!progress_ || progress_->header.max_frame == 0) return false;
   if (change_ == FileChange::kWritten && progress_->frames_left() != 0 && !files_.was_closed) {
-    // OverwrittenFile has found that the frames fit the file, as after `touch`. A similar copy looks the same.
+    // OverwrittenFile has found no sign of a copy, as after `touch` or damage. A similar copy looks the same.
     env_.log
         .error(
             "the file was written while its WAL had commits, which are now laid over it; if you have copied a "

@@ -17,6 +17,8 @@ namespace {
 // A busy writer leaves its lock for microseconds, and nothing tells when.
 constexpr int kWriterTries = 500;
 constexpr std::chrono::microseconds kWriterPause{20};
+// A stray write may cross the border between two pages.
+constexpr Pgno kStrayPagesMax = 2;
 
 // Nothing: the file is no database, or lacks pages.
 Result<std::optional<DatabaseHeader>> header_if_whole(File& file) {
@@ -36,8 +38,13 @@ Result<std::unique_ptr<OverwrittenFile>> OverwrittenFile::lock(CommittedState& s
   self->wal_ = TRY(state.env.files.open_if_there(state.paths.wal(), OpenMode::kReadWrite));
   self->shm_ = TRY(state.env.files.open_if_there(state.paths.shm(), OpenMode::kReadWrite));
   const bool has_wal = self->file_ && self->wal_ && self->shm_ && TRY(self->shm_->is_locked(kDmsByte, 1));
-  if (!has_wal || TRY(self->is_index_foreign()) || !TRY(self->has_other_content()))
-    return std::unique_ptr<OverwrittenFile>();
+  if (!has_wal || TRY(self->is_index_foreign())) return std::unique_ptr<OverwrittenFile>();
+  const Difference difference = TRY(self->find_difference());
+  if (difference != Difference::kCopy) {
+    const bool is_harmless = difference == Difference::kFewPages && TRY(self->is_wal_unused()) &&
+                             self->lock_writers().ok() && TRY(self->is_wal_unused());
+    return is_harmless ? std::move(self) : nullptr;
+  }
   const Status locked = self->lock_writers();
   if (TRY(self->has_own_wal())) return std::unique_ptr<OverwrittenFile>();
   TRY(locked);
@@ -54,25 +61,33 @@ Result<bool> OverwrittenFile::is_index_foreign() {
   return before->header.max_frame != 0 && !is_same && TRY(read_index()).header == before->header;
 }
 
-// Whether the file and the captured frames no longer make the captured state.
-Result<bool> OverwrittenFile::has_other_content() {
+// Compares the file with the captured state, but for the pages that the WAL has yet to give it.
+Result<OverwrittenFile::Difference> OverwrittenFile::find_difference() {
   const uint64_t size_bytes = TRY(file_->info()).size_bytes;
-  if (size_bytes < as_left_.size_bytes) return true;
-  if (const std::optional<DatabaseHeader> header = TRY(header_if_whole(*file_))) {
-    if (!header->is_wal() || uint64_t{header->size_pages} * header->page_size > as_left_.size_bytes) return true;
+  if (size_bytes < as_left_.size_bytes) return Difference::kCopy;
+  if (const Result<DatabaseHeader> parsed = read_database_header(*file_); parsed.ok()) {
+    const DatabaseHeader& header = parsed.value();
+    const bool has_grown = std::min(size_bytes, uint64_t{header.size_pages} * header.page_size) > as_left_.size_bytes;
+    if (has_grown || (header.write_version == 1 && header.read_version == 1)) return Difference::kCopy;
   }
-  if (state_.control().sums_in_doubt) return false;
+  if (state_.control().sums_in_doubt) return Difference::kNone;
   const WalProgress wal = TRY(read_index());
-  const ControlPoint captured = state_.current();
-  const uint32_t last = captured.anchor.salts == wal.header.salts ? captured.anchor.frame : 0;
-  std::set<Pgno> elsewhere = TRY(pages_in_frames(wal.backfilled + 1, std::min(last, wal.header.max_frame)));
-  elsewhere.insert(lock_page(state_.control().page_size));
+  std::set<Pgno> elsewhere = TRY(pages_in_frames(wal.backfilled + 1, wal.header.max_frame));
   Bytes page(state_.control().page_size);
-  for (Pgno pgno = 1; pgno <= captured.size_pages; ++pgno) {
+  elsewhere.insert(lock_page(state_.control().page_size));
+  Pgno same = 0, other = 0;
+  for (Pgno pgno = 1; pgno <= state_.current().size_pages; ++pgno) {
     if (elsewhere.contains(pgno) || state_.known_damage.pages().contains(pgno)) continue;
-    if (TRY(file_->read_at((pgno - 1) * page.size(), page)) == page.size() && !state_.agrees(pgno, page)) return true;
+    if (TRY(file_->read_at((pgno - 1) * page.size(), page)) != page.size()) break;
+    ++(state_.agrees(pgno, page) ? same : other);
   }
-  return false;
+  if (other == 0) return Difference::kNone;
+  return other > std::max(same, kStrayPagesMax) ? Difference::kCopy : Difference::kFewPages;
+}
+
+// Whether the file has had all frames, and no transaction reads them.
+Result<bool> OverwrittenFile::is_wal_unused() {
+  return TRY(read_index()).frames_left() == 0 && !TRY(shm_->is_locked(wal_read_lock(1), kWalReaders - 1));
 }
 
 // Whether the WAL was empty, and a connection has since committed to the new content.
@@ -120,7 +135,7 @@ Status OverwrittenFile::lock_writers() {
 
 Status OverwrittenFile::empty_wal() {
   const WalProgress wal = TRY(read_index());
-  if (wal.frames_left() != 0) TRY(keep_wal(wal.header.anchor() == state_.current().anchor));
+  if (wal.frames_left() != 0) keep_wal(wal.header.anchor() == state_.current().anchor);
   WalIndexHeader empty = wal.header;
   empty.max_frame = 0;
   empty.salts = {wal.header.salts.salt1 + 1, static_cast<uint32_t>(env_.random.nonzero_u64())};
@@ -134,21 +149,25 @@ Status OverwrittenFile::empty_wal() {
   return wal_->sync();
 }
 
-Status OverwrittenFile::keep_wal(bool is_captured) {
-  TRY(make_rejected_directory(env_.files, env_.data_dir));
+// The frames must go even if the disk is full, or they would be laid over the copy.
+void OverwrittenFile::keep_wal(bool is_captured) {
+  if (!is_captured) note_past_loss(env_, paths_.name());
+  const Status made = make_rejected_directory(env_.files, env_.data_dir);
   const RejectedName name{env_.data_dir, paths_.name() + "-wal", env_.clock.wall_ms()};
-  const std::string kept = TRY(keep_rejected_content(env_.files, name, *wal_));
-  if (is_captured) {
+  const Result<std::string> kept = made.ok() ? keep_rejected_content(env_.files, name, *wal_) : made.error();
+  if (!kept.ok()) {
+    env_.log.error("a database was overwritten, and the WAL with its last commits cannot be kept")
+        .kv("database", paths_.name())
+        .error(kept.error());
+  } else if (is_captured) {
     env_.log.warning("a database was overwritten just after a commit; its former WAL is kept aside")
         .kv("database", paths_.name())
-        .kv("kept", kept);
-    return {};
+        .kv("kept", kept.value());
+  } else {
+    env_.log.error("commits that were made while a database was overwritten are lost; their WAL is kept aside")
+        .kv("database", paths_.name())
+        .kv("kept", kept.value());
   }
-  note_past_loss(env_, paths_.name());
-  env_.log.error("commits that were made while a database was overwritten are lost; their WAL is kept aside")
-      .kv("database", paths_.name())
-      .kv("kept", kept);
-  return {};
 }
 
 Status OverwrittenFile::finish(bool is_patient) {

@@ -27,7 +27,7 @@ class OverwrittenFile {
   static constexpr int64_t kEmptiedPatienceMs = 2000;
 
   // Step 1, for a file whose time or size is not `as_left` any more. Null: the WAL fits the file, as after `touch`.
-  // kBusy: a connection is writing.
+  // A few other pages may be damage, so they count only if that costs no commit. kBusy: a connection is writing.
   static Result<std::unique_ptr<OverwrittenFile>> lock(CommittedState& state, const FileInfo& as_left)
       REQUIRES(capture_mutex);
   // Step 2.
@@ -39,15 +39,18 @@ class OverwrittenFile {
   bool has_resumed() const { return has_resumed_; }
 
  private:
+  enum class Difference : uint8_t { kNone, kFewPages, kCopy };
+
   OverwrittenFile(CommittedState& state, const FileInfo& as_left) : state_(state), as_left_(as_left) {}
 
   Result<bool> is_index_foreign();
-  Result<bool> has_other_content() REQUIRES(capture_mutex);
+  Result<Difference> find_difference() REQUIRES(capture_mutex);
+  Result<bool> is_wal_unused();
   Result<bool> has_own_wal() REQUIRES(capture_mutex);
   Result<WalProgress> read_index();
   Result<std::set<Pgno>> pages_in_frames(uint32_t first, uint32_t last);
   Status lock_writers();
-  Status keep_wal(bool is_captured);
+  void keep_wal(bool is_captured);
   Status put_in_wal_mode(bool is_patient);
 
   CommittedState& state_;

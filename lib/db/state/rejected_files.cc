@@ -60,7 +60,9 @@ Result<std::string> keep_rejected_file(FileSystem& files, const RejectedName& na
 Result<std::string> keep_rejected_content(FileSystem& files, const RejectedName& name, File& file) {
   const std::string to = TRY(free_path(files, name));
   std::unique_ptr<File> kept = TRY(files.open(to, OpenMode::kCreateNew));
-  if (!kept->clone_from(file).ok()) TRY(copy_content(file, *kept));
+  const Status copied = kept->clone_from(file).ok() ? Status() : copy_content(file, *kept);
+  if (!copied.ok()) TRY(files.remove_if_there(to));  // a piece would keep the disk full
+  TRY(copied);
   TRY(kept->sync());
   TRY(files.sync_directory(directory(name.data_dir)));
   TRY(file.truncate(0));
