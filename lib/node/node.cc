@@ -268,9 +268,19 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   incidents_ = std::make_unique<IncidentWatch>(parts, *roles_, watchers());
   reporter_ =
       std::make_unique<StatusReporter>(*relay_, parts, *roles_, *incidents_, address_check_, bucket_follower_.get());
-  housekeeper_ = std::make_unique<Housekeeper>(
-      env_, options_, *store_, *reserve_, threads,
-      [this](Database& database) { return starter_->start_fenced(database); }, [this] { return is_primary(); });
+  const auto start_fenced = [this, &loop = threads.loop](Database& database) {
+    const Position before = database.info().received;
+    Status started = starter_->start_fenced(database);
+    // The start has put a replica's state aside. The primary knows nothing of that, and may send nothing for long.
+    if (const Position now = database.info().received; now != before && now.epoch.value == 0) {
+      loop.post([this, name = database.name()] {
+        catalog_->compare_with_primary(name, Error(ErrorCode::kBusy, "another program has changed its file"));
+      });
+    }
+    return started;
+  };
+  housekeeper_ = std::make_unique<Housekeeper>(env_, options_, *store_, *reserve_, threads, start_fenced,
+                                               [this] { return is_primary(); });
   catalog_ = std::make_unique<DatabaseCatalog>(phase_, parts, *roles_, *starter_, *housekeeper_, *relay_);
   const LocalServer::Handlers handlers{*store_, *catalog_, *reporter_, *requests_, *node_file_, *disk_};
   local_server_ = std::make_unique<LocalServer>(env_, options_, threads, handlers);

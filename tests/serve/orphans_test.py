@@ -117,6 +117,19 @@ class InPlace(ServeCase):
         former.until_rows([1])
         self.assert_same([primary, former])
 
+    def test_a_slow_copy_over_the_file_of_a_replica_is_undone_without_a_commit(self):
+        former, primary = self.pair()
+        until(lambda: (former.mount / "app.db-wal").stat().st_size == 0)
+        make_primary(primary)
+        former.until_logged("connected to the primary")
+        content = self.plain_file(WAL, CREATE, insert(7), "CREATE TABLE more(x)").read_bytes()
+        with open(former.mount / "app.db", "r+b", buffering=0) as file:
+            file.write(content[:-4096])
+            until(lambda: "not whole" in state_of(former, "app.db").get("detail", ""))
+            file.write(content[-4096:])
+        until(former.lost)
+        former.until_rows([1])
+
     def test_commits_survive_the_removal_of_their_wal(self):
         primary, replica = self.pair()
         with standing_still(primary):
