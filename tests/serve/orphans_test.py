@@ -301,6 +301,15 @@ class Overwritten(ServeCase):
         self.succeeds(self.replica, "kept", "restore", kept["id"])
         self.primary.until_rows([1, 2])
 
+    def test_a_former_primary_does_not_wait_for_the_rest_of_a_copy(self):
+        self.idle_writer()
+        self.replica.until_rows([1, 2])
+        self.copy(__file__)
+        self.primary.until_logged("is not replicated")
+        make_primary(self.replica)
+        self.primary.until_logged("its files are put aside")
+        self.primary.until_rows([1, 2])
+
     def test_a_copy_while_no_node_runs_is_reported_until_the_connection_is_killed(self):
         with subprocess.Popen(["sqlite3", "-cmd", ".timeout 1000000", self.file], bufsize=0,
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE) as shell:

@@ -92,6 +92,7 @@ Status PlainSharing::run_start(PlainStart::Settings settings) {
   if (loan_ && settings.epoch.value == 0) settings.epoch = loan_->epoch;
   Status started = overwritten_ ? overwritten_->finish(settings.is_patient) : Status();
   if (overwritten_ && overwritten_->has_resumed()) settings.is_patient = false;
+  if (settings.epoch.value == 0) started = {};  // a replica gets its content from the primary
   if (started.ok()) overwritten_.reset();
   if (started.ok() && settings.epoch.value != 0) started = check_not_just_emptied();
   if (is_lent()) started = Error(ErrorCode::kBusy, is_kept_out_of_wal() ? kKeptOutOfWalText : kKeptLockedText);
@@ -123,10 +124,14 @@ Status PlainSharing::run_start(PlainStart::Settings settings) {
 
 // Before the node gives up its locks on a primary's file that was written in place.
 Status PlainSharing::take_wal_from_overwritten(const FileInfo& as_left) {
-  if (!overwritten_) overwritten_ = TRY(OverwrittenFile::lock(state_, as_left));
-  if (!overwritten_) return {};
+  if (overwritten_) return {};
+  std::unique_ptr<OverwrittenFile> file = TRY(OverwrittenFile::lock(state_, as_left));
+  // A checkpoint that had just begun may have changed the size meanwhile.
+  if (!file || (files_.pin && files_.pin->file_as_left().size_bytes != as_left.size_bytes)) return {};
   TRY(take_published_commit());
-  return overwritten_->empty_wal();
+  TRY(file->empty_wal());
+  overwritten_ = std::move(file);
+  return {};
 }
 
 // `cp` empties a file before it writes it, and that must not delete the database on all nodes. The file's own time does
@@ -157,6 +162,7 @@ Result<bool> PlainSharing::follow_file(bool is_patient) {
 }
 
 Result<bool> PlainSharing::is_file_changed() {
+  if (overwritten_) return true;  // only a start ends its locks, even if the file has got its time back
   if (files_.pin) return TRY(files_.pin->check_file()) != FileChange::kNone || !TRY(files_.pin->has_files());
   const Result<FileInfo> there = env_.files.info(paths_.database());
   // A replica's housekeeper makes a removed file anew, and a primary's records the deletion.
@@ -339,6 +345,7 @@ Status PlainSharing::restart_missing() {
 bool PlainSharing::evict() {
   const bool is_evicted = evict_if([this]() NO_THREAD_SAFETY_ANALYSIS {
     if (!state_.status.not_stopped().ok() || !parts_.records.is_idle() || !parts_.recorder.is_idle()) return false;
+    if (overwritten_) return false;
     const Result<bool> parked = parking_.begin();
     if (!parked.ok()) env_.log.debug("no rest yet").kv("database", paths_.name()).error(parked.error());
     return parked.ok() && parked.value();
