@@ -14,6 +14,7 @@ from pathlib import Path
 MODEL = Path(__file__).with_name("authority.pml")
 OPTIONS = {"BACKUP", "FORCE", "WIPE", "ROLLBACK", "MOVES", "SILENT_ROLLBACK", "NOTE_GOES_BACK",
            *re.findall(r"\bBUG_\w+", MODEL.read_text())}
+COMPILER = shutil.which("clang-22") or "cc"  # clang compiles a verifier in less than half of gcc's time
 PROPERTIES = ("ONE_PRIMARY", "NO_LOSS")
 
 # Each case has its macros, and the property that must be violated. With None both must hold.
@@ -74,7 +75,7 @@ def search(macros, violated, is_breadth_first):
     with tempfile.TemporaryDirectory() as directory:
         shutil.copy(MODEL, directory)
         run(directory, *spin, "-a", MODEL.name)
-        run(directory, "cc", "-w", "-O0", *["-DBFS"] * is_breadth_first, "-DSAFETY",
+        run(directory, COMPILER, "-w", "-O0", *["-DBFS"] * is_breadth_first, "-DSAFETY",
             "-DNOREDUCE", "-DMEMLIM=4000", "-o", "pan", "pan.c")
         said = run(directory, "./pan", "-n", "-w22")
         states = int(float(re.search(r"(\S+) states, stored", said)[1]))

@@ -65,12 +65,14 @@ std::string Statement::literal(int column) const {
     case SQLITE_INTEGER: return std::to_string(integer(column));
     case SQLITE_BLOB: {
       static constexpr char kDigits[] = "0123456789abcdef";
-      std::string out = "x'";
-      for (char c : blob(column)) {
-        out += kDigits[static_cast<uint8_t>(c) >> 4];
-        out += kDigits[c & 15];
+      const std::string bytes = blob(column);
+      std::string out(2 * bytes.size(), '0');
+      char* digit = out.data();
+      for (char c : bytes) {
+        *digit++ = kDigits[static_cast<uint8_t>(c) >> 4];
+        *digit++ = kDigits[c & 15];
       }
-      return out + "'";
+      return "x'" + out + "'";
     }
     default: return blob(column);
   }
