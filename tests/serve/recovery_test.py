@@ -141,6 +141,8 @@ class Recovery:
             nodes[which].stop()
             (nodes[which].data / "meta/app.db/sums").unlink()
             (nodes[which].data / "db/app.db-shm").unlink(missing_ok=True)  # or the start would free its room
+            for users in nodes[which].data.glob("mounts.*.users"):  # likewise
+                users.write_bytes(b"")
             (nodes[which].data / "reserve").write_bytes(bytes(4096))  # enough for the next epoch alone
             fill(nodes[which])
             nodes[which].start(wait=False)
