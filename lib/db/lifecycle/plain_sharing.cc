@@ -241,7 +241,7 @@ Status PlainSharing::finish_close() {
 }
 
 Result<bool> PlainSharing::try_finishing_close() {
-  const Result<bool> followed = state_.life.is_replica() ? Result<bool>(false) : follow_file(false);
+  Result<bool> followed = state_.life.is_replica() ? Result<bool>(false) : follow_file(false);
   {
     CaptureLock lock(state_.mutex);
     // The node has no lock on a file that is not whole yet, and the caller may be the one that writes it.
