@@ -10,6 +10,7 @@ env_sources = files(
   'fork_guard.cc',
   'held_blocks.cc',
   'lock_kinds.cc',
+  'lock_table.cc',
   'log_thread.cc',
   'new_inode.cc',
   'owned_descriptor.cc',

@@ -20,6 +20,7 @@
 #include <sstream>
 
 #include "env/file.h"
+#include "env/lock_table.h"
 
 namespace litefs {
 namespace {
@@ -195,16 +196,9 @@ bool has_locked(const OpenFile& file, uint64_t first, uint64_t last) {
   return false;
 }
 
-// A line is "1: POSIX  ADVISORY  READ 4711 00:3c:17 123 123". That of a waiter has "->" before the kind.
 std::optional<std::vector<HiddenLock>> hidden_locks() {
-  // The kernel hands out a page at a time, and skips lines if locks are released between two pages.
-  constexpr size_t kOnePageBytes = 3900;
-  constexpr int kReadsMax = 3;
-  std::stringstream table;
-  for (int i = 0; i < kReadsMax && (i == 0 || table.str().size() > kOnePageBytes); ++i) {
-    table << std::ifstream("/proc/locks").rdbuf();
-  }
-  if (!table) return std::nullopt;
+  const std::optional<std::vector<ListedLock>> locks = listed_locks();
+  if (!locks) return std::nullopt;
   const auto may_look_at = [](const std::string& pid) {
     char target[1];
     return readlink(("/proc/" + pid + "/exe").c_str(), target, sizeof target) >= 0 &&
@@ -213,20 +207,11 @@ std::optional<std::vector<HiddenLock>> hidden_locks() {
   std::map<std::string, std::optional<ProcessName>> hidden;  // by pid; nothing for a process that is not hidden
   hidden["-1"] = ProcessName();
   std::vector<HiddenLock> found;
-  for (std::string line; std::getline(table, line);) {
-    std::istringstream words(line);
-    std::string number, kind, advisory, type, pid, file, last;
-    uint64_t first = 0;
-    if (!(words >> number >> kind >> advisory >> type >> pid >> file >> first >> last)) continue;
-    if (kind != "POSIX" && kind != "OFDLCK") continue;
+  for (const ListedLock& lock : *locks) {
+    const std::string pid = std::to_string(lock.pid);
     const auto [owner, is_new] = hidden.try_emplace(pid);
     if (is_new && !may_look_at(pid)) owner->second = name_process(pid);
-    if (!owner->second) continue;
-    const auto major_number = static_cast<unsigned>(std::strtoul(file.c_str(), nullptr, 16));
-    const auto minor_number = static_cast<unsigned>(std::strtoul(file.c_str() + file.find(':') + 1, nullptr, 16));
-    const uint64_t inode = std::strtoull(file.c_str() + file.rfind(':') + 1, nullptr, 10);
-    found.push_back({*owner->second, makedev(major_number, minor_number), inode, first,
-                     last == "EOF" ? UINT64_MAX : std::strtoull(last.c_str(), nullptr, 10)});
+    if (owner->second) found.push_back({*owner->second, lock.device, lock.inode, lock.first, lock.last});
   }
   return found;
 }

@@ -76,8 +76,7 @@ struct HiddenLock {
   uint64_t first = 0;
   uint64_t last = 0;
 };
-// The POSIX locks of the processes in this PID namespace that this user may not look at, and all open-file-description
-// locks. It may take some milliseconds. Nothing if the kernel lists no lock at all, although a node always has one.
+// Those of listed_locks() whose process is unknown, or one that this user may not look at.
 std::optional<std::vector<HiddenLock>> hidden_locks();
 // False if /proc/locks is masked or missing.
 bool can_list_locks();

@@ -278,7 +278,8 @@ class Node:
             except sqlite3.OperationalError as error:
                 if error.sqlite_errorname in ("SQLITE_CANTOPEN", "SQLITE_IOERR_FSTAT") or "no such table" in str(error):
                     return None
-                if not error.sqlite_errorname.startswith("SQLITE_BUSY"):
+                # The second is what a file says that the node is about to replace.
+                if not error.sqlite_errorname.startswith("SQLITE_BUSY") and str(error) != "unsupported file format":
                     raise
 
     def until_rows(self, values, database="app.db"):

@@ -2,10 +2,13 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <chrono>
+#include <set>
 #include <utility>
 
 #include "db/files/retired_files.h"
+#include "env/lock_table.h"
 #include "env/sole_opener.h"
 #include "sqlite/locks.h"
 #include "sqlite/wal_index.h"
@@ -110,11 +113,32 @@ bool OutgoingFile::wait_until(int64_t max_ms, const std::function<bool()>& is_do
 void OutgoingFile::lock() {
   if (std::exchange(is_locked_, true)) return;
   wait_until(kLockMaxMs, [this] { return file_->try_lock(kPendingByte, 1, LockKind::kExclusive).ok(); });
-  // An idle connection keeps its SHARED lock too, and nothing tells it from one that is about to open -shm.
+  // An idle connection keeps its SHARED lock too. In another container nothing tells it from one that is attaching.
   wait_until(kAttachMaxMs, [this] {
     const Result<bool> is_read = file_->is_locked(kSharedFirst, kSharedSize);
     return !is_read.ok() || !is_read.value();
   });
+  const bool have_attached = wait_until(kSeenAttachMaxMs, [this] {
+    const Result<bool> is_awaited = is_attaching();
+    return !is_awaited.ok() || !is_awaited.value();
+  });
+  if (have_attached) return;
+  state_.env.log.warning("a connection hangs at its first read of a database's former file, and may find it damaged")
+      .kv("database", state_.paths.name());
+}
+
+// The connections of one process share their wal-index.
+Result<bool> OutgoingFile::is_attaching() {
+  if (!index_ || !TRY(file_->is_locked(kSharedFirst, kSharedSize))) return false;
+  if (!TRY(index_->is_locked(kDmsByte, 1))) return true;
+  // Devices are not compared, as btrfs and overlays list other numbers than stat gives.
+  const uint64_t file = TRY(file_->info()).inode, index = TRY(index_->info()).inode;
+  std::set<int> readers, attached;
+  for (const ListedLock& lock : listed_locks().value_or(std::vector<ListedLock>())) {
+    if (lock.inode == file && lock.first == kSharedFirst) readers.insert(lock.pid);
+    if (lock.inode == index) attached.insert(lock.pid);
+  }
+  return !std::ranges::includes(attached, readers);
 }
 
 Status OutgoingFile::retire(const std::function<void()>& unname) {

@@ -32,6 +32,8 @@ class OutgoingFile {
   static constexpr int64_t kCloseMaxMs = 200;
   // How long a connection may take from its lock on the file to opening -shm.
   static constexpr int64_t kAttachMaxMs = 50;
+  // The same where its locks show that it is on that way, as on a busy machine.
+  static constexpr int64_t kSeenAttachMaxMs = 3000;
 
   OutgoingFile(CommittedState& state, OpenFiles& files) REQUIRES(capture_mutex);
 
@@ -53,6 +55,8 @@ class OutgoingFile {
   // Polls, as nothing tells of a close or an unlock. False: the time is over.
   bool wait_until(int64_t max_ms, const std::function<bool()>& is_done) const;
   void lock();
+  // Whether a process has locked the file for reading, and has yet to open -shm.
+  Result<bool> is_attaching();
   Status retire(const std::function<void()>& unname) REQUIRES(capture_mutex);
   Status spoil();
 

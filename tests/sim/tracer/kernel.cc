@@ -156,7 +156,7 @@ Outcome Kernel::open_stand_in(Thread& thread) {
   std::string content;
   if (path == "/dev/urandom" || path == "/dev/random") content = entropy_.bytes(kDeviceBytes);
   if (path == "/proc/stat") content = "cpu 0\nprocs_blocked 0\n";
-  if (path == "/proc/diskstats") content = "\n";
+  if (path == "/proc/diskstats" || path == "/proc/locks") content = "\n";
   if (path == "/proc/thread-self/schedstat") content = "0 0 0\n";
   if (path == "/proc/self/statm") content = "2000 1000 0 0 0 0 0\n";
   if (path == "/proc/sys/kernel/random/boot_id") {
