@@ -11,7 +11,7 @@ namespace litefs {
 [[noreturn]] void check_failed(const char* file, int line, const char* condition);
 
 template <class A, class B>
-std::string check_values(const A& a, const B& b) {
+[[gnu::cold, gnu::noinline]] std::string check_values(const A& a, const B& b) {
   std::ostringstream out;
   out << a << " against " << b;
   return out.str();

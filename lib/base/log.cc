@@ -24,6 +24,13 @@ void LogLine::append(std::string_view key, std::string_view value) {
   text_.push_back('"');
 }
 
+void LogLine::append(std::string_view key, const void* value, void (*print)(std::ostream&, const void*)) {
+  if (!sink_) return;
+  std::ostringstream out;
+  print(out, value);
+  append(key, out.str());
+}
+
 const char* log_level_name(LogLevel level) {
   switch (level) {
     case LogLevel::kDebug: return "debug";

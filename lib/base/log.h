@@ -35,11 +35,7 @@ class LogLine {
 
   template <class T>
   LogLine&& kv(std::string_view key, const T& value) && {
-    if (sink_) {
-      std::ostringstream out;
-      out << value;
-      append(key, out.str());
-    }
+    append(key, &value, [](std::ostream& out, const void* shown) { out << *static_cast<const T*>(shown); });
     return std::move(*this);
   }
   LogLine&& error(const Error& error) && {
@@ -49,6 +45,8 @@ class LogLine {
 
  private:
   void append(std::string_view key, std::string_view value);
+  // Not a template, as a stream's construction is much code.
+  void append(std::string_view key, const void* value, void (*print)(std::ostream&, const void*));
 
   LogSink* sink_;  // nullptr: below the threshold
   LogLevel level_;

@@ -40,10 +40,16 @@ const char* error_code_name(ErrorCode code);
 // What a caller must tell from other errors of the same code (error_cause.h).
 enum class ErrorCause : uint8_t;
 
+// What makes or copies an error is not inline: thousands of places do that, and seldom.
 class [[nodiscard]] Error {
  public:
-  Error(ErrorCode code, std::string message, ErrorCause cause = {}, int system_error = 0)
-      : code_(code), cause_(cause), system_error_(static_cast<int16_t>(system_error)), message_(std::move(message)) {}
+  [[gnu::cold]] Error(ErrorCode code, std::string message, ErrorCause cause = {}, int system_error = 0) noexcept;
+  [[gnu::cold]] Error(ErrorCode code, const char* message);
+  [[gnu::cold]] Error(const Error& other);
+  [[gnu::cold]] Error(Error&& other) noexcept;
+  Error& operator=(const Error& other);
+  Error& operator=(Error&& other) noexcept;
+  ~Error();
 
   ErrorCode code() const { return code_; }
   ErrorCause cause() const { return cause_; }
@@ -51,8 +57,8 @@ class [[nodiscard]] Error {
   const std::string& message() const { return message_; }
 
   // The same error in other words; with_context() says "CONTEXT: MESSAGE".
-  Error with_message(std::string message) const { return {code_, std::move(message), cause_, system_error_}; }
-  Error with_context(const std::string& context) const { return with_message(context + ": " + message_); }
+  Error with_message(std::string message) const;
+  Error with_context(const std::string& context) const;
 
  private:
   ErrorCode code_;
@@ -65,8 +71,9 @@ class [[nodiscard]] Error {
 template <class T>
 class [[nodiscard]] Result {
  public:
-  Result(T value) : value_(std::move(value)), ok_(true) {}       // NOLINT: implicit on purpose
-  Result(Error error) : error_(std::move(error)), ok_(false) {}  // NOLINT
+  Result(T value) : value_(std::move(value)), ok_(true) {}         // NOLINT: implicit on purpose
+  Result(const Error& error) : error_(error), ok_(false) {}        // NOLINT
+  Result(Error&& error) : error_(std::move(error)), ok_(false) {}  // NOLINT
   Result(const Result& other) : ok_(other.ok_) {
     if (ok_) {
       new (&value_) T(other.value_);
@@ -126,19 +133,36 @@ class [[nodiscard]] Result {
 template <>
 class [[nodiscard]] Result<void> {
  public:
-  Result() = default;
-  Result(Error error) : error_(std::move(error)) {}  // NOLINT: implicit on purpose
+  Result() : ok_(true) {}
+  [[gnu::cold]] Result(const Error& error);      // NOLINT: implicit on purpose
+  [[gnu::cold]] Result(Error&& error) noexcept;  // NOLINT
+  Result(const Result& other) : ok_(other.ok_) {
+    if (!ok_) new (&error_) Error(other.error_);
+  }
+  Result(Result&& other) noexcept : ok_(other.ok_) {
+    if (!ok_) new (&error_) Error(std::move(other.error_));
+  }
+  Result& operator=(Result other) noexcept {
+    this->~Result();
+    return *new (this) Result(std::move(other));
+  }
+  ~Result() {
+    if (!ok_) error_.~Error();
+  }
 
-  bool ok() const { return !error_.has_value(); }
+  bool ok() const { return ok_; }
   explicit operator bool() const { return ok(); }
   void value() const { LITEFS_CHECK(ok()); }
   const Error& error() const {
     LITEFS_CHECK(!ok());
-    return *error_;
+    return error_;
   }
 
  private:
-  std::optional<Error> error_;
+  union {
+    Error error_;
+  };
+  bool ok_;
 };
 
 using Status = Result<void>;
