@@ -6,8 +6,8 @@ program as one test. The costliest programs are named, as their time is everybod
 with ", N skipped" when some were. Exit status 1 when a test failed or a log is missing.
 
 --passed NAME and --failed NAME count a check that has no log. With --must-run a program has failed that skipped
-anything for a reason that EXCUSED does not name. With --left-out the lines before the last say which cases of the build
-are in none of the logs.
+anything for a reason that EXCUSED does not name. With --left-out it also says which cases of the build are in none
+of the logs.
 """
 
 import argparse
@@ -26,9 +26,10 @@ FILTER = re.compile(r"^--?(dt-)?(tc|ts|sf|test-case|test-suite|source-file|tce|t
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 COSTLIEST = 10
 COST = re.compile(r"\s*processor time: ([\d.]+) s\s*$")  # by suite_wrapper.py
-# The lines in which doctest, a sanitizer or SQLite's suite say what went wrong.
-REASON = re.compile(r"^TEST CASE:|ERROR: |^  values: |^SUMMARY: |runtime error: |^FAILED|skipped: ")
-REASONS_MAX = 4
+# The lines in which doctest, Python, a sanitizer or SQLite's suite say what went wrong.
+REASON = re.compile(r"^TEST CASE:|ERROR: |^  values: |^SUMMARY: |runtime error: |^FAIL|skipped: "
+                    r'|_test\.py", line |^[\w.]+(Error|Exception|Expired|TimeIsOver)\b')
+REASONS_MAX = 12
 SKIP = re.compile(r"(?:^|MESSAGE: )(skipped: .*)", re.MULTILINE)
 # What a machine with Debian 12, root and /dev/fuse may lack after .ci/setup.
 EXCUSED = re.compile(r"no runsc of 2024|no IPv6|shares blocks|the thread sanitizer allows no"
@@ -107,7 +108,7 @@ def main(logs, passed, failed, must_run, with_left_out):
                 print(f"{test['name']}: {line}")
     name_costliest(costs)
     directory = os.path.dirname(os.path.dirname(os.path.abspath(logs[0]))) if logs else None
-    for line in failures + (left_out.report(directory, runs) if with_left_out and runs else []):
+    for line in (left_out.report(directory, runs) if with_left_out and runs else []) + failures:
         print(line)
     if broken:
         total[1] += 1

@@ -61,6 +61,15 @@ class LeftOut(ScratchCase):
         self.assertEqual(lines[-1], f"{wanted} passed, 0 failed")
 
 
+class Failures(ScratchCase):
+    def test_the_last_lines_name_the_case_and_its_exception(self):
+        done = self.outcome(sys.executable, "-c", SIX_CASES.replace("pass", "int('seven')", 1))
+        (self.top / "log").write_text(json.dumps({"name": "six", "result": "FAIL", "stdout": done.stdout,
+                                                  "stderr": done.stderr}))
+        summed = self.outcome(sys.executable, TOP / "tests/sum_results.py", "log").stdout
+        self.assertRegex(summed, r"failed: six .*\n  ERROR: test_.*\n  ValueError: .*'seven'\n.*\n5 passed, 1 failed$")
+
+
 class Skips(ScratchCase):
     def test_in_ci_a_skip_fails_unless_it_is_excused(self):
         for reason, line in ("no Consul", "5 passed, 1 failed"), ("no IPv6", "5 passed, 0 failed, 1 skipped"):
