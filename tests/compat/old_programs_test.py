@@ -32,7 +32,6 @@ class OldPrograms(ReleaseCase):
 
     def runs_as_built_with(self, release):
         if why := release.why_absent():
-            print("skipped: " + why)
             self.skipTest(why)
         release.extract(self.top, "lib/include")
         include = self.top / "lib/include"

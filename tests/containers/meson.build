@@ -2,5 +2,5 @@
 foreach name : ['chosen', 'deploy', 'directory', 'litestream', 'overlap', 'placed', 'stores']
   test('containers-' + name, python, args: files(name + '_test.py'), kwargs: web_settings)
 endforeach
-test('containers-lease', python, args: files('lease_test.py'), kwargs: with_extension)
-test('containers-outage', python, args: files('outage_test.py'), kwargs: with_extension)
+test('containers-lease', python, args: files('lease_test.py'), priority: 1, kwargs: with_extension)
+test('containers-outage', python, args: files('outage_test.py'), priority: 1, kwargs: with_extension)
