@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "node/core/front_end.h"
-#include "node/status/status.h"
+#include "node/status/node_role.h"
 
 namespace litefs::changes {
 namespace {

@@ -11,6 +11,12 @@
 
 namespace litefs {
 
+inline constexpr const char* kStatusSocketName = "status.sock";
+// The HTTP API for the node's own user, who needs no token there.
+inline constexpr const char* kApiSocketName = "api.sock";
+// Why a start waits for the backup, before the node has a socket. It lies in a restore's staging, and goes with that.
+inline constexpr const char* kWaitReasonName = "restoring/waits";
+
 // Without a slash at its end. It is never a prefix of `data_dir`, so that a path tells whose file it is.
 std::string databases_dir(const std::string& data_dir);
 std::string sockets_dir(const std::string& data_dir);

@@ -7,6 +7,6 @@
 #include "node/core/front_end.h"
 #include "node/core/node_environment.h"
 #include "node/core/watchers.h"
-#include "node/status/status.h"
 #include "precompiled/base.h"
 #include "repl/wire.h"
+#include "tls/security.h"

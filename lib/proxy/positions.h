@@ -8,7 +8,7 @@
 #include "node/core/node_file.h"
 #include "node/core/watchers.h"
 #include "node/node.h"
-#include "node/status/status.h"
+#include "node/status/node_role.h"
 #include "proxy/cookie.h"
 
 namespace litefs {

@@ -8,7 +8,7 @@
 #include "db/lifecycle/lifecycle.h"
 #include "env/data_layout.h"
 #include "node/failover/role_requests.h"
-#include "node/status/status.h"
+#include "node/status/node_role.h"
 
 namespace litefs {
 namespace {

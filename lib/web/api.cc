@@ -1,5 +1,6 @@
 #include "web/api.h"
 
+#include "base/unit_text.h"
 #include "node/failover/role_requests.h"
 #include "node/node.h"
 #include "node/readiness.h"

@@ -2,10 +2,11 @@
 
 #include <sstream>
 
+#include "base/json_writer.h"
 #include "db/state/paths.h"
 #include "node/node.h"
 #include "node/status/backup_status.h"
-#include "node/status/status.h"
+#include "node/status/node_role.h"
 #include "web/answers.h"
 
 namespace litefs {

@@ -2,10 +2,11 @@
 
 #include <unordered_map>
 
+#include "base/json_writer.h"
 #include "base/time_text.h"
 #include "db/store.h"
 #include "node/node.h"
-#include "node/status/status.h"
+#include "node/status/node_role.h"
 #include "web/answers.h"
 #include "web/event_replay.h"
 

@@ -1,9 +1,10 @@
 #include "web/transfers.h"
 
+#include "base/unit_text.h"
 #include "db/store.h"
 #include "node/admin/export_copy.h"
 #include "node/node.h"
-#include "node/status/status.h"
+#include "node/status/node_role.h"
 #include "web/answers.h"
 
 namespace litefs {

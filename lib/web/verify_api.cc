@@ -2,7 +2,7 @@
 
 #include "node/admin/export_session.h"
 #include "node/node.h"
-#include "node/status/status.h"
+#include "node/status/node_role.h"
 #include "node/verify_work.h"
 #include "web/answers.h"
 

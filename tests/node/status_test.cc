@@ -3,6 +3,7 @@
 #include <sqlite3.h>
 
 #include "base/json_writer.h"
+#include "base/unit_text.h"
 #include "node/status/status_view.h"
 #include "test.h"
 

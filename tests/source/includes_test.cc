@@ -159,7 +159,10 @@ TEST_CASE("few source files reach a part of the node or of a database") {
     for (const Include& include : includes_below(LITEFS_SOURCE_DIR, directory))
       includers.emplace(include.header, include.file.starts_with("lib/") ? include.file.substr(4) : include.file);
   }
-  for (const char* header : {"db/plain/checkpointer.h", "node/scrubber.h"}) {
+  const std::map<std::string, size_t> budgets = {
+      {"db/plain/checkpointer.h", 30}, {"node/scrubber.h", 30}, {"node/status/status.h", 120}};
+  for (const auto& budget : budgets) {
+    const std::string& header = budget.first;
     std::set<std::string> reached;
     for (std::vector<std::string> waiting = {header}; !waiting.empty();) {
       auto [at, end] = includers.equal_range(waiting.back());
@@ -168,9 +171,9 @@ TEST_CASE("few source files reach a part of the node or of a database") {
       }
     }
     std::erase_if(reached, [](const std::string& file) { return !file.ends_with(".cc"); });
-    INFO(header, ": node.h and database.h must only declare their parts");
+    INFO(header, ": a header that many files include must only declare what is in it");
     CHECK(reached.size() > 0);
-    CHECK(reached.size() <= 30);
+    CHECK(reached.size() <= budget.second);
   }
 }
 

@@ -10,6 +10,7 @@
 
 #include "changelog/page_codec.h"
 #include "db/apply/lost_state.h"
+#include "env/data_layout.h"
 #include "env/unix_server.h"
 #include "litefs/litefs.h"
 #include "node/core/version.h"

@@ -12,7 +12,6 @@
 #include "env/data_layout.h"
 #include "env/process.h"
 #include "node/cluster/identity.h"
-#include "node/status/status.h"
 #include "sqlite/header.h"
 
 namespace litefs {

@@ -18,7 +18,7 @@
 #include "node/core/node_file.h"
 #include "node/core/watchers.h"
 #include "node/node.h"
-#include "node/status/status.h"
+#include "node/status/node_role.h"
 
 namespace litefs {
 namespace {

@@ -11,7 +11,6 @@
 #include "node/cluster/identity.h"
 #include "node/core/data_formats.h"
 #include "node/core/node_file.h"
-#include "node/status/status.h"
 
 namespace litefs {
 namespace {

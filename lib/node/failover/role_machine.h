@@ -33,6 +33,7 @@
 #include "node/failover/primary_activation.h"
 #include "node/failover/standby_server.h"
 #include "node/failover/store_outage.h"
+#include "node/status/lease_status.h"
 
 namespace litefs {
 

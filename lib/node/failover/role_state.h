@@ -16,7 +16,7 @@
 #include <memory>
 
 #include "node/failover/primary_term.h"
-#include "node/status/status.h"
+#include "node/status/node_role.h"
 
 namespace litefs {
 

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 
+#include "base/unit_text.h"
 #include "node/core/backup_control.h"
 #include "node/core/feed_control.h"
 #include "node/core/files_control.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {

@@ -10,6 +10,7 @@
 #include "node/incidents/application_record.h"
 #include "node/incidents/primary_changes.h"
 #include "node/incidents/proxy_meter.h"
+#include "node/status/files_status.h"
 
 namespace litefs {
 

@@ -3,7 +3,7 @@
 #include <sstream>
 #include <utility>
 
-#include "node/status/status.h"
+#include "base/unit_text.h"
 
 namespace litefs {
 

@@ -5,7 +5,7 @@
 #include "base/json_writer.h"
 #include "base/text_table.h"
 #include "base/time_text.h"
-#include "node/status/status.h"
+#include "base/unit_text.h"
 
 namespace litefs {
 namespace {

@@ -1,7 +1,7 @@
 #include "node/status/files_status.h"
 
 #include "base/text_table.h"
-#include "node/status/status.h"
+#include "base/unit_text.h"
 
 namespace litefs {
 namespace {

@@ -56,21 +56,15 @@
 #include "node/status/files_status.h"
 #include "node/status/lease_status.h"
 #include "node/status/local_files_status.h"
+#include "node/status/node_role.h"
 #include "tls/security.h"
 
 namespace litefs {
 
 struct Situation;
 
-inline constexpr const char* kStatusSocketName = "status.sock";
-// The HTTP API for the node's own user, who needs no token there.
-inline constexpr const char* kApiSocketName = "api.sock";
-// Why a start waits for the backup, before the node has a socket. It lies in a restore's staging, and goes with that.
-inline constexpr const char* kWaitReasonName = "restoring/waits";
 inline constexpr const char* kStatusStarting = "starting\n";
 inline constexpr const char* kDiskOk = "ok";
-
-enum class NodeRole { kStarting, kPrimary, kReplica, kCatchingUp, kSteppingDown };
 
 struct LoadProgress {
   uint64_t bytes = 0;
@@ -157,7 +151,6 @@ struct NodeStatus {
   } application;
 };
 
-const char* node_role_name(NodeRole role);
 // What to do about a database that is stopped or fenced. `serves`: the node is `litefs serve`.
 const char* database_remedy(DatabaseState state, const std::string& detail, bool serves);
 
@@ -175,10 +168,5 @@ std::string status_reply(NodeStatus status, std::string_view request, int64_t no
 // What the file .lag on the mount holds, as LiteFS has it: 11 bytes, which are a sign, nine digits and a line end, or a
 // sign and ten digits. +2147483647 where the lag is not known.
 std::string lag_file_text(std::optional<int64_t> lag_ms);
-
-// "1.5 GB", "512 KB", "0 B": three digits at most before the unit.
-std::string size_text(uint64_t bytes);
-// "12 ms", "3.4 s", "5 min", "2 h 10 min", "3 d".
-std::string duration_text(int64_t ms);
 
 }  // namespace litefs

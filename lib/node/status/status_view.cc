@@ -7,6 +7,7 @@
 #include <map>
 
 #include "base/text_table.h"
+#include "base/unit_text.h"
 
 namespace litefs {
 namespace {

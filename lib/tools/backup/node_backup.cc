@@ -1,7 +1,7 @@
 #include "tools/backup/node_backup.h"
 
 #include "base/text_table.h"
-#include "node/status/status.h"
+#include "base/unit_text.h"
 #include "tools/backup/backup_session.h"
 #include "web/answers.h"
 

@@ -6,7 +6,7 @@
 #include "base/json_writer.h"
 #include "base/text_table.h"
 #include "base/time_text.h"
-#include "node/status/status.h"
+#include "base/unit_text.h"
 #include "tools/backup/backup_session.h"
 
 namespace litefs {

@@ -5,7 +5,7 @@
 #include "backup/lease/condition_probe.h"
 #include "backup/read/parallel.h"
 #include "backup/write/store_probe.h"
-#include "node/status/status.h"
+#include "base/unit_text.h"
 
 namespace litefs {
 namespace {

@@ -4,7 +4,7 @@
 #include <system_error>
 #include <thread>
 
-#include "node/status/status.h"
+#include "base/unit_text.h"
 
 namespace litefs {
 namespace {

@@ -1,6 +1,6 @@
 #include "tools/client/command.h"
 
-#include "node/status/status.h"
+#include "base/unit_text.h"
 
 namespace litefs {
 

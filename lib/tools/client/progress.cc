@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "node/status/status.h"
+#include "base/unit_text.h"
 
 namespace litefs {
 namespace {

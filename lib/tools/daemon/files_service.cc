@@ -7,9 +7,10 @@
 #include <cerrno>
 
 #include "backup/bootstrap/local_data.h"
+#include "base/unit_text.h"
 #include "env/data_layout.h"
 #include "node/failover/role_requests.h"
-#include "node/status/status.h"
+#include "node/status/node_role.h"
 #include "tools/files/survey.h"
 
 namespace litefs {

@@ -7,7 +7,7 @@
 #include "env/net/http_pool.h"
 #include "json/json.h"
 #include "node/core/watchers.h"
-#include "node/status/status.h"
+#include "node/status/node_role.h"
 
 namespace litefs {
 namespace {

@@ -11,7 +11,6 @@
 #include "base/mutex.h"
 #include "env/descriptor.h"
 #include "env/file.h"
-#include "node/status/status.h"
 #include "tools/daemon/cli_log.h"
 
 namespace litefs {

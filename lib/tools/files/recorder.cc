@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "base/unit_text.h"
 #include "env/clock.h"
-#include "node/status/status.h"
 #include "tools/files/placing.h"
 
 namespace litefs {

@@ -11,7 +11,6 @@
 #include "db/state/paths.h"
 #include "node/admin/export_stream.h"
 #include "node/admin/local_requests.h"
-#include "node/status/status.h"
 #include "tools/client/temporary_directory.h"
 #include "tools/transfer/http_transfer.h"
 

@@ -5,12 +5,12 @@
 #include <algorithm>
 #include <cstring>
 
+#include "base/unit_text.h"
 #include "db/state/litefs_layout.h"
 #include "db/state/paths.h"
 #include "env/data_layout.h"
 #include "node/admin/local_requests.h"
 #include "node/core/node_file.h"
-#include "node/status/status.h"
 #include "sqlite/header.h"
 #include "tools/ltx/ltx.h"
 #include "tools/transfer/import.h"

@@ -1,11 +1,12 @@
 #include "tools/transfer/replaced_state.h"
 
+#include "base/unit_text.h"
+#include "changelog/page_codec.h"
 #include "db/apply/lost_state.h"
 #include "db/state/directories.h"
 #include "db/state/page_hashes.h"
 #include "db/state/paths.h"
 #include "env/clock.h"
-#include "node/status/status.h"
 #include "sqlite/file_owner.h"
 
 namespace litefs {

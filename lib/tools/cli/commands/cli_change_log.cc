@@ -3,9 +3,9 @@
 #include "base/json_writer.h"
 #include "base/text_table.h"
 #include "base/time_text.h"
+#include "base/unit_text.h"
 #include "changelog/log_inspection.h"
 #include "db/state/paths.h"
-#include "node/status/status.h"
 
 namespace litefs {
 namespace {

@@ -3,9 +3,9 @@
 #include <thread>
 
 #include "base/text_table.h"
+#include "base/unit_text.h"
 #include "db/state/paths.h"
 #include "json/json.h"
-#include "node/status/status.h"
 
 namespace litefs {
 namespace {

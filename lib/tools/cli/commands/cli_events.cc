@@ -3,8 +3,8 @@
 #include <thread>
 
 #include "base/text_table.h"
+#include "base/unit_text.h"
 #include "json/json.h"
-#include "node/status/status.h"
 
 namespace litefs {
 namespace {

@@ -6,7 +6,7 @@
 #include "base/text.h"
 #include "base/text_table.h"
 #include "base/time_text.h"
-#include "node/status/status.h"
+#include "base/unit_text.h"
 #include "tools/daemon/cli_config.h"
 #include "tools/kept/kept_export.h"
 #include "tools/kept/kept_restore.h"

@@ -6,9 +6,9 @@
 
 #include "base/json_writer.h"
 #include "base/text_table.h"
+#include "base/unit_text.h"
 #include "db/apply/lost_pages.h"
 #include "db/apply/lost_state.h"
-#include "node/status/status.h"
 #include "tools/files/lost_files.h"
 #include "tools/kept/kept_export.h"
 

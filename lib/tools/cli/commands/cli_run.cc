@@ -15,7 +15,6 @@
 #include "env/lock_kinds.h"
 #include "json/json.h"
 #include "node/core/node_file.h"
-#include "node/status/status.h"
 #include "preload/node_link.h"
 #include "preload/node_place.h"
 #include "tools/cli/commands/cli_sync.h"

@@ -7,10 +7,10 @@
 
 #include "base/text.h"
 #include "base/text_table.h"
+#include "base/unit_text.h"
 #include "db/state/paths.h"
 #include "json/json.h"
 #include "node/admin/local_requests.h"
-#include "node/status/status.h"
 
 namespace litefs {
 namespace {

@@ -2,8 +2,8 @@
 // only with -store.
 #include "backup/read/backup_reader.h"
 #include "base/time_parse.h"
+#include "base/unit_text.h"
 #include "node/core/node_file.h"
-#include "node/status/status.h"
 #include "tools/backup/store_trial.h"
 #include "tools/cli/commands/doctor.h"
 

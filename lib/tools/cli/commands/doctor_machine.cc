@@ -12,6 +12,7 @@
 #include <cerrno>
 #include <cstdlib>
 
+#include "base/unit_text.h"
 #include "env/data_layout.h"
 #include "env/descriptor.h"
 #include "env/disk_probe.h"

@@ -8,7 +8,6 @@
 #include "env/data_layout.h"
 #include "env/descriptor.h"
 #include "node/cluster/start_checks.h"
-#include "node/status/status.h"
 #include "tools/cli/commands/doctor.h"
 #include "tools/daemon/node_user.h"
 #include "web/token_keeper.h"

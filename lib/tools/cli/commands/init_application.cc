@@ -11,8 +11,8 @@
 
 #include "base/text.h"
 #include "base/text_table.h"
+#include "base/unit_text.h"
 #include "env/process.h"
-#include "node/status/status.h"
 #include "tools/daemon/cli_config.h"
 #include "tools/daemon/files_service.h"
 
