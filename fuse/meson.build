@@ -16,4 +16,4 @@ fuse_room_dep = declare_dependency(link_with: fuse_room_lib,
 program_sources = files('main.cc', 'mount_checks.cc', 'mount_front_end.cc')
 subdir('databases')
 litefs_exe = executable('litefs', program_sources,
-  dependencies: [cli_dep, fuse_room_dep, precompiled['node']], install: true)
+  dependencies: [cli_dep, fuse_room_dep, precompiled['roles']], install: true)

@@ -3,7 +3,7 @@ vfs_sources = files(
   'answers.cc', 'binding.cc', 'elsewhere.cc', 'file.cc', 'functions.cc', 'guest_hooks.cc', 'past_file.cc',
   'tables.cc', 'vfs.cc')
 vfs_lib = static_library('litefs-vfs', vfs_sources,
-  dependencies: [import_dep, sqlite_library_dep, precompiled['node']], include_directories: [lib_inc, top_inc],
+  dependencies: [import_dep, sqlite_library_dep, precompiled['roles']], include_directories: [lib_inc, top_inc],
   cpp_args: room_args, override_options: unit_options[vfs_sources.length()], pic: true)
 library_parts += vfs_lib
 vfs_dep = declare_dependency(link_with: vfs_lib, dependencies: [import_dep, sqlite_dep],
@@ -13,7 +13,7 @@ vfs_dep = declare_dependency(link_with: vfs_lib, dependencies: [import_dep, sqli
 litefs_extension = shared_module('litefs_vfs',
   sql_sources + import_sources + vfs_sources + files('extension.cc', 'uri_names.cc'),
   name_prefix: '',
-  dependencies: [embed_dep, sqlite_headers_dep, precompiled['node']],
+  dependencies: [embed_dep, sqlite_headers_dep, precompiled['roles']],
   include_directories: [lib_inc, top_inc],
   cpp_args: room_args + ['-DLITEFS_SQLITE_EXTENSION'],
   link_args: ['-Wl,-z,nodelete', '-Wl,--version-script=' + (meson.current_source_dir() / 'extension.map')],

@@ -3,5 +3,5 @@ rooms += {'changes': {
   'sources': files('event_lines.cc', 'feed.cc', 'feed_board.cc', 'feed_directory.cc', 'feed_reader.cc',
     'feed_service.cc', 'feed_state.cc', 'row_log.cc', 'shadow_file.cc', 'transcriber.cc'),
   'uses': ['node', 'rows'],
-  'precompiled': 'node',
+  'precompiled': 'roles',
 }}

@@ -16,4 +16,5 @@ subdir('lifecycle')
 rooms += {'db': {
   'sources': db_sources,
   'uses': ['sqlite_room'],
+  'precompiled': 'db',
 }}

@@ -5,5 +5,5 @@ rooms += {'embed': {
     'retrying_gate.cc', 'role_gate.cc'),
   'uses': ['hooks', 'services'],
   'is_cold': true,
-  'precompiled': 'node',
+  'precompiled': 'roles',
 }}

@@ -4,5 +4,5 @@ rooms += {'import': {
   'sources': import_sources,
   'uses': ['embed', 'sql'],
   'private': sqlite_library_dep,
-  'precompiled': 'node',
+  'precompiled': 'roles',
 }}

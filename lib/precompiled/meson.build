@@ -1,6 +1,6 @@
 # With -Dprecompiled_headers=true, the targets that depend on precompiled[NAME] share one compiled header. meson's own
 # cpp_pch would compile it again for each of them.
-precompiled = {'base': [], 'node': [], 'roles': [], 'tests': [], 'none': []}
+precompiled = {'base': [], 'db': [], 'node': [], 'roles': [], 'tests': [], 'none': []}
 if not get_option('precompiled_headers')
   subdir_done()
 endif
@@ -17,8 +17,8 @@ trust_args = ['-Xclang', '-fno-validate-pch']
 # Without that check a user's __COUNTER__ begins at 0 again, and doctest makes names of it.
 counter_args = ['-Xclang', '-finitial-counter-value=1000000']
 # Each header, and the one that it extends.
-foreach name, header : {'base': ['base.h'], 'node': ['node.h', 'base'], 'roles': ['roles.h', 'node'],
-                        'tests': ['../../tests/precompiled.h', 'base']}
+foreach name, header : {'base': ['base.h'], 'db': ['db.h', 'base'], 'node': ['node.h', 'base'],
+                        'roles': ['roles.h', 'node'], 'tests': ['../../tests/precompiled.h', 'base']}
   # clang refuses a header that was compiled for another dialect than its user.
   compiled = custom_target(name + '.pch', input: header[0], output: name + '.pch', depfile: name + '.pch.d',
     command: [cpp.cmd_array(), '-std=c++20', '-O0', project_args, room_args, get_option('cpp_args'),

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "backup/read/backup_reader.h"
+#include "config/lease_options.h"
 #include "db/state/committed_state.h"
 #include "node/core/front_end.h"
 #include "node/core/node_environment.h"

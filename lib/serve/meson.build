@@ -3,5 +3,5 @@ rooms += {'serve': {
     'plain_front_end.cc', 'status_files.cc', 'tree_watcher.cc', 'writer_watch.cc'),
   'uses': ['node'],
   'is_program_only': true,
-  'precompiled': 'node',
+  'precompiled': 'roles',
 }}

@@ -12,5 +12,5 @@ rooms += {'web': {
   'uses': ['auth', 'http', 'node'],
   'is_cold': true,
   'private': declare_dependency(include_directories: '.'),
-  'precompiled': 'node',
+  'precompiled': 'roles',
 }}

@@ -8,4 +8,5 @@ test('fuse-cached', test_fuse, args: ['--test-suite=mount'], env: no_passthrough
   timeout: test_seconds)
 
 # The bare mount that the benchmarks compare with.
-executable('litefs-passthrough', files('no_hooks.cc', 'passthrough_main.cc'), dependencies: fuse_room_dep)
+executable('litefs-passthrough', files('no_hooks.cc', 'passthrough_main.cc'),
+  dependencies: [fuse_room_dep, precompiled['base']])

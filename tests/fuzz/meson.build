@@ -2,7 +2,7 @@ fuzz_sources = files('auth_targets.cc', 'backup_targets.cc', 'changelog_targets.
   'local_targets.cc', 'main.cc', 'raft_targets.cc', 'repl_targets.cc', 'rows_targets.cc', 'sqlite_targets.cc')
 
 if '-fsanitize=fuzzer-no-link' not in get_option('cpp_args')
-  test('fuzz', executable('test_fuzz', fuzz_sources, dependencies: [cli_dep, precompiled['node']],
+  test('fuzz', executable('test_fuzz', fuzz_sources, dependencies: [cli_dep, precompiled['roles']],
     include_directories: tests_inc, override_options: test_options, cpp_args: test_args),
     args: meson.current_source_dir(), suite: 'one-thread', timeout: test_seconds)
   subdir_done()
