@@ -2,8 +2,8 @@
 
 Arguments: the JSON logs that `meson test` writes. A program of doctest counts with its test cases, SQLite's test files
 count each; one that fails without saying so (it crashed, ran into its time limit) with one failure more, and any other
-program as one test. The costliest programs are named, as their time is everybody's. The last line is "N passed, N failed",
-with ", N skipped" when some were. Exit status 1 when a test failed or a log is missing.
+program as one test. The costliest programs are named, as their time is everybody's. The last line is
+"N passed, N failed", with ", N skipped" when some were. Exit status 1 when a test failed or a log is missing.
 
 --passed NAME and --failed NAME count a check that has no log. With --must-run a program has failed that skipped
 anything for a reason that EXCUSED does not name. With --left-out it also says which cases of the build are in none

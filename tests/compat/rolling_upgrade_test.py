@@ -21,7 +21,7 @@ from releases import HERE, LAST, TOP, release_of
 from stored_backups import BUCKET_LEASE
 from support.case import main
 from support.cluster import make_primary, primary_of, start_all
-from support.files import tree_of
+from support.file_tree import tree_of
 from support.follower import Follower
 from support.node import CREATE, LITEFS, ROWS, WAL, insert, until
 from support.secured import new_secret

@@ -10,7 +10,7 @@ import sqlite3
 
 from stored_backups import digest
 from stored_data import FOR_EVER, StoredCluster, application_directory
-from support.files import tree_of
+from support.file_tree import tree_of
 
 FOLLOWED, LARGE = "app.db", "large.db"
 CURSOR = "search.cursor"

@@ -11,7 +11,8 @@ import threading
 
 from support.case import main
 from support.cluster import primary_of
-from support.files import ARCHIVE, FilesCase, files_of, keeper_of, lost_files, tree_of
+from support.file_tree import tree_of
+from support.files import ARCHIVE, FilesCase, files_of, keeper_of, lost_files
 from support.node import CREATE, WAL, insert, new_port, request, until
 from support.sandbox import NOBODY, command
 

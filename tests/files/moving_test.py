@@ -10,7 +10,8 @@ from pathlib import Path
 
 from support.case import main
 from support.cluster import primary_of
-from support.files import FilesCase, lost_files, tree_of
+from support.file_tree import tree_of
+from support.files import FilesCase, lost_files
 from support.node import CREATE, insert, new_port, request, until
 
 APP = [sys.executable, str(Path(__file__).with_name("app.py").resolve())]

@@ -11,7 +11,8 @@ from datetime import datetime, timezone
 
 from support.backed_up import sync
 from support.case import main
-from support.files import ARCHIVE, FilesCase, keeper_of, lost_files, tree_of
+from support.file_tree import tree_of
+from support.files import ARCHIVE, FilesCase, keeper_of, lost_files
 from support.node import CREATE, WAL, insert, until
 
 

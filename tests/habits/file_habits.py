@@ -11,7 +11,7 @@ import tarfile
 import time
 from pathlib import Path
 
-from support.files import tree_of
+from support.file_tree import tree_of
 
 PLAIN_NAMES = ("a", "b", "c", "d", "d/a", "d/e", "d/e/a", "upload.db")
 ODD_NAMES = (" two words ", "line\nbreak", os.fsdecode(b"\xff\xfe"), "-rf", "@app", "d/*", "n" * 255, "\u00e9t\u00e9",

@@ -22,7 +22,7 @@ from file_habits import files_in, is_database
 from support.backed_up import dump
 from support.case import main
 from support.cluster import Cluster, start_all
-from support.files import tree_of
+from support.file_tree import tree_of
 from support.host import kill_families
 from support.node import WAL, until
 

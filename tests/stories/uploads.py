@@ -11,7 +11,7 @@ import shutil
 import sqlite3
 from typing import NamedTuple
 
-from support.files import tree_of
+from support.file_tree import tree_of
 
 SIZES = (0, 100, 5000, 40_000)
 FOLDER, NOTES = "uploads", "removed"

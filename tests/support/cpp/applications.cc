@@ -1,7 +1,10 @@
 #include "support/cpp/applications.h"
 
+#include <xxhash.h>
+
 #include <algorithm>
 #include <cstring>
+#include <fstream>
 #include <stdexcept>
 
 namespace litefs::test {
@@ -124,7 +127,12 @@ void LinkedNode::kill9() {
 }
 
 std::string content_in_files(const std::string& pages, const std::string& rows) {
-  return std::to_string(pages_checksum(pages)) + " " + run_command({"/usr/bin/sha256sum", rows}).substr(0, 64);
+  std::ifstream in(rows, std::ios::binary);
+  if (!in) throw std::runtime_error("cannot read " + rows);
+  uint64_t hash = 0;
+  for (char block[65536]; in.read(block, sizeof block).gcount() > 0;)
+    hash = XXH3_64bits_withSeed(block, static_cast<size_t>(in.gcount()), hash);
+  return std::to_string(pages_checksum(pages)) + " " + std::to_string(hash);
 }
 
 std::string workload_seconds() {

@@ -75,7 +75,7 @@ class LinkedNode {
 // code.
 uint64_t pages_checksum(const std::string& path);
 
-// "CHECKSUM SHA256" of the files to which an application has written a database's pages and its rows.
+// "CHECKSUM HASH" of the files to which an application has written a database's pages and its rows.
 std::string content_in_files(const std::string& pages, const std::string& rows);
 
 // LITEFS_TEST_SECONDS: how long a workload lasts; 3.
