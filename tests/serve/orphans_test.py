@@ -232,8 +232,13 @@ class Overwritten(ServeCase):
             shutil.copyfile(f"{source}-wal", f"{self.file}-wal")
         self.replica.until_rows([7, 8])
 
+    def prevent_checkpoints(self):
+        """A reader holds back only the frames that come after it."""
+        with standing_still(self.primary):
+            return self.connection(self.primary, "BEGIN", ROWS)
+
     def test_commits_in_the_wal_survive_a_touch_but_are_not_laid_over_a_copy(self):
-        reader = self.connection(self.primary, "BEGIN", ROWS)  # prevents checkpoints
+        reader = self.prevent_checkpoints()
         idle = self.connection(self.primary, insert(2))
         self.replica.until_rows([1, 2])
         until(lambda: os.utime(self.file) or self.primary.logged("which are now laid over it"))
@@ -251,7 +256,7 @@ class Overwritten(ServeCase):
         os.utime(self.file, (1, 1))
 
     def test_commits_in_the_wal_survive_a_stray_write(self):
-        self.connection(self.primary, "BEGIN", ROWS)  # prevents checkpoints
+        self.prevent_checkpoints()
         self.connection(self.primary, insert(2))
         self.replica.until_rows([1, 2])
         self.write_stray_bytes()

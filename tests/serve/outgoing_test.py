@@ -13,7 +13,7 @@ from support.case import Case, main
 from support.node import EXTENSION, LOAD, ROWS, WAL, insert, state_of, until
 
 ROUNDS = 10
-SHARED_FIRST, SHARED_BYTES = 0x40000002, 510  # what a reader locks in the file
+PENDING, SHARED = (1, 0x40000000), (510, 0x40000002)  # the length and the start of a reader's two locks on the file
 FILLER = "SELECT count(*), sum(length(x)) FROM filler"
 OPEN = """
 import json, select, sqlite3, sys
@@ -218,15 +218,15 @@ class PlainFiles(OnMount):
         self.assert_next_is_sound(5)
 
     def test_a_deletion_waits_for_a_reader_between_its_lock_and_the_wal(self):
-        for count, (is_attaching, has_idle_reader) in enumerate([(False, True), (True, True), (True, False)]):
-            if has_idle_reader:
+        for count, (lock, has_idle) in enumerate([(None, True), (SHARED, True), (SHARED, False), (PENDING, True)]):
+            if has_idle:
                 Reader(self, self.replica).run("PRAGMA busy_timeout=3600000", ROWS)
             with open(self.replica.mount / "app.db", "rb") as file:
-                if is_attaching:
-                    fcntl.lockf(file, fcntl.LOCK_SH, SHARED_BYTES, SHARED_FIRST)
+                if lock:
+                    fcntl.lockf(file, fcntl.LOCK_SH, *lock)
                 self.make_anew(5 + count)
             self.replica.until_rows([5 + count])
-            self.assertEqual(self.replica.logged("a connection hangs at its first read"), count)
+            self.assertEqual(self.replica.logged("keeps a database's former file locked"), count)
 
     def test_a_former_file_is_refused_after_the_node_has_ended(self):
         late = Reader(self, self.replica)

@@ -278,8 +278,8 @@ class Node:
             except sqlite3.OperationalError as error:
                 if error.sqlite_errorname in ("SQLITE_CANTOPEN", "SQLITE_IOERR_FSTAT") or "no such table" in str(error):
                     return None
-                # The second is what a file says that the node is about to replace.
-                if not error.sqlite_errorname.startswith("SQLITE_BUSY") and str(error) != "unsupported file format":
+                is_being_replaced = str(error) in ("unsupported file format", "locking protocol")
+                if not error.sqlite_errorname.startswith("SQLITE_BUSY") and not is_being_replaced:
                     raise
 
     def until_rows(self, values, database="app.db"):

@@ -32,6 +32,9 @@ Result<std::unique_ptr<WalWriter>> ReplicaFiles::open_writer(uint32_t page_size)
   // Before anybody can open them the real files are locked, not the mount's.
   std::unique_ptr<LockClient> locks =
       offline_ ? TRY(direct_lock_client(env_.files, paths_.database())) : TRY(env_.lock_provider.open(paths_.name()));
+  // Before -wal and -shm are opened, or a connection's last close could remove them under the writer.
+  if (env_.sharing.uses_real_files)
+    TRY(locks->try_lock(LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared));
   return open_writer(page_size, std::move(locks));
 }
 

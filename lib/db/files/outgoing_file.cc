@@ -17,8 +17,8 @@ namespace litefs {
 namespace {
 
 constexpr std::chrono::milliseconds kPollPause{1};
-// A connection has the PENDING byte only while it takes its SHARED lock.
-constexpr int64_t kLockMaxMs = 1000;
+// Reading the kernel's list of locks holds up all locking on the machine.
+constexpr std::chrono::milliseconds kListPause{10};
 
 // Bytes of the database's header (SQLite's file format, section 1.3). An unknown schema format is the one fault there
 // that SQLite reports as a plain SQLITE_ERROR.
@@ -112,18 +112,22 @@ bool OutgoingFile::wait_until(int64_t max_ms, const std::function<bool()>& is_do
 
 void OutgoingFile::lock() {
   if (std::exchange(is_locked_, true)) return;
-  wait_until(kLockMaxMs, [this] { return file_->try_lock(kPendingByte, 1, LockKind::kExclusive).ok(); });
+  // A connection has the PENDING byte only while it takes its SHARED lock.
+  const bool has_lock =
+      wait_until(kSeenAttachMaxMs, [this] { return file_->try_lock(kPendingByte, 1, LockKind::kExclusive).ok(); });
   // An idle connection keeps its SHARED lock too. In another container nothing tells it from one that is attaching.
   wait_until(kAttachMaxMs, [this] {
     const Result<bool> is_read = file_->is_locked(kSharedFirst, kSharedSize);
     return !is_read.ok() || !is_read.value();
   });
-  const bool have_attached = wait_until(kSeenAttachMaxMs, [this] {
+  const auto have_attached = [this] {
     const Result<bool> is_awaited = is_attaching();
-    return !is_awaited.ok() || !is_awaited.value();
-  });
-  if (have_attached) return;
-  state_.env.log.warning("a connection hangs at its first read of a database's former file, and may find it damaged")
+    if (!is_awaited.ok() || !is_awaited.value()) return true;
+    state_.env.runtime->sleep_for(kListPause);
+    return false;
+  };
+  if (has_lock && wait_until(kSeenAttachMaxMs, have_attached)) return;
+  state_.env.log.warning("a connection keeps a database's former file locked, and may find it damaged; reconnect it")
       .kv("database", state_.paths.name());
 }
 
