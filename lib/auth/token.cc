@@ -63,7 +63,7 @@ Result<Token> Token::make(const TokenRequest& request, const std::string& secret
 }
 
 Result<Token> Token::parse(std::string_view text) {
-  const Error malformed(ErrorCode::kInvalid, "this is no token, or only a part of one; 'litefs token new' makes one");
+  Error malformed(ErrorCode::kInvalid, "this is no token, or only a part of one; 'litefs token new' makes one");
   if (text.size() > kTextBytesMax) return malformed;
   const std::vector<std::string_view> parts = split_at_dots(text);
   if (parts.size() != kTokenParts || parts[0] != kTokenVersion) return malformed;

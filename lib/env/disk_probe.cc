@@ -104,7 +104,7 @@ Status DiskProbe::write_through() {
   const int file = TRY(descriptor());
   const std::string block(kProbeBlockBytes, 'p');
   if (pwrite(file, block.data(), block.size(), 0) >= 0 && fdatasync(file) == 0) return {};
-  const Error error = errno_error(errno, "write in " + directory_);
+  Error error = errno_error(errno, "write in " + directory_);
   file_.reset();  // the error may stick to the file, as on NFS
   return error;
 }

@@ -65,7 +65,7 @@ Epoch BucketFollower::overwritten_epoch() {
 
 // By a job of the role machine. kCancelled: the node has a better source by now.
 Result<std::optional<Epoch>> BucketFollower::follow(Epoch overwrites_before) {
-  const Error needless(ErrorCode::kCancelled, "the node follows the bucket no longer");
+  Error needless(ErrorCode::kCancelled, "the node follows the bucket no longer");
   if (machine_.role() != NodeRole::kReplica) return needless;
   const BucketControl::Uploader uploader = TRY(bucket_.refresh());
   if (uploader.cluster == 0) return Error(ErrorCode::kNotFound, "there is no backup yet");

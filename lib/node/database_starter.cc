@@ -58,7 +58,7 @@ Status DatabaseStarter::start(Database& database) {
   }
   Status started = start_now(database);
   if (started.ok() || started.error().code() != ErrorCode::kNoSpace) return started;
-  const Error waits(ErrorCode::kBusy, started.error().with_context(kWaitsForSpace).message());
+  Error waits(ErrorCode::kBusy, started.error().with_context(kWaitsForSpace).message());
   database.lifecycle().wait_free(waits);
   const int64_t now_ns = parts_.env.clock.monotonic_ns();
   MutexLock lock(mutex_);

@@ -239,7 +239,7 @@ Status OutputGate::capture_once(const Scope& scope) {
     database->wal().unasked_since_ns = 0;
     if (scope.is_for_response && parts_.options.program.serve.is_on) database->wal().gated_ns = began_ns;
     if (state != DatabaseState::kStopped && state != DatabaseState::kFenced) continue;
-    const Error why(ErrorCode::kUnavailable, "'" + database->name() + "' is " + database_state_name(state));
+    Error why(ErrorCode::kUnavailable, "'" + database->name() + "' is " + database_state_name(state));
     if (!name.empty()) return why;
     found.unreadable.try_emplace(database->name(), why);
   }

@@ -34,7 +34,7 @@ std::optional<Digest> unwrap_data_key(const BackupFormat& format, const std::str
 }
 
 Result<BackupFormat> parse_format_text(const std::string& text, const std::string& where) {
-  const Error damaged(ErrorCode::kCorrupt, where + " is damaged, or is not the file of a liblitefs backup");
+  Error damaged(ErrorCode::kCorrupt, where + " is damaged, or is not the file of a liblitefs backup");
   const size_t check_bytes = check_line("").size();
   if (!text.starts_with(kFormatHead) || text.size() < kFormatHead.size() + check_bytes) return damaged;
   const std::string body = text.substr(0, text.size() - check_bytes);

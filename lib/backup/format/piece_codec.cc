@@ -90,7 +90,7 @@ Result<PieceRef> PieceCodec::append_index(ObjectId id, Bytes& object, ByteView c
 }
 
 Result<PieceRef> PieceCodec::find_index(const ObjectBytes& object, ByteView tail) {
-  const Error damaged(ErrorCode::kCorrupt, "it does not end with an index");
+  Error damaged(ErrorCode::kCorrupt, "it does not end with an index");
   if (tail.size() < kTrailerBytes || object.bytes < kTrailerBytes || object.bytes > UINT32_MAX) return damaged;
   const uint8_t* const trailer = tail.last(kTrailerBytes).data();
   const uint32_t size = load_le32(trailer);

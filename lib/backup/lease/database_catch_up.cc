@@ -65,7 +65,7 @@ Status apply_sections(Database& database, Sections sections, PieceFetcher& fetch
 
 // kDiverged: no records lead from the database's position to the backup's newest.
 Status apply_records(Database& database, const std::vector<Timeline>& timelines, PieceFetcher& fetcher) {
-  const Error elsewhere(ErrorCode::kDiverged, "the backup does not lead on from its position");
+  Error elsewhere(ErrorCode::kDiverged, "the backup does not lead on from its position");
   const Position here = database.info().received;
   auto first = std::prev(timelines.end());
   // A deletion and a creation are records too.

@@ -123,7 +123,7 @@ std::string gap_caveat(const Timeline& timeline, const Timeline& next) {
 
 Result<RestorePlan> plan_restore(const BackupCatalog& catalog, const std::string& damage, const std::string& name,
                                  const RestorePoint& point, size_t older_meanings) {
-  const Error cut_short(
+  Error cut_short(
       ErrorCode::kCorrupt,
       damage +
           (catalog.time_ms == 0 ? "" : "; only moments before " + rfc3339_text(catalog.time_ms) + " can be restored"));

@@ -178,7 +178,7 @@ class S3Protocol final : public BucketProtocol {
       const bool is_range = call.method == "GET" && !call.headers.empty();
       if (answer.status / 100 == 2 || (is_range && answer.status == 416)) return answer;
       const S3Exchange exchange{bucket, call, credentials, answer, wall_ms};
-      const Error refusal = s3_refusal(exchange);
+      Error refusal = s3_refusal(exchange);
       if (sendings == kSendingsMax) return refusal;
       if (const std::string region = s3_other_region(exchange); is_region_guessed_ && !region.empty()) {
         MutexLock lock(mutex_);

@@ -150,7 +150,7 @@ Result<PageRepair::Locks> PageRepair::lock() {
 Status PageRepair::check_quiet(const Locks& locks) {
   TRY(state_.usable());
   if (state_.life.is_replica()) return Error(ErrorCode::kReadOnly, "this node is not the primary any more");
-  const Error busy(ErrorCode::kBusy, "'" + state_.paths.name() + "' is being written");
+  Error busy(ErrorCode::kBusy, "'" + state_.paths.name() + "' is being written");
   if (locks.mode != reader_.mode()) return busy;
   if (TRY(files_.lacks_pinned_file())) return busy;
   if (files_.tail.has_wal()) {

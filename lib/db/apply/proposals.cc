@@ -64,7 +64,7 @@ Result<Bytes> Proposals::record_of(ByteView proposal, Epoch epoch, uint64_t turn
 Result<Proposals::Successor> Proposals::successor_of(const Position& base) {
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
-  const Error none(ErrorCode::kNotFound, "this primary has not got it, though a former one may have");
+  Error none(ErrorCode::kNotFound, "this primary has not got it, though a former one may have");
   if (state_.current().position.txid <= base.txid) return none;
   const std::unique_ptr<LogCursor> cursor = TRY(state_.log().read_after(base));
   // A compacted record, as from a backup, does not say who has made its parts.

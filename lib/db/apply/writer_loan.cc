@@ -92,7 +92,7 @@ Result<Bytes> WriterLoan::propose(const CommitPoint& point, size_t bytes_max) {
 Result<WriterLoan::Proposed> WriterLoan::read_frames(const CommitPoint& point) {
   File& wal = files_.writer->wal_file();
   const WalAnchor from = files_.writer->end();
-  const Error misfit(ErrorCode::kInvalid, "the commit is refused: it does not continue " + state_.paths.wal());
+  Error misfit(ErrorCode::kInvalid, "the commit is refused: it does not continue " + state_.paths.wal());
   Bytes frame(kWalHeaderBytes);
   TRY(wal.read_exactly(0, frame));
   // The first writer of a generation gives it new salts.
@@ -225,7 +225,7 @@ Status WriterLoan::settle_locked() {
       files_.writer->size_pages() == proposed->size_after && state_.control().planned_kind == PlannedKind::kWal) {
     return take_planned();
   }
-  const Error why(ErrorCode::kDiverged, "an application has committed on this replica without asking the node");
+  Error why(ErrorCode::kDiverged, "an application has committed on this replica without asking the node");
   TRY(state_.sums().reserve(files_.writer->size_pages()));
   state_.sums().shrink(files_.writer->size_pages());
   state_.advance({state_.current().position, files_.writer->size_pages(), end});

@@ -350,8 +350,7 @@ std::vector<ExecCommand> with_guard(const Options& options, bool is_candidate) {
 }
 
 Result<GuardSettings> read_guard_words(const std::vector<std::string>& words) {
-  const Error wrong(ErrorCode::kInvalid,
-                    std::string(kGuardWord) + " is for the node's own use; see 'litefs run -help'");
+  Error wrong(ErrorCode::kInvalid, std::string(kGuardWord) + " is for the node's own use; see 'litefs run -help'");
   constexpr size_t kFirstCommandAt = 4;
   if (words.size() <= kFirstCommandAt) return wrong;
   GuardSettings settings{.data_dir = words[0],

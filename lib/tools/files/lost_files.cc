@@ -62,7 +62,7 @@ Status LostFiles::keep(const std::string& path, const Place& place, const FileSt
     if (errno != EXDEV) return place.error("put aside");
     TRY(copy_across(place, target, stamp));
     if (unlinkat(place.directory(), place.name(), 0) != 0) {
-      const Error why = place.error("put aside");
+      Error why = place.error("put aside");
       unlinkat(target.directory(), target.name(), 0);  // each further try would add a copy
       return why;
     }

@@ -153,7 +153,7 @@ Status write_secret_file(const std::string& path, const std::string& secret) {
   errno = ENOSPC;  // of a short write
   if (write(file.get(), line.data(), line.size()) == static_cast<ssize_t>(line.size()) && fsync(file.get()) == 0)
     return {};
-  const Error error = errno_error(errno, "write " + path);
+  Error error = errno_error(errno, "write " + path);
   unlink(path.c_str());
   return error;
 }
