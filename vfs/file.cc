@@ -200,10 +200,7 @@ int lock_file(sqlite3_file* f, int level) {
   auto lock = [&] { return methods_of(f).xLock(real_of(f), level); };
   const int code = level == SQLITE_LOCK_SHARED ? apart_from_others(f, lock) : lock();
   // The node keeps a database's former file locked for good (db/files/outgoing_file.h), so waiting is of no use.
-  int moved = 0;
-  if (code == SQLITE_BUSY && level == SQLITE_LOCK_SHARED)
-    methods_of(f).xFileControl(real_of(f), SQLITE_FCNTL_HAS_MOVED, &moved);
-  if (moved) return SQLITE_CANTOPEN;
+  if (code == SQLITE_BUSY && level == SQLITE_LOCK_SHARED && of(f)->has_moved()) return SQLITE_CANTOPEN;
   if (code != SQLITE_OK) return code;
   const bool plays_back = level == SQLITE_LOCK_EXCLUSIVE && state.level < SQLITE_LOCK_RESERVED;
   state.level = std::max(state.level, level);
@@ -321,6 +318,12 @@ int map_index(sqlite3_file* f, int region, int size, int extend, void volatile**
   if (state.binding->forked()) return refuse_fork(f, SQLITE_IOERR_SHMMAP);
   use_index(state);
   const int code = methods_of(f).xShmMap(real_of(f), region, size, extend, out);
+  // Only after -shm is open: the file may be replaced until then, and this is then the next one's index.
+  if (code == SQLITE_OK && region == 0 && !state.index_told && of(f)->has_successor()) {
+    methods_of(f).xShmUnmap(real_of(f), 0);
+    *out = nullptr;
+    return refuse(SQLITE_CANTOPEN, state.name.text(), "the connection's database was replaced");
+  }
   if (code == SQLITE_OK && region == 0) state.checkpoints.set_index(*out);
   if (code != SQLITE_OK || state.index_told) return code;
   Status told = state.gate->index_mapped();
@@ -419,6 +422,18 @@ const sqlite3_io_methods kMethods = {3,
                                      unfetch_page};
 
 }  // namespace
+
+bool VfsFile::has_moved() {
+  int moved = 0;
+  real()->pMethods->xFileControl(real(), SQLITE_FCNTL_HAS_MOVED, &moved);
+  return moved != 0;
+}
+
+bool VfsFile::has_successor() {
+  if (!has_moved()) return false;
+  const Result<bool> there = state->binding->files().exists(state->given_name);
+  return !there.ok() || there.value();
+}
 
 int open_files() { return open_count.load(); }
 

@@ -25,6 +25,9 @@ struct VfsFile {
 
   sqlite3_file* real() { return reinterpret_cast<sqlite3_file*>(this + 1); }
   static VfsFile* of_real(sqlite3_file* real) { return reinterpret_cast<VfsFile*>(real) - 1; }
+  // Of a database: whether it has lost its name; whether another file may have that name now.
+  bool has_moved();
+  bool has_successor();
 };
 
 struct VfsFile::State {

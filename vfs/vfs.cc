@@ -137,9 +137,7 @@ std::optional<int> open_database(VfsFile* file, VfsFile::State& state, const cha
     const bool deleted = (flags & SQLITE_OPEN_CREATE) && !state.creates && there.ok() && !there.value();
     return deleted ? std::optional<int>() : code;
   }
-  int moved = 0;
-  if (used.ok()) file->real()->pMethods->xFileControl(file->real(), SQLITE_FCNTL_HAS_MOVED, &moved);
-  if (used.ok() && !moved) {
+  if (used.ok() && !file->has_moved()) {
     state.database = used.value();
     return SQLITE_OK;
   }
@@ -157,13 +155,9 @@ bool belongs_to_successor(Binding& binding, const char* path, int flags) {
   const char* name = sqlite3_filename_database(path);
   sqlite3_file* database = binding.connection(name);
   if (!database) return false;
-  int moved = 0;
-  database->pMethods->xFileControl(database, SQLITE_FCNTL_HAS_MOVED, &moved);
-  if (!moved) return false;
   // SQLite refuses that itself, but for a database that is empty.
-  if ((flags & SQLITE_OPEN_MAIN_JOURNAL) && (flags & SQLITE_OPEN_CREATE)) return true;
-  const Result<bool> successor = binding.files().exists(name);
-  return !successor.ok() || successor.value();
+  const bool makes_journal = (flags & SQLITE_OPEN_MAIN_JOURNAL) && (flags & SQLITE_OPEN_CREATE);
+  return makes_journal ? VfsFile::of_real(database)->has_moved() : VfsFile::of_real(database)->has_successor();
 }
 
 int open_ours(const std::shared_ptr<Binding>& binding, const char* path, VfsFile* file, int flags, int* out_flags) {

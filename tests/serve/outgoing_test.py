@@ -5,6 +5,8 @@ import contextlib
 import fcntl
 import json
 import os
+import signal
+import sqlite3
 import subprocess
 import sys
 from pathlib import Path
@@ -163,7 +165,10 @@ class OnMount(Case):
         self.assert_next_is_sound(5)
 
     def test_readers_that_race_with_deletions_and_replacements(self):
-        racers = [Reader(self, self.replica, RACER) for _ in range(2)]
+        self.race(2)
+
+    def race(self, readers):
+        racers = [Reader(self, self.replica, RACER) for _ in range(readers)]
         for row in range(10, 10 + 2 * ROUNDS, 2):
             self.make_anew(row) if row % 4 else self.replace(row)
             self.go_on(row)
@@ -227,6 +232,20 @@ class PlainFiles(OnMount):
                 self.make_anew(5 + count)
             self.replica.until_rows([5 + count])
             self.assertEqual(self.replica.logged("keeps a database's former file locked"), count)
+
+    def test_a_removed_wal_that_a_reader_makes_anew(self):
+        reader = self.connection(self.replica)
+        self.replica.freeze()
+        for suffix in "-wal", "-shm":
+            (self.replica.mount / f"app.db{suffix}").unlink()
+        with contextlib.suppress(sqlite3.DatabaseError):  # the file lacks what was in the WAL
+            reader.execute(ROWS).fetchall()
+        self.replica.process.send_signal(signal.SIGCONT)
+        self.primary.write("app.db", insert(3))
+        self.replica.until_logged("both are made anew")
+        self.assertRaises(sqlite3.OperationalError, reader.execute, ROWS)
+        reader.close()
+        self.replica.until_rows([1, 2, 3])
 
     def test_a_former_file_is_refused_after_the_node_has_ended(self):
         late = Reader(self, self.replica)
@@ -314,6 +333,18 @@ class Vfs(OnMount):
     def cluster(self, count, **sections):
         primary, replica = super().cluster(count, start=False, **sections)
         return primary.start(), replica.use("vfs").start()
+
+    test_a_removed_wal_that_a_reader_makes_anew = PlainFiles.test_a_removed_wal_that_a_reader_makes_anew
+
+    def test_a_last_close_leaves_the_next_wal_alone(self):
+        """The node pauses whenever it opens or removes one of the files, so that closes fall between its steps."""
+        self.replica.stop()
+        paths = [f"--trace-path={self.replica.mount}/app.db{suffix}" for suffix in ("", "-wal", "-shm")]
+        self.replica.prefix = ["strace", "-D", "-f", "--seccomp-bpf", "-o", os.devnull, "--trace=/^(open|unlink)",
+                               "--inject=/^(open|unlink):delay_enter=25ms", *paths]
+        self.replica.start()
+        self.race(1)
+        self.assertEqual(self.replica.logged("-shm was removed"), 0)
 
 
 main()

@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "changelog/record_hints.h"
 #include "db/apply/last_state.h"
+#include "db/files/outgoing_file.h"
 #include "db/state/last_loss.h"
 
 namespace litefs {
@@ -47,6 +48,13 @@ void measure_applied(const DatabaseEnvironment& env, std::span<const Transaction
   }
 }
 
+// A reader makes them anew at once. A new WAL with frames is not ours to remove: the next start judges those.
+Result<bool> has_lost_companions(const CommittedState& state, WalWriter& writer) {
+  FileSystem& files = state.env.files;
+  if (!TRY(files.exists(state.paths.wal())) || !TRY(files.exists(state.paths.shm()))) return true;
+  return !TRY(writer.wal_file().has_name()) && TRY(files.info(state.paths.wal())).size_bytes == 0;
+}
+
 }  // namespace
 
 // What one WAL transaction will hold.
@@ -62,7 +70,8 @@ struct Applier::Change {
 };
 
 Status Applier::attach() {
-  if (files_.writer && !(TRY(env_.files.exists(paths_.wal())) && TRY(env_.files.exists(paths_.shm())))) {
+  if (files_.writer && TRY(has_lost_companions(state_, *files_.writer))) {
+    TRY(OutgoingFile(state_, files_).poison());
     // All that is in the removed WAL goes to the database, then both are made anew.
     const CheckpointOutcome moved = TRY(checkpoint());
     if (moved.backfilled != moved.max_frame) return Error(ErrorCode::kBusy, "'" + paths_.name() + "' is being read");

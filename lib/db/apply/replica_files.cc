@@ -226,8 +226,8 @@ Status ReplicaFiles::keep_stray_file() {
 }
 
 Status ReplicaFiles::stop_connections(OutgoingFile& outgoing) {
-  // In a plain file a writer that waits for the lock would commit between the two.
-  if (!env_.sharing.writes_unasked) end_writer();
+  // Between the two a writer that waits for the lock would commit, and a last close would go on to remove the next WAL.
+  if (!env_.sharing.uses_real_files) end_writer();
   TRY(outgoing.poison());
   end_writer();
   files_.file.reset();  // else its blocks stay, and it counts as open

@@ -112,9 +112,11 @@ bool OutgoingFile::wait_until(int64_t max_ms, const std::function<bool()>& is_do
 
 void OutgoingFile::lock() {
   if (std::exchange(is_locked_, true)) return;
-  // A connection has the PENDING byte only while it takes its SHARED lock.
-  const bool has_lock =
-      wait_until(kSeenAttachMaxMs, [this] { return file_->try_lock(kPendingByte, 1, LockKind::kExclusive).ok(); });
+  // Connections of our VFS notice a former file themselves, and may be waiting for the capture mutex.
+  const bool is_patient = state_.env.sharing.writes_unasked;
+  // A connection has the PENDING byte only while it takes its SHARED lock, or closes.
+  const bool has_lock = wait_until(is_patient ? kSeenAttachMaxMs : kCloseMaxMs,
+                                   [this] { return file_->try_lock(kPendingByte, 1, LockKind::kExclusive).ok(); });
   // An idle connection keeps its SHARED lock too. In another container nothing tells it from one that is attaching.
   wait_until(kAttachMaxMs, [this] {
     const Result<bool> is_read = file_->is_locked(kSharedFirst, kSharedSize);
@@ -126,7 +128,7 @@ void OutgoingFile::lock() {
     state_.env.runtime->sleep_for(kListPause);
     return false;
   };
-  if (has_lock && wait_until(kSeenAttachMaxMs, have_attached)) return;
+  if (!is_patient || (has_lock && wait_until(kSeenAttachMaxMs, have_attached))) return;
   state_.env.log.warning("a connection keeps a database's former file locked, and may find it damaged; reconnect it")
       .kv("database", state_.paths.name());
 }
