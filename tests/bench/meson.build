@@ -2,7 +2,8 @@
 litefs_bench = executable('litefs-bench',
   files('columns.cc', 'history.cc', 'local.cc', 'main.cc', 'many.cc', 'proc.cc', 'replication.cc', 'report.cc',
     'restart.cc', 'soak.cc', 'worker.cc'),
-  dependencies: [cluster_dep, sql_helper_dep], override_options: ['unity=off'], build_by_default: false)
+  dependencies: [cluster_dep, sql_helper_dep, precompiled['base']], override_options: ['unity=off'],
+  build_by_default: false)
 litefs_vfs_bench = executable('litefs-vfs-bench', files('report.cc', 'vfs.cc'),
   link_with: liblitefs_shared,
   dependencies: [cluster_dep, sql_helper_dep, threads_dep], include_directories: [tests_inc, public_inc],

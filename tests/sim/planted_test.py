@@ -40,7 +40,8 @@ def run(*words):
 def finds(bug):
     began = time.monotonic()
     stories = BUGS[bug]
-    said = run("--plant", bug, "--first", "--seeds", SEEDS, "--matching", f"(?s){stories}").stdout
+    jobs = ["--jobs", "1"] if sys.argv[2:] else []  # CI names bugs that the first stories find
+    said = run("--plant", bug, "--first", *jobs, "--seeds", SEEDS, "--matching", f"(?s){stories}").stdout
     if said.startswith("skipped"):
         print(said, end="")
         sys.exit(77)
