@@ -57,19 +57,18 @@ class HeldSyncs(ServeCase):
         self.assert_same([self.primary, self.replica])
 
     def test_a_long_reader_stops_no_writer(self):
-        for is_wal_empty in True, False:
-            with self.subTest(is_wal_empty=is_wal_empty):
-                if is_wal_empty:
-                    until(lambda: self.wal.stat().st_size == 0)
-                reader = self.connection(self.primary, *[] if is_wal_empty else [insert(2)], "BEGIN", ROWS)
-                self.hold.touch()
-                self.is_done.clear()
-                self.commits, writer = 0, later(self.write)
-                self.until_writer(writer, lambda: self.assertFalse(self.is_braked()) or self.commits > 100)
-                self.is_done.set()
-                writer.result()
-                self.hold.unlink()
-                reader.close()
+        for statements in [], [insert(2)]:  # the reader begins with an empty WAL, then with a frame in it
+            # No checkpoint may be under way: its brief try at a pause takes the same locks as the brake.
+            until(lambda: self.wal.stat().st_size == 0)
+            self.hold.touch()
+            reader = self.connection(self.primary, *statements, "BEGIN", ROWS)
+            self.is_done.clear()
+            self.commits, writer = 0, later(self.write)
+            self.until_writer(writer, lambda: self.assertFalse(self.is_braked()) or self.commits > 100)
+            self.is_done.set()
+            writer.result()
+            self.hold.unlink()
+            reader.close()
         self.assert_same([self.primary, self.replica])
 
 
