@@ -85,6 +85,7 @@ class OnMount(Case):
 
     def setUp(self):
         self.primary, self.replica = self.pair(**self.sections)
+        self.replica.retried_errors = ("unsupported file format", "locking protocol")  # during a replacement
         self.primary.write("app.db", "CREATE TABLE filler AS WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n "
                            "WHERE i < 200) SELECT zeroblob(1000) AS x FROM n", insert(2))
         self.replica.until_rows([1, 2])

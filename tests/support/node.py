@@ -93,6 +93,8 @@ class Node:
     environment  more variables, for the node and its commands
     """
 
+    retried_errors = ()  # SQLite's messages after which read() tries again
+
     def __init__(self, top, name, way="mount"):
         self.name, self.directory, self.port = name, top / name, new_port()
         self.url = f"http://127.0.0.1:{self.port}"
@@ -278,8 +280,7 @@ class Node:
             except sqlite3.OperationalError as error:
                 if error.sqlite_errorname in ("SQLITE_CANTOPEN", "SQLITE_IOERR_FSTAT") or "no such table" in str(error):
                     return None
-                is_being_replaced = str(error) in ("unsupported file format", "locking protocol")
-                if not error.sqlite_errorname.startswith("SQLITE_BUSY") and not is_being_replaced:
+                if not error.sqlite_errorname.startswith("SQLITE_BUSY") and str(error) not in self.retried_errors:
                     raise
 
     def until_rows(self, values, database="app.db"):
