@@ -24,6 +24,8 @@ FINDING = re.compile(r"(ERROR|WARNING|FATAL): \w+Sanitizer|Sanitizer: .* Dying|r
 # numbers mean different files: some threads of the mount have descriptor tables of their own
 # (fuse/kernel/quiet_thread.h), and libuv closes with a system call that the sanitizer does not see.
 DESCRIPTOR = "Location is file descriptor"
+# An access to memory, by C++ code or by one of the C library's functions for it.
+MEMORY_ACCESS = re.compile(r"of size (?!8 )|#0 (.*::|operator |_*(tsan_)?(mem|str|free|\w*alloc|pthread))")
 
 
 def replaced(word, build, other):
@@ -52,10 +54,16 @@ def run(command, environment):
     return (code if code >= 0 else 128 - code), usage.ru_utime + usage.ru_stime
 
 
+def may_be_about_descriptor(report):
+    """A report names the location after both stacks, and its process may be killed before that."""
+    is_cut_off = "data race" in report and "Location is" not in report and "SUMMARY" not in report
+    return DESCRIPTOR in report or (is_cut_off and not MEMORY_ACCESS.search(report))
+
+
 def findings_in(directory):
     for file in sorted(directory.glob("report*")):
         for report in re.split(r"(?m)^={18}$", file.read_text(errors="replace")):  # the thread sanitizer's line
-            if FINDING.search(report) and DESCRIPTOR not in report:
+            if FINDING.search(report) and not may_be_about_descriptor(report):
                 yield report
 
 

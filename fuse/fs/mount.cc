@@ -11,6 +11,7 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "env/beneath.h"
 #include "fuse/fs/operations.h"
 #include "fuse/helper/mount_helper.h"
 #include "fuse/kernel/file_locks.h"
@@ -67,7 +68,8 @@ Status try_as_user(Device& device, int directory, const MountOptions& options, S
 Result<std::unique_ptr<LocalFiles>> open_local_files(int databases, const std::string& path) {
   // Nobody else's business: an application's set-user-id programs may be in it.
   if (mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) return errno_error(errno, "making " + path);
-  Descriptor files(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  const Beneath place(AT_FDCWD, path + "/.", geteuid() == 0 ? path.rfind('/') + 1 : path.size() + 1);
+  Descriptor files(place.ok() ? openat(place.directory(), place.name(), O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1);
   struct stat here, there;
   if (!files.valid() || fstat(files.get(), &here) != 0 || fstat(databases, &there) != 0) {
     return errno_error(errno, "opening " + path);
@@ -229,7 +231,7 @@ Status Mount::Core::announce() {
   if (unlink(marker.c_str()) != 0 && errno != ENOENT) return errno_error(errno, "removing " + marker);
   if (!cache) return {};
   cache->watchdog().set_marker(marker);
-  const Descriptor made(open(marker.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0644));
+  const Descriptor made(open(marker.c_str(), O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0644));
   return made.valid() ? Status() : errno_error(errno, "making " + marker);
 }
 

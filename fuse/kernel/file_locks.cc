@@ -7,36 +7,23 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cstdio>
 #include <fstream>
-#include <limits>
 #include <memory>
 #include <sstream>
 #include <string>
 
 #include "env/descriptor.h"
+#include "env/lock_table.h"
 #include "sqlite/locks.h"
 
 namespace litefs {
 namespace {
 
-// A line is "1: POSIX  ADVISORY  WRITE 4711 00:3c:17 0 EOF": kind, mode, process, device and inode, range.
 std::vector<FileLock> read_locks(std::istream& table, dev_t device, uint64_t inode) {
-  char file[64];
-  std::snprintf(file, sizeof file, " %02x:%02x:%llu ", major(device), minor(device),
-                static_cast<unsigned long long>(inode));
   std::vector<FileLock> locks;
-  for (std::string line; std::getline(table, line);) {
-    const size_t at = line.find(file);
-    const size_t kind = line.find("POSIX");
-    if (at == std::string::npos || kind == std::string::npos) continue;
-    std::istringstream words(line.substr(kind));
-    std::string word, mode, last;
-    FileLock lock;
-    words >> word >> word >> mode >> lock.process >> word >> lock.first >> last;
-    lock.exclusive = mode == "WRITE";
-    lock.last = last == "EOF" ? std::numeric_limits<uint64_t>::max() : std::strtoull(last.c_str(), nullptr, 10);
-    locks.push_back(lock);
+  for (const ListedLock& lock : parse_locks(table)) {
+    if (lock.pid == -1 || lock.device != device || lock.inode != inode) continue;
+    locks.push_back({.process = lock.pid, .exclusive = lock.is_exclusive, .first = lock.first, .last = lock.last});
   }
   return locks;
 }

@@ -10,7 +10,7 @@
 
 namespace litefs {
 
-// The database that holds the application's other files (tools/files/archive.h).
+// The database that holds the application's other files (files/archive.h).
 inline constexpr const char* kArchiveName = ".litefs-files";
 
 struct FileChoice {

@@ -55,7 +55,7 @@ inline std::string shell_quoted(std::string_view text) {
 // Quoted only if a shell might not take it as it is.
 inline std::string shell_word(const std::string& text) {
   const bool is_plain = std::all_of(text.begin(), text.end(), [](char c) { return is_alphanumeric_or(c, "/._-:"); });
-  return is_plain ? text : shell_quoted(text);
+  return is_plain && !text.empty() ? text : shell_quoted(text);
 }
 
 }  // namespace litefs

@@ -27,7 +27,8 @@ endforeach
 # Saves 0.7 MB. Debian 12's linker can do it only for x86.
 packed_args = host_machine.cpu_family() == 'x86_64' ? ['-Wl,-z,pack-relative-relocs'] : []
 executable('litefs', objects: program_objects, link_language: 'cpp',
-  link_args: ['-static-pie', '-l:libfuse3.a', '-l:liblz4.a', '-l:libsqlite3.a'] + packed_args + static_library_args,
+  link_args: ['-static-pie', '-l:libfuse3.a', '-l:liblz4.a', '-l:libsqlite3-newest.a', packed_args,
+              static_library_args],
   link_depends: liblitefs_static)
 
 extension_objects = []

@@ -59,8 +59,18 @@ Status decode_lines(rows::Decoder& decoder, rows::PageChange change, FeedTransac
     ++(!row.before ? counts.inserted : row.after ? counts.updated : counts.deleted);
     return take(rows::json_of_row(row));
   };
-  return decoder.decode(change,
-                        {.table = take_table, .row = take_row, .needs_dropped_rows = false, .keeps_keys = true});
+  const auto take_unreadable = [&](const rows::TableLayout& table) {
+    transaction.tables.try_emplace(table.name());
+    const std::string message =
+        table.readable().error().message() + ". Ask only for other tables, or add this one to changes.exclude-tables";
+    return take(R"({"op":"error","table":)" + rows::json_text(table.name()) + R"(,"status":500,"message":)" +
+                rows::json_text(message) + "}");
+  };
+  return decoder.decode(change, {.table = take_table,
+                                 .row = take_row,
+                                 .needs_dropped_rows = false,
+                                 .keeps_keys = true,
+                                 .unreadable = take_unreadable});
 }
 
 bool LineFilter::is_wanted(std::string_view line) const {
@@ -80,12 +90,13 @@ std::string LineFilter::pass(std::string_view text) {
   constexpr std::string_view kCommit = R"({"op":"commit","position":")";
   constexpr size_t kPositionBytes = 33;
   std::string out;
-  while (!text.empty()) {
+  while (!text.empty() && !has_ended()) {
     const std::string_view line = text.substr(0, std::min(text.find('\n'), text.size() - 1) + 1);
     text.remove_prefix(line.size());
     const bool is_start = !std::exchange(is_within_line_, !line.ends_with('\n'));
     if (is_start) passes_line_ = is_wanted(line);
     if (!passes_line_) continue;
+    if (is_start) is_error_line_ = line.starts_with(R"({"op":"error")");
     if (is_event_stream_ && is_start) {
       if (line.starts_with(kCommit)) out.append("id: ").append(line.substr(kCommit.size(), kPositionBytes)) += '\n';
       out += "data: ";

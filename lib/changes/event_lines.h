@@ -39,7 +39,8 @@ inline bool is_undecodable(const Error& error) {
 // `op` is "begin" or "commit". Lines have no line end here.
 std::string boundary_line(const char* op, const FeedTransaction& transaction);
 std::string boundary_start(const char* op, const Position& position);
-// Gives the lines between those two, and counts the rows in `transaction`.
+// Gives the lines between those two, and counts the rows in `transaction`. A change of an unreadable table gives an
+// error line, which ends the streams that want this table.
 Status decode_lines(rows::Decoder& decoder, rows::PageChange change, FeedTransaction& transaction,
                     const std::function<Status(const std::string&)>& take);
 
@@ -54,6 +55,8 @@ class LineFilter {
 
   // A long line may come in parts, of which the first has the table's name.
   std::string pass(std::string_view text);
+  // Whether an error line has passed. Nothing follows that.
+  bool has_ended() const { return is_error_line_ && !is_within_line_; }
 
  private:
   bool is_wanted(std::string_view line) const;
@@ -64,6 +67,7 @@ class LineFilter {
   const bool is_event_stream_;
   bool is_within_line_ = false;
   bool passes_line_ = false;
+  bool is_error_line_ = false;
 };
 
 }  // namespace litefs::changes

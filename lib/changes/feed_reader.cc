@@ -35,6 +35,7 @@ void FeedReader::ask() {
 }
 
 Result<FeedStream::Piece> FeedReader::read() {
+  if (filter_.has_ended()) return Piece{Then::kEnd};
   if (!board_) {
     const bool is_ready = node_.is_ready();
     FrontEnd* const front_end = node_.front_end();
@@ -50,6 +51,7 @@ Result<FeedStream::Piece> FeedReader::read() {
   if (!log_) return start(view);
   Result<Piece> piece = snapshot_ ? read_snapshot(view) : read_log(view);
   if (board_->view().log != log_) return Error(ErrorCode::kBusy, "the feed has been restarted");
+  if (piece.ok() && filter_.has_ended()) piece.value().then = Then::kMore;
   return piece;
 }
 

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/check.h"
+#include "base/planted_bug.h"
 #include "node/admin/export_copy.h"
 #include "sqlite/header.h"
 
@@ -22,6 +24,13 @@ Result<FeedState> export_to(const std::string& path, FeedDirectory& directory,
   }));
   return FeedState{
       .position = receiver.position(), .page_size = receiver.page_size(), .size_pages = receiver.size_pages()};
+}
+
+Checksum sum_of_hashes(const std::vector<Checksum>& hashes, uint32_t page_size) {
+  Checksum sum;
+  for (const Checksum hash : hashes) sum ^= hash;
+  if (!hashes.empty() && lock_page(page_size) <= hashes.size()) sum ^= hashes[lock_page(page_size) - 1];
+  return sum;
 }
 
 }  // namespace
@@ -129,6 +138,8 @@ std::vector<Pgno> ShadowFile::pages_unlike(const ShadowFile& other) const {
 }
 
 Result<rows::Pages> ShadowFile::pin() {
+  // A snapshot gives these pages out as the state of that position.
+  CHECK(is_damaged_ || sum_of_hashes(hashes_, page_size_) == position_.checksum);
   TRY(open());
   ++pins_;
   const std::shared_ptr<ShadowFile> pinned(this, [self = shared_from_this()](ShadowFile*) { --self->pins_; });
@@ -150,7 +161,9 @@ Status ShadowFile::write(const rows::PageOverlay& changes, const Position& posit
   TRY(file_->truncate(uint64_t{later.page_size} * later.size_pages));
   hashes_.resize(later.size_pages);
   page_size_ = later.page_size;
-  position_ = position;
+  if (!PLANTED("stale-shadow-position")) position_ = position;
+  // No CHECK, as the pages and the checksum have come from disks and peers. The feed replaces a damaged shadow.
+  if (sum_of_hashes(hashes_, page_size_) != position.checksum) is_damaged_ = true;
   return {};
 }
 

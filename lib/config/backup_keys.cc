@@ -207,6 +207,13 @@ Result<std::vector<std::string>> parse_backup_keys(const std::string& text) {
   return parse_secrets(text);
 }
 
+// Such a variable counts also if the configuration's own are not expanded, and `variable` is null.
+std::optional<std::string> backup_variable(const VariableLookup& variable, const char* name) {
+  if (variable) return variable(name);
+  const char* text = std::getenv(name);  // NOLINT(concurrency-mt-unsafe): as for the file's
+  return text ? std::optional<std::string>(text) : std::nullopt;
+}
+
 }  // namespace
 
 Result<std::string> parse_backup_url(const std::string& text) {
@@ -317,12 +324,7 @@ bool is_loopback_host(const std::string& host) {
 
 Status take_backup_key_variable(const VariableLookup& variable, BackupOptions& backup) {
   if (!backup.keys.empty() || !backup.key_file.empty()) return {};
-  std::optional<std::string> value;
-  if (variable) {
-    value = variable(kBackupKeyVariable);
-  } else if (const char* text = std::getenv(kBackupKeyVariable)) {  // NOLINT(concurrency-mt-unsafe): as for the file's
-    value = text;
-  }
+  const std::optional<std::string> value = backup_variable(variable, kBackupKeyVariable);
   if (!value) return {};
   const Result<std::vector<std::string>> keys = parse_backup_keys(*value);
   if (!keys.ok()) return keys.error().with_context(std::string("from ") + kBackupKeyVariable);
@@ -348,6 +350,11 @@ Status BackupKeys::set_url(const std::string& key, const YamlNode& value) {
 // An empty value is no seed, so production and its previews can share a file.
 Status BackupKeys::set_seed_url(const std::string& key, const YamlNode& value) {
   if (!TRY(reader_.text(key, value)).empty()) backup_.seed_url = TRY(reader_.parsed(key, value, parse_backup_url));
+  return {};
+}
+
+Status BackupKeys::set_environment(const std::string& key, const YamlNode& value) {
+  backup_.environment = TRY(reader_.text(key, value));
   return {};
 }
 
@@ -444,6 +451,7 @@ const std::vector<BackupKeys::Key>& BackupKeys::keys() {
   static const std::vector<Key> kKeys = {
       {"backup.url", &BackupKeys::set_url},
       {"backup.seed-from", &BackupKeys::set_seed_url},
+      {"backup.environment", &BackupKeys::set_environment},
       {"backup.former-urls", &BackupKeys::set_former_urls},
       {"backup.endpoint", &BackupKeys::set_text<&S3Options::endpoint, parse_s3_endpoint>},
       {"backup.region", &BackupKeys::set_text<&S3Options::region, parse_s3_region>},
@@ -494,6 +502,7 @@ void BackupKeys::finish(const std::map<std::string, std::string>& values) {
   if (reader_.is_wrong("backup.type") || std::none_of(keys().begin(), keys().end(), is_given)) return;
   finish_place();
   if (!backup_.seed_url.empty()) finish_seed();
+  if (backup_.environment.empty() && reader_.knows_variables()) finish_environment();
   if (backup_.is_on()) note_idle_keys(values);
   if (store_kind_of(backup_.url) == StoreKind::kS3) finish_credentials();
   finish_key(values);
@@ -514,6 +523,17 @@ void BackupKeys::finish_place() {
     const std::string place = std::string(name) + ", " + other;
     wrong(key, (directory + " lies in ").append(place) + "; name a directory apart, best on another disk");
   }
+}
+
+// Railway and Render give a preview the variables of production, and so its backup's URL.
+void BackupKeys::finish_environment() {
+  const auto value = [this](const char* name) {
+    return backup_variable(reader_.context().variable, name).value_or("");
+  };
+  std::string& name = backup_.environment;
+  name = value("LITEFS_ENVIRONMENT");
+  if (name.empty()) name = value("RAILWAY_ENVIRONMENT_NAME");
+  if (name.empty() && value("RENDER") == "true") name = value("IS_PULL_REQUEST") == "true" ? "preview" : "production";
 }
 
 void BackupKeys::finish_seed() {

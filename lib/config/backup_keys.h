@@ -28,6 +28,7 @@ class BackupKeys {
  private:
   Status set_url(const std::string& key, const YamlNode& value);
   Status set_seed_url(const std::string& key, const YamlNode& value);
+  Status set_environment(const std::string& key, const YamlNode& value);
   Status set_former_urls(const std::string& key, const YamlNode& value);
   template <std::string S3Options::*field, Result<std::string> (*parse)(const std::string&)>
   Status set_text(const std::string& key, const YamlNode& value);
@@ -43,6 +44,7 @@ class BackupKeys {
 
   void finish_place();
   void finish_seed();
+  void finish_environment();
   void note_idle_keys(const std::map<std::string, std::string>& values);
   void finish_credentials();
   void finish_key(const std::map<std::string, std::string>& values);

@@ -46,7 +46,8 @@ struct BackupOptions {
   int64_t retention_ms = 30LL * 24 * 3600 * 1000;
   int64_t stop_timeout_ms = 20'000;  // for the last upload of a node that stops
   bool restores_if_empty = false;
-  std::string seed_url{};  // backup.seed-from: another backup, which is only read
+  std::string seed_url{};     // backup.seed-from: another backup, which is only read
+  std::string environment{};  // backup.environment, or what the platform says; empty: it has no name
   // Reached as `url` is. A node does not begin empty if one of these has a backup.
   std::vector<std::string> former_urls{};
   std::string mount_note{};  // no key: the file in which a node notes the mount of a file:// store

@@ -29,6 +29,7 @@ const std::vector<ClusterKeys::Key>& ClusterKeys::keys() {
       {"lease.promote", &ClusterKeys::set_promote},
       {"lease.reconnect-delay", &ClusterKeys::set_delay},
       {"lease.demote-delay", &ClusterKeys::set_delay},
+      {"lease.replica-wait", &ClusterKeys::set_delay},
       {"lease.databases", &ClusterKeys::set_filter},
       {"lease.raft.peers", &ClusterKeys::set_peers},
       {"lease.raft.election-timeout", &ClusterKeys::set_election_timeout},
@@ -150,6 +151,10 @@ void ClusterKeys::finish_bucket() {
 
 Status ClusterKeys::set_delay(const std::string& key, const YamlNode& value) {
   const int64_t ms = TRY(reader_.parsed(key, value, parse_duration_ms));
+  if (key == "lease.replica-wait") {
+    options_.lease.replica_wait_ms = ms;
+    return {};
+  }
   if (ms < 10) return wrong(key, "is under 10ms");
   (key == "lease.demote-delay" ? options_.lease.demote_delay_ms : options_.lease.reconnect_delay_ms) = ms;
   return {};

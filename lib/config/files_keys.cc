@@ -9,6 +9,7 @@ namespace {
 
 constexpr size_t kFileDirectoriesMax = 32;
 constexpr size_t kFilePatternsMax = 256;
+constexpr int64_t kFilesPauseMaxMs = 10'000;
 
 std::string last_name_of(const std::string& path) { return path.substr(path.rfind('/') + 1); }
 
@@ -18,6 +19,7 @@ const std::vector<FilesKeys::Key>& FilesKeys::keys() {
   static const std::vector<Key> kKeys = {
       {"files.dir", &FilesKeys::set_directories},
       {"files.exclude", &FilesKeys::set_patterns},
+      {"files.max-pause", &FilesKeys::set_pause},
       {"files.max-size", &FilesKeys::set_size},
       {"application.local-databases", &FilesKeys::set_patterns},
   };
@@ -60,6 +62,13 @@ Status FilesKeys::set_patterns(const std::string& key, const YamlNode& value) {
       return wrong(key, "'" + pattern + "' has '**' twice");
     key == "files.exclude" ? excluded_.push_back(pattern) : files_.local_databases.push_back(reader_.absolute(pattern));
   }
+  return {};
+}
+
+Status FilesKeys::set_pause(const std::string& key, const YamlNode& value) {
+  const int64_t pause_ms = TRY(reader_.parsed(key, value, parse_duration_ms));
+  if (pause_ms < 0 || pause_ms > kFilesPauseMaxMs) return wrong(key, "must be between 0s and 10s");
+  files_.pause_max_ms = static_cast<uint64_t>(pause_ms);
   return {};
 }
 

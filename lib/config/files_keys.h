@@ -25,6 +25,7 @@ class FilesKeys {
  private:
   Status set_directories(const std::string& key, const YamlNode& value);
   Status set_patterns(const std::string& key, const YamlNode& value);
+  Status set_pause(const std::string& key, const YamlNode& value);
   Status set_size(const std::string& key, const YamlNode& value);
 
   Error wrong(const std::string& key, const std::string& why) const;

@@ -16,6 +16,7 @@ struct FilesOptions {
 
   std::vector<Directory> directories{};  // none lies in another
   uint64_t bytes_max = 0;                // of all files together; 0: no limit
+  uint64_t pause_max_ms = 1000;          // for the application, while a busy file is compared; 0: it is never paused
   // Absolute patterns of SQLite files that are meant to stay on one machine.
   std::vector<std::string> local_databases{};
 

@@ -40,9 +40,9 @@ constexpr KeyReference kKeyReferences[] = {
     {"serve.switch-to-wal", kNewKey, "true", "",
      "Lets `litefs serve` switch a database to WAL mode. If `false`, a database in another journal mode is not "
      "replicated."},
-    {"serve.preload", kNewKey, "false", "",
-     "Gives applications the preloaded library even if no commit waits. Then they cannot commit while the node is "
-     "away, and closing a database checkpoints it."},
+    {"serve.preload", kNewKey, "auto", "",
+     "With `auto`, commands get the preloaded library, so that closing a database checkpoints it. With `true` they "
+     "also cannot commit while the node is away. With `false` they get it only if commits wait or are forwarded."},
     {"serve.max-wal-size", kNewKey, "64MB", "", "The size to which `litefs serve` limits a WAL. At least `1MB`."},
     {"data.dir", kLiteFsKey, "/var/lib/litefs", "with `serve.databases` or `serve.dir`, beside the databases",
      "Where the node stores its data. It must not be inside `fuse.dir`, or contain it."},
@@ -60,6 +60,9 @@ constexpr KeyReference kKeyReferences[] = {
     {"data.disk-timeout", kNewKey, "8s", "",
      "How long a write may stand still before the disk counts as hung. Raise it if snapshots freeze the file system "
      "for longer. `0` turns off all checks of the disk."},
+    {"data.on-conflict", kNewKey, "refuse", "",
+     "What a start does if a database's file and its backup have both changed: "
+     "`refuse`, or go on from the `file` or from the `backup`."},
     {"http.addr", kLiteFsKey, ":20202", "",
      "The port for replication and the HTTP API. `127.0.0.1:20202` listens on one address. `0.0.0.0` means all "
      "addresses, including IPv6. `none` opens no port."},
@@ -106,6 +109,9 @@ constexpr KeyReference kKeyReferences[] = {
     {"lease.primary-wait", kNewKey, "5s", "",
      "How long a starting replica waits for an unreachable primary before it serves the data it has. `0` does not "
      "wait."},
+    {"lease.replica-wait", kNewKey, "1m", "",
+     "How long a static primary waits for its last replicas after a crash or a long stop, as one of them may have been "
+     "promoted. `0` does not wait. Only `litefs serve` waits."},
     {"lease.promote", kLiteFsKey, "false", "",
      "Makes a candidate ask for a handoff when it starts, before `exec` runs. With `on-write`, which LiteFS lacks, it "
      "asks when an application begins a write; that needs `litefs serve` and the lease `bucket`."},
@@ -180,6 +186,9 @@ constexpr KeyReference kKeyReferences[] = {
      "set, a SQLite file there is a database once SQLite writes it."},
     {"files.exclude", kNewKey, "", "",
      "Up to 256 paths or patterns that stay on each machine. A relative one holds in each directory."},
+    {"files.max-pause", kNewKey, "1s", "",
+     "The longest time for which the application is stopped, so that its busy files can be compared; at most `10s`. "
+     "With `0s` it never is."},
     {"files.max-size", kNewKey, "", "", "The size limit of all files together. Beyond it, responses and syncs fail."},
     {"changes.databases", kNewKey, "", "",
      "Names or patterns of the databases that have a feed; at most 256. Each takes the room of one more copy."},
@@ -284,6 +293,9 @@ constexpr KeyReference kKeyReferences[] = {
     {"backup.seed-from", kNewKey, "", "",
      "The URL of another backup, which is only read. If the node and its own backup are empty, it begins with a copy "
      "of that one. It implies `restore-if-empty`. An empty value is none."},
+    {"backup.environment", kNewKey, "", "from variables",
+     "A name such as `production`. The backup keeps the first one, and a new node with another name does not start. "
+     "The default is `LITEFS_ENVIRONMENT`, or the environment on Railway or Render."},
     {"backup.former-urls", kNewKey, "", "",
      "Further prefixes where Litestream kept these databases. A node without data does not start empty if one has such "
      "a backup."},

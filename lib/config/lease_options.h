@@ -64,9 +64,12 @@ struct LeaseOptions {
   int64_t reconnect_delay_ms = 1000;
   // How long a primary that has given up its lease leaves it to others.
   int64_t demote_delay_ms = 10'000;
+  // How long a static primary that may have been replaced waits for its last replicas at its start.
+  int64_t replica_wait_ms = 60'000;
 
   bool elects() const { return type != LeaseType::kStatic; }
   bool is_in_bucket() const { return type == LeaseType::kBucket; }
+  bool has_coordinator() const { return type == LeaseType::kEtcd || type == LeaseType::kConsul; }
 };
 
 }  // namespace litefs

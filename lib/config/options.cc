@@ -35,7 +35,7 @@ class Reader : public ValueReader {
     const char* name;
     Status (Reader::*set)(const std::string& key, const YamlNode& value);
   };
-  static const std::array<Key, 22> kKeys;
+  static const std::array<Key, 23> kKeys;
 
   ConfigReport read(const std::string& text) {
     // As after `litefs config convert FILE > FILE`. The defaults would make a primary of any node.
@@ -184,6 +184,11 @@ class Reader : public ValueReader {
     options_.fuse_other_files = kValues[TRY(one_of(key, value, {"refuse", "local"}))];
     return {};
   }
+  Status set_on_conflict(const std::string& key, const YamlNode& value) {
+    static constexpr OnConflict kValues[] = {OnConflict::kRefuse, OnConflict::kFile, OnConflict::kBackup};
+    options_.on_conflict = kValues[TRY(one_of(key, value, {"refuse", "file", "backup"}))];
+    return {};
+  }
   Status set_retention(const std::string& key, const YamlNode& value) {
     const bool is_of_deleted = key == "data.deleted-retention";
     const int64_t ms = TRY(parsed(key, value, parse_duration_ms));
@@ -273,7 +278,7 @@ class Reader : public ValueReader {
   FilesKeys files_{*this, options_};
 };
 
-const std::array<Reader::Key, 22> Reader::kKeys = {{
+const std::array<Reader::Key, 23> Reader::kKeys = {{
     {"fuse.dir", &Reader::set_directory<&Options::fuse_dir>},
     {"fuse.allow-other", &Reader::set<&Options::fuse_allow_other, parse_bool>},
     {"fuse.uid", &Reader::set<&Options::fuse_uid, parse_owner_id>},
@@ -289,6 +294,7 @@ const std::array<Reader::Key, 22> Reader::kKeys = {{
     {"data.deleted-retention-size", &Reader::set_retention_size},
     {"data.verify-interval", &Reader::set_seconds_or_off},
     {"data.disk-timeout", &Reader::set_seconds_or_off},
+    {"data.on-conflict", &Reader::set_on_conflict},
     {"http.addr", &Reader::set_address},
     {"http.peers", &Reader::set<&Options::takes_peers, parse_bool>},
     {"http.control", &Reader::set_control},

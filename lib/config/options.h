@@ -42,6 +42,9 @@ enum class OtherFiles {
   kLocal,  // keeps them, on this node alone
 };
 
+// Which version a start takes if a database's file and its backup have both changed (node/authority/found_file.h).
+enum class OnConflict { kRefuse, kFile, kBackup };
+
 // Whether the kernel reads and writes the real files behind the mount by itself (docs/internals/fuse.md section 1).
 enum class Passthrough {
   kAuto,  // where the kernel and the node's privileges allow it
@@ -89,7 +92,8 @@ struct ApplicationOptions {
 struct ServeOptions {
   bool is_on = false;                           // set by the command, not by a key
   bool switches_to_wal = true;                  // else a database in a rollback mode is not replicated
-  bool preloads = false;                        // applications get the preloaded library, even if no commit waits
+  bool preloads = false;                        // commits need the node, even if they wait for no replica
+  bool offers_preload = true;                   // commands get the preloaded library also where they do not need it
   uint64_t wal_bytes_max = uint64_t{64} << 20;  // from here on writers wait for a checkpoint
   // The application's own directory, to which DATA/db leads. Empty: the databases are in DATA/db itself.
   std::string dir{};
@@ -152,6 +156,7 @@ struct Options {
   uint64_t deleted_retention_bytes = uint64_t{10} << 30;  // of all together
   int64_t verify_interval_ms = 24LL * 3600 * 1000;  // 0: pages are not verified in the background
   int64_t disk_timeout_ms = 8000;                   // 0: the disk is not watched
+  OnConflict on_conflict = OnConflict::kRefuse;
 
   HostPort listen = {"", 20202};  // port 0: any free one
   bool listens = true;            // else the node opens no port

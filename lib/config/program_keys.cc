@@ -45,7 +45,7 @@ const std::vector<ProgramKeys::Key>& ProgramKeys::keys() {
       {"fuse.debug", &ProgramKeys::set_switch},
       {"fuse.passthrough", &ProgramKeys::set_passthrough},
       {"serve.switch-to-wal", &ProgramKeys::set_switch},
-      {"serve.preload", &ProgramKeys::set_switch},
+      {"serve.preload", &ProgramKeys::set_preload},
       {"serve.dir", &ProgramKeys::set_serve_dir},
       {"serve.databases", &ProgramKeys::set_patterns},
       {"serve.exclude", &ProgramKeys::set_patterns},
@@ -78,7 +78,6 @@ Status ProgramKeys::set_switch(const std::string& key, const YamlNode& value) {
   if (key == "skip-sync") options_.program.skip_sync = on;
   if (key == "fuse.debug") options_.program.fuse_debug = on;
   if (key == "serve.switch-to-wal") options_.program.serve.switches_to_wal = on;
-  if (key == "serve.preload") options_.program.serve.preloads = on;
   if (key == "serve.wait-for-predecessor") options_.program.serve.waits_for_predecessor = on;
   if (key == "log.timestamp") options_.log_timestamps = on;
   if (key == "log.debug") debug_ = on;
@@ -88,6 +87,15 @@ Status ProgramKeys::set_switch(const std::string& key, const YamlNode& value) {
   if (key == "strict-verify" && on) note(key, "has no effect: pages are always verified by their checksums");
   if (key == "data.compress" && !on) note(key, "has no effect: change records are always compressed");
   if (key == "tracing.compress" && on) note(key, "has no effect: full trace files stay plain text");
+  return {};
+}
+
+Status ProgramKeys::set_preload(const std::string& key, const YamlNode& value) {
+  const std::string word = TRY(reader_.text(key, value));
+  const Result<bool> is_on = word == "auto" ? Result<bool>(false) : parse_bool(word);
+  if (!is_on.ok()) return reader_.at(value.line, key, is_on.error().message() + ", or auto");
+  options_.program.serve.preloads = is_on.value();
+  options_.program.serve.offers_preload = is_on.value() || word == "auto";
   return {};
 }
 

@@ -12,6 +12,7 @@ subdir('capture')
 subdir('apply')
 subdir('plain')
 subdir('lifecycle')
+subdir('kept')
 
 rooms += {'db': {
   'sources': db_sources,

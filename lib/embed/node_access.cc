@@ -49,6 +49,7 @@ Result<std::unique_ptr<NodeAccess>> NodeAccess::open(const Options& options, con
   access->directory_ = TRY(DirectoryUse::begin(access->files_, options.data_dir));
   access->options_.data_dir = access->directory_->data_dir();
   access->databases_ = {access->options_.data_dir + "/db", admit_companion};
+  access->databases_.data_dir = GuardedDataDir::of(access->options_.data_dir, true);
   access->past_ = past_states(
       {access->files_, *access->clock_, *access->random_, system_runtime(), log, access->options_.data_dir},
       options.backup, [self = access.get()](const std::string& name, std::chrono::milliseconds timeout, const auto&) {

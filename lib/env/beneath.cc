@@ -7,6 +7,10 @@
 #include <cerrno>
 #include <climits>
 #include <cstdio>
+#include <filesystem>
+
+#include "env/data_entries.h"
+#include "env/data_layout.h"
 
 namespace litefs {
 namespace {
@@ -36,6 +40,15 @@ int open_on_the_way(int directory, const std::string& name) {
   return target.empty() ? -1 : openat(directory, target.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC);
 }
 
+// Whether a user other than root may make names in the directory, or put another one in its place.
+bool is_open_to_others(const std::string& directory) {
+  struct stat own;
+  struct stat above;
+  if (lstat(directory.c_str(), &own) != 0 || stat(directory_of(directory).c_str(), &above) != 0) return true;
+  const mode_t modes = own.st_mode | ((above.st_mode & S_ISVTX) != 0 ? 0 : above.st_mode);
+  return own.st_uid != 0 || above.st_uid != 0 || (modes & (S_IWGRP | S_IWOTH)) != 0;
+}
+
 }  // namespace
 
 bool is_trusted_user(uint32_t uid) { return uid == 0 || uid == geteuid(); }
@@ -59,6 +72,44 @@ Beneath::Beneath(int top, const std::string& path, size_t trusted_bytes) : direc
       begin = end + 1;
     }
   }
+}
+
+GuardedDataDir GuardedDataDir::of(const std::string& data_dir, bool links_to_db) {
+  std::error_code unknown;
+  const std::string target =
+      std::filesystem::is_symlink(data_dir, unknown) ? std::filesystem::canonical(data_dir, unknown).string() : "";
+  return {data_dir, target.empty() ? data_dir : target, links_to_db};
+}
+
+Status GuardedDataDir::check_link(const std::string& chosen_dir) const {
+  if (geteuid() != 0 || real_path == path) return {};
+  struct stat link;
+  struct stat target;
+  if (lstat(path.c_str(), &link) != 0 || stat(real_path.c_str(), &target) != 0)
+    return errno_error(errno, "stat " + path);
+  if (S_ISLNK(link.st_mode) && (link.st_uid == 0 || link.st_uid == target.st_uid)) return {};
+  // An entrypoint's `chown -R` gives root's link away, but not the volume behind it.
+  std::error_code unknown;
+  if (std::filesystem::exists(real_path + "/lock", unknown) &&
+      std::filesystem::equivalent(databases_dir(real_path), chosen_dir.empty() ? real_path + "/db" : chosen_dir,
+                                  unknown))
+    return {};
+  return Error(ErrorCode::kInvalid,
+               "data.dir, " + path + ", is a symbolic link of user " + std::to_string(link.st_uid) +
+                   ", who does not own its target. If the node is to write there, set data.dir to " + real_path);
+}
+
+bool GuardedDataDir::guards(const std::string& file) const {
+  if (path.empty() || !file.starts_with(path + "/") || geteuid() != 0) return false;
+  const size_t begin = path.size() + 1;
+  const std::string entry = file.substr(begin, file.find('/', begin) - begin);
+  // Any other name is one that the owner has given, such as that of a secret's file.
+  if (!find_data_entry(entry) || (links_to_db && entry == "db")) return false;
+  return is_open_to_others(path);
+}
+
+Beneath GuardedDataDir::place_of(const std::string& file) const {
+  return {AT_FDCWD, real_path + file.substr(path.size()), real_path.rfind('/') + 1};
 }
 
 int open_beneath(int top, const std::string& path, int flags, mode_t mode) {

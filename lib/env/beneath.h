@@ -45,11 +45,27 @@ int mkdir_beneath(int top, const std::string& path, mode_t mode);
 int unlink_beneath(int top, const std::string& path, int flags = 0);
 int rename_beneath(int top, const std::string& from, const std::string& to);
 
+// A data directory that root uses. While another user may write or replace it, the rules above hold for all in it.
+struct GuardedDataDir {
+  std::string path{};        // empty: there is none
+  std::string real_path{};   // differs if `path` was a link at the start, which is not read again
+  bool links_to_db = false;  // DATA/db may be the node's link to the application's directory
+
+  static GuardedDataDir of(const std::string& data_dir, bool links_to_db);
+  // Refuses another user's link in the place of the data directory, unless it leads to that user's own directory, or
+  // to the one that a node has used for the databases in `chosen_dir` (empty: in DATA/db).
+  Status check_link(const std::string& chosen_dir) const;
+  bool guards(const std::string& file) const;
+  // `file` is one that it guards.
+  Beneath place_of(const std::string& file) const;
+};
+
 // A directory that a FileSystem shares with other users. It is filled in before a second thread uses the FileSystem.
 struct SharedDirectory {
   std::string path;  // without a slash at its end; empty: there is none
   // Is asked about each file that has been opened there. An error refuses the open. Null: nothing is asked.
   std::function<Status(FileSystem& files, const std::string& path, const FileInfo& file)> admit{};
+  GuardedDataDir data_dir{};
 };
 
 // As posix_file_system(), but whatever opens or changes something below `shared` follows the rules above, and takes

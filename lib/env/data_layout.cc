@@ -29,13 +29,14 @@ std::string databases_dir(const std::string& data_dir) {
   return named.empty() ? usual : named + (named == "/" ? "." : "/.");
 }
 
-// After a restart of the machine anybody may have made a directory of that name.
+// After a restart of the machine anybody may have made a directory of that name. An entrypoint may have given the
+// data directory of a root node to the application.
 std::string sockets_dir(const std::string& data_dir) {
   const std::string file = data_dir + "/" + kSocketsFileName, named = path_named_by(file);
   struct stat own {};
   struct stat there {};
   const bool is_own = !named.empty() && stat(file.c_str(), &own) == 0 && lstat(named.c_str(), &there) == 0 &&
-                      own.st_uid == there.st_uid;
+                      (own.st_uid == there.st_uid || there.st_uid == 0);
   return is_own ? named : data_dir;
 }
 

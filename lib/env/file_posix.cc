@@ -264,7 +264,8 @@ Status set_shared_owner(const Beneath& place, const std::string& path, const Per
   if (!file.valid() || fstat(file.get(), &info) != 0) return shared_error(errno, what);
   if (S_ISLNK(info.st_mode)) return shared_error(ELOOP, what);
   const bool is_directory = S_ISDIR(info.st_mode);
-  if (!is_directory && (!S_ISREG(info.st_mode) || (info.st_nlink > 1 && runs_as_root()))) {
+  const bool is_file = S_ISREG(info.st_mode) || S_ISSOCK(info.st_mode);
+  if (!is_directory && (!is_file || (info.st_nlink > 1 && runs_as_root()))) {
     return Error(ErrorCode::kBusy, what + ": it has several names, or is no regular file");
   }
   if (fchownat(file.get(), "", given.uid, given.gid, AT_EMPTY_PATH) != 0) return errno_error(errno, what);
@@ -283,7 +284,7 @@ class PosixFileSystem final : public FileSystem {
     int flags = O_CLOEXEC | (mode == OpenMode::kReadOnly ? O_RDONLY : O_RDWR);
     if (mode == OpenMode::kCreate) flags |= O_CREAT;
     if (mode == OpenMode::kCreateNew) flags |= O_CREAT | O_EXCL;
-    OwnedDescriptor fd = TRY(is_shared(path) ? open_shared(path, flags) : open_own(path, flags));
+    OwnedDescriptor fd = TRY(is_shared(path) || is_guarded(path) ? open_shared(path, flags) : open_own(path, flags));
     // Reading a WAL that is being written would change its access time again and again, and the writer's syncs may then
     // have to write the inode. Only a file's owner may turn that off.
     if (mode == OpenMode::kReadOnly) static_cast<void>(fcntl(fd.get(), F_SETFL, O_NOATIME));
@@ -316,7 +317,7 @@ class PosixFileSystem final : public FileSystem {
   }
 
   Status set_owner(const std::string& path, uint32_t uid, uint32_t gid, uint32_t mode) override {
-    if (is_shared(path)) return set_shared_owner(place_of(path), path, {uid, gid, mode});
+    if (is_shared(path) || is_guarded(path)) return set_shared_owner(place_of(path), path, {uid, gid, mode});
     if (chown(path.c_str(), uid, gid) != 0) return errno_error(errno, "change the owner of " + path);
     if (chmod(path.c_str(), mode & 0777) != 0) return errno_error(errno, "change the mode of " + path);
     return {};
@@ -343,11 +344,14 @@ class PosixFileSystem final : public FileSystem {
     DIR* dir = opendir(path.c_str());
     if (!dir) return errno_error(errno, "list " + path);
     std::vector<std::string> names;
-    while (struct dirent* entry = readdir(dir)) {
+    // Only errno tells a failure from the end.
+    for (errno = 0; struct dirent* entry = readdir(dir); errno = 0) {
       std::string name = entry->d_name;
       if (name != "." && name != "..") names.push_back(std::move(name));
     }
+    const int error = errno;
     closedir(dir);
+    if (error != 0) return errno_error(error, "list " + path);
     std::sort(names.begin(), names.end());
     return names;
   }
@@ -368,7 +372,10 @@ class PosixFileSystem final : public FileSystem {
     return path.size() > shared_->path.size() && path.starts_with(shared_->path) && path[shared_->path.size()] == '/';
   }
 
+  bool is_guarded(const std::string& path) const { return shared_ && shared_->data_dir.guards(path); }
+
   Beneath place_of(const std::string& path) const {
+    if (is_guarded(path)) return shared_->data_dir.place_of(path);
     return {AT_FDCWD, path, is_shared(path) ? shared_->path.size() + 1 : path.size()};
   }
 
@@ -393,7 +400,7 @@ class PosixFileSystem final : public FileSystem {
     struct stat st;
     if (fd.get() < 0 || fstat(fd.get(), &st) != 0) return shared_error(errno, "open " + path);
     if (!S_ISREG(st.st_mode) && !S_ISDIR(st.st_mode)) return Error(ErrorCode::kBusy, path + " is no regular file");
-    if (shared_->admit) TRY(shared_->admit(*this, path, to_info(st)));
+    if (shared_->admit && is_shared(path)) TRY(shared_->admit(*this, path, to_info(st)));
     return fd;
   }
 

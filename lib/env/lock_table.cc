@@ -10,18 +10,11 @@
 namespace litefs {
 
 // A line is "1: POSIX  ADVISORY  READ 4711 00:3c:17 123 123". That of a waiter has "->" before the kind.
-std::optional<std::vector<ListedLock>> listed_locks() {
-  // The kernel hands out a page at a time, and skips lines if locks are released between two pages.
-  constexpr size_t kOnePageBytes = 3900;
-  constexpr int kReadsMax = 3;
-  std::stringstream table;
-  for (int i = 0; i < kReadsMax && (i == 0 || table.str().size() > kOnePageBytes); ++i) {
-    table << std::ifstream("/proc/locks").rdbuf();
-  }
-  if (!table) return std::nullopt;
+// In fdinfo it begins with "lock:".
+std::vector<ListedLock> parse_locks(std::istream& table) {
   std::vector<ListedLock> locks;
   for (std::string line; std::getline(table, line);) {
-    std::istringstream words(line);
+    std::istringstream words(line.starts_with("lock:") ? line.substr(line.find(':') + 1) : line);
     std::string number, kind, advisory, type, file, last;
     ListedLock lock;
     if (!(words >> number >> kind >> advisory >> type >> lock.pid >> file >> lock.first >> last)) continue;
@@ -31,9 +24,22 @@ std::optional<std::vector<ListedLock>> listed_locks() {
     lock.device = makedev(major_number, minor_number);
     lock.inode = std::strtoull(file.c_str() + file.rfind(':') + 1, nullptr, 10);
     lock.last = last == "EOF" ? UINT64_MAX : std::strtoull(last.c_str(), nullptr, 10);
+    lock.is_exclusive = type == "WRITE";
     locks.push_back(lock);
   }
   return locks;
+}
+
+std::optional<std::vector<ListedLock>> listed_locks() {
+  // The kernel hands out a page at a time, and skips lines if locks are released between two pages.
+  constexpr size_t kOnePageBytes = 3900;
+  constexpr int kReadsMax = 3;
+  std::stringstream table;
+  for (int i = 0; i < kReadsMax && (i == 0 || table.str().size() > kOnePageBytes); ++i) {
+    table << std::ifstream("/proc/locks").rdbuf();
+  }
+  if (!table) return std::nullopt;
+  return parse_locks(table);
 }
 
 }  // namespace litefs

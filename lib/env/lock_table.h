@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <iosfwd>
 #include <optional>
 #include <vector>
 
@@ -13,7 +14,11 @@ struct ListedLock {
   uint64_t inode = 0;
   uint64_t first = 0;
   uint64_t last = 0;
+  bool is_exclusive = false;
 };
+
+// The locks that are held, from the text of /proc/locks or of a file in /proc/PID/fdinfo.
+std::vector<ListedLock> parse_locks(std::istream& table);
 
 // The POSIX locks of the processes in this PID namespace, and all open-file-description locks. One may be there twice.
 // Nothing if the kernel lists no lock at all, although a node always has one.

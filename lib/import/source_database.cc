@@ -5,12 +5,24 @@
 #include <algorithm>
 
 #include "base/error_cause.h"
+#include "rows/sql_statement.h"
+#include "sql/sqlite_api.h"
 
 namespace litefs {
 namespace {
 
 bool is_about_content(const Error& error) {
   return error.code() == ErrorCode::kCorrupt || error.cause() == ErrorCause::kSqlError;
+}
+
+using Findings = Result<std::vector<std::string>>;
+
+// Whether a check needs a collation, function or tokenizer that only the application has.
+bool needs_application(const Findings& found) { return !found.ok() && found.error().cause() == ErrorCause::kSqlError; }
+
+// PRAGMA quick_check opens each index, but does not judge the order of its keys.
+void add_placeholder_collation(void*, sqlite3* db, int encoding, const char* name) {
+  sqlite3_create_collation(db, name, encoding, nullptr, [](void*, int, const void*, int, const void*) { return 0; });
 }
 
 }  // namespace
@@ -37,7 +49,7 @@ Result<std::unique_ptr<SourceDatabase>> SourceDatabase::open(FileSystem& files, 
 Status SourceDatabase::begin(FileSystem& files) {
   // A transaction that is read from: only then it stands on one state.
   Status begun = connection_->exec("BEGIN");
-  Result<std::vector<std::string>> read = connection_->rows("SELECT count(*) FROM sqlite_schema");
+  const Result<std::string> read = connection_->load_schema();
   if (!read.ok()) begun = read.error();
   if (!begun.ok()) {
     if (begun.error().code() == ErrorCode::kInvalid) {
@@ -48,6 +60,7 @@ Status SourceDatabase::begin(FileSystem& files) {
     }
     return is_about_content(begun.error()) ? bad_import(begun.error().code(), begun.error().message()) : begun;
   }
+  schema_complaint_ = read.value();
   page_size_ = static_cast<uint32_t>(std::stoul(TRY(connection_->value("PRAGMA page_size"))));
   size_pages_ = std::stoull(TRY(connection_->value("PRAGMA page_count")));
   is_wal_ = TRY(connection_->value("PRAGMA journal_mode")) == "wal";
@@ -62,17 +75,70 @@ Status SourceDatabase::begin(FileSystem& files) {
   return {};
 }
 
-Status SourceDatabase::check() {
-  Result<std::vector<std::string>> found = connection_->rows("PRAGMA integrity_check");
-  if (!found.ok()) {
-    const Error why = found.error().with_context(shown_name_ + " cannot be checked");
-    return is_about_content(why) ? bad_import(why.code(), why.message()) : why;
+Result<std::string> SourceDatabase::check(bool excuses_keys) {
+  std::string obstacle = schema_complaint_;
+  if (obstacle.empty()) {
+    const Findings found = connection_->rows("PRAGMA integrity_check");
+    if (needs_application(found)) {
+      obstacle = sqlite3_errmsg(connection_->handle());
+    } else if (excuses_keys && found.ok() && are_about_computed_keys(found.value())) {
+      obstacle = found.value().front() + ", whose keys the application may compute or compare in another way";
+      has_doubtful_index_ = true;
+    } else {
+      TRY(judge(found));
+      return std::string();
+    }
   }
-  if (found.value().size() == 1 && found.value()[0] == "ok") return {};
-  std::string first = found.value().empty() ? "no answer" : found.value()[0];
+  TRY(check_trees());
+  return shown_name_ + " is checked only in part (" + obstacle + "); the application can run PRAGMA integrity_check";
+}
+
+// A newer SQLite's functions may give other results, and an application may replace lower() or NOCASE.
+bool SourceDatabase::are_about_computed_keys(const std::vector<std::string>& findings) {
+  const Findings endings = connection_->rows(
+      "SELECT ' index ' || s.name FROM sqlite_schema s WHERE type = 'index' AND EXISTS "
+      "(SELECT 1 FROM pragma_index_xinfo(s.name) WHERE cid = -2 OR upper(coll) != 'BINARY')");
+  const auto is_about_them = [&](const std::string& one) {
+    const auto is_its = [&](const std::string& ending) { return one.ends_with(ending); };
+    return one.starts_with("row ") && std::ranges::any_of(endings.value(), is_its);
+  };
+  return endings.ok() && !findings.empty() && std::ranges::all_of(findings, is_about_them);
+}
+
+Status SourceDatabase::check_trees() {
+  sqlite3_collation_needed(connection_->handle(), nullptr, add_placeholder_collation);
+  TRY(connection_->exec("PRAGMA ignore_check_constraints=ON"));
+  const auto quick_check = [this](const std::string& argument) {
+    Findings found = connection_->rows("PRAGMA quick_check" + argument);
+    // SQLite heads its findings about b-trees so. Those about values depend on definitions that it may have misread.
+    if (found.ok()) std::erase_if(found.value(), [](const std::string& one) { return !one.starts_with("***"); });
+    return found;
+  };
+  // A check of the whole file would take the pages of an unparsed table for leaked ones.
+  if (schema_complaint_.empty()) {
+    if (const Findings found = quick_check(""); !needs_application(found)) return judge(found);
+  }
+  // The PRAGMA takes a name that begins like a number for a limit.
+  const std::vector<std::string> tables = TRY(connection_->rows(
+      "SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage != 0 AND name NOT GLOB '[0-9+-]*'"));
+  for (const std::string& table : tables) {
+    if (const Findings found = quick_check("=" + rows::sql_name(table)); !needs_application(found)) TRY(judge(found));
+  }
+  return {};
+}
+
+Status SourceDatabase::judge(const Findings& findings) const {
+  if (!findings.ok()) {
+    const Error& why = findings.error();
+    if (why.code() != ErrorCode::kCorrupt) return why.with_context(shown_name_ + " cannot be checked");
+    return bad_import(why.code(), shown_name_ + " is damaged: " + why.message());
+  }
+  const std::vector<std::string>& found = findings.value();
+  if (found.empty() || found == std::vector<std::string>{"ok"}) return {};
+  std::string first = found[0];
   std::replace(first.begin(), first.end(), '\n', ' ');
   return bad_import(ErrorCode::kCorrupt,
-                    shown_name_ + " is damaged: " + first + (found.value().size() > 1 ? ", and more" : ""));
+                    shown_name_ + " is damaged: " + first + (found.size() > 1 ? ", and more" : ""));
 }
 
 }  // namespace litefs

@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "env/file.h"
 #include "sql/sqlite_connection.h"
@@ -20,9 +21,13 @@ class SourceDatabase {
   static Result<std::unique_ptr<SourceDatabase>> open(FileSystem& files, const std::string& path,
                                                       SqliteConnection::Mode mode, const std::string& shown_name);
 
-  // Runs PRAGMA integrity_check. kCorrupt, with what it found.
-  Status check();
+  // Runs PRAGMA integrity_check. kCorrupt, with what it found. If that needs the application's SQLite, collations or
+  // functions, it checks the b-trees that this SQLite can find, and answers a warning. Empty: all is checked.
+  // `excuses_keys`: the same holds for wrong keys in indexes with an expression or a collation.
+  Result<std::string> check(bool excuses_keys = false);
 
+  // After check(): whether it has passed over something that may be damage.
+  bool may_be_damaged() const { return !schema_complaint_.empty() || has_doubtful_index_; }
   SqliteConnection& connection() { return *connection_; }
   uint32_t page_size() const { return page_size_; }
   uint64_t size_bytes() const { return size_pages_ * page_size_; }
@@ -33,9 +38,14 @@ class SourceDatabase {
   SourceDatabase(std::unique_ptr<SqliteConnection> connection, std::string shown_name)
       : connection_(std::move(connection)), shown_name_(std::move(shown_name)) {}
   Status begin(FileSystem& files);
+  bool are_about_computed_keys(const std::vector<std::string>& findings);
+  Status check_trees();
+  Status judge(const Result<std::vector<std::string>>& findings) const;
 
   const std::unique_ptr<SqliteConnection> connection_;
   const std::string shown_name_;
+  std::string schema_complaint_;  // of SqliteConnection::load_schema()
+  bool has_doubtful_index_ = false;
   uint32_t page_size_ = 0;
   uint64_t size_pages_ = 0;
   bool is_wal_ = false;

@@ -18,8 +18,8 @@ Status check_cancelled(const ImportJob& job) {
 }
 
 // The check of a large file takes minutes, and SQLite may have no progress handler. So another thread interrupts it.
-Status check_until_cancelled(SourceDatabase& source, const ImportJob& job) {
-  std::future<Status> checked = std::async(std::launch::async, [&] { return source.check(); });
+Result<std::string> check_until_cancelled(SourceDatabase& source, const ImportJob& job) {
+  std::future<Result<std::string>> checked = std::async(std::launch::async, [&] { return source.check(); });
   while (checked.wait_for(kCancelLookEvery) == std::future_status::timeout) {
     if (job.is_cancelled()) sqlite3_interrupt(source.connection().handle());
   }
@@ -46,7 +46,8 @@ Status import_through_vfs(NodeAccess& access, Node& node, const ImportJob& job) 
   // The file is the node's own copy, so SQLite may write beside it, as it does to read one in WAL mode.
   const std::unique_ptr<SourceDatabase> source =
       TRY(SourceDatabase::open(access.files(), job.file, SqliteConnection::Mode::kReadWrite, job.file));
-  TRY(check_until_cancelled(*source, job));
+  const std::string warning = TRY(check_until_cancelled(*source, job));
+  if (!warning.empty()) access.log().warning("an import is checked only in part").kv("detail", warning);
   TRY(import_into(target, *source, options));
   return {};
 }

@@ -1,6 +1,6 @@
 #include "node/database_catalog.h"
 
-#include "db/apply/deleted_states.h"
+#include "db/kept/deleted_states.h"
 #include "db/lifecycle/adoption.h"
 #include "db/lifecycle/file_sharing.h"
 #include "db/lifecycle/lifecycle.h"

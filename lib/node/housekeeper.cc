@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "db/apply/deleted_states.h"
 #include "db/capture/journal_capture.h"
 #include "db/files/retired_files.h"
+#include "db/kept/deleted_states.h"
 #include "db/lifecycle/lifecycle.h"
 #include "db/state/history.h"
 #include "env/process.h"
@@ -29,6 +29,13 @@ uint64_t worth_keeping(const DatabaseInfo& info) {
   constexpr uint64_t kBytesMin = 4u << 20;
   if (info.size_pages == 0) return 1;  // a deletion is one record
   return std::max(kBytesMin, kTimesDatabase * info.size_pages * info.page_size);
+}
+
+Status sync_files(FileSystem& files, const DatabasePaths& paths) {
+  for (const std::string& path : {paths.wal(), paths.database()}) {
+    if (const std::unique_ptr<File> file = TRY(files.open_if_there(path, OpenMode::kReadOnly))) TRY(file->sync());
+  }
+  return {};
 }
 
 }  // namespace
@@ -142,17 +149,36 @@ void Housekeeper::capture_missed_end(const std::shared_ptr<Database>& database) 
   });
 }
 
+// What a log may have while the disk runs short. Entries that the backup or a replica still needs stay all the same.
+uint64_t Housekeeper::room_for_log(const DatabaseInfo& info) {
+  constexpr uint64_t kSmallLogBytes = 8u << 20;
+  if (info.log_bytes <= kSmallLogBytes) return UINT64_MAX;
+  const Result<std::unique_ptr<File>> directory = env_.files.open(options_.data_dir + "/.", OpenMode::kReadOnly);
+  const Result<uint64_t> free_bytes = directory.ok() ? directory.value()->free_bytes() : directory.error();
+  return free_bytes.ok() ? std::max(free_bytes.value() / 4, kSmallLogBytes) : UINT64_MAX;
+}
+
 void Housekeeper::trim_log(Database& database) {
-  if (database.state() != DatabaseState::kReady) return;
+  // The log of a plain file with a rollback journal grows while it is fenced (db/plain/journaled_file.h).
+  const bool is_fenced = options_.program.serve.is_on && database.state() == DatabaseState::kFenced;
+  if (database.state() != DatabaseState::kReady && !is_fenced) return;
   const Retention kept = retention();
   const int64_t older_than_ms = env_.clock.wall_ms() - kept.age_ms;
   const DatabaseInfo info = database.info();
   History::LogBytes bytes{.max = kept.bytes, .held_max = 2 * kept.bytes};
   // What a user has asked for is kept, but of a deleted database.
   if (!kept.bytes_given) bytes.settled_max = worth_keeping(info);
+  if (const uint64_t room = kept.bytes_given ? UINT64_MAX : room_for_log(info); info.log_bytes > room) {
+    bytes.settled_max = std::min(bytes.settled_max, room);
+    // Uploads can fill a disk within the minute that is kept for a power cut. Only the archive is synced instead, as
+    // closing another database's file would drop the locks of an application in this process.
+    if (database.name() == kArchiveName && sync_files(env_.files, database.paths()).ok())
+      bytes.max = std::min(bytes.max, room);
+  }
   if (info.size_pages == 0) bytes.max = worth_keeping(info);
   Status trimmed = database.history().trim(older_than_ms, bytes);
-  if (!trimmed.ok()) env_.log.warning("retention failed").kv("database", database.name()).error(trimmed.error());
+  if (trimmed.ok() || (is_fenced && trimmed.error().code() == ErrorCode::kBusy)) return;
+  env_.log.warning("retention failed").kv("database", database.name()).error(trimmed.error());
 }
 
 void Housekeeper::trim_logs() {
@@ -171,7 +197,7 @@ void Housekeeper::trim_grown_logs() {
   post_once("retention", [this] {
     for (const std::shared_ptr<Database>& database : store_.open_ones()) {
       const DatabaseInfo info = database->info();
-      if (info.log_bytes > 2 * worth_keeping(info)) trim_log(*database);
+      if (info.log_bytes > std::min(2 * worth_keeping(info), room_for_log(info))) trim_log(*database);
     }
   });
 }

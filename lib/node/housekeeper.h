@@ -60,6 +60,7 @@ class Housekeeper {
   void tell_of_limit();
   void start_if_fenced(const std::shared_ptr<Database>& database);
   void capture_missed_end(const std::shared_ptr<Database>& database);
+  uint64_t room_for_log(const DatabaseInfo& info);
   void trim_log(Database& database);
   void trim_logs();
   void trim_grown_logs();

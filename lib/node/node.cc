@@ -4,8 +4,8 @@
 #include <cstdlib>
 #include <future>
 
-#include "db/apply/deleted_states.h"
 #include "db/files/retired_files.h"
+#include "db/kept/deleted_states.h"
 #include "db/lifecycle/lifecycle.h"
 #include "db/plain/parking.h"
 #include "env/data_layout.h"
@@ -165,7 +165,7 @@ Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, c
     TRY(environment.files.remove_if_there(options.data_dir + "/" + kIpcSocketName));
   }
   // Only `litefs serve` keeps these up to date.
-  const bool was_served = environment.files.info(options.data_dir + "/db/.role").ok();
+  const bool was_served = TRY(environment.files.exists(options.data_dir + "/db/.role"));
   for (const char* name : {"/db/.primary", "/db/.role", "/db/.lag", "/db/.commit.sock"}) {
     if (!options.program.serve.is_on)
       static_cast<void>(environment.files.remove_if_there(options.data_dir + name).ok());
@@ -265,7 +265,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   TRY(make_roles(parts));
   outputs_ = std::make_unique<OutputGate>(parts, *relay_, roles_->tracker());
   starter_ = std::make_unique<DatabaseStarter>(phase_, parts, *dead_mounts_, live_);
-  incidents_ = std::make_unique<IncidentWatch>(parts, *roles_, watchers());
+  incidents_ = std::make_unique<IncidentWatch>(parts, *roles_, watchers(), *relay_);
   reporter_ =
       std::make_unique<StatusReporter>(*relay_, parts, *roles_, *incidents_, address_check_, bucket_follower_.get());
   const auto start_fenced = [this, &loop = threads.loop](Database& database) {

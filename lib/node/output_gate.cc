@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/planted_bug.h"
 #include "db/capture/foreign_writes.h"
 #include "db/lifecycle/lifecycle.h"
 #include "node/core/backup_control.h"
@@ -352,7 +353,13 @@ void OutputGate::step_ended(const std::shared_ptr<Round>& round, const Status& s
   for (const Wait& wait : round->waits) {
     CHECK_LE(wait.since.terms, now.terms);
     const bool is_one_term = now.terms == wait.since.terms + (wait.since.is_primary ? 0 : 1);
-    wait.done(outcome.ok() && !is_one_term ? lost_role() : outcome);
+    const Status answer = outcome.ok() && !is_one_term && !PLANTED("response-of-former-term") ? lost_role() : outcome;
+    if (answer.ok()) {
+      // Between two terms another node may have led, and dropped the writes that the response tells of.
+      CHECK(now.is_primary);
+      if (wait.since.is_primary) CHECK_EQ(wait.since.terms, now.terms);
+    }
+    wait.done(answer);
   }
 }
 

@@ -156,6 +156,7 @@ NodeStatus StatusReporter::status_on_loop() {
     status.lag_ms = replica->lag_ms();
     status.detail = replica->detail();
     status.waits_for = replica->first_sync().waits_for();
+    if (roles_.static_return().delays_start()) status.waits_for = "an answer from its last replicas";
   } else if (parts_.databases.is_primary()) {
     status.lag_ms = 0;
     if (address_check_) status.detail = address_check_->trouble();

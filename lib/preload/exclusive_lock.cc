@@ -134,6 +134,17 @@ __attribute__((noinline)) bool borrow_file(int fd, CommitRequest::Kind kind) {
   return is_taken;
 }
 
+// The node reads a file with a rollback journal now and then, and the application may have no busy timeout.
+bool outwait_comparison(int fd, const struct flock& lock) {
+  constexpr int64_t kComparisonMaxMs = 10'000;
+  constexpr timespec kLookEvery{.tv_sec = 0, .tv_nsec = 500'000};
+  if (!is_locked_by_node(fd, kJournalChoiceByte, 1)) return false;
+  const int64_t until_ms = boottime_ms() + kComparisonMaxMs;
+  while (is_locked_by_node(fd, lock.l_start, lock.l_len) && boottime_ms() < until_ms)
+    syscall(SYS_nanosleep, &kLookEvery, nullptr);
+  return set_lock(fd, F_SETLK, F_WRLCK, lock.l_start, lock.l_len);
+}
+
 }  // namespace
 
 void note_lock(int fd, const struct flock& lock) {
@@ -182,7 +193,7 @@ bool take_exclusive_from_node(int fd, const struct flock& lock) {
     if (set_lock(fd, F_SETLK, F_WRLCK, lock.l_start, lock.l_len)) return true;
     if (!is_nodes()) return false;
   }
-  return is_in_wal_mode(fd) && borrow_file(fd, note_purpose(fd));
+  return is_in_wal_mode(fd) ? borrow_file(fd, note_purpose(fd)) : outwait_comparison(fd, lock);
 }
 
 }  // namespace litefs

@@ -6,8 +6,8 @@
 // - A connection that closes has an idle index, and would checkpoint if it were the last. The node does that in its
 //   place, and the close waits for it. So the file alone is the whole database when the close returns.
 // - A connection that leaves WAL mode looks the same as one that closes. But programs choose their journal first of
-//   all. So the node lends the file to a connection that has only read its schema, and stays away for as long as such
-//   connections are open and keep it out of WAL mode.
+//   all. So the node lends the file to a connection that has only read its schema, and only reads it for as long as
+//   such connections are open and keep it out of WAL mode.
 //
 // Thread rule: any thread. SQLite lets one thread of a process at a time lock a database.
 #pragma once

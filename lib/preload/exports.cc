@@ -4,6 +4,8 @@
 
 #include <atomic>
 #include <cstdarg>
+#include <cstdlib>
+#include <cstring>
 
 #include "preload/deep_binding.h"
 #include "preload/file_paths.h"
@@ -65,6 +67,15 @@ int find_own_file(dl_phdr_info* library, size_t /*size*/, void* path) {
   return 0;
 }
 
+// While LD_PRELOAD is set, Deno refuses the subprocesses that --allow-run names.
+void hide_from_deno(const char* library) {
+  const char* const list = getenv("LD_PRELOAD");  // NOLINT(concurrency-mt-unsafe): before main()
+  PathText program;
+  if (!list || strcmp(list, library) != 0 || !program.read_link("/proc/self/exe")) return;
+  const char* const name = strrchr(program.text(), '/');
+  if (name && strcmp(name, "/deno") == 0) unsetenv("LD_PRELOAD");  // NOLINT(concurrency-mt-unsafe): before main()
+}
+
 // dlsym() must not be called in a signal handler, after fork() or within an allocator, where the hooks may be. So they
 // call the kernel until this has run.
 __attribute__((constructor)) void start_library() {
@@ -82,6 +93,7 @@ __attribute__((constructor)) void start_library() {
   const char* path = nullptr;
   dl_iterate_phdr(find_own_file, static_cast<void*>(&path));
   find_own_node(path);
+  if (path && is_library_optional()) hide_from_deno(path);
 }
 
 __attribute__((noinline)) void* open_deep_bound(const char* path, int flags) {

@@ -462,10 +462,11 @@ bool may_replace(int directory, const char* path) {
     return true;
   const auto fd = static_cast<int>(syscall(SYS_openat, directory, path, O_RDWR | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
   if (fd < 0) return true;
-  const bool asks = is_locked_by_node(fd, kSharedLockFirstByte, 1) && look_up(fd, "", nullptr) == Served::kYes;
+  const bool has_node = is_locked_by_node(fd, kSharedLockFirstByte, 1);
+  const bool asks = has_node && look_up(fd, "", nullptr) == Served::kYes;
   const bool may = !asks || ask_node(fd, "", {.kind = CommitRequest::Kind::kLocked}).is_accepted != 0;
   // Frames that the node has just fetched must not be laid over the other file.
-  if (asks && may) tell_node_of_close(fd);
+  if (has_node && may) tell_node_of_close(fd);
   syscall(SYS_close, fd);
   return may;
 }

@@ -20,6 +20,8 @@
 // their memory. So what they know of a descriptor counts only for the process and the file that it was learnt of. If
 // they cannot tell whether a node serves a database, or cannot reach that node, the commit fails.
 //
+// If commits do not need the node, it has no socket for them. Then only closes and renames wait, and nothing fails.
+//
 // They need nothing of the C++ runtime, and of the C library only what glibc and musl both have.
 // Thread rule: any thread. SQLite's locks let one thread at a time write through a descriptor.
 #pragma once

@@ -47,12 +47,13 @@ bool connect_to(int socket, const char* real) {
   address.sun_family = AF_UNIX;
   PathText shorter;
   int directory = -1;
-  if (const size_t size = strlen(path); size >= sizeof address.sun_path) {
-    shorter.add(path, size - strlen(kCommitSocketName));
+  if (strlen(path) >= sizeof address.sun_path) {
+    const char* const last_slash = strrchr(path, '/');
+    shorter.add(path, static_cast<size_t>(last_slash - path));
     directory = static_cast<int>(syscall(SYS_openat, AT_FDCWD, shorter.text(), O_PATH | O_DIRECTORY | O_CLOEXEC));
     if (directory < 0) return false;
     name_descriptor(directory, shorter);
-    path = shorter.add("/").add(kCommitSocketName).text();
+    path = shorter.add(last_slash).text();
   }
   memcpy(address.sun_path, path, strlen(path));
   long connected = 0;
@@ -147,7 +148,7 @@ void explain_refusal(int fd, const char* reason) {
 void tell_node_of_close(int fd) {
   ServedFile place;
   CommitAnswer answer;
-  if (boottime_ms() >= closes_wait_from_ms && find_node(fd, "", place) == Served::kYes)
+  if (boottime_ms() >= closes_wait_from_ms && find_node_for_close(fd, place))
     ask_once(fd, place, {.kind = CommitRequest::Kind::kClosed}, answer);
 }
 

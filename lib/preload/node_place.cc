@@ -25,6 +25,7 @@ struct OwnNode {
   char mount_link[PATH_MAX];
   ChosenPatterns chosen;
   const char* all_data_dirs;  // as in kDataDirsVariable. Null: there is one node at most
+  bool is_optional;           // as in kOptionalVariable
 } own;
 
 std::atomic<bool> has_met_asynchronous{false};
@@ -42,6 +43,15 @@ const char* in_data_dir(const char* name, PathText& path) {
   return path.cut(0).add(own.data_dir).add("/").add(name).text();
 }
 
+// `cp -a` copies a socket with its time, which is then older than the new file. No node has ever listened on that.
+bool is_copied_socket(const char* real) {
+  struct statx file {};
+  if (syscall(SYS_statx, AT_FDCWD, reachable_path(real), AT_SYMLINK_NOFOLLOW, STATX_MTIME | STATX_BTIME, &file) != 0)
+    return false;
+  const auto in_ns = [](const statx_timestamp& time) { return time.tv_sec * 1'000'000'000 + time.tv_nsec; };
+  return (file.stx_mask & STATX_BTIME) != 0 && in_ns(file.stx_mtime) < in_ns(file.stx_btime);
+}
+
 // Leaves the socket's path in place.socket.
 Sight look_for_socket(ServedFile& place, size_t directory_size) {
   struct stat socket {};
@@ -54,7 +64,16 @@ Sight look_for_socket(ServedFile& place, size_t directory_size) {
   place.socket.add(kCommitSocketName);
   // Anybody could put a socket into a directory such as /tmp, and would get the files below it.
   const bool is_planted = (directory.st_mode & S_IWOTH) != 0 && socket.st_uid != directory.st_uid && socket.st_uid != 0;
-  return is_planted ? Sight::kAbsent : Sight::kPresent;
+  // If the own node's directory is such a copy, as after a move to another disk, find_by_own_node() finds it.
+  const bool is_copy = own.data_dir[0] != '\0' && is_copied_socket(place.socket.text());
+  return is_planted || is_copy ? Sight::kAbsent : Sight::kPresent;
+}
+
+// place.socket names a directory, and then the socket in it.
+bool may_have_socket(ServedFile& place, const char* name) {
+  struct stat socket {};
+  const Sight sight = look_at(place.socket.add(name).text(), socket);
+  return sight == Sight::kPresent || (sight == Sight::kHidden && !own.is_optional);
 }
 
 // Sets place.name if the file lies below `root`.
@@ -72,13 +91,16 @@ bool lies_behind_link(const char* link_name, const char* first_target, ServedFil
   return (!link || errno == EACCES) && lies_below(first_target, place);
 }
 
-Served find_by_own_node(ServedFile& place) {
+bool lies_with_own_node(ServedFile& place) {
   place.is_linked =
       lies_behind_link("db", own.db_link, place) || lies_behind_link(kMountLinkName, own.mount_link, place);
-  if (!place.is_linked && !lies_below(in_data_dir("db", place.socket), place)) return Served::kNo;
+  return place.is_linked || lies_below(in_data_dir("db", place.socket), place);
+}
+
+Served find_by_own_node(ServedFile& place) {
+  if (!lies_with_own_node(place)) return Served::kNo;
   in_data_dir(place.is_linked ? "" : "db/", place.socket);
-  struct stat socket {};
-  return look_at(place.socket.add(kCommitSocketName).text(), socket) == Sight::kAbsent ? Served::kNo : Served::kYes;
+  return may_have_socket(place, kCommitSocketName) ? Served::kYes : Served::kNo;
 }
 
 bool cut_suffix(PathText& path, const char* suffix) {
@@ -139,13 +161,14 @@ bool follow_to_sockets(PathText& directory) {
   struct stat there {};
   const bool is_read = syscall(SYS_read, fd, named, sizeof named - 1) > 0 && syscall(SYS_fstat, fd, &file) == 0;
   syscall(SYS_close, fd);
-  if (!is_read || look_at(named, there) != Sight::kPresent || there.st_uid != file.st_uid) return false;
+  if (!is_read || look_at(named, there) != Sight::kPresent) return false;
+  if (there.st_uid != file.st_uid && there.st_uid != 0) return false;
   directory.cut(0).add(named);
   return true;
 }
 
 // place.socket names a data directory. Its link and its socket are in it, or in the directory that it names.
-bool is_served_from(ServedFile& place, bool is_one_of_many) {
+bool is_served_from(ServedFile& place, const char* socket_name, bool is_one_of_many) {
   const bool is_apart = follow_to_sockets(place.socket);
   if (!is_apart && !is_one_of_many) return false;
   const size_t size = place.socket.size();
@@ -153,19 +176,20 @@ bool is_served_from(ServedFile& place, bool is_one_of_many) {
   if (PathText root; !link || !root.read_link(link) || !lies_below(root.text(), place)) return false;
   if (is_one_of_many && leaves_out(place.socket.cut(size).add("/").add(kChosenName).text(), {}, place.name))
     return false;
-  struct stat socket {};
-  if (look_at(place.socket.cut(size).add("/").add(kCommitSocketName).text(), socket) == Sight::kAbsent) return false;
+  place.socket.cut(size).add("/");
+  if (!may_have_socket(place, socket_name)) return false;
   if (is_apart) has_met_asynchronous = true;
   return place.is_linked = true;
 }
 
-bool is_served_by_any(ServedFile& place) {
-  if (!own.all_data_dirs) return place.socket.cut(0).add(own.data_dir).size() != 0 && is_served_from(place, false);
+bool is_served_by_any(ServedFile& place, const char* socket_name) {
+  if (!own.all_data_dirs)
+    return place.socket.cut(0).add(own.data_dir).size() != 0 && is_served_from(place, socket_name, false);
   for (const char* at = own.all_data_dirs; *at != '\0';) {
     const char* const colon = strchr(at, ':');
     const size_t size = colon ? static_cast<size_t>(colon - at) : strlen(at);
     place.socket.cut(0).add(at, size);
-    if (is_served_from(place, true)) return true;
+    if (is_served_from(place, socket_name, true)) return true;
     at += size + (colon ? 1 : 0);
   }
   return false;
@@ -194,6 +218,8 @@ void set_own_node(const char* data_dir) {
 }
 
 void find_own_node(const char* library) {
+  const char* const optional = getenv(kOptionalVariable);  // NOLINT(concurrency-mt-unsafe): see the thread rule
+  own.is_optional = optional && optional[0] == '1';
   // NOLINTNEXTLINE(concurrency-mt-unsafe): see the thread rule
   if (const char* const all = getenv(kDataDirsVariable); all && all[0] == '/') own.all_data_dirs = lasting_copy(all);
   const char* const named = getenv(kDataDirVariable);  // NOLINT(concurrency-mt-unsafe): see the thread rule
@@ -210,7 +236,7 @@ void find_own_node(const char* library) {
 }
 
 Served find_node(int fd, const char* suffix, ServedFile& place) {
-  if (!find_real_path(fd, place.file)) return Served::kUnknown;
+  if (!find_real_path(fd, place.file)) return own.is_optional ? Served::kNo : Served::kUnknown;
   cut_suffix(place.file, " (deleted)");
   if (place.file.text()[0] != '/' || !cut_suffix(place.file, suffix)) return Served::kOtherFile;
   bool is_any_hidden = false;
@@ -222,11 +248,21 @@ Served find_node(int fd, const char* suffix, ServedFile& place) {
     place.name = place.file.text() + size + 1;
     return Served::kYes;
   }
-  if (is_served_by_any(place)) return Served::kYes;
+  if (is_served_by_any(place, kCommitSocketName)) return Served::kYes;
   if (own.all_data_dirs) return Served::kNo;
   if (own.data_dir[0] != '\0') return find_by_own_node(place);
-  return is_any_hidden ? Served::kUnknown : Served::kNo;
+  return is_any_hidden && !own.is_optional ? Served::kUnknown : Served::kNo;
 }
+
+bool find_node_for_close(int fd, ServedFile& place) {
+  if (const Served served = find_node(fd, "", place); served != Served::kNo) return served == Served::kYes;
+  if (is_served_by_any(place, kCloseSocketName)) return true;
+  if (own.data_dir[0] == '\0' || !lies_with_own_node(place)) return false;
+  in_data_dir("", place.socket);
+  return may_have_socket(place, kCloseSocketName);
+}
+
+bool is_library_optional() { return own.is_optional; }
 
 bool has_met_asynchronous_node() { return has_met_asynchronous; }
 

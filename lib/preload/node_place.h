@@ -30,6 +30,10 @@ void find_own_node(const char* library);
 
 // `suffix`: what follows the database's name in the name of the file that `fd` has open. `place` is set for kYes.
 Served find_node(int fd, const char* suffix, ServedFile& place);
+// The same for a database's close, which a node also wants to hear of if commits do not need it (kCloseSocketName).
+bool find_node_for_close(int fd, ServedFile& place);
+// As in kOptionalVariable.
+bool is_library_optional();
 // Whether the process has been served by a node that takes its sockets away when it stops (env/data_layout.h).
 bool has_met_asynchronous_node();
 // Whether the own node's serve.databases is known to leave this database out.

@@ -12,6 +12,8 @@
 namespace litefs {
 
 inline constexpr char kCommitSocketName[] = ".commit.sock";
+// The socket's name if commits do not need the node. It lies beside the node's other sockets, and takes only kClosed.
+inline constexpr char kCloseSocketName[] = "close.sock";
 // In the data directory itself, which applications cannot write.
 inline constexpr char kPreloadName[] = "litefs-preload.so";
 // In the data directory: a link to the mount, while that forwards writes.
@@ -27,6 +29,8 @@ inline constexpr char kSocketsFileName[] = "sockets";
 inline constexpr char kDataDirVariable[] = "LITEFS_DATA_DIR";
 // With a node for each store: all their data directories, with a colon between two.
 inline constexpr char kDataDirsVariable[] = "LITEFS_DATA_DIRS";
+// If it is 1, a process that cannot see whether a node serves a file commits as it would without the library.
+inline constexpr char kOptionalVariable[] = "LITEFS_PRELOAD_OPTIONAL";
 
 // Lock bytes of a database.
 inline constexpr int kPendingLockByte = 0x40000000;

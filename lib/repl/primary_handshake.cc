@@ -165,7 +165,8 @@ void PrimaryHandshake::welcome(const wire::Hello& hello, const NodeIdentity& sel
                            .wall_ms = clock_.wall_ms(),
                            .seen = epochs.seen,
                            .seen_of = epochs.seen_of,
-                           .synced = epochs.synced});
+                           .synced = epochs.synced,
+                           .stamp = epochs.stamp});
   // A replica that feeds another one names its primary in `self`.
   if (hello.kind == wire::kKindReplication) link_.send(source_.identity().software);
 }

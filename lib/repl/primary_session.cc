@@ -82,7 +82,7 @@ Status PrimarySession::dispatch(const wire::Frame& frame) {
         return {};
       }
       if (frame.type == FrameType::kSynced) {
-        source_.replica_synced(link_.peer().node);
+        source_.replica_synced(link_.peer().node, TRY(wire::Synced::parse(frame.payload)).stamp);
         return {};
       }
       if (frame.type == FrameType::kHandoff) {

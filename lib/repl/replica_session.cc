@@ -373,11 +373,11 @@ void ReplicaSession::want_database(const wire::DatabaseHeld& held) {
   if (phase_ == Phase::kStreaming) send(wire::DatabaseWanted{.held = held});
 }
 
-void ReplicaSession::tell_synced() {
+void ReplicaSession::tell_synced(uint64_t stamp) {
   if (phase_ != Phase::kStreaming) return;
   send_acks();
   if (sink_.has_disk_trouble()) send_heartbeat();  // SYNCED would make this node a successor until the next one
-  send(wire::Synced{});
+  send(wire::Synced{stamp});
 }
 
 void ReplicaSession::want_handoff() {

@@ -63,7 +63,7 @@ class ReplicaSession {
   // over.
   void refuse_database(uint32_t stream_id, const std::string& why);
   void want_database(const wire::DatabaseHeld& held);
-  void tell_synced();
+  void tell_synced(uint64_t stamp = 0);
   void want_handoff();
   void tell(const wire::Turn& turn);
   // Something is wrong with the connection itself: ends the session, saying why.

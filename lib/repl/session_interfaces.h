@@ -45,6 +45,7 @@ struct EpochsSeen {
   Epoch seen{};
   NodeId seen_of{};
   Epoch synced{};
+  uint64_t stamp = 0;
 };
 
 // Where a record stands in its database's history.
@@ -77,9 +78,11 @@ struct PrimaryDatabase {
   std::optional<Permissions> permissions{};  // of its file; nothing: not known
   std::optional<TxId> commit{};              // through which its log is committed; nothing: all of it
   std::optional<Position> last_real{};       // it has diverged, and its files have all commits through this position
+  std::optional<Position> lost_at{};         // its file is gone, and its log ended at this position
 
   // Adds what the answer to a survey says of it (wire_cluster.h).
   void add_to_survey(std::vector<wire::DatabaseHeld>& answer) const {
+    if (lost_at) answer.insert(answer.end(), {{name, DatabaseId(), position}, {name, DatabaseId(), *lost_at}});
     if (last_real) answer.push_back({name, DatabaseId(), *last_real});
     answer.push_back({name, readable ? id : DatabaseId(), position});
   }
@@ -207,7 +210,7 @@ class PrimarySource {
   virtual void promise(const NodeIdentity& /*candidate*/, std::function<void(const Status&)> /*done*/) {}
   // As whom this node, which is not the primary, serves a fetch or feeds a replica. The error says why it does not.
   virtual Result<NodeIdentity> feeds_as(const NodeIdentity&) { return Error(ErrorCode::kUnsupported, "it feeds none"); }
-  virtual void replica_synced(NodeId) {}
+  virtual void replica_synced(NodeId, uint64_t /*stamp*/) {}
   // With each heartbeat of the replica.
   virtual void replica_disk(NodeId, bool /*has_trouble*/) {}
   virtual void handoff_wanted(NodeId) {}

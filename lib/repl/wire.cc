@@ -178,6 +178,7 @@ void Welcome::append_to(Bytes& out) const {
   w.varint(seen.value);
   w.le64(seen_of.value);
   w.varint(synced.value);
+  if (stamp != 0) w.le64(stamp);
 }
 
 Result<Welcome> Welcome::parse(ByteView payload) {
@@ -197,6 +198,7 @@ Result<Welcome> Welcome::parse(ByteView payload) {
     h.seen_of.value = TRY(r.le64());
     h.synced.value = TRY(r.varint());
   }
+  if (r.remaining() >= sizeof h.stamp) h.stamp = TRY(r.le64());
   // A node that has joined no cluster yet says so to who asks what it is.
   const bool is_new = h.cluster_id == 0 && h.epoch.value == 0;
   if ((h.cluster_id == 0 && !is_new) || h.node.value == 0) return bad("WELCOME", "an id is missing");

@@ -28,7 +28,7 @@
 //   03 WELCOME (+) p→r
 //        v version, u64 cluster id, u64 node id, v epoch, str host name, str url,
 //        v wall clock ms, v highest epoch seen, u64 id of the node whose epoch that is ("seen of"), v the last epoch
-//        with whose primary it was SYNCED
+//        with whose primary it was SYNCED, u64 its disk's stamp (node/authority/disk.h; left out if it has none)
 //   04 REFUSE (+) p→r
 //        u8 code (RefuseCode), str text, str url of the primary ("" when unknown)
 //   05 DATABASE p→r
@@ -276,6 +276,7 @@ struct Welcome {
   Epoch seen{};  // the highest
   NodeId seen_of{};
   Epoch synced{};
+  uint64_t stamp = 0;
 
   void append_to(Bytes& out) const;
   static Result<Welcome> parse(ByteView payload);

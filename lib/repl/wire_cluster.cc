@@ -41,7 +41,14 @@ Error Handoff::refusal() const {
   return {ErrorCode::kBusy, text, text.ends_with(kLater) ? ErrorCause::kHandoffLater : ErrorCause::kNone};
 }
 
-void Synced::append_to(Bytes& out) const { const FrameWriter empty(out, FrameType::kSynced); }
+void Synced::append_to(Bytes& out) const {
+  FrameWriter w(out, FrameType::kSynced);
+  if (stamp != 0) w.le64(stamp);
+}
+
+Result<Synced> Synced::parse(ByteView payload) {
+  return Synced{payload.size() >= sizeof(uint64_t) ? load_le64(payload.data()) : 0};
+}
 
 void Turn::append_to(Bytes& out) const {
   FrameWriter w(out, FrameType::kTurn);

@@ -8,7 +8,8 @@
 //   82 HANDOFF (+) both ways
 //        u8 step (0 = the replica wants to be the primary, 1 = it may not, 2 = a static lease is its own now), str why
 //   83 SYNCED (+) r→p
-//        nothing. The replica has all that the primary named in DATABASES_HELD, and no other history.
+//        nothing, or u64 the new stamp of its disk. The replica has all that the primary named in DATABASES_HELD, and
+//        no other history. It says so again for each new stamp.
 //
 // A SURVEY is a HELLO of kind 4, by a candidate for the epoch that it names. A node of the same cluster *promises* that
 // epoch, unless it has seen a higher one, or this one of another node: it stores the epoch, leaves its primary or stops
@@ -16,6 +17,8 @@
 // closes. It has promised where `seen` and `seen of` are the candidate's. Positions are those of the logs; database id
 // zero says that the database cannot be read now. Epoch 0 asks for no promise. A database that has stray writes on top
 // of its last real position is named twice in a row: at that position with id zero, and then as it is.
+// One whose file is gone may be named three times: as it is, at the end of its former log, and as it is again. Releases
+// up to 0.4.0 read only the first and the last.
 //
 // A FETCH is a HELLO of kind 5, by the candidate whom the node has promised. The course is that of replication, with
 // the node in the primary's place, for the databases that the candidate names in DATABASES_HELD and no others.
@@ -52,7 +55,10 @@ struct Handoff {
 };
 
 struct Synced {
+  uint64_t stamp = 0;
+
   void append_to(Bytes& out) const;
+  static Result<Synced> parse(ByteView payload);
 };
 
 }  // namespace litefs::wire

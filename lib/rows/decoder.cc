@@ -1,6 +1,21 @@
 #include "rows/decoder.h"
 
 namespace litefs::rows {
+namespace {
+
+std::shared_ptr<const TableLayout> layout_of(const SchemaObject& table) {
+  const Result<std::shared_ptr<const TableLayout>> read = TableLayout::of(table.name, table.sql);
+  return read.ok() ? read.value() : TableLayout::unreadable(table.name, table.sql, read.error());
+}
+
+// By the type of its root page. A damaged page fails later, in the walk.
+Result<bool> is_rowid_tree(const TreeReader& reader, Pgno root) {
+  const Result<std::shared_ptr<const TreePage>> page = reader.page(root, true);
+  if (!page.ok() && page.error().code() != ErrorCode::kCorrupt) return page.error();
+  return page.ok();
+}
+
+}  // namespace
 
 Status Decoder::decode(const PageChange& change, const ChangeSink& sink) {
   const Readers readers{TRY(TreeReader::open(change.before)), TRY(TreeReader::open(change.after))};
@@ -10,7 +25,7 @@ Status Decoder::decode(const PageChange& change, const ChangeSink& sink) {
   if (!std::exchange(has_new_settings_, false) && schema_ == former) {
     TRY(decode_tables(readers, tables_, sink));
   } else {
-    Tables next = TRY(tables_of_schema());
+    Tables next = TRY(tables_of_schema(readers.after));
     TRY(decode_tables(readers, next, sink));
     tables_ = std::move(next);
   }
@@ -34,7 +49,7 @@ Status Decoder::decode_schema(const Readers& readers) {
 }
 
 // A table keeps its number in the map for as long as its old records mean the same.
-Result<Decoder::Tables> Decoder::tables_of_schema() {
+Result<Decoder::Tables> Decoder::tables_of_schema(const TreeReader& reader) {
   Tables next;
   for (const auto& [rowid, object] : schema_->objects) {
     if (!object.is_stored_table() || !settings_.takes(*schema_, object.name)) continue;
@@ -43,12 +58,13 @@ Result<Decoder::Tables> Decoder::tables_of_schema() {
     Table table{.owner_sql = owner ? owner->sql : ""};
     if (known != tables_.end() && known->second.owner_sql == table.owner_sql) table = known->second;
     if (!table.layout || table.layout->sql() != object.sql) {
-      const auto former = std::exchange(table.layout, TRY(TableLayout::of(object.name, object.sql)));
+      const auto former = std::exchange(table.layout, layout_of(object));
       if (!former || !settings_.extends_tables || !table.layout->extends(*former)) table.tree.table = ++last_table_;
       if (last_table_ > PageMap::kTableMax) return Error(ErrorCode::kNoSpace, "too many tables have been created");
     }
     table.tree.root = object.root;
     table.tree.has_rowid = table.layout->has_rowid();
+    if (!table.layout->readable().ok()) table.tree.has_rowid = TRY(is_rowid_tree(reader, object.root));
     if (!next.emplace(object.name, table).second)
       return Error(ErrorCode::kCorrupt, "the schema has the table " + object.name + " twice");
   }
@@ -69,7 +85,7 @@ Status Decoder::decode_tables(const Readers& readers, const Tables& next, const 
   }
   for (const auto& [name, table] : next) {
     const Table* const before = counterpart(tables_, table);
-    if (!before) TRY(sink.table({TableChange::Kind::kCreated, *table.layout}));
+    if (!before && table.layout->readable().ok()) TRY(sink.table({TableChange::Kind::kCreated, *table.layout}));
     if (before && before->layout != table.layout)
       TRY(sink.table({TableChange::Kind::kExtended, *table.layout, before->layout->columns().size()}));
     TRY(decode_tree(readers, before ? *before : none, table, sink));
@@ -83,9 +99,10 @@ Status Decoder::decode_tree(const Readers& readers, const Table& before, const T
   const Status decoded = [&]() -> Status {
     const WalkedPages now = TRY(map_.walk_new(readers.after, after.tree));
     const WalkedPages old = TRY(map_.walk_old(readers.before, before.tree));
-    return sink.row ? compare_trees({map_, layout, old, now, sink.needs_values, sink.keeps_keys, scratch_}, sink.row)
-                    : Status();
+    if (!sink.row || !layout.readable().ok()) return {};
+    return compare_trees({map_, layout, old, now, sink.needs_values, sink.keeps_keys, scratch_}, sink.row);
   }();
+  if (decoded.ok() && sink.row && !layout.readable().ok()) return sink.unreadable(layout);
   if (!decoded.ok() && decoded.error().code() == ErrorCode::kUnsupported)
     return decoded.error().with_context("the table " + layout.name());
   const bool is_damaged = !decoded.ok() && decoded.error().code() == ErrorCode::kCorrupt;

@@ -3,7 +3,8 @@
 //
 // A decoder begins with an empty database, and follows it from state to state. Its work follows the change. Its memory
 // is up to 40 bytes for each page of the database, a few dozen pages, and copies of the one row at hand. Pages are not
-// trusted: what cannot be read is an error that names it, after which the decoder is of no more use.
+// trusted: what cannot be read is an error that names it, after which the decoder is of no more use. A table whose
+// definition this SQLite cannot parse fails alone: the decoder follows its pages, and tells when they change.
 //
 // Thread rule: one thread at a time.
 #pragma once
@@ -40,6 +41,8 @@ struct ChangeSink {
   bool needs_dropped_rows = true;  // of tables that are dropped
   // True: no update changes a primary key. A rowid that has got another key is deleted, and inserted.
   bool keeps_keys = false;
+  // Comes in place of kCreated and the rows, if a table that is not readable() may have changed.
+  std::function<Status(const TableLayout&)> unreadable = [](const TableLayout& of) { return of.readable(); };
 };
 
 struct PageChange {
@@ -83,7 +86,7 @@ class Decoder {
   };
 
   Status decode_schema(const Readers& readers);
-  Result<Tables> tables_of_schema();
+  Result<Tables> tables_of_schema(const TreeReader& reader);
   Status decode_tables(const Readers& readers, const Tables& next, const ChangeSink& sink);
   Status decode_tree(const Readers& readers, const Table& before, const Table& after, const ChangeSink& sink);
 

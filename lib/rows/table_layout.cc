@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <utility>
 
 #include "base/text.h"
 #include "rows/sql_statement.h"
@@ -12,13 +13,18 @@ namespace {
 // Of the column `hidden` of PRAGMA table_xinfo.
 constexpr int64_t kVirtualColumn = 2;
 
-// A database in memory with this table, which has one record of one value.
-Result<std::unique_ptr<SqliteConnection>> database_with(const std::string& name, const std::string& sql) {
+// A database in memory with this table, which has one record of one value. `index` has an index's name and SQL.
+Result<std::unique_ptr<SqliteConnection>> database_with(const std::string& name, const std::string& sql,
+                                                        const Row& index = {}) {
   std::unique_ptr<SqliteConnection> db = TRY(SqliteConnection::open(":memory:", SqliteConnection::Mode::kCreate));
-  TRY(db->exec("CREATE TABLE x AS SELECT 1"));
+  TRY(db->exec("CREATE TABLE x AS SELECT 1 AS k"));
+  if (!index.empty()) TRY(db->exec("CREATE INDEX i ON x(k)"));
   TRY(db->exec("PRAGMA writable_schema=ON"));
   TRY(query(*db, "UPDATE sqlite_schema SET name=?1, tbl_name=?1, sql=?2", {Value::text(name), Value::text(sql)}));
+  if (!index.empty()) TRY(query(*db, "UPDATE sqlite_schema SET name=?1, sql=?2 WHERE type='index'", index));
   TRY(db->exec("PRAGMA writable_schema=RESET"));
+  const std::string complaint = TRY(db->load_schema());
+  if (!complaint.empty()) return Error(ErrorCode::kUnsupported, complaint);
   return db;
 }
 
@@ -50,6 +56,19 @@ Result<std::shared_ptr<const TableLayout>> TableLayout::of(const std::string& na
   if (read.ok()) return std::shared_ptr<const TableLayout>(layout);
   return Error(ErrorCode::kUnsupported,
                "the definition of the table " + name + " cannot be read: " + read.error().message());
+}
+
+std::shared_ptr<const TableLayout> TableLayout::unreadable(const std::string& name, const std::string& sql, Error why) {
+  const auto layout = std::make_shared<TableLayout>();
+  layout->name_ = name;
+  layout->sql_ = sql;
+  layout->readable_ = std::move(why);
+  return layout;
+}
+
+Status TableLayout::check_index(const std::string& name, const std::string& sql) const {
+  TRY(database_with(name_, sql_, {Value::text(name), Value::text(sql)}));
+  return {};
 }
 
 Status TableLayout::read_definition() {
@@ -93,6 +112,7 @@ Result<std::string> TableLayout::rowid_name() const {
 }
 
 bool TableLayout::extends(const TableLayout& older) const {
+  if (!readable_.ok() || !older.readable_.ok()) return false;
   const auto begins_with = [](const auto& all, const auto& part) {
     return all.size() >= part.size() && std::equal(part.begin(), part.end(), all.begin());
   };

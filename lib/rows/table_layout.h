@@ -36,6 +36,13 @@ class TableLayout {
  public:
   // kUnsupported: this SQLite cannot read the definition.
   static Result<std::shared_ptr<const TableLayout>> of(const std::string& name, const std::string& sql);
+  // Stands for a table for which of() has given this error. It has no columns.
+  static std::shared_ptr<const TableLayout> unreadable(const std::string& name, const std::string& sql, Error why);
+
+  // The error of an unreadable table.
+  const Status& readable() const { return readable_; }
+  // kUnsupported: this SQLite cannot read the definition of that index of the table.
+  Status check_index(const std::string& name, const std::string& sql) const;
 
   const std::string& name() const { return name_; }
   const std::string& sql() const { return sql_; }
@@ -63,6 +70,7 @@ class TableLayout {
 
   std::string name_;
   std::string sql_;
+  Status readable_;
   std::vector<Column> columns_;
   std::vector<size_t> key_;
   std::vector<ForeignKey> foreign_keys_;

@@ -48,10 +48,25 @@ CommitPoint point_of(const std::shared_ptr<PacketCall>& call, const CommitReques
 Status CommitServer::listen() {
   const std::string directory = sockets_dir(serve_files_dir(node_.options()));
   const bool is_wanted = needs_preload(node_.options()) || node_.options().lease.promotes_on_write;
-  if (!is_wanted && !TRY(env_.files.exists(directory + "/" + kCommitSocketName))) return {};
+  if (!is_wanted && !TRY(env_.files.exists(directory + "/" + kCommitSocketName))) return listen_for_closes();
   server_ = TRY(PacketServer::listen(directory, kCommitSocketName));
   // The library holds commits back only where it finds the socket, also after a power cut.
   return env_.files.sync_directory(directory);
+}
+
+Status CommitServer::listen_for_closes() {
+  const std::string directory = sockets_dir(node_.options().data_dir), path = directory + "/" + kCloseSocketName;
+  if (!node_.options().program.serve.offers_preload)
+    return TRY(env_.files.exists(path)) ? env_.files.remove(path) : Status();
+  Result<std::unique_ptr<PacketServer>> server = PacketServer::listen(directory, kCloseSocketName);
+  if (!server.ok()) {
+    env_.log.warning("closes do not wait for a checkpoint, so do not copy or replace a database just after one")
+        .error(server.error());
+    return {};
+  }
+  server_ = std::move(server).value();
+  close_socket_ = path;
+  return {};
 }
 
 Status CommitServer::start() {
@@ -59,7 +74,7 @@ Status CommitServer::start() {
   if (!server_) return {};
   if (!is_mounted_) workers_ = std::make_unique<WorkerPool>(env_.runtime, "closes", kCloseThreads);
   const bool may_wait = !is_mounted_ && !node_.options().durability.is_all_async();
-  for (int i = 0; i < kCommitThreads; ++i) {
+  for (int i = 0; i < (close_socket_.empty() ? kCommitThreads : 1); ++i) {
     threads_.push_back(
         env_.runtime.start_thread("commits-" + std::to_string(i), [this, looks = may_wait && i == 0] { run(looks); }));
   }
@@ -71,6 +86,7 @@ void CommitServer::stop() {
   if (server_) server_->stop();
   threads_.clear();
   workers_.reset();
+  if (server_ && !close_socket_.empty()) static_cast<void>(env_.files.remove(close_socket_).ok());
   server_.reset();
 }
 
@@ -89,6 +105,7 @@ void CommitServer::take(const Call& call) {
   const Bytes& packet = call->packet;
   if (packet.size() <= sizeof request || !call->file) return;
   std::memcpy(&request, packet.data(), sizeof request);
+  if (!close_socket_.empty() && request.kind != CommitRequest::Kind::kClosed) return;
   const std::string name(packet.begin() + sizeof request, packet.end());
   if (const Status begun = decide(call, request, name); !begun.ok()) answer(call, name, begun);
 }

@@ -28,8 +28,8 @@ class CommitServer {
   CommitServer(const CommitServer&) = delete;
   CommitServer& operator=(const CommitServer&) = delete;
 
-  // Listens if the configuration needs the library, or if applications may have it from an earlier run. Requests wait
-  // until start(), which listens if that is not done yet.
+  // Listens for commits if the configuration needs the library, or did so in an earlier run, and otherwise for closes.
+  // Requests wait until start(), which listens if that is not done yet.
   Status listen();
   Status start();
   void stop();
@@ -39,6 +39,7 @@ class CommitServer {
  private:
   using Call = std::shared_ptr<PacketCall>;
 
+  Status listen_for_closes();
   void run(bool looks_for_unguarded);
   void take(const Call& call);
   Status decide(const Call& call, const CommitRequest& request, const std::string& name);
@@ -61,6 +62,7 @@ class CommitServer {
   const std::string root_ = databases_dir(node_.options().data_dir);
   const bool is_mounted_ = !node_.options().fuse_dir.empty();
   std::unique_ptr<PacketServer> server_;
+  std::string close_socket_;  // its path, if the server takes only closes
   std::atomic<bool> is_stopping_{false};
   Mutex mutex_;  // a leaf
   RepeatLog repeats_ GUARDED_BY(mutex_){env_.log};

@@ -1,6 +1,7 @@
 #include "services/node_services.h"
 
 #include "backup/bootstrap/bootstrap.h"
+#include "backup/bootstrap/environment_name.h"
 #include "backup/lease/bucket.h"
 #include "backup/service/backup_service.h"
 #include "changes/feed_service.h"
@@ -30,8 +31,11 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
   secured.witness = environment.witness;
   secured.keeper = environment.keeper;
   BootstrapSettings start{settings.predecessor_max, settings.is_cancelled};
+  start.is_beside_application = settings.is_beside_application;
+  start.displaced_from = settings.displaced_from;
   Options asked = given;
   asked.backup.mount_note = given.data_dir + "/backup-mount";
+  TRY(check_environment_name(secured, asked, start.is_cancelled));
   const Options options = TRY(with_possible_lease(secured, asked, start));
   const BackupEnvironment of_backup{secured.files,   secured.clock, secured.random,
                                     secured.runtime, secured.log,   options.data_dir};

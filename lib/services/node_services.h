@@ -45,6 +45,8 @@ class NodeServices {
     // Asked while create() restores a backup or waits for its store, on the caller's thread. True: it ends, kCancelled.
     std::function<bool()> is_cancelled{};
     std::function<void()> before_proxy = [] {};  // which takes its port at once
+    bool is_beside_application = false;          // these two as in BootstrapSettings
+    Epoch displaced_from{};
   };
   static Result<std::unique_ptr<NodeServices>> create(const NodeEnvironment& environment, const Options& given,
                                                       const Settings& settings);

@@ -1,5 +1,8 @@
 #include "sql/sqlite_connection.h"
 
+#include <algorithm>
+#include <string_view>
+
 #include "base/error_cause.h"
 #include "sql/sqlite_api.h"
 
@@ -30,6 +33,14 @@ int flags_of(SqliteConnection::Mode mode) {
     case SqliteConnection::Mode::kCreate: return SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE;
   }
   return 0;
+}
+
+// SQLite complains "malformed database schema (NAME) - REASON". It gives no reason if a row of the schema contradicts
+// itself. Neither that nor the faults below depend on its version.
+bool may_be_newer_syntax(std::string_view complaint) {
+  constexpr std::string_view kFaults[] = {"invalid rootpage", "orphan index", "already exists", "incomplete input"};
+  return complaint.find(") - ") != std::string_view::npos &&
+         std::ranges::none_of(kFaults, [&](std::string_view fault) { return complaint.ends_with(fault); });
 }
 
 }  // namespace
@@ -85,6 +96,21 @@ Result<std::string> SqliteConnection::value(const std::string& sql) {
   std::vector<std::string> found = TRY(rows(sql));
   if (found.size() == 1) return found[0];
   return Error(ErrorCode::kIo, path_ + ": '" + sql + "' has " + std::to_string(found.size()) + " rows");
+}
+
+Result<std::string> SqliteConnection::load_schema() {
+  constexpr const char* kReadAll = "SELECT sum(length(sql)) FROM sqlite_schema";
+  // Before writable_schema, with which SQLite would also overlook that the file is cut short.
+  TRY(exec("PRAGMA schema_version"));
+  const Status parsed = exec(kReadAll);
+  if (parsed.ok()) return std::string();
+  std::string complaint = sqlite3_errmsg(db_);
+  if (parsed.error().code() != ErrorCode::kCorrupt || !may_be_newer_syntax(complaint)) return parsed.error();
+  constexpr std::string_view kBlame = "malformed database schema ";  // which it need not be
+  if (complaint.starts_with(kBlame)) complaint.erase(0, kBlame.size());
+  TRY(exec("PRAGMA writable_schema=ON"));
+  TRY(exec(kReadAll));
+  return std::string("SQLite ") + sqlite3_libversion() + " cannot parse the schema " + complaint;
 }
 
 Status SqliteConnection::copy_to(const std::string& path, const std::function<Status(uint64_t pages)>& go_on) {

@@ -32,6 +32,10 @@ class SqliteConnection {
   Status exec(const std::string& sql);
   // Of a statement with one row, as PRAGMA page_size.
   Result<std::string> value(const std::string& sql);
+  // Reads the schema. SQLite refuses all queries if it cannot parse one definition, as when the
+  // application's SQLite is newer. The connection then goes on without such definitions, or with parts of them, and
+  // the answer is SQLite's complaint. Empty: it has parsed all. kCorrupt: the schema's own pages are damaged.
+  Result<std::string> load_schema();
   // Copies the committed state to the database `path`, page by page. `go_on` is told now and then how many pages are
   // done, and its error ends the copy.
   Status copy_to(const std::string& path, const std::function<Status(uint64_t pages)>& go_on);

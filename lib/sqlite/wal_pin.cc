@@ -159,7 +159,8 @@ Result<bool> WalPin::backfill(const WalAnchor& end, Pgno size_pages) {
   // A restart comes only after a complete checkpoint.
   if (progress->header.salts != end.salts || progress->backfilled >= end.frame) return true;
   if (progress->header.max_frame < end.frame) return false;
-  const uint32_t safe = TRY(pause_->prepare_copy(*this, end.frame));
+  const uint32_t wanted = PLANTED("checkpoint-past-capture") ? progress->header.max_frame : end.frame;
+  const uint32_t safe = TRY(pause_->prepare_copy(*this, wanted));
   if (safe <= progress->backfilled) return false;
   // READ0 is also held by readers that look at the database alone.
   if (const Status alone = read0_->convert(LockKind::kExclusive); !alone.ok()) {
@@ -183,6 +184,10 @@ Result<bool> WalPin::backfill(const WalAnchor& end, Pgno size_pages) {
 }
 
 Status WalPin::copy_and_sync(const WalAnchor& end, Pgno size_pages, const WalProgress& progress, uint32_t to) {
+  // A writer may overwrite the frames that are in the file, so only captured ones may get there.
+  CHECK(progress.header.salts == end.salts);
+  CHECK_LE(to, end.frame);
+  CHECK_LT(progress.backfilled, to);
   const uint32_t page_size = progress.header.page_size;
   index_->set_backfill_attempted(to);
   TRY(wal_->sync());

@@ -146,6 +146,8 @@ Status WalWriter::State::read_page(Pgno pgno, MutableByteView page) {
 
 Result<bool> WalWriter::State::has_lost_files() { return !TRY(files.wal->has_name()) || !TRY(files.shm->has_name()); }
 
+Result<bool> WalWriter::has_lost_files() { return state_->has_lost_files(); }
+
 Result<bool> WalWriter::is_alone() {
   State& s = *state_;
   CHECK(s.phase == State::Phase::kIdle);

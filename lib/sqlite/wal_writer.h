@@ -128,6 +128,8 @@ class WalWriter {
   // Takes WAL_WRITE back; kBusy while an application has it. follow_loan() and end_loan() are to follow.
   Status reclaim_loan();
   void end_loan();
+  // Whether the WAL or its index has been unlinked.
+  Result<bool> has_lost_files();
   // Whether no transaction is open.
   bool is_unread();
   // Restarts a WAL that is completely checkpointed, so that no transaction notices. kBusy: one is open.

@@ -2,7 +2,6 @@
 tools_sources = []
 subdir('client')
 subdir('ltx')
-subdir('files')
 subdir('transfer')
 subdir('kept')
 subdir('backup')

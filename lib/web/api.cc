@@ -1,5 +1,6 @@
 #include "web/api.h"
 
+#include "base/file_choice.h"
 #include "base/unit_text.h"
 #include "node/failover/role_requests.h"
 #include "node/node.h"
@@ -26,6 +27,11 @@ std::string capital_hex16(uint64_t id) {
 
 bool is_loopback(const std::string& peer) {
   return peer.starts_with("127.") || peer.starts_with("[::1]") || peer.starts_with("[::ffff:127.");
+}
+
+bool admits_client(HttpControl control, const HttpExchange& exchange) {
+  const bool is_here = !exchange.identity().local_user.empty() || is_loopback(exchange.peer());
+  return control == HttpControl::kAll || (control == HttpControl::kLocal && is_here);
 }
 
 // Only the parameters that say what is acted on: a client may put a token into any other by mistake.
@@ -75,7 +81,7 @@ const Api::Route Api::kRoutes[] = {
     {"/import", "POST", AccessRole::kAdmin,
      [](Api& api, auto& exchange) { return api.transfers_.begin_import(exchange); }, true},
     {"/export", kReads, AccessRole::kRead,
-     [](Api& api, auto& exchange) { return api.transfers_.begin_export(exchange); }, true},
+     [](Api& api, auto& exchange) { return api.export_database(exchange); }, true},
     {"/cluster", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.show_cluster(exchange); }},
     {"/cluster/change", "POST", AccessRole::kAdmin,
      [](Api& api, auto& exchange) { return api.change_cluster(exchange); }, true},
@@ -86,7 +92,7 @@ const Api::Route Api::kRoutes[] = {
      [](Api& api, auto& exchange) { return api.kept_.undelete(exchange); }, true},
     {"/kept", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.kept_.list(exchange); }},
     {"/kept/export", kReads, AccessRole::kRead,
-     [](Api& api, auto& exchange) { return api.kept_.export_copy(exchange); }, true},
+     [](Api& api, auto& exchange) { return api.kept_.export_copy(exchange, api.audience_); }, true},
     {"/kept/import", "POST", AccessRole::kAdmin,
      [](Api& api, auto& exchange) { return api.kept_.import_keeping(exchange); }, true},
     {"/kept/restore", "POST", AccessRole::kAdmin,
@@ -106,7 +112,8 @@ const Api::Route Api::kRoutes[] = {
     {"/halt", "POST, DELETE", AccessRole::kAdmin, refuse_remote_write},
     {"/tx", "POST", AccessRole::kAdmin, refuse_remote_write},
     {"/metrics", kReads, AccessRole::kMetrics, [](Api& api, auto& exchange) { return api.monitor_.metrics(exchange); }},
-    {"/overview", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.monitor_.overview(exchange); }},
+    {"/overview", kReads, AccessRole::kRead,
+     [](Api& api, auto& exchange) { return api.monitor_.overview(exchange, api.audience_); }},
     {"/", kReads, AccessRole::kRead, [](Api&, auto& exchange) { return Monitor::page(*exchange); }},
     {"/page.css", kReads, AccessRole::kRead, [](Api&, auto& exchange) { return Monitor::style(*exchange); }},
     {"/page.js", kReads, AccessRole::kRead, [](Api&, auto& exchange) { return Monitor::script(*exchange); }},
@@ -124,7 +131,7 @@ Api::Api(Node& node, WebThreads& threads, Importer importer, CommandRunner runne
       events_(node, threads),
       changes_(node, threads),
       transfers_(node, threads, std::move(importer)),
-      kept_(threads, transfers_, std::move(runner)),
+      kept_(node, threads, transfers_, std::move(runner)),
       verify_(node, threads),
       backup_(node, threads),
       sync_(node, threads) {}
@@ -169,6 +176,7 @@ void Api::dispatch(const HttpExchangePtr& exchange, const Route& route, const Ca
     if (!allowed.ok()) return exchange->respond_line(403, allowed.error().message());
     node_.environment().log.info("admin request").kv("request", audit_text(request)).kv("by", caller.who);
   }
+  audience_ = audience_of(*exchange, caller);
   const Status begun = route.serve(*this, exchange);
   if (begun.ok()) return;
   // Why a node is not ready may name its databases and peers.
@@ -180,13 +188,26 @@ void Api::dispatch(const HttpExchangePtr& exchange, const Route& route, const Ca
 Status Api::check_may_control(HttpExchange& exchange, const Route& route) const {
   // Any site can have its visitors' browsers send requests to their localhost.
   TRY(check_not_from_page(exchange.request().headers, node_.options()));
-  const HttpControl control = node_.options().http_control;
+  if (admits_client(node_.options().http_control, exchange)) return {};
   const bool is_own_user = !exchange.identity().local_user.empty();
-  if (control == HttpControl::kAll || (control == HttpControl::kLocal && (is_own_user || is_loopback(exchange.peer()))))
-    return {};
   // Their commands have no other way.
   if (is_own_user && (route.path == "/tokens" || route.path == "/backup/sync" || route.path == kChangesPath)) return {};
   return Error(ErrorCode::kInvalid, "http.control forbids this; run 'litefs' on the node's machine, without -url");
+}
+
+// A client that needed no token is an administrator only if http.control lets it act as one.
+Audience Api::audience_of(const HttpExchange& exchange, const Caller& caller) const {
+  const bool is_known = exchange.identity().is_encrypted || !exchange.identity().local_user.empty();
+  const bool is_admin =
+      caller.role == AccessRole::kAdmin && (is_known || admits_client(node_.options().http_control, exchange));
+  return is_admin ? Audience::kAdministrators : Audience::kReaders;
+}
+
+Status Api::export_database(const HttpExchangePtr& exchange) {
+  if (audience_ == Audience::kAdministrators || exchange->request().query("name") != kArchiveName)
+    return transfers_.begin_export(exchange);
+  exchange->respond_line(403, kFilesNeedAdmin);
+  return {};
 }
 
 Status Api::info(HttpExchange& exchange) {
@@ -225,13 +246,14 @@ Status Api::status(const HttpExchangePtr& exchange) {
     TRY(parse_pattern(parsed->pattern));
   }
   const char* type = view ? "text/plain; charset=utf-8" : kJsonType;
-  return reporter_.answer(exchange, type, [&node = node_, view](const NodeReport& report) {
+  const auto render = [&node = node_, view](const NodeReport& report) {
     NodeStatus status = report.status;
     if (node.options().fuse_other_files == OtherFiles::kLocal) {
       status.local_files = count_local_files(node.environment().files, node.options().data_dir);
     }
     return view ? status_reply(std::move(status), *view, node.environment().clock.wall_ms()) : status_json(status);
-  });
+  };
+  return reporter_.answer(exchange, type, render, audience_);
 }
 
 // Never by force, which may lose transactions: that takes the command on the node's machine.

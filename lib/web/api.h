@@ -42,6 +42,8 @@ class Api {
 
   void dispatch(const HttpExchangePtr& exchange, const Route& route, const Caller& caller);
   Status check_may_control(HttpExchange& exchange, const Route& route) const;
+  Audience audience_of(const HttpExchange& exchange, const Caller& caller) const;
+  Status export_database(const HttpExchangePtr& exchange);
   Status info(HttpExchange& exchange);
   Status readiness(HttpExchange& exchange);
   Status status(const HttpExchangePtr& exchange);
@@ -65,6 +67,7 @@ class Api {
   VerifyApi verify_;
   BackupApi backup_;
   SyncApi sync_;
+  Audience audience_ = Audience::kReaders;  // of the request that is being dispatched
   size_t role_requests_ = 0;  // that are under way
   std::atomic<bool> is_winding_down_{false};
 };

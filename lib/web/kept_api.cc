@@ -1,7 +1,10 @@
 #include "web/kept_api.h"
 
+#include "base/file_choice.h"
 #include "config/values.h"
+#include "db/kept/kept_copies.h"
 #include "db/state/paths.h"
+#include "node/node.h"
 #include "web/answers.h"
 
 namespace litefs {
@@ -34,14 +37,25 @@ Status pass_switch_on(HttpExchange& exchange, const std::string& name, CommandJo
 
 Status KeptApi::list(const HttpExchangePtr& exchange) { return answer_with(exchange, {{"kept", "list"}}); }
 
-Status KeptApi::export_copy(const HttpExchangePtr& exchange) {
+Status KeptApi::export_copy(const HttpExchangePtr& exchange, Audience audience) {
   TRY(check_has_runner());
   const std::string id = TRY(required_word(*exchange, "id"));
-  return transfers_.begin_download(exchange, id,
-                                   [this, id](const std::string& file, const auto& is_cancelled) -> Status {
-                                     TRY(run_on_worker({{"kept", "export"}, {id, file}, is_cancelled}));
-                                     return {};
-                                   });
+  const auto write = [this, id, audience](const std::string& file, const auto& is_cancelled) -> Status {
+    if (audience == Audience::kReaders) TRY(check_has_no_files(id));
+    TRY(run_on_worker({{"kept", "export"}, {id, file}, is_cancelled}));
+    return {};
+  };
+  return transfers_.begin_download(exchange, id, write);
+}
+
+// Runs on a worker. A refusal is answered like a command that fails.
+Status KeptApi::check_has_no_files(const std::string& id) const {
+  const std::vector<KeptCopy> copies = TRY(list_kept_copies(node_.environment().files, node_.options().data_dir));
+  const Result<KeptCopy> copy = find_kept_copy(copies, id);
+  if (!copy.ok()) return Error(ErrorCode::kDiverged, copy.error().message());
+  const std::string& name = copy.value().name;  // empty: its manifest cannot be read
+  if (copy.value().kind != KeptCopy::Kind::kFiles && !name.empty() && !name.starts_with(kArchiveName)) return {};
+  return Error(ErrorCode::kDiverged, kFilesNeedAdmin);
 }
 
 Status KeptApi::restore(const HttpExchangePtr& exchange) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "web/command_runner.h"
+#include "web/report.h"
 #include "web/transfers.h"
 
 namespace litefs {
@@ -11,11 +12,11 @@ namespace litefs {
 class KeptApi {
  public:
   // `runner` is empty in a node that runs inside an application. Then each route answers 501.
-  KeptApi(WebThreads& threads, Transfers& transfers, CommandRunner runner)
-      : threads_(threads), transfers_(transfers), runner_(std::move(runner)) {}
+  KeptApi(Node& node, WebThreads& threads, Transfers& transfers, CommandRunner runner)
+      : node_(node), threads_(threads), transfers_(transfers), runner_(std::move(runner)) {}
 
   Status list(const HttpExchangePtr& exchange);
-  Status export_copy(const HttpExchangePtr& exchange);
+  Status export_copy(const HttpExchangePtr& exchange, Audience audience);
   Status restore(const HttpExchangePtr& exchange);
   // As POST /import, but the present state is kept.
   Status import_keeping(const HttpExchangePtr& exchange);
@@ -28,9 +29,11 @@ class KeptApi {
   static constexpr size_t kAtOnceMax = 2;
 
   Status check_has_runner() const;
+  Status check_has_no_files(const std::string& id) const;
   Result<std::string> run_on_worker(const CommandJob& job) const;
   Status answer_with(const HttpExchangePtr& exchange, CommandJob job);
 
+  Node& node_;
   WebThreads& threads_;
   Transfers& transfers_;
   const CommandRunner runner_;

@@ -63,12 +63,13 @@ Status Monitor::metrics(const HttpExchangePtr& exchange) {
   });
 }
 
-Status Monitor::overview(const HttpExchangePtr& exchange) {
+Status Monitor::overview(const HttpExchangePtr& exchange, Audience audience) {
   const OverviewQuery query = TRY(overview_query(*exchange));
-  return reporter_.answer(exchange, kJsonType, [this, query](const NodeReport& report) {
+  const auto render = [this, query](const NodeReport& report) {
     wals_.refresh(node_);
     return overview_json(node_, report, wals_, query);
-  });
+  };
+  return reporter_.answer(exchange, kJsonType, render, audience);
 }
 
 void Monitor::ask_for_token(HttpExchange& exchange) {

@@ -11,7 +11,7 @@ class Monitor {
   Monitor(Node& node, Reporter& reporter) : node_(node), reporter_(reporter) {}
 
   Status metrics(const HttpExchangePtr& exchange);
-  Status overview(const HttpExchangePtr& exchange);
+  Status overview(const HttpExchangePtr& exchange, Audience audience);
   static Status page(HttpExchange& exchange);
   // Answers 401 with the page in one piece, which asks for a token. It says nothing about the node.
   static void ask_for_token(HttpExchange& exchange);

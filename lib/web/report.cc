@@ -1,6 +1,7 @@
 #include "web/report.h"
 
 #include "node/node.h"
+#include "node/status/situation.h"
 #include "node/status_reporter.h"
 #include "web/answers.h"
 
@@ -11,6 +12,24 @@ constexpr size_t kQuestionsMax = 32;
 constexpr size_t kUnsentBytesMax = 64u << 20;
 constexpr int64_t kReportPauseFactor = 9;
 constexpr int64_t kReportPauseMaxMs = 1000;
+
+// Events come from earlier releases too, whose texts have the command in no field of its own.
+Situation without_arguments_and_output(Situation situation) {
+  for (NodeSummary& node : situation.nodes) {
+    for (ApplicationStatus& application : node.applications) {
+      application.command = application.command.substr(0, application.command.find(' '));
+      application.output.clear();
+    }
+  }
+  for (TimelineEvent& event : situation.timeline) {
+    event.output.clear();
+    if (event.kind == event_kind::kApplication) event.what = event.what.substr(0, event.what.find(": "));
+    if (event.kind == event_kind::kExit && !event.what.starts_with("the application "))
+      event.what = "a command before the application has failed";
+  }
+  return situation;
+}
+
 }  // namespace
 
 void write_lost_state(JsonWriter& json, const LostState& state) {
@@ -27,8 +46,8 @@ Reporter::Reporter(Node& node, WebThreads& threads)
 
 Reporter::~Reporter() { node_.watchers().remove(*this); }
 
-Status Reporter::answer(const HttpExchangePtr& exchange, const char* content_type, Render render) {
-  const std::string& target = exchange->request().target;
+Status Reporter::answer(const HttpExchangePtr& exchange, const char* content_type, Render render, Audience audience) {
+  const std::pair target(audience, exchange->request().target);
   if (questions_.size() == kQuestionsMax && !questions_.contains(target)) return too_many("reports");
   Question& question = questions_.try_emplace(target, Question{content_type, std::move(render), {}}).first->second;
   std::erase_if(question.askers, [](const auto& asker) { return asker.expired(); });
@@ -40,8 +59,8 @@ Status Reporter::answer(const HttpExchangePtr& exchange, const char* content_typ
 void Reporter::begin() {
   is_busy_ = !questions_.empty();
   if (!is_busy_) return;
-  std::vector<Render> renders;
-  for (auto& [target, question] : questions_) renders.push_back(std::move(question.render));
+  Renders renders;
+  for (auto& [target, question] : questions_) renders.emplace_back(target.first, std::move(question.render));
   const int64_t began_ms = threads_.loop().now_ms();
   threads_.work([this, renders] { return render_all(renders); },
                 [this, began_ms, questions = std::exchange(questions_, {})](const std::vector<Text>& texts) {
@@ -64,7 +83,7 @@ void Reporter::send(const Question& question, const Text& text) {
 }
 
 // Null for those that there is no room for.
-std::vector<Reporter::Text> Reporter::render_all(const std::vector<Render>& renders) {
+std::vector<Reporter::Text> Reporter::render_all(const Renders& renders) {
   size_t unsent_bytes = 0;
   std::erase_if(unsent_, [&](const auto& unsent) {
     const Text text = unsent.lock();
@@ -73,9 +92,13 @@ std::vector<Reporter::Text> Reporter::render_all(const std::vector<Render>& rend
   });
   NodeReport report{node_.reporter().status(), {}};
   add_lost(report, nullptr);
+  const std::shared_ptr<const Situation> whole = report.status.application.situation;
+  const auto for_readers = whole ? std::make_shared<const Situation>(without_arguments_and_output(*whole)) : nullptr;
   std::vector<Text> texts(renders.size());
   for (size_t i = 0; i < texts.size() && unsent_bytes < kUnsentBytesMax; ++i) {
-    texts[i] = std::make_shared<const std::string>(renders[i](report));
+    const auto& [audience, render] = renders[i];
+    report.status.application.situation = audience == Audience::kAdministrators ? whole : for_readers;
+    texts[i] = std::make_shared<const std::string>(render(report));
     unsent_.push_back(texts[i]);
     unsent_bytes += texts[i]->size();
   }

@@ -7,7 +7,7 @@
 #include <map>
 #include <optional>
 
-#include "db/apply/lost_state.h"
+#include "db/kept/lost_state.h"
 #include "http/exchange.h"
 #include "node/core/watchers.h"
 #include "node/status/status.h"
@@ -25,6 +25,10 @@ struct NodeReport {
 
 void write_lost_state(JsonWriter& json, const LostState& state);
 
+// An application's arguments, output and files may hold its secrets, so only administrators get them.
+enum class Audience : uint8_t { kReaders, kAdministrators };
+inline constexpr const char* kFilesNeedAdmin = "this has the application's files, which need the role admin";
+
 class Reporter final : private NodeWatcher {
  public:
   // Called on a worker, one at a time.
@@ -33,14 +37,16 @@ class Reporter final : private NodeWatcher {
   Reporter(Node& node, WebThreads& threads);
   ~Reporter() override;
 
-  // Answers with what `render` makes of a report that is begun after this call. Requests with the same target share one
-  // rendering. kBusy: too many wait for one.
-  Status answer(const HttpExchangePtr& exchange, const char* content_type, Render render);
+  // Answers with what `render` makes of a report that is begun after this call. Requests with the same target and
+  // audience share one rendering. kBusy: too many wait for one.
+  Status answer(const HttpExchangePtr& exchange, const char* content_type, Render render,
+                Audience audience = Audience::kReaders);
   // A report with nothing of the status but this database, at a cost that does not grow with the others. For a worker.
   NodeReport of_database(const std::shared_ptr<Database>& database);
 
  private:
   using Text = std::shared_ptr<const std::string>;
+  using Renders = std::vector<std::pair<Audience, Render>>;
   struct Question {
     const char* content_type = nullptr;
     Render render;
@@ -51,12 +57,12 @@ class Reporter final : private NodeWatcher {
   void begin();
   static void send(const Question& question, const Text& text);
   // These two on a worker.
-  std::vector<Text> render_all(const std::vector<Render>& renders);
+  std::vector<Text> render_all(const Renders& renders);
   void add_lost(NodeReport& report, const std::string* only);
 
   Node& node_;
   WebThreads& threads_;
-  std::map<std::string, Question> questions_;  // by target
+  std::map<std::pair<Audience, std::string>, Question> questions_;  // with their target
   bool is_busy_ = false;                       // a report is being made, or the pause behind it lasts
   const std::unique_ptr<Timer> pause_;
   std::vector<std::weak_ptr<const std::string>> unsent_;  // render_all()'s

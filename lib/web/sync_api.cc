@@ -16,6 +16,8 @@ constexpr size_t kMarkHalfDigits = 16;
 constexpr size_t kToldLineBytes = 17;
 // A caller that is forgotten is told again.
 constexpr size_t kToldBytesMax = 4096 * kToldLineBytes;
+// A repeated job may find nothing to change, and must not fail for ever.
+constexpr int64_t kRetriesFailMs = 60'000;
 
 Result<std::string> parse_mark(const std::string& text) {
   if (text.size() == 2 * kMarkHalfDigits && text.find_first_not_of("0123456789abcdef") == std::string::npos)
@@ -93,8 +95,8 @@ std::string SyncApi::mark_of(const std::optional<LastLoss>& loss) {
 Status SyncApi::check_nothing_lost(const Job& job) {
   const std::optional<LastLoss> loss = TRY(last_loss());
   if (!job.mark) {
-    if (!loss || TRY(was_told(*loss, job.caller))) return {};
-    return writes_were_lost(*loss, "which may be this job's: run it again, as the next sync will not tell of that");
+    if (!loss || TRY(may_have_repeated(*loss, job.caller))) return {};
+    return writes_were_lost(*loss, "which may be this job's: run the job again, not just the sync");
   }
   const std::string mark = mark_of(loss);
   if (*job.mark == mark) return {};
@@ -103,19 +105,40 @@ Status SyncApi::check_nothing_lost(const Job& job) {
   return Error(ErrorCode::kDiverged, "the job has begun on another node, or with another data directory");
 }
 
-// Notes that the caller is told now.
-Result<bool> SyncApi::was_told(const LastLoss& loss, const std::string& caller) {
+// Differs after any commit that has changed a database.
+std::string SyncApi::content_stamp() {
+  if (FrontEnd* const front_end = node_.front_end()) front_end->catch_up();
+  uint64_t sum = 0;
+  for (const std::shared_ptr<Database>& database : node_.store().all()) {
+    // A commit that is not seen only makes the sync fail once more.
+    if (database->state() == DatabaseState::kReady) static_cast<void>(database->update_position().ok());
+    sum += database->position().checksum.value;
+  }
+  return hex16(sum);
+}
+
+// Whether the caller has been told of the loss, and may have repeated its job since. If not, notes that it is told now.
+Result<bool> SyncApi::may_have_repeated(const LastLoss& loss, const std::string& caller) {
   FileSystem& files = node_.environment().files;
   const std::string path = node_.options().data_dir + "/last-loss-told";
-  const std::string line = hex16(page_hash(0, as_bytes(hex16(loss.id) + caller)).value) + "\n";
+  const auto line_of = [&](const std::string& fact) {
+    return hex16(page_hash(0, as_bytes(fact + hex16(loss.id) + caller)).value) + "\n";
+  };
   MutexLock lock(told_mutex_);
   const Bytes stored = TRY(files.exists(path)) ? TRY(files.read_all(path, kToldBytesMax)) : Bytes();
   std::string lines(stored.begin(), stored.end());
-  if (lines.find(line) != std::string::npos) return true;
-  lines += line;
+  const auto has = [&](const std::string& fact) { return lines.find(line_of(fact)) != std::string::npos; };
+  if (has("")) return true;
+  const bool was_told = has("told");
+  const std::string content = content_stamp();
+  if (was_told && has(content)) {
+    const int64_t told_ms = TRY(files.info(path)).mtime_ns / 1'000'000;
+    if (node_.environment().clock.wall_ms() - told_ms < kRetriesFailMs) return false;
+  }
+  lines += was_told ? line_of("") : line_of("told") + line_of(content);
   if (lines.size() > kToldBytesMax) lines.erase(0, lines.size() - kToldBytesMax);
   static_cast<void>(files.write_atomically(path, as_bytes(lines)).ok());  // or else it is told again
-  return false;
+  return was_told;
 }
 
 }  // namespace litefs

@@ -1,8 +1,9 @@
 // The route /sync: waits for the output gate, and tells a job of writes that this node has lost since the job began.
 //
 // A *mark* names the data directory and its last loss (db/state/last_loss.h). A job that has taken one at its start
-// gets an exact answer. Of any other caller the node does not know when it began, so each is told of a loss once.
-// DATA/last-loss-told has a line of 16 hex digits for each of the last callers that were: a hash of loss and caller.
+// gets an exact answer. Of any other caller the node does not know when it began, so each is told of a loss, and again
+// until it may have repeated its job. Each line of DATA/last-loss-told is a hash of a fact, the loss and a caller, in
+// 16 hex digits. The facts are "told", the databases' content at that time, and "" once the caller has had a success.
 //
 // Thread rule: the web loop's thread.
 #pragma once
@@ -39,7 +40,8 @@ class SyncApi {
   Result<std::optional<LastLoss>> last_loss();
   std::string mark_of(const std::optional<LastLoss>& loss);
   Status check_nothing_lost(const Job& job);
-  Result<bool> was_told(const LastLoss& loss, const std::string& caller);
+  std::string content_stamp();
+  Result<bool> may_have_repeated(const LastLoss& loss, const std::string& caller);
 
   Node& node_;
   WebThreads& threads_;

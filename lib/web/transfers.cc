@@ -28,8 +28,9 @@ struct Transfers::Spool {
 
   Status make(uint64_t expected_bytes) {
     TRY(files.make_directories(directory_of(path)));
-    const FileInfo directory = TRY(files.info(directory_of(path)));
-    TRY(files.set_owner(directory_of(path), directory.uid, directory.gid, 0700));
+    const std::string place = directory_of(path) + "/.";  // it may be root's link to a volume
+    const FileInfo directory = TRY(files.info(place));
+    TRY(files.set_owner(place, directory.uid, directory.gid, 0700));
     file = TRY(files.open(path, OpenMode::kCreateNew));
     return check_room(expected_bytes);
   }

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import trial
 from support import sandbox
+from support.conda import conda_runtime
 
 PYTHON = """
 import sqlite3, sys
@@ -123,7 +124,7 @@ def python(_):
 
 
 def conda_python(_):
-    return [trial.conda_runtime("python", "LITEFS_CONDA_PYTHON"), "-c", PYTHON]
+    return [conda_runtime("python", "LITEFS_CONDA_PYTHON"), "-c", PYTHON]
 
 
 def php(_):
@@ -143,12 +144,12 @@ def ruby(_):
 
 def node_sqlite(_):
     source = "const Database = require('node:sqlite').DatabaseSync;" + JAVASCRIPT
-    return [trial.conda_runtime("node", "LITEFS_CONDA_NODE"), "-e", source]
+    return [conda_runtime("node", "LITEFS_CONDA_NODE"), "-e", source]
 
 
 def better_sqlite3(_):
     source = f"const Database = require('{node_module('better-sqlite3')}');" + JAVASCRIPT
-    return [trial.conda_runtime("node", "LITEFS_CONDA_NODE"), "-e", source]
+    return [conda_runtime("node", "LITEFS_CONDA_NODE"), "-e", source]
 
 
 def bun(directory):

@@ -13,6 +13,7 @@ import time
 import trial
 from support.backed_up import BackupCase, sync_elected
 from support.cluster import QUORUM, start_all
+from support.conda import conda_runtime
 from support.node import LIMIT_S, ROWS, until
 
 COMMITS = int(os.environ.get("LITEFS_COMMITS", "1000"))
@@ -81,5 +82,5 @@ class Subprocesses(BackupCase):
         self.assertTrue(self.rows_in(self.restore("app.db")) == wanted, "the backup lacks rows")
 
 
-PYTHON = trial.conda_runtime("python", "LITEFS_CONDA_PYTHON") if sys.argv.pop(1) == "conda" else "/usr/bin/python3"
+PYTHON = conda_runtime("python", "LITEFS_CONDA_PYTHON") if sys.argv.pop(1) == "conda" else "/usr/bin/python3"
 trial.main()

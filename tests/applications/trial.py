@@ -24,7 +24,7 @@ from support import sandbox
 from support.case import ServeCase, run_cases
 from support.cluster import primary_of
 from support.network import Network, own_host
-from support.node import LITEFS, TOP, until
+from support.node import LIMIT_S, LITEFS, TOP, until
 from watchers import Clients, Copies
 
 HOSTS = ("db1", "db2", "db3")
@@ -42,14 +42,6 @@ def program_directory(name, variable):
     if not program:
         sandbox.skip(f"{name} is not installed: put it on PATH or name it in {variable}; see .ci/setup")
     return os.path.dirname(os.path.abspath(program))
-
-
-def conda_runtime(name, variable):
-    """conda-forge's build of an interpreter, for which the one on PATH cannot stand in. Otherwise as above."""
-    program = Path(os.environ.get(variable) or TOP / "build" / f"conda-{name}" / "bin" / name)
-    if not program.exists():
-        sandbox.skip(f"conda-forge's {name} is not installed: name it in {variable}; see .ci/setup")
-    return str(program.absolute())
 
 
 def needs(what, *words):
@@ -265,5 +257,5 @@ def main():
     """A sandbox has room for one network, so it runs one trial."""
     def run(directory):
         os.chmod(directory, 0o755)
-        return run_cases(directory)
+        return run_cases(directory, 4 * LIMIT_S)  # one case starts a large application again after each fault
     sys.exit(sandbox.run(run, needs_fuse=False))

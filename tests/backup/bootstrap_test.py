@@ -75,10 +75,8 @@ class OneNode(BootstrapCase):
         seeded = self.node(backup={"restore-if-empty": False})
         (seeded.data / "db").mkdir(parents=True)
         self.plain_file(CREATE, insert(5)).rename(seeded.data / "db/app.db")
-        seeded.start()
-        until(lambda: "another cluster" in seeded.json("/backup")["error"])
-        seeded.until_rows([5])
-        seeded.kill()
+        self.assert_refuses(seeded, "app.db differs from what the backup has")
+        self.assertEqual(self.rows_in(seeded.data / "db/app.db"), [5])
 
     def test_a_mistyped_prefix_is_a_warning_and_with_the_id_of_the_cluster_a_refusal(self):
         old = self.backed_up().start()

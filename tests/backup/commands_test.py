@@ -452,6 +452,7 @@ class Looking(CommandCase):
     def test_a_gap_is_marked_and_a_restore_from_it_warns(self):
         node = self.backed_up_node().start()
         self.write(node, "app.db", WAL, CREATE, insert(1))
+        self.write(node, "other.db", WAL, CREATE)  # a node without any history would take the change for a conflict
         node.stop()
         node.sql("app.db", insert(2))
         then = moment()

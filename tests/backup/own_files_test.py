@@ -26,7 +26,7 @@ class FilesCase(BootstrapCase):
 
     def with_file(self, node, path, name="app.db"):
         (node.data / "db").mkdir(parents=True)
-        shutil.copy2(path, node.data / "db" / name)
+        shutil.copy(path, node.data / "db" / name)
         return node
 
 
@@ -70,11 +70,9 @@ class FirstStart(FilesCase):
     def test_an_earlier_state_is_continued_only_if_it_was_chosen(self):
         earlier = self.earlier_state()
         stale = self.with_file(self.node(backup=UNASKED), earlier)
-        os.utime(stale.data / "db/app.db", (1, 1))
-        stale.start()
-        until(lambda: "another cluster" in stale.json("/backup")["error"])
-        stale.kill()
-        self.assert_goes_on(self.with_file(self.node(backup=UNASKED), earlier).start(), [1, 2])
+        self.assert_refuses(stale, "app.db differs.*litefs resolve")
+        earlier.rename(stale.data / "db/app.db")
+        self.assert_goes_on(stale.start(), [1, 2])
 
     def test_the_file_of_an_image_never_takes_the_database_back(self):
         node = self.with_file(self.node(), self.earlier_state()).start()
@@ -87,8 +85,8 @@ class FirstStart(FilesCase):
         self.backed_up()
         seed = self.plain_file(CREATE, insert(5))
         first, second = self.with_file(self.node(), seed, "seed.db"), self.with_file(self.node("mount"), seed)
-        for node, cause in (first, "seed.db is not in the backup"), (second, "app.db differs"):
-            self.assert_refuses(node, cause + ".*move that file.*a new prefix")
+        for node, cause in (first, "seed.db is not in the backup.*move that file"), (second, "app.db differs.*resolve"):
+            self.assert_refuses(node, cause + ".*a new prefix")
         (first.data / "db/seed.db").unlink()
         self.assert_goes_on(first.start(), [1])
         self.new_store()
@@ -155,9 +153,6 @@ class Seed(FilesCase):
             node.until_rows([1, 3])
 
 
-SECOND_ROW = "CREATE TABLE IF NOT EXISTS more AS SELECT 1"  # a file with one row may be an application's new one
-
-
 class PlacedFile(FilesCase):
     def put_in_place(self, node, file):
         for path in node.data.glob("db/app.db*"):
@@ -169,7 +164,7 @@ class PlacedFile(FilesCase):
             self.new_store()
             primary, replica = self.cluster(2, start=False)
             start_all([primary.use(way), replica])
-            primary.write("app.db", CREATE, insert(1), SECOND_ROW)
+            primary.write("app.db", CREATE, insert(1))
             sync(primary)
             earlier = self.restore("app.db")
             primary.write("app.db", insert(2))
@@ -181,29 +176,31 @@ class PlacedFile(FilesCase):
             self.assertEqual(replica.lost(), [])
             replica.stop()
 
-    def test_it_waits_for_a_store_that_is_away_and_stays_if_the_store_refuses(self):
+    def test_in_a_new_directory_it_is_a_conflict_and_the_backup_can_be_chosen(self):
+        node = self.backed_up().configure(backup={"restore-if-empty": True})
+        shutil.rmtree(node.data / "db")
+        self.with_file(node, self.plain_file(CREATE, insert(5)))
+        self.assertEqual(node.start(wait=False).end(), 1)
+        self.assertEqual(node.litefs("resolve", "-keep", "backup", node.data / "db/app.db").returncode, 0)
+        self.assert_goes_on(node.start(), [1])
+
+    def test_it_needs_no_store(self):
         self.use_s3()
         node = self.node().start()
-        node.write("app.db", CREATE, insert(1), SECOND_ROW)
+        node.write("app.db", CREATE, insert(1))
         sync(node)
         earlier = self.restore("app.db")
         node.write("app.db", insert(2))
         node.stop()
         self.put_in_place(node, earlier)
-        self.relay.answer(403, times=None)
-        self.assertEqual(node.start(wait=False).end(), 1)
-        self.assertIn("app.db was put in place", node.log.read_text().splitlines()[-1])
-        self.relay.heal()
         self.relay.down()
-        node.start(wait=False)
-        until(lambda: "has had to wait" in node.litefs("status").stderr)
+        node.start().until_rows([1])
         self.relay.up()
-        until(node.is_ready)
         self.assert_goes_on(node, [1])
 
     def test_it_is_a_write_on_the_last_elected_primary(self):
         node, = nodes = self.cluster(1, "raft")
-        write(nodes, "app.db", CREATE, insert(1), SECOND_ROW)
+        write(nodes, "app.db", CREATE, insert(1))
         sync_elected(nodes)
         earlier = self.restore("app.db")
         write(nodes, "app.db", insert(2))
@@ -215,7 +212,7 @@ class PlacedFile(FilesCase):
         for lease in "static", "raft":
             node, = self.cluster(1, lease, start=False)
             node.use("serve").config.pop("backup", None)
-            write([node.start()], "app.db", WAL, CREATE, insert(1), SECOND_ROW)
+            write([node.start()], "app.db", WAL, CREATE, insert(1))
             node.stop()
             shutil.copy(node.data / "db/app.db", self.top / lease)
             write([node.start()], "app.db", insert(2))
@@ -223,9 +220,21 @@ class PlacedFile(FilesCase):
             self.put_in_place(node, self.top / lease)
             write([node.start()], "app.db", insert(3)).until_rows([1, 3])
 
+    def test_a_smaller_file_is_a_write_for_each_front_end_without_a_backup(self):
+        for way in WAYS:
+            node = self.node(way)
+            del node.config["backup"]
+            for row, end in enumerate([node.stop, node.kill]):
+                node.start().write("app.db", CREATE, "CREATE TABLE large AS SELECT zeroblob(50000)")
+                self.succeeds(node, "sync")
+                end()
+                self.put_in_place(node, self.plain_file(CREATE, insert(row)))
+                node.start().until_rows([row])
+                node.stop()
+
     def test_it_is_no_write_on_a_replica(self):
         primary, replica = self.cluster(2)
-        primary.write("app.db", CREATE, insert(1), SECOND_ROW)
+        primary.write("app.db", CREATE, insert(1))
         sync(primary)
         earlier = self.restore("app.db")
         primary.write("app.db", insert(2))
@@ -281,6 +290,10 @@ class DamagedFile(FilesCase):
         old = self.node(way).start()
         for name in self.DAMAGES:
             old.write(name, CREATE, insert(1))
+        # The start of `litefs serve` restores this one by itself, with the permissions that the backup has.
+        (old.mount / "the end").chmod(0o640)
+        old.stop()
+        old.start().write("the end", "CREATE TABLE later(x)")
         old.stop()
         node = self.node(way).start()
         positions = {name: node.position(name) for name in self.DAMAGES}

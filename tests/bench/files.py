@@ -3,6 +3,7 @@
   responses  writes through the proxy: without files.dir, with it, and with an upload of 20 kB in each
   bulk       storing a large file, beside `litefs import` of a database of the same bytes
   many       a failover and an idle keeper with many files, beside a cluster with one
+  busy       the pauses of an application that commits to an LMDB store without a break, and the time of a sync
 
 The sides of each ratio take turns. JSON lines go to standard output.
 """
@@ -14,6 +15,7 @@ import os
 import re
 import sqlite3
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
@@ -26,6 +28,7 @@ from support.node import Node, new_port, until
 from web_sites import ask, until_whole
 
 APPLICATION = Path(__file__).resolve().with_name("files_app.py")
+STORE = Path(__file__).resolve().parents[1] / "files/store.py"
 
 
 @contextlib.contextmanager
@@ -133,8 +136,44 @@ def many(directory, arguments):
                idle_percent=(sum(map(cpu_s, pids)) - before) * 5, keeper_mb=peak_mb(pids[1]))
 
 
+def pauses_ms(pid, until_over):
+    """How long the process has been stopped each time, as seen every millisecond."""
+    pauses, since = [], None
+    while not until_over():
+        now = time.monotonic()
+        if ") T " in Path(f"/proc/{pid}/stat").read_text():
+            since = since or now
+        elif since:
+            pauses.append((now - since) * 1000)
+            since = None
+        time.sleep(0.001)
+    return pauses
+
+
+def busy(directory, arguments):
+    for size_mb in 25, 250:
+        node = Node(Path(tempfile.mkdtemp(dir=directory)), "node", "serve")
+        (files := node.directory / "app").mkdir()
+        node.environment = {"STORE_KEYS": str(size_mb * 1700)}
+        (node.directory / "writer").write_text(
+            f"echo $$ > {node.directory}/pid; exec {sys.executable} {STORE} lmdb write {files}/store")
+        node.configure(files={"dir": str(files)}, exec=f"sh {node.directory}/writer").start()
+        until(lambda acked=node.directory / "acked": acked.exists() and acked.read_text())
+        until(lambda node=node: node.litefs("sync").returncode == 0)
+        count, began = 3 * arguments.rounds, time.monotonic()
+        syncs = subprocess.Popen(f"for i in $(seq {count}); do {node.program} sync -data {node.data} || exit; done",
+                                 shell=True, stdout=subprocess.DEVNULL)
+        pauses = pauses_ms(int((node.directory / "pid").read_text()), lambda syncs=syncs: syncs.poll() is not None)
+        assert syncs.returncode == 0
+        report("busy", size_mb=(files / "store/data.mdb").stat().st_size / 1e6, pauses=len(pauses),
+               pause_ms=statistics.median(pauses or [0]), longest_pause_ms=max(pauses, default=0),
+               sync_s=(time.monotonic() - began) / count, keeper_mb=peak_mb(keeper_of(node)))
+        host.kill_families(node.process.pid)
+        node.end()
+
+
 def main():
-    benchmarks = {one.__name__: one for one in (responses, bulk, many)}
+    benchmarks = {one.__name__: one for one in (responses, bulk, many, busy)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", choices=benchmarks)
     parser.add_argument("--rounds", type=int, default=11)

@@ -109,6 +109,12 @@ TEST_CASE("the introductions have the bytes of the release") {
   check_frame(welcome, "210000000301c2c1000000000000d2d100000000000003016101754d05e2e100000000000004");
 }
 
+TEST_CASE("a disk's stamp follows the bytes that earlier releases read") {
+  const wire::Welcome welcome{1, 0xc1c2, NodeId{0xd1d2}, Epoch{3}, "a", "u", 77, Epoch{5}, NodeId{0xe1e2}, Epoch{4}, 9};
+  check_frame(welcome, "290000000301c2c1000000000000d2d100000000000003016101754d05e2e1000000000000040900000000000000");
+  check_frame(wire::Synced{9}, "08000000830900000000000000");
+}
+
 TEST_CASE("the frames of wire version 2 keep their bytes") {
   check_frame(wire::Software{"0.2.0", "1a2b3c4"}, "0e0000001205302e322e300731613262336334");
 }

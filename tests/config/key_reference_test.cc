@@ -18,7 +18,7 @@ std::string defaulted_fields(const Options& options) {
   add(options.fuse_allow_other, options.fuse_replica_open, options.fuse_other_files, options.retention_ms,
       options.retention_monitor_interval_ms, options.deleted_retention_ms, options.deleted_retention_bytes,
       options.verify_interval_ms, options.disk_timeout_ms, options.takes_peers, options.http_control, options.candidate,
-      options.primary_wait_ms, options.log_level, options.log_timestamps);
+      options.primary_wait_ms, options.log_level, options.log_timestamps, options.on_conflict);
   add(options.security.accepts_plain, options.security.is_insecure);
   add(options.replica_writes.forwards, options.replica_writes.turn_max_ms);
   const Durability& waiting = options.durability.otherwise;
@@ -29,11 +29,11 @@ std::string defaulted_fields(const Options& options) {
   const LeaseOptions& lease = options.lease;
   add(lease.type, lease.promote, lease.promotes_on_write, lease.reconnect_delay_ms, lease.demote_delay_ms,
       lease.raft.election_timeout_ms, lease.coordinator.ttl_ms, lease.coordinator.lock_delay_ms, lease.bucket.poll_ms,
-      lease.bucket.is_required, lease.bucket.stops_at_outage);
+      lease.bucket.is_required, lease.bucket.stops_at_outage, lease.replica_wait_ms);
   const ProgramOptions& program = options.program;
   add(program.exit_on_error, program.skip_sync, program.fuse_debug, program.fuse_passthrough, program.log_json,
       program.trace_bytes_max, program.trace_files_max, program.serve.switches_to_wal, program.serve.preloads,
-      program.serve.wal_bytes_max, program.serve.waits_for_predecessor);
+      program.serve.wal_bytes_max, program.serve.waits_for_predecessor, program.files.pause_max_ms);
   const ProxyOptions& proxy = options.proxy;
   add(proxy.connections_max, proxy.standby, proxy.fly_replay, proxy.debug, proxy.primary_wait_ms,
       proxy.position_wait_ms, proxy.target_wait_ms, proxy.lag_max_ms, proxy.read_ms, proxy.read_header_ms,

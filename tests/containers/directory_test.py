@@ -2,8 +2,12 @@
 
 import contextlib
 import fcntl
+import json
+import os
 import shlex
 import shutil
+import signal
+import socket
 import sqlite3
 import subprocess
 from pathlib import Path
@@ -28,6 +32,31 @@ class OwnDirectory(ContainerCase):
         sockets = Path(sockets_of(container.data))
         container.stop()
         self.assertFalse(sockets.exists())
+
+    def test_sockets_that_are_removed_come_back(self):
+        def entries():
+            with contextlib.suppress(FileNotFoundError):
+                return {path.name: path.lstat().st_mode for path in sockets.iterdir()}
+
+        container = self.container().run()
+        self.assertTrue(container.add(1))
+        sockets = Path(sockets_of(container.data))
+        before = entries()
+        container.freeze()
+        shutil.rmtree(sockets)
+        self.assertIn("but cannot be reached", container.litefs("status").stderr)
+        container.process.send_signal(signal.SIGCONT)
+        until(lambda: entries() == before and container.litefs("backup", "sync").returncode == 0)
+        for path in sockets.glob("*.sock"):
+            kind = socket.SOCK_SEQPACKET if path.name == ".commit.sock" else socket.SOCK_STREAM
+            with socket.socket(socket.AF_UNIX, kind) as client:
+                until(lambda client=client, path=path: client.connect_ex(str(path)) == 0)
+                client.shutdown(socket.SHUT_WR)
+                while client.recv(4096):  # until the node has accepted the connection, and closed it
+                    pass
+        self.assertTrue(container.add(2))
+        container.stop()
+        self.assertEqual((self.stored_rows(), container.logged("are made again"), sockets.exists()), ([1, 2], 1, False))
 
     def test_the_link_and_the_sockets_go_once_the_configuration_does_not_need_them(self):
         earlier = self.configured(serve={"preload": True}).run()  # that keeps both there
@@ -80,6 +109,46 @@ class OwnDirectory(ContainerCase):
     def test_an_archive_of_it_is_unpacked_with_the_nodes_files(self):
         self.outlives("mkdir $spare/copy; cp -a $dir/.app.db-litefs $spare/other.db $spare/copy || true; "
                       "mv $spare/copy/other.db $spare/copy/app.db; mv $dir $dir.old; mv $spare/copy $dir", [2, 3, 4])
+
+    def test_an_archive_that_has_followed_the_link_to_the_databases_is_unpacked(self):
+        change = ("db=$spare/copy/.app.db-litefs/db; mkdir -p $db; cp $spare/other.db $db/app.db; "
+                  "mv $spare/other.db $spare/copy/app.db; mv $dir $dir.old; mv $spare/copy $dir")
+        self.assertEqual(self.rows_after("", change), [2, 3, 4])
+
+    def replace_by_copy(self, container):
+        starts = container.logged("INFO primary")
+        self.succeeds(container, "backup", "sync")
+        container.freeze()
+        shutil.copytree(container.volume, container.directory / "new", symlinks=True,
+                        ignore=shutil.ignore_patterns("*.sock"))
+        container.volume.rename(container.directory / f"old{starts}")
+        (container.directory / "new").rename(container.volume)
+        container.process.send_signal(signal.SIGCONT)
+        until(lambda: container.logged("INFO primary") > starts and container.litefs("backup", "sync").returncode == 0)
+
+    def test_kept_copies_outlive_its_replacement_by_a_copy(self):
+        def kept():
+            return json.loads(container.output("kept", "list", "-json"))["kept"]
+
+        container = self.container("sleep", "infinity").start()
+        for row in 1, 2:
+            self.succeeds(container, "import", "-keep", self.plain_file(CREATE, insert(row)), "app.db")
+        # Release 0.4.0 has moved whole data directories to `replaced`.
+        for top in container.data, container.data / "replaced":
+            for name in "rejected/a.db", "lost-files/1/upload", "meta/app.db/lost/files-1/app.db", "notes":
+                (top / name).parent.mkdir(parents=True, exist_ok=True)
+                (top / name).write_text(name)
+        before = sorted((copy["kind"], copy["name"], copy["size_bytes"]) for copy in kept())
+        self.assertEqual(len(before), 7)
+        for _ in range(3):
+            self.replace_by_copy(container)
+            self.assertEqual(sorted((copy["kind"], copy["name"], copy["size_bytes"]) for copy in kept()), before)
+        self.assertEqual(sorted(os.listdir(container.data / "former")), ["1", "3"])
+        self.assertEqual(sorted(os.listdir(container.data / "former/1")), ["db", "meta", "notes"])
+        self.succeeds(container, "kept", "restore", *(copy["id"] for copy in kept() if copy["kind"] == "replaced"))
+        container.until_rows([1])
+        self.succeeds(container, "kept", "remove", *(copy["id"] for copy in kept()))
+        self.assertEqual(kept(), [])
 
     def test_it_is_removed(self):
         self.outlives("until rm -rf $dir; do :; done; mkdir -p $dir", [3, 4])

@@ -203,8 +203,9 @@ class Stores(LeaseCase):
         self.relay.lose_answer("PUT", key="/lease", times=3)
         self.relay.answer(429, "GET", key="/lease", times=3)
         primary_of([node.start()]).write("app.db", insert(2))
-        lock = json.loads(json.loads(self.minio.get(f"{self.prefix}/lease"))["lock"])
-        self.assertEqual(lock["hostname"], node.name)
+        # If the failures last for two seconds, the node takes them for an outage, and leads before it has the lease.
+        lock = until(lambda: json.loads(self.minio.get(f"{self.prefix}/lease"))["lock"])
+        self.assertEqual(json.loads(lock)["hostname"], node.name)
 
     def test_a_store_that_takes_one_write_a_second_passes_the_lease_to_the_successor(self):
         limit = self.relay.limit_writes(counts_refused=True)

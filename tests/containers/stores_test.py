@@ -67,8 +67,11 @@ class Stores(SetUpCase):
         self.assertIn("restore-if-db-not-exists", done.stdout)
         self.assertEqual(self.rows_at("a.db"), [1])
 
-    def test_a_cache_that_is_not_restored_begins_anew(self):
+    def test_a_cache_that_is_not_restored_begins_anew_only_by_its_key(self):
         self.begin("a.db", "cache.db")
+        self.assertEqual(self.shell(f"$PROGRAM restore data/a.db; {self.replicate(adds('cache.db', 9))}").returncode, 1)
+        self.assertEqual(self.rows_at("cache.db"), [2])
+        self.write_config(self.config.read_text().replace("/cache.db'", "/cache.db', on-conflict: file"))
         for row, before, under in (3, "true", adds("cache.db", 3)), (4, adds("cache.db", 4), "true"):
             self.wipe()
             self.works(f"$PROGRAM restore data/a.db; {before}; {self.replicate(under, adds('a.db', row))}")
@@ -103,6 +106,15 @@ class Stores(SetUpCase):
         self.assertEqual((self.top / "names").read_text().split(), ["a.db", "b.db"])
         self.assertEqual([self.rows_in(self.top / name) for name in ("a.db", "b.db", "exported.db")],
                          [[1, 3], [2, 4], [2, 4]])
+
+    def test_a_sync_waits_for_the_node_of_a_new_database(self):
+        self.name("a.db", "b.db", "c.db", "never.db")
+        commands = []
+        for name, variables in ("b.db", "LITESTREAM_CONFIG=none"), ("c.db", ""):
+            commands += [adds(name, 2), f"{variables} $PROGRAM backup sync -timeout 1h",
+                         f"$PROGRAM restore -o {name} {self.url}/{name}"]
+        self.works(f"{adds('a.db', 1)}; {self.replicate(*commands)}")
+        self.assertEqual([self.rows_in(self.top / name) for name in ("b.db", "c.db")], [[2], [2]])
 
     def test_a_last_close_waits_for_the_node_of_its_database(self):
         self.begin("a.db", "b.db")

@@ -1,4 +1,4 @@
-#include "db/apply/lost_state.h"
+#include "db/kept/lost_state.h"
 
 #include "db/apply/lost_pages.h"
 #include "node_fixture.h"

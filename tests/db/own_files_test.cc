@@ -2,8 +2,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "db/apply/lost_state.h"
 #include "db/capture/page_reader.h"
+#include "db/kept/lost_state.h"
 #include "faulty_file_system.h"
 #include "resting_pair.h"
 

@@ -5,8 +5,8 @@
 
 #include "db/apply/incoming_records.h"
 #include "db/apply/lost_pages.h"
-#include "db/apply/lost_state.h"
 #include "db/capture/capture_gate.h"
+#include "db/kept/lost_state.h"
 #include "db/page_copier.h"
 #include "db/page_difference.h"
 #include "faulty_file_system.h"
@@ -430,7 +430,13 @@ TEST_CASE("a lost state that shares pages is whole and synced after a kill at an
   for (int first = 10000; first < 11200; first += 200) pair.write(rows(first, first + 199, "randomblob(3500)"));
   pair.replicate();
   std::set<std::string> synced;
-  pair.faults.synced = [&](const std::string& path) { synced.insert(std::filesystem::path(path).extension()); };
+  const std::string meta = pair.copy->paths().meta();
+  bool is_keeping = false;
+  pair.faults.synced = [&](const std::string& path) {
+    synced.insert(std::filesystem::path(path).extension());
+    // Once the manifest is written, the node cannot tell the free room. So it does not save all pages at once.
+    if (path == meta && synced.contains(".base")) pair.faults.hides_descriptors = is_keeping;
+  };
   constexpr FaultAction kActions[] = {FaultAction::kKillBefore, FaultAction::kKillHalf, FaultAction::kKillAfter};
   bool was_killed = true;
   for (uint64_t at = static_cast<uint64_t>(first_step()); was_killed; at += static_cast<uint64_t>(test_share())) {
@@ -443,11 +449,14 @@ TEST_CASE("a lost state that shares pages is whole and synced after a kill at an
     synced.clear();
     pair.faults.plan({.at = at, .action = kActions[at % 3]});
     try {
+      is_keeping = true;
       static_cast<void>(pair.resync(kDiverged).ok());
+      is_keeping = pair.faults.hides_descriptors = false;
       pair.write(later);
       static_cast<void>(pair.copy->records().apply(pair.take_records()).ok());
     } catch (const Killed&) {
     }
+    is_keeping = pair.faults.hides_descriptors = false;
     was_killed = pair.faults.dead();
     // A file system that clones has a whole image.
     if (!was_killed && pair.lost().entries.at(0).state.shares_pages) {

@@ -1,11 +1,14 @@
 """What applications do to files, and what the replicas then have."""
 
+import collections
 import contextlib
 import mmap
 import os
+import random
 import shutil
 import signal
 import sqlite3
+import struct
 import subprocess
 import threading
 
@@ -17,6 +20,9 @@ from support.node import CREATE, WAL, insert, new_port, request, until
 from support.sandbox import NOBODY, command
 
 MEGABYTE = 1 << 20
+CHUNK = 256 << 10
+# The ACL of `chmod 600; setfacl -m u:33:rw`: a version, and then each entry's tag, rights and id.
+ONE_MORE_USER = struct.pack("<I" + "HHi" * 5, 2, 1, 6, -1, 2, 6, 33, 4, 0, -1, 16, 6, -1, 32, 0, -1)
 
 
 def run(script, directory):
@@ -59,19 +65,113 @@ class Operations(FilesCase):
         self.succeeds(replica, "promote", "--force")
         self.assertEqual(tree_of(self.until_ready(replica).files), tree_of(primary.files))
 
-    def test_an_open_file_keeps_its_version_until_it_has_stayed_open_for_long(self):
+    def restored(self, node, name):
+        self.succeeds(node, "files", "restore", "--force", name, self.top / "copy")
+        return (self.top / "copy").read_bytes()
+
+    def test_a_sync_covers_each_write_to_an_open_file(self):
         primary, replica = self.nodes()
-        self.put([primary], "config", b"whole")
-        with open(primary.files / "config", "wb", buffering=0) as file:
-            file.write(b"ha")
-            self.put([primary], "other", b"1")
-            until(lambda: self.content(replica, "other"))
-            self.assertTrue(self.content(replica, "config") == b"whole" or until(lambda: files_of(primary)["open"]))
-            until(lambda: self.content(replica, "config") == b"ha")
-            until(lambda: files_of(primary)["open"] == [str(primary.files / "config")])
+        dice = random.Random(1)
+        with open(primary.files / "store", "w+b", buffering=0) as file:
+            for turn in range(30):
+                size = os.fstat(file.fileno()).st_size
+                count, offset = dice.choice([1, 8192, 20_000, CHUNK, 600_000]), dice.randrange(size + 1)
+                dice.choice([
+                    lambda: os.pwrite(file.fileno(), dice.randbytes(count), size),
+                    lambda: os.pwrite(file.fileno(), dice.randbytes(count), offset),
+                    lambda: os.pwrite(file.fileno(), bytes(2 * CHUNK), offset // CHUNK * CHUNK),
+                    lambda: os.pwrite(file.fileno(), os.pread(file.fileno(), 2 * CHUNK, CHUNK), 0),
+                    lambda: shutil.copy(file.name, primary.files / "twin") and os.pwrite(file.fileno(), b"new", turn),
+                    lambda: file.truncate(offset),
+                ])()
+                self.sync(primary)
+                self.assertTrue(self.restored(primary, "store") == self.content(primary, "store"), turn)
+                self.until_alike(primary, replica)
+        self.assertEqual(lost_files(replica), {})
+        with contextlib.closing(sqlite3.connect(primary.data / "db" / ARCHIVE)) as archive:
+            used = b"".join(hashes for hashes, in archive.execute("SELECT content FROM entry WHERE kind = 1"))
+            self.assertEqual(dict(archive.execute("SELECT hash, uses FROM chunk")),
+                             collections.Counter(used[at:at + 32] for at in range(0, len(used), 32)))
+
+    def test_an_open_log_is_copied_late_and_named(self):
+        primary, replica = self.nodes()
+        with open(primary.files / "app.log", "ab", buffering=0) as file:
+            file.write(b"one\n")
+            until(lambda: file.write(b"\n") and files_of(primary)["open"] == [file.name])
             self.assertIn("stays open", primary.litefs("doctor").stdout)
-            file.write(b"lf")
-        until(lambda: self.content(replica, "config") == b"half" and not files_of(primary)["open"])
+            file.write(b"two\n")
+            self.until_alike(primary, replica)
+        until(lambda: not files_of(primary)["open"])
+
+    def test_a_small_write_to_a_large_file_stores_little(self):
+        nodes = primary, replica = self.nodes()
+
+        def log_bytes():
+            return next(one["log_bytes"] for one in primary.status()["databases"] if one["name"] == ARCHIVE)
+
+        self.put(nodes, "large", os.urandom(4 * CHUNK - 20_000))
+        with open(primary.files / "large", "r+b", buffering=0) as file:
+            for whence in os.SEEK_END, os.SEEK_SET:
+                sizes = []
+                for _ in range(6):
+                    file.seek(0, whence), file.write(os.urandom(100))
+                    self.sync(primary)
+                    sizes.append(log_bytes())
+                self.assertLess(sizes[-1] - sizes[0], CHUNK)
+        self.until_alike(primary, replica)
+
+    def test_a_stop_finds_a_change_in_the_middle_of_a_file_that_seemed_appended_to(self):
+        nodes = primary, _ = self.nodes()
+        self.put(nodes, "table", b"line\n" * 1_999_999)
+        run("echo line >> table", primary.files)
+        self.sync(primary)
+        os.kill(keeper := keeper_of(primary), signal.SIGSTOP)
+        with open(primary.files / "table", "r+b") as file:
+            for offset in 5_000_000, 10_000_000:
+                os.pwrite(file.fileno(), b"news\n", offset)
+        os.kill(keeper, signal.SIGCONT)
+        self.sync(primary)
+        primary.stop()
+        self.assertTrue(self.restored(primary, "table") == self.content(primary, "table"))
+
+    def test_a_sync_covers_a_burst_and_a_rename_of_a_file_that_goes_on_growing(self):
+        primary, _ = self.nodes()
+        with open(primary.files / "journal", "ab", buffering=0) as file:
+            writer = subprocess.Popen(["sh", "-c", "while sleep 0.005; do echo line; done"], stdout=file)
+            self.addCleanup(writer.wait)
+            self.addCleanup(writer.kill)
+            file.write(burst := os.urandom(10 * MEGABYTE))
+        for name in "journal", "renamed":
+            (primary.files / "journal").rename(primary.files / name)
+            self.sync(primary)
+            self.assertTrue(burst in self.restored(primary, name))
+
+    def test_acls_and_attributes_are_kept(self):
+        def attributes(top):
+            with contextlib.suppress(OSError):
+                return [{name: os.getxattr(top / path, name) for name in os.listxattr(top / path)}
+                        for path in ("d", "d/key", "d/plain")]
+
+        primary, replica = self.nodes()
+        run("mkdir d; touch d/key d/plain", primary.files)
+        os.setxattr(primary.files / "d", "system.posix_acl_default", ONE_MORE_USER)
+        os.setxattr(primary.files / "d/key", "system.posix_acl_access", ONE_MORE_USER)
+        os.setxattr(primary.files / "d/key", "user.type", b"\0\xff")
+        until(lambda: attributes(replica.files) == attributes(primary.files))
+        os.removexattr(primary.files / "d/key", "user.type")
+        until(lambda: attributes(replica.files) == attributes(primary.files))
+        self.succeeds(primary, "files", "restore", "d", self.top / "d")
+        self.assertEqual(attributes(self.top), attributes(primary.files))
+
+    def test_a_file_system_without_acls_gives_the_group_no_more_rights(self):
+        nodes = primary, replica = self.nodes(start=False)
+        command("mount", "-t", "ramfs", "none", replica.files)
+        self.addCleanup(command, "umount", "-l", replica.files)
+        (primary.files / "key").write_text("secret")
+        os.setxattr(primary.files / "key", "system.posix_acl_access", ONE_MORE_USER)
+        self.started(nodes)
+        until(lambda: self.content(replica, "key"))
+        self.assertEqual((replica.files / "key").stat().st_mode & 0o777, 0o600)
 
     def test_a_large_file_is_stored_while_it_grows_and_only_once(self):
         primary, replica = self.nodes()
@@ -232,12 +332,49 @@ class AmongDatabases(FilesCase):
             db.execute(insert(2))
         self.sync(primary)
         until(lambda: "seed" in replica.names() and self.rows_in(replica.files / "seed") == [1, 2])
+        self.succeeds(primary, "files", "restore", ".", self.top / "out")
+        self.assertFalse((self.top / "out/seed").exists())  # its stored copy is out of date
         for node in nodes:
             node.stop()
         self.started(nodes)
         self.sync(primary)
         self.assertEqual(self.stored(primary), [])
         self.assertEqual((self.rows_in(replica.files / "seed"), lost_files(replica)), ([1, 2], {}))
+
+    def test_uploads_that_are_there_at_the_first_start_keep_their_bytes(self):
+        nodes = primary, replica = self.nodes(shares=True, start=False)
+        (primary.files / "attachments").mkdir()
+        shutil.copy(upload := self.plain_file(CREATE), primary.files / "attachments/report.db")
+        self.until_alike(*self.started(nodes))
+        self.assertEqual(self.content(replica, "attachments/report.db"), upload.read_bytes())
+
+    def test_a_folder_with_a_database_is_renamed(self):
+        primary, replica = self.nodes(shares=True)
+        folder = primary.files / "0"
+        folder.mkdir()
+        for row in range(1, 9):
+            folder = folder.rename(primary.files / str(row))
+            with self.connect(primary, f"{row}/site.db") as db:
+                db.execute(WAL), db.execute(CREATE), db.execute(insert(-row))
+                until(lambda row=row: replica.names() == [ARCHIVE, f"{row}/site.db"])
+                db.execute(insert(row))
+        until(lambda: len(self.rows_in(replica.files / "8/site.db")) == 16)
+
+    def test_a_database_in_roots_directory_keeps_its_owner(self):
+        primary, replica = self.nodes(shares=True)
+        shutil.copy(self.plain_file(CREATE), primary.files / "site.db")
+        os.chown(primary.files / "site.db", 33, 34)
+        with self.connect(primary, "site.db") as db:
+            db.execute(insert(1))
+        until(lambda: replica.position("site.db") and (replica.files / "site.db").exists())
+        until(lambda: (replica.files / "site.db").stat()[4:6] == (33, 34))
+
+    def test_a_replica_leaves_the_nodes_scratch_files_alone(self):
+        nodes = _, replica = self.nodes(shares=True)
+        self.until_alike(self.put(nodes, "first", b"1"), replica)
+        run("echo > .litefs-0123456789abcdef-shm; echo > stray", replica.files)
+        self.assertEqual(until(lambda: lost_files(replica)), {"stray": b"\n"})
+        self.assertIn(".litefs-notes", self.stored(self.put(nodes, ".litefs-notes", b"the application's")))
 
     def test_a_response_after_a_commit_does_not_need_the_keeper(self):
         nodes = self.nodes(shares=True, start=False)

@@ -131,7 +131,9 @@ class Running(FilesCase):
         for name in "a", "d/b":
             self.put(nodes, name, b"right")
         self.until_alike(primary, replica)
-        subprocess.run("echo wrong > a; mv d e; mkdir own; echo own > own/x", shell=True, cwd=replica.files, check=True)
+        # The directory is filled elsewhere, as the node would remove it while it is empty.
+        subprocess.run("echo wrong > a; mv d e; mkdir ../own; echo own > ../own/x; mv ../own .", shell=True,
+                       cwd=replica.files, check=True)
         self.until_alike(primary, replica)
         self.assertEqual(lost_files(replica), {"a": b"wrong\n", "e/b": b"right", "own/x": b"own\n"})
         self.assertIn("own/x", replica.output("lost"))
@@ -167,7 +169,9 @@ class Running(FilesCase):
     def test_max_size_is_passed(self):
         primary, replica = nodes = self.nodes(max_size="1MB")
         self.put(nodes, "a", bytes(600_000))
-        (primary.files / "b").write_bytes(bytes(600_000))
+        # It arrives whole, as the first part of a file that is being written would fit.
+        (self.top / "b").write_bytes(bytes(600_000))
+        (self.top / "b").rename(primary.files / "b")
         self.assert_sync_fails(primary, "files.max-size")
         self.assertEqual(self.stored(primary), ["a"])
         (primary.files / "a").unlink()
@@ -200,9 +204,30 @@ class Running(FilesCase):
         self.put(nodes, "a", b"1")
         for number in range(30):
             (primary.files / f"d{number}").mkdir()
-        self.assert_sync_fails(primary, "fs.inotify.max_user_watches")
-        subprocess.run("rmdir d*", shell=True, cwd=primary.files, check=True)
-        until(lambda: primary.litefs("sync").returncode == 0)
+        self.sync(primary)
+        for number in range(30):
+            (primary.files / f"d{number}/file").touch()
+        self.sync(primary)
+        self.assertEqual(len(self.stored(primary)), 61)
+        subprocess.run("mkdir $(seq 300)", shell=True, cwd=primary.files, check=True)
+        until(lambda: "fs.inotify.max_user_watches" in files_of(primary)["error"])
+
+    def test_roots_files_fail_no_sync_and_no_promotion(self):
+        primary, replica = nodes = self.nodes(start=False)
+        for directory in self.top, self.top.parent:
+            directory.chmod(0o755)
+        program = shutil.copy(primary.program, self.top)
+        for node in nodes:
+            command("chown", "-R", NOBODY, node.directory)
+            node.serve_user, node.program = NOBODY, program
+        self.until_alike(self.put(self.started(nodes), "first", b"1"), replica)
+        for node in replica, primary:
+            subprocess.run(f"mkdir dumps; echo {node.name} > dumps/last; mv dumps app; umask 77; echo > app/key.bak",
+                           shell=True, cwd=node.directory, check=True)
+        self.sync(primary)
+        self.assertIn("key.bak: Permission denied", files_of(primary)["warning"])
+        self.succeeds(replica, "promote")
+        self.sync(self.until_ready(replica))
 
     def test_the_disk_of_the_archive_is_full(self):
         primary, replica = nodes = self.nodes(start=False)

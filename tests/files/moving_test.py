@@ -12,7 +12,7 @@ from support.case import main
 from support.cluster import primary_of
 from support.file_tree import tree_of
 from support.files import FilesCase, lost_files
-from support.node import CREATE, insert, new_port, request, until
+from support.node import CREATE, LITEFS, insert, new_port, request, until
 
 APP = [sys.executable, str(Path(__file__).with_name("app.py").resolve())]
 
@@ -106,6 +106,28 @@ class Cluster(MovingCase):
             checked = subprocess.run(["systemd-analyze", "verify", path], capture_output=True)
             self.assertEqual(checked.returncode, 0, checked.stderr)
 
+    def test_the_unit_takes_neither_user_nor_group_from_root_if_another_user_writes(self):
+        def rights(*flags):
+            shutil.rmtree(self.top / "out", ignore_errors=True)
+            done = subprocess.run([LITEFS, "init", "db1", "db2", "db3", "-dir", self.top / "out", "-app-dir", site,
+                                   *flags, "--", "/bin/echo", "", "last"], capture_output=True, text=True)
+            if done.returncode:
+                return done.stderr
+            self.assertIn("/bin/echo '' last", (self.top / "out/db1/litefs.yml").read_text())
+            unit = (self.top / "out/db1/litefs-app.service").read_text()
+            return [line.split("=")[1] for line in unit.splitlines() if line.startswith(("User=", "Group="))]
+
+        site = self.existing()
+        site.chmod(0o775)
+        os.chown(site, 0, 65534)
+        self.assertIn("name the application's user with -user", rights())
+        self.assertIn("is not USER", rights("-user", "a\nb"))
+        self.assertEqual([rights("-user", user) for user in ("root", "app:web")], [["root", "root"], ["app", "web"]])
+        os.chown(site / "data/app.db", 65534, 0)
+        for owner in (0, 65534), (65534, 0):
+            os.chown(site, *owner)
+            self.assertEqual(rights(), ["nobody", "nogroup"])
+
 
 class Containers(MovingCase):
     def container(self, directory, *flags):
@@ -151,6 +173,8 @@ class Containers(MovingCase):
         shutil.rmtree(directory), directory.mkdir()
         self.assertEqual(life("ls | grep -v app.db").split()[-2:], ["last", "old"])
         self.assertEqual((self.rows_in(directory / "app.db"), (directory / "new").exists()), ([1, 2, 3], False))
+        life(f"mkdir ../reset; shopt -s dotglob; mv * ../reset; cp {snapshot}/app.db .")
+        self.assertEqual(life("ls -I 'app.db*'; echo end").split(), ["end"])
 
     def test_both_containers_of_a_deploy_take_uploads(self):
         old = self.container(self.existing())

@@ -12,8 +12,9 @@ from datetime import datetime, timezone
 from support.backed_up import sync
 from support.case import main
 from support.file_tree import tree_of
-from support.files import ARCHIVE, FilesCase, keeper_of, lost_files
+from support.files import ARCHIVE, FilesCase, files_of, keeper_of, lost_files
 from support.node import CREATE, WAL, insert, until
+from support.sandbox import command
 
 
 def now():
@@ -38,6 +39,30 @@ class Restores(FilesCase):
         (node.files / "later").write_text("2")
         sync(node)
         return node, moment, first
+
+    def test_a_start_that_finds_many_files_removed_gives_the_way_back(self):
+        node, _, _ = self.history()
+        for number in range(10):
+            (node.files / f"upload{number}").write_text("1")
+        node.stop()
+        expected = tree_of(node.files)
+        for path in node.files.glob("upload*"):
+            path.unlink()
+        sync(node.start())
+        words = until(lambda: files_of(node)["warning"]).split(": litefs ")[1].split()
+        self.succeeds(node, *words[:-1], self.top / "back")
+        self.assertEqual(tree_of(self.top / "back"), expected)
+
+    def test_the_change_log_gives_way_on_a_small_disk(self):
+        node = self.with_files(self.backed_up_node())
+        node.data.mkdir()
+        command("mount", "-t", "tmpfs", "-o", "size=170m", "none", node.data)
+        self.addCleanup(command, "umount", "-l", node.data)
+        self.addCleanup(node.start().kill)
+        for number in range(12):
+            (node.files / f"upload{number}").write_bytes(os.urandom(4 << 20))
+            sync(node)
+        until(lambda: node.status()["databases"][0]["log_bytes"] < 40 << 20)
 
     def test_one_file_and_a_directory_at_a_moment(self):
         node, moment, first = self.history()

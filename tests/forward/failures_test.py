@@ -240,7 +240,7 @@ class Nodes(ForwardCase):
         with self.assertRaisesRegex(Failure, "SQLITE_IOERR_FSYNC"):
             writer.answer()
         nodes[2].kill()
-        nodes[0].start()
+        nodes[0].configure(lease={"replica-wait": 0}).start()
         nodes[1].until_rows([1, 2])
         self.assert_fails(writer, "SQLITE_IOERR_WRITE", insert(3))
         self.assertEqual([self.counts(nodes[1])[name] for name in ("unknown", "refused")], [1, 1])
@@ -265,7 +265,7 @@ class Nodes(ForwardCase):
         until(lambda: unread_bytes(primary) > 20000)
         replica.freeze()
         primary.kill()
-        self.writer(primary.start()).sql(change)
+        self.writer(primary.configure(lease={"replica-wait": 0}).start()).sql(change)
         replica.process.send_signal(signal.SIGCONT)
         with self.assertRaisesRegex(Failure, "SQLITE_IOERR_WRITE"):
             writer.answer()

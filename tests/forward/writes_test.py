@@ -63,11 +63,12 @@ class EachFrontEnd(ForwardCase):
                 late.sql(insert(3))
                 self.assert_sound(nodes, [1, 2, 3], "new.db")
 
-    def test_six_writers_get_no_error_and_none_starves(self):
-        for ways in ("serve",) * 3, WAYS:
-            with self.subTest(ways=ways):
-                nodes = self.nodes(*ways, durability={"replicas": 1, "timeout": "10m"})
-                self.assertEqual(self.transfers(nodes, lambda: None), [])
+    def test_six_writers_get_no_error_and_no_node_starves(self, ways=("serve",) * 3):
+        nodes = self.nodes(*ways, durability={"replicas": 1, "timeout": "10m"})
+        self.assertEqual(self.transfers(nodes, lambda: None), [])
+
+    def test_six_writers_on_three_front_ends(self):
+        self.test_six_writers_get_no_error_and_no_node_starves(WAYS)
 
     def test_transfers_through_handoffs_and_kills(self):
         nodes = self.nodes("serve", "serve", "serve", lease="raft", durability=PATIENT_QUORUM)
@@ -79,6 +80,14 @@ class EachFrontEnd(ForwardCase):
                 node.start()
         self.transfers(nodes, faults)
 
+    def until_progress(self, nodes, writers):
+        """The primary's two writers count as one: they compete by SQLite's busy handler, which may starve either."""
+        primary = primary_of(nodes)
+        before = [writer.call("progress") for writer in writers]
+        for number, node in enumerate(nodes):
+            count = sum if node is primary else min
+            until(lambda: count(writers[i].call("progress") - before[i] for i in (number, number + len(nodes))) > 20)
+
     def transfers(self, nodes, faults):
         self.writer(nodes[1]).sql(*BANK)
         until(lambda: all(node.read("app.db", "SELECT count(*) FROM accounts") == [(10,)] for node in nodes))
@@ -86,8 +95,7 @@ class EachFrontEnd(ForwardCase):
         for number, writer in enumerate(writers):
             writer.call("start", f"w{number}")
         for _ in range(2):
-            before = [writer.call("progress") for writer in writers]
-            until(lambda: all(writer.call("progress") > done + 20 for writer, done in zip(writers, before)))
+            self.until_progress(nodes, writers)
             faults()
         for writer in writers:
             writer.send("stop")

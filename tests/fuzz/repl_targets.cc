@@ -71,7 +71,7 @@ Result<Bytes> transcribe_frame(const wire::Frame& frame) {
     case FrameType::kHandoff: return transcribe_as<Handoff>(frame.payload);
     case FrameType::kSynced: break;
   }
-  return part_of(Synced{});
+  return transcribe_as<Synced>(frame.payload);
 }
 
 // The parts that a stream has, up to the first fault.

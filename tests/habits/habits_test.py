@@ -23,6 +23,7 @@ from support.backed_up import dump
 from support.case import main
 from support.cluster import Cluster, start_all
 from support.file_tree import tree_of
+from support.from_init import configure_by_init
 from support.host import kill_families
 from support.node import WAL, until
 
@@ -34,9 +35,10 @@ ON_DIRECTORY = {"archive_directory", "replace_directory"}
 IN_CONTAINER = ("replicate", "files")
 # The habits that do not work as on plain SQLite, by set-up. docs/reference/sqlite-compatibility.md has the reasons.
 KNOWN_DIFFERENCES = {
+    "init": {"journal_mode", "exclusive"},
     "serve": set(),
     "replicate": set(),
-    "files": {"replace_directory", "kill_after_replacing"},
+    "files": {"replace_directory"},
     "bare": {"journal_mode", "exclusive", *ON_FILES},
     "mount": {"rename", "copy_back"},
     "forward": {"journal_mode", "exclusive", *ON_FILES},
@@ -129,7 +131,13 @@ class Habits(ContainerCase):
             return [self.start_with_files(node)]
         sections = {"serve": {"serve": {"preload": True}}, "forward": {"replica-writes": "forward"}}.get(set_up, {})
         way = "mount" if set_up == "mount" else "serve"
-        nodes = [self.back_up(self.node(**sections).use(way)) for _ in range(2)]
+        nodes = configure_by_init([self.back_up(self.node(**sections).use(way)) for _ in range(2)], f"-{way}",
+                                  "-backup", self.url, has_command=set_up not in ("mount", "forward"))
+        for node in nodes:
+            # Under raft a slow machine could move the primary. The static lease has no quorum, but can count replicas.
+            del node.config["lease"]["raft"]
+            self.assertEqual(node.config["durability"].pop("level"), "quorum")
+            node.configure(durability={"replicas": 1, "timeout": "10m"})
         primary, replica = start_all(Cluster(nodes))
         return [primary, replica] if set_up == "forward" else [primary, replica, primary]
 
@@ -225,6 +233,9 @@ class Habits(ContainerCase):
                 print(f"{set_up}, {name}: {difference}", flush=True)
                 least = sequences.shrink(steps, lambda fewer: self.difference(set_up, fewer))
                 self.fail("\n".join([f"{name}: {difference}", *least]))
+
+    def test_the_cluster_that_init_writes_for_a_command(self):
+        self.play("init")
 
     def test_serve(self):
         self.play("serve")

@@ -52,7 +52,6 @@ FILE_HABITS = {
     "container": (4, ON_CONTAINER[:3]),
     "lose_container": (0.15, ON_CONTAINER[3:]),  # the next one waits for the lease to run out
 }
-REPLACING = ("rebuild", "start_anew", "copy_back", "rename_and_back")
 FILE_STEPS = 30
 
 
@@ -68,10 +67,6 @@ def draw_with_files(seed, left_out):
              for habit in dice.choices(habits, weights, k=FILE_STEPS)]
     for step in draw(seed, left_out)[:FILE_STEPS // 3]:
         steps.insert(dice.randrange(len(steps)), step)
-    if "kill_after_replacing" in left_out:
-        for at in reversed([at for at, step in enumerate(steps) if step == "kill_node"]):
-            if any(step.startswith(REPLACING) for step in steps[:at]):
-                steps.insert(at, "sync_node")
     return steps
 
 

@@ -154,6 +154,13 @@ class Wrapper(ScratchCase):
         self.assertEqual(done.returncode, 1)
         self.assertIn("heap-use-after-free", done.stderr)
 
+    def test_a_race_whose_report_is_cut_off_counts_unless_only_descriptors_were_used(self):
+        for function, status in ("epoll_ctl", 0), ("litefs::Node::stop()", 1), ("free", 1), ("epoll_ctl\nSUMMARY", 1):
+            report = ("WARNING: ThreadSanitizer: data race\n  Write of size 8 at 0x560\n    #0 socket\n    #1 a::b()\n"
+                      f"  Previous read of size 8 at 0x560\n    #0 {function}")
+            done = self.wrapped("sh", "-c", 'echo "$0" > "${TSAN_OPTIONS#*log_path=}"', report, TSAN_OPTIONS="")
+            self.assertEqual(done.returncode, status, function)
+
 
 class Cases(ScratchCase):
     def test_a_wait_in_vain_says_what_it_was_and_ends_the_suite(self):

@@ -15,7 +15,8 @@
  * ended. The lease may come back empty. Only a change of the voters relies on it: the note takes them from the last
  * holder alone, and only if no higher epoch has been granted.
  *
- * Left out: liveness, the first start, stray writes, damaged pages, and power cuts without durability.durable.
+ * Left out: liveness, the first start, stray writes, damaged pages, power cuts without durability.durable, and the
+ * stamps by which the product notices many a SILENT_ROLLBACK.
  *
  * authority_test.py defines these macros:
  *
@@ -228,8 +229,10 @@ inline promise(m) {
 
 /* Rule 2. With a sealed backup no peer is needed, but those that answer may have later writes. */
 #define HAS_ENOUGH (BACKUP || COUNT(term[n].heard) >= 2 || IS_FORCED || BUG_SKIPS_MAJORITY)
+/* With etcd and Consul, whose content can go back, the candidate writes to the lease once it has the promises. */
+#define CONFIRMS_LEASE (!NOTE_GOES_BACK || holder == n || BUG_TRUSTS_OLD_LEASE)
 #define CAN_FETCH (term[n].role == SURVEYING && HAS_PROMISED(term[n].best_at) && \
-                   RANK(term[n].best_at) == term[n].best_rank)
+                   RANK(term[n].best_at) == term[n].best_rank && CONFIRMS_LEASE)
 
 /* Whether this node's log leads on from the backup's. The product asks the database's history. */
 #define IS_AHEAD_OF(stored) (HAS_ALL(disk[n].log, stored) || \

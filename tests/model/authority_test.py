@@ -23,6 +23,7 @@ SAFE = {
     "a quorum": ("EPOCHS=4 WRITES=2", None),
     "a quorum and force": ("EPOCHS=3 WRITES=2 FORCE", None),
     "a quorum and a wiped disk": ("EPOCHS=3 WRITES=1 WIPE=3", None),
+    "a quorum, an emptied lease and a wiped disk": ("EPOCHS=3 WRITES=1 WIPE=3 NOTE_GOES_BACK", None),
     "a quorum and a rollback": ("EPOCHS=3 WRITES=1 ROLLBACK=3", None),
     "a quorum and a move of all nodes": ("EPOCHS=2 WRITES=1 MOVES=7", None),
     "a quorum, a rollback and a move": ("EPOCHS=3 WRITES=1 ROLLBACK=2 MOVES=4", None),
@@ -38,16 +39,16 @@ MISTAKES = {
     "mistake: an unknown backup counts as empty": ("EPOCHS=2 WRITES=1 BACKUP BUG_UNKNOWN_IS_EMPTY", "NO_LOSS"),
     "mistake: a later epoch outranks the backup": ("EPOCHS=4 WRITES=2 BACKUP BUG_EPOCH_OUTRANKS_BACKUP", "NO_LOSS"),
     "mistake: an empty node takes an empty lease": ("EPOCHS=2 WRITES=1 WIPE=3 BUG_LEADS_WITHOUT_ROSTER", "NO_LOSS"),
+    "mistake: a candidate does not notice an emptied lease": (
+        "EPOCHS=3 WRITES=1 WIPE=3 NOTE_GOES_BACK BUG_TRUSTS_OLD_LEASE", "NO_LOSS"),
     "mistake: stand-ins vote before they have caught up": (
         "EPOCHS=3 WRITES=1 ROLLBACK=2 MOVES=4 BUG_NOTES_STAND_INS_EARLY", "NO_LOSS"),
 }
-# The product has these faults. If you mend one, change the model likewise, and move the case to SAFE.
+# No design that fails over can close these (docs/internals/architecture.md section 10).
 HOLES = {
-    # A block device that is put back to a snapshot looks like a restart, so the node votes with what it has forgotten.
+    # A disk that goes back to a snapshot looks like a restart, unless another voter knows a later stamp of it.
     "hole: an unnoticed rollback loses a write": ("EPOCHS=2 WRITES=1 ROLLBACK=3 SILENT_ROLLBACK", "NO_LOSS"),
     "hole: an unnoticed rollback repeats a promise": ("EPOCHS=2 WRITES=1 ROLLBACK=3 SILENT_ROLLBACK", "ONE_PRIMARY"),
-    # A voter is replaced without a majority of the old voters, so a promise that it has made is overlooked.
-    "hole: an emptied lease lets a lower epoch replace a voter": ("EPOCHS=3 WRITES=1 WIPE=3 NOTE_GOES_BACK", "NO_LOSS"),
 }
 DEEP = {
     "a quorum": ("EPOCHS=5 WRITES=2", None),

@@ -39,6 +39,7 @@ Roster roster_of_three(bool has_quorum_commits) {
   Roster roster{.epoch = Epoch{3}, .primary = id_of_node(0), .has_quorum_commits = has_quorum_commits};
   for (size_t node = 0; node < 3; ++node) {
     roster.voters.push_back(id_of_node(node));
+    roster.stamps[id_of_node(node)] = 2;
     roster.nodes.push_back({{id_of_node(node), "n" + std::to_string(node + 1), url_of_node(node)}, true});
   }
   return roster;
@@ -67,7 +68,16 @@ struct LogState {
 constexpr std::array kLogStates = {LogState{2, 2, 2, -1}, LogState{1, 1, 3, 0}, LogState{3, 2, 3, 1},
                                    LogState{3, 3, 3, 2}};
 
-enum class DiskFault { kNone, kWiped, kOlderCopy, kDatabaseLost, kUnreadable, kPrimaryRolledBack };
+enum class DiskFault {
+  kNone,
+  kWiped,
+  kOlderCopy,
+  kDatabaseLost,
+  kFileLost,
+  kUnreadable,
+  kPrimaryRolledBack,
+  kRolledBack
+};
 enum class Reply { kSilent, kPromises, kDoesNotPromise };
 
 struct ElectionWorld {
@@ -90,14 +100,20 @@ struct ElectionWorld {
   Witness witness(size_t node, Random& random) const {
     if (replies[node] == Reply::kSilent) return {url_of_node(node)};
     const DiskFault own = node == faulty ? fault : DiskFault::kNone;
-    const bool is_older = own == DiskFault::kOlderCopy || own == DiskFault::kPrimaryRolledBack;
+    const bool is_older =
+        own == DiskFault::kOlderCopy || own == DiskFault::kPrimaryRolledBack || own == DiskFault::kRolledBack;
     const LogState log = is_older ? LogState{1, 1, 1, 0} : kLogStates[logs[node]];
     wire::DatabaseHeld held{"a", DatabaseId{1}, own == DiskFault::kDatabaseLost ? kUnknownPosition : log.position()};
     if (own == DiskFault::kDatabaseLost || own == DiskFault::kUnreadable) held.id = DatabaseId();
     Witness said = witness_of(node, own == DiskFault::kWiped ? std::vector<wire::DatabaseHeld>() : std::vector{held});
+    if (own == DiskFault::kFileLost) {
+      const wire::DatabaseHeld lost{"a", DatabaseId{1}, kUnknownPosition};
+      said.databases = {lost, {"a", DatabaseId(), log.position()}, lost};
+    }
     if (own == DiskFault::kWiped) said.answer->node = NodeId{99};
     if (own == DiskFault::kOlderCopy) said.answer->node = derived_node_id(id_of_node(node), random);
     if (own != DiskFault::kWiped) said.answer->synced = Epoch{log.synced};
+    said.answer->stamp = own == DiskFault::kRolledBack ? 1 : 2;
     return said;
   }
 
@@ -151,7 +167,7 @@ TEST_CASE("with quorum commits no election passes a confirmed write over, and a 
     if (logs[0] < std::max(logs[1], logs[2]) || std::max(logs[1], logs[2]) == 0) return;
     for_each_triple(3, [&](const std::array<size_t, 3>& said) {
       const std::array replies = {Reply(said[0]), Reply(said[1]), Reply(said[2])};
-      for (size_t choice = 0; choice < size_t{3} * 3 * 6; ++choice) {
+      for (size_t choice = 0; choice < size_t{3} * 3 * 8; ++choice) {
         const ElectionWorld world{logs, choice % 3, DiskFault(choice / 9), choice / 3 % 3, replies};
         if (replies[world.candidate] != Reply::kPromises) continue;
         if (world.faulty != 0 && (world.fault == DiskFault::kNone || world.fault == DiskFault::kPrimaryRolledBack))
@@ -224,7 +240,8 @@ void judge_first_start(const Options& options, const std::array<size_t, 3>& brin
   const uint64_t begun_with = position_after(evidence, decision).checksum.value;
   for (size_t node = 0; node < 3; ++node) {
     const bool would_lose = brings[node] != 0 && brings[node] != begun_with;
-    if (is_silent(node)) CHECK(is_late_with_files(decision.roster, url_of_node(node), files_of(node)) == would_lose);
+    if (is_silent(node))
+      CHECK(is_late_with_files(decision.roster, url_of_node(node), Epoch(), files_of(node)) == would_lose);
     if (!is_silent(node) && (!has_source || node == 1)) CHECK_FALSE(would_lose);
   }
 }
@@ -300,6 +317,24 @@ TEST_CASE("of two primaries that hear of each other, at most one yields, and one
         CHECK(yields(earlier, later) ==
               (type == LeaseType::kRaft ? epochs[later] != epochs[earlier] : epochs[later] > kLeap));
       }
+    }
+  }
+}
+
+TEST_CASE("a static primary waits for a silent follower, except in a restart and beyond the limit") {
+  constexpr int64_t kNowMs = 100'000'000;
+  const Options options = options_with_lease(LeaseType::kStatic);
+  for (const int64_t stopped_ms : {int64_t{0}, kNowMs - 3'600'000, kNowMs - 1000}) {
+    for (unsigned signs = 0; signs < 8; ++signs) {
+      const bool answers = (signs & 1) != 0, is_promoted = (signs & 2) != 0, has_waited = (signs & 4) != 0;
+      Evidence evidence{Occasion::kStart, options, witness_of(0, {})};
+      evidence.disk.followers = {{{id_of_node(1), "", url_of_node(1)}}, stopped_ms};
+      evidence.disk.started_wall_ms = kNowMs;
+      evidence.has_waited = has_waited;
+      evidence.peers = {answers ? witness_of(1, {}) : Witness{url_of_node(1)}, witness_of(2, {})};
+      if (answers && is_promoted) evidence.peers[0].answer->seen = Epoch{wire::kPromotionEpochs};
+      const bool waits = !answers && !has_waited && stopped_ms != kNowMs - 1000;
+      CHECK(decide(evidence).verb == (waits ? Verb::kWait : answers && is_promoted ? Verb::kFollow : Verb::kLead));
     }
   }
 }

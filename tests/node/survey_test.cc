@@ -59,6 +59,7 @@ TEST_CASE("a roster is read as it was written, and a damaged line is named") {
   Roster roster = three_voters(true);
   roster.latecomers = {{"http://n4", true}};
   roster.first_data = Checksum{0xabc};
+  roster.stamps = {{NodeId{0x1a}, 1234}};
   CHECK((Roster::parse(roster.text() + "later 1\n").value() == roster));
   CHECK(Roster::parse("epoch 2 1\n").value().epoch == Epoch{2});
   CHECK(Roster::parse("litefs-roster 2\nepoch 2 1\n").error().code() == ErrorCode::kUnsupported);

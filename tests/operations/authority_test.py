@@ -1,12 +1,14 @@
 """Who leads and whose data wins (lib/node/authority/decide.h), with whole nodes."""
 
+import re
 import shutil
 import signal
+import sqlite3
 
 from support.backed_up import BackupCase, sync
 from support.case import main
 from support.cluster import Cluster, make_primary, primary_of, start_all, write
-from support.node import CREATE, ROWS, WAL, insert, until
+from support.node import CREATE, ROWS, WAL, insert, new_port, until
 
 ID = "5c0d17e2a9b34f68"
 QUORUM = {"level": "quorum", "at": "response"}
@@ -50,6 +52,7 @@ class FirstStart(AuthorityCase):
             node.until_rows([1])
         self.assertEqual(primary_of(nodes).status()["cluster_id"][:8], ID[:8])
         self.assertIn("leads because it has", primary_of(nodes).litefs("status").stdout)
+        self.assertIn("first-data is still set", primary_of(nodes).litefs("doctor").stdout)
 
     def test_the_files_of_the_named_node_win(self):
         nodes = self.three("the first")
@@ -128,6 +131,21 @@ class FirstStart(AuthorityCase):
         late.start().until_rows([2, 3])
         until(lambda: all(LATE not in node.status()["detail"] for node in nodes))
 
+    def test_with_a_coordinator_a_late_node_keeps_its_files_too_but_a_former_member_joins(self):
+        early, late = self.cluster(2, "etcd", start=False)
+        self.bring(late, 1)
+        write([early.start()], "app.db", CREATE, insert(2))
+        self.launch(late)
+        for node in early, late:
+            self.until_told([node], LATE)
+        self.assertEqual(late.sql("app.db", ROWS), [(1,)])
+        self.wipe(late)
+        late.start().until_rows([2])
+        until(lambda: LATE not in early.status()["detail"])
+        self.wipe(late)
+        self.bring(late, 3)
+        late.start().until_rows([2])
+
     def test_a_node_that_comes_late_with_the_same_files_joins(self):
         late, *early = self.three()
         self.bring(late, 1)
@@ -162,6 +180,56 @@ class ForgetfulDisks(AuthorityCase):
         self.launch(first, behind)
         self.assertNotEqual(until(first.status)["node_id"], former_id)
         self.launch(second)
+        write(nodes, "app.db", insert(3))
+        for node in nodes:
+            node.until_rows([1, 2, 3])
+
+    def three_with_a_row(self):
+        nodes = self.cluster(3, "raft", durability=QUORUM)
+        make_primary(nodes[0])
+        write(nodes, "app.db", WAL, CREATE, insert(1))
+        for node in nodes:
+            node.until_rows([1])
+        return nodes
+
+    def test_a_voter_without_a_file_counts_if_another_has_all_that_it_had(self):
+        first, bereft, whole = self.three_with_a_row()
+        bereft.stop()
+        for path in (bereft.data / "db").glob("app.db*"):
+            path.unlink()
+        first.kill()
+        whole.kill()
+        self.launch(bereft)
+        until(lambda: bereft.status().get("role") == "replica")
+        bereft.kill()
+        self.launch(bereft, whole)
+        write([bereft, whole], "app.db", insert(2))
+        bereft.until_rows([1, 2])
+
+    def test_a_disk_that_was_put_back_to_a_snapshot_makes_no_majority(self):
+        first, reverted, behind = nodes = self.three_with_a_row()
+        former_id, snapshot = reverted.status()["node_id"], self.top / "snapshot"
+
+        def stamp_in(path, key="stamp"):
+            found = re.search(rf"{key} (\d+)", path.read_text())
+            return int(found[1]) if found else 0
+
+        until(lambda: stamp_in(reverted.data / "node"))
+        reverted.stop()
+        # As on a block device, DATA/node comes back as the very same file.
+        shutil.copytree(reverted.data, snapshot, ignore=shutil.ignore_patterns("*.sock", "node"))
+        (snapshot / "node").hardlink_to(reverted.data / "node")
+        reverted.start()
+        until(lambda: stamp_in(behind.data / "roster", f"stamp {former_id}") > stamp_in(snapshot / "node"))
+        behind.stop()
+        until(lambda: write(nodes, "app.db", insert(2)).litefs("sync").returncode == 0)
+        first.kill()
+        self.wipe(reverted)
+        snapshot.rename(reverted.data)
+        self.launch(reverted, behind)
+        self.until_told([reverted, behind], "newest transactions may be on")
+        self.assertEqual(reverted.status()["node_id"], former_id)
+        self.launch(first)
         write(nodes, "app.db", insert(3))
         for node in nodes:
             node.until_rows([1, 2, 3])
@@ -270,6 +338,104 @@ class StaticLease(AuthorityCase):
         until(second.start(wait=False).status)
         until(lambda: second.litefs("promote", "--force").returncode == 0)
         self.assertEqual(second.sql("app.db", ROWS), [(1,), (2,)])
+
+
+class StaticReturn(AuthorityCase):
+    def noted_pair(self, wait="1h"):
+        first, second = self.pair()
+        first.configure(lease={"replica-wait": wait})
+        until(lambda: "\nfollower " in (first.data / "node").read_text())
+        return first, second
+
+    def start_waiting(self, node):
+        self.launch(node)
+        until(lambda: node.status().get("role") == "replica")
+        self.until_told([node], "may have been promoted")
+        self.assertFalse(node.is_ready())
+
+    def test_a_replaced_primary_that_boots_first_takes_no_write(self):
+        first, second = self.noted_pair()
+        first.kill()
+        self.succeeds(second, "promote", "--force")
+        second.write("app.db", insert(2))
+        second.kill()
+        self.start_waiting(first)
+        first.stop()
+        self.start_waiting(first)
+        self.assertRaises(sqlite3.OperationalError, first.sql, "app.db", "PRAGMA busy_timeout=0", insert(3))
+        second.start()
+        until(first.is_ready)
+        first.until_rows([1, 2])
+        self.assertEqual(first.lost(), [])
+
+    def test_after_a_power_cut_the_primary_leads_when_its_replica_calls_from_any_address(self):
+        first, second = self.noted_pair()
+        first.kill()
+        second.kill()
+        first.sql("app.db", insert(2))
+        shutil.copy(self.plain_file(CREATE, insert(7)), first.mount / "new.db")
+        self.start_waiting(first)
+        self.launch(second.configure(http={"addr": f"127.0.0.1:{new_port()}"}))
+        until(first.is_ready)
+        first.write("app.db", insert(3))
+        second.until_rows([1, 2, 3])
+        until(lambda: second.read("new.db", ROWS) == [(7,)])
+
+    def test_a_mount_and_a_library_lead_at_once_and_keep_the_journal_mode(self):
+        for way in "mount", "vfs":
+            first, second = self.noted_pair()
+            first.kill()
+            second.kill()
+            shutil.copy(self.plain_file(CREATE), first.mount / "new.db")
+            first.use(way).start().write("app.db", insert(2))
+            self.assertEqual(first.sql("new.db", "PRAGMA journal_mode"), [("delete",)])
+
+    def test_the_owner_or_the_limit_ends_the_wait(self):
+        for wait in "1h", "100ms":
+            first, second = self.noted_pair(wait)
+            first.kill()
+            second.kill()
+            if wait == "1h":
+                self.start_waiting(first)
+                self.assertIn("may have been promoted", first.litefs("promote").stderr)
+                self.succeeds(first, "promote", "--force")
+            else:
+                first.start().until_logged("lease.replica-wait is over")
+            first.write("app.db", insert(2))
+            second.start().until_rows([1, 2])
+
+    def test_neither_a_restart_in_order_nor_a_replica_that_had_left_causes_a_wait(self):
+        first, second = self.noted_pair()
+        first.stop()
+        second.stop()
+        first.start().write("app.db", insert(2))
+        second.start().until_rows([1, 2])
+        until(lambda: re.search("follower .*\n(?!stopped)", (first.data / "node").read_text()))
+        second.kill()
+        until(lambda: "follower" not in (first.data / "node").read_text())
+        first.kill()
+        first.start().write("app.db", insert(3))
+
+    def test_a_handoff_that_cannot_be_stored_is_taken_back_unless_a_successor_was_forced(self):
+        for is_forced in False, True:
+            first, second = self.noted_pair()
+            until(lambda: "\nreplica " in (first.data / "node").read_text())
+            epoch = first.status()["epoch"]
+            (first.data / "node").unlink()
+            (first.data / "node").mkdir()
+            handoff = first.spawn([first.program, "handoff", "-data", first.data])
+            self.until_told([first], "cannot take its lease back")
+            handoff.kill()
+            handoff.wait()
+            if is_forced:
+                self.succeeds(second, "promote", "--force")
+            (first.data / "node").rmdir()
+            write([second if is_forced else first], "app.db", insert(2))
+            for node in first, second:
+                node.until_rows([1, 2])
+            self.assertEqual(first.status()["role"], "replica" if is_forced else "primary")
+            if not is_forced:
+                self.assertEqual(first.status()["epoch"], epoch + 1)
 
 
 class Backups(AuthorityCase):

@@ -112,6 +112,13 @@ class FirstSteps(SuiteCase):
     def test_the_readmes_cluster(self):
         self.passes("tools/init_test.py", "-kreadme")
 
+    def test_it_reads_the_schemas_of_a_recent_sqlite(self):
+        newer = self.plain_file(CREATE, "PRAGMA writable_schema=ON",
+                                "UPDATE sqlite_schema SET sql = replace(sql, ')', ', n DEFAULT 1_000)')")
+        done = self.node().use("serve").start().litefs("import", newer, "app.db")
+        self.assertEqual((done.returncode, done.stderr), (0, ""))
+        self.passes("rows/schemas_test.py")
+
 
 class OrdinarySuites(SuiteCase):
     def test_tls(self):

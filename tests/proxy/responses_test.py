@@ -9,7 +9,7 @@ import sqlite3
 
 from support.backed_up import BackupCase
 from support.case import main
-from support.cluster import write
+from support.cluster import make_primary, write
 from support.node import CREATE, ROWS, WAL, insert, until
 from support.proxied import ProxyCase, ask, later, listens, response_of
 
@@ -43,6 +43,17 @@ class Responses(ProxyCase):
         self.assertEqual([write.result().text, read.result().text], ["[1, 2]\n"] * 2)
         self.assertIn("__litefs=", str(write.result().headers))
         self.assertEqual(stream.readline(), b"[1, 2]\n")
+
+    def test_a_stream_ends_if_another_node_has_led_since_its_request(self):
+        primary, replica = self.pair_with(PATIENT)
+        stream = response_of(self.connect(primary, b"GET /stream HTTP/1.0\r\n\r\n"))
+        self.assertEqual(stream.readline(), b"[1]\n")
+        make_primary(replica)
+        make_primary(primary)
+        primary.write("app.db", insert(2))
+        with contextlib.suppress(ConnectionResetError):
+            self.assertEqual(stream.readline(), b"")
+        until(lambda: ask(primary, "/").text == "[1, 2]\n")
 
     def test_a_wait_that_fails_gives_no_success(self):
         primary, replica = self.pair_with(IMPATIENT)

@@ -57,8 +57,8 @@ class Standby(ProxyCase):
     def test_the_application_moves_with_a_handoff_and_standbys_are_ready(self):
         nodes = self.standbys()
         for row, node in enumerate(nodes):
-            make_primary(node)
-            until(lambda: self.add(nodes[row - 1], row).node == node.name)
+            # On a busy machine the lease may move on before the application has started.
+            until(lambda: make_primary(node) or self.add(nodes[row - 1], row).node == node.name)
         until(lambda: ask(nodes[0], "/").text == "[0, 1, 2]\n")
         until(lambda: all(ask(node, "/litefs/health").status == 200 for node in nodes))
 

@@ -110,7 +110,7 @@ Result<Bytes> parse_again(const wire::Frame& frame) {
     case wire::FrameType::kHandoff: return again(wire::Handoff::parse(frame.payload));
     case wire::FrameType::kSoftware: return again(wire::Software::parse(frame.payload));
     case wire::FrameType::kTurn: return again(wire::Turn::parse(frame.payload));
-    case wire::FrameType::kSynced: return again(Result<wire::Synced>(wire::Synced()));
+    case wire::FrameType::kSynced: return again(wire::Synced::parse(frame.payload));
   }
   return Error(ErrorCode::kCorrupt, "unknown type");
 }

@@ -9,7 +9,7 @@ import subprocess
 
 from support.case import main
 from support.cluster import start_all
-from support.node import LITEFS, until
+from support.node import CREATE, LITEFS, until
 from support.secured import Authority, SecureCase, new_secret
 
 
@@ -185,6 +185,50 @@ class Tokens(SecureCase):
         for accepts_plain, status in ((True, 0), (False, 1)):
             node.configure(security={"secret": self.secret, "accept-plain": accepts_plain}).write_config()
             self.assertEqual(node.litefs("list", "-url", plain.url).returncode, status)
+
+
+class ApplicationSecrets(SecureCase):
+    way = "serve"
+
+    def shown(self, get):
+        responses = [get(path) for path in ("/status", "/status?view=text", "/overview", "/metrics")]
+        self.assertEqual({response.status for response in responses}, {200})
+        text = "".join(response.text for response in responses)
+        return [secret for secret in ("in-arguments", "in-output") if secret in text]
+
+    def failing(self, **sections):
+        """A node whose timeline tells of a failed command, and of a failing application."""
+        def command(end):
+            return {"cmd": f"sh -c 'printf in-%s output; echo; {end}' in-arguments", "restart": "on-failure",
+                    "restart-delay": "100ms"}
+
+        node = self.node(**sections)
+        node.config["exec"] = [command(f"! mkdir {node.directory}/ran"), command("exit 1")]
+        node.start(wait=False)
+        until(lambda: "keeps failing" in json.dumps(node.status()))
+        self.addCleanup(node.kill)
+        return node
+
+    def test_a_port_for_metrics_shows_no_arguments_and_no_output(self):
+        node = self.failing(http={"control": "none"})
+        self.assertEqual(self.shown(node.request), [])
+        self.assertIn("in-output", json.dumps(node.status()))
+
+    def test_arguments_output_and_files_need_the_role_admin(self):
+        (files := self.top / "files").mkdir()
+        (files / ".env").write_text("private")
+        node = self.failing(security={"secret": self.secret}, files={"dir": str(files)})
+        reader, admin = node.token("read"), node.token("admin")
+        self.assertEqual(self.shown(lambda path: node.https(path, reader)), [])
+        self.assertEqual(self.shown(lambda path: node.https(path, admin)), ["in-arguments", "in-output"])
+        (node.data / "rejected").mkdir(exist_ok=True)
+        for name in ".litefs-files", "app.db":
+            self.plain_file(CREATE).rename(node.data / "rejected" / name)
+        ids = {copy["name"]: copy["id"] for copy in json.loads(node.https("/kept", reader).text)["kept"]}
+        for path in "/export?name=%2Elitefs-files", "/kept/export?id=" + ids[".litefs-files"]:
+            self.assertIn("need the role admin", node.https(path, reader).text)
+            until(lambda path=path: node.https(path, admin).status == 200)
+        self.assertEqual(node.https("/kept/export?id=" + ids["app.db"], reader).status, 200)
 
 
 main()

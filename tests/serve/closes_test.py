@@ -1,6 +1,8 @@
 """What a program with the preloaded library can do to a database that it has to itself, as on plain SQLite."""
 
 import contextlib
+import json
+import signal
 import sqlite3
 import subprocess
 import sys
@@ -27,7 +29,7 @@ class Preloaded(ServeCase):
         return super().node(serve={"preload": True}, **sections)
 
 
-class LastClose(Preloaded):
+class LastClose(ServeCase):
     def run_rounds(self, node, body, rounds=ROUNDS):
         """`body` has the database in `path`, a free name outside its directory in `other`, and a new `row`."""
         program = f"{PRELUDE}for row in range(2, {2 + rounds}):\n{textwrap.indent(textwrap.dedent(body), '    ')}"
@@ -77,6 +79,17 @@ class LastClose(Preloaded):
             assert sql(path, "{ROWS}") == [row]
         """)
         self.assert_all_have(nodes, [ROUNDS + 1])
+
+    def test_so_is_one_of_a_program_without_the_library_after_a_close_with_it(self):
+        primary, _ = nodes = self.pair()
+        self.run_rounds(primary, f'sql(path, "{insert(2)}")', rounds=1)
+        primary.freeze()
+        primary.sql("app.db", insert(3))
+        other = self.plain_file(WAL, CREATE, insert(7))
+        until(lambda: other.touch() or other.stat().st_mtime_ns > (primary.mount / "app.db-wal").stat().st_mtime_ns)
+        other.rename(primary.mount / "app.db")
+        primary.process.send_signal(signal.SIGCONT)
+        self.assert_all_have(nodes[::-1], [7])
 
     def test_a_copy_that_is_put_back_is_the_database(self):
         primary, replica = self.pair()
@@ -170,7 +183,7 @@ class ExclusiveLocking(Preloaded):
 
 
 class RollbackJournal(Preloaded):
-    def test_each_connection_of_a_pool_chooses_it_and_the_commits_come_at_the_end(self):
+    def test_each_connection_of_a_pool_chooses_it(self):
         nodes = self.pair()
         pool = [Writer(self, nodes[0]) for _ in range(2)]
         for row, writer in enumerate(pool, 2):
@@ -181,6 +194,45 @@ class RollbackJournal(Preloaded):
         self.assertEqual(Writer(self, nodes[0]).run("PRAGMA journal_mode=TRUNCATE", WAL), [["wal"]])
         nodes[1].until_rows([1, 2, 3])
         self.assert_same(nodes)
+
+    def test_commits_reach_the_replica_and_the_backup_while_it_stays_open(self):
+        url, restored = f"file://{self.top}/store", self.top / "restored.db"
+        primary, replica = nodes = self.pair(backup={"url": url}, durability={"replicas": 1, "at": "response"})
+        writer = Writer(self, primary)
+        self.assertEqual(writer.run("PRAGMA journal_mode=DELETE"), [["delete"]])
+        self.assertEqual(writer.run("PRAGMA busy_timeout=0", insert(2)), [])
+        replica.until_rows([1, 2])
+        self.assertEqual(writer.run("PRAGMA page_size=1024", "VACUUM", insert(3), "BEGIN", insert(-1)), [])
+        replica.until_rows([1, 2, 3])
+        until(lambda: primary.litefs("restore", "-force", "app.db", restored).returncode == 0
+              and self.rows_in(restored) == [1, 2, 3])
+        self.assertEqual(primary.litefs("sync", "-timeout", "300ms").returncode, 1)
+        primary.kill()
+        writer.kill()
+        primary.start().write("app.db", insert(4))
+        replica.until_rows([1, 2, 3, 4])
+        self.assert_same(nodes)
+
+    def test_the_log_is_trimmed_while_it_stays_open(self):
+        primary, replica = self.pair(data={"retention": "1s", "retention-monitor-interval": "1s"})
+        writer = Writer(self, primary)
+        self.assertEqual(writer.run("PRAGMA journal_mode=DELETE", "CREATE TABLE large AS SELECT 0 AS x"), [])
+        for row in range(2, 6):
+            self.assertEqual(writer.run("UPDATE large SET x = randomblob(1100000)", insert(row)), [])
+            replica.until_rows(list(range(1, row + 1)))
+        primary.until_logged("log segments retired")
+
+    def test_a_file_that_is_removed_while_it_stays_open_is_kept(self):
+        primary, replica = self.pair(durability={"replicas": 1, "at": "response"})
+        writer = Writer(self, primary)
+        self.assertEqual(writer.run("PRAGMA journal_mode=DELETE", insert(2)), [])
+        replica.until_rows([1, 2])
+        (primary.mount / "app.db").unlink()
+        self.assertEqual(primary.litefs("sync", "-timeout", "300ms").returncode, 1)
+        writer.kill()
+        primary.until_logged("database deleted")
+        kept = until(lambda: json.loads(primary.output("deleted", "--json"))["deleted"])
+        self.assertEqual([self.rows_in(state["image"]) for state in kept], [[1, 2]])
 
     def test_it_is_refused_where_commits_wait(self):
         primary, _ = self.pair(durability={"replicas": 1, "timeout": "1h"})

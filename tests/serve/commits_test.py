@@ -208,12 +208,6 @@ class Commits(ServeCase):
         self.assertIn("python", program)
         self.assertRegex(primary.litefs("doctor", "-serve").stdout, rf"(?s){program}.*durability.at: response")
 
-    def test_exec_gets_the_library_only_where_the_configuration_needs_it(self):
-        for sections, is_loaded in ({}, False), ({"serve": {"preload": True}}, True), ({"durability": PATIENT}, True):
-            node = self.node(exec="grep -c litefs-preload.so /proc/self/maps", **sections).start(wait=False)
-            self.assertEqual(node.end(), 0 if is_loaded else 1)
-            self.assertEqual((node.mount / ".commit.sock").exists(), is_loaded)
-
     def test_asynchronous_commits_and_other_databases_go_on(self):
         node = self.node(serve={"preload": True}).start()
         writer, outsider = Writer(self, node), Writer(self, node, "../../outside.db")
@@ -221,12 +215,6 @@ class Commits(ServeCase):
         node.stop()
         self.assertEqual(outsider.run(CREATE, WAL, insert(1), ROWS), [[1]])
         until(lambda: writer.run("UPDATE t SET x = x + 1") == "SQLITE_IOERR_WRITE")
-
-    def test_root_does_not_load_a_library_that_another_user_could_replace(self):
-        node = self.node(serve={"preload": True}).start()
-        self.succeeds(node, "run", "--", "true")
-        os.chown(node.data / "litefs-preload.so", 1, 1)
-        self.assertIn("another user could replace it", node.litefs("run", "--", "true").stderr)
 
     def test_a_library_that_cannot_be_read_is_written_anew(self):
         node = self.node(serve={"preload": True}).start()

@@ -266,7 +266,7 @@ class Many(ServeCase):
 
         for node in primary, replica:
             node.kill()
-        start_all([primary, replica])
+        start_all([primary.configure(lease={"replica-wait": 0}), replica])
         primary.sql(names[-1], insert(3))
         until(lambda: (3,) in replica.read(names[-1], ROWS))
         until(lambda: len({tuple((db["name"], db["position"], db["state"]) for db in node.status()["databases"])

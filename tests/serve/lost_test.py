@@ -34,12 +34,15 @@ def room_of(node):
 class LostStates:
     serve_user = 0
 
-    def diverged(self, disk_mb=64, stray=False, **sections):
-        """A node that has rejoined after it alone had the row -1, and its primary. `wanted` is what it had."""
+    def diverged(self, disk_mb=64, stray=False, rejoin_mb=16, **sections):
+        """A node that has rejoined after it alone had the row -1, and its primary. `wanted` is what it had.
+
+        Its disk has `rejoin_mb` until then, so that the state has to share pages, and `disk_mb` afterwards.
+        """
         nodes = self.cluster(2, start=False, **sections)
         old, new = nodes[::-1] if stray else nodes
         old.data.mkdir()
-        sandbox.command("mount", "-t", "tmpfs", "-o", f"size={disk_mb}m,mode=755", "disk", old.data)
+        sandbox.command("mount", "-t", "tmpfs", "-o", f"size={rejoin_mb}m,mode=755", "disk", old.data)
         (nodes[0].data / "db").mkdir(parents=True)
         self.copy = self.plain_file(CREATE, insert(1), *BIG, WAL)
         (nodes[0].data / "db/app.db").write_bytes(self.copy.read_bytes())
@@ -60,6 +63,7 @@ class LostStates:
         old.start(wait=False)
         until(old.is_ready)
         old.until_rows([1, 2])
+        sandbox.command("mount", "-o", f"remount,size={disk_mb}m", old.data)
         return old, new
 
     def catch_up(self, node, other):
@@ -83,7 +87,7 @@ class LostStates:
         self.assert_whole(old)
 
     def test_stray_writes_are_kept_whole_if_there_is_room(self):
-        old, _ = self.diverged(stray=True)
+        old, _ = self.diverged(stray=True, rejoin_mb=64)
         self.assertIsNotNone(old.lost()[0]["image"])
         self.assert_whole(old)
 
@@ -120,6 +124,13 @@ class LostStates:
     def test_a_stop_saves_the_shared_pages_if_there_is_room(self):
         old, _ = self.diverged()
         old.stop()
+        for file in (old.data / "db").glob("app.db*"):
+            file.unlink()
+        self.assert_whole(old)
+
+    def test_a_state_that_had_room_needs_no_database_after_a_kill(self):
+        old, _ = self.diverged(rejoin_mb=64)
+        old.kill()
         for file in (old.data / "db").glob("app.db*"):
             file.unlink()
         self.assert_whole(old)

@@ -17,6 +17,7 @@ test('recovery', python, args: files('recovery_test.py'), kwargs: with_extension
 test('missing-files', python, args: files('missing_test.py'), kwargs: with_extension)
 test('serve-commits', python, args: files('commits_test.py'), kwargs: web_settings)
 test('serve-closes', python, args: files('closes_test.py'), kwargs: web_settings)
+test('serve-library', python, args: files('library_test.py'), kwargs: web_settings)
 test('serve-without-proc', python, args: files('without_proc_test.py'), kwargs: web_settings)
 test('serve-unguarded', python, args: files('unguarded_test.py'), kwargs: web_settings)
 preload_host = executable('preload_host', files('preload_host.cc'), cpp_args: cold_args,
@@ -31,3 +32,7 @@ test('serve-wal-limit', python, args: files('wal_limit_test.py'), kwargs: web_se
 test('serve-sync', python, args: files('sync_test.py'), kwargs: with_extension)
 test('serve-guests', python, args: files('guests_test.py'), kwargs: with_extension)
 test('other-users', python, args: files('other_users_test.py'), kwargs: with_extension)
+if get_option('planted_bugs')
+  test('assertions-planted', python, args: [files('planted_test.py'), test_sqlite], kwargs: web_settings + {
+    'env': web_settings['env'] + ['LITEFS_NEEDS_PLANTED_BUGS=1']})
+endif

@@ -64,7 +64,7 @@ class Stories:
     def test_a_static_primary_takes_a_missing_database_from_its_replica(self):
         primary, replica = self.started(2)
         losses = [lambda: None, (primary.data / "db/app.db").touch, lambda: shutil.rmtree(primary.data / "db")]
-        for row, loss in enumerate(losses + [lambda: self.make_stand_in(primary)] * (self.way != "mount"), 2):
+        for row, loss in enumerate(losses + [lambda: self.make_stand_in(primary)], 2):
             primary.stop()
             remove_files(primary.data / "db")
             loss()
@@ -75,11 +75,11 @@ class Stories:
             replica.until_rows(range(1, row + 1))
         self.assertEqual((replica.lost(), self.deleted(replica)), ([], []))
 
-    def test_a_file_may_shrink_by_vacuum_alone(self):
+    def test_a_file_that_is_emptied_or_cut_short_is_no_write_but_a_vacuum_is(self):
         primary, replica = self.started(2)
         primary.write("app.db", insert("x" * 50000), "DELETE FROM t WHERE typeof(x) = 'text'", insert(2))
         replica.until_rows([1, 2])
-        for size, statements in (0, [CREATE, insert(9)]), (16384, []):
+        for size, statements in (0, [CREATE]), (16384, []):
             primary.stop()
             remove_files(primary.data / "db", "app.db-*")
             os.truncate(primary.data / "db/app.db", size)
@@ -87,13 +87,27 @@ class Stories:
             while state_of(primary.start(), "app.db").get("state") == "stopped":
                 primary.stop()
             primary.until_rows([1, 2])
-            if self.way == "serve":  # it waits for the rest of a file that is not whole
-                break
         self.assertIn("/lost/files-", self.succeeds(primary, "lost"))
         primary.stop()
         write_file(primary, insert(3), "VACUUM")
         primary.start()
         replica.until_rows([1, 2, 3])
+
+    def test_a_file_that_gives_way_to_the_backup_is_reported(self):
+        node, = self.started(1, backup={"url": f"file://{self.top}/store", "restore-if-empty": True},
+                             data={"on-conflict": "backup"})
+
+        def bring_to_new_node():
+            shutil.rmtree(node.data)
+            (node.data / "db").mkdir(parents=True)
+            write_file(node, CREATE, insert(9))
+
+        for change in lambda: (node.data / "db/app.db").write_text("no database\n" * 1000), bring_to_new_node:
+            node.stop()
+            remove_files(node.data / "db", "app.db-*")
+            change()
+            node.start().until_rows([1])
+            until(lambda: "that version is put aside" in node.litefs("status").stdout)
 
     def test_a_new_file_on_a_replica_wins_no_election(self):
         first, emptied, stale = nodes = self.started(3, "raft")

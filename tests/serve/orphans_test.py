@@ -70,6 +70,31 @@ class Open(ServeCase):
         self.assertEqual(primary.sql("app.db", "SELECT name FROM sqlite_schema WHERE name = 'old'"), [])
         self.assert_same([primary, replica])
 
+    def test_an_index_that_does_not_fit_its_table_tells_of_commits_that_the_node_has_not_seen(self):
+        primary, replica = self.prepared()
+        other = self.plain_file(WAL, CREATE, insert(7), insert(8))
+        with standing_still(primary):
+            primary.sql("app.db", "REINDEX t")
+            os.rename(other, primary.mount / "app.db")
+            primary.sql("app.db", insert(9))
+        primary.until_logged("has met that database's WAL")
+        self.assertEqual(replica.sql("app.db", ROWS), [(1,)])
+
+    def test_a_file_that_is_moved_in_after_a_checkpoint_may_be_written_at_once(self):
+        primary, replica = self.prepared()
+        other = self.plain_file("PRAGMA encoding='UTF-16be'", "PRAGMA auto_vacuum=FULL", WAL, CREATE, insert(7),
+                                "CREATE INDEX whole ON t(x)", "CREATE INDEX part ON t(x) Where x > 7",
+                                "CREATE TABLE keyed(k PRIMARY KEY, v UNIQUE) WITHOUT ROWID", "CREATE TABLE many(x)",
+                                "WITH n(i) AS (SELECT -300 UNION SELECT i + 1 FROM n LIMIT 600) "
+                                "INSERT INTO keyed SELECT i, randomblob(1200) FROM n",
+                                "INSERT INTO many(rowid, x) SELECT * FROM keyed", "DELETE FROM many WHERE rowid % 3")
+        with standing_still(primary):
+            os.rename(other, primary.mount / "app.db")
+            primary.sql("app.db", insert(8))
+        # SQLite lets no connection follow a change of the encoding.
+        replica.retried_errors = ("attached databases must use the same text encoding as main database",)
+        replica.until_rows([7, 8])
+
     def test_a_commit_with_a_new_index_survives_the_removal_of_the_old_one(self):
         primary, replica = self.prepared()
         with standing_still(primary):
@@ -105,6 +130,50 @@ class Evicted(Open):
         primary.stop()
         primary.start()
         return primary, replica
+
+
+class Mixed(ServeCase):
+    """A program uses a file that it has moved in beside the former one's commits."""
+
+    def mix_with_captured_commit(self, primary, replica):
+        """The result is a sound database, so only the node's knowledge of the frames tells."""
+        with standing_still(primary):
+            reader = self.connection(primary, "BEGIN", ROWS)  # prevents checkpoints
+        primary.sql("app.db", insert(2))
+        replica.until_rows([1, 2])
+        primary.freeze()
+        reader.close()
+        os.rename(self.plain_file(WAL, CREATE, insert(7)), primary.mount / "app.db")
+        primary.sql("app.db", insert(8))
+        primary.process.send_signal(signal.SIGCONT)
+        primary.until_logged("has met that database's WAL")
+
+    def test_no_sync_confirms_it_and_the_next_start_takes_the_replicas_copy(self):
+        primary, replica = self.pair(durability={"replicas": 1, "at": "response"})
+        self.mix_with_captured_commit(primary, replica)
+        self.assertEqual(primary.litefs("sync", "-timeout", "300ms").returncode, 1)
+        primary.kill()
+        primary.start().until_rows([1, 2])
+        self.assert_same([primary, replica])
+        self.assertIn("app.db", self.succeeds(primary, "kept", "list"))
+
+    def test_an_import_replaces_it(self):
+        primary, replica = self.pair()
+        self.mix_with_captured_commit(primary, replica)
+        until(lambda: state_of(primary, "app.db")["state"] == "stopped")
+        self.succeeds(primary, "import", self.plain_file(CREATE, insert(9)), "app.db")
+        replica.until_rows([9])
+
+    def test_a_file_that_a_reader_has_given_the_old_commits_is_not_replicated(self):
+        primary, replica = self.pair()
+        with standing_still(primary):
+            primary.sql("app.db", insert(2))
+            written_ns = (primary.mount / "app.db-wal").stat().st_mtime_ns
+            until(lambda: self.top.touch() or self.top.stat().st_mtime_ns > written_ns)
+            os.rename(self.plain_file(WAL, CREATE, insert(7)), primary.mount / "app.db")
+            primary.sql("app.db", ROWS)  # its close checkpoints
+        primary.until_logged("has met that database's WAL")
+        self.assertEqual(replica.sql("app.db", ROWS), [(1,)])
 
 
 class InPlace(ServeCase):
@@ -280,6 +349,19 @@ class Overwritten(ServeCase):
             idle = self.connection(self.primary, insert(2))
             self.copy(self.plain_file(WAL, CREATE, insert(7), ballast))
         self.assert_goes_on(idle)
+
+    def test_a_similar_copy_that_the_commits_corrupt_is_not_replicated(self):
+        self.primary.sql("app.db", "CREATE TABLE ballast AS SELECT randomblob(40000)", "CREATE TABLE u(k UNIQUE, v)",
+                         "INSERT INTO u VALUES(1, 1)")
+        similar = self.top / "similar.db"
+        until(lambda: self.replica.read("app.db", "SELECT * FROM u"))
+        with standing_still(self.primary):
+            subprocess.run(["cp", self.file, similar], check=True)
+            subprocess.run(["sqlite3", similar, "INSERT INTO u VALUES(2, 2)"], check=True)
+            self.connection(self.primary, "UPDATE u SET v = 3")
+            self.copy(similar)
+        self.primary.until_logged("has met that database's WAL")
+        self.assertEqual(self.replica.sql("app.db", "PRAGMA integrity_check"), [("ok",)])
 
     def test_connections_go_on_if_the_wal_cannot_be_kept(self):
         shutil.rmtree(self.primary.data / "rejected", ignore_errors=True)

@@ -429,6 +429,59 @@ class SharedDirectory(UsersCase):
             replica.until_rows([1], "sub/below/app.db")
             self.assertEqual(permissions(replica.mount / "sub/below")[2], 0o1777)
 
+    def node_in_users_directory(self):
+        """Its data.dir does not exist yet."""
+        node, = self.nodes("serve", start=False)
+        (app := node.directory / "app").mkdir()
+        os.chown(app, OWNER, OWNER)
+        node.data = app / "state"
+        return node.configure(data={"dir": str(node.data)}, serve={"dir": str(app)})
+
+    def test_links_in_a_data_directory_of_another_user_are_not_followed(self):
+        node, user, outside = self.node_in_users_directory(), self.user(OWNER), self.top / "outside"
+        outside.mkdir()
+        user(os.mkdir, node.data)
+        for name in "chosen.new", "reserve", "timeline.new", "node.new":
+            user(os.symlink, self.victim(), node.data / name)
+        self.assertEqual(node.start(wait=False).end(), 1)
+        self.assertTrue(node.logged("node.new: it is a symbolic link"))
+        user(os.unlink, node.data / "node.new")
+        node.start()
+        for name in "deleted", "replaced":
+            user(os.symlink, outside, node.data / name)
+        self.succeeds(node, "import", self.plain_file(CREATE, insert(1)), "app.db")
+        self.assertIn("symbolic link", node.litefs("import", "-keep", self.plain_file(CREATE), "app.db").stderr)
+        self.succeeds(node, "delete", "-force", "app.db")
+        self.assertEqual((os.listdir(outside), permissions(outside)), ([], (0, 0, 0o755)))
+
+    def test_a_data_directory_may_link_to_a_volume_but_not_to_any_of_roots(self):
+        node, volume = self.node_in_users_directory(), self.top / "volume"
+        volume.mkdir()
+        self.user(OWNER)(os.symlink, volume, node.data)
+        self.assertEqual((node.start(wait=False).end(), os.listdir(volume)), (1, []))
+        self.assertTrue(node.logged("who does not own its target"))
+        os.lchown(node.data, 0, 0)
+        for row in 1, 2:
+            node.start()
+            os.lchown(node.data, OWNER, OWNER)  # as an entrypoint's `chown -R` does
+            self.succeeds(node, "import", self.plain_file(CREATE, insert(row)), f"{row}.db")
+            node.stop()
+        self.assertEqual(sorted(os.listdir(volume / "meta")), ["1.db", "2.db"])
+
+    def test_roots_links_to_volumes_work_in_a_data_directory_of_another_user(self):
+        node, = self.nodes("serve", start=False)
+        node.data.mkdir(exist_ok=True)
+        os.chown(node.data, OWNER, OWNER)
+        for name in "deleted", "transfer":
+            (self.top / name).mkdir()
+            (node.data / name).symlink_to(self.top / name)
+        node.start()
+        self.succeeds(node, "import", self.plain_file(CREATE, insert(1)), "app.db")
+        self.assertEqual(node.request("/export?name=app.db").status, 200)
+        self.succeeds(node, "delete", "-force", "app.db")
+        self.succeeds(node, "undelete", "app.db")
+        node.until_rows([1])
+
     def test_an_import_does_not_follow_a_link(self):
         node, = self.nodes("serve")
         self.share(node)

@@ -248,6 +248,14 @@ class PlainFiles(OnMount):
         reader.close()
         self.replica.until_rows([1, 2, 3])
 
+    def test_a_removed_index_that_a_reader_makes_anew(self):
+        self.replica.freeze()
+        (self.replica.mount / "app.db-shm").unlink()
+        self.connection(self.replica, ROWS).close()
+        self.replica.process.send_signal(signal.SIGCONT)
+        self.primary.write("app.db", insert(3))
+        self.replica.until_rows([1, 2, 3])
+
     def test_a_former_file_is_refused_after_the_node_has_ended(self):
         late = Reader(self, self.replica)
         self.replace(5)

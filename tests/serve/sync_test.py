@@ -6,6 +6,7 @@ import shutil
 import signal
 import sqlite3
 import subprocess
+import time
 
 from support.backed_up import BackupCase
 from support.case import Case, main
@@ -173,13 +174,14 @@ class Losses(Case):
         scripts = [plain, plain, f"{WAITS}; timeout 1h setsid -w $litefs sync; exit $?",
                    f"$litefs run -sync -- sh -c '{WAITS}'"]
         jobs = [self.shell(script) for script in scripts]
-        twice = self.shell(f"{WAITS}; ! $litefs sync && $litefs sync; exit $?")
+        again = f"sqlite3 {self.here.mount}/app.db '.timeout 3600000' '{insert(-1)}'"
+        twice = self.shell(f"{WAITS}; ! $litefs sync && {again} && $litefs sync; exit $?")
         self.lose_a_row()
         self.here.kill()
         self.here.start()
         for job in jobs:
             self.assertIn("has set writes to 'app.db' aside", self.finish(job, 1))
-        self.finish(twice, 0)
+        self.assertIn("except those that were set aside", self.finish(twice, 0))
         for script in scripts:
             self.finish(self.shell(script), 0)
 
@@ -221,15 +223,27 @@ class Losses(Case):
         make_primary(self.here)
         self.assertEqual(sync(self.here, f"?since={mark}").status, 409)
 
-    def test_a_request_without_a_mark_is_told_once_also_across_a_restart(self):
+    def test_a_request_without_a_mark_is_told_until_a_commit_or_for_a_while(self):
+        def statuses():
+            return [sync(self.here, query).status for query in ("", "?caller=a")]
+
+        def told_ago(seconds):
+            os.utime(self.here.data / "last-loss-told", (time.time() - seconds,) * 2)
+
         self.assertNotIn("last_loss_ms_ago", self.here.json("/sync"))
         self.lose_a_row()
         self.assertIn("last_loss_ms_ago", self.here.json("/sync"))
-        self.assertEqual([sync(self.here, query).status for query in ("", "", "?caller=a")], [409, 200, 409])
+        self.assertEqual(statuses(), [409, 409])
+        told_ago(-86400)  # so the minute does not pass on a slow machine
         self.here.stop()
-        self.assertEqual(sync(self.here.start(), "?caller=a").status, 200)
+        self.here.start()
+        self.assertEqual(statuses(), [409, 409])
+        self.here.write("app.db", insert(-1))
+        self.assertEqual(statuses() + statuses(), [200] * 4)
         (self.here.data / "last-loss").write_text("damaged")
-        self.assertEqual([sync(self.here).status for _ in range(2)], [409, 200])
+        self.assertEqual(sync(self.here).status, 409)
+        told_ago(61)
+        self.assertEqual(statuses(), [200, 409])
 
     def test_a_mark_holds_for_one_data_directory(self):
         self.assertEqual(sync(self.here, "?since=" + self.other.json("/sync")["mark"]).status, 409)

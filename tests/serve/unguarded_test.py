@@ -1,6 +1,7 @@
 """durability.unguarded-writers: refuse. This test's own connections are those without the preloaded library."""
 
 import os
+import re
 import signal
 import sqlite3
 import subprocess
@@ -79,6 +80,14 @@ class Unguarded(ServeCase):
     def test_without_the_key_the_status_admits_the_loss(self):
         node = self.node(durability={"replicas": 1}).start()
         self.assertRegex(node.status()["lease"]["can_lose"], "can lose .* 'durability.unguarded-writers: refuse'")
+
+    def test_a_database_that_is_made_on_a_replica_is_a_problem_on_all_nodes(self):
+        nodes = self.barred()
+        self.plain_file(CREATE, insert(1)).rename(made := nodes[1].mount / "made.db")
+        for node in nodes:
+            until(lambda node=node: re.search("PROBLEM .* made.db is not replicated", node.litefs("status").stdout))
+        made.unlink()
+        until(lambda: "PROBLEM" not in nodes[0].litefs("status").stdout)
 
     def test_writers_take_turns(self):
         primary, replica = self.barred()

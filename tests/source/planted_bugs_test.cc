@@ -38,6 +38,7 @@ TEST_CASE("the planted bugs are those that tests switch on") {
   add_bug_names(top / "tests/sim/planted_test.py", "    \"", used);
   add_bug_names(top / "tests/node/planted_test.py", "    \"", used);
   add_bug_names(top / "tests/rows/planted_test.py", "    \"", used);
+  add_bug_names(top / "tests/serve/planted_test.py", "    \"", used);
   REQUIRE_FALSE(planted.empty());
   for (const std::string& name : used) CHECK_MESSAGE(planted.contains(name), name, " is not planted");
   for (const std::string& name : planted) CHECK_MESSAGE(used.contains(name), "no test switches on ", name);

@@ -9,10 +9,11 @@ from pathlib import Path
 from advice import WATCH_S, Operator
 from followers import Followers
 from machine import MOMENT_S, PATIENCE_S, Machine, shell, within
-from model import DURABILITIES, Model, Violation
+from model import Model, Violation
 from stores import open_store
 from support import leases, network
 from support.files import ARCHIVE
+from support.from_init import HOSTS_MIN, configure_by_init
 from support.node import CREATE, ROWS, WAL, insert
 from uploads import FOLDER, Uploads, contents_in_archive, contents_of, uploads_in
 
@@ -44,11 +45,12 @@ class Deployment:
         self.leases_used, acts = set(), {step[0] for step in story.steps}
         # The relay takes more of the processor than the nodes do.
         self.store = open_store(story.store, top, self.add_network() if "partition" in acts else "127.0.0.1")
+        self.run_init(story, acts)
         self.use_lease(story.lease, static_primary=self.nodes[0])
         if "slow_store" in acts:
             self.allow_slow_store()
         for node in self.nodes:
-            node.configure(durability={**DURABILITIES[story.durability], **self.if_short({"timeout": "2s"})})
+            node.configure(durability=self.if_short({"timeout": "2s"}))
             if story.timeouts == "long":
                 node.configure(data={"disk-timeout": LONG})
             if any(step[0] == "slow_disks" or step[-1] == "hung" for step in story.steps):
@@ -60,11 +62,31 @@ class Deployment:
             if "step_clock" in acts:
                 node.allow_clock_shifts()
             if self.store:
-                node.configure(backup={**self.store.section(), "restore-if-empty": True,
+                node.configure(backup={**self.store.section(),
                                        **self.if_short({"interval": "2s", "stop-timeout": "3s"})})
         self.followers = Followers(self, str(story)) if story.changes == "on" else None
 
     # ---- setting up ----
+
+    def run_init(self, story, acts):
+        """The nodes get the nearest set-up that `litefs init` writes, less what the story rules out."""
+        flags = ["-backup", self.store.place()["url"]] if self.store else []
+        if self.documents:
+            flags += ["-app-dir" if story.uploads == "shared" else "-files", self.nodes[0].files]
+        configure_by_init(self.nodes, *flags, is_cluster=story.lease != "static" or len(self.nodes) > 1,
+                          has_command=story.durability in ("response", "backup"))
+        self.lease_from_init = self.nodes[0].config["lease"]
+        may_use_raft = story.lease == "raft" or acts & {"change_lease", "form_raft_by_hand"}
+        for node in self.nodes:
+            if story.durability in ("async", "backup"):
+                node.configure(durability={"level": story.durability})
+            if story.lease != "raft" or len(self.nodes) < HOSTS_MIN:  # users write these by hand, and may name no id
+                node.config.pop("cluster", None)
+            # With short timeouts raft gives a TLS handshake a second, which a slow machine can miss again and again.
+            if "turn_on_tls" in acts or (may_use_raft and self.timeouts == "short"):
+                del node.config["security"]
+            elif story.changes == "on":  # the followers speak no TLS
+                node.configure(security={"accept-plain": True})
 
     def if_short(self, keys):
         return keys if self.timeouts == "short" else {}
@@ -94,8 +116,11 @@ class Deployment:
         if self.timeouts != "short":
             keys = {key: value for key, value in keys.items() if key in ("peers", "url", "key")}
             keys |= {"ttl": LONG} if self.timeouts == "long" else {}
+        keys = self.lease_from_init.get(lease, {}) | keys
+        common = {key: value for key, value in self.lease_from_init.items() if key != "raft"}
+        common |= {"type": lease, **self.if_short({"demote-delay": "1s"})}
         for node in self.nodes:
-            node.config["lease"] = {"type": lease, "hostname": node.name, **self.if_short({"demote-delay": "1s"}), **(
+            node.config["lease"] = {**common, "hostname": node.name, **(
                 {"advertise-url": static_primary.url, "candidate": node is static_primary} if lease == "static"
                 else {"advertise-url": node.url, lease: keys})}
             if lease == "bucket" and node.is_chosen:
@@ -119,7 +144,8 @@ class Deployment:
         self.machines.append(twin)
         if self.documents:
             twin.replicate_files(self.documents, node.shares_directory)
-        return twin.configure(**{key: copy.deepcopy(node.config[key]) for key in node.config.keys() - twin.config})
+        own, twin.config = twin.config, copy.deepcopy(node.config) | {"lease": {}}
+        return twin.configure(**own)
 
     def begin_new_backup(self):
         self.store.prefix += "2"

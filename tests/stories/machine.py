@@ -104,6 +104,8 @@ class Machine(Node):
         self.documents, self.shares_directory = documents, shares_directory
         self.files = self.file.parent if shares_directory else self.disk / "files"
         self.configure(data={"dir": str(self.data)}, files={"dir": str(self.files), "max-size": f"{MAX_SIZE}B"})
+        if shares_directory:
+            self.configure(serve={"dir": str(self.files)})
 
     def join(self, net):
         self.prefix, self.url = net.add_node(self.number), network.node_url(self.number)
@@ -216,16 +218,8 @@ class Machine(Node):
         durability = self.config.get("durability", {})
         return durability.get("level") == "quorum" and "at" not in durability and self.way == "serve"
 
-    def write_config(self):
-        """Where commits wait, writers without the library are refused, as in what `litefs init` writes."""
-        durability = self.config.get("durability", {})
-        durability.pop("unguarded-writers", None)
-        if self.commits_wait():
-            durability["unguarded-writers"] = "refuse"
-        super().write_config()
-
     def preload(self):
-        """What `litefs run` adds to an application's environment."""
+        """What `litefs run` adds to an application's environment, where a writer cannot do without it."""
         if not self.commits_wait() and "promote" not in self.config["lease"] and "replica-writes" not in self.config:
             return {}
         where = {"LITEFS_DATA_DIR": str(self.data)} if self.is_chosen or self.way == "mount" else {}

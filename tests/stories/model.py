@@ -1,8 +1,7 @@
 """What the manual promises of each row. It knows rows and disks, and nothing of positions or checksums."""
 
 # With the last two, a write counts as acknowledged when `litefs sync` has confirmed it.
-DURABILITIES = {"async": {"level": "async"}, "quorum": {"level": "quorum"},
-                "response": {"level": "quorum", "at": "response"}, "backup": {"level": "backup"}}
+DURABILITIES = ("async", "quorum", "response", "backup")
 
 
 class Violation(AssertionError):

@@ -40,10 +40,12 @@ def uploads_in(top):
 
 
 def contents_in_archive(path):
-    """As contents_of(), for a copy of the archive. Each file of a story fits into one chunk."""
+    """As contents_of(), for a copy of the archive."""
     with contextlib.suppress(sqlite3.DatabaseError), contextlib.closing(sqlite3.connect(path)) as archive:
-        return dict(archive.execute("SELECT substr(CAST(path AS TEXT), 3), bytes FROM entry JOIN chunk"
-                                    " ON hash = entry.content JOIN content ON id = chunk.content"))
+        chunks = dict(archive.execute("SELECT hash, bytes FROM chunk JOIN content ON id = content"))
+        files = archive.execute("SELECT substr(CAST(path AS TEXT), 3), content FROM entry WHERE kind = 1")
+        return {path: b"".join(chunks.get(hashes[at:at + 32], b"") for at in range(0, len(hashes), 32))
+                for path, hashes in files}
     return {}
 
 

@@ -142,12 +142,12 @@ class ServeCase(Case):
     way = "serve"
 
 
-def run_cases(directory):
+def run_cases(directory, limit_s=LIMIT_S):
     tempfile.tempdir = directory
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, 4096), max(hard, 4096)))
     signal.signal(signal.SIGHUP, signal.SIG_DFL)  # under nohup nodes would inherit that it is ignored
-    return run_unittest()
+    return run_unittest(limit_s)
 
 
 def main():

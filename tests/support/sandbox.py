@@ -18,6 +18,7 @@ CLONE_NEWNS, CLONE_NEWPID, CLONE_NEWNET = 0x20000, 0x20000000, 0x40000000
 MS_REC, MS_PRIVATE, MNT_DETACH = 0x4000, 0x40000, 2
 PR_SET_PDEATHSIG = 1
 FIFREEZE, FITHAW = 0xC0045877, 0xC0045878
+LIBRARY_CACHE = "/var/cache/litefs-preload"
 SKIPPED = 77
 NOBODY = 65534
 
@@ -96,9 +97,15 @@ def run_inside(libc, function, directory):
             raise RuntimeError("cannot make a mount namespace")
         drop_copied_mounts(libc)
         command("mount", "-t", "proc", "proc", "/proc")
+        # Each run begins without root's copy of the preloaded library, and leaves none.
+        with contextlib.suppress(OSError):
+            os.makedirs(LIBRARY_CACHE, 0o755, exist_ok=True)
+        libc.mount(b"none", LIBRARY_CACHE.encode(), b"tmpfs", 0, b"mode=755")
         os.environ["PATH"] += ":/usr/sbin:/sbin"
         os.environ["no_proxy"] = "*"
         os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
+        # With this, print() writes its newline apart, and a node that shares the log can write in between.
+        os.environ.pop("PYTHONUNBUFFERED", None)
         command("ip", "link", "set", "lo", "up")
         status = function(directory)
     except Exception:

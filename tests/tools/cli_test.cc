@@ -9,7 +9,7 @@
 #include <thread>
 
 #include "changelog/page_codec.h"
-#include "db/apply/lost_state.h"
+#include "db/kept/lost_state.h"
 #include "env/data_layout.h"
 #include "env/unix_server.h"
 #include "litefs/litefs.h"

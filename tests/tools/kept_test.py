@@ -5,6 +5,7 @@ import json
 import os
 import shlex
 import shutil
+import signal
 import subprocess
 import threading
 import time
@@ -66,6 +67,28 @@ class Databases(KeptCase):
         old.until_rows([1, 2])
         return old, new
 
+    def test_a_lost_state_in_an_unpacked_data_directory_stays_whole(self):
+        old, _ = self.diverged()
+        old.kill()  # a stop would save the pages that the state shares
+        node, app, unpacked = self.node(), self.top / "app", (old.data / "db").rename(self.top / "unpacked")
+        (old.data / "db").write_text(str(app))
+        old.data.rename(unpacked / ".app.db-litefs")
+        node.data = app / ".app.db-litefs"
+        node.configure(data={"dir": str(node.data)})
+        node.command = lambda _: [node.program, "replicate", str(app / "app.db"), f"file://{self.top}/store"]
+        node.start().until_logged("INFO primary")
+        node.freeze()
+        app.rename(self.top / "before")
+        unpacked.rename(app)
+        node.process.send_signal(signal.SIGCONT)
+        until(lambda: node.logged("INFO primary") == 2)
+        node.stop()
+        for path in app.glob("app.db*"):
+            path.unlink()
+        copy, = kept(node)
+        self.assertRegex(copy["path"], r"/former/1/.*\.pages$")
+        self.assertEqual(sorted(self.rows_in(self.exported(node, copy))), [-1, 1])
+
     def test_a_replica_restores_its_lost_state_through_the_primary_and_removes_it(self):
         began_ms = time.time() * 1000
         old, new = self.diverged(security={"secret": new_secret()})
@@ -99,7 +122,9 @@ class Databases(KeptCase):
             file.write(b"no header" * 12)
         (old.data / "db/app.db-wal").unlink(missing_ok=True)
         old.start()
-        salvaged, = until(lambda: [copy for copy in kept(old) if copy["kind"] == "salvaged"])
+        # The change log is kept apart from the file.
+        file, = (old.data / "meta/app.db/lost").glob("files-*/app.db")
+        salvaged, = (copy for copy in kept(old) if copy["path"] == str(file.parent))
         self.assertEqual((self.exported(old, salvaged) / "app.db").read_bytes()[:9], b"no header")
         self.refuses(old, "may need pages", "remove", salvaged["id"])
         self.succeeds(old, "kept", "remove", *(copy["id"] for copy in kept(old)))

@@ -366,6 +366,27 @@ class DamageInTransactions(Case):
         overwrite_pages(primary, 30)
         self.check_way_back(primary, replica)
 
+    def test_destroyed_pages_are_repaired_and_no_transaction(self):
+        for way, is_stopped, filler in ("serve", False, 0), ("serve", True, 255), ("mount", True, 0):
+            primary, replica = self.pair(way)
+            position = primary.position("app.db")
+            until(lambda: way == "mount" or (primary.mount / "app.db-wal").stat().st_size == 0)
+            if is_stopped:
+                primary.stop()
+            with open(primary.data / "db/app.db", "r+b") as file:
+                os.pwrite(file.fileno(), bytes([filler]) * 3 * PAGE, 29 * PAGE)
+            (primary.start() if is_stopped else primary).until_logged("damaged pages are repaired")
+            for node in primary, replica:
+                self.assertEqual((node.position("app.db"), node.sql("app.db", ROWS)), (position, self.rows))
+
+    def test_a_commit_that_only_zeroes_an_overflow_page_is_no_damage(self):
+        primary, replica = self.pair("serve")
+        primary.sql("app.db", "CREATE TABLE u AS SELECT CAST(zeroblob(20000) || 'x' AS BLOB) AS v")
+        primary.stop()
+        primary.sql("app.db", "UPDATE u SET v = zeroblob(20001)")
+        primary.start()
+        until(lambda: replica.read("app.db", "SELECT v FROM u") == [(bytes(20001),)])
+
     def test_a_power_cut_leaves_a_damaged_page(self):
         for way in "mount", "serve":
             primary, replica = self.pair(way)

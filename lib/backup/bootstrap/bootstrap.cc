@@ -4,6 +4,8 @@
 #include <optional>
 #include <vector>
 
+#include "backup/bootstrap/file_match.h"
+#include "backup/bootstrap/left_file.h"
 #include "backup/bootstrap/local_data.h"
 #include "backup/bootstrap/missing_files.h"
 #include "backup/bootstrap/new_node.h"
@@ -16,6 +18,7 @@
 #include "node/cluster/identity.h"
 #include "node/cluster/other_nodes.h"
 #include "node/cluster/start_checks.h"
+#include "node/failover/last_holder_file.h"
 
 namespace litefs {
 namespace {
@@ -43,14 +46,33 @@ Result<BackupEvidence> glance_at_store(const BootstrapParts& parts, uint64_t exp
   return backup;
 }
 
+// kExists: the node's only database has gone on under another name (is_renamed()), so its own last state is stale.
+Status check_not_renamed(const Options& options, const BackupSummary& summary, const std::string& name) {
+  const FileChoice& choice = options.program.serve.choice;
+  const BackedUpDatabase* const own = find_database(summary, name);
+  if (!options.lease.is_in_bucket() || choice.patterns.size() != 1 || has_wildcard(choice.patterns[0]) ||
+      own == nullptr || own->spans.empty())
+    return {};
+  for (const BackedUpDatabase& other : summary.databases) {
+    if (choice.takes(other.name) || choice.excludes(other.name) || other.name == kArchiveName) continue;
+    if (other.size_bytes == 0 || other.spans.empty() || other.spans.front().first_ms <= own->spans.back().last_ms)
+      continue;
+    return Error(ErrorCode::kExists, name + " is gone, and the backup has gone on with '" + other.name +
+                                         "'. Name that file, or put it in serve.exclude");
+  }
+  return {};
+}
+
 // A database that cannot be restored stays missing, and does not keep the others from starting.
 Status restore_missing_files(const BootstrapParts& parts, std::vector<std::string> names) {
   TRY(parts.staging.begin());
   const std::unique_ptr<StoreAccess> store =
       TRY(StoreAccess::open(parts.env, parts.options.backup, parts.staging.scratch_directory()));
   return store->run({parts.settings.is_cancelled}, "this node waits for the backup of a missing file", [&]() -> Status {
-    if (!TRY(store->summary())) return Error(ErrorCode::kNotFound, "there is no backup");
+    const std::optional<BackupSummary> summary = TRY(store->summary());
+    if (!summary) return Error(ErrorCode::kNotFound, "there is no backup");
     for (; !names.empty(); names.pop_back()) {
+      TRY(check_not_renamed(parts.options, *summary, names.back()));
       Status put = restore_missing_file(parts.env, *store, parts.staging, {parts.options.data_dir, names.back()});
       if (put.ok()) continue;
       if (is_transient(put.error()) || store->is_cancelled()) return put;
@@ -73,16 +95,18 @@ Status start_known_node(const BootstrapParts& parts) {
   std::vector<std::string> missing = TRY(find_missing_files(parts.env.files, options.data_dir));
   std::erase_if(missing, [&](const std::string& name) { return !options.program.serve.choice.takes(name); });
   Status restored = missing.empty() ? Status() : restore_missing_files(parts, missing);
-  if (restored.ok() || restored.error().code() == ErrorCode::kCancelled) return restored;
+  if (restored.ok() || restored.error().code() == ErrorCode::kCancelled ||
+      restored.error().code() == ErrorCode::kExists)
+    return restored;
   parts.env.log.error("missing database files are not restored").error(restored.error());
   return {};
 }
 
 Status start_from_backup(const BootstrapParts& parts) {
   const Options& options = parts.options;
+  TRY(take_placed_files(parts.env, options, parts.node, parts.settings.is_cancelled));
   const std::string promoted = parts.node.promoted();
   if (!(promoted.empty() ? options.candidate : promoted == kSelf)) return {};
-  TRY(take_placed_files(parts.env, options, parts.node, parts.settings.is_cancelled));
   if (!options.backup.is_on()) return {};
   if (TRY(has_any_history(parts.env.files, options.data_dir)))
     return options.backup.restores_if_empty ? start_known_node(parts) : Status();
@@ -105,8 +129,11 @@ Status start_from_backup(const BootstrapParts& parts) {
 
 Status bootstrap(const NodeEnvironment& environment, const Options& options, const BootstrapSettings& settings) {
   FileSystem& files = environment.files;
-  // Owners put files in place where they are plain ones.
-  if (!options.backup.is_on() && !options.program.serve.is_on && !is_restoring(files, options.data_dir)) return {};
+  if (!options.backup.is_on() && !options.program.serve.is_on && !is_restoring(files, options.data_dir)) {
+    // The node's own start reports a directory that cannot be read.
+    const Result<std::vector<std::string>> touched = find_touched_files(files, options, false);
+    if (!touched.ok() || touched.value().empty()) return {};
+  }
   TRY(check_data_path(files, options));
   // It names the cause better than a failed lock does.
   if (options.program.serve.is_on && !options.backup.is_on()) TRY(probe_locks(databases_dir(options.data_dir)));
@@ -120,6 +147,12 @@ Status bootstrap(const NodeEnvironment& environment, const Options& options, con
   }
   TRY(staging.discard());
   TRY(settle_identity(environment, options, *node));  // once DATA/node is written, a copy cannot be told
+  if (settings.displaced_from != Epoch() && !options.durability.wants_copies()) {
+    // So the node goes on as after a restart, and never takes the application's files for a replica's.
+    LastHolderFile last_holder(files, options.data_dir, environment.log);
+    last_holder.set_epoch(settings.displaced_from);
+    last_holder.store();
+  }
   Status outcome = start_from_backup({environment, options, settings, *node, staging});
   static_cast<void>(staging.discard().ok());  // the next start tries again
   if (outcome.ok() || !options.backup.is_on()) return outcome;

@@ -3,6 +3,7 @@
 //   the directory has                       with backup.restore-if-empty        without
 //   nothing                                 all is restored (new_node.h)        a new cluster, if there is no backup
 //   only files that the backup has too      the backup is continued             the same
+//   a file that has changed                 node/authority/found_file.h decides the same
 //   other files, or another cluster's data  the node does not start             the uploader is refused
 //   a database whose file is gone           it is put back (missing_files.h)    it stays missing
 //
@@ -32,6 +33,10 @@ struct BootstrapSettings {
   std::function<bool()> is_cancelled{};
   // Is given what a restore has read of the backup. Null: nobody wants it.
   std::function<void(std::shared_ptr<const BackupChain>)> fetched{};
+  // The application runs already, and has made the files that are there.
+  bool is_beside_application = false;
+  // The epoch in which this process was the primary, until the application took its data directory away; or 0.
+  Epoch displaced_from{};
 };
 
 // To be called at each start, whatever the options say: it also completes a restore that was cut off. Waits for as long

@@ -2,18 +2,18 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
 
 #include "backup/bootstrap/local_data.h"
 #include "backup/bootstrap/restore_note.h"
 #include "backup/read/chain.h"
 #include "backup/read/restore_command.h"
+#include "db/state/directories.h"
+#include "db/state/rejected_files.h"
+#include "node/authority/found_file.h"
 
 namespace litefs {
 namespace {
-
-constexpr const char* kChangedTooEarly =
-    "the file was restored and then changed, and another node has backed up more since (run migrations after "
-    "'litefs replicate' has started)";
 
 // The transactions that may have left this content, the likeliest first.
 std::vector<TxId> likely_transactions(const BackedUpDatabase& database, const FileContent& content) {
@@ -32,68 +32,116 @@ std::vector<TxId> likely_transactions(const BackedUpDatabase& database, const Fi
   return txids;
 }
 
-// Null: there is none.
-Result<std::shared_ptr<PastDatabase>> find_equal_state(StoreAccess& store, const BackedUpDatabase& database,
-                                                       const FileContent& content) {
-  for (const TxId txid : likely_transactions(database, content)) {
-    Result<std::shared_ptr<PastDatabase>> state =
-        store.reader().open(database.name, {.txid = txid, .checksum = content.checksum},
-                            [&](uint64_t, uint64_t) { return store.check_cancelled(); });
-    if (state.ok()) return state;
-    if (state.error().code() != ErrorCode::kInvalid && state.error().code() != ErrorCode::kNotFound) return state;
-  }
-  return std::shared_ptr<PastDatabase>();
-}
+// One file, and the backup's database of its name.
+class FileComparison {
+ public:
+  FileComparison(const MatchParts& parts, const BackedUpDatabase& database) : parts_(parts), database_(database) {}
 
-Result<FileMatch> match_file(const NodeEnvironment& env, const Options& options, StoreAccess& store, uint64_t cluster,
-                             const BackedUpDatabase& database) {
-  const std::string path = DatabasePaths(options.data_dir, database.name).database();
-  const RestorableSpan& newest = database.spans.back();
-  const Timeline& timeline = *store.reader().chain()->catalog.last_timeline(database.name);
-  const std::optional<RestoreNote> note = RestoreNote::read(env.files, path);
-  // The application may be writing the file already.
-  if (note && note->newest == newest.last) {
-    if (note->is_earlier) tell_replaced(env.log, options, database);
-    return write_on_top_of(database, timeline);
+  // Changes nothing.
+  Status judge() {
+    const bool is_own = parts_.settings.displaced_from != Epoch() && summary_.epoch <= parts_.settings.displaced_from;
+    if (!is_own) note_ = TRY(RestoreNote::read(env_.files, path_));
+    is_on_newest_ = is_own || (note_ && note_->newest == newest_.last);
+    if (database_.size_bytes == 0 && !((is_own || note_) && options_.lease.is_in_bucket()))
+      return Error(ErrorCode::kDiverged, path_ + " is not in the backup");
+    const bool is_later =
+        note_ && options_.backup.restores_if_empty && note_->follows(newest_, summary_.cluster, env_.clock);
+    // Once the backup has gone on, a restored file that is still one of its states is as one in an image.
+    FoundFile found{.content = TRY(classify_content()),
+                    .has_base = is_on_newest_ || is_later,
+                    .elsewhere = is_on_newest_ || is_later ? Presence::kAbsent : Presence::kPresent,
+                    .may_restore = options_.backup.restores_if_empty};
+    TRY(add_choice(env_.files, options_, path_, content_.checksum, found, newest_.last_ms));
+    if (found.content == FoundFile::Content::kUnknown && !found.has_base)
+      found.can_follow = TRY(parts_.has_living_peer());
+    verdict_ = judge_found_file(found);
+    if (verdict_ != FileVerdict::kRefuse) return {};
+    return conflict_error(path_, content_, newest_version(database_), note_.has_value());
   }
-  const Result<FileContent> content = read_file_content(env.files, path);
-  if (!content.ok()) return Error(ErrorCode::kDiverged, path + " cannot be compared: " + content.error().message());
-  const std::shared_ptr<PastDatabase> state = TRY(find_equal_state(store, database, content.value()));
-  if (!state && !note) return Error(ErrorCode::kDiverged, path + " differs from what the backup has");
-  if (!state) {
-    FileMatch match = write_on_top_of(database, timeline);
-    if (options.backup.restores_if_empty && note->follows(newest, cluster, env.clock)) {
-      tell_replaced(env.log, options, database);
-      return match;
+
+  Status act(FileMatches& matches) {
+    const std::string& name = database_.name;
+    FileMatch match = write_on_top_of(database_, *parts_.store.reader().chain()->catalog.last_timeline(name));
+    if (verdict_ == FileVerdict::kCatchUp && state_.size_pages != 0) {
+      match = catch_up();
+    } else if (verdict_ == FileVerdict::kWrite) {
+      const bool continues_newest = is_on_newest_ && note_ && !note_->is_earlier;
+      if (!continues_newest) report_taken(env_, options_, name, content_.checksum, newest_.last, true);
+    } else if (verdict_ != FileVerdict::kRestore && options_.lease.is_in_bucket()) {
+      env_.log.error("the changes in a file are not applied; 'litefs kept list' shows the file").kv("database", name);
+      report_change(env_, options_, name, content_.checksum);
+      // No backup has a state of the epoch 0, so the node keeps the file as a lost state, and loads the newest.
+      match.position.epoch = Epoch();
+      match.is_changed = false;
+    } else {
+      return move_aside();
     }
-    // Without a lease, this node's start would also end the writes of the node that has committed.
-    if (!options.lease.is_in_bucket()) return Error(ErrorCode::kDiverged, path + ": " + kChangedTooEarly);
-    env.log.error("the changes in a restored file are not applied; 'litefs kept list' shows the file")
-        .kv("database", database.name)
-        .kv("why", kChangedTooEarly);
-    // No backup has a state of the epoch 0, so the node keeps the file as a lost state, and loads the newest.
-    match.position = Position{Epoch(), note->newest.txid, note->newest.checksum};
-    match.is_changed = false;
-    return match;
+    matches[name] = match;
+    return {};
   }
-  const PastDatabase::Info& info = state->info();
-  FileMatch match{info.position, info.id, info.page_size, info.size_pages, newest.last, true};
-  if (info.position == newest.last) return match;
-  // With the lease in the bucket the node catches up by itself, also while the file is in use.
-  if (options.lease.is_in_bucket()) {
+
+ private:
+  Result<FoundFile::Content> classify_content() {
+    using Content = FoundFile::Content;
+    // The application may be writing the file already, and the start records only what differs.
+    if (is_on_newest_ && !options_.takes_peers) return Content::kUnknown;
+    const Result<FileContent> content = read_file_content(env_.files, path_);
+    const bool is_chosen = parts_.settings.is_beside_application && options_.on_conflict == OnConflict::kFile;
+    if (!content.ok() && (is_on_newest_ || is_chosen)) return Content::kUnknown;
+    if (!content.ok()) return Error(ErrorCode::kDiverged, path_ + " cannot be compared: " + content.error().message());
+    content_ = content.value();
+    if (const std::shared_ptr<PastDatabase> state = TRY(find_equal_state(parts_.store, database_, content_))) {
+      state_ = state->info();
+      return state_.position == newest_.last ? Content::kBase : Content::kKnown;
+    }
+    // A restored state may have expired, or be another backup's. Then it is kept before it gives way.
+    if (note_ && note_->newest.checksum == content_.checksum) return Content::kKnown;
+    // No file is taken from under an application, or on a node that was not asked to restore.
+    if (is_on_newest_ || parts_.settings.is_beside_application || !options_.backup.restores_if_empty)
+      return Content::kUnknown;
+    const TreeState trees = TRY(check_file_trees(env_.files, path_));
+    // The key may name a cache that begins anew at each start.
+    const bool may_be_empty = note_ || options_.on_conflict == OnConflict::kFile;
+    const bool is_sound = trees == TreeState::kHasRows || (trees == TreeState::kNoRows && may_be_empty);
+    return is_sound ? Content::kUnknown : Content::kUnusable;
+  }
+
+  FileMatch catch_up() const {
+    const bool is_newest = state_.position == newest_.last;
+    // With the lease in the bucket the node catches up by itself, also while the file is in use.
+    const bool stays = is_newest || options_.lease.is_in_bucket();
     // A deploy restores the newest state while the old container still writes.
-    if (!note || note->is_earlier || note->cluster != cluster)
-      tell_outdated(env.log, options, database.name, info.position);
-    return match;
+    const bool is_deploy = note_ && !note_->is_earlier && note_->cluster == summary_.cluster;
+    if (stays && !is_newest && !is_deploy) tell_outdated(env_.log, options_, database_.name, state_.position);
+    return {state_.position, state_.id, state_.page_size, state_.size_pages, newest_.last, stays};
   }
-  // An image brings the same file to each new container, and must not take the database back each time.
-  match.stays = !options.backup.restores_if_empty;
-  // Who has restored the file after the backup's last commit has chosen to go back. A seed or an old copy has not.
-  const bool is_chosen = content.value().written_ms >= newest.last_ms && info.position.txid.value > 1;
-  if (match.stays && !is_chosen) return Error(ErrorCode::kDiverged, "the backup has later commits than " + path);
-  if (match.stays) tell_replaced(env.log, options, database);
-  return match;
-}
+
+  Status move_aside() {
+    TRY(parts_.check_closed(database_.name));
+    const std::string kept =
+        TRY(keep_rejected_file(env_.files, {options_.data_dir, database_.name, env_.clock.wall_ms()}, path_));
+    for (const char* suffix : {"-wal", "-journal"}) {
+      if (TRY(env_.files.exists(path_ + suffix))) TRY(move_file(env_.files, path_ + suffix, kept + suffix));
+    }
+    env_.log.warning("a file gives way to the backup, and is kept").kv("database", database_.name).kv("kept", kept);
+    if (verdict_ == FileVerdict::kSetAside)
+      report_change(env_, options_, database_.name, content_.checksum, kept.substr(options_.data_dir.size()));
+    return {};
+  }
+
+  const MatchParts& parts_;
+  const BackedUpDatabase& database_;
+  const NodeEnvironment& env_ = parts_.env;
+  const Options& options_ = parts_.options;
+  const BackupSummary& summary_ = parts_.summary;
+  const RestorableSpan& newest_ = database_.spans.back();
+  const std::string path_ = DatabasePaths(options_.data_dir, database_.name).database();
+  std::optional<RestoreNote> note_;
+  bool is_on_newest_ = false;  // the backup's newest state is the file's base
+  FileContent content_;
+  PastDatabase::Info state_;  // that has this content, if one has
+  FileVerdict verdict_ = FileVerdict::kAsk;
+};
 
 }  // namespace
 
@@ -107,29 +155,58 @@ FileMatch write_on_top_of(const BackedUpDatabase& database, const Timeline& time
   return {newest, database.id, timeline.page_size, timeline.size_pages, newest, true, true};
 }
 
-void tell_replaced(const Log& log, const Options& options, const BackedUpDatabase& database) {
-  log.warning("a file that was put in place replaces the newest state, which stays in the backup")
-      .kv("database", database.name)
-      .kv("to_go_back", restore_command(options, database.name, database.spans.back().last));
+OtherVersion newest_version(const BackedUpDatabase& database) {
+  return {"the backup", database.spans.back().last, database.size_bytes, database.spans.back().last_ms};
 }
 
-Result<FileMatches> match_files(const NodeEnvironment& environment, const Options& options, StoreAccess& store,
-                                const BackupSummary& summary, const std::vector<std::string>& names) {
-  FileMatches matches;
-  if (summary.databases.empty()) return matches;  // there is nothing to overrule
-  for (const std::string& name : names) {
-    TRY(store.check_cancelled());
-    const BackedUpDatabase* const database = find_database(summary, name);
-    const bool is_absent = database == nullptr;
-    if (is_absent && options.lease.is_in_bucket()) continue;  // a new database
-    // The application has removed its file a moment before the node's own ones, and has made another.
-    const bool is_made_anew = !is_absent && options.lease.is_in_bucket() &&
-                              RestoreNote::read(environment.files, DatabasePaths(options.data_dir, name).database());
-    if (is_absent || database->spans.empty() || (database->size_bytes == 0 && !is_made_anew)) {
-      return Error(ErrorCode::kDiverged, DatabasePaths(options.data_dir, name).database() + " is not in the backup");
-    }
-    matches[name] = TRY(match_file(environment, options, store, summary.cluster, *database));
+Result<std::shared_ptr<PastDatabase>> find_equal_state(StoreAccess& store, const BackedUpDatabase& database,
+                                                       const FileContent& content) {
+  for (const TxId txid : likely_transactions(database, content)) {
+    Result<std::shared_ptr<PastDatabase>> state =
+        store.reader().open(database.name, {.txid = txid, .checksum = content.checksum},
+                            [&](uint64_t, uint64_t) { return store.check_cancelled(); });
+    if (state.ok()) return state;
+    if (state.error().code() != ErrorCode::kInvalid && state.error().code() != ErrorCode::kNotFound) return state;
   }
+  return std::shared_ptr<PastDatabase>();
+}
+
+Result<bool> is_renamed(FileSystem& files, const Options& options, const BackupSummary& summary,
+                        const BackedUpDatabase& former) {
+  const std::vector<std::string>& patterns = options.program.serve.choice.patterns;
+  if (!options.lease.is_in_bucket() || patterns.size() != 1 || has_wildcard(patterns[0]) || former.spans.empty())
+    return false;
+  const DatabasePaths paths(options.data_dir, fixed_path_of(patterns[0]));
+  const RestorableSpan& last = former.spans.back();
+  if (const BackedUpDatabase* const own = find_database(summary, paths.name()))
+    return !own->spans.empty() && own->size_bytes != 0 && own->spans.front().first_ms > last.last_ms;
+  if (!TRY(files.exists(paths.database()))) return false;
+  const std::optional<RestoreNote> note = TRY(RestoreNote::read(files, paths.database()));
+  // A file that has been renamed before continues only the database that was written last.
+  const auto continues = [&](const BackedUpDatabase& database) {
+    if (database.spans.empty() || database.name == kArchiveName) return false;
+    if (&database != &former && database.spans.front().first_ms <= last.last_ms) return false;
+    if (note && note->newest == database.spans.back().last) return true;
+    const Result<FileContent> content = read_file_content(files, paths.database());
+    return content.ok() && content.value().checksum == database.spans.back().last.checksum;
+  };
+  return std::ranges::any_of(summary.databases, continues);
+}
+
+Result<FileMatches> match_files(const MatchParts& parts, const std::vector<std::string>& names) {
+  FileMatches matches;
+  if (parts.summary.databases.empty()) return matches;  // there is nothing to overrule
+  std::vector<FileComparison> comparisons;
+  for (const std::string& name : names) {
+    TRY(parts.store.check_cancelled());
+    const std::string path = DatabasePaths(parts.options.data_dir, name).database();
+    const BackedUpDatabase* const database = find_database(parts.summary, name);
+    if (database == nullptr && parts.options.lease.is_in_bucket()) continue;  // a new database
+    if (database == nullptr || database->spans.empty())
+      return Error(ErrorCode::kDiverged, path + " is not in the backup");
+    TRY(comparisons.emplace_back(parts, *database).judge());
+  }
+  for (FileComparison& comparison : comparisons) TRY(comparison.act(matches));
   return matches;
 }
 

@@ -3,17 +3,18 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 
-#include "changelog/page_codec.h"
 #include "db/files/companion_owners.h"
 #include "db/state/control.h"
+#include "db/state/page_hashes.h"
 #include "sqlite/header.h"
 #include "sqlite/journal.h"
 #include "sqlite/wal.h"
+#include "sqlite/whole_database.h"
 
 namespace litefs {
 namespace {
@@ -48,65 +49,64 @@ Status add_sqlite_files(FileSystem& files, const Options& options, const std::st
   return {};
 }
 
-// The first byte of a b-tree page, as in SQLite's file format.
-constexpr uint8_t kInteriorTablePage = 0x05;
-constexpr uint8_t kLeafTablePage = 0x0d;
-
-struct PageFacts {
-  Checksum hash;
-  uint32_t cells = 0;  // of a leaf page
-};
-
-// Enters page 1 into `content`.
-PageFacts look_at_page(Pgno pgno, ByteView page, FileContent& content) {
-  if (pgno == 1) {
-    content.first_page.assign(page.begin(), page.end());
-    mask_local_bytes(content.first_page);
-    return {page_hash(pgno, content.first_page)};
-  }
-  return {page_hash(pgno, page), page[0] == kLeafTablePage ? uint32_t{page[3]} << 8U | page[4] : 0};
-}
-
-// The pages to which page 1 points, if the schema has outgrown it.
-std::set<Pgno> schema_children(ByteView first_page) {
-  constexpr size_t kCellPointersOffset = 12;
-  std::set<Pgno> children;
-  if (first_page.size() <= kDatabaseHeaderBytes || first_page[kDatabaseHeaderBytes] != kInteriorTablePage)
-    return children;
-  const ByteView tree = first_page.subspan(kDatabaseHeaderBytes);
-  children.insert(load_be32(tree.data() + 8));
-  const size_t end = std::min(tree.size(), kCellPointersOffset + 2 * (size_t{tree[3]} << 8U | tree[4]));
-  for (size_t at = kCellPointersOffset; at + 2 <= end; at += 2) {
-    const size_t cell = size_t{tree[at]} << 8U | tree[at + 1];
-    if (cell + sizeof(Pgno) <= first_page.size()) children.insert(load_be32(first_page.data() + cell));
-  }
-  return children;
-}
-
 struct CommittedFrames {
-  std::map<Pgno, PageFacts> pages;
+  std::unique_ptr<File> wal;
+  std::map<Pgno, uint64_t> offsets;  // of each page's newest image
+  WalAnchor end;
   Pgno size_pages = 0;  // 0: there is no commit
 };
 
-Result<CommittedFrames> read_committed_frames(FileSystem& files, const std::string& path, FileContent& content) {
+Result<CommittedFrames> read_committed_frames(FileSystem& files, const std::string& path) {
   CommittedFrames committed;
-  const std::unique_ptr<File> wal = TRY(files.open_if_there(path, OpenMode::kReadOnly));
-  if (!wal) return committed;
+  committed.wal = TRY(files.open_if_there(path, OpenMode::kReadOnly));
+  if (!committed.wal) return committed;
   uint8_t first[kWalHeaderBytes];
-  const size_t first_bytes = TRY(wal->read_at(0, first));
+  const size_t first_bytes = TRY(committed.wal->read_at(0, first));
   const std::optional<WalHeader> header = TRY(WalHeader::parse(ByteView(first, first_bytes)));
   if (!header) return committed;
-  std::map<Pgno, PageFacts> pending;
-  const auto take = [&](uint32_t /*frame*/, const WalFrame& meaning, ByteView page) {
-    pending[meaning.pgno] = look_at_page(meaning.pgno, page, content);
+  std::map<Pgno, uint64_t> pending;
+  const auto take = [&](uint32_t frame, const WalFrame& meaning, ByteView /*page*/) {
+    pending[meaning.pgno] = header->frame_offset(frame) + kWalFrameHeaderBytes;
     if (meaning.commit_size == 0) return true;
-    for (const auto& [pgno, facts] : pending) committed.pages[pgno] = facts;
+    for (const auto& [pgno, offset] : pending) committed.offsets[pgno] = offset;
     pending.clear();
     return true;
   };
-  const WalAnchor begin{header->salts, 0, header->checksum};
-  committed.size_pages = TRY(scan_wal(*wal, *header, begin, take)).size_pages;
+  const WalScanResult scan = TRY(scan_wal(*committed.wal, *header, {header->salts, 0, header->checksum}, take));
+  committed.end = scan.end;
+  committed.size_pages = scan.size_pages;
   return committed;
+}
+
+// A file's pages, with its WAL's commits over them.
+struct CommittedPages {
+  std::unique_ptr<File> file;
+  DatabaseHeader header;
+  CommittedFrames frames;
+  Pgno size_pages = 0;
+
+  Status read(Pgno pgno, MutableByteView page) const {
+    const auto frame = frames.offsets.find(pgno);
+    if (frame != frames.offsets.end()) return frames.wal->read_exactly(frame->second, page);
+    return file->read_exactly(uint64_t{pgno - 1} * page.size(), page);
+  }
+};
+
+Status check_no_hot_journal(FileSystem& files, const std::string& path) {
+  if (TRY(journal_is_hot(files, path + "-journal"))) return Error(ErrorCode::kInvalid, path + " has a hot journal");
+  return {};
+}
+
+Result<CommittedPages> open_committed_pages(FileSystem& files, const std::string& path, bool with_wal) {
+  TRY(check_no_hot_journal(files, path));
+  CommittedPages pages;
+  pages.file = TRY(files.open(path, OpenMode::kReadOnly));
+  pages.header = TRY(header_of(*pages.file));
+  if (with_wal) pages.frames = TRY(read_committed_frames(files, path + "-wal"));
+  const uint64_t size_bytes = TRY(pages.file->info()).size_bytes;
+  pages.size_pages = pages.frames.size_pages != 0 ? pages.frames.size_pages : pages.header.effective_size(size_bytes);
+  TRY(check_size_is_possible(path, pages.size_pages, size_bytes / pages.header.page_size + pages.frames.end.frame));
+  return pages;
 }
 
 }  // namespace
@@ -140,38 +140,36 @@ Result<std::vector<std::string>> find_sqlite_files(FileSystem& files, const Opti
   return names;
 }
 
-Result<bool> wal_reaches(FileSystem& files, const DatabasePaths& paths, const WalAnchor& anchor) {
-  const std::unique_ptr<File> wal = TRY(files.open_if_there(paths.wal(), OpenMode::kReadOnly));
-  if (!wal) return false;
-  uint8_t first[kWalHeaderBytes];
-  const size_t first_bytes = TRY(wal->read_at(0, first));
-  const std::optional<WalHeader> header = TRY(WalHeader::parse(ByteView(first, first_bytes)));
-  if (!header || header->salts != anchor.salts) return false;
-  const WalAnchor begin{header->salts, 0, header->checksum};
-  const auto go_on = [](uint32_t, const WalFrame&, ByteView) { return true; };
-  return TRY(scan_wal(*wal, *header, begin, go_on)).end.frame >= anchor.frame;
+Result<WalAnchor> find_wal_end(FileSystem& files, const DatabasePaths& paths) {
+  return TRY(read_committed_frames(files, paths.wal())).end;
 }
 
-Result<FileContent> read_file_content(FileSystem& files, const std::string& path) {
-  if (TRY(journal_is_hot(files, path + "-journal"))) return Error(ErrorCode::kInvalid, path + " has a hot journal");
+Result<bool> wal_reaches(FileSystem& files, const DatabasePaths& paths, const WalAnchor& anchor) {
+  const WalAnchor end = TRY(find_wal_end(files, paths));
+  return end != WalAnchor() && end.salts == anchor.salts && end.frame >= anchor.frame;
+}
+
+Result<FileContent> read_file_content(FileSystem& files, const std::string& path, bool with_wal) {
+  const CommittedPages pages = TRY(open_committed_pages(files, path, with_wal));
+  const auto read = std::bind_front(&CommittedPages::read, &pages);
+  const auto go_on = [](Pgno, ByteView, Checksum) { return Status(); };
+  const Checksum checksum = TRY(hash_pages(pages.header.page_size, pages.size_pages, read, go_on));
+  return FileContent{checksum, pages.header.change_counter, uint64_t{pages.size_pages} * pages.header.page_size};
+}
+
+Result<TreeState> check_file_trees(FileSystem& files, const std::string& path, bool with_wal) {
+  const CommittedPages pages = TRY(open_committed_pages(files, path, with_wal));
+  return check_trees(pages.header.page_size, pages.size_pages, std::bind_front(&CommittedPages::read, &pages));
+}
+
+Result<bool> is_whole_database(FileSystem& files, const std::string& path, bool with_wal) {
+  TRY(check_no_hot_journal(files, path));
+  if (with_wal && TRY(read_committed_frames(files, path + "-wal")).size_pages != 0) return true;
   const std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kReadOnly));
-  const FileInfo info = TRY(file->info());
-  const DatabaseHeader header = TRY(header_of(*file));
-  FileContent content{Checksum(), header.change_counter, info.mtime_ns / 1'000'000};
-  const CommittedFrames frames = TRY(read_committed_frames(files, path + "-wal", content));
-  const Pgno size_pages = frames.size_pages != 0 ? frames.size_pages : header.effective_size(info.size_bytes);
-  Bytes page(header.page_size);
-  std::set<Pgno> schema;
-  for (Pgno pgno = 1; pgno <= size_pages; ++pgno) {
-    if (pgno == lock_page(header.page_size)) continue;
-    const auto frame = frames.pages.find(pgno);
-    if (frame == frames.pages.end()) TRY(file->read_exactly(uint64_t{pgno - 1} * page.size(), page));
-    const PageFacts facts = frame != frames.pages.end() ? frame->second : look_at_page(pgno, page, content);
-    if (pgno == 1) schema = schema_children(content.first_page);
-    content.checksum ^= facts.hash;
-    if (!schema.contains(pgno)) content.rows += facts.cells;
-  }
-  return content;
+  uint8_t first[kDatabaseHeaderBytes];
+  const Result<DatabaseHeader> header = DatabaseHeader::parse(ByteView(first, TRY(file->read_at(0, first))));
+  const uint64_t size_bytes = TRY(file->info()).size_bytes;
+  return header.ok() && header.value().effective_size(size_bytes) <= size_bytes / header.value().page_size;
 }
 
 }  // namespace litefs

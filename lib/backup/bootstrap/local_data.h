@@ -9,6 +9,7 @@
 #include "config/options.h"
 #include "db/state/paths.h"
 #include "env/file.h"
+#include "sqlite/tree_check.h"
 #include "sqlite/wal.h"
 
 namespace litefs {
@@ -22,6 +23,8 @@ Result<bool> has_history(FileSystem& files, const DatabasePaths& paths);
 Result<bool> has_any_history(FileSystem& files, const std::string& data_dir);
 // The names of the SQLite files below DATA/db that the options choose.
 Result<std::vector<std::string>> find_sqlite_files(FileSystem& files, const Options& options);
+// After the WAL's last commit. All zero: there is no WAL.
+Result<WalAnchor> find_wal_end(FileSystem& files, const DatabasePaths& paths);
 // Whether the WAL has the frames up to the anchor. What follows them are commits that nothing else has.
 Result<bool> wal_reaches(FileSystem& files, const DatabasePaths& paths, const WalAnchor& anchor);
 
@@ -29,11 +32,13 @@ Result<bool> wal_reaches(FileSystem& files, const DatabasePaths& paths, const Wa
 struct FileContent {
   Checksum checksum;  // as a position's
   uint32_t change_counter = 0;
-  int64_t written_ms = 0;
-  Bytes first_page{};  // without the bytes that differ between nodes
-  uint64_t rows = 0;   // in all tables but the schema
+  uint64_t size_bytes = 0;
 };
-// Reads every page. kInvalid, kCorrupt: the file is not whole, or is in the middle of a transaction.
-Result<FileContent> read_file_content(FileSystem& files, const std::string& path);
+// Both read every page. kInvalid, kCorrupt: the file is not whole, or is in the middle of a transaction.
+Result<FileContent> read_file_content(FileSystem& files, const std::string& path, bool with_wal = true);
+Result<TreeState> check_file_trees(FileSystem& files, const std::string& path, bool with_wal = true);
+// False: the file has no header of SQLite's, or ends before its last page while no WAL can have the rest.
+// kInvalid: it has a hot journal.
+Result<bool> is_whole_database(FileSystem& files, const std::string& path, bool with_wal);
 
 }  // namespace litefs

@@ -9,7 +9,7 @@
 
 #include "backup/bootstrap/local_data.h"
 #include "changelog/change_log.h"
-#include "db/state/directories.h"
+#include "db/kept/salvaged_files.h"
 #include "env/process.h"
 
 namespace litefs {
@@ -32,9 +32,7 @@ Result<std::shared_ptr<PastDatabase>> open_continued_state(const NodeEnvironment
 Status put_companion_aside(const NodeEnvironment& env, const DatabasePaths& paths, const std::string& path) {
   if (!TRY(env.files.exists(path))) return {};
   if (TRY(env.files.info(path)).size_bytes == 0) return env.files.remove(path);
-  const std::string aside = paths.lost() + "/files-" + hex16(env.random.nonzero_u64());
-  TRY(env.files.make_directories(aside));
-  TRY(move_file(env.files, path, aside + path.substr(path.rfind('/'))));
+  const std::string aside = TRY(keep_salvaged_files(env.files, env.random, paths, {path}));
   env.log.warning("a file that lay beside the missing database is put aside").kv("file", path).kv("directory", aside);
   return env.files.sync_directory(directory_of(path));
 }

@@ -17,8 +17,8 @@
 #include <utility>
 
 #include "backup/bootstrap/callers.h"
+#include "backup/bootstrap/conflict.h"
 #include "backup/bootstrap/peer_search.h"
-#include "backup/bootstrap/restore_note.h"
 #include "backup/bootstrap/staged_restore.h"
 #include "backup/bootstrap/store_access.h"
 #include "base/check.h"
@@ -44,6 +44,7 @@ class NewNode {
   NewNode(const BootstrapParts& parts, StoreAccess& store, const std::vector<std::string>& files)
       : env_(parts.env),
         options_(parts.options),
+        settings_(parts.settings),
         node_(parts.node),
         staging_(parts.staging),
         store_(store),
@@ -54,8 +55,10 @@ class NewNode {
 
  private:
   Result<std::optional<BackupSummary>> chosen_summary();
+  Status check_no_writer_of(const BackedUpDatabase& former);
   Status check_nothing_to_bring_in();
   Status attempt();
+  Result<bool> has_living_peer();
   Status stage(const BackupSummary& summary);
   Status act(const Decision& decision, const Evidence& evidence, const std::optional<BackupSummary>& summary);
   Status take_over(const Decision& decision, const BackupSummary& summary);
@@ -63,6 +66,7 @@ class NewNode {
 
   const NodeEnvironment& env_;
   const Options& options_;
+  const BootstrapSettings& settings_;
   NodeFile& node_;
   Staging& staging_;
   StoreAccess& store_;
@@ -73,6 +77,7 @@ class NewNode {
   NodeId id_;  // of a static primary, once it has tried to take the backup over
   int claims_lost_ = 0;
   bool is_refused_ = false;
+  bool has_conflict_ = false;
 };
 
 Status NewNode::run(const BootstrapSettings& settings) {
@@ -91,6 +96,7 @@ Status NewNode::run(const BootstrapSettings& settings) {
   if (decided.ok() && settings.fetched) settings.fetched(store_.reader().chain());
   if (decided.ok() || options_.backup.restores_if_empty || restore_.has_begun() || store_.is_cancelled())
     return decided;
+  if (has_conflict_) return decided;
   if (files_.empty() && (is_refused_ || decided.error().code() == ErrorCode::kCorrupt)) return decided;
   env_.log.warning("this new node does not continue the backup").error(decided.error());
   return {};
@@ -109,14 +115,32 @@ Result<std::optional<BackupSummary>> NewNode::chosen_summary() {
                    "the backup has the application's files, and this node has no place for them. Set files.dir (-files "
                    "or -app-dir), or put .litefs-files in serve.exclude");
     }
+    if (TRY(is_renamed(env_.files, options_, *summary, database))) {
+      if (find_database(*summary, fixed_path_of(choice.patterns[0])) == nullptr) TRY(check_no_writer_of(database));
+      env_.log.info("the backup keeps a database under its former name").kv("database", database.name);
+      continue;
+    }
     // Its file may have got another name, and the application would begin with an empty one.
     return Error(ErrorCode::kInvalid,
                  "the backup has the database '" + database.name +
                      "', which is not among this node's. Name its file too, or put it in serve.exclude, or give "
-                     "this node a backup of its own");
+                     "this node a backup of its own. To rename it, move or restore it to the new name first");
   }
   std::erase_if(summary->databases, [&](const BackedUpDatabase& database) { return !choice.takes(database.name); });
   return summary;
+}
+
+// Commits under a database's former name would not reach its renamed file.
+Status NewNode::check_no_writer_of(const BackedUpDatabase& former) {
+  const bool is_held = TRY(has_lease_holder(env_, options_, store_.is_cancelled()));
+  // A holder uploads its last commits before it releases the lease.
+  const BackupSummary now = TRY(store_.summary()).value_or(BackupSummary());
+  const BackedUpDatabase* const same = find_database(now, former.name);
+  if (!is_held && same != nullptr && !same->spans.empty() && same->spans.back().last == former.spans.back().last)
+    return {};
+  return Error(ErrorCode::kInvalid, "this node's database is '" + former.name +
+                                        "' under a new name, and another node may still write to the former one. Stop "
+                                        "that node in order and restore again, or give this node a backup of its own");
 }
 
 // Whoever has brought the files in has them all.
@@ -153,9 +177,22 @@ Status NewNode::attempt() {
   }
 }
 
+// With any other lease, a node that finds such a peer does not come to compare its files.
+Result<bool> NewNode::has_living_peer() {
+  if (!options_.lease.is_in_bucket() || !options_.takes_peers) return false;
+  Evidence evidence{Occasion::kRestore, options_, own_witness(node_, advertised_url(options_))};
+  TRY(search_peers(env_, node_, store_.is_cancelled(), evidence));
+  if (!evidence.lease.trouble.empty()) return Error(ErrorCode::kUnavailable, evidence.lease.trouble);
+  return decide(evidence).verb == Decision::Verb::kFollow;
+}
+
 Status NewNode::stage(const BackupSummary& summary) {
   if (!restore_.has_begun()) {
-    Result<FileMatches> matches = match_files(env_, options_, store_, summary, files_);
+    Result<FileMatches> matches =
+        match_files({env_, options_, settings_, store_, summary, [this] { return has_living_peer(); },
+                     [this](const std::string& name) { return staging_.check_closed(name); }},
+                    files_);
+    has_conflict_ = !matches.ok() && matches.error().code() == ErrorCode::kInvalid;
     if (!matches.ok() && matches.error().code() == ErrorCode::kDiverged && options_.backup.restores_if_empty) {
       return Error(ErrorCode::kInvalid,
                    cannot_continue_backup_text(matches.error().message(), "that file, with its -wal or -journal,"));
@@ -226,7 +263,7 @@ Status NewNode::take_over(const Decision& decision, const BackupSummary& summary
 
 Status NewNode::commit(const Staging::Identity& identity) {
   TRY(staging_.commit(identity));
-  for (const std::string& name : files_) RestoreNote::remove(env_.files, databases_dir(options_.data_dir) + "/" + name);
+  for (const std::string& name : files_) forget_notes(env_.files, databases_dir(options_.data_dir) + "/" + name);
   restore_.tell_done();
   return {};
 }

@@ -2,6 +2,7 @@
 
 #include <set>
 
+#include "backup/lease/bucket_coordinator.h"
 #include "lease/coordinator/coordinator_lease.h"
 #include "node/authority/decide.h"
 #include "node/cluster/other_nodes.h"
@@ -34,26 +35,39 @@ struct LeaseOnlooker final : LeaseListener {
   void lease_observed(const LeaseState& state) override { seen = state; }
 
   LeaseState seen;
+  std::string trouble;  // empty: the lease has been read
 };
 
-Status read_coordinator(const NodeEnvironment& env, const std::atomic<bool>& is_cancelled, Evidence& evidence) {
-  const Options& options = evidence.options;
-  const std::string& own_url = evidence.self.url;
+Result<std::unique_ptr<Lease>> open_lease(const LeaseEnvironment& env, const Options& options) {
+  const LeaseOptions& lease = options.lease;
+  if (!lease.is_in_bucket()) return lease.type == LeaseType::kEtcd ? etcd_lease(env, lease) : consul_lease(env, lease);
+  const BackupEnvironment backup{env.files, env.clock, env.random, env.runtime, env.log, options.data_dir};
+  return coordinator_lease(env, lease, TRY(bucket_coordinator(env, backup, options.backup, lease)));
+}
+
+Status read_lease(const NodeEnvironment& env, const Options& options, const std::string& own_url,
+                  const std::atomic<bool>& is_cancelled, LeaseOnlooker& onlooker) {
   const std::unique_ptr<EventLoop> loop = env.runtime.make_loop(env.log);
   // Under an id of its own, to which no holder can have released the lease.
   const LeasePeer self{NodeId{env.random.nonzero_u64()}, options.hostname, own_url};
-  const auto make = options.lease.type == LeaseType::kEtcd ? etcd_lease : consul_lease;
   const Log quiet(null_log_sink());
-  LeaseOnlooker onlooker;
   const std::unique_ptr<Lease> lease =
-      TRY(make({env.runtime, *loop, env.files, env.clock, env.random, quiet, options.data_dir, self}, options.lease));
+      TRY(open_lease({env.runtime, *loop, env.files, env.clock, env.random, quiet, options.data_dir, self}, options));
   lease->start(onlooker);
   TRY(run_search_loop(*loop, kAnswerMaxMs, is_cancelled, [&, until_ms = loop->now_ms() + kCoordinatorAnswerMaxMs] {
     return lease->has_been_read() || loop->now_ms() >= until_ms;
   }));
+  if (!lease->has_been_read()) onlooker.trouble = lease->trouble().empty() ? "no answer" : lease->trouble();
+  return {};
+}
+
+Status read_coordinator(const NodeEnvironment& env, const std::atomic<bool>& is_cancelled, Evidence& evidence) {
+  const std::string& own_url = evidence.self.url;
+  LeaseOnlooker onlooker;
+  TRY(read_lease(env, evidence.options, own_url, is_cancelled, onlooker));
   const LeaseState& seen = onlooker.seen;
   evidence.lease.cluster = seen.note.cluster_id;
-  if (!lease->has_been_read()) evidence.lease.trouble = lease->trouble().empty() ? "no answer" : lease->trouble();
+  evidence.lease.trouble = onlooker.trouble;
   if (seen.holder && seen.holder->url != own_url) evidence.lease.holder = seen.holder->url;
   if (seen.note.cluster_id != 0) evidence.lease.roster = TRY(Roster::parse(seen.note.text));
   return {};
@@ -76,6 +90,14 @@ Status search_peers(const NodeEnvironment& environment, NodeFile& node, const st
     evidence.peers = inquiry.nodes();
     return inquiry.is_complete() || decide(evidence).verb == Decision::Verb::kFollow;
   });
+}
+
+Result<bool> has_lease_holder(const NodeEnvironment& environment, const Options& options,
+                              const std::atomic<bool>& is_cancelled) {
+  LeaseOnlooker onlooker;
+  TRY(read_lease(environment, options, "", is_cancelled, onlooker));
+  if (!onlooker.trouble.empty()) return Error(ErrorCode::kUnavailable, onlooker.trouble);
+  return onlooker.seen.holder.has_value();
 }
 
 }  // namespace litefs

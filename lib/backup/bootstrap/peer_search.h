@@ -15,5 +15,8 @@ namespace litefs {
 // Fills in the lease and the peers. kCancelled.
 Status search_peers(const NodeEnvironment& environment, NodeFile& node, const std::atomic<bool>& is_cancelled,
                     Evidence& evidence);
+// Whether the lease names a holder, which may have died since. Not for raft. kUnavailable, kCancelled.
+Result<bool> has_lease_holder(const NodeEnvironment& environment, const Options& options,
+                              const std::atomic<bool>& is_cancelled);
 
 }  // namespace litefs

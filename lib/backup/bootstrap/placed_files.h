@@ -1,8 +1,8 @@
-// Makes a file that was put in a database's place, while the node was stopped, the database's next transaction.
+// Applies the rule of node/authority/found_file.h to the databases of which this node has a history.
 //
-// The rule is that of file_match.h: the file must have been put there after the database's last commit. If there is a
-// backup, it must have all that the node has committed, so what the file replaces stays restorable. Any other file is
-// left to the database's start, which takes it for an ordinary write, gives it the later commits, or puts it aside.
+// A file that is a write gets a note (db/lifecycle/accepted_file.h), by which the database's start records it as one
+// transaction. The change log stays, so the backup and the replicas still get the state that the file replaces. Any
+// other file is left to that start, which gives it the later commits or puts it aside.
 //
 // Thread rule: the process has the data directory's lock, and no node runs.
 #pragma once
@@ -15,8 +15,8 @@
 
 namespace litefs {
 
-// At a start, after settle_identity(). Asks the store only if it finds such a file, and then waits while the store
-// cannot be reached. After an error the node must not start, as the file would give way.
+// At a start, after settle_identity(). Only a node without peers asks the store, and only if a file has changed.
+// kInvalid: a conflict. After any error the node must not start, as the file would give way.
 Status take_placed_files(const NodeEnvironment& environment, const Options& options, NodeFile& node,
                          const std::function<bool()>& is_cancelled);
 

@@ -1,5 +1,8 @@
-// What `litefs restore DB_PATH` leaves beside a file, for the node that starts on it. The note proves when the file was
-// put there, whatever a migration has made of the file meanwhile.
+// What `litefs restore` leaves with a file, for the node that starts on it. The note names the file's base
+// (node/authority/found_file.h), whatever a migration has made of the file meanwhile.
+//
+// It is in the file's attribute user.litefs.restored, which `mv` keeps. Litestream's form of the command also writes it
+// beside the file, as not every file system has attributes.
 //
 // DIR/.NAME-restored is one line: "litefs-restored 1", then the epoch, TXID and checksum of the backup's newest state
 // in hex, then 1 if an earlier state was restored, else 0. The backup's cluster and the time in ms follow in hex, and
@@ -25,9 +28,11 @@ struct RestoreNote {
   int64_t restored_ms = 0;
   std::string boot{};
 
-  // `database` is the file's path. Nothing: there is no note, or it cannot be read.
-  static std::optional<RestoreNote> read(FileSystem& files, const std::string& database);
+  // `database` is the file's path. Nothing: there is no note, or it has another format.
+  static Result<std::optional<RestoreNote>> read(FileSystem& files, const std::string& database);
   Status write(FileSystem& files, const std::string& database) const;
+  // Writes only the attribute, if the file can have one.
+  void attach(FileSystem& files, const std::string& database) const;
   // A note that stays counts only until the backup's next commit.
   static void remove(FileSystem& files, const std::string& database);
 

@@ -102,7 +102,7 @@ class DirectoryStore final : public ObjectStore {
   // A directory that is not made yet is an empty store. A file in its way is none, nor is a link that leads nowhere.
   Status check_root() {
     for (std::string path = root_.substr(0, root_.size() - 1); path.size() > 1; path = directory_of(path)) {
-      if (!env_.files.info(path).ok()) continue;
+      if (!TRY(env_.files.exists(path))) continue;
       if (env_.files.info(path + "/.").ok()) break;
       return Error(ErrorCode::kIo, path + " is no directory that can be used");
     }

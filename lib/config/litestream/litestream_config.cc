@@ -21,6 +21,7 @@ constexpr const char* kRetentionForEver = "36500d";
 
 // A replica's keys, which release 0.5 also takes at the top level, and ours for them.
 const KeyNames kStoreKeys = {{"access-key-id", "backup.access-key-id"},
+                             {"on-conflict", "data.on-conflict"},  // not Litestream's
                              {"secret-access-key", "backup.secret-access-key"},
                              {"region", "backup.region"},
                              {"endpoint", "backup.endpoint"},

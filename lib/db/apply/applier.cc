@@ -52,7 +52,8 @@ void measure_applied(const DatabaseEnvironment& env, std::span<const Transaction
 Result<bool> has_lost_companions(const CommittedState& state, WalWriter& writer) {
   FileSystem& files = state.env.files;
   if (!TRY(files.exists(state.paths.wal())) || !TRY(files.exists(state.paths.shm()))) return true;
-  return !TRY(writer.wal_file().has_name()) && TRY(files.info(state.paths.wal())).size_bytes == 0;
+  if (!TRY(writer.has_lost_files())) return false;
+  return TRY(writer.wal_file().has_name()) || TRY(files.info(state.paths.wal())).size_bytes == 0;
 }
 
 }  // namespace

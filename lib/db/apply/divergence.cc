@@ -51,6 +51,8 @@ Status Divergence::keep(const std::string& why, const HashOfPage& after) {
     lost.transactions.reset();
   }
   TRY(write_lost(lost, after));
+  // After a kill, nothing would save shared pages from a program that writes the file.
+  if (!why.empty()) state_.shared_pages.unshare();
   if (!files_.writer) files_.file.reset();
   return {};
 }

@@ -1,4 +1,4 @@
-// What a replica does with a state that its primary does not have: it is kept under lost/ (db/apply/lost_state.h)
+// What a replica does with a state that its primary does not have: it is kept under lost/ (db/kept/lost_state.h)
 // before it is overwritten or removed.
 //
 // Thread rule: under the capture mutex, but for archive_and_remove().
@@ -9,7 +9,7 @@
 #include <string>
 
 #include "db/apply/applier.h"
-#include "db/apply/lost_state.h"
+#include "db/kept/lost_state.h"
 
 namespace litefs {
 

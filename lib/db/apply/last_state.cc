@@ -5,7 +5,7 @@
 #include <memory>
 #include <optional>
 
-#include "db/apply/deleted_states.h"
+#include "db/kept/deleted_states.h"
 #include "env/new_inode.h"
 #include "sqlite/file_owner.h"
 #include "sqlite/header.h"
@@ -32,8 +32,13 @@ LastState::LastState(CommittedState& state, const char* why)
   manifest_.page_size = valid_page_size(control.page_size) ? control.page_size : kPageBytesMax;
   manifest_.size_pages = control.current.size_pages;
   image_path_ = lost_image_path(deleted_directory(env_.data_dir), deleted_key(manifest_));
-  // The deletion may be tried more than once.
-  is_wanted_ = !env_.files.info(image_path_).ok();
+  // The deletion may be tried more than once. If this try fails, it removes its files: they must not be an earlier
+  // one's.
+  const Result<bool> is_kept = env_.files.exists(image_path_);
+  is_wanted_ = !is_kept.ok() || !is_kept.value();
+  if (is_kept.ok()) return;
+  manifest_.database_id = DatabaseId{env_.random.nonzero_u64()};
+  image_path_ = lost_image_path(deleted_directory(env_.data_dir), deleted_key(manifest_));
 }
 
 LastState::~LastState() {  // NOLINT(bugprone-exception-escape): only for lack of memory

@@ -8,7 +8,7 @@
 #include <functional>
 #include <string>
 
-#include "db/apply/lost_state.h"
+#include "db/kept/lost_state.h"
 #include "db/state/committed_state.h"
 
 namespace litefs {
@@ -19,7 +19,7 @@ enum class Keep : uint8_t { kNothing, kMove, kCopy };
 class LastState {
  public:
   static constexpr const char* kDeleted = "deleted";
-  static constexpr const char* kReplaced = "replaced";
+  static constexpr const char* kReplaced = kWhyReplaced;
   // Of a file that another program has unlinked.
   static const char* cause_of_unlink(const CommittedState& state) {
     return state.env.files.info(state.paths.database()).ok() ? kReplaced : kDeleted;

@@ -4,7 +4,7 @@
 #include <memory>
 #include <utility>
 
-#include "db/apply/deleted_states.h"
+#include "db/kept/deleted_states.h"
 #include "db/state/page_finder.h"
 #include "db/state/page_hashes.h"
 #include "db/state/paths.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "db/apply/lost_state.h"
+#include "db/kept/lost_state.h"
 
 namespace litefs {
 

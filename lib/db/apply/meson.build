@@ -1,11 +1,9 @@
 db_sources += files(
   'applier.cc',
-  'deleted_states.cc',
   'divergence.cc',
   'incoming_records.cc',
   'last_state.cc',
   'lost_pages.cc',
-  'lost_state.cc',
   'page_repair.cc',
   'proposals.cc',
   'replica_files.cc',

@@ -4,7 +4,7 @@
 #include <functional>
 
 #include "base/check.h"
-#include "db/apply/deleted_states.h"
+#include "db/kept/deleted_states.h"
 #include "db/state/last_loss.h"
 #include "sqlite/schema_tree.h"
 

@@ -14,6 +14,7 @@
 // All this is for a mount: elsewhere the applications lock the real files, whatever their names.
 #include "db/capture/foreign_writes.h"
 
+#include "env/directory_tree.h"
 #include "sqlite/empty_wal_index.h"
 
 namespace litefs {
@@ -268,7 +269,7 @@ bool ForeignWrites::written_unjournaled() {
     // A new database, which has been written without a journal from the beginning; or a copy on its way.
     const Result<FileInfo> made = files_.open();
     return journal_.were_writes_unseen() && made.ok() && made.value().size_bytes != 0 &&
-           !env_.files.info(paths_.copying()).ok();
+           is_known_absent(env_.files, paths_.copying());
   }
   if (!env_.sharing.finds_writes_past_wal && !files_.in_rollback_mode()) return false;
   if (state.clean_mtime_ns == 0) return is_noted;

@@ -1,6 +1,6 @@
 // Keeps known damage (db/state/known_damage.h) out of the transaction that a comparison of all pages makes on a
-// primary. That transaction would overwrite the right pages on the replicas. Damage that is not known looks like any
-// other change, so replicas keep the previous state (Doubt).
+// primary. That transaction would overwrite the right pages on the replicas. A change that has only destroyed pages
+// becomes known damage here. Other damage looks like a commit, so replicas keep the previous state (Doubt).
 //
 // Thread rule: under the capture mutex.
 #pragma once

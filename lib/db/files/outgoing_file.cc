@@ -124,7 +124,7 @@ void OutgoingFile::lock() {
   });
   const auto have_attached = [this] {
     const Result<bool> is_awaited = is_attaching();
-    if (!is_awaited.ok() || !is_awaited.value()) return true;
+    if (is_awaited.ok() && !is_awaited.value()) return true;
     state_.env.runtime->sleep_for(kListPause);
     return false;
   };
@@ -139,8 +139,10 @@ Result<bool> OutgoingFile::is_attaching() {
   if (!TRY(index_->is_locked(kDmsByte, 1))) return true;
   // Devices are not compared, as btrfs and overlays list other numbers than stat gives.
   const uint64_t file = TRY(file_->info()).inode, index = TRY(index_->info()).inode;
+  const std::optional<std::vector<ListedLock>> locks = listed_locks();
+  if (!locks) return Error(ErrorCode::kIo, "cannot read /proc/locks");
   std::set<int> readers, attached;
-  for (const ListedLock& lock : listed_locks().value_or(std::vector<ListedLock>())) {
+  for (const ListedLock& lock : *locks) {
     if (lock.inode == file && lock.first == kSharedFirst) readers.insert(lock.pid);
     if (lock.inode == index) attached.insert(lock.pid);
   }

@@ -8,11 +8,28 @@
 
 #include <algorithm>
 
+#include "db/kept/salvaged_files.h"
 #include "db/lifecycle/missing_file.h"
-#include "db/state/directories.h"
 #include "db/state/last_loss.h"
 
 namespace litefs {
+namespace {
+
+// If only the database's file is gone, the log still tells the most that this node can have acknowledged. An election
+// needs that after the log has been put aside (node/authority/ranking.h).
+Status note_last_position(CommittedState& state, MissingFile missing) REQUIRES(capture_mutex) {
+  if (missing.is_awaited()) return {};
+  state.status.set_diverged(std::nullopt);
+  TRY(state.env.files.remove_if_there(state.paths.diverged()));
+  const DivergenceNote note{.state = {Epoch(), TxId{1}, Checksum()}, .last_real = state.received()};
+  const bool is_log_whole = state.log().last() ? !note.last_real.before(state.current().position)
+                                               : state.log().end() == state.control().log_end;
+  if (!missing.is_gone() || !is_log_whole || state.control_rebuilt || note.last_real.epoch == Epoch()) return {};
+  if (note.write(state.env.files, state.paths.diverged()).ok()) state.status.set_diverged(note);
+  return {};
+}
+
+}  // namespace
 
 Status LogRepair::open_own_files() {
   TRY(state_.open());
@@ -124,19 +141,13 @@ Status LogRepair::log_meets_files() {
                         position_text(current) + ", which is not in it");
 }
 
-Status LogRepair::salvage(const std::string& why) {
-  const std::string aside = paths_.lost() + "/files-" + hex16(env_.random.nonzero_u64());
-  const std::string file = paths_.database().substr(paths_.database().rfind('/') + 1);
+Status LogRepair::salvage(const std::string& why, Checksum content) {
+  TRY(note_last_position(state_, MissingFile(state_, files_)));
   MissingFile(state_, files_).note();
   TRY(note_loss(env_, paths_.name()));
   TRY(env_.files.make_directories(paths_.root()));
-  TRY(env_.files.make_directories(aside));
-  for (const char* suffix : {"", "-wal", "-journal"}) {
-    Status moved = move_file(env_.files, paths_.database() + suffix, aside + "/" + file + suffix);
-    if (!moved.ok() && moved.error().code() != ErrorCode::kNotFound) return moved;
-  }
-  TRY(env_.files.rename(paths_.log(), aside + "/log"));
-  for (const std::string& directory : {aside, paths_.lost(), paths_.meta()}) TRY(env_.files.sync_directory(directory));
+  const std::string aside = TRY(keep_salvaged_files(
+      env_.files, env_.random, paths_, {paths_.database(), paths_.wal(), paths_.journal(), paths_.log()}, content));
   TRY(files_.sync_removal());
   env_.log.error("the database cannot be opened; its files are put aside, and a copy will come from the primary")
       .kv("database", paths_.name())

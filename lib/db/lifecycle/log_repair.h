@@ -21,8 +21,8 @@ class LogRepair {
   // lacks its end. Nothing could be appended to it.
   Status log_meets_files() REQUIRES(capture_mutex);
   // On a replica, where the files are gone or are no database: what there is goes to lost/ as it is, and the database
-  // begins with nothing, so that the primary sends a copy.
-  Status salvage(const std::string& why) REQUIRES(capture_mutex);
+  // begins with nothing, so that the primary sends a copy. The directory is named by `content`, if that is known.
+  Status salvage(const std::string& why, Checksum content = {}) REQUIRES(capture_mutex);
 
   // Brings page sums and control up to the log's end: a SIGKILL may have come between the log and them. False: the log
   // does not know control's position, so the content must decide.

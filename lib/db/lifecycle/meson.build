@@ -1,4 +1,5 @@
 db_sources += files(
+  'accepted_file.cc',
   'adoption.cc',
   'demotion.cc',
   'file_sharing.cc',

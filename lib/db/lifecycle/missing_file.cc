@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "db/capture/lineage.h"
+#include "db/lifecycle/accepted_file.h"
 #include "env/birth_time.h"
 #include "sqlite/whole_database.h"
 
@@ -14,9 +15,6 @@ namespace litefs {
 namespace {
 
 constexpr size_t kChecksumDigits = 16;
-
-// The root of an empty table or index (SQLite's file format, section 1.6). It is the same in every database.
-bool is_empty_leaf(ByteView page) { return (page[0] == 0x0d || page[0] == 0x0a) && page[3] == 0 && page[4] == 0; }
 
 // Whether the database has pages that are neither in its file nor in its WAL. WalSwitch checks a pinned file.
 Result<bool> is_truncated(const ControlState& control, const OnDisk& disk) REQUIRES(capture_mutex) {
@@ -62,10 +60,17 @@ void MissingFile::begin_start() {
   meta_mtime_ns_ = meta.ok() ? meta.value().mtime_ns : 0;
 }
 
+Result<bool> MissingFile::is_accepted() {
+  const ControlState& control = state_.control();
+  if (control.applied_last || !(control.file_suspect || control.sums_in_doubt)) return false;
+  if (!files_.file) TRY(files_.open());
+  return is_accepted_file(env_.files, paths_, *files_.file, state_.received());
+}
+
 Result<bool> MissingFile::is_stand_in(const OnDisk& disk, bool was_watched) {
   const bool was_missing = TRY(env_.files.exists(paths_.missing()));
   const bool is_expected = state_.current().size_pages != 0 || (was_missing && is_awaited());
-  if (is_expected) {
+  if (is_expected && !TRY(is_accepted())) {
     if (TRY(is_truncated(state_.control(), disk))) return true;
     // Behind a mount only the owner puts a file in place, but an earlier start may have refused this very one.
     const bool was_refused =
@@ -84,8 +89,9 @@ Result<bool> MissingFile::is_stand_in(const OnDisk& disk, bool was_watched) {
 // Inode numbers do not tell: a new file often gets that of the one that was just removed.
 Result<bool> MissingFile::was_made_anew(const OnDisk& disk) {
   const ControlState& control = state_.control();
-  if (disk.size_pages < control.current.size_pages && TRY(find_lineage(state_, disk)) == Lineage::kUnrelated)
-    return true;
+  const bool has_shrunk =
+      uint64_t{disk.size_pages} * disk.page_size < uint64_t{control.current.size_pages} * control.page_size;
+  if (has_shrunk && TRY(find_lineage(state_, disk)) == Lineage::kUnrelated) return true;
   if (!env_.shares_directory.now && !env_.shares_directory.until_this_start) return false;
   // A file that the node has made itself was moved out of its own directory.
   int64_t known_ns = std::max(control.clean_mtime_ns, meta_mtime_ns_);
@@ -96,21 +102,16 @@ Result<bool> MissingFile::was_made_anew(const OnDisk& disk) {
   return birth_time_ns(*TRY(env_.files.open(paths_.control(), OpenMode::kReadOnly))) <= known_ns;
 }
 
-// Whether the files hold one of the database's states, or most of its last one.
+// Whether the files hold one of the database's states.
 Result<bool> MissingFile::has_known_content(const OnDisk& disk) {
   const ControlPoint& current = state_.current();
   // SQLite removes the WAL that it finds beside an empty file.
   if (disk.end.frame != 0 && disk.end.salts == current.anchor.salts) return true;
-  Pgno same_pages = 0;
   const uint64_t pages_max = TRY(files_.file->info()).size_bytes / disk.page_size + disk.end.frame + 1;
-  const auto count = [&](Pgno pgno, ByteView page, Checksum hash) NO_THREAD_SAFETY_ANALYSIS {
-    if (pgno != 1 && pgno <= current.size_pages && hash == state_.sums().get(pgno) && !is_empty_leaf(page))
-      ++same_pages;
-    return Status();
-  };
+  const auto go_on = [](Pgno, ByteView, Checksum) { return Status(); };
   const auto size_pages = static_cast<Pgno>(std::min<uint64_t>(disk.size_pages, pages_max));
-  const Checksum sum = TRY(hash_pages(disk.page_size, size_pages, std::bind_front(&OnDisk::read, &disk), count));
-  return same_pages > current.size_pages / 2 ? Result<bool>(true) : has_had(sum);
+  stand_in_checksum_ = TRY(hash_pages(disk.page_size, size_pages, std::bind_front(&OnDisk::read, &disk), go_on));
+  return has_had(stand_in_checksum_);
 }
 
 Result<bool> MissingFile::has_had(Checksum checksum) {

@@ -4,7 +4,8 @@
 // - A primary stops the database. It keeps its position, so the file can be put back, and nothing is replicated.
 // - A replica puts aside what is left (LogRepair::salvage()), and takes the database from another node. If it becomes
 //   the primary before that, it stops the database too.
-// - A new file that an application has made under the name does not end that state.
+// - Another file under the name counts as missing too, unless it holds one of the database's states, or the node's
+//   start has accepted it as a write (accepted_file.h).
 //
 // DATA/meta/NAME/missing is there until the database is back or deleted. It holds the checksum that the database had,
 // as 16 hex digits. The time of DATA/meta/NAME itself is not before the birth of the file that the node knows.
@@ -32,6 +33,10 @@ class MissingFile {
   // At a start that finds a file: whether that file was made in the database's place. If not, the database is not
   // missing any more. `was_watched`: a running primary has seen the file come.
   Result<bool> is_stand_in(const OnDisk& disk, bool was_watched) REQUIRES(capture_mutex);
+  // That of the file which is_stand_in() has refused. Zero: it has not been read.
+  Checksum stand_in_checksum() const { return stand_in_checksum_; }
+  // Whether the file is a write that has yet to be recorded, even if the database has had that content before.
+  Result<bool> is_accepted() REQUIRES(capture_mutex);
   // kNotFound, with what has happened to the file.
   Error error() const;
   // Leaves the note for later starts, if there is room.
@@ -49,6 +54,7 @@ class MissingFile {
   const DatabasePaths& paths_;
   OpenFiles& files_;
   int64_t meta_mtime_ns_ = 0;
+  Checksum stand_in_checksum_;
 };
 
 }  // namespace litefs

@@ -26,9 +26,6 @@ constexpr std::chrono::milliseconds kRepeatMax{5000};
 constexpr std::chrono::milliseconds kRepeatPause{1};
 
 constexpr const char* kKeptLockedText = "a connection keeps it locked, by locking_mode=EXCLUSIVE";
-constexpr const char* kKeptOutOfWalText =
-    "the application has chosen a rollback journal, so its commits are replicated only when it closes the database; "
-    "let it use journal_mode=WAL";
 
 // `rm -r` may take the WAL first, and the file while the node starts the database anew and has no pin. So the file
 // stays open until a start has pinned it again.
@@ -54,7 +51,7 @@ Status PlainSharing::start(Epoch epoch) {
   if (has_strangers) TRY(fence_.close(epoch.value == 0));
   CaptureLock lock(state_.mutex);
   TRY(state_.status.not_stopped());
-  if (!state_.life.is_started()) {
+  if (!state_.life.is_started() || loan_) {
     // A new file that is being written is started empty, and follow_file() comes back to it.
     const bool is_patient = epoch.value != 0 && !state_.status.exists();
     return run_start({.epoch = epoch, .is_running = was_started_, .is_patient = is_patient});
@@ -90,12 +87,14 @@ void PlainSharing::start_evicted(Epoch epoch) {
 Status PlainSharing::run_start(PlainStart::Settings settings) {
   TRY(state_.status.not_stopped());
   if (loan_ && settings.epoch.value == 0) settings.epoch = loan_->epoch;
+  if (loan_ && !overwritten_ && state_.status.exists() && is_kept_out_of_wal()) return follow_journaled(settings.epoch);
+  if (loan_) state_.life.on(Life::kClose);
   Status started = overwritten_ ? overwritten_->finish(settings.is_patient) : Status();
   if (overwritten_ && overwritten_->has_resumed()) settings.is_patient = false;
   if (settings.epoch.value == 0) started = {};  // a replica gets its content from the primary
   if (started.ok()) overwritten_.reset();
   if (started.ok() && settings.epoch.value != 0) started = check_not_just_emptied();
-  if (is_lent()) started = Error(ErrorCode::kBusy, is_kept_out_of_wal() ? kKeptOutOfWalText : kKeptLockedText);
+  if (is_lent()) started = Error(ErrorCode::kBusy, kKeptLockedText);
   if (started.ok()) started = state_.open_files();
   if (started.ok()) {
     const std::shared_ptr<File> former = std::exchange(files_.file, nullptr);
@@ -306,6 +305,20 @@ bool PlainSharing::is_kept_out_of_wal() {
   return header.ok() && !header.value().is_wal();
 }
 
+Error PlainSharing::follow_journaled(Epoch epoch) {
+  Status captured = state_.life.is_open() ? Status() : state_.open_files();
+  if (captured.ok()) {
+    state_.epoch = std::max(epoch, state_.last_epoch());
+    if (!state_.life.is_open()) state_.life.on(Life::kOpen);
+    captured = journaled_.capture();
+  }
+  const std::string fate = captured.ok() ? "are copied late" : "are not copied (" + captured.error().message() + ")";
+  Error why(ErrorCode::kBusy, "the application has chosen a rollback journal, so its commits " + fate +
+                                  ", and none is confirmed until it closes the database; let it use journal_mode=WAL");
+  state_.life.on(Life::kUnfollow, why.message());
+  return why;
+}
+
 FileSharing::Use PlainSharing::probe_use(bool watches) {
   CaptureLock lock(state_.mutex);
   if (!state_.life.is(Life::kReplica) || !files_.writer || parts_.replica.is_on_loan() || !parts_.records.is_idle())
@@ -320,9 +333,14 @@ FileSharing::Use PlainSharing::probe_use(bool watches) {
 Status PlainSharing::take_file_back() {
   if (!loan_) return {};
   Status started = run_start({.epoch = state_.start_epoch, .is_running = true});
-  if (is_lent()) return started;
+  if (is_lent() || (loan_ && state_.life.is_open())) return started;
   loan_.reset();  // the housekeeper starts a file that has another fault
   return {};
+}
+
+// Only the start that ends a loan keeps a copy of the removed file.
+Result<bool> PlainSharing::take_removal(std::optional<int64_t> seen_ns) {
+  return loan_ ? Result<bool>(false) : FileSharing::take_removal(seen_ns);
 }
 
 Status PlainSharing::start_replica() {
@@ -345,7 +363,7 @@ Status PlainSharing::restart_missing() {
 bool PlainSharing::evict() {
   const bool is_evicted = evict_if([this]() NO_THREAD_SAFETY_ANALYSIS {
     if (!state_.status.not_stopped().ok() || !parts_.records.is_idle() || !parts_.recorder.is_idle()) return false;
-    if (overwritten_) return false;
+    if (overwritten_ || loan_) return false;
     const Result<bool> parked = parking_.begin();
     if (!parked.ok()) env_.log.debug("no rest yet").kv("database", paths_.name()).error(parked.error());
     return parked.ok() && parked.value();
@@ -403,6 +421,10 @@ Status PlainSharing::adopt_before_demotion() {
 
 // The file is noted while the node still has its locks: applications go on the moment that it has not.
 Status PlainSharing::stop() {
+  if (loan_) {
+    state_.life.on(Life::kClose);
+    return state_.log().sync();
+  }
   const Result<bool> drained = state_.life.is_replica() ? Result<bool>(false) : parts_.wal.drain_locked(true);
   const Result<bool> finished = parts_.checkpointer.finish(true);
   if (!finished.ok()) env_.log.debug("no checkpoint at stop").kv("database", paths_.name()).error(finished.error());

@@ -16,6 +16,7 @@
 
 #include "db/files/companion_owners.h"
 #include "db/plain/checkpointer.h"
+#include "db/plain/mixed_file.h"
 #include "db/plain/wal_switch.h"
 
 namespace litefs {
@@ -83,7 +84,8 @@ Status PlainStart::start_with_file() {
     const HeldLock generation = TRY(pin->lock_generation());
     const OnDisk disk = TRY(look_at_files(state_, files_));
     if (!disk.file_exists) return Error(ErrorCode::kBusy, "its file has just been removed");
-    has_stand_in_ = TRY(missing_.is_stand_in(disk, settings_.is_running && settings_.epoch.value != 0));
+    has_stand_in_ = TRY(is_mixed_file(state_, disk)) ||
+                    TRY(missing_.is_stand_in(disk, settings_.is_running && settings_.epoch.value != 0));
     if (has_stand_in_) return missing_.error();
     sums_hold_ = sums_hold_ && !state_.control().sums_in_doubt;
     if (state_.control().file_suspect || state_.control().wal_in_file) TRY(check_backfilled_pages(disk));
@@ -116,7 +118,8 @@ Status PlainStart::start_with_file() {
 Status PlainStart::drop_stale_wal() {
   const std::optional<WalProgress> progress = TRY(files_.pin->index());
   if (!progress || progress->header.max_frame == 0 || progress->header.anchor() != state_.current().anchor) return {};
-  if (!sums_hold_ || !state_.control().wal_in_file || files_.at_rest_as_noted()) return {};
+  if (!state_.control().wal_in_file || files_.at_rest_as_noted()) return {};
+  if (!sums_hold_ && !TRY(missing_.is_accepted())) return {};
   TRY(files_.pin->cut_if_alone(progress->header, 0));
   return {};
 }
@@ -240,7 +243,7 @@ Status PlainStart::start_without_file(const Error& why) {
     if (is_primary && is_garbage) return Error(ErrorCode::kBusy, why.message());
     if (!is_primary) {
       was_shown_ = false;
-      TRY(repair_.salvage(why.message()));
+      TRY(repair_.salvage(why.message(), missing_.stand_in_checksum()));
       state_.life.on(Life::kReplay);
     } else if (has_stand_in_ || !settings_.is_running || files_.place.is_lost()) {
       return missing_.stop();

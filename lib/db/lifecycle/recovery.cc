@@ -97,7 +97,7 @@ Status Recovery::start_replica() {
   if (!recovered.ok()) {
     const ErrorCode code = recovered.error().code();
     if (code == ErrorCode::kNotFound || code == ErrorCode::kCorrupt || code == ErrorCode::kInvalid) {
-      TRY(repair_.salvage(recovered.error().message()));
+      TRY(repair_.salvage(recovered.error().message(), missing_.stand_in_checksum()));
     } else if (code == ErrorCode::kDiverged) {
       TRY(parts_.divergence.mark_diverged(recovered.error().message()));
     } else {
@@ -422,6 +422,7 @@ Status Recovery::recover_by_content(const OnDisk& disk) {
   // So a start has noted a file that was put in the place of a backup's state (backup/bootstrap/staging.h).
   const bool follows_position = state_.control().sums_in_doubt && !state_.log().last() &&
                                 state_.current().size_pages != 0 && state_.control().page_size == disk.page_size;
+  const bool is_accepted = TRY(missing_.is_accepted());
   Checksum sum = overlook_damage(state_, TRY(rehash(state_, disk)));
   ControlState state = state_.control();
   state.page_size = disk.page_size;
@@ -439,12 +440,12 @@ Status Recovery::recover_by_content(const OnDisk& disk) {
     state_.advance(ControlPoint{last->position, disk.size_pages, disk.end});
     return {};
   }
-  if (state.current.position.checksum == sum && !log_is_short()) {
+  if (state.current.position.checksum == sum && !log_is_short() && !(is_accepted && last)) {
     state_.advance(ControlPoint{state.current.position, disk.size_pages, disk.end});
     return {};
   }
   std::optional<Position> oldest = TRY(state_.log().oldest_before());
-  if (oldest) {
+  if (oldest && !is_accepted) {
     std::unique_ptr<LogCursor> cursor = TRY(state_.log().read_after(*oldest));
     std::optional<Position> found;
     if (oldest->checksum == sum) found = *oldest;

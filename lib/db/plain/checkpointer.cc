@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "db/plain/checkpoint_note.h"
 #include "db/plain/orphaned_wal.h"
 #include "env/birth_time.h"
 
@@ -102,6 +103,7 @@ Result<Checkpointer::Pause> Checkpointer::step_with(WalPin& pin) {
     TRY(end_yield(pin, *progress));
     return Pause(kYieldPause);
   }
+  if (progress->frames_left() != 0) note_file(pin);
   const WalIndexHeader& header = progress->header;
   const bool was_same = header == seen_;
   const bool hot = is_hot(header);
@@ -140,6 +142,13 @@ bool Checkpointer::is_hot(const WalIndexHeader& header) {
   return is_fast && (header.max_frame >= kHotFramesMin || commits >= kHotFramesMin / 2);
 }
 
+// Without the note, a start takes a file whose WAL is gone for written since.
+void Checkpointer::note_file(WalPin& pin) {
+  const FileInfo file = pin.file_as_left();
+  if (std::exchange(noted_mtime_ns_, file.mtime_ns) != file.mtime_ns)
+    static_cast<void>(note_checkpointed_file(env_.files, state_.paths, file).ok());
+}
+
 // One pass. Answers whether all that was captured at its beginning is in the file.
 Result<bool> Checkpointer::copy_captured(WalPin& pin, bool drains) {
   TRY(pin.refuse_checkpoints());
@@ -157,7 +166,9 @@ Result<bool> Checkpointer::copy_captured(WalPin& pin, bool drains) {
   const Status synced = log_sync ? log_sync->finish() : Status();
   if (!synced.ok()) state_.stop_for(synced.error());
   TRY(synced);
-  if (TRY(pin.check_file()) != FileChange::kNone || !TRY(pin.backfill(captured.anchor, captured.size_pages))) {
+  if (TRY(pin.check_file()) != FileChange::kNone) return false;
+  if (!TRY(pin.backfill(captured.anchor, captured.size_pages))) {
+    note_file(pin);
     return false;
   }
   back_off_.reset();

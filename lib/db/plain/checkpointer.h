@@ -55,6 +55,7 @@ class Checkpointer {
   bool is_current(const WalPin& pin) REQUIRES(capture_mutex);
   Result<Pause> step_with(WalPin& pin) REQUIRES(mutex_);
   bool is_hot(const WalIndexHeader& header) REQUIRES(mutex_);
+  void note_file(WalPin& pin) REQUIRES(mutex_);
   Result<bool> copy_captured(WalPin& pin, bool drains) REQUIRES(mutex_);
   Result<bool> catch_up_with_writers(WalPin& pin) REQUIRES(mutex_);
   Status make_restart_possible(WalPin& pin) REQUIRES(mutex_);
@@ -95,6 +96,7 @@ class Checkpointer {
   uint64_t pass_growth_bytes_ GUARDED_BY(mutex_) = 0;             // what writers add to the WAL during one pass
   Backoff back_off_ GUARDED_BY(mutex_){kBusyPause, kBackOffMax};  // after a reader was in the way
   int64_t last_pass_ms_ GUARDED_BY(mutex_) = 0;
+  int64_t noted_mtime_ns_ GUARDED_BY(mutex_) = 0;
   WalSalts sized_generation_ GUARDED_BY(mutex_);    // the WAL's file is not too large for it
   uint64_t wal_file_bytes_ GUARDED_BY(mutex_) = 0;  // at the beginning of that generation
   int64_t next_restart_ns_ GUARDED_BY(mutex_) = 0;  // of one that is only for speed

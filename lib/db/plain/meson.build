@@ -1,5 +1,8 @@
 db_sources += files(
+  'checkpoint_note.cc',
   'checkpointer.cc',
+  'journaled_file.cc',
+  'mixed_file.cc',
   'orphaned_wal.cc',
   'overwritten_file.cc',
   'parking.cc',

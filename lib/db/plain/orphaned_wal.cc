@@ -1,11 +1,16 @@
 #include "db/plain/orphaned_wal.h"
 
+#include <algorithm>
 #include <chrono>
+#include <filesystem>
+#include <set>
 
 #include "db/files/open_files.h"
 #include "db/files/outgoing_file.h"
+#include "db/plain/mixed_file.h"
 #include "db/state/last_loss.h"
 #include "db/state/rejected_files.h"
+#include "env/birth_time.h"
 #include "env/process.h"
 
 namespace litefs {
@@ -14,10 +19,21 @@ namespace {
 // For a connection that only has a look at the file under its new name.
 constexpr int kAloneTries = 50;
 constexpr std::chrono::milliseconds kAlonePause{1};
+// For the checkpoint of a last close, or a transaction.
+constexpr int kSuccessorTries = 2000;
+
+constexpr const char* kMovedText =
+    "a database was moved and used before the node had checkpointed it, so it lacks its last commits; their WAL is "
+    "kept aside";
+constexpr const char* kReplacedText =
+    "a database was replaced and used before the node had checkpointed it, so the new file may lack its first commit; "
+    "the WAL is kept aside";
 
 }  // namespace
 
 void OrphanedWal::dispose(const std::function<void()>& release_locks, LastState* last) {
+  if (has_moved_with_file()) return release_locks();
+  Status noted = hold_successor();
   const Result<bool> orphaned = is_orphaned();
   if (last && orphaned.ok() && (!progress_ || progress_->frames_left() != 0)) {
     last->add_wal(files_.wal, orphaned.value() ? progress_->header.anchor() : state_.current().anchor);
@@ -25,8 +41,30 @@ void OrphanedWal::dispose(const std::function<void()>& release_locks, LastState*
   release_locks();
   Status disposed = orphaned.ok() ? Status() : orphaned.error();
   if (orphaned.ok()) disposed = orphaned.value() ? empty_wal() : checkpoint_if_index_is_removed();
+  write_lock_.reset();
+  if (noted.ok()) noted = note_if_mixed(orphaned.ok() && orphaned.value() && disposed.ok());
+  if (!noted.ok()) {
+    env_.log.error("cannot tell whether a new file has met the former one's WAL")
+        .kv("database", paths_.name())
+        .error(noted.error());
+  }
   if (disposed.ok()) return;
   env_.log.error("the WAL of a changed file is left as it is").kv("database", paths_.name()).error(disposed.error());
+}
+
+// As when their directory is renamed. Connections go on with all three under the new name, and so does the node.
+bool OrphanedWal::has_moved_with_file() {
+  const auto has_left = [this](File& file, const std::string& path) {
+    const Result<FileInfo> held = file.info(), named = env_.files.info(path);
+    return held.ok() &&
+           (named.ok() ? !named.value().is_same_file(held.value()) : named.error().code() == ErrorCode::kNotFound);
+  };
+  if (!files_.database || !has_left(files_.wal, paths_.wal()) || !has_left(files_.shm, paths_.shm())) return false;
+  // By their last names alone, as the directory may be renamed again meanwhile.
+  const auto name_of = [](File& file) {
+    return std::filesystem::path(path_of_descriptor(file.fd())).filename().string();
+  };
+  return has_left(*files_.database, paths_.database()) && name_of(files_.wal) == name_of(*files_.database) + "-wal";
 }
 
 Result<bool> OrphanedWal::is_orphaned() {
@@ -48,7 +86,83 @@ Result<bool> OrphanedWal::is_orphaned() {
   if (change_ == FileChange::kNone || !TRY(files_.shm.has_name())) return false;
   if (change_ == FileChange::kRemoved || progress_->header.anchor() == state_.current().anchor) return true;
   // Otherwise a connection has written to it for the new file.
-  return !files_.was_closed && TRY(files_.wal.info()).mtime_ns <= TRY(env_.files.info(paths_.database())).ctime_ns;
+  const int64_t written_ns = TRY(files_.wal.info()).mtime_ns;
+  const int64_t replaced_ns = TRY(env_.files.info(paths_.database())).ctime_ns;
+  // Within one tick of the kernel's clock the times do not tell.
+  may_drop_commit_ = written_ns == replaced_ns && is_successor_used_;
+  if (written_ns > replaced_ns) return false;
+  // A program without the library may have come after the close that the node has finished.
+  return !files_.was_closed || TRY(is_older_than_replacement());
+}
+
+// Whether the WAL's last write is known to have come before the other file got the name.
+Result<bool> OrphanedWal::is_older_than_replacement() {
+  return files_.database && TRY(files_.wal.info()).mtime_ns < TRY(files_.database->info()).ctime_ns;
+}
+
+// The node has no lock on that file yet. So a connection's close would be the last one, which copies the WAL into the
+// file whatever locks the wal-index has.
+Status OrphanedWal::hold_successor() {
+  if (TRY(find_file_change(env_.files, paths_.database(), files_.as_left)) != FileChange::kReplaced) return {};
+  successor_ = TRY(env_.files.open_if_there(paths_.database(), OpenMode::kReadOnly));
+  if (!successor_) return {};
+  for (int tries = 0; tries < kSuccessorTries; ++tries) {
+    const FileInfo wal = TRY(files_.wal.info());
+    if (wal.links == 0 || wal.size_bytes == 0) break;
+    if (successor_->try_lock(kSharedFirst, kSharedSize, LockKind::kShared).ok()) break;
+    env_.runtime->sleep_for(kAlonePause);
+  }
+  is_successor_used_ = TRY(successor_->is_locked(kSharedFirst, kSharedSize));
+  progress_ = TRY(read_wal_progress(files_.shm));
+  has_former_frames_ = progress_ && TRY(has_frames_of_former());
+  return has_former_frames_ && TRY(files_.shm.has_name()) ? lock_writers() : Status();
+}
+
+// A commit would undo the index's poison, and succeed in a WAL that is about to go. The lock is shared, as the pin may
+// have a bar (sqlite/write_bar.h).
+Status OrphanedWal::lock_writers() {
+  write_lock_ = TRY(env_.files.open_if_there(paths_.shm(), OpenMode::kReadOnly));
+  for (int tries = 0; write_lock_ && tries < kSuccessorTries; ++tries) {
+    const bool is_locked = write_lock_->try_lock(kWalWriteLock, 1, LockKind::kShared).ok();
+    is_successor_used_ = is_successor_used_ || TRY(successor_->is_locked(kSharedFirst, kSharedSize));
+    has_writer_ = !is_locked && is_successor_used_;
+    if (!has_writer_) break;
+    env_.runtime->sleep_for(kAlonePause);
+  }
+  return {};
+}
+
+Status OrphanedWal::note_if_mixed(bool is_emptied) {
+  if (!successor_ && change_ == FileChange::kReplaced)
+    successor_ = TRY(env_.files.open_if_there(paths_.database(), OpenMode::kReadOnly));
+  if (!successor_ || !progress_ || progress_->header.max_frame == 0) return {};
+  // A checkpoint that has not copied these frames into the former file has copied them into the new one.
+  if (has_former_frames_ && (!is_emptied || has_writer_ || may_drop_commit_ || progress_->frames_left() == 0))
+    return note_mixing(state_, *successor_, Mixing::kCertain);
+  if (!has_former_frames_ && progress_->header.anchor() == state_.current().anchor) return {};
+  return note_mixing(state_, *successor_, Mixing::kPossible);
+}
+
+// Whether the WAL is known to have frames that were written for the former file, and that this file lacks.
+Result<bool> OrphanedWal::has_frames_of_former() {
+  uint8_t bytes[kWalHeaderBytes];
+  const std::optional<WalHeader> header = TRY(WalHeader::parse(ByteView(bytes, TRY(files_.wal.read_at(0, bytes)))));
+  if (!header || header->salts != progress_->header.salts) return false;
+  const ControlPoint& captured = state_.current();
+  // Only captured frames get into the former file.
+  if (progress_->header.anchor() != captured.anchor && TRY(files_.wal.info()).mtime_ns < birth_time_ns(*successor_))
+    return true;
+  if (!files_.database || header->salts != captured.anchor.salts) return false;
+  Bytes frame(header->frame_bytes()), page(header->page_size);
+  std::set<Pgno> seen;
+  for (uint32_t number = captured.anchor.frame; number != 0; --number) {
+    TRY(files_.wal.read_exactly(header->frame_offset(number), frame));
+    const Pgno pgno = load_be32(frame.data());
+    if (pgno == 0 || pgno > captured.size_pages || !seen.insert(pgno).second) continue;
+    const size_t count = TRY(files_.database->read_at(uint64_t{pgno - 1} * page.size(), page));
+    if (!std::ranges::equal(ByteView(page).first(count), ByteView(frame).last(page.size()))) return true;
+  }
+  return false;
 }
 
 Status OrphanedWal::empty_wal() {
@@ -60,9 +174,10 @@ Status OrphanedWal::empty_wal() {
   if (needs_frames && !TRY(copy_into_file())) {
     // Connections go on with a WAL that has lost its name, and the last one checkpoints it.
     if (change_ == FileChange::kNone && TRY(files_.shm.is_locked(kDmsByte, 1))) return {};
-    TRY(keep_aside());
+    TRY(keep_aside(kMovedText, path_of_descriptor(files_.database->fd())));
   }
   if (!is_named) return {};
+  if (may_drop_commit_ && !needs_frames) TRY(keep_aside(kReplacedText, paths_.database()));
   if (!is_alone && TRY(files_.shm.is_locked(kShmLockBase, kDmsByte - kShmLockBase))) return leave_to_transactions();
   TRY(files_.wal.truncate(0));
   return is_alone ? files_.shm.try_lock(kDmsByte, 1, LockKind::kNone) : env_.files.remove_if_there(paths_.shm());
@@ -115,18 +230,12 @@ Result<bool> OrphanedWal::copy_into_file() {
   return true;
 }
 
-Status OrphanedWal::keep_aside() {
+Status OrphanedWal::keep_aside(const char* why, const std::string& path) {
   note_past_loss(env_, paths_.name());
   TRY(make_rejected_directory(env_.files, env_.data_dir));
   const RejectedName name{env_.data_dir, paths_.name() + "-wal", env_.clock.wall_ms()};
   const std::string kept = TRY(keep_rejected_content(env_.files, name, files_.wal));
-  env_.log
-      .error(
-          "a database was moved and used before the node had checkpointed it, so it lacks its last commits; their "
-          "WAL is kept aside")
-      .kv("database", paths_.name())
-      .kv("now", path_of_descriptor(files_.database->fd()))
-      .kv("kept", kept);
+  env_.log.error(why).kv("database", paths_.name()).kv("now", path).kv("kept", kept);
   return {};
 }
 

@@ -4,11 +4,13 @@
 #include <chrono>
 #include <cstdlib>
 
+#include "db/plain/mixed_file.h"
 #include "db/plain/wal_switch.h"
 #include "db/state/last_loss.h"
 #include "db/state/rejected_files.h"
 #include "preload/protocol.h"
 #include "sqlite/empty_wal_index.h"
+#include "sqlite/tree_check.h"
 #include "sqlite/whole_database.h"
 
 namespace litefs {
@@ -40,15 +42,16 @@ Result<std::unique_ptr<OverwrittenFile>> OverwrittenFile::lock(CommittedState& s
   const bool has_wal = self->file_ && self->wal_ && self->shm_ && TRY(self->shm_->is_locked(kDmsByte, 1));
   if (!has_wal || TRY(self->is_index_foreign())) return std::unique_ptr<OverwrittenFile>();
   const Difference difference = TRY(self->find_difference());
+  if (difference == Difference::kNone) return std::unique_ptr<OverwrittenFile>();
   if (difference != Difference::kCopy) {
-    const bool is_harmless = difference == Difference::kFewPages && TRY(self->is_wal_unused()) &&
-                             self->lock_writers().ok() && TRY(self->is_wal_unused());
-    return is_harmless ? std::move(self) : nullptr;
+    if (TRY(self->is_wal_unused()) && self->lock_writers().ok() && TRY(self->is_wal_unused())) return self;
+  } else if (const Status locked = self->lock_writers(); !TRY(self->has_own_wal())) {
+    TRY(locked);
+    return self;
   }
-  const Status locked = self->lock_writers();
-  if (TRY(self->has_own_wal())) return std::unique_ptr<OverwrittenFile>();
-  TRY(locked);
-  return self;
+  // The WAL's commits stay, and may not fit the pages of another database.
+  if (difference != Difference::kNoTreePages) TRY(note_mixing(state, *self->file_, Mixing::kPossible));
+  return std::unique_ptr<OverwrittenFile>();
 }
 
 // Whether the index does not describe the WAL: the program has copied one of these too.
@@ -76,13 +79,17 @@ Result<OverwrittenFile::Difference> OverwrittenFile::find_difference() {
   Bytes page(state_.control().page_size);
   elsewhere.insert(lock_page(state_.control().page_size));
   Pgno same = 0, other = 0;
+  bool has_tree_page = false;
   for (Pgno pgno = 1; pgno <= state_.current().size_pages; ++pgno) {
     if (elsewhere.contains(pgno) || state_.known_damage.pages().contains(pgno)) continue;
     if (TRY(file_->read_at((pgno - 1) * page.size(), page)) != page.size()) break;
-    ++(state_.agrees(pgno, page) ? same : other);
+    const bool agrees = state_.agrees(pgno, page);
+    ++(agrees ? same : other);
+    has_tree_page = has_tree_page || (!agrees && (pgno == 1 || has_tree_header(page)));
   }
   if (other == 0) return Difference::kNone;
-  return other > std::max(same, kStrayPagesMax) ? Difference::kCopy : Difference::kFewPages;
+  if (other > std::max(same, kStrayPagesMax)) return Difference::kCopy;
+  return has_tree_page ? Difference::kFewPages : Difference::kNoTreePages;
 }
 
 // Whether the file has had all frames, and no transaction reads them.

@@ -39,7 +39,7 @@ class OverwrittenFile {
   bool has_resumed() const { return has_resumed_; }
 
  private:
-  enum class Difference : uint8_t { kNone, kFewPages, kCopy };
+  enum class Difference : uint8_t { kNone, kNoTreePages, kFewPages, kCopy };
 
   OverwrittenFile(CommittedState& state, const FileInfo& as_left) : state_(state), as_left_(as_left) {}
 

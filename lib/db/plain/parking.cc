@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "db/plain/mixed_file.h"
 #include "db/plain/orphaned_wal.h"
 #include "env/lock_kinds.h"
 #include "env/process.h"
@@ -220,6 +221,11 @@ Status Parking::let_go() {
   // For the start that follows, during which the file may be removed too.
   if (is_found && change_ == FileChange::kNone) static_cast<void>(files_.open().ok());
   change_ = TRY(find_file_change(env_.files, paths_.database(), as_left));
+  if (!has_wal && change_ == FileChange::kReplaced) {
+    // The new file's last close removes the WAL, after it has copied all frames.
+    const std::unique_ptr<File> successor = TRY(env_.files.open_if_there(paths_.database(), OpenMode::kReadOnly));
+    if (successor) TRY(note_mixing(state_, *successor, Mixing::kPossible));
+  }
   const bool has_name = is_found && TRY(moved.value()->has_name());
   const bool is_unlinked = !has_name && (change_ == FileChange::kRemoved || change_ == FileChange::kReplaced);
   const std::unique_ptr<Mapping> content = is_unlinked ? locks_->take_database() : nullptr;

@@ -34,7 +34,7 @@ Status CommittedState::open() {
     amend(with_sums_in_doubt(control()));
   }
   sums_ = std::make_unique<PageSums>(env.files, paths.sums(), sums_bytes);
-  if (current().position.epoch.value == 0 && current().size_pages != 0) {
+  if (current().position.epoch.value == 0 && current().position != Position()) {
     status.set_diverged(DivergenceNote::read(env.files, paths.diverged()));
   }
   return {};

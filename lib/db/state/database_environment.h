@@ -121,7 +121,7 @@ struct DatabaseEnvironment {
     bool now = false;
     bool until_this_start = false;  // `litefs serve` has run here last
   } shares_directory{};
-  // Keeps the last states of deleted databases (db/apply/deleted_states.h). Null: none are kept.
+  // Keeps the last states of deleted databases (db/kept/deleted_states.h). Null: none are kept.
   std::shared_ptr<DeletedStates> deleted{};
   // Keeps the former files that connections still have open (db/files/retired_files.h). Null: they are let go at once.
   std::shared_ptr<RetiredFiles> retired{};

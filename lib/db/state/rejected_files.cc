@@ -6,6 +6,7 @@
 #include "base/types.h"
 #include "db/state/directories.h"
 #include "db/state/paths.h"
+#include "env/data_entries.h"
 
 namespace litefs {
 namespace {
@@ -14,7 +15,7 @@ constexpr size_t kRejectedNameBytesMax = 255;
 constexpr size_t kTailBytes = 40;  // for the time, and a number behind it
 constexpr size_t kNameBytesMax = kRejectedNameBytesMax - kTailBytes;
 
-std::string directory(const std::string& data_dir) { return data_dir + "/rejected"; }
+std::string directory(const std::string& data_dir) { return data_dir + "/" + kRejectedEntry; }
 
 // Never the same of two names: files of both may come in the same second.
 std::string file_name_of(const std::string& name) {

@@ -4,6 +4,8 @@
 #include <array>
 #include <string_view>
 
+#include "base/check.h"
+#include "base/planted_bug.h"
 #include "db/state/page_hashes.h"
 
 namespace litefs {
@@ -16,7 +18,7 @@ constexpr size_t kSumsRunBytes = 1U << 20;
 constexpr uint64_t kSparePartOfDisk = 16;
 constexpr uint64_t kSpareBytesMax = 256U << 20;
 constexpr uint64_t kRoomCheckBytes = 256U << 10;
-// A stop is not to take more than a second or two longer.
+// A stop or a resync is not to take more than a second or two longer.
 constexpr uint64_t kUnsharedBytesMax = 256U << 20;
 
 // By the first byte (file format document, section 1.6). A page of another kind may look like one.
@@ -76,6 +78,8 @@ class SharedPages::Writer {
   }
 
   Status write(Pgno pgno, ByteView page) {
+    CHECK_EQ(page.size(), state_.page_size);
+    CHECK_LE(pgno, state_.size_pages);
     const uint64_t offset_bytes = uint64_t{pgno - 1} * page.size();
     Status written = is_interior(page) ? write_own(offset_bytes, page) : write_base(offset_bytes, page);
     if (written.ok() || written.error().code() != ErrorCode::kNoSpace) return written;
@@ -190,15 +194,24 @@ void SharedPages::save(const Change& change, const ReadPage& read) {
     if (state.page_size != change.page_size) return {};
     Writer writer(files_, log_, state);
     TRY(writer.keep_room());
+    PageSet excused;  // the state does not need them, or they cannot be read
     const auto save_page = [&](Pgno pgno, Checksum after) -> Status {
       const Checksum hash = TRY(writer.wanted(pgno, after));
-      if (hash == Checksum() || !read(pgno, page).ok()) return {};
+      if (hash == Checksum() || !read(pgno, page).ok()) {
+        excused.add(pgno);
+        return {};
+      }
+      if (PLANTED("unsaved-shared-page")) return {};
       if (masked_hash(pgno, page) == hash) TRY(writer.write(pgno, page));
       state.settled.add(pgno);
       return {};
     };
     for (const auto& [pgno, after] : change.pages) TRY(save_page(pgno, after));
     for (Pgno pgno = change.size_after + 1; pgno <= change.size_before; ++pgno) TRY(save_page(pgno, Checksum()));
+    // The caller overwrites or drops these next.
+    const auto may_overwrite = [&](Pgno pgno) { return state.settled.has(pgno) || excused.has(pgno); };
+    for (const auto& [pgno, after] : change.pages) CHECK(may_overwrite(pgno));
+    for (Pgno pgno = change.size_after + 1; pgno <= change.size_before; ++pgno) CHECK(may_overwrite(pgno));
     return {};
   });
 }

@@ -1,4 +1,4 @@
-// Copy-on-write for lost states that share pages with the live database (db/apply/lost_state.h). Whoever is about to
+// Copy-on-write for lost states that share pages with the live database (db/kept/lost_state.h). Whoever is about to
 // overwrite or drop pages of the database has them saved here first, and syncs before the change is logged or
 // published.
 //

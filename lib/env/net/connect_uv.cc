@@ -8,6 +8,7 @@
 #include "env/file.h"
 #include "env/net/address.h"
 #include "env/net/loop_uv.h"
+#include "env/sockets_directory.h"
 
 namespace litefs {
 
@@ -155,6 +156,57 @@ Status clear_stale_socket(const std::string& path) {
   return {};
 }
 
+Result<std::unique_ptr<Listener>> bind_to_path(UvLoop& loop, const std::string& path, EventLoop::OnAccept on_accept) {
+  std::string what = "listening on " + path;
+  if (path.empty() || path.size() >= sizeof(sockaddr_un::sun_path)) {
+    return Error(ErrorCode::kInvalid, what + ": a socket's path has 1 to 107 bytes");
+  }
+  TRY(clear_stale_socket(path));
+  auto listener = std::make_unique<UvListener>(loop, UvSocket::Kind::kPipe, std::move(on_accept));
+  int code = listener->listen_pipe(path);
+  if (code != 0) return uv_error(code, what);
+  return std::unique_ptr<Listener>(std::move(listener));
+}
+
+// Makes its socket again if that vanishes (env/sockets_directory.h), with the owner and the mode that it last had.
+class RenewedListener final : public Listener {
+ public:
+  RenewedListener(UvLoop& loop, std::unique_ptr<Listener> first, EventLoop::OnAccept on_accept)
+      : loop_(loop),
+        path_(first->address()),
+        on_accept_(std::move(on_accept)),
+        listener_(std::move(first)),
+        timer_(loop.timer([this] { look(); })) {
+    timer_->start(0, kSocketLookEveryMs);
+  }
+
+  uint16_t port() const override { return 0; }
+  const std::string& address() const override { return path_; }
+
+ private:
+  void look() {
+    if (socket_needs_renewal(path_)) return renew();
+    const Result<FileInfo> info = files_->info(path_);
+    if (info.ok() && (seen_.inode == 0 || seen_.is_same_file(info.value()))) seen_ = info.value();
+  }
+
+  void renew() {
+    listener_.reset();  // first, as it removes the path
+    Result<std::unique_ptr<Listener>> made = bind_to_path(loop_, path_, on_accept_);
+    if (!made.ok()) return;  // the next look tries again
+    listener_ = std::move(made).value();
+    if (seen_.inode != 0) static_cast<void>(files_->set_owner(path_, seen_.uid, seen_.gid, seen_.mode).ok());
+  }
+
+  UvLoop& loop_;
+  const std::string path_;
+  const EventLoop::OnAccept on_accept_;
+  const std::unique_ptr<FileSystem> files_ = posix_file_system();
+  FileInfo seen_;  // of the first socket
+  std::unique_ptr<Listener> listener_;
+  const std::unique_ptr<Timer> timer_;
+};
+
 }  // namespace
 
 Result<std::unique_ptr<Listener>> listen_on_port(UvLoop& loop, const std::string& address,
@@ -187,15 +239,9 @@ Result<std::unique_ptr<Listener>> listen_on_port(UvLoop& loop, const std::string
 }
 
 Result<std::unique_ptr<Listener>> listen_on_path(UvLoop& loop, const std::string& path, EventLoop::OnAccept on_accept) {
-  std::string what = "listening on " + path;
-  if (path.empty() || path.size() >= sizeof(sockaddr_un::sun_path)) {
-    return Error(ErrorCode::kInvalid, what + ": a socket's path has 1 to 107 bytes");
-  }
-  TRY(clear_stale_socket(path));
-  auto listener = std::make_unique<UvListener>(loop, UvSocket::Kind::kPipe, std::move(on_accept));
-  int code = listener->listen_pipe(path);
-  if (code != 0) return uv_error(code, what);
-  return std::unique_ptr<Listener>(std::move(listener));
+  std::unique_ptr<Listener> listener = TRY(bind_to_path(loop, path, on_accept));
+  if (!socket_may_vanish(path)) return listener;
+  return std::unique_ptr<Listener>(new RenewedListener(loop, std::move(listener), std::move(on_accept)));
 }
 
 }  // namespace litefs

@@ -18,6 +18,7 @@
 
 #include "env/file.h"
 #include "env/net/unix_address.h"
+#include "env/sockets_directory.h"
 
 namespace litefs {
 namespace {
@@ -63,6 +64,20 @@ pid_t process_by_name(int fd) {
     std::from_chars(name.data() + kClientNamePrefix.size(), name.data() + name.size(), process);
   }
   return process;
+}
+
+Result<OwnedDescriptor> listen_privately(const std::string& path) {
+  const UnixAddress address = TRY(UnixAddress::of(path, "listen on " + path));
+  OwnedDescriptor owned =
+      OwnedDescriptor::from([] { return socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0); });
+  const int fd = owned.get();
+  if (fd < 0) return errno_error(errno, "create a socket");
+  if (unlink(path.c_str()) != 0 && errno != ENOENT) return errno_error(errno, "replace " + path);
+  // Before it has its name, so that nobody else can use it in between.
+  if (fchmod(fd, S_IRUSR | S_IWUSR) != 0) return errno_error(errno, "set the mode of " + path);
+  if (bind(fd, address.get(), UnixAddress::size()) != 0) return errno_error(errno, "listen on " + path);
+  if (::listen(fd, kLocalBacklog) != 0) return errno_error(errno, "listen on " + path);
+  return owned;
 }
 
 }  // namespace
@@ -168,20 +183,10 @@ pid_t LocalChannel::peer_process() const {
 void LocalChannel::shut() { shutdown(fd_.get(), SHUT_RDWR); }
 
 Result<std::unique_ptr<LocalListener>> LocalListener::listen(const std::string& path) {
-  const UnixAddress address = TRY(UnixAddress::of(path, "listen on " + path));
-  OwnedDescriptor owned =
-      OwnedDescriptor::from([] { return socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0); });
-  const int fd = owned.get();
-  if (fd < 0) return errno_error(errno, "create a socket");
   OwnedDescriptor shut = OwnedDescriptor::from([] { return eventfd(0, EFD_CLOEXEC); });
   if (shut.get() < 0) return errno_error(errno, "create an eventfd");
-  auto listener = std::unique_ptr<LocalListener>(new LocalListener(std::move(owned), std::move(shut), path));
-  if (unlink(path.c_str()) != 0 && errno != ENOENT) return errno_error(errno, "replace " + path);
-  // Before it has its name, so that nobody else can use it in between.
-  if (fchmod(fd, S_IRUSR | S_IWUSR) != 0) return errno_error(errno, "set the mode of " + path);
-  if (bind(fd, address.get(), UnixAddress::size()) != 0) return errno_error(errno, "listen on " + path);
-  if (::listen(fd, kLocalBacklog) != 0) return errno_error(errno, "listen on " + path);
-  return listener;
+  OwnedDescriptor owned = TRY(listen_privately(path));
+  return std::unique_ptr<LocalListener>(new LocalListener(std::move(owned), std::move(shut), path));
 }
 
 LocalListener::~LocalListener() {
@@ -192,7 +197,10 @@ Result<std::unique_ptr<LocalChannel>> LocalListener::accept() {
   for (;;) {
     // Waited for outside: a fork waits for what is being opened.
     struct pollfd waits[] = {{fd_.get(), POLLIN, 0}, {shut_.get(), POLLIN, 0}};
-    poll(waits, 2, -1);
+    if (poll(waits, 2, socket_may_vanish(path_) ? kSocketLookEveryMs : -1) == 0 && socket_needs_renewal(path_)) {
+      const Result<OwnedDescriptor> renewed = listen_privately(path_);
+      if (renewed.ok()) dup3(renewed.value().get(), fd_.get(), O_CLOEXEC);
+    }
     // accept4 on a socket that does not block says EAGAIN of one that was shut down.
     if ((waits[0].revents & POLLHUP) || waits[1].revents) {
       return Error(ErrorCode::kCancelled, path_ + " listens no more");
@@ -206,9 +214,9 @@ Result<std::unique_ptr<LocalChannel>> LocalListener::accept() {
 }
 
 void LocalListener::shut() {
+  eventfd_write(shut_.get(), 1);  // also ends an accept() that is just renewing the socket
   if (shutdown(fd_.get(), SHUT_RDWR) == 0 || fd_.get() < 0) return;
   // gVisor cannot shut down a socket that listens. So close it, and leave its number taken for a thread in accept().
-  eventfd_write(shut_.get(), 1);
   dup3(shut_.get(), fd_.get(), O_CLOEXEC);
 }
 

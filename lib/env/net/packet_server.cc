@@ -13,6 +13,7 @@
 #include <cstring>
 
 #include "env/net/unix_address.h"
+#include "env/sockets_directory.h"
 #include "env/write_watch.h"
 
 namespace litefs {
@@ -69,6 +70,24 @@ Status open_to_all(int directory, const std::string& name, const std::string& wh
   return fchmodat(directory, name.c_str(), kMode, 0) == 0 ? Status() : errno_error(errno, what);
 }
 
+// Others may write the directory. So the socket is made under another name, and gets its mode before it has one.
+Result<Descriptor> listen_for_all(const std::string& path) {
+  const std::string what = "listen on " + path, directory = directory_of(path), name = path.substr(path.rfind('/') + 1);
+  const auto failure = [&] { return errno_error(errno, what); };
+  const Descriptor place(open(directory.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+  if (!place.valid()) return failure();
+  Descriptor listener(socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  if (!listener.valid()) return failure();
+  const std::string next = name + "-pos";  // no database's name
+  const UnixAddress address = TRY(UnixAddress::of(directory + "/" + next, what));
+  unlinkat(place.get(), next.c_str(), 0);
+  if (bind(listener.get(), address.get(), UnixAddress::size()) != 0) return failure();
+  TRY(open_to_all(place.get(), next, what));
+  if (::listen(listener.get(), SOMAXCONN) != 0 || renameat(place.get(), next.c_str(), place.get(), name.c_str()) != 0)
+    return failure();
+  return listener;
+}
+
 }  // namespace
 
 bool PacketCall::is_abandoned() const {
@@ -88,35 +107,36 @@ int PacketCall::process() const {
 
 void PacketCall::hang_up() const { shutdown(connection.get(), SHUT_RDWR); }
 
-// Others may write the directory. So the socket is made under another name, and gets its mode before it has one.
 Result<std::unique_ptr<PacketServer>> PacketServer::listen(const std::string& directory, const std::string& name) {
-  const std::string what = "listen on " + directory + "/" + name;
-  const auto failure = [&] { return errno_error(errno, what); };
   std::unique_ptr<PacketServer> self(new PacketServer());
-  const Descriptor place(open(directory.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
-  if (!place.valid()) return failure();
-  self->listener_ = Descriptor(socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  self->path_ = directory + "/" + name;
+  self->may_vanish_ = socket_may_vanish(self->path_);
+  const auto failure = [&] { return errno_error(errno, "listen on " + self->path_); };
   self->events_ = Descriptor(epoll_create1(EPOLL_CLOEXEC));
   self->stopped_ = Descriptor(eventfd(1, EFD_CLOEXEC));
-  const std::string next = name + "-pos";  // no database's name
-  const UnixAddress address = TRY(UnixAddress::of(directory + "/" + next, what));
-  unlinkat(place.get(), next.c_str(), 0);
-  if (!self->listener_.valid() || !self->events_.valid() || !self->stopped_.valid() ||
-      bind(self->listener_.get(), address.get(), UnixAddress::size()) != 0) {
-    return failure();
-  }
-  TRY(open_to_all(place.get(), next, what));
-  if (::listen(self->listener_.get(), SOMAXCONN) != 0 ||
-      !watch_once(self->events_.get(), EPOLL_CTL_ADD, self->listener_.get()) ||
-      renameat(place.get(), next.c_str(), place.get(), name.c_str()) != 0) {
-    return failure();
-  }
+  if (!self->events_.valid() || !self->stopped_.valid()) return failure();
+  self->listener_ = TRY(listen_for_all(self->path_));
+  if (!watch_once(self->events_.get(), EPOLL_CTL_ADD, self->listener_.get())) return failure();
   return self;
+}
+
+// The new socket takes the old one's number, which other threads use.
+void PacketServer::renew_socket() {
+  MutexLock lock(mutex_);
+  if (is_stopped_ || !socket_needs_renewal(path_)) return;
+  const Result<Descriptor> renewed = listen_for_all(path_);
+  if (!renewed.ok()) return;  // the next look tries again
+  epoll_ctl(events_.get(), EPOLL_CTL_DEL, listener_.get(), nullptr);
+  dup3(renewed.value().get(), listener_.get(), O_CLOEXEC);
+  watch_once(events_.get(), EPOLL_CTL_ADD, listener_.get());
 }
 
 Descriptor PacketServer::take_connection(int timeout_ms) {
   epoll_event event{};
-  if (epoll_wait(events_.get(), &event, 1, timeout_ms) != 1) return {};
+  if (epoll_wait(events_.get(), &event, 1, may_vanish_ && timeout_ms < 0 ? kSocketLookEveryMs : timeout_ms) != 1) {
+    if (may_vanish_) renew_socket();
+    return {};
+  }
   if (event.data.fd == listener_.get()) {
     Descriptor connection(accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC));
     if (!connection.valid() && (errno == EMFILE || errno == ENFILE)) sleep_us(kNoDescriptorPauseUs);
@@ -142,6 +162,8 @@ std::shared_ptr<PacketCall> PacketServer::next(int timeout_ms) {
 }
 
 void PacketServer::stop() {
+  MutexLock lock(mutex_);
+  is_stopped_ = true;
   if (shutdown(listener_.get(), SHUT_RDWR) == 0) return;
   // gVisor cannot shut down a socket that listens. So close it, and leave its number taken for the threads that use it.
   dup3(stopped_.get(), listener_.get(), O_CLOEXEC);

@@ -36,7 +36,7 @@ class PacketServer {
 
   static Result<std::unique_ptr<PacketServer>> listen(const std::string& directory, const std::string& name);
 
-  // Null: nothing has come in time, or stop() has been called.
+  // Null: nothing has come yet, or stop() has been called.
   std::shared_ptr<PacketCall> next(int timeout_ms);
   // Refuses connections from here on, and ends the waits.
   void stop();
@@ -44,12 +44,16 @@ class PacketServer {
  private:
   PacketServer() = default;
   Descriptor take_connection(int timeout_ms);
+  void renew_socket();
 
+  std::string path_;
+  bool may_vanish_ = false;  // see env/sockets_directory.h
   Descriptor listener_;
   Descriptor events_;
   Descriptor stopped_;  // an eventfd that is always readable
   Mutex mutex_;         // a leaf
   std::map<int, Descriptor> silent_ GUARDED_BY(mutex_);
+  bool is_stopped_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace litefs

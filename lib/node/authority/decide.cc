@@ -34,6 +34,9 @@ constexpr const char* kIsOlderCopy =
     "data.dir and backup.restore-if-empty. To go on from this node's data, stop the original and run 'litefs promote "
     "-force' here";
 
+// An orderly stop and a start within this time are a restart or a deploy, in which replicas may start last.
+constexpr int64_t kRestartMaxMs = 600'000;
+
 void add_name(std::string& names, const std::string& name) { names += (names.empty() ? "" : ", ") + name; }
 
 class Deliberation {
@@ -116,6 +119,7 @@ class Deliberation {
   Objection check_sources();
   Objection check_restore();
   Objection check_static_start();
+  Objection check_last_followers();
   Objection check_promotion();
   Objection check_election();
   Objection check_former_application();
@@ -242,7 +246,7 @@ Objection Deliberation::check_beginning() {
   if (!elects_) return plan_.cluster != 0 || e_.has_asked ? Objection() : wait_for(Source::kNodes, kMayHaveData);
   if (is_in_bucket_ && backup_.presence == Presence::kUnknown) return wait_for_backup();
   const Roster& roster = e_.lease.roster;
-  if (is_late_with_files(roster, e_.self.url, e_.self.databases) && !e_.is_forced)
+  if (is_late_with_files(roster, e_.self.url, self_.seen, e_.self.databases) && !e_.is_forced)
     return answer(Verb::kRefuse, late_files_text(e_.self.url));
   const bool knows_cluster = has_history() && !e_.is_restored && self_.cluster_id != 0;
   if (!roster.nodes.empty() || roster.primary != NodeId() || knows_cluster || (is_in_bucket_ && backup_.has_databases))
@@ -300,6 +304,8 @@ Objection Deliberation::check_first_data(const std::vector<const Witness*>& sile
   if (plan_.reason.empty()) plan_.reason = "it has begun the cluster";
   for (const Witness* peer : silent) plan_.roster.latecomers.push_back({peer->url});
   if (!silent.empty()) plan_.roster.first_data = digest_of(ranking.winners);
+  if (options_.lease.has_coordinator() && ranking.winners.empty())
+    plan_.roster.latecomers.push_back({Roster::kAnyLatecomer});
   return {};
 }
 
@@ -372,13 +378,14 @@ Objection Deliberation::check_restore() {
   return wait_for(Source::kNodes, holder->url + " still holds the lease, and does not answer");
 }
 
-// No write is confirmed without the static primary, so it needs no other source, unless the lease was elected.
+// No write is confirmed without the static primary, so it needs no other data, unless the lease was elected.
 Objection Deliberation::check_static_start() {
   plan_.reason = kIsNamed;
   for (const Witness& peer : e_.peers) {
     if (!peer.refusal.empty())
       plan_.reason += ". " + peer.url + " refused it at its start, and may have been promoted: " + peer.refusal;
   }
+  if (Objection waits = check_last_followers()) return waits;
   const Roster& roster = e_.lease.roster;
   const auto answers = [&](NodeId node) {
     return std::ranges::any_of(heard_, [&](const Witness* witness) { return witness->answer->node == node; });
@@ -392,6 +399,27 @@ Objection Deliberation::check_static_start() {
                   "this node was not the last elected primary, and may lack commits. Start the other nodes first; or "
                   "remove " +
                       options_.data_dir + "/roster to go on from what is here");
+}
+
+// A replica that is silent may have been promoted, or be gone for good. So the wait for it has a limit.
+Objection Deliberation::check_last_followers() {
+  const LastFollowers& last = e_.disk.followers;
+  if (last.stopped_wall_ms != 0 && e_.disk.started_wall_ms - last.stopped_wall_ms < kRestartMaxMs) return {};
+  std::string silent;
+  for (const LeasePeer& follower : last.peers) {
+    const auto is_it = [&](const Witness& peer) {
+      return peer.answer && (peer.url == follower.url || share_a_disk(peer.answer->node, follower.node));
+    };
+    if (std::ranges::none_of(e_.peers, is_it)) add_name(silent, follower.url);
+  }
+  if (silent.empty()) return {};
+  const std::string doubt = "there is no answer from " + silent + ", which may have been promoted meanwhile";
+  if (!e_.has_waited) {
+    return wait_for(Source::kNodes, doubt + ". This node takes writes after an answer, or after lease.replica-wait. " +
+                                        "Start the replicas" + kOrForce);
+  }
+  plan_.reason += ", although " + doubt;
+  return {};
 }
 
 // The static lease has no fence, so without force the primary must have stopped, and have no successor.
@@ -577,10 +605,16 @@ Decision decide(const Evidence& evidence) {
   }
 }
 
-bool is_late_with_files(const Roster& roster, const std::string& url,
+bool is_late_with_files(const Roster& roster, const std::string& url, Epoch seen,
                         const std::vector<wire::DatabaseHeld>& databases) {
-  return roster.latecomer_at(url) && holdings_of(databases) == Holdings::kFiles &&
+  return may_be_late(roster, url, seen) && holdings_of(databases) == Holdings::kFiles &&
          digest_of(databases) != roster.first_data;
+}
+
+bool may_be_late(const Roster& roster, const std::string& url, Epoch seen) {
+  const auto has_url = [&](const Roster::Node& node) { return node.peer.url == url; };
+  const bool is_new = seen == Epoch() && std::ranges::none_of(roster.nodes, has_url);
+  return roster.latecomer_at(url) || (is_new && roster.latecomer_at(Roster::kAnyLatecomer));
 }
 
 std::string other_cluster_text(uint64_t here, uint64_t there) {

@@ -50,8 +50,11 @@ struct Decision {
 
 Decision decide(const Evidence& evidence);
 
+// Whether the cluster may have begun without the node at `url`, whose highest epoch is `seen`.
+bool may_be_late(const Roster& roster, const std::string& url, Epoch seen);
 // Whether the node at `url` brings files that a cluster which began without it would overwrite.
-bool is_late_with_files(const Roster& roster, const std::string& url, const std::vector<wire::DatabaseHeld>& databases);
+bool is_late_with_files(const Roster& roster, const std::string& url, Epoch seen,
+                        const std::vector<wire::DatabaseHeld>& databases);
 
 // Sentences of decisions, for those who repeat them.
 inline constexpr const char* kSupersededText =

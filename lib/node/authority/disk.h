@@ -13,8 +13,11 @@
 // lock all name it, and raft's file counts only for the node that it names (lease/raft/raft_claims.h). The new id is
 // derived from the former one (lineage.h), and comes to count as any newcomer's does (node/failover/roster_keeper.h).
 //
-// Not seen: a block device that is put back to a snapshot under the same URL, and a machine that is cloned with its
-// memory. With the static lease only the first two rows hold.
+// With the static lease only the first two rows hold. A machine that is cloned with its memory is not seen.
+//
+// A block device that is put back to a snapshot keeps its id, and only other nodes can tell. So if commits wait for a
+// quorum, DATA/node has a *stamp*. It rises whenever the node catches up with a primary, and every few minutes while it
+// follows or leads. The roster has each voter's last stamp, and a voter with a lower one has no vote (ranking.h).
 //
 // Thread rule: plain functions.
 #pragma once

@@ -55,6 +55,14 @@ struct NotedPlace {
   std::string configured{};
 };
 
+// The replicas that could be promoted, and were connected when a static primary's last run ended.
+struct LastFollowers {
+  std::vector<LeasePeer> peers{};
+  int64_t stopped_wall_ms = 0;  // 0: that run has not stopped in order
+
+  bool operator==(const LastFollowers&) const = default;
+};
+
 struct DiskEvidence {
   NotedPlace last{};
   std::string boot{};                  // the machine's present one
@@ -62,6 +70,8 @@ struct DiskEvidence {
   Epoch overtaken_by{};  // of a generation that another node of this cluster has begun, as the backup has told
   // The node has been the primary, has handed off to nobody, and has seen no other holder since.
   bool was_last_holder = false;
+  LastFollowers followers{};
+  int64_t started_wall_ms = 0;  // of this run
 };
 
 struct LeaseEvidence {
@@ -89,7 +99,7 @@ struct BackupEvidence {
 enum class Occasion {
   kDisk,          // the node finds out which node it is
   kRestore,       // a data directory meets the backup, before the node runs
-  kStart,         // the node chooses its first role
+  kStart,         // the node chooses its first role, or takes its static lease back
   kPromotion,     // an operator wants the static lease for this node, whose primary is not connected
   kElection,      // the node has got the lease
   kUpload,        // the primary takes the backup over

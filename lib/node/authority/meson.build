@@ -3,6 +3,7 @@ node_sources += files(
   'decide.cc',
   'disk.cc',
   'evidence.cc',
+  'found_file.cc',
   'lineage.cc',
   'outage.cc',
   'ranking.cc',

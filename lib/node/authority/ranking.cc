@@ -1,6 +1,7 @@
 #include "node/authority/ranking.h"
 
 #include <algorithm>
+#include <optional>
 #include <tuple>
 
 #include "base/planted_bug.h"
@@ -28,6 +29,7 @@ struct SurveyedCopy {
   Position real{};  // `position` without its stray writes
   Rank rank{};
   bool can_be_had = false;
+  std::optional<Position> lost_at{};  // where its log ended when its file went
 
   // A diverged state has the TXID behind its log's end, and its files may not have reached that end.
   bool is_lost() const {
@@ -48,6 +50,7 @@ std::map<std::string, std::vector<SurveyedCopy>> copies_by_name(const Roster& ro
       std::vector<SurveyedCopy>& copies = all[held.name];
       if (copies.empty() || copies.back().at != witness) copies.push_back({.at = witness, .real = held.position});
       SurveyedCopy& copy = copies.back();
+      if (copy.real == kUnknownPosition && held.position != kUnknownPosition) copy.lost_at = held.position;
       copy.position = held.position;
       copy.rank = rank_of(roster, witness->answer->synced, copy.real.epoch.value != 0 ? copy.real : copy.position,
                           newest_synced);
@@ -73,8 +76,17 @@ SurveyedCopy best_of(const std::vector<SurveyedCopy>& copies, const Witness* cho
   return best;
 }
 
-// A primary stores its epoch as synced before the roster names it, so one that says less has gone back in time.
+// Whether `best` would have won against the lost copy too, or has the same commits.
+bool is_covered(const Roster& roster, const SurveyedCopy& lost, const SurveyedCopy& best) {
+  if (!lost.lost_at || best.position != best.real) return false;
+  return *lost.lost_at == best.real || rank_of(roster, lost.at->answer->synced, *lost.lost_at, Epoch()) < best.rank;
+}
+
+// A node stores its stamp, and a primary its epoch as synced, before the roster has them. So one that says less has
+// gone back in time. Releases up to 0.4.0 say no stamp.
 bool has_gone_back(const Roster& roster, const wire::Welcome& said) {
+  const auto known = roster.stamps.find(said.node);
+  if (known != roster.stamps.end() && said.stamp != 0 && said.stamp < known->second) return true;
   return said.node == roster.primary && said.synced != Epoch() && said.synced < roster.epoch;
 }
 
@@ -92,7 +104,8 @@ Ranking rank_copies(const Roster& roster, const std::vector<const Witness*>& wit
     const bool wants_sound_copy = roster.has_quorum_commits && best.position != best.real;
     for (const SurveyedCopy& copy : copies) {
       if (copy.real != best.real && copy.position != best.position && copy.rank > best.rank) beyond.insert(copy.at);
-      if (copy.is_lost() || (wants_sound_copy && copy.position != copy.real)) unsure.insert(copy.at);
+      if ((copy.is_lost() && !is_covered(roster, copy, best)) || (wants_sound_copy && copy.position != copy.real))
+        unsure.insert(copy.at);
       const bool is_rival = best.is_file() && copy.is_file() && copy.position.checksum != best.position.checksum;
       if (is_rival && best.at != chosen)
         ranking.rival_files = "'" + name + "' differs on " + best.at->url + " and " + copy.at->url;

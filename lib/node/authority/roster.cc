@@ -40,6 +40,7 @@ std::string Roster::text() const {
     out += "node " + hex16(node.peer.node.value) + (node.is_in_sync ? " 1 " : " 0 ") + roster_word(node.peer.url) +
            " " + roster_word(node.peer.hostname) + "\n";
   }
+  for (const auto& [node, stamp] : stamps) out += "stamp " + hex16(node.value) + " " + std::to_string(stamp) + "\n";
   for (const Latecomer& late : latecomers) out += "late " + roster_word(late.url) + (late.has_files ? " 1\n" : " 0\n");
   if (first_data != Checksum()) out += "first " + hex16(first_data.value) + "\n";
   return out;
@@ -58,6 +59,7 @@ Result<Roster> Roster::parse(const std::string& text) {
     if (key == "stays") in >> roster.stays_ms;
     if (key == "voter") in >> std::hex >> roster.voters.emplace_back().value;
     if (key == "first") in >> std::hex >> roster.first_data.value;
+    if (NodeId node; key == "stamp" && in >> std::hex >> node.value) in >> std::dec >> roster.stamps[node];
     if (key == "late") {
       Latecomer& late = roster.latecomers.emplace_back();
       in >> late.url >> late.has_files;

@@ -10,14 +10,17 @@
 //           has last said that it knows no later epoch (outage.h); may be missing
 //   voter   16 hex digits: a node's id; 0 stands for a voter that has not been seen yet
 //   node    id, then 1 where it had everything a few seconds ago (else 0), URL ("-": none), host name
+//   stamp   a voter's id, then in decimal the last stamp that it has told of its disk (disk.h). Only with `quorum`
 //   late    the URL of a first voter without which the cluster has begun, and which has not joined since; then 1 if it
 //           has come with databases of its own (else 0)
+//           "*" stands for the unknown nodes of a cluster that has begun empty, with etcd or Consul
 //   first   16 hex digits: the digest of the databases that the cluster has begun with (evidence.h). Only with `late`
 //
 // Thread rule: plain values.
 #pragma once
 
 #include <algorithm>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -36,6 +39,7 @@ bool is_majority(const Voters& voters, const Counts& counts) {
 
 struct Roster {
   static constexpr size_t kNodesMax = 64;
+  static constexpr const char* kAnyLatecomer = "*";
 
   struct Node {
     LeasePeer peer{};
@@ -57,6 +61,7 @@ struct Roster {
   std::vector<Latecomer> latecomers{};
   Checksum first_data{};
   int64_t stays_ms = 0;
+  std::map<NodeId, uint64_t> stamps{};
 
   bool operator==(const Roster&) const = default;
   bool is_voter(NodeId node) const { return std::binary_search(voters.begin(), voters.end(), node); }

@@ -49,6 +49,7 @@ Witness own_witness(NodeFile& self, const std::string& url) {
   said.seen = epochs.seen;
   said.seen_of = epochs.seen_of;
   said.synced = epochs.synced;
+  said.stamp = epochs.stamp;
   return {.url = url, .answer = said};
 }
 

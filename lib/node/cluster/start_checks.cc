@@ -35,6 +35,7 @@ Status check_may_be_directory(FileSystem& files, std::string path) {
   while (!info.ok() && info.error().code() == ErrorCode::kNotFound && path != directory_of(path)) {
     path = directory_of(path);
     info = files.info(path);
+    if (info.ok() && S_ISLNK(info.value().mode) && TRY(files.exists(path + "/."))) return {};  // as to a volume
   }
   if (!info.ok() || S_ISDIR(info.value().mode)) return {};
   return Error(ErrorCode::kInvalid, path + " is not a directory, and is in the way of data.dir");

@@ -76,6 +76,8 @@ Result<Options> with_start_role(const NodeEnvironment& environment, const Option
   TRY(settle_identity(environment, options, node));
   Evidence evidence{.occasion = Occasion::kStart, .options = options, .self = own_witness(node, "")};
   if (TRY(has_known_databases(environment.files, options))) evidence.self.holdings = Holdings::kHistory;
+  if (!options.lease.first_data.empty() && node.epochs().synced != Epoch())
+    environment.log.info("the cluster has begun: remove cluster.first-data, or empty nodes can begin a second one");
   if (options.lease.elects()) {
     const Decision decision = decide(evidence);
     if (decision.verb != Decision::Verb::kFollow) return decision.error();

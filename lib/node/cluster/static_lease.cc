@@ -5,11 +5,6 @@
 #include "node/authority/lineage.h"
 
 namespace litefs {
-namespace {
-
-constexpr int64_t kTakeAgainMs = 1000;
-
-}  // namespace
 
 void StaticLease::tell(std::function<void()> call) {
   env_.loop.post([alive = std::weak_ptr<char>(alive_), call = std::move(call)] {
@@ -18,7 +13,6 @@ void StaticLease::tell(std::function<void()> call) {
 }
 
 void StaticLease::note(const std::string& holder, Epoch epoch, LeaseDone done) {
-  if (take_again_) take_again_->stop();
   ++notes_;
   parts_.disk->post([=, this] {
     const Status noted =
@@ -30,6 +24,7 @@ void StaticLease::note(const std::string& holder, Epoch epoch, LeaseDone done) {
 
 void StaticLease::start(LeaseListener& listener) {
   listener_ = &listener;
+  if (is_withheld_) return;
   tell([this, epoch = parts_.node.epoch()] {
     if (parts_.holder_url.empty()) return listener_->lease_acquired({env_.self, epoch}, kLeaseForEver);
     listener_->lease_observed({LeasePeer{.url = parts_.holder_url}, epoch});
@@ -45,7 +40,7 @@ void StaticLease::release(const std::optional<LeasePeer>& successor, LeaseDone d
   if (!successor) return tell([done] { done({}); });
   note(successor->url, Epoch(), [=, this](const Status& noted) {
     done(noted);
-    if (!noted.ok()) return take_back();
+    if (!noted.ok()) return;
     parts_.grant(*successor);
     listener_->lease_observed({successor, parts_.node.epoch()});
   });
@@ -59,12 +54,17 @@ void StaticLease::take(Epoch above, LeaseDone done) {
   });
 }
 
-// No other node holds it, so this one tries until its disk takes the note, or it hears of another holder.
-void StaticLease::take_back() {
-  take(Epoch(), [this, number = notes_ + 1](const Status& noted) {
-    if (noted.ok() || number != notes_) return;
-    if (!take_again_) take_again_ = env_.loop.timer([this] { take_back(); });
-    take_again_->start(kTakeAgainMs);
+void StaticLease::take_back(Epoch epoch, LeaseDone done) {
+  parts_.disk->post([=, this, notes = notes_] {
+    const Status raised = parts_.reserve.lend([&] { return parts_.node.raise_epoch(epoch, env_.self.node); });
+    tell([=, this] {
+      if (!raised.ok()) return done(raised);
+      const EpochsSeen own = parts_.node.epochs();
+      if (notes != notes_ || own.seen != epoch || own.seen_of != env_.self.node)
+        return done(Error(ErrorCode::kBusy, "another epoch has begun"));
+      done({});
+      listener_->lease_acquired({env_.self, epoch}, kLeaseForEver);
+    });
   });
 }
 

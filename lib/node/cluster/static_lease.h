@@ -28,25 +28,29 @@ class StaticLease final : public Lease {
   void start(LeaseListener& listener) override;
   void set_candidate(bool) override {}
   void store(const LeaseNote& note, LeaseDone done) override;
-  // Without a successor this node holds it again at its next start.
+  // Without a successor this node holds it again at its next start. After an error nobody holds it.
   void release(const std::optional<LeasePeer>& successor, LeaseDone done) override;
   std::string trouble() override { return ""; }
 
   // Acquires it, whoever holds it. `done` comes before the listener is told.
   void take(Epoch above, LeaseDone done);
+  // Before start(): this node holds it only after take() or take_back().
+  void withhold() { is_withheld_ = true; }
+  // Acquires it in `epoch`, for its last holder, once decide() has found no successor (failover/static_return.h). That
+  // begins no generation, so a successor that was not found outranks this node. kBusy: another epoch has begun.
+  void take_back(Epoch epoch, LeaseDone done);
   // Notes for the next start that the node at `url` holds it.
   void note_holder(const std::string& url, Epoch epoch);
 
  private:
   void note(const std::string& holder, Epoch epoch, LeaseDone done);
-  void take_back();
   void tell(std::function<void()> call);
 
   const LeaseEnvironment env_;
   const Parts parts_;
   LeaseListener* listener_ = nullptr;
   uint64_t notes_ = 0;  // begun so far
-  std::unique_ptr<Timer> take_again_;
+  bool is_withheld_ = false;
   std::shared_ptr<char> alive_ = std::make_shared<char>();  // callbacks watch it
 };
 

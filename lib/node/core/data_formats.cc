@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "base/stored_format.h"
-#include "db/apply/lost_state.h"
+#include "db/kept/lost_state.h"
 #include "db/state/control.h"
 
 namespace litefs {
@@ -29,7 +29,7 @@ constexpr std::array kStoredFormats = {
     StoredFormat{"past", 1},     // db/state/past_positions.h
     StoredFormat{"segment", 1},  // changelog/change_log.h
     StoredFormat{"record", 1},   // changelog/record.h
-    StoredFormat{"lost", 2},     // db/apply/lost_state.h
+    StoredFormat{"lost", 2},     // db/kept/lost_state.h
 };
 
 constexpr size_t kStoredTextBytesMax = 64u << 10;

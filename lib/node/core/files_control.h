@@ -1,4 +1,4 @@
-// What a node asks of the keeper of the application's files (tools/files/files_service.h).
+// What a node asks of the keeper of the application's files (tools/daemon/files_service.h).
 //
 // Thread rule: any thread. Those that wait are not for the loop's.
 #pragma once
@@ -23,7 +23,7 @@ class FilesControl {
   };
 
   virtual ~FilesControl() = default;
-  // Waits until every file that was closed, renamed, linked or removed by now is committed to the archive. On a
+  // Waits until every file that was written, renamed, linked or removed by now is committed to the archive. On a
   // replica it fails if there are such files that it keeps for its next term.
   virtual Status wait_stored(const Wait& wait) = 0;
   // Whether a response has nothing to wait for in wait_stored(). Does not wait.

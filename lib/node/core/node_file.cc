@@ -1,6 +1,7 @@
 #include "node/core/node_file.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <sstream>
 #include <utility>
 
@@ -14,6 +15,7 @@ namespace litefs {
 namespace {
 constexpr size_t kNodeFileBytesMax = 16384;
 constexpr size_t kReplicaUrlBytesMax = 512;
+constexpr size_t kFollowerUrlBytesMax = 300;  // so that the file stays within the size that every release reads
 // Of parse()'s 18 digits: a node that was told of more could not start again. One is left for each start.
 constexpr uint64_t kEpochMax = 99'999'999'999'999'999;
 
@@ -126,6 +128,8 @@ Result<NodeFile::Identity> NodeFile::parse(const std::string& text, const std::s
        : key == "restored" ? identity.restored
                            : identity.overtaken)
           .value = std::stoull(value);
+    } else if (key == "stamp") {
+      identity.stamp = std::strtoull(value.c_str(), nullptr, 10);
     } else if (key == "primary") {
       identity.promoted = value;
     } else if (key == "configured") {
@@ -134,6 +138,12 @@ Result<NodeFile::Identity> NodeFile::parse(const std::string& text, const std::s
       identity.is_superseded = true;
     } else if (key == "replica") {
       identity.replicas.push_back(value);
+    } else if (key == "follower") {
+      const Result<uint64_t> id = parse_hex16(value.substr(0, value.find('@')));
+      if (!id.ok()) return corrupt(id.error().message());
+      identity.followers.peers.push_back({.node = NodeId{id.value()}, .url = value.substr(value.find('@') + 1)});
+    } else if (key == "stopped") {
+      identity.followers.stopped_wall_ms = std::max(std::strtoll(value.c_str(), nullptr, 10), 0LL);
     } else if (key == "url" || key == "boot") {
       (key == "url" ? identity.url : identity.boot) = value;
     }
@@ -163,11 +173,16 @@ Status NodeFile::change(const std::function<void(Identity&)>& edit) {
   if (!identity.promoted.empty()) {
     text += "primary " + identity.promoted + "\nconfigured " + identity.configured + "\n";
   }
+  if (identity.stamp != 0) text += "stamp " + std::to_string(identity.stamp) + "\n";
   if (identity.restored != Epoch()) text += "restored " + std::to_string(identity.restored.value) + "\n";
   if (identity.overtaken != Epoch()) text += "overtaken " + std::to_string(identity.overtaken.value) + "\n";
   if (identity.replaced_cluster != 0) text += "replaces " + hex16(identity.replaced_cluster) + "\n";
   if (identity.is_superseded) text += "superseded 1\n";
   for (const std::string& replica : identity.replicas) text += "replica " + replica + "\n";
+  for (const LeasePeer& peer : identity.followers.peers)
+    text += "follower " + hex16(peer.node.value) + "@" + peer.url + "\n";
+  if (identity.followers.stopped_wall_ms != 0)
+    text += "stopped " + std::to_string(identity.followers.stopped_wall_ms) + "\n";
   if (may_be_noted(identity.url)) text += "url " + identity.url + "\n";
   if (may_be_noted(identity.boot)) text += "boot " + identity.boot + "\n";
   TRY(files_.replace_atomically(path_, [&](File& file) -> Status {
@@ -196,7 +211,7 @@ Epoch NodeFile::epoch() {
 
 EpochsSeen NodeFile::epochs() {
   MutexLock lock(mutex_);
-  return {identity_.epoch, identity_.epoch_of, identity_.synced};
+  return {identity_.epoch, identity_.epoch_of, identity_.synced, identity_.stamp};
 }
 
 Status NodeFile::set_place(NodeId node, const NotedPlace& place) {
@@ -241,6 +256,11 @@ Status NodeFile::raise_synced(Epoch epoch) {
     identity.synced = std::max(identity.synced, epoch);
     identity.restored = Epoch();
   });
+}
+
+Status NodeFile::raise_stamp(int64_t wall_ms) {
+  return change(
+      [&](Identity& identity) { identity.stamp = std::max(identity.stamp + 1, static_cast<uint64_t>(wall_ms)); });
 }
 
 Status NodeFile::set_restored(Epoch epoch, uint64_t replaced_cluster) {
@@ -313,6 +333,20 @@ Status NodeFile::set_replicas(std::vector<std::string> urls) {
   std::erase_if(urls, [](const std::string& url) { return !may_be_noted(url); });
   if (urls.size() > kReplicasMax) urls.resize(kReplicasMax);
   return change([&](Identity& identity) { identity.replicas = urls; });
+}
+
+LastFollowers NodeFile::followers() {
+  MutexLock lock(mutex_);
+  return identity_.followers;
+}
+
+Status NodeFile::set_followers(LastFollowers followers) {
+  std::erase_if(followers.peers, [](const LeasePeer& peer) {
+    return !may_be_noted(peer.url) || peer.url.size() > kFollowerUrlBytesMax;
+  });
+  if (followers.peers.size() > kReplicasMax) followers.peers.resize(kReplicasMax);
+  if (followers.peers.empty()) followers.stopped_wall_ms = 0;
+  return change([&](Identity& identity) { identity.followers = followers; });
 }
 
 Status NodeFile::note_replica(const std::string& url) {

@@ -13,6 +13,7 @@
 //   epoch        decimal: the highest seen or promised
 //   epoch-of     16 hex digits: the node whose epoch that is; 0: not known
 //   synced       decimal: the last epoch of whose primary this node had all that it began with
+//   stamp        decimal: rises while the node has all that its primary has (node/authority/disk.h); may be missing
 //   restored     decimal: a primary that begins with this data begins a generation, above this epoch. Missing once
 //                the node has had all of a primary
 //   replaces     16 hex digits: a cluster without data, whose lease this cluster takes; may be missing
@@ -21,6 +22,8 @@
 //   superseded   1: this node was the primary, and has found in its backup that another one is; else missing
 //   overtaken    decimal: the epoch of a later generation that the backup has, by another node of the cluster
 //   replica      the URL of another node that is, or was, a replica; any number of them
+//   follower     ID@URL of a candidate that is connected to this static primary; any number of them
+//   stopped      decimal: when that primary has stopped in order, in ms since 1970; else missing
 //   url          at which the node runs; missing with the static lease. This and the next three are its place
 //   boot         the machine's boot id
 //   inode        DEVICE:INODE of this very file, when it was written
@@ -72,6 +75,8 @@ class NodeFile {
   // No effect when `epoch` is lower, or is known to be another node's.
   Status raise_epoch(Epoch epoch, NodeId of);
   Status raise_synced(Epoch epoch);
+  // To that time, or by one if the clock has gone back.
+  Status raise_stamp(int64_t wall_ms);
 
   // The keys `restored` and `replaces`; 0 for none. The epoch is not told to a primary, so a node that has restored
   // only because nobody answered follows a living cluster as any replica does.
@@ -94,6 +99,9 @@ class NodeFile {
   std::vector<std::string> replicas();
   Status note_replica(const std::string& url);
   Status set_replicas(std::vector<std::string> urls);
+  // The keys `follower` and `stopped`.
+  LastFollowers followers();
+  Status set_followers(LastFollowers followers);
 
  private:
   struct Identity {
@@ -102,6 +110,7 @@ class NodeFile {
     Epoch epoch;
     NodeId epoch_of;
     Epoch synced;
+    uint64_t stamp = 0;
     Epoch restored;
     Epoch overtaken;
     uint64_t replaced_cluster = 0;
@@ -109,6 +118,7 @@ class NodeFile {
     std::string configured;
     bool is_superseded = false;
     std::vector<std::string> replicas;
+    LastFollowers followers;
     std::string url;
     std::string boot;
 

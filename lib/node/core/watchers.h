@@ -24,7 +24,7 @@ class NodeWatcher {
   virtual void position_moved(const std::string& /*name*/, std::span<const TransactionInfo>) {}
   // Its state or detail has changed, or whether it can be read.
   virtual void database_changed(const std::string& /*name*/) {}
-  // There is one more lost state (db/apply/lost_state.h).
+  // There is one more lost state (db/kept/lost_state.h).
   virtual void state_kept() {}
   // Node::role(), primary_hostname() or is_ready() may answer something else now.
   virtual void role_changed() {}

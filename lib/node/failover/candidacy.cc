@@ -15,7 +15,7 @@ namespace litefs {
 namespace {
 
 // How long a round waits for a node that was in sync, and for the rest. The former primary is of the rest: it is
-// mostly dead, or stands still.
+// mostly dead, or stands still. But when a whole cluster starts it is only slow, and may have its owner's change.
 constexpr int64_t kInSyncAnswerMs = 1000;
 constexpr int64_t kOtherAnswerMs = 150;
 constexpr int64_t kRoundPauseMs = 100;
@@ -35,6 +35,7 @@ Result<Decision> Candidacy::run() {
     return Error(ErrorCode::kBusy, "this node has promised a higher epoch");
   }
   Decision decision = TRY(deliberate(terms_.epoch));
+  if (parts_.options.lease.has_coordinator() && terms_.roster.has_quorum_commits) TRY(confirm_lease());
   TRY(act(decision));
   return decision;
 }
@@ -78,6 +79,26 @@ bool Candidacy::waits_for_busy_node(const Decision& decision, int64_t began_ms) 
   bool waits = is_node_busy_ && now_ms() - began_ms < kBusyNodeMaxMs;
   if (waits) parts_.access.run([&] { waits = terms_.may_wait(decision.reason); });
   return waits;
+}
+
+// A coordinator that was emptied or restored may have granted a lower epoch since. Its holder could replace a voter
+// that has promised this one. A write to the coordinator after the promises shows that there is no such holder.
+Status Candidacy::confirm_lease() {
+  const auto stored = std::make_shared<std::optional<Status>>();
+  LoopAccess& access = parts_.access;
+  access.run([&] {
+    if (terms_.is_over()) return;
+    terms_.store_note({terms_.cluster_id, terms_.roster.text()}, [stored, &access](const Status& outcome) {
+      *stored = outcome;
+      access.notify();
+    });
+  });
+  Status confirmed;
+  access.wait(LoopAccess::kForEverMs, [&] {
+    confirmed = stored->value_or(lease_is_gone());
+    return stored->has_value() || terms_.is_over();
+  });
+  return confirmed;
 }
 
 Status Candidacy::act(const Decision& decision) {
@@ -164,7 +185,9 @@ Result<std::vector<Witness>> Candidacy::ask(Epoch epoch, bool is_first) {
   if (terms_.is_promoted) hello.url = terms_.url;
   std::unique_ptr<Inquiry> inquiry;
   LoopAccess& access = parts_.access;
+  bool is_cold_start = false;
   access.run([&] {
+    is_cold_start = !replica_.primary();
     inquiry = std::make_unique<Inquiry>(parts_.threads.loop, terms_.others(), hello, [&access] { access.notify(); });
   });
   const auto is_awaited = [&](const Witness& node) {
@@ -181,6 +204,11 @@ Result<std::vector<Witness>> Candidacy::ask(Epoch epoch, bool is_first) {
     access.wait(!is_first || insists() ? kPatienceMs : kInSyncAnswerMs, [&] {
       return terms_.is_over() || std::none_of(inquiry->nodes().begin(), inquiry->nodes().end(), is_awaited);
     });
+  }
+  const Roster::Node* const last_primary = terms_.roster.find(terms_.roster.primary);
+  if (is_cold_start && is_first && !is_brief && !insists() && last_primary) {
+    const auto is_late = [&](const Witness& node) { return node.is_waited_for && node.url == last_primary->peer.url; };
+    access.wait(kPatienceMs, [&] { return terms_.is_over() || std::ranges::none_of(inquiry->nodes(), is_late); });
   }
   Result<std::vector<Witness>> nodes = lease_is_gone();
   access.run([&] {

@@ -31,6 +31,7 @@ class Candidacy {
     std::function<bool()> is_over;
     // The attempt is about to wait beyond its patience. False: it is to fail instead.
     std::function<bool(const std::string& why)> may_wait;
+    std::function<void(const LeaseNote&, LeaseDone)> store_note;
   };
 
   Candidacy(const RoleParts& parts, ReplicaRole& replica, Terms terms)
@@ -42,6 +43,7 @@ class Candidacy {
 
  private:
   Result<Decision> deliberate(Epoch epoch);
+  Status confirm_lease();
   Status act(const Decision& decision);
   Status gather_backup();
   Status read_backup(bool passes_over_damage);

@@ -19,5 +19,6 @@ node_sources += files(
   'role_state.cc',
   'roster_keeper.cc',
   'standby_server.cc',
+  'static_return.cc',
   'store_outage.cc',
 )

@@ -1,5 +1,7 @@
 #include "node/failover/peer_events.h"
 
+#include <algorithm>
+
 #include "node/authority/decide.h"
 #include "node/authority/lineage.h"
 #include "node/cluster/other_nodes.h"
@@ -110,11 +112,18 @@ Result<NodeIdentity> PeerEvents::feeds_as(const NodeIdentity& replica) {
 
 Status PeerEvents::check_replica(const NodeIdentity& replica, const std::map<std::string, wire::DatabaseHeld>& held) {
   RosterKeeper* const keeper = state_.keeper();
-  if (!keeper || !keeper->roster().latecomer_at(replica.url)) return {};
+  if (!keeper) return {};
+  // A node that is refused here has learned this epoch, and may call again before the roster names it.
+  const Epoch seen = !keeper->is_stored() && replica.epoch == state_.term()->epoch() ? Epoch() : replica.epoch;
+  if (!may_be_late(keeper->roster(), replica.url, seen)) return {};
+  // A replica that the roster has dropped, and that returns on a new disk, is not one of the first nodes.
+  if (!keeper->roster().latecomer_at(replica.url) && std::ranges::count(parts_.node.replicas(), replica.url) != 0)
+    return {};
   std::vector<wire::DatabaseHeld> databases;
   for (const auto& [name, database] : held) databases.push_back(database);
-  if (!is_late_with_files(keeper->roster(), replica.url, databases)) return {};
+  if (!is_late_with_files(keeper->roster(), replica.url, seen, databases)) return {};
   keeper->note_late_files(replica.url);
+  keeper->look();
   return Error(ErrorCode::kInvalid, late_files_text(replica.url));
 }
 

@@ -25,6 +25,9 @@ Status PrimaryActivation::run() {
     calls_.waits(why);
     return true;
   };
+  terms.store_note = [this](const LeaseNote& note, LeaseDone done) {
+    machine_.lease.backend().store(note, std::move(done));
+  };
   const auto read_terms = [&] {
     terms.epoch = term_->epoch();
     terms.cluster_id = parts_.node.cluster_of_lease(term_->lease().note.cluster_id);

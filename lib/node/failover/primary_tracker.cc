@@ -16,6 +16,7 @@ void PrimaryTracker::make_replica(int64_t primary_wait_ms, const std::function<v
   replica.self.takes_replica = has_source;
   replica.self.filter = options.filter;
   replica.is_elected = parts_.elects();
+  replica.stamps_disk = parts_.elects() && options.durability.waits_for_replicas();
   replica.is_standby = options.proxy.standby;
   replica.primary_url = has_source ? options.source_url : primary_.url;
   if (!parts_.elects() && !has_source) replica.configured_url = settings_.configured_primary;

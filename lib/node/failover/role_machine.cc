@@ -32,6 +32,9 @@ RoleMachine::RoleMachine(const RoleParts& parts, Settings settings)
               {.extended = [this] { take_deadline(); },
                .resume = [this](const std::string& reason) { resume(reason); },
                .step_down = [this](const Error& why) { step_down_for_other(why); }}),
+      return_(parts_, {state_, lease_, tracker_},
+              {.others = [this] { return other_nodes(); },
+               .leads = [this](const std::vector<std::string>& ahead) { ahead_ = ahead; }}),
       ticker_(loop_.timer([this] { tick(); })),
       expiry_(loop_.timer([this] { check_deadline(); })) {
   parts_.primary.set_owner(peers_);
@@ -59,9 +62,15 @@ void RoleMachine::look_for_lost_transactions() {
   if (parts_.elects() || !parts_.options.candidate) return;
   Evidence evidence = parts_.own_evidence(Occasion::kStart, settings_.url);
   evidence.lease.roster = former_roster_;
+  if (former_roster_.nodes.empty()) return_.add_last_run(evidence);
   evidence.peers = ask_nodes(parts_.env, parts_.node, parts_.node.replicas(), kAnswerMaxMs, wire::kKindSurvey);
   Epoch seen;
   const Decision decision = decide(evidence);
+  if (decision.verb != Decision::Verb::kLead && !evidence.disk.followers.peers.empty()) {
+    parts_.gate.set_lease_end(0);
+    parts_.databases.set_epoch(Epoch());
+    return parts_.access.run([&] { return_.begin(decision.reason); });
+  }
   parts_.access.run([&] { reason_ = decision.reason; });
   std::vector<std::string> ahead;
   for (const auto& [url, positions] : decision.fetches) {
@@ -82,7 +91,8 @@ void RoleMachine::look_for_lost_transactions() {
 }
 
 void RoleMachine::serve(int64_t primary_wait_ms) {
-  const bool is_static_primary = !parts_.elects() && parts_.options.candidate;
+  bool is_static_primary = !parts_.elects() && parts_.options.candidate;
+  if (is_static_primary) parts_.access.run([&] { is_static_primary = !return_.delays_start(); });
   if (!is_static_primary) static_cast<void>(jobs_.align_for(0).ok());  // the tick goes on with it
   parts_.access.run([&] {
     tracker_.make_replica(primary_wait_ms, [this] {
@@ -122,6 +132,7 @@ void RoleMachine::stop(bool has_users) {
   std::future<bool> has_passed = left->get_future();
   parts_.access.run([&] {
     state_.begin_stop();
+    if (!parts_.elects()) return_.stop();
     election_.update();
     if (role() == NodeRole::kCatchingUp) release();
     // What is written to a primary's files until the next start is an ordinary commit then.
@@ -152,6 +163,7 @@ void RoleMachine::stop(bool has_users) {
 std::string RoleMachine::trouble() {
   if (lease_.is_of_other_cluster()) return other_cluster_text(parts_.node.cluster(), lease_.observed().note.cluster_id);
   if (parts_.node.is_superseded()) return kSupersededText;
+  if (!return_.trouble().empty() && !state_.holds_lease()) return return_.trouble();
   for (const Roster::Latecomer& late : roster().latecomers) {
     if (late.has_files && trouble_.empty()) return late_files_text(late.url);
   }
@@ -207,7 +219,9 @@ void RoleMachine::tick() {
   parts_.gate.tick();
   if (state_.keeper()) state_.keeper()->look();
   if (state_.keeper()) check_majority();
-  if (role() != NodeRole::kPrimary) replica()->tick();
+  if (!parts_.elects()) return_.tick();
+  if (role() != NodeRole::kPrimary && !return_.delays_start()) replica()->tick();
+  replica()->renew_stamp(role() == NodeRole::kPrimary);
   parts_.databases.notice_capturing();
   if (parts_.databases.is_due() && !keeps_capturing_) align_soon();
   standby_.check_suspension(lease_.observed());
@@ -315,7 +329,7 @@ void RoleMachine::lease_acquired(const LeaseState& state, int64_t until_ms) {
   if (was_resumed) parts_.gate.set_lease_end(until_ms);  // as in a handoff, the commits under way still pass
   // A static primary has started its databases so.
   const bool captures = parts_.databases.epoch() == state.epoch;
-  if (!captures && role() != NodeRole::kStarting) is_promoted_ = true;
+  if (!captures && role() != NodeRole::kStarting) is_promoted_ = parts_.elects() || parts_.node.promoted() == kSelf;
   state_.begin_term(std::make_shared<PrimaryTerm>(parts_, state, is_promoted_));
   standby_.begin_term(state.epoch);
   unreleased_until_ms_.reset();
@@ -411,7 +425,7 @@ void RoleMachine::catch_up() {
 
 PrimaryActivation RoleMachine::activation(const std::shared_ptr<PrimaryTerm>& term) {
   PrimaryActivation::Calls calls;
-  calls.others = [this] { return ahead_.empty() ? other_nodes() : ahead_; };
+  calls.others = [this] { return ahead_ ? *ahead_ : other_nodes(); };
   calls.waits = [this](const std::string& why) { trouble_ = why; };
   calls.decided = [this](const std::string& why) { reason_ = why; };
   calls.announce = [this] { announce(); };
@@ -423,7 +437,7 @@ void RoleMachine::announce() {
   const std::shared_ptr<PrimaryTerm> term = state_.term();
   parts_.env.log.info("primary").kv("epoch", term->epoch()).kv("addr", parts_.server.address()).kv("why", reason_);
   const std::vector<std::string> others = other_nodes();
-  ahead_.clear();
+  ahead_.reset();
   trouble_.clear();
   election_.won();
   outage_.became_primary();
@@ -452,7 +466,7 @@ void RoleMachine::end_term(const Error& why) {
   state_.end_term(why);
   leave_will();
   lease_.forget_holder();
-  ahead_.clear();
+  ahead_.reset();
 }
 
 // Commits are refused, each database becomes a replica's (db/lifecycle/demotion.h), the lease is given back.
@@ -555,7 +569,9 @@ LeaseHandoff RoleMachine::handoff(const std::shared_ptr<PrimaryTerm>& term, cons
 void RoleMachine::pass_lease(const LeasePeer& to) {
   parts_.env.log.info("handing off").kv("to", to.hostname).kv("url", to.url);
   end_term(Error(ErrorCode::kReadOnly, "it has handed off"));
-  lease_.backend().release(to, [](const Status&) {});
+  lease_.backend().release(to, [this](const Status& released) {
+    if (!released.ok() && !parts_.elects()) return_.begin("the handoff has failed: " + released.error().message());
+  });
   if (parts_.elects())
     parts_.server.goodbye(wire::GoodbyeReason::kHandoff, "another node is to be the primary", to.url);
   tracker_.handed_off(to);

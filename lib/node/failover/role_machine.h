@@ -18,6 +18,7 @@
 //   StandbyServer      the applications that run on the primary alone
 //   ApplicationFitness what a primary does about an application that fails
 //   StoreOutage        whether this node goes on while the bucket is away
+//   StaticReturn       whether a static primary may take its lease back
 //   RoleJobs           the thread, which runs a PrimaryActivation or a LeaseHandoff
 //
 // Thread rule: the loop's thread, where a function does not say otherwise.
@@ -32,6 +33,7 @@
 #include "node/failover/peer_events.h"
 #include "node/failover/primary_activation.h"
 #include "node/failover/standby_server.h"
+#include "node/failover/static_return.h"
 #include "node/failover/store_outage.h"
 #include "node/status/lease_status.h"
 
@@ -47,6 +49,7 @@ class RoleMachine final : private LeaseListener {
   ~RoleMachine() override { stop_lease(); }
   Status open();
   // A static primary asks its replicas whether they have more than it has. Then serve() takes that back first.
+  // If one of them is silent, and may have been promoted, serve() begins without the lease.
   void look_for_lost_transactions();
   void serve(int64_t primary_wait_ms);
   // Hands off, or gives the lease back, where it is elected. `has_users`: as FrontEnd::has_users().
@@ -73,6 +76,7 @@ class RoleMachine final : private LeaseListener {
   PrimaryTracker& tracker() { return tracker_; }
   RoleJobs& jobs() { return jobs_; }
   StoreOutage& outage() { return outage_; }
+  const StaticReturn& static_return() const { return return_; }
 
   // Null before serve().
   ReplicaRole* replica() { return tracker_.replica(); }
@@ -141,10 +145,12 @@ class RoleMachine final : private LeaseListener {
   Election election_{parts_, state_, lease_, fitness_};
   PeerEvents peers_;
   StoreOutage outage_;
+  StaticReturn return_;
   std::unique_ptr<Timer> ticker_;
   std::unique_ptr<Timer> expiry_;
 
-  std::vector<std::string> ahead_;  // replicas of a static primary that starts behind them
+  // The only nodes from which a static primary fetches when it gets its lease back.
+  std::optional<std::vector<std::string>> ahead_;
   std::string trouble_;
   std::string reason_;
   int64_t announced_ms_ = 0;

@@ -49,7 +49,7 @@ Positions RoleParts::positions() const {
     const std::shared_ptr<Database> here =
         is_demoted && database.position.epoch.value == 0 ? store.find(database.name) : nullptr;
     const std::optional<DivergenceNote> diverged = here ? here->info().diverged : std::nullopt;
-    Position position = diverged ? diverged->last_real : database.position;
+    Position position = diverged && diverged->state != kUnknownPosition ? diverged->last_real : database.position;
     if (here && database.readable && position == kUnknownPosition) position = Position();
     positions.emplace_hint(positions.end(), database.name, position);
   }

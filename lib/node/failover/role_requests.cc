@@ -183,11 +183,14 @@ Status RoleRequests::wait_taken_over() {
 Status RoleRequests::take_static_lease(bool force) {
   bool holds = false;
   std::vector<std::string> others;
+  std::string doubt;
   parts_.access.run([&] {
     holds = machine_.state().holds_lease();
+    doubt = machine_.static_return().trouble();
     others = machine_.other_nodes();
   });
   if (holds) return wait_taken_over();
+  if (!force && !doubt.empty()) return Error(ErrorCode::kUnavailable, doubt);
   Evidence evidence = parts_.own_evidence(Occasion::kPromotion, machine_.settings().url);
   evidence.is_forced = force;
   evidence.lease.holder = machine_.primary_url();

@@ -14,7 +14,7 @@ struct RoleTransition {
 };
 
 constexpr RoleTransition kRoleTransitions[] = {
-    {NodeRole::kStarting, NodeRole::kReplica},     // every node except a static primary
+    {NodeRole::kStarting, NodeRole::kReplica},     // every node except a static primary that leads at once
     {NodeRole::kStarting, NodeRole::kPrimary},     // a static primary
     {NodeRole::kStarting, NodeRole::kCatchingUp},  // a static primary that is behind its replicas
 

@@ -5,6 +5,10 @@
 namespace litefs {
 namespace {
 constexpr int64_t kMarkMs = RosterKeeper::kInSyncMs / 3;
+// A coordinator knows no members. So the first nodes are those that come before one primary has led for this long, and
+// a node that was refused has left if it does not call for this long.
+constexpr int64_t kFirstNodesMs = 3'600'000;
+constexpr int64_t kLatecomerGoneMs = 300'000;
 }  // namespace
 
 RosterKeeper::RosterKeeper(Parts parts, Roster found, Epoch epoch, bool has_stand_ins)
@@ -40,6 +44,7 @@ void RosterKeeper::look() {
   next.nodes = next_nodes(next, followers);
   next.latecomers = next_latecomers(followers);
   if (!next.latecomers.empty()) next.first_data = roster_.first_data;
+  if (next.has_quorum_commits) next.stamps = next_stamps(next, followers);
   if (next == roster_) return;
   storing_ = std::move(next);
   tell_voters();
@@ -141,14 +146,35 @@ std::vector<Roster::Node> RosterKeeper::next_nodes(const Roster& next,
 // One that has joined, or is no member any more, is not waited for.
 std::vector<Roster::Latecomer> RosterKeeper::next_latecomers(const std::vector<Followers::Follower>& followers) {
   Membership* const membership = parts_.lease.membership();
-  std::vector<Roster::Latecomer> left;
-  for (const Roster::Latecomer& late : roster_.latecomers) {
-    const auto is_it = [&](const auto& one) { return one.peer.url == late.url; };
-    if (late.url == parts_.self.url || std::ranges::any_of(followers, is_it)) continue;
-    if (membership && std::ranges::any_of(membership->members(), is_it))
-      left.push_back({late.url, late.has_files || late_files_.contains(late.url)});
+  const int64_t now_ms = parts_.loop.now_ms();
+  std::vector<Roster::Latecomer> left = roster_.latecomers;
+  for (const auto& [url, came_ms] : late_files_ms_) {
+    if (!roster_.latecomer_at(url) && left.size() < Roster::kNodesMax) left.push_back({url});
   }
+  std::erase_if(left, [&](const Roster::Latecomer& late) {
+    const auto is_it = [&](const auto& one) { return one.peer.url == late.url; };
+    if (late.url == parts_.self.url || std::ranges::any_of(followers, is_it)) return true;
+    if (membership) return std::ranges::none_of(membership->members(), is_it);
+    if (late.url == Roster::kAnyLatecomer) return now_ms - began_ms_ > kFirstNodesMs;
+    const auto came = late_files_ms_.find(late.url);
+    return now_ms - (came == late_files_ms_.end() ? began_ms_ : came->second) > kLatecomerGoneMs;
+  });
+  for (Roster::Latecomer& late : left) late.has_files = late.has_files || late_files_ms_.contains(late.url);
+  std::erase_if(late_files_ms_,
+                [&](const auto& came) { return std::ranges::count(left, came.first, &Roster::Latecomer::url) == 0; });
   return left;
+}
+
+// A voter that has caught up has nothing left to forget, so its stamp counts even if it is lower than before.
+std::map<NodeId, uint64_t> RosterKeeper::next_stamps(const Roster& next,
+                                                     const std::vector<Followers::Follower>& followers) {
+  std::map<NodeId, uint64_t> stamps = roster_.stamps;
+  stamps[parts_.self.node] = parts_.stamp();
+  for (const Followers::Follower& follower : followers) {
+    if (follower.stamp != 0) stamps[follower.peer.node] = follower.stamp;
+  }
+  std::erase_if(stamps, [&](const auto& one) { return one.second == 0 || !next.is_voter(one.first); });
+  return stamps;
 }
 
 void RosterKeeper::tell_voters() {

@@ -30,6 +30,7 @@ class RosterKeeper {
     std::function<Positions()> positions;  // of this node's logs
     std::function<bool()> wants_quorum;
     std::function<void(const LeaseNote&)> stored;
+    std::function<uint64_t()> stamp;  // of this node's disk
   };
 
   // `found`: what the predecessor has left. If it has stand-ins (node/authority/lineage.h), the note names them only
@@ -50,7 +51,7 @@ class RosterKeeper {
   // Takes a node that is gone for good out of the voters, and the roster.
   void forget(NodeId node) { forgotten_.insert(node); }
   // The latecomer at `url` has come with databases of its own.
-  void note_late_files(const std::string& url) { late_files_.insert(url); }
+  void note_late_files(const std::string& url) { late_files_ms_[url] = parts_.loop.now_ms(); }
 
  private:
   struct Change {
@@ -62,6 +63,7 @@ class RosterKeeper {
   Voters next_voters(const Voters& wanted);
   std::vector<Roster::Node> next_nodes(const Roster& next, const std::vector<Followers::Follower>& followers);
   std::vector<Roster::Latecomer> next_latecomers(const std::vector<Followers::Follower>& followers);
+  std::map<NodeId, uint64_t> next_stamps(const Roster& next, const std::vector<Followers::Follower>& followers);
   void tell_voters();
   void store();
 
@@ -75,7 +77,7 @@ class RosterKeeper {
   bool is_closed_ = false;
   std::optional<Change> change_;
   std::set<NodeId> forgotten_;
-  std::set<std::string> late_files_;
+  std::map<std::string, int64_t> late_files_ms_;  // when each has last come
   std::map<NodeId, int64_t> had_all_ms_;
   std::set<NodeId> synced_;
   Positions marked_;  // at marked_ms_

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "db/apply/lost_state.h"
+#include "db/kept/lost_state.h"
 
 namespace litefs {
 namespace {
@@ -34,8 +34,12 @@ TimelineEvent lost_states_event(const std::vector<LostStates::Entry>& entries) {
 
 }  // namespace
 
-IncidentWatch::IncidentWatch(RoleParts parts, RoleMachine& roles, NodeWatchers& watchers)
-    : parts_(std::move(parts)), roles_(roles), watchers_(watchers), timer_(loop_.timer([this] { look(); })) {
+IncidentWatch::IncidentWatch(RoleParts parts, RoleMachine& roles, NodeWatchers& watchers, const DatabaseRelay& relay)
+    : parts_(std::move(parts)),
+      roles_(roles),
+      watchers_(watchers),
+      relay_(relay),
+      timer_(loop_.timer([this] { look(); })) {
   Result<EventTimeline> loaded = file_.load();
   if (!loaded.ok()) parts_.env.log.warning("the timeline cannot be read").error(loaded.error());
   if (loaded.ok()) timeline_ = std::move(loaded).value();
@@ -66,7 +70,18 @@ void IncidentWatch::record_start() {
         has_booted ? ", after its machine went down without stopping it" : ", after its process was killed or crashed";
     start.remedy = "the system log tells of a kill, a crash, a lack of memory or a power cut";
   }
+  record_changed_files(last ? last->at_ms : 0);
   record(std::move(start));
+}
+
+void IncidentWatch::record_changed_files(int64_t since_ms) {
+  const Result<std::vector<ChangedFile>> changed = read_changed_files(parts_.env.files, parts_.options.data_dir);
+  if (!changed.ok()) parts_.env.log.warning("the list of changed files cannot be read").error(changed.error());
+  if (!changed.ok()) return;
+  for (const ChangedFile& file : changed.value()) {
+    finder_.watch(file);
+    if (file.found_ms > since_ms && !file.way_back.empty()) record(file_taken_event(file));
+  }
 }
 
 TimelineEvent IncidentWatch::record(TimelineEvent event) {

@@ -21,7 +21,7 @@ namespace litefs {
 class IncidentWatch final : private NodeWatcher {
  public:
   // Before the loop runs. Reads DATA/timeline.
-  IncidentWatch(RoleParts parts, RoleMachine& roles, NodeWatchers& watchers);
+  IncidentWatch(RoleParts parts, RoleMachine& roles, NodeWatchers& watchers, const DatabaseRelay& relay);
   // After the loop and the workers have stopped.
   ~IncidentWatch() override;
   IncidentWatch(const IncidentWatch&) = delete;
@@ -53,6 +53,7 @@ class IncidentWatch final : private NodeWatcher {
   void state_kept() override { has_lost_state_ = true; }
 
   void record_start();
+  void record_changed_files(int64_t since_ms);
   TimelineEvent record(TimelineEvent event);
   void look();
   void follow_problems(Problems found);
@@ -63,6 +64,7 @@ class IncidentWatch final : private NodeWatcher {
   const RoleParts parts_;
   RoleMachine& roles_;
   NodeWatchers& watchers_;
+  const DatabaseRelay& relay_;
   EventLoop& loop_ = parts_.threads.loop;
   EventTimeline timeline_;
   TimelineFile file_{parts_.env.files, parts_.options.data_dir};  // a worker's while is_storing_
@@ -72,7 +74,7 @@ class IncidentWatch final : private NodeWatcher {
   ApplicationRecord application_{parts_.env.clock};
   ProxyCounts proxy_counts_;
   ProxyMeter proxy_{loop_, proxy_counts_, parts_.options.proxy.target.text()};
-  ProblemFinder finder_{parts_, {roles_, timeline_, changes_, application_, proxy_}};
+  ProblemFinder finder_{parts_, {roles_, timeline_, changes_, application_, proxy_, relay_}};
   Uncovered uncovered_;
   std::map<std::string, Open> open_;
   std::unique_ptr<Timer> timer_;

@@ -1,5 +1,6 @@
 node_sources += files(
   'application_record.cc',
+  'changed_files.cc',
   'incident_watch.cc',
   'primary_changes.cc',
   'problems.cc',

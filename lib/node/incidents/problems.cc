@@ -4,8 +4,10 @@
 
 #include "base/unit_text.h"
 #include "node/core/backup_control.h"
+#include "node/core/database_relay.h"
 #include "node/core/feed_control.h"
 #include "node/core/files_control.h"
+#include "node/core/front_end.h"
 #include "node/status/status.h"
 
 namespace litefs {
@@ -47,6 +49,7 @@ Problems ProblemFinder::find(const Uncovered& uncovered) {
   find_missing_primary(found);
   find_missing_replicas(found);
   find_in_databases(found);
+  find_set_aside(found);
   find_in_application(found);
   find_in_proxy(found);
   if (!uncovered.is_empty()) {
@@ -81,7 +84,9 @@ void ProblemFinder::find_missing_primary(Problems& found) const {
   found["no-primary"] = {{.kind = "no-primary",
                           .severity = is_outage ? Severity::kOutage : Severity::kWarning,
                           .what = what,
-                          .remedy = election_remedy(parts_.options.lease.type)},
+                          .remedy = roles_.static_return().trouble().empty()
+                                        ? election_remedy(parts_.options.lease.type)
+                                        : "mend that cause; this node then leads, or follows its successor"},
                          kFailoverMs};
 }
 
@@ -163,6 +168,29 @@ void ProblemFinder::find_in_databases(Problems& found) const {
                          kBriefMs};
     return;
   }
+  FrontEnd* const front_end = sources_.relay.front_end();
+  if (!front_end) return;
+  for (const auto& [name, why] : front_end->unreplicated()) {
+    if (parts_.store.find(name)) continue;
+    found["database"] = {{.kind = "database",
+                          .what = name + " is not replicated" + and_detail(why),
+                          .remedy = database_remedy(DatabaseState::kFenced, why, true)},
+                         kBriefMs};
+    return;
+  }
+}
+
+void ProblemFinder::find_set_aside(Problems& found) {
+  if (!set_aside_.empty()) found["conflict"] = {change_set_aside_event(set_aside_)};
+  if (changed_.empty() || is_listing_ || parts_.disk.is_in_doubt()) return;
+  is_listing_ = true;
+  parts_.threads.workers.post([this] {
+    const Result<std::string> name = find_change_set_aside(parts_.env.files, parts_.options.data_dir, changed_);
+    parts_.threads.loop.post([this, name] {
+      is_listing_ = false;
+      if (name.ok()) set_aside_ = name.value();
+    });
+  });
 }
 
 void ProblemFinder::find_in_application(Problems& found) const {

@@ -5,14 +5,18 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "node/failover/role_machine.h"
 #include "node/incidents/application_record.h"
+#include "node/incidents/changed_files.h"
 #include "node/incidents/primary_changes.h"
 #include "node/incidents/proxy_meter.h"
 #include "node/status/files_status.h"
 
 namespace litefs {
+
+class DatabaseRelay;
 
 struct Problem {
   TimelineEvent event;
@@ -31,11 +35,14 @@ class ProblemFinder {
     const PrimaryChanges& changes;
     const ApplicationRecord& application;
     const ProxyMeter& proxy;
+    const DatabaseRelay& relay;
   };
 
   ProblemFinder(const RoleParts& parts, const Sources& sources) : parts_(parts), sources_(sources) {}
 
   Problems find(const Uncovered& uncovered);
+  // Each of these is a problem for as long as it is put aside.
+  void watch(const ChangedFile& file) { changed_.push_back(file); }
 
  private:
   struct SeenReplica {
@@ -47,6 +54,7 @@ class ProblemFinder {
   void find_missing_replicas(Problems& found);
   void find_in_storage(Problems& found) const;
   void find_in_databases(Problems& found) const;
+  void find_set_aside(Problems& found);
   void find_in_application(Problems& found) const;
   void find_in_proxy(Problems& found) const;
 
@@ -54,6 +62,9 @@ class ProblemFinder {
   const Sources sources_;
   RoleMachine& roles_ = sources_.roles;
   std::map<std::string, SeenReplica> replicas_;  // of this node's term, by host name
+  std::vector<ChangedFile> changed_;
+  std::string set_aside_;    // the name of one of them, as a worker has last found it
+  bool is_listing_ = false;  // a worker is looking for that
 };
 
 }  // namespace litefs

@@ -29,11 +29,12 @@ void Followers::left(NodeId replica) {
   replicas_.erase(replica);
 }
 
-void Followers::synced(NodeId replica) {
+void Followers::synced(NodeId replica, uint64_t stamp) {
   MutexLock lock(mutex_);
   const auto found = replicas_.find(replica);
   if (found == replicas_.end()) return;
   found->second.follower.has_said_synced = found->second.filter.takes_all();
+  found->second.follower.stamp = stamp;
   found->second.update();
 }
 

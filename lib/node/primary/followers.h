@@ -24,6 +24,7 @@ class Followers {
     bool has_said_synced = false;  // and takes all databases. It has passed over those that either node cannot read
     bool is_synced = false;        // and has those, too
     bool has_disk_trouble = false;
+    uint64_t stamp = 0;  // of its disk; 0: it has told none
 
     bool may_succeed() const { return is_candidate && !has_disk_trouble; }
   };
@@ -45,7 +46,7 @@ class Followers {
   // that cannot be read here, and so will not acknowledge.
   void compared(NodeId replica, Positions lacked, Positions unsent);
   void left(NodeId replica);
-  void synced(NodeId replica);
+  void synced(NodeId replica, uint64_t stamp = 0);
   void set_disk_trouble(NodeId replica, bool has_trouble);
   // Answers a TXID that the replica is to sync for a waiting commit; 0: none.
   TxId acknowledged(NodeId replica, const std::string& name, TxId received, TxId durable);

@@ -28,13 +28,15 @@ std::optional<PrimaryDatabase> describe(const DatabaseInfo& info) {
   if (readable && (info.id.value == 0 || info.received.txid.value == 0)) return std::nullopt;
   const bool is_unknown = info.state == DatabaseState::kStopped && (info.is_missing || info.received.txid.value == 0);
   const bool has_commits = info.diverged && info.diverged->has_commits && info.received == info.position;
+  const bool knows_end = info.diverged && info.received == kUnknownPosition;
   return PrimaryDatabase{.name = info.name,
                          .id = info.id,
                          .position = is_unknown ? kUnknownPosition : info.received,
                          .readable = readable,
                          .permissions = info.permissions,
                          .commit = info.position.txid,
-                         .last_real = has_commits ? std::optional(info.diverged->last_real) : std::nullopt};
+                         .last_real = has_commits ? std::optional(info.diverged->last_real) : std::nullopt,
+                         .lost_at = knows_end ? std::optional(info.diverged->last_real) : std::nullopt};
 }
 
 }  // namespace
@@ -125,8 +127,8 @@ void PrimaryRole::replica_acked(NodeId replica, const std::string& name, TxId re
   owner_->acknowledged(name, followers_.acknowledged(replica, name, received, durable));
 }
 
-void PrimaryRole::replica_synced(NodeId replica) {
-  followers_.synced(replica);
+void PrimaryRole::replica_synced(NodeId replica, uint64_t stamp) {
+  followers_.synced(replica, stamp);
   owner_->followers_changed();
 }
 

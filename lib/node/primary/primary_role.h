@@ -80,7 +80,7 @@ class PrimaryRole final : public PrimarySource {
   EpochsSeen epochs_seen() override { return node_.epochs(); }
   void replica_left(const NodeIdentity& replica, const Status&) override;
   void replica_acked(NodeId replica, const std::string& name, TxId received, TxId durable) override;
-  void replica_synced(NodeId replica) override;
+  void replica_synced(NodeId replica, uint64_t stamp) override;
   void replica_disk(NodeId replica, bool has_trouble) override { followers_.set_disk_trouble(replica, has_trouble); }
   void higher_epoch_seen(Epoch epoch, NodeId seen_by) override { owner_->higher_epoch_seen(epoch, seen_by); }
   bool heard_of_primary(const NodeIdentity& primary) override { return owner_->told_of_primary(primary); }

@@ -5,6 +5,12 @@
 #include "db/apply/incoming_records.h"
 
 namespace litefs {
+namespace {
+
+// Each new stamp costs a write of the lease's note.
+constexpr int64_t kStampEveryMs = 300'000;
+
+}  // namespace
 
 Status note_synced(Store& store, NodeFile& node, Epoch epoch) {
   if (node.epochs().synced >= epoch) return {};
@@ -19,6 +25,7 @@ ReplicaRole::ReplicaRole(Store& store, NodeFile& node, const NodeThreads& thread
     : store_(store),
       node_(node),
       threads_(threads),
+      clock_(clock),
       log_(log),
       options_(options),
       source_(threads.loop, *this, clock, random, log,
@@ -112,7 +119,12 @@ size_t ReplicaRole::count_databases() {
 // not.
 NodeIdentity ReplicaRole::identity() {
   const bool may_leave = !options_.is_elected && !source_.is_fetch() && node_.cluster() != 0;
-  const bool has_nothing = may_leave && count_databases() == 0 && databases().empty();
+  // Not by databases(), which would forget what this session has told the primary.
+  const auto has_position = [](const std::shared_ptr<Database>& database) {
+    const DatabaseInfo info = database->info();
+    return info.state != DatabaseState::kStopped && info.received != Position();
+  };
+  const bool has_nothing = may_leave && count_databases() == 0 && std::ranges::none_of(store_.all(), has_position);
   NodeIdentity self = options_.self;
   self.cluster_id = has_nothing ? 0 : node_.cluster();
   self.node = node_.node();
@@ -194,7 +206,26 @@ void ReplicaRole::look_whether_caught_up() {
   threads_.workers.post([this, epoch = primary_->epoch, session = source_.session_number()] {
     threads_.loop.post([this, session, noted = note_synced(store_, node_, epoch)] {
       if (!connected() || session != source_.session_number()) return;
-      noted.ok() ? source_.session()->tell_synced() : source_.session()->failed(noted.error());
+      if (!noted.ok()) return source_.session()->failed(noted.error());
+      synced_session_ = session;
+      source_.session()->tell_synced();
+      raise_stamp();
+    });
+  });
+}
+
+void ReplicaRole::renew_stamp(bool is_primary) {
+  if ((is_primary || is_synced()) && threads_.loop.now_ms() >= stamp_due_ms_) raise_stamp();
+}
+
+// Other nodes hear only of a stamp that is stored. After an error the former one stays true.
+void ReplicaRole::raise_stamp() {
+  if (!options_.stamps_disk) return;
+  stamp_due_ms_ = threads_.loop.now_ms() + kStampEveryMs;
+  threads_.workers.post([this] {
+    if (!node_.raise_stamp(clock_.wall_ms()).ok()) return;
+    threads_.loop.post([this] {
+      if (is_synced()) source_.session()->tell_synced(node_.epochs().stamp);
     });
   });
 }

@@ -30,6 +30,7 @@ struct ReplicaRoleOptions {
   // The lease says who is the primary and which cluster it is, and the primary has looked for every transaction.
   bool is_elected = false;
   bool is_standby = false;  // proxy.standby
+  bool stamps_disk = false;  // commits may wait for a quorum
   std::string primary_url;
   // As the configuration names the primary; empty: it names this node. Asked in turns with the other, while neither
   // answers.
@@ -87,6 +88,8 @@ class ReplicaRole final : public ReplicaSink {
   const std::optional<Positions>& stopped_at() const { return stopped_at_; }
   // To be called several times a second.
   void tick();
+  // Renews the disk's stamp (node/authority/disk.h) if that is due. To be called several times a second, in any role.
+  void renew_stamp(bool is_primary);
   const FirstSync& first_sync() const { return first_sync_; }
 
   // Known after the first welcome.
@@ -124,10 +127,13 @@ class ReplicaRole final : public ReplicaSink {
   // Stopped ones included, of which it is not known what they hold.
   size_t count_databases();
   void look_whether_caught_up();
+  void raise_stamp();
+  bool is_synced() const { return connected() && synced_session_ == source_.session_number(); }
 
   Store& store_;
   NodeFile& node_;
   const NodeThreads threads_;
+  Clock& clock_;
   Log log_;
   RetriedWrites writes_{threads_.loop, threads_.workers, log_};
   const ReplicaRoleOptions options_;
@@ -141,6 +147,8 @@ class ReplicaRole final : public ReplicaSink {
   bool has_heard_goodbye_ = false;  // of `primary_`
   std::string two_primaries_;
   std::optional<Positions> stopped_at_;
+  std::optional<uint64_t> synced_session_;  // the last one in which this node has caught up with every database
+  int64_t stamp_due_ms_ = 0;
 };
 
 }  // namespace litefs

@@ -32,7 +32,7 @@ void write_files(JsonWriter& json, const FilesStatus& files) {
   json.begin_object().key("directories");
   write_paths(json, files.directories);
   json.key("count").value(files.count).key("size_bytes").value(files.size_bytes).key("lag_ms").value(files.lag_ms);
-  json.key("error").value(files.error).key("open");
+  json.key("error").value(files.error).key("warning").value(files.warning).key("open");
   write_paths(json, files.open);
   json.end_object();
 }
@@ -48,6 +48,7 @@ std::string files_text(const FilesStatus& files) {
                      ", " + size_text(files.size_bytes) + ", " +
                      (files.lag_ms == 0 ? "up to date" : duration_text(files.lag_ms) + " behind") + "\n";
   if (!files.error.empty()) text += "  failing: " + printable(files.error) + "\n";
+  if (!files.warning.empty()) text += "  warning: " + printable(files.warning) + "\n";
   if (files.open.empty()) return text;
   return text + "  copied late, as they stay open: " + printable(with_commas(files.open)) + "\n";
 }

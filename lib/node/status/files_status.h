@@ -1,6 +1,6 @@
 // What a node tells of the application's files, and of what it does not replicate. The keys in the status:
 //
-//   "files": {"directories": [...], "count", "size_bytes", "lag_ms", "error", "open": [...]} | null,
+//   "files": {"directories": [...], "count", "size_bytes", "lag_ms", "error", "warning", "open": [...]} | null,
 //   "uncovered": {"databases": [paths], "has_no_database": true | false}
 //
 // Thread rule: plain values.
@@ -22,7 +22,8 @@ struct FilesStatus {
   uint64_t size_bytes = 0;
   int64_t lag_ms = 0;               // for so long this node's directories and its archive have differed
   std::string error{};              // why they go on differing
-  std::vector<std::string> open{};  // some of the files that stay open for writing, and so are copied late
+  std::vector<std::string> open{};  // some of the open logs and uploads, which are copied late
+  std::string warning{};            // one of root's files is left out, or a start has found many removed
 };
 
 // What the application writes, and a failover or a restore would not bring back.

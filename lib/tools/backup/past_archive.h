@@ -6,7 +6,7 @@
 #include <memory>
 
 #include "backup/read/backup_reader.h"
-#include "tools/files/archive.h"
+#include "files/archive.h"
 
 namespace litefs {
 

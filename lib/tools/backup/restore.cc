@@ -8,9 +8,9 @@
 #include "base/text_table.h"
 #include "db/state/paths.h"
 #include "env/clock.h"
+#include "files/unpack.h"
 #include "tools/backup/past_archive.h"
 #include "tools/backup/restore_target.h"
-#include "tools/files/unpack.h"
 
 namespace litefs {
 namespace {
@@ -111,6 +111,20 @@ std::unique_ptr<BackupSession> open_directorys_backup(FileSystem& files, Restore
   return nullptr;
 }
 
+Status note_bases(FileSystem& files, const BackupSummary& summary, const RestoreReport& report, bool also_beside) {
+  const std::unique_ptr<Clock> clock = system_clock();
+  for (const RestoredDatabase& restored : report.restored) {
+    const BackedUpDatabase* const database = find_database(summary, restored.name);
+    if (database == nullptr || database->spans.empty()) continue;
+    const Position& newest = database->spans.back().last;
+    const RestoreNote note{newest, restored.state.position != newest, summary.cluster, clock->wall_ms(),
+                           clock->boot_id()};
+    note.attach(files, restored.file);
+    if (also_beside) TRY(note.write(files, restored.file));
+  }
+  return {};
+}
+
 // The archive stays beside the databases, so that a node can go on from the directory.
 Status unpack_files(const std::string& directory, bool replaces, RestoreReport& report, CommandContext& context) {
   std::set<std::string> databases;
@@ -183,12 +197,7 @@ Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request
       report.failed.push_back({staged[i].name, placed.error().message()});
     }
   }
-  if (newest && !report.restored.empty()) {
-    const std::unique_ptr<Clock> clock = system_clock();
-    const bool is_earlier = report.restored[0].state.position != *newest;
-    const RestoreNote note{*newest, is_earlier, session->summary().cluster, clock->wall_ms(), clock->boot_id()};
-    TRY(note.write(files, path));
-  }
+  TRY(note_bases(files, session->summary(), report, request.is_for_node));
   for (const std::string& moved : target->moved_aside())
     report.warnings.push_back("a file that the former database has left is now " + moved);
   if (const Status synced = target->finish(); !synced.ok()) report.error = synced.error().message();

@@ -163,7 +163,8 @@ class ClusterRestore {
     if (!entry.is_unchanged) {
       TRY(context_.check_interrupted());
       const std::map<std::string, Position> before = TRY(live_positions(context_.node, entry.name));
-      const ImportRequest import{.file = path, .name = entry.name, .wait = request_.wait};
+      const ImportRequest import{
+          .file = path, .name = entry.name, .wait = request_.wait, .checksum = entry.state.position.checksum};
       const bool is_missing =
           !databases_dir_.path.empty() && !files_.info(databases_dir(context_.node.data_dir()) + "/" + entry.name).ok();
       const Status imported =

@@ -7,12 +7,13 @@
 #include <string>
 #include <vector>
 
+#include "files/keeper_process.h"
 #include "tools/cli/cli_call.h"
 #include "tools/cli/cli_help.h"
 #include "tools/cli/store_choice.h"
 #include "tools/client/terminal.h"
 #include "tools/daemon/guard.h"
-#include "tools/files/keeper_process.h"
+#include "tools/daemon/node_application.h"
 #include "tools/transfer/import_lock.h"
 
 namespace litefs {
@@ -27,7 +28,8 @@ int run_guard_of_node(const std::vector<std::string>& words, std::ostream& err) 
 
 int run_keeper_of_node(std::ostream& err) {
   take_turns_at_write_bar();
-  const Status ended = run_keeper();
+  NodeApplication application;
+  const Status ended = run_keeper(application);
   if (!ended.ok()) err << "litefs: " << ended.error().message() << std::endl;
   return ended.ok() ? 0 : kExitFailure;
 }

@@ -4,6 +4,7 @@
 
 #include "base/json_writer.h"
 #include "config/values.h"
+#include "env/beneath.h"
 #include "preload/protocol.h"
 #include "tools/client/terminal.h"
 #include "tools/daemon/cli_config.h"
@@ -163,7 +164,8 @@ void CliCall::show_done(std::ostream& shown, const std::string& line, const std:
 Result<int> CliCall::work(std::ostream& shown, const Work& work) {
   NodeClient client = TRY(node());
   std::unique_ptr<Signals> signals = TRY(Signals::create());
-  std::unique_ptr<FileSystem> files = posix_file_system();
+  const SharedDirectory guarded{.path = "", .data_dir = GuardedDataDir::of(client.data_dir(), true)};
+  std::unique_ptr<FileSystem> files = posix_file_system(nullptr, guarded);
   CommandContext context{err(), streams_.err_is_terminal, streams_.in_fd, streams_.out_fd, *signals, client};
   Result<std::string> done = work(*files, context);
   signals->release();

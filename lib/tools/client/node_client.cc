@@ -21,6 +21,12 @@ constexpr size_t kAnswerBytesMax = 64 << 20;
 
 }  // namespace
 
+bool is_data_dir_locked(const std::string& data_dir) {
+  const Result<std::unique_ptr<File>> lock = posix_file_system()->open(data_dir + "/lock", OpenMode::kReadOnly);
+  const Result<bool> is_locked = lock.ok() ? lock.value()->is_locked(0, 1) : Result<bool>(false);
+  return is_locked.ok() && is_locked.value();
+}
+
 std::string NodeClient::socket_path() const { return sockets_dir(data_dir_) + "/" + kStatusSocketName; }
 
 Error NodeClient::explained(const Error& error) const {
@@ -32,6 +38,12 @@ Error NodeClient::explained(const Error& error) const {
   const std::string waits =
       why.ok() ? "; its last start has had to wait: " + printable(std::string(why.value().begin(), why.value().end()))
                : "";
+  if (is_data_dir_locked(data_dir_)) {
+    const char* const causes =
+        ": it starts or stops, its sockets were removed, or they are in another container's /dev/shm";
+    return Error(ErrorCode::kNotFound, "a node has the data directory " + data_dir_ + ", but cannot be reached" +
+                                           (why.ok() ? waits : causes));
+  }
   return Error(ErrorCode::kNotFound, "no node runs with the data directory " + data_dir_ + waits);
 }
 

@@ -80,4 +80,7 @@ class NodeClient {
   std::optional<LoginSources> login_sources_;  // nothing: the node is known to have no TLS
 };
 
+// Whether a process has the data directory, also one whose sockets are out of reach.
+bool is_data_dir_locked(const std::string& data_dir);
+
 }  // namespace litefs

@@ -5,11 +5,14 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <utility>
 
 #include "changelog/page_codec.h"
 #include "config/values.h"
 #include "env/data_layout.h"
+#include "env/sockets_directory.h"
 #include "preload/protocol.h"
+#include "tools/client/node_client.h"
 
 namespace litefs {
 namespace {
@@ -28,7 +31,7 @@ std::vector<uint64_t> lock_bytes_of(const FileChoice& choice) {
 
 // A node that root runs must not take the place of a directory that its application would have made.
 Status make_directory_for_owner(FileSystem& files, const std::string& path) {
-  if (geteuid() != 0 || files.info(path).ok()) return files.make_directories(path);
+  if (geteuid() != 0 || TRY(files.exists(path))) return files.make_directories(path);
   if (path != directory_of(path)) TRY(make_directory_for_owner(files, directory_of(path)));
   TRY(files.make_directories(path));
   const FileInfo above = TRY(files.info(directory_of(path) + "/."));
@@ -72,16 +75,10 @@ bool is_data_dir_among_databases(const Options& options) {
   return !chosen.empty() && (chosen == "/" || is_inside(options.data_dir, chosen));
 }
 
-ChosenDirectory::~ChosenDirectory() {
-  if (sockets_dir_.empty()) return;
+ChosenDirectory::~ChosenDirectory() {  // NOLINT(bugprone-exception-escape): only for lack of memory
+  if (!holds_sockets_dir()) return;
   std::error_code ignored;
   std::filesystem::remove_all(sockets_dir_, ignored);
-}
-
-bool ChosenDirectory::is_data_dir_taken() {
-  const Result<std::unique_ptr<File>> lock = files_.open(options_.data_dir + "/lock", OpenMode::kReadOnly);
-  const Result<bool> is_locked = lock.ok() ? lock.value()->is_locked(0, 1) : Result<bool>(false);
-  return is_locked.ok() && is_locked.value();
 }
 
 // Some file systems have no locks on directories. There the data directory's lock has to do.
@@ -93,7 +90,7 @@ bool ChosenDirectory::has_rival(File& directory) const {
 }
 
 bool ChosenDirectory::is_taken() {
-  if (is_data_dir_taken()) return true;
+  if (is_data_dir_locked(options_.data_dir)) return true;
   const std::string& path = options_.program.serve.dir;
   if (path.empty()) return false;
   const Result<std::unique_ptr<File>> directory = files_.open(path + "/.", OpenMode::kReadOnly);
@@ -103,7 +100,7 @@ bool ChosenDirectory::is_taken() {
 Status ChosenDirectory::take() {
   const ServeOptions& serve = options_.program.serve;
   if (serve.dir.empty()) return {};
-  if (is_data_dir_taken())
+  if (is_data_dir_locked(options_.data_dir))
     return Error(ErrorCode::kBusy, "another litefs runs on the data directory " + options_.data_dir);
   TRY(make_directory_for_owner(files_, serve.dir));
   std::error_code error;
@@ -177,23 +174,50 @@ Status ChosenDirectory::make_link(const std::string& directory, const std::strin
 bool ChosenDirectory::take_sockets_dir() {
   const Result<FileInfo> data = files_.info(options_.data_dir + "/.");
   if (!data.ok()) return false;
-  const std::string name = "/litefs-" + std::to_string(geteuid()) + "-" +
-                           hex16(page_hash(0, as_bytes(options_.data_dir + hex16(data.value().device))).value);
-  for (const std::string above : {"/dev/shm", "/tmp"}) {
-    const std::string path = above + name;
-    mkdir(path.c_str(), S_IRWXU);
-    const Result<FileInfo> made = files_.info(path);
-    if (!made.ok() || !S_ISDIR(made.value().mode) || made.value().uid != geteuid()) continue;
-    Result<std::unique_ptr<File>> lock = files_.open(path + "/lock", OpenMode::kCreate);
-    if (!lock.ok() || !lock.value()->try_lock(0, 1, LockKind::kExclusive).ok()) continue;
-    // Those who may enter the data directory reach the sockets.
-    const uint32_t mode = data.value().mode & (S_IRWXU | S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH);
-    if (!files_.set_owner(path, geteuid(), data.value().gid, mode).ok()) chmod(path.c_str(), mode & ~S_IRWXG);
-    sockets_dir_ = path;
-    sockets_lock_ = std::move(lock).value();
-    return true;
-  }
-  return false;
+  const uint64_t key = page_hash(0, as_bytes(options_.data_dir + hex16(data.value().device))).value;
+  return std::ranges::any_of(sockets_directory_paths(key),
+                             [this](const std::string& path) { return make_sockets_dir(path).ok(); });
+}
+
+Status ChosenDirectory::make_sockets_dir(const std::string& path) {
+  const FileInfo data = TRY(files_.info(options_.data_dir + "/."));
+  if (mkdir(path.c_str(), S_IRWXU) != 0 && errno != EEXIST) return errno_error(errno, "create directory " + path);
+  const FileInfo made = TRY(files_.info(path));
+  if (!S_ISDIR(made.mode) || made.uid != geteuid()) return Error(ErrorCode::kExists, path + " is another user's");
+  std::unique_ptr<File> lock = TRY(files_.open(path + "/lock", OpenMode::kCreate));
+  TRY(lock->try_lock(0, 1, LockKind::kExclusive));
+  // Those who may enter the data directory reach the sockets.
+  const uint32_t mode = data.mode & (S_IRWXU | S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH);
+  if (!files_.set_owner(path, geteuid(), data.gid, mode).ok()) chmod(path.c_str(), mode & ~S_IRWXG);
+  sockets_dir_ = path;
+  sockets_lock_ = std::move(lock);
+  return {};
+}
+
+Status ChosenDirectory::fill_sockets_dir() {
+  TRY(write_patterns(sockets_dir_));
+  return make_link(sockets_dir_, root_);
+}
+
+bool ChosenDirectory::holds_sockets_dir() {
+  if (!sockets_lock_) return false;
+  const Result<FileInfo> named = files_.info(sockets_dir_ + "/lock"), held = sockets_lock_->info();
+  return named.ok() && held.ok() && named.value().is_same_file(held.value());
+}
+
+void ChosenDirectory::renew_sockets_dir(const Log& log) {
+  if (!lock_ || !has_sockets_dir()) return;
+  const auto renew = [&]() -> Status {
+    const bool is_held = holds_sockets_dir();
+    if (is_held && TRY(files_.exists(sockets_dir_ + "/db"))) return {};
+    if (!is_held) TRY(make_sockets_dir(sockets_dir_));
+    TRY(fill_sockets_dir());
+    log.warning("the node's sockets were removed, and are made again").kv("directory", sockets_dir_);
+    return {};
+  };
+  const Status renewed = renew();
+  if (!std::exchange(lacks_sockets_dir_, !renewed.ok()) && !renewed.ok())
+    log.error("the node's sockets are gone, so no command reaches it; restart it").error(renewed.error());
 }
 
 Status ChosenDirectory::write_path(const std::string& name, const std::string& path) {
@@ -204,14 +228,16 @@ Status ChosenDirectory::write_path(const std::string& name, const std::string& p
     if (present.ok() && std::ranges::equal(present.value(), as_bytes(path))) return {};
   }
   TRY(files_.remove_if_there(file + ".new"));
-  TRY(files_.write_atomically(file, as_bytes(path)));
-  constexpr mode_t kReadByAll = 0644;
-  return chmod(file.c_str(), kReadByAll) == 0 ? Status() : errno_error(errno, "change the mode of " + file);
+  return files_.replace_atomically(file, [&](File& next) -> Status {
+    constexpr mode_t kReadByAll = 0644;
+    if (fchmod(next.fd(), kReadByAll) != 0) return errno_error(errno, "change the mode of " + file);
+    return next.write_at(0, as_bytes(path));
+  });
 }
 
 Status ChosenDirectory::keep_sockets_apart(const std::string& root) {
-  TRY(make_link(sockets_dir_, root));
-  TRY(write_patterns(sockets_dir_));
+  root_ = root;
+  TRY(fill_sockets_dir());
   TRY(write_path("db", root));
   TRY(write_path(kSocketsFileName, sockets_dir_));
   for (const std::string& name : TRY(files_.list(options_.data_dir))) {

@@ -12,6 +12,7 @@
 
 #include <memory>
 
+#include "base/log.h"
 #include "config/options.h"
 #include "env/file.h"
 
@@ -33,8 +34,11 @@ class ChosenDirectory {
   // Makes the directory and the link, and holds the lock from then on. kBusy: is_taken().
   Status take();
 
+  bool has_sockets_dir() const { return !sockets_dir_.empty(); }
+  // Makes the directory in memory again if it has vanished (env/sockets_directory.h).
+  void renew_sockets_dir(const Log& log);
+
  private:
-  bool is_data_dir_taken();
   bool has_rival(File& directory) const;
   Status check_no_links(const std::string& root) const;
   Status write_patterns(const std::string& directory);
@@ -42,6 +46,9 @@ class ChosenDirectory {
   Status clear_place_of_link(const std::string& root);
   Status write_path(const std::string& name, const std::string& path);
   bool take_sockets_dir();
+  Status make_sockets_dir(const std::string& path);
+  Status fill_sockets_dir();
+  bool holds_sockets_dir();
   Status keep_sockets_apart(const std::string& root);
 
   FileSystem& files_;
@@ -49,6 +56,8 @@ class ChosenDirectory {
   std::unique_ptr<File> lock_;
   std::string sockets_dir_;  // empty: the sockets are in the data directory
   std::unique_ptr<File> sockets_lock_;
+  std::string root_;  // that the link beside the sockets leads to
+  bool lacks_sockets_dir_ = false;
 };
 
 }  // namespace litefs

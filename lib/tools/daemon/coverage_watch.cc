@@ -7,9 +7,9 @@
 #include <filesystem>
 
 #include "env/data_layout.h"
+#include "files/file_tree.h"
 #include "node/incidents/incident_watch.h"
 #include "tools/daemon/process_tree.h"
-#include "tools/files/file_tree.h"
 
 namespace litefs {
 namespace {
@@ -34,13 +34,6 @@ bool is_sqlite_database(const std::string& link) {
   const Descriptor file(open(link.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
   uint8_t first[16] = {};
   return file.valid() && read(file.get(), first, sizeof first) > 0 && has_sqlite_header(first);
-}
-
-// The keeper, an import and the guard are no application.
-bool is_of_litefs(const ListedProcess& process) {
-  std::error_code unknown;
-  return std::filesystem::read_symlink(process.directory + "/exe", unknown) ==
-         std::filesystem::read_symlink("/proc/self/exe", unknown);
 }
 
 }  // namespace
@@ -100,7 +93,7 @@ std::set<std::string> CoverageWatch::open_databases() const {
   std::error_code error;
   const std::string real_mount = mount.empty() ? "" : fs::canonical(mount.parent_path(), error) / mount.filename();
   for (const ListedProcess& process : descendants()) {
-    if (is_of_litefs(process)) continue;
+    if (process.runs_this_program()) continue;
     for (fs::directory_iterator at(process.directory + "/fd", error), end; !error && at != end; at.increment(error)) {
       std::error_code closed;
       const std::string path = fs::read_symlink(at->path(), closed);

@@ -145,18 +145,16 @@ class Daemon {
   }
 
   Status find_preload(const Options& options) {
-    const bool is_needed = needs_preload(options), is_wanted = is_needed || options.lease.promotes_on_write;
+    const bool is_needed = needs_preload(options), is_wanted = is_needed || options.program.serve.offers_preload;
     if (!(options.program.serve.is_on || options.replica_writes.forwards) ||
-        !(is_wanted || wants_preload(options.data_dir)))
+        !(is_wanted || options.lease.promotes_on_write || preload_need(options.data_dir) == PreloadNeed::kRequired))
       return {};
     Status installed = posix_file_system()->make_directories(options.data_dir);
     if (installed.ok()) installed = install_preload(options.data_dir);
     if (!installed.ok()) log_.warning("cannot write the preloaded library").error(installed.error());
     if (options.exec.empty() || !is_wanted || has_begun_) return {};
-    const Result<std::vector<std::string>> variables = preload_variables(options.data_dir);
-    if (variables.ok()) variables_ = variables.value();
-    if (variables.ok() || is_needed) return variables.ok() ? Status() : variables.error();
-    log_.warning("the application runs without the preloaded library").error(variables.error());
+    const PreloadNeed need = is_needed ? PreloadNeed::kRequired : PreloadNeed::kOptional;
+    variables_ = TRY(preload_variables_or_warn(options.data_dir, need, log_));
     return {};
   }
 
@@ -184,6 +182,7 @@ class Daemon {
     bool has_predecessor = false;
     for (DaemonNode& node : nodes_) {
       node.stop_if_displaced();
+      node.renew_sockets_dir();
       if (late_start_.ok() && node.is_due(is_last_look)) {
         late_nodes_.insert(&node);
         late_start_ = start_node(node);
@@ -235,7 +234,7 @@ class Daemon {
     }
     if (config_.is_once()) return 0;
     std::optional<Ticker> ticker;
-    if (serving().size() < nodes_.size() || std::ranges::any_of(nodes_, &DaemonNode::may_be_displaced))
+    if (serving().size() < nodes_.size() || std::ranges::any_of(nodes_, &DaemonNode::needs_looks))
       ticker.emplace(signals_, look_every_);
     Result<int> exit_code = supervise(supervision, signals_, log_);
     ticker.reset();
@@ -271,6 +270,7 @@ class Daemon {
                                   : chosen.empty()           ? options_.data_dir + "/db"
                                                              : chosen;
     supervision.child.variables.push_back("LITEFS_DB_DIR=" + databases);
+    if (nodes_.size() > 1) supervision.child.variables.push_back(waiting_nodes_variable(config_.of_stores()));
     supervision.exit_on_error = options_.program.exit_on_error;
     const auto for_each = [this](const std::function<void(NodeServices&)>& act) {
       for (NodeServices* services : serving()) act(*services);
@@ -359,7 +359,9 @@ class Daemon {
 Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<DaemonFrontEnd> front_end) {
   const Options& options = config.options();
   const rlimit descriptors = TRY(open_files_limit());
-  const SharedDirectory databases{databases_dir(options.data_dir)};
+  const SharedDirectory databases{.path = databases_dir(options.data_dir),
+                                  .data_dir = GuardedDataDir::of(options.data_dir, !options.program.serve.dir.empty())};
+  TRY(databases.data_dir.check_link(options.program.serve.dir));
   const std::unique_ptr<FileSystem> files = posix_file_system(nullptr, databases);
   const std::chrono::milliseconds predecessor_max = TRY(front_end->prepare(*files));
   // The usual 1,024 would do for some hundred databases.

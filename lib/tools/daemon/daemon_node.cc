@@ -6,15 +6,14 @@
 #include <vector>
 
 #include "backup/bootstrap/local_data.h"
-#include "backup/bootstrap/placed_notes.h"
 #include "db/files/companion_owners.h"
+#include "db/kept/former_directories.h"
 #include "env/data_layout.h"
+#include "files/survey.h"
 #include "node/cluster/start_checks.h"
 #include "node/core/node_file.h"
-#include "node/failover/last_holder_file.h"
 #include "preload/protocol.h"
 #include "tools/daemon/serve_front_end.h"
-#include "tools/files/survey.h"
 #include "tools/transfer/import_process.h"
 
 namespace litefs {
@@ -29,7 +28,6 @@ DaemonNode::DaemonNode(const Parts& parts, PlannedNode plan, std::unique_ptr<Dae
     : parts_(parts),
       options_(std::move(plan.options)),
       awaits_file_(plan.awaits_file),
-      takes_new_file_(plan.takes_new_file),
       front_end_(std::move(front_end)) {
   if (front_end_->shows_real_files()) databases_.admit = admit_companion;
   env_.witness = parts_.witness;
@@ -59,6 +57,8 @@ bool DaemonNode::is_due(bool is_last_look) {
 
 // The application may move its directory once more while the node starts.
 Status DaemonNode::start(const Start& how) {
+  databases_.data_dir = GuardedDataDir::of(options_.data_dir, !options_.program.serve.dir.empty());
+  TRY(databases_.data_dir.check_link(options_.program.serve.dir));
   const std::string own_file = options_.data_dir + "/" + kChosenName;
   if (displaced_from_) TRY(put_copied_state_aside());
   Status started = take_from_predecessor(env_.runtime, parts_.predecessor_max, [this] { return directory_->take(); });
@@ -76,24 +76,15 @@ Status DaemonNode::start(const Start& how) {
 Status DaemonNode::start_in_directory(const Start& how) {
   databases_.path = databases_dir(options_.data_dir);
   make_keeper();
-  if (displaced_from_) TRY(note_files_as_placed(env_, options_, *displaced_from_, how.is_cancelled));
-  if (displaced_from_ && !options_.durability.wants_copies()) {
-    // So the node goes on as after a restart, and never takes the application's files for a replica's.
-    LastHolderFile last_holder(*files_, options_.data_dir, env_.log);
-    last_holder.set_epoch(*displaced_from_);
-    last_holder.store();
-  }
   const NodeServices::Settings settings{.importer = std::bind_front(import_by_process, options_.data_dir),
                                         .run_command = std::bind_front(run_by_process, options_.data_dir),
                                         .runs_proxy = true,
                                         .predecessor_max = parts_.predecessor_max,
                                         .is_cancelled = how.is_cancelled,
-                                        .before_proxy = how.before_proxy};
+                                        .before_proxy = how.before_proxy,
+                                        .is_beside_application = awaits_file_,
+                                        .displaced_from = displaced_from_.value_or(Epoch())};
   Result<std::unique_ptr<NodeServices>> made = NodeServices::create(env_, options_, settings);
-  if (!made.ok() && made.error().code() == ErrorCode::kInvalid && takes_new_file_ && !displaced_from_) {
-    TRY(note_files_as_placed(env_, options_, Epoch{UINT64_MAX}, how.is_cancelled));
-    made = NodeServices::create(env_, options_, settings);
-  }
   if (!made.ok() && awaits_file_ && !displaced_from_ && made.error().code() == ErrorCode::kInvalid) {
     return made.error().with_context(
         "a listed database was missing and not restored (restore-if-db-not-exists does that), and is there now");
@@ -144,13 +135,7 @@ Status DaemonNode::put_copied_state_aside() {
     if (options_.program.files.is_on())
       std::filesystem::remove(options_.program.serve.dir + "/" + kArchiveName + suffix, ignored);
   }
-  if (!TRY(files_->exists(data_dir))) return {};
-  const std::string aside = data_dir + ".replaced";
-  std::filesystem::remove_all(aside, ignored);
-  std::filesystem::remove_all(data_dir + "/replaced", ignored);
-  TRY(files_->rename(data_dir, aside));
-  TRY(files_->make_directories(data_dir));
-  return files_->rename(aside, data_dir + "/replaced");
+  return put_node_state_aside(*files_, env_.log, data_dir);
 }
 
 void DaemonNode::stop_if_displaced() {
@@ -160,6 +145,7 @@ void DaemonNode::stop_if_displaced() {
   env_.log.warning("the node's own files have been moved or removed; it begins anew with the databases that come there")
       .kv("directory", options_.data_dir);
   displaced_from_ = services_->node().is_primary() ? services_->node().node_file().epoch() : Epoch();
+  if (keeper_) keeper_->stop();  // its archive is gone, so the node's stop would wait for it in vain
   services_->abandon_backup();
   services_->wind_down();
   stop();

@@ -57,6 +57,9 @@ class DaemonNode {
   Status start(const Start& how);
   // Stops the node if its data directory has gone, so that it is due again with the next files.
   void stop_if_displaced();
+  // Whether its directories may vanish, so that it needs a look at intervals.
+  bool needs_looks() const { return may_be_displaced() || directory_->has_sockets_dir(); }
+  void renew_sockets_dir() { directory_->renew_sockets_dir(env_.log); }
   // The steps between NodeServices::wind_down() and the end of the proxy.
   void stop();
 
@@ -70,7 +73,6 @@ class DaemonNode {
   const Parts parts_;
   Options options_;
   bool awaits_file_;
-  const bool takes_new_file_;
   bool is_serving_ = false;
   FileInfo lock_file_;                   // of the data directory, as the running node has it
   std::optional<Epoch> displaced_from_;  // the last epoch in which it has led; 0: it was a replica

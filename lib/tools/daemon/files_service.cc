@@ -9,9 +9,9 @@
 #include "backup/bootstrap/local_data.h"
 #include "base/unit_text.h"
 #include "env/data_layout.h"
+#include "files/survey.h"
 #include "node/failover/role_requests.h"
 #include "node/status/node_role.h"
-#include "tools/files/survey.h"
 
 namespace litefs {
 namespace {
@@ -41,7 +41,8 @@ FilesService::FilesService(const Options& options, bool takes_directories)
     : settings_{.files = options.program.files,
                 .databases = database_place_of(options),
                 .keeps_own_changes = options.lease.promotes_on_write && options.candidate,
-                .takes_directories = takes_directories} {}
+                .takes_directories = takes_directories,
+                .has_application = !options.exec.empty()} {}
 
 FilesService::~FilesService() { FilesService::stop(); }
 
@@ -59,7 +60,8 @@ Status FilesService::bring_files(Node& node, const std::function<bool()>& is_can
   TRY(env.files.make_directories(databases_dir(options.data_dir)));
   settings.archive_path = databases_dir(options.data_dir) + "/" + kArchiveName;
   const std::shared_ptr<KeeperProcess> keeper = TRY(KeeperProcess::start(settings));
-  keeper->send({.ticket = 1, .role = KeeperRequest::Role::kLead, .archive = KeeperRequest::ArchiveState::kAbsent});
+  keeper->send(
+      {.ticket = 1, .syncs = 1, .role = KeeperRequest::Role::kLead, .archive = KeeperRequest::ArchiveState::kAbsent});
   for (KeeperReport report; report.stored_ticket == 0;) {
     if (is_cancelled()) return Error(ErrorCode::kCancelled, "the start is cancelled");
     report = TRY(keeper->receive(kKeeperLookMs)).value_or(report);
@@ -162,6 +164,8 @@ uint64_t FilesService::ask(bool in_any_case) {
   Asked now{last_.request, {}, node_->is_ready() || node_->is_primary(), steady_ms()};
   now.request.role = node_->is_primary() ? Role::kLead : node_->reaches_primary() ? Role::kFollow : Role::kUndecided;
   now.request.scans = scans_;
+  now.request.responses = responses_;
+  now.request.syncs = syncs_;
   now.request.archive = ArchiveState::kAbsent;
   if (const std::shared_ptr<Database> archive = node_->store().find(kArchiveName)) {
     const DatabaseInfo info = archive->info();
@@ -205,6 +209,10 @@ void FilesService::take(const KeeperReport& report) {
       if (report.has_place_failed) continue;
       placed_ = unanswered_.front();
       is_news = true;
+      // A keeper that is started again has its note to go by.
+      if (placed_->request.role == KeeperRequest::Role::kLead && report.behind_since_ms == 0 &&
+          report.stored_ticket == report.placed_ticket)
+        settings_.takes_directories = false;
     }
     reported_.notify_all();
   }
@@ -228,6 +236,11 @@ void FilesService::log_news(const KeeperReport& before, const KeeperReport& repo
     log.warning("the files behind a link are not replicated; to have them, add its target to files.dir")
         .kv("link", link);
   }
+  for (const std::string& trouble : {report.warning, report.shortfall}) {
+    if (trouble.empty() || trouble == before.warning || trouble == before.shortfall) continue;
+    repeats_->line(LogLevel::kWarning, "the copy of the files needs attention", "left out", trouble, steady_ms())
+        .kv("why", trouble);
+  }
   if (report.has_store_failed) {
     repeats_
         ->line(LogLevel::kError, "the application's files cannot be copied", "files", report.store_error, steady_ms())
@@ -243,6 +256,7 @@ Status FilesService::wait_for(const Wait& wait, bool is_for_storing) {
   if (!node_ || is_stopping_) return Error(ErrorCode::kCancelled, "the keeper of the files does not run");
   Runtime& runtime = node_->environment().runtime;
   if (wait.scans) ++scans_;
+  if (is_for_storing) ++(wait.is_for_response ? responses_ : syncs_);
   const uint64_t ticket = ask(true);
   uint64_t progress = 0;
   for (int64_t until_ms = steady_ms() + wait.timeout_ms; !is_stopping_ && !wait.is_cancelled();) {
@@ -273,6 +287,7 @@ Status FilesService::wait_stored(const Wait& wait) {
   if (wait.is_for_response && is_stored()) return {};
   TRY(wait_for(wait, true));
   MutexLock lock(mutex_);
+  if (report_.lacks_writes && !wait.is_for_response) return Error(ErrorCode::kUnavailable, report_.shortfall);
   return report_.holds_changes ? Error(ErrorCode::kReadOnly, "files have changed, and this node is not the primary")
                                : Status();
 }
@@ -321,6 +336,8 @@ FilesStatus FilesService::status() {
   status.lag_ms = behind_ms(report_);
   if (!unanswered_.empty()) status.lag_ms = std::max(status.lag_ms, steady_ms() - unanswered_.front().at_ms);
   if (report_.has_store_failed || behind_ms(report_) > kDelayToldAfterMs) status.error = report_.store_error;
+  if (status.error.empty()) status.error = report_.shortfall;
+  status.warning = report_.warning;
   status.open = report_.late_files;
   return status;
 }

@@ -1,4 +1,4 @@
-// The node's side of files.dir: runs the keeper (tools/files/keeper.h), tells it the role, and waits for it.
+// The node's side of files.dir: runs the keeper (files/keeper.h), tells it the role, and waits for it.
 //
 // A keeper that ends or hangs is started again. Waits hold until the new one has compared the directories.
 //
@@ -10,11 +10,11 @@
 #include <memory>
 
 #include "base/repeat_log.h"
+#include "files/keeper_process.h"
 #include "node/core/files_control.h"
 #include "node/core/watchers.h"
 #include "node/node.h"
 #include "node/status/files_status.h"
-#include "tools/files/keeper_process.h"
 
 namespace litefs {
 
@@ -72,6 +72,8 @@ class FilesService final : public FilesControl, private NodeWatcher {
   Descriptor wake_;
   std::atomic<bool> is_stopping_{false};
   std::atomic<uint64_t> scans_{0};
+  std::atomic<uint64_t> responses_{0};
+  std::atomic<uint64_t> syncs_{0};
   std::optional<RepeatLog> repeats_;  // for the thread
 
   Mutex asking_;  // lock order: asking_, a database's mutexes, mutex_

@@ -238,7 +238,9 @@ class Guard {
       return watchdog.wait_for_lease(*clock_);
     };
     const Result<int> code = [&]() -> Result<int> {
-      if (wants_preload(settings_.data_dir)) supervision.child.variables = TRY(preload_variables(settings_.data_dir));
+      // A node's own guard has inherited the variables.
+      const PreloadNeed need = settings_.is_of_node ? PreloadNeed::kNone : preload_need(settings_.data_dir);
+      supervision.child.variables = TRY(preload_variables_or_warn(settings_.data_dir, need, log_));
       supervision.child.variables.push_back(guard_variable(guard));
       supervision.child.descriptors = TRY(open_files_limit());
       // Under gVisor an inherited signalfd goes on with the parent's signals.

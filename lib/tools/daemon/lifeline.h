@@ -24,6 +24,7 @@ class Lifeline {
 
   // Also for a child of fork(), before its exec; async-signal-safe. Answers an errno, or 0.
   int attach(pid_t group) const;
+  int attach_to_process(pid_t process) const { return attach(-process); }
   // Leaves the pipe open for as long as this process lives.
   void keep_until_exit();
 

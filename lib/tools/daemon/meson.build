@@ -15,6 +15,7 @@ tools_sources += files(
   'interim_proxy.cc',
   'lifeline.cc',
   'neighbours.cc',
+  'node_application.cc',
   'node_user.cc',
   'output_relay.cc',
   'preload.cc',

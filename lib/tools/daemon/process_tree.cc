@@ -93,6 +93,22 @@ class ProcView {
   std::map<std::string, std::vector<std::string>> by_parent_;
 };
 
+std::vector<ListedProcess> descendants_of(ProcView& proc, const std::string& top, const ChildFilter& accepts) {
+  std::vector<ListedProcess> found;
+  if (top.empty()) return found;
+  std::vector<std::string> parents{top};
+  std::set<std::string> seen{top};
+  for (size_t i = 0; i < parents.size(); ++i) {
+    for (const std::string& child : proc.children_of(parents[i])) {
+      ListedProcess process{proc.pid_of(child), "/proc/" + child, "/proc/" + parents[i]};
+      if (process.pid <= 0 || !seen.insert(child).second || (i == 0 && accepts && !accepts(process))) continue;
+      found.push_back(std::move(process));
+      parents.push_back(child);
+    }
+  }
+  return found;
+}
+
 }  // namespace
 
 bool ListedProcess::has_variable(const std::string& variable) const {
@@ -112,21 +128,20 @@ bool ListedProcess::is_halted() const {
   });
 }
 
+bool ListedProcess::runs_this_program() const {
+  std::error_code unknown;
+  return std::filesystem::read_symlink(directory + "/exe", unknown) ==
+         std::filesystem::read_symlink("/proc/self/exe", unknown);
+}
+
 std::vector<ListedProcess> descendants(const ChildFilter& accepts) {
   ProcView proc;
-  std::vector<ListedProcess> found;
-  if (proc.self().empty()) return found;
-  std::vector<std::string> parents{proc.self()};
-  std::set<std::string> seen{proc.self()};
-  for (size_t i = 0; i < parents.size(); ++i) {
-    for (const std::string& child : proc.children_of(parents[i])) {
-      ListedProcess process{proc.pid_of(child), "/proc/" + child};
-      if (process.pid <= 0 || !seen.insert(child).second || (i == 0 && accepts && !accepts(process))) continue;
-      found.push_back(std::move(process));
-      parents.push_back(child);
-    }
-  }
-  return found;
+  return descendants_of(proc, proc.self(), accepts);
+}
+
+std::vector<ListedProcess> descendants_of_parent() {
+  ProcView proc;
+  return descendants_of(proc, stat_field("/proc/self", kStatParentField), nullptr);
 }
 
 bool kill_descendants(const ChildFilter& accepts) {

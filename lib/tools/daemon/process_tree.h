@@ -17,7 +17,10 @@ namespace litefs {
 struct ListedProcess {
   pid_t pid = 0;          // in this process's PID namespace
   std::string directory;  // under /proc
+  std::string parent_directory{};
 
+  // Whether it is another process of litefs, such as the keeper, an import or the guard.
+  bool runs_this_program() const;
   // Whether its program was started with "NAME=VALUE" in the environment.
   bool has_variable(const std::string& variable) const;
   // Whether it is stopped by a signal, or has ended.
@@ -28,6 +31,8 @@ using ChildFilter = std::function<bool(const ListedProcess&)>;
 
 // The children that the filter accepts, or all without one, and their descendants. Parents come first.
 std::vector<ListedProcess> descendants(const ChildFilter& accepts = nullptr);
+// Those of this process's parent, among which this one is.
+std::vector<ListedProcess> descendants_of_parent();
 
 // Sends those SIGKILL. False: there was none, not even a zombie.
 bool kill_descendants(const ChildFilter& accepts = nullptr);

@@ -1,19 +1,22 @@
 #include "tools/daemon/store_nodes.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "backup/bootstrap/local_data.h"
-#include "backup/bootstrap/restore_note.h"
 #include "backup/bootstrap/store_access.h"
 #include "backup/store/retrying_store.h"
+#include "base/json_writer.h"
+#include "json/json.h"
 
 namespace litefs {
 namespace {
 
 constexpr std::chrono::seconds kFirstStoreAnswerMax{30};
+constexpr const char* kWaitingNodesVariable = "LITEFS_WAITING_NODES";
 
 bool has_state(const Options& node) {
   const Result<bool> has = has_any_history(*posix_file_system(), node.data_dir);
@@ -23,16 +26,6 @@ bool has_state(const Options& node) {
 bool has_file(const Options& node) {
   const Result<std::vector<std::string>> files = find_sqlite_files(*posix_file_system(), node);
   return files.ok() && !files.value().empty();
-}
-
-bool is_continued(const Options& node) {
-  const std::unique_ptr<FileSystem> files = posix_file_system();
-  const Result<std::vector<std::string>> names = find_sqlite_files(*files, node);
-  const auto is_restored = [&](const std::string& name) {
-    return RestoreNote::read(*files, node.program.serve.dir + "/" + name).has_value();
-  };
-  return has_state(node) || node.program.serve.is_restore_asked ||
-         (names.ok() && std::ranges::any_of(names.value(), is_restored));
 }
 
 // Whether the first store's own node would not have a database of this name.
@@ -88,6 +81,40 @@ Result<bool> ask_whether_together(const StoreList& list, const Log& log, const S
 
 bool is_on_this_disk(const Options& node) { return has_state(node) || has_file(node); }
 
+std::string waiting_nodes_variable(const std::vector<Options>& nodes) {
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  json.begin_array();
+  for (const Options& node : nodes) {
+    if (has_state(node)) continue;
+    const ServeOptions& serve = node.program.serve;
+    json.begin_object().key("data").value(node.data_dir).key("dir").value(serve.dir).key("patterns").begin_array();
+    for (const std::string& pattern : serve.choice.patterns) json.value(pattern);
+    json.end_array().key("excluded").begin_array();
+    // Each node excludes the directories of all others, which would make a long list too large for a variable.
+    if (std::ranges::any_of(serve.choice.patterns, has_wildcard)) {
+      for (const std::string& pattern : serve.choice.excluded) json.value(pattern);
+    }
+    json.end_array().end_object();
+  }
+  std::string line = json.end_array().take();
+  std::erase(line, '\n');
+  return kWaitingNodesVariable + ("=" + line);
+}
+
+std::vector<Options> waiting_nodes_of_environment() {
+  const char* const text = std::getenv(kWaitingNodesVariable);  // NOLINT(concurrency-mt-unsafe): one thread
+  std::vector<Options> nodes;
+  for (const Json& described : Json::parse_written(text != nullptr ? text : "").value_or(Json()).items()) {
+    Options& node = nodes.emplace_back();
+    ServeOptions& serve = node.program.serve;
+    node.data_dir = described["data"].text();
+    serve.dir = described["dir"].text();
+    for (const Json& pattern : described["patterns"].items()) serve.choice.patterns.push_back(pattern.text());
+    for (const Json& pattern : described["excluded"].items()) serve.choice.excluded.push_back(pattern.text());
+  }
+  return nodes;
+}
+
 bool is_kept_together_here(const StoreList& list) {
   const Result<std::vector<std::string>> known = entries_of(*posix_file_system(), list.together.data_dir + "/meta");
   return known.ok() && std::ranges::any_of(known.value(), [&](const std::string& entry) {
@@ -112,11 +139,9 @@ Result<std::vector<PlannedNode>> plan_nodes(const StoreList& list, const Log& lo
   for (const Options& node : list.of_stores) {
     if (restores_all) restores_all = !TRY(stored_names(node, log, {is_cancelled})).empty();
   }
-  const bool continues_some = std::ranges::any_of(list.of_stores, is_continued);
   std::vector<PlannedNode> nodes;
   for (const Options& node : list.of_stores) {
-    nodes.push_back({node, !restores_all && !node.program.serve.is_restore_asked && !is_on_this_disk(node),
-                     continues_some && !is_continued(node)});
+    nodes.push_back({node, !restores_all && !node.program.serve.is_restore_asked && !is_on_this_disk(node)});
     if (!nodes.back().awaits_file) continue;
     log.info("a listed database is missing, and is backed up once it is there; restore-if-db-not-exists would fetch it")
         .kv("directory", node.program.serve.dir)

@@ -5,12 +5,13 @@
 //
 // One list may serve several machines that each have only some of its files. As with Litestream, a node then waits for
 // its file, and nothing is restored. Missing databases are restored if that is asked for, or if no file is there and
-// every store has a backup. An owner who restores only some of them means the others, such as a cache, to begin anew.
+// every store has a backup. A file that is made anew beside its backup is a conflict (node/authority/found_file.h).
 //
 // Thread rule: the main thread.
 #pragma once
 
 #include <functional>
+#include <string>
 #include <vector>
 
 #include "base/log.h"
@@ -30,10 +31,15 @@ bool is_kept_together_here(const StoreList& list);
 // Asks the first store if the disk does not tell, and fails if that does not answer soon.
 Result<bool> is_kept_together(const StoreList& list);
 
+// An environment variable, NAME=VALUE, that describes the nodes which still wait for their files. With it a command of
+// the application knows without the configuration that such a file has come.
+std::string waiting_nodes_variable(const std::vector<Options>& nodes);
+// Those nodes, from this process's environment, with the options that is_on_this_disk() needs.
+std::vector<Options> waiting_nodes_of_environment();
+
 struct PlannedNode {
   Options options;
   bool awaits_file = false;
-  bool takes_new_file = false;  // as the newest state, whatever its store has
 };
 // Waits while a store that it has to ask cannot be reached.
 Result<std::vector<PlannedNode>> plan_nodes(const StoreList& list, const Log& log,

@@ -9,6 +9,11 @@
 namespace litefs::rows {
 namespace {
 
+// A program that applies the output must not get only a part of the difference.
+Status refuse_unreadable(const TableLayout& table) {
+  return Error(ErrorCode::kUnsupported, table.readable().error().message() + ". Name the other tables with -table");
+}
+
 Status show_summary(const PastRange& range, Decoder& decoder, const PageChange& change, std::ostream& out) {
   const ChangeCounts all = TRY(count_changes(range, decoder, change));
   for (const auto& [table, counts] : all) out << counts_text(table, counts) << "\n";
@@ -25,8 +30,11 @@ Status show_events(const PastRange& range, Decoder& decoder, const PageChange& c
     out << json_of_row(row) << "\n";
     return check_output(range, out);
   };
-  return decoder.decode(change,
-                        {.table = show_table, .row = show_row, .needs_dropped_rows = false, .keeps_keys = true});
+  return decoder.decode(change, {.table = show_table,
+                                 .row = show_row,
+                                 .needs_dropped_rows = false,
+                                 .keeps_keys = true,
+                                 .unreadable = refuse_unreadable});
 }
 
 // The difference already holds what triggers have done, so the script drops those of a table before it writes there.
@@ -39,7 +47,8 @@ class SqlScript {
     out_ << "PRAGMA foreign_keys=OFF;\nBEGIN;\n";
     TRY(decoder_.decode(change, {.table = [this](const TableChange& table) { return write_table(table); },
                                  .row = [this](const RowChange& row) { return write_row(row); },
-                                 .needs_dropped_rows = false}));
+                                 .needs_dropped_rows = false,
+                                 .unreadable = refuse_unreadable}));
     drop_old_objects();
     for (const char* type : {"index", "view", "trigger"}) {
       for (const auto& [rowid, object] : after().objects) {

@@ -23,7 +23,7 @@ void count_schema_changes(const PastRange& range, const Schema& before, const Sc
 std::string json_of_counts(const std::string& table, const TableCounts& counts) {
   return R"({"table":)" + json_text(table) + R"(,"inserted":)" + std::to_string(counts.inserted) + R"(,"updated":)" +
          std::to_string(counts.updated) + R"(,"deleted":)" + std::to_string(counts.deleted) + R"(,"schema":)" +
-         json_text(counts.schema) + "}";
+         json_text(counts.schema) + (counts.is_unreadable ? R"(,"unreadable":true})" : "}");
 }
 
 std::string version_text(const RowChange& change) {
@@ -76,8 +76,13 @@ Result<ChangeCounts> count_changes(const PastRange& range, Decoder& decoder, con
     ++(!row.before ? counts.inserted : row.after ? counts.updated : counts.deleted);
     return Status();
   };
+  const auto note_unreadable = [&](const TableLayout& table) {
+    all[table.name()].is_unreadable = true;
+    range.warn(table.readable().error().message());
+    return Status();
+  };
   const std::shared_ptr<const Schema> before = decoder.schema();
-  TRY(decoder.decode(change, {.row = count, .needs_values = false}));
+  TRY(decoder.decode(change, {.row = count, .needs_values = false, .unreadable = note_unreadable}));
   if (decoder.schema() != before) count_schema_changes(range, *before, *decoder.schema(), all);
   return all;
 }
@@ -87,7 +92,8 @@ std::string counts_text(const std::string& table, const TableCounts& counts) {
     return count == 0 ? "" : sign + std::to_string(count);
   };
   return printable(table) + (counts.schema.empty() ? "" : " " + counts.schema) + signed_count(" +", counts.inserted) +
-         signed_count(" ~", counts.updated) + signed_count(" -", counts.deleted);
+         signed_count(" ~", counts.updated) + signed_count(" -", counts.deleted) +
+         (counts.is_unreadable ? " (unreadable)" : "");
 }
 
 std::string json_of_transaction(const PastTransaction& transaction) {

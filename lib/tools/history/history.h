@@ -16,7 +16,8 @@ struct TableCounts {
   uint64_t inserted = 0;
   uint64_t updated = 0;
   uint64_t deleted = 0;
-  std::string schema{};  // "created", "dropped", "altered", or empty
+  std::string schema{};        // "created", "dropped", "altered", or empty
+  bool is_unreadable = false;  // its pages have changed, and the numbers are unknown
 };
 using ChangeCounts = std::map<std::string, TableCounts>;
 

@@ -58,8 +58,12 @@ Status LaterWrites::take(TxId txid, const PageChange& change) {
     note_parent(row, txid);
     return is_later(row.table) ? note_write(indexes_[row.table.name()], row, txid) : Status();
   };
+  const auto warn_of_parent = [&](const TableLayout& table) {
+    range_.warn("ids of parent rows may have been used again, as " + table.readable().error().message());
+    return Status();
+  };
   const std::shared_ptr<const Schema> former = decoder_.schema();
-  TRY(decoder_.decode(change, {take_table, take_row}));
+  TRY(decoder_.decode(change, {.table = take_table, .row = take_row, .unreadable = warn_of_parent}));
   return decoder_.schema() == former ? Status() : check_not_renamed(*former, *decoder_.schema(), indexes_);
 }
 

@@ -25,8 +25,12 @@ class MistakeReader {
     if (version != TRY(TreeReader::open(change.after)).user_version())
       range_.warn("that has also changed PRAGMA user_version, which the undo does not set back to " +
                   std::to_string(version));
-    TRY(decoder_.decode(change, {[this](const TableChange& table) { return take_table(table); },
-                                 [this](const RowChange& row) { return take_row(row); }}));
+    const auto refuse = [](const TableLayout& table) -> Status {
+      return refuse_table(table.name(), table.readable().error().message());
+    };
+    TRY(decoder_.decode(change, {.table = [this](const TableChange& table) { return take_table(table); },
+                                 .row = [this](const RowChange& row) { return take_row(row); },
+                                 .unreadable = refuse}));
     for (const auto& entry : before_->objects) {
       const SchemaObject& object = entry.second;
       if (!is_changed(object, *before_, after()) || object.is_stored_table()) continue;

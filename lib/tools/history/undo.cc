@@ -38,15 +38,22 @@ class UndoTransaction {
       ChangedKeys& keys = changed_keys_.emplace_back(table.layout);
       if (settings_.skips_conflicts) TRY(keys.read(mistake_.versions, &table - mistake_.tables.data()));
     }
-    TRY(exec_when_free("PRAGMA cache_size=-64000"));
     TRY(exec_when_free("BEGIN IMMEDIATE"));
+    is_schema_parsed_ = TRY(db_.load_schema()).empty();
+    TRY(db_.exec("PRAGMA cache_size=-64000"));
     TRY(settings_.locked());
     TRY(read_schema());
+    if (!is_schema_parsed_) {
+      for (const Mistake::Table& table : mistake_.tables) TRY(explained(table.layout.name(), check_parsed(table)));
+    }
     Violations known = TRY(find_violations());
     for (size_t i = 0; i < mistake_.tables.size(); ++i) TRY(explained(mistake_.tables[i].layout.name(), undo_one(i)));
     outcome_.is_refused = outcome_.conflict_count != 0 && !settings_.skips_conflicts;
     if (outcome_.is_refused) return outcome_;
     TRY(read_schema());
+    if (!is_schema_parsed_) {
+      for (const UndoOutcome::Table& table : outcome_.tables) TRY(explained(table.name, check_children_parsed(table)));
+    }
     TRY(check_foreign_keys(known));
     if (outcome_.is_refused) return outcome_;
     TRY(rebuild_searches());
@@ -77,15 +84,61 @@ class UndoTransaction {
 
   static Status explained(const std::string& table, const Status& done) {
     if (done.ok() || done.error().cause() != ErrorCause::kSqlError) return done;
-    return Error(ErrorCode::kUnsupported,
-                 table + " cannot be undone here, so nothing was changed: " + done.error().message() +
-                     ". -sql prints statements for a program that has the application's functions and collations");
+    return Error(
+        ErrorCode::kUnsupported,
+        table + " cannot be undone here, so nothing was changed: " + done.error().message() +
+            ". -sql prints statements for a program that has the application's SQLite, functions and collations");
   }
 
   Status read_schema() {
     schema_ = {};
     for (const Row& row : TRY(query(db_, "SELECT *, rowid FROM sqlite_schema")))
       schema_.objects.emplace(row.back().number, SchemaObject::of(row));
+    return {};
+  }
+
+  static Error sql_error(const std::string& why) { return Error(ErrorCode::kUnsupported, why, ErrorCause::kSqlError); }
+
+  // Whether the connection knows the table's columns and foreign keys.
+  Result<bool> is_loaded(const std::string& table) {
+    return !TRY(query(db_, "PRAGMA table_info=" + sql_name(table))).empty();
+  }
+
+  // SQLite writes as if the definitions that it has not parsed did not exist. It would leave such an index out of
+  // date, miss the rows of such a parent, and give such an object's name to another.
+  Status check_parsed(const Mistake::Table& table) {
+    const SchemaObject* const now = schema_.find("table", table.layout.name());
+    const auto live = TRY(TableLayout::of(now ? now->name : table.layout.name(), now ? now->sql : table.layout.sql()));
+    const std::string name = lower_case(live->name());
+    size_t indexes = now && !live->has_rowid() ? 1 : 0;  // such a table is its own index
+    for (const auto& entry : schema_.objects) {
+      const SchemaObject& object = entry.second;
+      const auto is_namesake = [&](const SchemaObject& one) { return lower_case(one.name) == lower_case(object.name); };
+      if (!now && (lower_case(object.name) == name || std::ranges::any_of(table.dependents, is_namesake)))
+        return sql_error("the name " + object.name + " is in use");
+      if (object.type != "index" || lower_case(object.table) != name) continue;
+      ++indexes;
+      const Status parsed = object.sql.empty() ? Status() : live->check_index(object.name, object.sql);
+      if (!parsed.ok()) return sql_error(parsed.error().message());
+    }
+    if (TRY(query(db_, "PRAGMA index_list=" + sql_name(name))).size() != indexes)
+      return sql_error("SQLite has not loaded all its indexes");
+    for (const ForeignKey& key : live->foreign_keys()) {
+      if (schema_.find("table", key.parent) && !TRY(is_loaded(key.parent)))
+        return sql_error("this SQLite cannot parse its parent " + key.parent);
+    }
+    return {};
+  }
+
+  // The foreign keys of an unparsed table cannot be checked. Rows that only return break none of them.
+  Status check_children_parsed(const UndoOutcome::Table& table) {
+    if (table.reverted + table.removed == 0) return {};
+    for (const auto& [rowid, object] : schema_.objects) {
+      const std::string sql = lower_case(object.sql);
+      const bool may_refer = sql.find(lower_case(table.name), sql.find("references")) != sql.npos;
+      if (object.is_stored_table() && may_refer && !TRY(is_loaded(object.name)))
+        return sql_error("this SQLite cannot parse " + object.name + ", which may refer to it");
+    }
     return {};
   }
 
@@ -160,6 +213,7 @@ class UndoTransaction {
   const UndoSettings& settings_;
   std::vector<ChangedKeys> changed_keys_;  // of each table
   Schema schema_;
+  bool is_schema_parsed_ = true;
   UndoOutcome outcome_;
 };
 

@@ -4,11 +4,11 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "db/apply/deleted_states.h"
+#include "db/kept/deleted_states.h"
+#include "db/kept/replaced_state.h"
 #include "sql/sqlite_connection.h"
 #include "tools/kept/kept_files.h"
 #include "tools/transfer/http_transfer.h"
-#include "tools/transfer/replaced_state.h"
 
 namespace litefs {
 namespace {
@@ -68,6 +68,7 @@ class PartialExport {
     std::unique_ptr<SqliteConnection> connection =
         TRY(SqliteConnection::open(path_, SqliteConnection::Mode::kReadWrite));
     TRY(connection->exec("PRAGMA schema_version"));
+    TRY(connection->exec("PRAGMA writable_schema=ON"));  // a checkpoint needs no definition that SQLite cannot parse
     TRY(connection->exec("PRAGMA wal_checkpoint(TRUNCATE)"));
     connection.reset();
     return files_.remove_if_there(path_ + "-journal");
@@ -107,7 +108,6 @@ Result<std::string> database_file_of(FileSystem& files, const KeptCopy& copy) {
 
 Result<Pgno> export_kept_copy(FileSystem& files, const KeptCopy& copy, const KeptExport& request,
                               CommandContext& context) {
-  const std::string& data_dir = context.node.data_dir();
   Pgno missing = 0;
   TRY(check_export_target(files, request.target));
   if (copy.is_directory() && !request.needs_one_file && !context.node.is_remote()) {
@@ -121,9 +121,9 @@ Result<Pgno> export_kept_copy(FileSystem& files, const KeptCopy& copy, const Kep
     TRY(download_file("/kept/export?id=" + percent_encode(copy.id), copy.name, *file, context));
   } else if (copy.kind == KeptCopy::Kind::kLost && !copy.is_unreadable) {
     TRY(partial.check_room(copy.size_bytes));
-    missing = TRY(export_lost_state(files, data_dir, copy.name, copy.state_id, partial.path(), request.lost));
+    missing = TRY(export_lost_state(files, copy.data_dir, copy.name, copy.state_id, partial.path(), request.lost));
   } else {
-    const std::unique_ptr<File> hold = TRY(hold_deleted_states(files, data_dir));
+    const std::unique_ptr<File> hold = TRY(hold_deleted_states(files, copy.data_dir));
     TRY(partial.take_database(TRY(database_file_of(files, copy)), request.needs_one_file));
   }
   TRY(context.check_interrupted());

@@ -9,10 +9,11 @@
 #include <filesystem>
 
 #include "env/data_layout.h"
+#include "env/directory_tree.h"
+#include "files/file_tree.h"
+#include "files/lost_files.h"
 #include "tools/client/effective_user.h"
 #include "tools/client/temporary_directory.h"
-#include "tools/files/file_tree.h"
-#include "tools/files/lost_files.h"
 
 namespace litefs {
 namespace {
@@ -77,24 +78,14 @@ Status put_file_back(const Place& from, const FileTree& tree, const std::string&
 
 }  // namespace
 
-Result<std::vector<std::string>> files_below(const std::string& directory) {
-  namespace fs = std::filesystem;
-  std::vector<std::string> paths;
-  std::error_code error;
-  for (fs::recursive_directory_iterator at(directory, error), end; !error && at != end; at.increment(error)) {
-    if (!fs::is_directory(at->symlink_status(error))) paths.push_back(at->path().lexically_relative(directory));
-  }
-  if (error) return errno_error(error.value(), "list " + directory);
-  return paths;
-}
-
 Status export_kept_files(const std::string& directory, const std::string& target, CommandContext& context) {
   TemporaryDirectory temporary;
   const std::string partial = TRY(temporary.make_at(directory_of(target) + "/.litefs-export"));
   const std::unique_ptr<FileSystem> files = posix_file_system();
-  for (const std::string& file : TRY(files_below(directory))) {
-    const Place to = TRY(kept_place(partial, file, true));
-    TRY(copy_kept_file(TRY(kept_place(directory, file)), to, context));
+  TRY(files->info(directory));  // a copy that has been removed is not an empty one
+  for (const FileBelow& file : TRY(list_tree(*files, directory))) {
+    const Place to = TRY(kept_place(partial, file.name, true));
+    TRY(copy_kept_file(TRY(kept_place(directory, file.name)), to, context));
     TRY(files->sync_directory(directory_of(to.shown())));
   }
   TRY(files->rename(partial, target));
@@ -116,11 +107,11 @@ Status restore_kept_files(const std::string& directory, const std::vector<std::s
   FileTree tree(directories, {data_dir, std::filesystem::canonical(databases_dir(data_dir), unknown)},
                 ".litefs-restore-" + std::to_string(getpid()));
   TRY(tree.open());
-  const std::vector<std::string> files = TRY(files_below(directory));
-  for (const std::string& file : files) TRY(check_restorable(tree, tree_path_of(tree, file)));
+  const std::vector<FileBelow> files = TRY(list_tree(*posix_file_system(), directory));
+  for (const FileBelow& file : files) TRY(check_restorable(tree, tree_path_of(tree, file.name)));
   LostFiles lost(data_dir);
-  for (const std::string& file : files)
-    TRY(put_file_back(TRY(kept_place(directory, file)), tree, tree_path_of(tree, file), lost, context));
+  for (const FileBelow& file : files)
+    TRY(put_file_back(TRY(kept_place(directory, file.name)), tree, tree_path_of(tree, file.name), lost, context));
   return {};
 }
 

@@ -1,6 +1,6 @@
 // Copies the files of a kept directory: to a new directory, or back among the application's files.
 //
-// An application has chosen their names, so no link is followed on either side (tools/files/place.h).
+// An application has chosen their names, so no link is followed on either side (files/place.h).
 // Thread rule: the main thread.
 #pragma once
 
@@ -10,9 +10,6 @@
 #include "tools/client/command.h"
 
 namespace litefs {
-
-// The paths of all files and links, relative to `directory`.
-Result<std::vector<std::string>> files_below(const std::string& directory);
 
 // `target` does not exist. It appears when it is complete.
 Status export_kept_files(const std::string& directory, const std::string& target, CommandContext& context);

@@ -47,7 +47,12 @@ class KeptRestorer {
   Result<ImportRequest> export_for_import() {
     const std::string file = TRY(temporary_.make("kept")) + "/copy-" + percent_encode(copy_.id);
     TRY(export_kept_copy(files_, copy_, {file, {.bases = request_.bases}, true}, context_));
-    return ImportRequest{.file = file, .name = name_, .wait = request_.wait, .keeps_present = true};
+    ImportRequest import{.file = file, .name = name_, .wait = request_.wait, .keeps_present = true};
+    // A lost state may have got its checksum from a file that was already damaged.
+    if (copy_.kind == KeptCopy::Kind::kLost) return import;
+    const std::string& id = copy_.state_id;
+    if (Checksum sum; read_number(id.substr(id.find('-') + 1), 16, sum.value)) import.checksum = sum;
+    return import;
   }
 
   Status import_here() {

@@ -1,7 +1,7 @@
 // `litefs kept restore`: makes a kept copy the present state of the cluster. The copy stays.
 //
 // A database is imported as one transaction, and the primary keeps the state that it replaces
-// (tools/transfer/replaced_state.h). A lost state usually lies on a replica, which sends it to the primary's port.
+// (db/kept/replaced_state.h). A lost state usually lies on a replica, which sends it to the primary's port.
 // Thread rule: the main thread.
 #pragma once
 

@@ -5,12 +5,14 @@
 
 #include <optional>
 
+#include "backup/bootstrap/local_data.h"
+#include "db/kept/replaced_state.h"
 #include "db/state/paths.h"
 #include "env/beneath.h"
 #include "env/data_layout.h"
+#include "import/vfs_destination.h"
 #include "node/admin/local_requests.h"
 #include "preload/file_paths.h"
-#include "import/vfs_destination.h"
 #include "tools/client/effective_user.h"
 #include "tools/client/sync_mark.h"
 #include "tools/client/temporary_directory.h"
@@ -18,7 +20,6 @@
 #include "tools/transfer/delete.h"
 #include "tools/transfer/import_lock.h"
 #include "tools/transfer/import_source.h"
-#include "tools/transfer/replaced_state.h"
 
 namespace litefs {
 namespace {
@@ -54,7 +55,8 @@ class MountDestination final : public ImportDestination {
 
 class PlainDestination final : public ImportDestination {
  public:
-  PlainDestination(FileSystem& files, NodeClient& node, std::string name) : files_(files), node_(node), name_(std::move(name)) {}
+  PlainDestination(FileSystem& files, NodeClient& node, std::string name)
+      : files_(files), node_(node), name_(std::move(name)) {}
 
   // By this process's path of the data directory, which in another container is not the node's.
   std::string path() const override { return databases_dir(node_.data_dir()) + "/" + name_; }
@@ -124,9 +126,15 @@ Result<std::unique_ptr<ImportDestination>> reach_destination(FileSystem& files, 
   return std::unique_ptr<ImportDestination>(std::make_unique<PlainDestination>(files, node, name));
 }
 
+// If the file cannot be read, the ordinary check says why.
+bool is_proved_state(FileSystem& files, const ImportRequest& request) {
+  if (!request.checksum) return false;
+  const Result<FileContent> content = read_file_content(files, request.file);
+  return content.ok() && content.value().checksum == *request.checksum;
+}
+
 Result<std::string> import_file(ImportSource& file, const ImportRequest& request, const ImportTarget& target,
                                 CommandContext& context) {
-  TRY(file.check());
   SourceDatabase& source = file.database();
   std::optional<Progress> progress;
   ImportOptions options{.name = request.name, .wait = request.wait};
@@ -136,7 +144,7 @@ Result<std::string> import_file(ImportSource& file, const ImportRequest& request
     return {};
   };
   ReplacedState present(target.files, target.data_dir, request.name);
-  if (request.keeps_present) options.before_change = [&] { return present.keep(); };
+  if (request.keeps_present) options.before_change = [&] { return present.keep(*system_clock(), *system_random()); };
   options.progress = [&](uint64_t copied_bytes) {
     if (!progress) progress.emplace(context.err, context.err_is_terminal, "importing " + request.name);
     progress->update(copied_bytes, source.size_bytes());
@@ -156,6 +164,8 @@ Result<std::string> import_database(FileSystem& files, const ImportRequest& requ
   TRY(check_database_name(request.name));
   Result<std::string> allowed = context.node.ask(import_request(request.name));
   if (!allowed.ok() && !import_replaces(allowed.error())) return allowed;
+  const bool is_proved = is_proved_state(files, request);
+  TRY(context.check_interrupted());
   const auto open_source = [&](const std::string& staging) {
     return ImportSource::open(files, request.file, staging, request.wait, context);
   };
@@ -173,15 +183,21 @@ Result<std::string> import_database(FileSystem& files, const ImportRequest& requ
   const auto reach = [&] { return reach_destination(files, request.name, context.node, client); };
   if (allowed.ok()) TRY(reach());  // before a large file is read
   // Other users may write the directory, so none of their links is followed.
-  const SharedDirectory shared{.path = databases_dir(context.node.data_dir())};
+  const SharedDirectory shared{.path = databases_dir(context.node.data_dir()),
+                               .data_dir = GuardedDataDir::of(context.node.data_dir(), true)};
   const std::unique_ptr<FileSystem> place = posix_file_system(nullptr, shared);
+  if (!file) file = TRY(open_source(context.node.data_dir() + "/import"));
+  if (!is_proved) TRY(file->check());
+  // A damaged definition or index can look like the work of a newer SQLite, so such an import must be reversible.
+  ImportRequest checked = request;
+  checked.keeps_present = request.keeps_present || (!is_proved && file->database().may_be_damaged());
   const auto remove = [&]() -> Status {
-    if (request.keeps_present) TRY(ReplacedState(*place, context.node.data_dir(), request.name).keep());
+    if (checked.keeps_present)
+      TRY(ReplacedState(*place, context.node.data_dir(), request.name).keep(*system_clock(), *system_random()));
     TRY(delete_database(files, request.name, context));
     return {};
   };
-  if (!file) file = TRY(open_source(context.node.data_dir() + "/import"));
-  return import_file(*file, request, {*place, context.node.data_dir(), reach, remove}, context);
+  return import_file(*file, checked, {*place, context.node.data_dir(), reach, remove}, context);
 }
 
 Status write_as_application(FileSystem& files, const std::string& name, NodeClient& node,

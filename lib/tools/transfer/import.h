@@ -8,6 +8,7 @@
 #pragma once
 
 #include <chrono>
+#include <optional>
 #include <string>
 
 #include "env/file.h"
@@ -21,6 +22,8 @@ struct ImportRequest {
   std::string name;
   std::chrono::milliseconds wait = kImportWaitDefault;
   bool keeps_present = false;  // as replaced_state.h describes
+  // Of the node's own state that the file is to be. If the file has it, its pages are copied without SQLite's check.
+  std::optional<Checksum> checksum{};
 };
 
 // The line that says what has been done.

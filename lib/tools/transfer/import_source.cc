@@ -12,6 +12,7 @@
 #include <optional>
 
 #include "base/error_cause.h"
+#include "base/text_table.h"
 #include "env/descriptor.h"
 #include "env/process.h"
 #include "sqlite/locks.h"
@@ -222,9 +223,10 @@ Status ImportSource::begin(const std::string& path, SqliteConnection::Mode mode)
 Status ImportSource::check() {
   struct State {
     ImportSource* source;
-    Progress progress;
+    std::optional<Progress> progress;
     Status interrupted;
-  } state{this, {context_.err, context_.err_is_terminal, "checking " + shown_name_}, {}};
+  } state{this, {}, {}};
+  state.progress.emplace(context_.err, context_.err_is_terminal, "checking " + shown_name_);
   sqlite3_progress_handler(
       database_->connection().handle(), kCheckSteps,
       [](void* argument) -> int {
@@ -233,15 +235,18 @@ Status ImportSource::check() {
         // Pages that SQLite had to read; it may come to some of them twice.
         int misses = 0, high = 0;
         sqlite3_db_status(now.source->database_->connection().handle(), SQLITE_DBSTATUS_CACHE_MISS, &misses, &high, 0);
-        now.progress.update(static_cast<uint64_t>(misses) * now.source->database_->page_size(),
-                            now.source->database_->size_bytes());
+        now.progress->update(static_cast<uint64_t>(misses) * now.source->database_->page_size(),
+                             now.source->database_->size_bytes());
         return now.interrupted.ok() ? 0 : 1;
       },
       &state);
-  Status checked = database_->check();
+  const Result<std::string> checked = database_->check(/*excuses_keys=*/true);
   sqlite3_progress_handler(database_->connection().handle(), 0, nullptr, nullptr);
   TRY(state.interrupted);
-  return checked;
+  if (!checked.ok()) return checked.error();
+  state.progress.reset();
+  if (!checked.value().empty()) context_.err << "litefs: warning: " << printable(checked.value()) << std::endl;
+  return {};
 }
 
 }  // namespace litefs

@@ -32,7 +32,7 @@ class ImportSource {
   ImportSource(const ImportSource&) = delete;
   ImportSource& operator=(const ImportSource&) = delete;
 
-  // SourceDatabase::check(), which shows its progress and ends at a signal.
+  // SourceDatabase::check(), which shows its progress and its warning, and ends at a signal.
   Status check();
 
   // Until release().

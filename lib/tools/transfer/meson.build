@@ -8,6 +8,5 @@ tools_sources += files(
   'migrate.cc',
   'migrate_to_litefs.cc',
   'reimport.cc',
-  'replaced_state.cc',
   'undelete.cc',
 )

@@ -3,7 +3,7 @@
 #include <map>
 #include <memory>
 
-#include "db/apply/deleted_states.h"
+#include "db/kept/deleted_states.h"
 #include "db/state/paths.h"
 #include "env/data_layout.h"
 #include "tools/transfer/delete.h"
@@ -53,7 +53,8 @@ Status undelete_one(FileSystem& files, const LostStates::Entry& kept, const Unde
     TRY(delete_database(files, name, context));
   }
   const SharedDirectory directory = TRY(find_databases_directory(files, context.node));
-  const ImportRequest import{.file = kept.image_path, .name = name, .wait = request.wait};
+  const ImportRequest import{
+      .file = kept.image_path, .name = name, .wait = request.wait, .checksum = kept.state.position.checksum};
   const std::string warning = TRY(reimport_database(files, import, directory, permissions, context));
   if (!warning.empty()) context.err << "litefs: warning: " << warning << '\n';
   return {};

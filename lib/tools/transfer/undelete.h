@@ -1,4 +1,4 @@
-// `litefs undelete`: imports the last state that the primary has kept of a database (db/apply/deleted_states.h).
+// `litefs undelete`: imports the last state that the primary has kept of a database (db/kept/deleted_states.h).
 // Thread rule: the main thread.
 #pragma once
 

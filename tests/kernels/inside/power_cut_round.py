@@ -32,7 +32,7 @@ def states_of(node, databases):
 def recover(plan, primary, replica):
     if plan.application_first:
         tell("states", "before the node", states_of(primary, plan.databases))
-    primary.start()
+    primary.configure(lease={"replica-wait": 0}).start()
     if plan.primary_first:
         until(primary.is_ready)
         tell("states", "primary alone", states_of(primary, plan.databases))

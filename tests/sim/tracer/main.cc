@@ -43,6 +43,8 @@ void make_directories(const char* source, const char* build) {
   mount_at("source", "/proc/self/fd/" + std::to_string(sources.get()), nullptr, MS_BIND);
   mount_at("build", "/proc/self/fd/" + std::to_string(programs.get()), nullptr, MS_BIND);
   mount_at("story", "story", "tmpfs", 0);
+  // `litefs run` writes the preloaded library there, and a seed must not see what another run has left.
+  must(mount("cache", "/var/cache", "tmpfs", 0, "mode=755"), "mount /var/cache");
   must(chdir((kTop + "/story").c_str()), "chdir");
   umask(022);
 }

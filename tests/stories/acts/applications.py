@@ -89,6 +89,19 @@ def unguarded_write(site, node):
             raise Violation("a write that could be lost is refused", f"{node.name} has taken {row} without waiting")
 
 
+@act(with_serve, weight=0)
+def compact_by_rename(site):
+    """A job of `litefs run` commits, copies the closed file, and renames a compacted copy of that over the database."""
+    site.settle()
+    site.close_pools()
+    if (node := site.primary()) and node.way == "serve":
+        script = """set -e; sql() { sqlite3 -cmd '.timeout 60000' "$@"; }
+                    sql "$0" "PRAGMA user_version=$2"; cp "$0" "$1"; sql "$1" VACUUM; mv "$1" "$0"
+                    test "$(sql "$0" 'PRAGMA user_version')" = $2"""
+        if not node.does("run", "--", "sh", "-c", script, node.file, node.disk / "compact", str(site.model.new_row())):
+            raise Violation("a closed file is the whole database", f"the copy on {node.name} lacks a commit")
+
+
 @act(with_serve, weight=2)
 def stray_read(site, node):
     """An application reads while its node is down, and so checkpoints and removes the WAL."""

@@ -4,7 +4,7 @@ import datetime
 import shutil
 import time
 
-from machine import MOMENT_S, within
+from machine import MOMENT_S, shell, within
 from model import Violation
 from support.node import ROWS, insert
 
@@ -203,6 +203,51 @@ def put_earlier_file_back(site, node):
     site.start(node)
     site.until("a file that was put in place stays", lambda: node.query(ROWS) == rows)
     site.settle()
+
+
+@act(weight=0)
+def rebuild_while_stopped(site):
+    """All nodes stop, the primary last. Its database is compacted into a new file, which gets one more table."""
+    site.settle()
+    node, table = site.until("there is a primary", site.primary), f"rebuilt{site.model.last_row}"
+    site.close_pools()
+    for each in sorted(site.nodes, key=lambda each: each is node):
+        stop(site, each)
+    shell(node.file, f"VACUUM INTO '{node.disk}/rebuilt'")
+    shell(node.disk / "rebuilt", f"CREATE TABLE {table} AS SELECT 1")
+    shutil.move(node.disk / "rebuilt", node.file)
+    site.start(node)
+    site.settle()
+    site.until("an owner's change stays, or is reported",
+               lambda: node.query(f"SELECT * FROM {table}") or "that version is put aside" in str(node.status()))
+
+
+@act(with_backup, words=("backup", "file"), weight=0)
+def lose_data_dir_and_change_file(site, node, choice):
+    """The node comes back with only its file, which has changed. Beside other nodes it follows; alone it has to ask."""
+    site.settle()
+    site.until("the backup goes on", site.sync)
+    node.close_pool()
+    stop(site, node)
+    table = f"changed{site.model.last_row}"
+    shell(node.file, f"CREATE TABLE {table}(x)")
+    content = node.file.read_bytes()
+    if not wipe(site, node):
+        return
+    node.file.parent.mkdir()
+    node.file.write_bytes(content)
+    if len(site.nodes) == 1:
+        if node.start(wait=False).end() != 1:
+            raise Violation("a conflict refuses the start", node.name)
+        if not node.does("resolve", "-keep", choice, node.file):
+            raise Violation("'resolve' works", node.name)
+    else:
+        site.until("another node leads", site.primary)
+    site.start(node)
+    site.until("the node starts", node.says_ready)
+    count = int(choice == "file" and len(site.nodes) == 1)
+    site.until("a conflict ends with the chosen version",
+               lambda: node.query(f"SELECT count(*) FROM sqlite_schema WHERE name = '{table}'") == {count})
 
 
 @act(with_backup, weight=2)

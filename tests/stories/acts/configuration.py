@@ -74,7 +74,7 @@ def change_key(site):
 
 @act()
 def turn_on_tls(site):
-    """Or changes the secret. The nodes still accept plain connections, such as the test's."""
+    """Or changes the secret. A story with this act begins without TLS, and its nodes go on accepting that."""
     secrets = [new_secret(), *site.nodes[0].config.get("security", {}).get("secret", [])[:1]]
     restart_each(site, security={"secret": secrets, "accept-plain": True})
 

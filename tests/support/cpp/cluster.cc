@@ -249,7 +249,8 @@ void Cluster::write_config(const Node& node) {
       << node.lease_ << "\n";
   if (node.lease_.empty()) {
     out << "  type: \"static\"\n  advertise-url: \"http://" << nodes_[primary_]->address() << "\"\n"
-        << "  candidate: " << (node.index() == primary_ ? "true" : "false") << "\n";
+        << "  candidate: " << (node.index() == primary_ ? "true" : "false") << "\n"
+        << "  replica-wait: 0\n";  // cases kill both nodes, and start the replica when the primary is ready
   }
   for (const std::string& line : options_.lease_settings) out << "  " << line << "\n";
   if (options_.exec) out << "exec: \"" << options_.exec(node) << "\"\n";

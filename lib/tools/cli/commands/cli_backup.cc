@@ -136,11 +136,11 @@ Result<bool> wants_integrity_check(CliCall& call) {
 }
 
 // A damaged file gets another name, so that an entrypoint's next run does not take it for the database.
-Status check_integrity(FileSystem& files, const std::string& file) {
-  const auto check = [&]() -> Status {
+Result<std::string> check_integrity(FileSystem& files, const std::string& file) {
+  const auto check = [&]() -> Result<std::string> {
     return TRY(SourceDatabase::open(files, file, SqliteConnection::Mode::kReadOnly, file))->check();
   };
-  Status checked = check();
+  Result<std::string> checked = check();
   if (checked.ok() || checked.error().code() != ErrorCode::kCorrupt) return checked;
   TRY(files.rename(file, file + ".damaged"));
   return Error(ErrorCode::kCorrupt, checked.error().message() + "; it is now " + file + ".damaged");
@@ -149,7 +149,8 @@ Status check_integrity(FileSystem& files, const std::string& file) {
 void check_restored_files(RestoreReport& report) {
   const std::unique_ptr<FileSystem> files = posix_file_system();
   std::erase_if(report.restored, [&](const RestoredDatabase& database) {
-    const Status checked = check_integrity(*files, database.file);
+    const Result<std::string> checked = check_integrity(*files, database.file);
+    if (checked.ok() && !checked.value().empty()) report.warnings.push_back(checked.value());
     if (!checked.ok()) report.failed.push_back({database.name, checked.error().message()});
     return !checked.ok();
   });

@@ -4,24 +4,25 @@
 
 #include <filesystem>
 
+#include "backup/bootstrap/file_match.h"
 #include "base/json_writer.h"
 #include "base/text_table.h"
 #include "base/time_text.h"
 #include "base/unit_text.h"
 #include "env/data_layout.h"
+#include "files/file_tree.h"
+#include "files/unpack.h"
 #include "tools/backup/backup_session.h"
 #include "tools/backup/past_archive.h"
 #include "tools/backup/restore_report.h"
 #include "tools/cli/commands/backup_flags.h"
 #include "tools/client/temporary_directory.h"
-#include "tools/files/file_tree.h"
-#include "tools/files/unpack.h"
 
 namespace litefs {
 namespace {
 
-// Is given the archive, and what to call between its steps.
-using ArchiveWork = std::function<Status(Archive& archive, const std::function<Status()>& go_on)>;
+// Is given the archive, what to call between its steps, and which names are databases'.
+using ArchiveWork = std::function<Status(Archive& archive, const Unpacking& how)>;
 
 std::string path_for_people(const std::string& path) { return path.starts_with("./") ? path.substr(2) : path; }
 
@@ -51,7 +52,7 @@ std::string mode_text(const FileEntry& entry) {
   return text;
 }
 
-Status list_files(CliCall& call, Archive& archive, const std::function<Status()>& go_on) {
+Status list_files(CliCall& call, Archive& archive, const Unpacking& how) {
   const std::string top = call.words().size() == 1 ? "" : TRY(archive_path_of(call, archive, call.words()[1]));
   Table table({"MODE", "SIZE", "CHANGED", "PATH"});
   JsonWriter json;
@@ -71,13 +72,13 @@ Status list_files(CliCall& call, Archive& archive, const std::function<Status()>
                                                     : is_file ? ""
                                                               : "/"))});
     }
-    return go_on();
+    return how.progress();
   }));
   call.out() << (call.has("json") ? json.end_array().end_object().take() : table.text());
   return {};
 }
 
-Status restore_files(CliCall& call, Archive& archive, const std::function<Status()>& go_on) {
+Status restore_files(CliCall& call, Archive& archive, const Unpacking& how) {
   const std::string path = TRY(archive_path_of(call, archive, call.words()[1]));
   std::string target = absolute_path(call.words()[2]);
   std::error_code unknown;
@@ -85,7 +86,7 @@ Status restore_files(CliCall& call, Archive& archive, const std::function<Status
   if (is_directory) target = std::filesystem::canonical(target, unknown);
   const bool is_of_one = TRY(archive.find(path)).value_or(FileEntry()).kind != FileEntry::Kind::kDirectory;
   if (is_of_one && (is_directory || call.words()[2].ends_with('/'))) target += path.substr(path.rfind('/'));
-  const Unpacked unpacked = TRY(unpack(archive, path, target, {call.has("force"), go_on}));
+  const Unpacked unpacked = TRY(unpack(archive, path, target, {call.has("force"), how.progress, how.is_database}));
   call.show_done(call.out(), "restored " + std::to_string(unpacked.files) +
                                  (unpacked.files == 1 ? " file, " : " files, ") + size_text(unpacked.size_bytes) +
                                  ", to " + target);
@@ -120,7 +121,14 @@ Status work_on_backup(CliCall& call, const BackupOptions& backup, const RestoreP
         return Error(ErrorCode::kNotFound,
                      point.time_ms ? "the backup has no files at that moment" : "the backup has no files");
       const std::unique_ptr<PastArchive> past = TRY(PastArchive::open(TRY(state)));
-      const Status done = work(past->archive(), [&] { return progress(0, 0); });
+      const auto is_database = [&](const std::string& name) {
+        const BackedUpDatabase* const database = find_database(session->summary(), name);
+        const int64_t then_ms = point.time_ms.value_or(INT64_MAX);
+        if (database == nullptr || database->spans.empty() || database->spans.front().first_ms > then_ms) return false;
+        return database->size_bytes != 0 || database->spans.back().last_ms > then_ms;
+      };
+      const Status done =
+          work(past->archive(), {.progress = [&] { return progress(0, 0); }, .is_database = is_database});
       return done.ok() ? name_databases(call, past->archive(), session->summary()) : past->explained(done.error());
     }));
     return true;
@@ -138,7 +146,12 @@ Status work_on_node(const Options& options, const ArchiveWork& work) {
   if (!TRY(posix_file_system()->exists(path))) return Error(ErrorCode::kNotFound, "this node has stored no files");
   const std::unique_ptr<Archive> archive = TRY(Archive::open_for_reading(path));
   TRY(archive->begin_reading());
-  return work(*archive, [] { return Status(); });
+  const auto is_database = [&](const std::string& name) {
+    const std::string wal = options.program.serve.dir + "/" + name + "-wal";
+    return posix_file_system()->info(options.data_dir + "/meta/" + escape_database_name(name)).ok() &&
+           posix_file_system()->info(wal).ok();
+  };
+  return work(*archive, {.is_database = is_database});
 }
 
 }  // namespace

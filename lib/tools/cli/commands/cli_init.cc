@@ -61,6 +61,8 @@ struct InitPlan {
   std::vector<std::string> directories{};  // of the application's files; absolute
   bool has_app_dir = false;                // the first one has the databases, too
   std::vector<std::string> excluded{};
+  std::vector<std::string> databases{};  // that this machine has there
+  UnitUser user{};
   uint64_t cluster_id = system_random()->nonzero_u64();
   std::string first_data = kAnyFirstData;
 
@@ -280,6 +282,7 @@ std::string init_durability_text(const InitPlan& plan) {
   const std::string waits = plan.command.empty() ? "A commit" : "A response";
   return "\n# " + waits + " waits for a majority, so a failover loses nothing.\ndurability:\n  level: quorum\n" +
          (plan.command.empty() ? "  # With 'litefs serve', only programs that 'litefs run' has started can write.\n"
+                                 "  # Nothing can bar the others from a new database, or while this node is down.\n"
                                  "  unguarded-writers: refuse\n"
                                : "  at: response\n");
 }
@@ -308,6 +311,7 @@ std::string init_config_text(const InitPlan& plan, const InitNode& node) {
   text << (plan.first_data == kAnyFirstData
                ? "# The cluster begins when every node has started once, with the databases that they bring.\n"
                : "# The cluster begins when every node has started once, with the databases of this node.\n")
+       << "# Remove first-data then, so that nodes without their volumes cannot begin a second, empty cluster.\n"
        << "cluster:\n  id: " << init_yaml_string(hex16(plan.cluster_id))
        << "\n  first-data: " << init_yaml_string(plan.first_data) << "\n\n";
   text << "lease:\n  type: raft\n  hostname: " << init_yaml_string(node.name) << "\n  advertise-url: " << url_of(node)
@@ -378,6 +382,7 @@ Result<std::string> look_at_application(InitPlan& plan) {
   const Options options = TRY(check_init_config(plan, first, init_config_text(plan, first)));
   const DirectorySurvey survey = TRY(survey_application(options));
   const std::string found = survey_text(options, survey);
+  plan.databases = survey.databases;
   if (plan.layout == InitLayout::kOneNode || (survey.files == 0 && survey.databases.empty())) return found;
   const auto source = std::ranges::find_if(plan.nodes, [&](const InitNode& node) {
     if (plan.first_data != kAnyFirstData) return plan.first_data == "http://" + node.address.text();
@@ -389,10 +394,23 @@ Result<std::string> look_at_application(InitPlan& plan) {
   return found + "The cluster begins with the data of " + source->name + ".\n\n";
 }
 
+Result<UnitUser> choose_unit_user(CliCall& call, const InitPlan& plan) {
+  if (call.has("user")) {
+    if (!plan.has_unit()) return call.wrong("-user is for the unit of an application on several machines");
+    const Result<UnitUser> named = parse_unit_user(call.value("user"));
+    return named.ok() ? named : call.wrong_value("-user: " + named.error().message());
+  }
+  std::vector<std::string> paths = plan.databases;
+  if (!plan.directories.empty()) paths.push_back(plan.directories.front());
+  return plan.has_unit() ? find_unit_user(paths) : UnitUser();
+}
+
 std::string init_service_steps(const InitPlan& plan) {
   if (plan.has_unit()) {
-    const std::string user = application_unit(plan.directories, "").user;
-    return "\nStop the application's own service. Each machine needs its program, and the user " + user +
+    const std::string& user = plan.user.name;
+    const std::string warning =
+        user == "root" ? "\nThe unit runs the application as root; -user names another user.\n" : "";
+    return warning + "\nStop the application's own service. Each machine needs its program, and the user " + user +
            ".\nThen start the node on each machine:\n  systemctl enable --now --no-block /etc/" + kInitUnitName +
            "\n\nOr, without systemd, as that user:\n  litefs serve\n";
   }
@@ -445,6 +463,8 @@ std::string init_next_steps(const InitPlan& plan, const std::string& can_lose) {
   } else if (plan.serves && plan.layout != InitLayout::kOneNode) {
     text << "Start applications by 'litefs run -- COMMAND', so that their commits wait for replicas.\n";
   }
+  if (plan.layout != InitLayout::kOneNode)
+    text << "Once the cluster runs, remove first-data from each configuration.\n";
   text << can_lose
        << (plan.layout == InitLayout::kOneNode && plan.backup_url.empty() ? " -backup URL mends that.\n" : "\n")
        << "Keep " << kInitSecretName << " private, and out of version control.\n";
@@ -466,6 +486,7 @@ std::string init_json(const InitPlan& plan) {
 Result<int> init_command(CliCall& call) {
   InitPlan plan = TRY(plan_init(call));
   const std::string found = TRY(look_at_application(plan));
+  plan.user = TRY(choose_unit_user(call, plan));
   const std::string secret = new_secret(*system_random()) + "\n";
   NewFiles files;
   std::string can_lose;
@@ -475,8 +496,8 @@ Result<int> init_command(CliCall& call) {
     TRY(files.write(node.directory + "/" + kInitConfigName, config, 0644));
     TRY(files.write(node.directory + "/" + kInitSecretName, secret, 0600));
     if (plan.has_unit())
-      TRY(files.write(node.directory + "/" + kInitUnitName, application_unit(plan.directories, absolute_path(".")).text,
-                      0644));
+      TRY(files.write(node.directory + "/" + kInitUnitName,
+                      application_unit(plan.user, plan.directories, absolute_path(".")), 0644));
     can_lose = what_can_be_lost(TRY(check_init_config(plan, node, config)));
     TRY(posix_file_system()->sync_directory(node.directory));
   }

@@ -82,7 +82,7 @@ Result<int> remove_kept(CliCall& call) {
       for (const std::string& id : ids) text += (text.empty() ? "" : ",") + percent_encode(id);
       return post_command("/kept/remove?id=" + text, context);
     }
-    for (const KeptCopy& copy : TRY(remove_kept_copies(files, context.node.data_dir(), ids)))
+    for (const KeptCopy& copy : TRY(remove_as_node_user(files, context.node.data_dir(), ids)))
       text += (text.empty() ? "removed " : ", ") + copy.id + " (" + printable(copy.name) + ")";
     return text;
   });

@@ -8,8 +8,8 @@
 #include "base/text_table.h"
 #include "base/unit_text.h"
 #include "db/apply/lost_pages.h"
-#include "db/apply/lost_state.h"
-#include "tools/files/lost_files.h"
+#include "db/kept/kept_copies.h"
+#include "db/kept/lost_state.h"
 #include "tools/kept/kept_export.h"
 
 namespace litefs {
@@ -145,7 +145,7 @@ Result<int> lost_command(CliCall& call) {
     pages.push_back(counted.ok() ? counted.value() : LostPages{.missing = entry.state.size_pages});
     if (!counted.ok()) states.unreadable.push_back(counted.error());
   }
-  const std::vector<LostBatch> batches = TRY(list_lost_files(data_dir));
+  const std::vector<LostBatch> batches = TRY(list_lost_files(*files, data_dir));
   std::string text = TRY(salvaged_as_text(*files, data_dir)) + lost_files_text(batches);
   if (text.empty() || !states.entries.empty()) text = lost_as_text(states, pages) + text;
   call.out() << (call.has("json") ? lost_as_json(states, pages, batches) : text) << std::flush;

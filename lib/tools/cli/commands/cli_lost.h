@@ -1,5 +1,5 @@
-// `litefs lost`: the states that a node kept before they were overwritten (db/apply/lost_state.h).
-// `litefs deleted`: those of databases that were deleted (db/apply/deleted_states.h).
+// `litefs lost`: the states that a node kept before they were overwritten (db/kept/lost_state.h).
+// `litefs deleted`: those of databases that were deleted (db/kept/deleted_states.h).
 // Thread rule: the main thread.
 #pragma once
 

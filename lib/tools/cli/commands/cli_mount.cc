@@ -60,7 +60,7 @@ Status take_file_flags(CliCall& call, ConfigSource& source) {
 Result<ConfigSource> source_of_replicate(CliCall& call) {
   const std::map<std::string, std::string> keys = {
       {"data", "data.dir"}, {"endpoint", "backup.endpoint"}, {"region", "backup.region"}, {"addr", "http.addr"},
-      {"seed-from", "backup.seed-from"}};
+      {"seed-from", "backup.seed-from"}, {"on-conflict", "data.on-conflict"}};
   const size_t count = call.words().size() - call.words_behind_dashes();
   const bool has_directory = call.has("app-dir");
   if (has_directory && count != 1) return call.wrong("-app-dir goes with one URL, and no database's path");

@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <functional>
 #include <thread>
+#include <utility>
 
 #include "env/data_layout.h"
 #include "env/descriptor.h"
@@ -94,21 +95,26 @@ bool holds_in_time(const std::function<bool()>& condition) {
   return true;
 }
 
-// Only a node writes the library. A program that began without it could never write, so this waits for the node.
-Status await_first_start(CliCall& call, const std::string& data_dir) {
+// Until a node has made its socket, the library holds no commit back. So this may wait for the node's first start.
+Result<PreloadNeed> find_preload_need(CliCall& call, const std::string& data_dir) {
+  const PreloadNeed of_node = preload_need(data_dir);
+  if (of_node == PreloadNeed::kRequired || call.has("data")) return of_node;
   const Result<LoadedConfig> config = load_config({.path = call.value("config"), .ignores_security_errors = true});
-  if (call.has("data") || !config.ok()) return {};
+  if (!config.ok()) return of_node;
   const Options& options = config.value().options;
   const auto is_embedded = [&] { return access((data_dir + "/" + kIpcSocketName).c_str(), F_OK) == 0; };
-  if (!options.fuse_dir.empty() || !needs_preload(options) || is_embedded()) return {};
+  if (!options.program.serve.offers_preload && !needs_preload(options)) return PreloadNeed::kNone;
+  if (!options.fuse_dir.empty() || is_embedded()) return of_node;
+  if (!needs_preload(options)) return PreloadNeed::kOptional;
   const std::string trouble = "'litefs serve' has not run in " + data_dir;
   if (!options.durability.refuses_unguarded || options.durability.is_all_async()) {
     call.err() << "litefs: warning: " << trouble << ", so commits to plain files will not wait for replicas"
                << std::endl;
-    return {};
+    return PreloadNeed::kOptional;
   }
   tell_step(call, "waiting for the first start of the node");
-  if (holds_in_time([&] { return wants_preload(data_dir) || is_embedded(); })) return {};
+  if (holds_in_time([&] { return preload_need(data_dir) == PreloadNeed::kRequired || is_embedded(); }))
+    return preload_need(data_dir);
   return Error(ErrorCode::kUnavailable, trouble + ", so the command could not write. Start the node first");
 }
 
@@ -117,7 +123,8 @@ Status await_first_start(CliCall& call, const std::string& data_dir) {
 Status await_shared_locks(CliCall& call, const std::string& data_dir) {
   const auto has = [&](const std::string& name) { return access((data_dir + "/" + name).c_str(), F_OK) == 0; };
   const auto sees_node = [&] { 
-    return access((sockets_dir(data_dir) + "/" + kStatusSocketName).c_str(), F_OK) == 0 || wants_preload(data_dir);
+    return access((sockets_dir(data_dir) + "/" + kStatusSocketName).c_str(), F_OK) == 0 ||
+           preload_need(data_dir) != PreloadNeed::kNone;
   };
   if (sees_node() || (!has("db/.role") && !has(".role"))) return {};
   const Result<LockSupport> locks = probe_locks(databases_dir(data_dir));
@@ -137,7 +144,8 @@ std::vector<Options> choose_among_stores(CliCall& call) {
   for (const Options& node : list.of_stores) {
     const bool is_halted = absolute_path(call.value("with-halt-lock-on")) ==
                            node.program.serve.dir + "/" + fixed_path_of(node.program.serve.choice.patterns.front());
-    if (wants_preload(node.data_dir) && (call.store_dir().empty() || is_halted)) call.set_store_dir(node.data_dir);
+    if (preload_need(node.data_dir) != PreloadNeed::kNone && (call.store_dir().empty() || is_halted))
+      call.set_store_dir(node.data_dir);
   }
   return list.of_stores;
 }
@@ -146,15 +154,21 @@ Status set_preload(CliCall& call, const std::vector<Options>& of_stores) {
   const Result<std::string> data_dir = call.data_dir();
   if (!data_dir.ok() || data_dir.value().empty()) return {};  // the command may need no node
   TRY(await_shared_locks(call, data_dir.value()));
-  if (!wants_preload(data_dir.value())) TRY(await_first_start(call, data_dir.value()));
-  if (!wants_preload(data_dir.value())) return {};
-  std::vector<std::string> variables = TRY(preload_variables(data_dir.value()));
+  const PreloadNeed need = TRY(find_preload_need(call, data_dir.value()));
+  if (need == PreloadNeed::kNone) return {};
+  Result<std::vector<std::string>> found = preload_variables(data_dir.value(), need);
+  if (!found.ok() && need == PreloadNeed::kOptional) {
+    call.err() << "litefs: warning: " << found.error().message() << std::endl;
+    return {};
+  }
+  std::vector<std::string> variables = TRY(std::move(found));
   if (!of_stores.empty()) variables.push_back(data_dirs_variable(of_stores));
+  if (!of_stores.empty()) variables.push_back(waiting_nodes_variable(of_stores));
   for (const std::string& variable : variables) {
     const size_t end = variable.find('=');
     setenv(variable.substr(0, end).c_str(), &variable[end + 1], 1);  // NOLINT(concurrency-mt-unsafe): one thread
   }
-  tell_step(call, "commits wait through the preloaded library");
+  tell_step(call, "the command gets the preloaded library");
   return {};
 }
 

@@ -5,7 +5,7 @@
 
 #include "base/text_table.h"
 #include "base/time_text.h"
-#include "db/apply/lost_state.h"
+#include "db/kept/lost_state.h"
 #include "node/incidents/timeline_file.h"
 #include "node/status/situation_text.h"
 #include "node/status/status_view.h"

@@ -94,9 +94,10 @@ Result<int> sync_command(CliCall& call) {
   const Result<std::string> answer = job.ok() ? post_sync(node, timeout, job.value()) : job;
   if (!answer.ok()) return answer.error().with_context("the last commits are not confirmed");
   const Json reached = TRY(parse_answer(answer.value()));
-  call.show_done(call.out(), reached["has_waited"].is_true()
-                                 ? "all commits have reached their durability (" + reached["durability"].text() + ")"
-                                 : "nothing was waited for, as durability.level is async");
+  std::string text = "all commits have reached their durability (" + reached["durability"].text() + ")";
+  if (job.value().starts_with("&caller=")) text += ", except those that were set aside, as an earlier sync has said";
+  call.show_done(call.out(),
+                 reached["has_waited"].is_true() ? text : "nothing was waited for, as durability.level is async");
   return 0;
 }
 

@@ -39,6 +39,9 @@ Status find_running_node(CliCall& call, Examination& exam) {
     if (!exam.data_dir.empty()) exam.node_process = find_node_process(exam.data_dir);
   } else if (call.has("url")) {
     exam.problem("node", report.error().message(), "run 'litefs doctor' on its machine");
+  } else if (!exam.data_dir.empty() && report.error().code() == ErrorCode::kNotFound &&
+             is_data_dir_locked(exam.data_dir)) {
+    exam.warning("node", report.error().message(), "run this in the node's container; else see the node's log");
   } else if (exam.data_dir.empty() || report.error().code() == ErrorCode::kNotFound) {
     exam.warning("node", "it does not run",
                  call.mount().exists() ? "start it with 'litefs serve' or 'litefs mount'"

@@ -3,12 +3,12 @@
 #include <set>
 
 #include "base/error_cause.h"
-#include "db/apply/lost_state.h"
+#include "db/kept/kept_copies.h"
+#include "db/kept/lost_state.h"
 #include "litefs/litefs.h"
 #include "node/status/loss.h"
 #include "node/status/situation_text.h"
 #include "tools/cli/commands/doctor.h"
-#include "tools/files/lost_files.h"
 
 namespace litefs {
 namespace {
@@ -75,8 +75,8 @@ void examine_situation(Examination& exam) {
     const bool is_own = hex16(problem->node.value) == (*exam.status)["node_id"].text();
     if (is_own && problem->kind != event_kind::kApplication && problem->kind != "proxy") continue;
     const std::string what = "on " + problem->hostname + ": " + problem->what;
-    problem->severity == Severity::kOutage && situation.is_outage() ? exam.problem(problem->kind, what, problem->remedy)
-                                                                    : exam.warning(problem->kind, what, problem->remedy);
+    problem->severity == Severity::kOutage&& situation.is_outage() ? exam.problem(problem->kind, what, problem->remedy)
+                                                                   : exam.warning(problem->kind, what, problem->remedy);
   }
   if (const TimelineEvent* exit = situation.last_exit(); exit && now_ms - exit->at_ms < Situation::kRecentMs) {
     exam.warning("application",
@@ -92,6 +92,13 @@ void examine_lost_states(Examination& exam) {
   exam.warning("databases",
                "overwritten states that only this node had: " + std::to_string(lost.value().entries.size()),
                "see with 'litefs kept list' whether you need them");
+}
+
+void examine_first_data(Examination& exam) {
+  if (!exam.options || exam.options->lease.first_data.empty() || !exam.status) return;
+  if ((*exam.status)["role"].text() != "primary" && !(*exam.status)["primary"]["connected"].is_true()) return;
+  exam.warning("lease", "cluster.first-data is still set, so nodes without their data could begin a second cluster",
+               "remove that key from each node's configuration; that needs no restart");
 }
 
 // Without a running node the voters are those that the configuration names.
@@ -260,7 +267,7 @@ void examine_coordinator(Examination& exam, const std::string& url) {
 
 void examine_files(Examination& exam) {
   const Result<std::vector<LostBatch>> lost =
-      exam.data_dir.empty() ? std::vector<LostBatch>() : list_lost_files(exam.data_dir);
+      exam.data_dir.empty() ? std::vector<LostBatch>() : list_lost_files(*posix_file_system(), exam.data_dir);
   if (lost.ok() && !lost.value().empty()) {
     exam.warning("files", "files that the cluster does not have were put aside",
                  "see with 'litefs kept list' whether you need them");
@@ -270,6 +277,8 @@ void examine_files(Examination& exam) {
   if (const std::string error = files["error"].text(); !error.empty())
     return exam.problem("files", error, FilesStatus::kRemedy);
   exam.ok("files", "files.dir is replicated");
+  if (const std::string warning = files["warning"].text(); !warning.empty())
+    exam.warning("files", warning, "see whether that is meant");
   for (const Json& path : files["open"].items()) {
     exam.warning("files", path.text() + " stays open, so a failover can lose its last writes",
                  "if it is a log or a cache, name it in files.exclude");
@@ -304,6 +313,7 @@ Status examine_cluster(Examination& exam) {
   examine_files(exam);
   if (!exam.data_dir.empty()) examine_lost_states(exam);
   examine_voters(exam);
+  examine_first_data(exam);
   for (const std::string& url : urls_to_examine(exam)) examine_peer(exam, url);
   if (!exam.options || !exam.options->lease.elects()) return {};
   for (const std::string& url : exam.options->lease.coordinator.urls) examine_coordinator(exam, url);

@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <sstream>
 
@@ -43,6 +44,14 @@ std::string unit_word(const std::string& text) {
     quoted.append(c == '$' ? 2 : 1, c);
   }
   return quoted + "\"";
+}
+
+// `file_gid` stands in for the group of a user that this machine does not know, unless it is root's.
+UnitUser unit_user_of(uid_t uid, gid_t file_gid) {
+  const passwd* const user = getpwuid(uid);  // NOLINT(concurrency-mt-unsafe): one thread
+  const gid_t gid = user ? user->pw_gid : file_gid != 0 ? file_gid : uid;
+  const group* const group = getgrgid(gid);  // NOLINT(concurrency-mt-unsafe)
+  return {user ? user->pw_name : std::to_string(uid), group ? group->gr_name : std::to_string(gid)};
 }
 
 }  // namespace
@@ -102,27 +111,48 @@ std::vector<std::string> with_absolute_program(std::vector<std::string> command)
   return command;
 }
 
-InitUnit application_unit(const std::vector<std::string>& directories, const std::string& working_directory) {
-  struct stat owner = {};
-  if (directories.empty() || stat(directories.front().c_str(), &owner) != 0)
-    std::tie(owner.st_uid, owner.st_gid) = std::pair(getuid(), getgid());
-  const passwd* const user = getpwuid(owner.st_uid);  // NOLINT(concurrency-mt-unsafe): one thread
-  const group* const group = getgrgid(owner.st_gid);  // NOLINT(concurrency-mt-unsafe)
-  InitUnit unit{user ? user->pw_name : std::to_string(owner.st_uid),
-                group ? group->gr_name : std::to_string(owner.st_gid), ""};
+Result<UnitUser> parse_unit_user(const std::string& text) {
+  const size_t colon = text.find(':');
+  const UnitUser given{text.substr(0, colon), colon == std::string::npos ? text : text.substr(colon + 1)};
+  for (const std::string& name : {given.name, given.group}) {
+    if (name.empty() || name[0] == '-' ||
+        !std::ranges::all_of(name, [](char c) { return is_alphanumeric_or(c, "._-"); }))
+      return Error(ErrorCode::kInvalid, "'" + printable(text) + "' is not USER or USER:GROUP");
+  }
+  const passwd* const known = getpwnam(text.c_str());  // NOLINT(concurrency-mt-unsafe): one thread
+  return known ? unit_user_of(known->pw_uid, known->pw_gid) : given;
+}
+
+Result<UnitUser> find_unit_user(const std::vector<std::string>& paths) {
+  uid_t uid = getuid();
+  std::string shared;
+  for (const std::string& path : paths) {
+    struct stat file = {};
+    if (stat(path.c_str(), &file) != 0) continue;
+    if (file.st_uid != 0) return unit_user_of(file.st_uid, file.st_gid);
+    if (file.st_gid != 0 && (file.st_mode & S_IWGRP) != 0) shared = path;
+    uid = 0;
+  }
+  if (shared.empty()) return unit_user_of(uid, getgid());
+  return Error(ErrorCode::kInvalid,
+               "root owns " + printable(shared) + ", but a group may write it: name the application's user with -user");
+}
+
+std::string application_unit(const UnitUser& user, const std::vector<std::string>& directories,
+                             const std::string& working_directory) {
   std::error_code unknown;
   std::ostringstream text;
   text << "# Runs the node, which runs the application while it is the primary.\n"
        << "[Unit]\nDescription=An application on replicated SQLite\nWants=network-online.target\n"
        << "After=network-online.target\nConflicts=litefs-serve.service litefs-mount.service\nStartLimitIntervalSec=0\n";
   for (const std::string& directory : directories) text << "RequiresMountsFor=" << unit_word(directory) << "\n";
-  text << "\n[Service]\nType=notify\nUser=" << unit.user << "\nGroup=" << unit.group << "\n"
+  text << "\n[Service]\nType=notify\nUser=" << user.name << "\nGroup=" << user.group << "\n"
        << "# Copy the Environment lines of the application's former unit here.\nEnvironment=HOSTNAME=%H\n"
        << "WorkingDirectory=-" << unit_value(working_directory) << "\nStateDirectory=litefs\n"
-       << "ExecStartPre=+chown " << unit.user << " /etc/litefs.yml /etc/litefs.secret\n";
+       << "ExecStartPre=+chown " << user.name << " /etc/litefs.yml /etc/litefs.secret\n";
   for (const std::string& directory : directories) {
     text << "ExecStartPre=+mkdir -p " << unit_word(directory) << "\n"
-         << "ExecStartPre=-+chown --from=root " << unit.user << ":" << unit.group << " " << unit_word(directory)
+         << "ExecStartPre=-+chown --from=root " << user.name << ":" << user.group << " " << unit_word(directory)
          << "\n";
   }
   text << "ExecStart=" << unit_word(std::filesystem::read_symlink("/proc/self/exe", unknown))
@@ -131,8 +161,7 @@ InitUnit application_unit(const std::vector<std::string>& directories, const std
        << "# A replica has started when it has caught up. The node stops the application itself.\n"
        << "TimeoutStartSec=infinity\nKillMode=mixed\nTimeoutStopSec=6min\nSuccessExitStatus=143\nDelegate=yes\n\n"
        << "[Install]\nWantedBy=multi-user.target\n";
-  unit.text = text.str();
-  return unit;
+  return text.str();
 }
 
 }  // namespace litefs

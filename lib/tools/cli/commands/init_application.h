@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "config/options.h"
-#include "tools/files/survey.h"
+#include "files/survey.h"
 
 namespace litefs {
 
@@ -24,13 +24,19 @@ bool is_this_machine(const std::string& host);
 // The command with its program's absolute path, as a service has another PATH and working directory.
 std::vector<std::string> with_absolute_program(std::vector<std::string> command);
 
-struct InitUnit {
-  std::string user;  // these two as names, if this machine knows them
-  std::string group;
-  std::string text;
+// Names, or numbers if this machine has no names for them.
+struct UnitUser {
+  std::string name{};
+  std::string group{};
 };
-// It runs as the owner of the first directory, or else as this user. The package's unit keeps its service from all
-// files but the node's own, which suits no application.
-InitUnit application_unit(const std::vector<std::string>& directories, const std::string& working_directory);
+// From USER or USER:GROUP. The user need not exist on this machine.
+Result<UnitUser> parse_unit_user(const std::string& text);
+// The first owner of these files and directories who is not root, with that user's own group. Root only if it has all
+// of them to itself; kInvalid if it shares one with a group. If none of them exists, the user of this process.
+Result<UnitUser> find_unit_user(const std::vector<std::string>& paths);
+
+// The package's unit keeps its service from all files but the node's own, which suits no application.
+std::string application_unit(const UnitUser& user, const std::vector<std::string>& directories,
+                             const std::string& working_directory);
 
 }  // namespace litefs

@@ -12,6 +12,7 @@ tools_sources += files(
   'cli_lost.cc',
   'cli_mount.cc',
   'cli_page.cc',
+  'cli_resolve.cc',
   'cli_roles.cc',
   'cli_run.cc',
   'cli_security.cc',

@@ -3,6 +3,7 @@
 #include "tools/cli/commands/cli_history.h"
 #include "tools/cli/commands/cli_kept.h"
 #include "tools/cli/commands/cli_lost.h"
+#include "tools/cli/commands/cli_resolve.h"
 #include "tools/cli/commands/cli_transfer.h"
 #include "tools/cli/table/tasks.h"
 
@@ -57,10 +58,11 @@ cannot restore a database, it restores the others and exits with 1.
 Run -into-cluster on the primary, or with -url. Applications may keep the database open. The command first waits
 until the store has the present state, so that you can go back.
 
-Litestream's form leaves .NAME-restored beside the file, so that the next start takes the file as a write, unless
-the database has had a commit since. It removes an unused -shm, and an empty -wal or -journal. If the database's
-file is gone, it renames a -wal or -journal that has content. A file that fails -integrity-check is renamed to
-FILE.damaged.)",
+A node that starts on the file takes it as a write, unless the database has had a commit since. For that the file
+gets an extended attribute, and Litestream's form also leaves .NAME-restored beside it.
+
+That form removes an unused -shm, and an empty -wal or -journal. If the database's file is gone, it renames a -wal or
+-journal that has content. A file that fails -integrity-check is renamed to FILE.damaged.)",
           .run = restore_command};
 }
 
@@ -277,12 +279,27 @@ with the owner and mode that it had. Run it on the primary.)",
           .run = undelete_command};
 }
 
+CliCommand resolve_entry() {
+  return {.name = "resolve",
+          .summary = "choose between a changed file and its backup",
+          .forms = {"-keep CHOICE DB_PATH"},
+          .about = R"(A node refuses to start if a database's file and its backup have both changed. This tells the
+next start which of them to go on from. The choice holds once, and only while the file stays as it is.)",
+          .terms = {{"-keep CHOICE",
+                     "file: it becomes the newest state, and the other stays in the backup. backup: the file is put "
+                     "aside, where 'litefs kept list' shows it"},
+                    kJsonFlag},
+          .notes = R"(Before you keep the file, stop any other node that writes to this backup. The key
+data.on-conflict makes the choice for every start.)",
+          .run = resolve_command};
+}
+
 }  // namespace
 
 CliTask recover_task() {
   return {.title = "Get data back",
           .commands = {restore_entry(), undo_entry(), kept_entry(), history_entry(), diff_entry(), backup_entry(),
-                       files_entry(), lost_entry(), deleted_entry(), undelete_entry()},
+                       files_entry(), lost_entry(), deleted_entry(), undelete_entry(), resolve_entry()},
           .main_count = 3};
 }
 

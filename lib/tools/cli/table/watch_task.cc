@@ -200,8 +200,8 @@ CliCommand sync_entry() {
           .forms = {""},
           .about = R"(Waits until everything that is committed on this primary has reached durability.level. It is
 for programs whose results do not pass the proxy. Exits with 1 if that fails, or if the node has set writes aside
-since the calling job began. It tells of such a loss once, and has to guess when the job began: 'litefs run -sync'
-knows.)",
+since the calling job began. Repeat the job then. The command has to guess when the job began:
+'litefs run -sync' knows.)",
           .terms = {{"-timeout DURATION", "how long to wait (durability.timeout)"},
                     kConfigFlag,
                     kDataFlag,

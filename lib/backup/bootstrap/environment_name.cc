@@ -1,0 +1,46 @@
+#include "backup/bootstrap/environment_name.h"
+
+#include <chrono>
+#include <memory>
+#include <string>
+
+#include "backup/bootstrap/local_data.h"
+#include "backup/bootstrap/store_access.h"
+#include "base/bytes.h"
+#include "base/text_table.h"
+
+namespace litefs {
+namespace {
+
+// A store that is away delays a node that has data by this much.
+constexpr std::chrono::milliseconds kEnvironmentAnswerMax{2000};
+
+}  // namespace
+
+Status check_environment_name(const NodeEnvironment& environment, const Options& options,
+                              const std::function<bool()>& is_cancelled) {
+  const BackupOptions& backup = options.backup;
+  if (!backup.is_on() || backup.environment.empty() || !options.candidate) return {};
+  const bool is_new = !TRY(has_any_history(environment.files, options.data_dir));
+  StoreAccess::Patience patience{is_cancelled};
+  if (!is_new) patience.time_max = kEnvironmentAnswerMax;
+  const std::unique_ptr<StoreAccess> store = TRY(StoreAccess::open(environment, backup, ""));
+  bool is_refused = false;
+  Status checked = store->run(patience, "this node asks which environment its backup is of", [&]() -> Status {
+    const Bytes stored = TRY(store->agree_on(backup, "environment", as_bytes(backup.environment)));
+    const std::string owner(stored.begin(), stored.end());
+    if (owner == backup.environment) return {};
+    is_refused = is_new;
+    return Error(ErrorCode::kInvalid,
+                 "the backup at " + backup.url + " is of the environment '" + printable(owner) +
+                     "', and this node of '" + printable(backup.environment) +
+                     "'. Give a preview its own backup.url, which backup.seed-from can fill. If this node is to "
+                     "continue that backup, remove the object 'environment' there");
+  });
+  if (checked.ok() || is_refused || checked.error().code() == ErrorCode::kCancelled) return checked;
+  // A store that refuses this request takes no upload either, and the uploader reports that.
+  environment.log.warning("the backup's environment is not confirmed").error(checked.error());
+  return {};
+}
+
+}  // namespace litefs

@@ -1,0 +1,79 @@
+#include "db/kept/replaced_state.h"
+
+#include "base/unit_text.h"
+#include "changelog/page_codec.h"
+#include "db/kept/lost_state.h"
+#include "db/state/directories.h"
+#include "db/state/page_hashes.h"
+#include "db/state/paths.h"
+#include "env/clock.h"
+#include "env/data_entries.h"
+#include "sqlite/file_owner.h"
+
+namespace litefs {
+namespace {
+
+constexpr uint64_t kRoomForCommitsBytes = 4U << 20;
+// The database comes last, as it makes the state count.
+constexpr const char* kReplacedSuffixes[] = {"-wal", "-journal", ""};
+
+}  // namespace
+
+Status check_room_for_copy(File& file, uint64_t size_bytes) {
+  const uint64_t free_bytes = TRY(file.free_bytes());
+  // Some file systems report no size at all.
+  if (free_bytes >= size_bytes + kRoomForCommitsBytes || TRY(file.capacity_bytes()) == 0) return {};
+  return Error(ErrorCode::kNoSpace, directory_of(file.path()) + " has " + size_text(free_bytes) +
+                                        " free, which is too little for a copy of " + size_text(size_bytes));
+}
+
+Status write_synced_copy(FileSystem& files, File& from, const std::string& to) {
+  const std::unique_ptr<File> copy = TRY(files.open(to, OpenMode::kCreateNew));
+  if (!copy->clone_from(from).ok()) {
+    TRY(check_room_for_copy(*copy, TRY(from.info()).size_bytes));
+    TRY(copy_content(from, *copy));
+  }
+  return copy->sync();
+}
+
+Status ReplacedState::keep(Clock& clock, Random& random) {
+  const std::string path = DatabasePaths(data_dir_, name_).database();
+  if (!TRY(files_.exists(path))) return {};
+  const FileInfo database = TRY(files_.info(path));
+  if (database.size_bytes == 0) return {};
+  const std::string directory = data_dir_ + "/" + kReplacedEntry;
+  const std::string partial = directory + "/partial-" + hex16(page_hash(0, as_bytes(name_)).value);
+  const auto copy_all = [&]() -> Status {
+    TRY(make_private_directory(files_, directory));
+    for (const char* suffix : kReplacedSuffixes) {
+      TRY(files_.remove_if_there(partial + suffix));
+      sources_.push_back(TRY(files_.open_if_there(path + suffix, OpenMode::kReadOnly)));
+      if (sources_.back()) TRY(write_synced_copy(files_, *sources_.back(), partial + suffix));
+    }
+    return publish(partial, database, clock, random);
+  };
+  const Status kept = copy_all();
+  if (kept.ok()) return {};
+  for (const char* suffix : kReplacedSuffixes) static_cast<void>(files_.remove_if_there(partial + suffix).ok());
+  return kept.error().with_context("the present state of '" + name_ + "' cannot be kept");
+}
+
+Status ReplacedState::publish(const std::string& partial, const FileInfo& database, Clock& clock, Random& random) {
+  LostState manifest;
+  manifest.database = name_;
+  manifest.kept_wall_ms = clock.wall_ms();
+  manifest.why = "a restore or an import took its place";
+  manifest.page_size = kPageBytesMax;  // a manifest needs one, and the file may have no header
+  const std::string directory = directory_of(partial), key = hex16(random.nonzero_u64());
+  // A user who may not give the file away still keeps its content.
+  static_cast<void>(give_permissions(files_, partial, database.permissions()).ok());
+  TRY(files_.write_atomically(lost_manifest_path(directory, key), manifest.encode()));
+  for (const char* suffix : kReplacedSuffixes) {
+    if (TRY(files_.exists(partial + suffix)))
+      TRY(files_.rename(partial + suffix, lost_image_path(directory, key) + suffix));
+  }
+  TRY(files_.sync_directory(directory));
+  return files_.sync_directory(data_dir_);
+}
+
+}  // namespace litefs

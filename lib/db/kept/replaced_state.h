@@ -1,0 +1,47 @@
+// Keeps the state of a database that `litefs kept restore` or `litefs import -keep` is about to replace.
+//
+// DATA/replaced has the same files as DATA/deleted (db/kept/deleted_states.h), but no limit of age or size applies:
+// a state stays until a user removes it. The files are copied as they are, so a damaged database can be kept too.
+//
+//   1. The database and its -wal or -journal are copied to names that depend only on the database. After a crash the
+//      next attempt overwrites them.
+//   2. The manifest is written.
+//   3. The copies get their names, the database last. A state without its database is not listed.
+//
+// Thread rule: one thread at a time.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "env/clock.h"
+#include "env/file.h"
+
+namespace litefs {
+
+// Fails with kNoSpace unless `size_bytes` more in `file` leave room for the commits of a node on the same disk.
+Status check_room_for_copy(File& file, uint64_t size_bytes);
+// Copies `from` to a new file, and syncs that.
+Status write_synced_copy(FileSystem& files, File& from, const std::string& to);
+
+// Closing any descriptor of a file drops the process's locks on it. So this object keeps the database open, and must
+// outlive the SQLite connection that holds the write lock.
+class ReplacedState {
+ public:
+  ReplacedState(FileSystem& files, std::string data_dir, std::string name)
+      : files_(files), data_dir_(std::move(data_dir)), name_(std::move(name)) {}
+
+  // No other process may write the database meanwhile. Does nothing if its file is missing or empty.
+  Status keep(Clock& clock, Random& random);
+
+ private:
+  Status publish(const std::string& partial, const FileInfo& database, Clock& clock, Random& random);
+
+  FileSystem& files_;
+  const std::string data_dir_;
+  const std::string name_;
+  std::vector<std::unique_ptr<File>> sources_;
+};
+
+}  // namespace litefs

@@ -1,0 +1,348 @@
+#include "files/changes.h"
+
+#include <algorithm>
+#include <cerrno>
+
+#include "env/file.h"
+#include "sqlite/file_name.h"
+
+namespace litefs {
+namespace {
+
+constexpr uint32_t kWatchedEvents = IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE | IN_MOVED_FROM | IN_MOVED_TO | IN_CREATE |
+                                    IN_DELETE | IN_DELETE_SELF | IN_MOVE_SELF | IN_EXCL_UNLINK | IN_ONLYDIR;
+constexpr int64_t kTroubleRetryMs = 1000;
+constexpr int64_t kForeignRetryMs = 60'000;
+
+}  // namespace
+
+void Need::add(const Need& other) {
+  is_owed = is_owed || other.is_owed;
+  must_read = must_read || other.must_read;
+  is_deep = is_deep || other.is_deep;
+  is_awaited = is_awaited || other.is_awaited;
+  is_unwatched = is_unwatched || other.is_unwatched;
+  is_thorough = is_thorough || other.is_thorough;
+}
+
+// ---- watches ----
+
+Status Changes::watch(const std::string& path, const Place& place) {
+  const Descriptor opened = TRY(place.open(FileEntry::Kind::kDirectory));
+  const std::string link = "/proc/self/fd/" + std::to_string(opened.get());
+  const int watch = inotify_add_watch(queue_.inotify(), link.c_str(), kWatchedEvents);
+  if (watch < 0 && errno != ENOSPC) return Error(ErrorCode::kUnavailable, place.error("watch").message());
+  if (watch < 0) {
+    unwatched_.insert(path);
+  } else {
+    watched_[watch] = path;
+    unwatched_.erase(path);
+  }
+  removed_roots_.erase(path);
+  return {};
+}
+
+// Those that are still there try again for a watch.
+void Changes::owe_unwatched_directories() {
+  for (const std::string& path : std::exchange(unwatched_, {})) owe(path, {.is_deep = true});
+}
+
+Result<std::vector<std::string>> Changes::look_into(const std::string& path, const Need& need,
+                                                    const KnownFiles& known) {
+  if (tree_.is_hollow(path)) return std::vector<std::string>();
+  const Place place = TRY(tree_.place(path));
+  TRY(watch(path, place));
+  const Descriptor directory = TRY(place.open(FileEntry::Kind::kDirectory));
+  std::vector<std::string> names = TRY(place.list()), owed;
+  std::ranges::sort(names);
+  const std::string start = path + "/";
+  for (const std::string& name : names) {
+    std::string child = start + name;
+    const auto found = known.find(child);
+    if (found == known.end() ? tree_.is_left_out(child) : !need.is_deep) continue;
+    queue_.add_progress();
+    const std::optional<FileStamp> stamp = TRY(stamp_at(directory.get(), name.c_str(), tree_.shown(child)));
+    const bool is_directory = stamp && stamp->is_directory();
+    const bool is_same = found != known.end() && stamp == found->second.stamp && !found->second.is_recent;
+    if (is_same && !is_directory && !tree_.is_left_out(child)) continue;
+    const auto changed = changes_.find(child);
+    if (changed != changes_.end() && changed->second.is_open) continue;
+    owe(child, {.must_read = true,
+                .is_deep = is_directory,
+                .is_awaited = need.is_awaited,
+                .is_unwatched = !is_directory && unwatched_.contains(path)});
+    owed.push_back(std::move(child));
+  }
+  for (auto [at, end] = range_below(known, path); at != end; ++at) {
+    const std::string_view name = std::string_view(at->first).substr(start.size());
+    if (name.find('/') != std::string::npos || std::binary_search(names.begin(), names.end(), name)) continue;
+    owe(at->first, {.is_awaited = need.is_awaited});
+    owed.push_back(at->first);
+  }
+  return owed;
+}
+
+// ---- events ----
+
+void Changes::read_events() {
+  const int64_t began_ns = file_clock_ns();
+  queue_.drain([this](const inotify_event& event) { return take_event(event); });
+  take_departure();
+  drained_ns_ = began_ns;
+}
+
+bool Changes::take_event(const inotify_event& event) {
+  if (event.mask & IN_Q_OVERFLOW) {
+    // A close may have been dropped.
+    for (auto& [path, change] : changes_) {
+      spoil(change);
+      if (std::exchange(change.is_open, false)) change.need.add({.must_read = true});
+      change.is_late = false;
+    }
+    for (const FileTree::Root& root : tree_.roots()) owe(root.key, {.is_deep = true});
+    return false;
+  }
+  const auto found = watched_.find(event.wd);
+  if (found == watched_.end()) return false;
+  if (event.len != 0) return take_event_of_name(event, found->second + "/" + event.name);
+  const std::string path = found->second;
+  has_unmount_ = has_unmount_ || (event.mask & IN_UNMOUNT) != 0;
+  if (event.mask & IN_IGNORED) watched_.erase(found);
+  if (!is_root_path(path)) return false;  // its parent tells the same
+  if (event.mask & IN_ATTRIB) owe(path, {});
+  if (event.mask & (IN_DELETE_SELF | IN_MOVE_SELF)) {
+    take_departure();
+    departure_ = Departure{0, path, true};
+    take_departure();
+    removed_roots_.insert(path);
+  }
+  return false;
+}
+
+bool Changes::take_event_of_name(const inotify_event& event, const std::string& path) {
+  const bool is_directory = (event.mask & IN_ISDIR) != 0;
+  const bool is_of_content = (event.mask & (IN_MODIFY | IN_CLOSE_WRITE | IN_ATTRIB)) != 0;
+  if (tree_.is_left_out(path, is_directory)) return true;
+  const FileKind kind = is_directory ? FileKind::kShm : FileName::parse(path).kind;
+  const bool may_be_databases = !is_directory && (is_of_content || kind != FileKind::kDatabase);
+  if (may_be_databases && tree_.is_reserved(path) && tree_.use_of(path) == FileTree::Use::kDatabase) return true;
+  if ((kind == FileKind::kJournal || kind == FileKind::kWal) && (event.mask & IN_DELETE)) tree_.note_journal(path);
+  if (event.mask & IN_MODIFY) return is_directory || take_write(path);
+  if ((event.mask & IN_MOVED_TO) && departure_ && departure_->cookie == event.cookie) {
+    const Departure from = *departure_;
+    departure_.reset();
+    take_move(from, path);
+    return false;
+  }
+  take_departure();
+  if (event.mask & IN_MOVED_FROM) {
+    departure_ = Departure{event.cookie, path, is_directory};
+    return false;
+  }
+  Change& change = change_of(path);
+  if (event.mask & IN_ATTRIB) {
+    if (!change.is_late) owe(path, {});
+    return false;
+  }
+  change.is_open = change.is_late = false;
+  if ((event.mask & IN_CLOSE_WRITE) == 0) logs_.erase(path);
+  owe(path, {.must_read = true, .is_deep = is_directory});
+  return false;
+}
+
+bool Changes::take_write(const std::string& path) {
+  take_departure();
+  Change& change = change_of(path);
+  if (change.is_open) return true;
+  if (!change.is_tolerant) spoil(change);
+  change.is_open = true;
+  change.is_held = false;
+  change.is_late = is_log(path);
+  if (change.is_late) change.due_ms = steady_ms() + kLateCopyMs;
+  change.need.add({.is_owed = !change.is_late, .must_read = true});
+  return false;
+}
+
+// A name has been renamed to a place that is not watched.
+void Changes::take_departure() {
+  if (!departure_) return;
+  const Departure gone = *departure_;
+  departure_.reset();
+  if (gone.is_directory) {
+    std::erase_if(watched_, [&](const auto& watch) {
+      const bool has_left = is_at_or_below(watch.second, gone.path);
+      if (has_left) inotify_rm_watch(queue_.inotify(), watch.first);
+      return has_left;
+    });
+  }
+  change_of(gone.path).is_open = false;
+  logs_.erase(gone.path);
+  owe(gone.path, {.must_read = true, .is_deep = gone.is_directory});
+}
+
+void Changes::take_move(const Departure& from, const std::string& to) {
+  const auto moved = [&](const std::string& path) { return to + path.substr(from.path.size()); };
+  std::vector<std::string> paths;
+  if (changes_.contains(from.path)) paths.push_back(from.path);
+  if (paths.empty() || from.is_directory) moves_.push_back({from.path, to});
+  if (from.is_directory) {
+    for (auto& [watch, path] : watched_) {
+      if (is_at_or_below(path, from.path)) path = moved(path);
+    }
+    for (auto [at, end] = range_below(changes_, to); at != end; ++at) spoil(at->second);
+    for (auto [at, end] = range_below(changes_, from.path); at != end; ++at) paths.push_back(at->first);
+  }
+  change_of(to).is_open = change_of(to).is_late = false;
+  for (const std::string& path : {from.path, to}) logs_.erase(path);
+  for (const std::string& path : paths) {
+    Change source = std::move(changes_.extract(path).mapped());
+    spoil(source);
+    Change& target = change_of(moved(path));
+    target.need.add(source.need);
+    target.is_open = source.is_open;
+    target.need.add({.is_thorough = true});  // its old name is about to leave the archive
+    target.since_file_ns = std::min(target.since_file_ns, source.since_file_ns);
+  }
+  const bool is_awaited = change_of(to).need.is_awaited;
+  owe(to, {.is_deep = from.is_directory});
+  owe(from.path, {.must_read = true, .is_deep = from.is_directory, .is_awaited = is_awaited});
+}
+
+// ---- the work ----
+
+Change& Changes::change_of(const std::string& path) {
+  const auto [at, is_new] = changes_.try_emplace(path);
+  if (is_new) at->second = {.since_ms = steady_ms(), .since_file_ns = drained_ns_};
+  return at->second;
+}
+
+void Changes::reset(int64_t since_file_ns) {
+  read_events();
+  changes_.clear();
+  moves_.clear();
+  queue_.forget_noise();
+  drained_ns_ = since_file_ns;
+}
+
+void Changes::owe(const std::string& path, const Need& need) {
+  Change& change = change_of(path);
+  change.need.add(need);
+  change.is_held = change.is_skipped = false;
+  // The application may have put a file of its own there, which a response has to wait for.
+  if (std::exchange(change.is_foreign, false)) change.trouble.clear();
+  change.retry_ms = 0;
+}
+
+void Changes::owe_unwatched(const std::set<std::string>& files) {
+  for (const std::string& path : files) owe(path, {.must_read = true, .is_unwatched = true});
+}
+
+void Changes::owe_open() {
+  for (auto& [path, change] : changes_) {
+    change.need.add({.is_thorough = true});
+    change.is_late = change.is_open;
+  }
+}
+
+void Changes::begin_round() {
+  is_in_round_ = true;
+  for (auto& [path, change] : changes_) {
+    change.is_skipped = false;
+    change.need.is_owed = change.need.is_owed || is_ready(change, steady_ms());
+    change.need.is_awaited = change.need.is_owed && change.trouble.empty();
+  }
+}
+
+void Changes::spoil(Change& change) {
+  if (change.taken) change.need.add(*change.taken);
+  change.taken.reset();
+  change.is_tolerant = false;
+}
+
+bool Changes::is_ready(const Change& change, int64_t now_ms) const {
+  if (change.taken || now_ms < change.retry_ms || (change.is_skipped && is_in_round_)) return false;
+  if (change.is_late) return change.need.is_owed || now_ms >= change.due_ms;
+  return change.need.is_owed && (!change.is_open || is_in_round_ || now_ms >= change.since_ms + close_wait_ms_);
+}
+
+std::vector<std::string> Changes::due(bool with_held) const {
+  const int64_t now_ms = steady_ms();
+  std::vector<std::string> paths;
+  for (const auto& [path, change] : changes_) {
+    if ((with_held || !change.is_held) && is_ready(change, now_ms)) paths.push_back(path);
+  }
+  return paths;
+}
+
+bool Changes::is_due(const std::string& path) const {
+  const auto found = changes_.find(path);
+  return found != changes_.end() && is_ready(found->second, steady_ms());
+}
+
+Change Changes::take(const std::string& path) {
+  Change& change = changes_.at(path);
+  change.need.is_owed = true;
+  Change before = change;
+  // The next write must be heard of.
+  if (change.is_open) queue_.forget_noise();
+  change.taken = std::exchange(change.need, {.is_owed = false});
+  change.is_open = change.is_late = change.is_held = change.is_foreign = false;
+  change.trouble.clear();
+  return before;
+}
+
+bool Changes::finish(const std::string& path) {
+  const auto found = changes_.find(path);
+  if (found == changes_.end() || !found->second.taken) return false;
+  Change& change = found->second;
+  if (!change.need.is_owed && !change.is_open) {
+    changes_.erase(found);
+    return true;
+  }
+  change.taken.reset();
+  change.is_tolerant = false;
+  change.since_ms = steady_ms();
+  return true;
+}
+
+void Changes::give_back(const std::string& path) {
+  if (const auto found = changes_.find(path); found != changes_.end()) spoil(found->second);
+}
+
+void Changes::skip(const std::string& path) {
+  Change& change = changes_.at(path);
+  spoil(change);
+  change.need.is_awaited = false;
+  change.is_open = change.is_skipped = true;
+  change.since_ms = steady_ms();
+}
+
+void Changes::hold(const std::string& path) {
+  give_back(path);
+  changes_.at(path).is_held = true;
+}
+
+void Changes::put_off(const std::string& path, int64_t for_ms) {
+  Change& change = changes_.at(path);
+  spoil(change);
+  change.need = {.is_owed = false, .must_read = true, .is_unwatched = change.need.is_unwatched};
+  change.is_open = change.is_late = true;
+  change.due_ms = change.due_ms > steady_ms() ? change.due_ms : steady_ms() + for_ms;
+}
+
+void Changes::fail(const std::string& path, const Error& why) {
+  give_back(path);
+  Change& change = changes_.at(path);
+  change.need.is_awaited = false;
+  change.trouble = why.message();
+  change.is_foreign = is_lack_of_rights(why) && tree_.is_foreign(path);
+  change.retry_ms = steady_ms() + (change.is_foreign ? kForeignRetryMs : kTroubleRetryMs);
+}
+
+int64_t Changes::done_until_ns() const {
+  int64_t until_ns = drained_ns_;
+  for (const auto& [path, change] : changes_) until_ns = std::min(until_ns, change.since_file_ns);
+  return until_ns;
+}
+
+}  // namespace litefs

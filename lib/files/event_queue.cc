@@ -1,0 +1,150 @@
+#include "files/event_queue.h"
+
+#include <sys/ioctl.h>
+#include <sys/mman.h>
+
+#include <algorithm>
+#include <atomic>
+#include <cerrno>
+#include <climits>
+#include <cstring>
+
+#include "changelog/page_codec.h"
+#include "env/clock.h"
+#include "env/file.h"
+
+namespace litefs {
+namespace {
+
+constexpr size_t kNoiseKindsMax = 64;
+constexpr size_t kBacklogBytes = size_t{64} << 10;
+constexpr size_t kEventBytesMax = sizeof(inotify_event) + NAME_MAX + 1;
+constexpr useconds_t kTurnPauseUs = 20;
+
+template <class Visit>
+void each_event(const char* events, size_t size, Visit visit) {
+  for (size_t at = 0; at < size;) {
+    const auto* event = reinterpret_cast<const inotify_event*>(events + at);
+    visit(*event);
+    at += sizeof *event + event->len;
+  }
+}
+
+}  // namespace
+
+// New memory is zero, which is a valid state.
+struct EventQueue::Shared {
+  std::atomic<bool> is_taken;
+  std::atomic<uint64_t> progress;
+  std::atomic<uint64_t> stored_bytes;
+  uint32_t seed;  // strangers choose the names
+  // The rest is for whoever has the turn.
+  bool is_settled;
+  size_t noise_kinds;
+  uint64_t noise[kNoiseKindsMax];
+  size_t backlog_bytes;
+  alignas(inotify_event) char backlog[kBacklogBytes];
+};
+
+// The keeper's wait for the turn. The node has it only for a system call, and the keeper ends with the node.
+class EventQueue::Turn {
+ public:
+  explicit Turn(Shared& shared) : shared_(shared) {
+    while (shared_.is_taken.exchange(true)) usleep(kTurnPauseUs);
+  }
+  ~Turn() { shared_.is_taken = false; }
+  Turn(const Turn&) = delete;
+  Turn& operator=(const Turn&) = delete;
+
+ private:
+  Shared& shared_;
+};
+
+Result<std::unique_ptr<EventQueue>> EventQueue::create() {
+  Descriptor inotify(inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
+  if (!inotify.valid()) return errno_error(errno, "watch the files (see fs.inotify.max_user_instances)");
+  Descriptor memory(memfd_create("files", MFD_CLOEXEC));
+  if (!memory.valid() || ftruncate(memory.get(), sizeof(Shared)) != 0) return errno_error(errno, "watch the files");
+  std::unique_ptr<EventQueue> queue = TRY(attach(std::move(inotify), std::move(memory)));
+  queue->shared_->seed = static_cast<uint32_t>(system_random()->u64());
+  return queue;
+}
+
+Result<std::unique_ptr<EventQueue>> EventQueue::attach(Descriptor inotify, Descriptor memory) {
+  void* const mapped = mmap(nullptr, sizeof(Shared), PROT_READ | PROT_WRITE, MAP_SHARED, memory.get(), 0);
+  if (mapped == MAP_FAILED) return errno_error(errno, "watch the files");
+  return std::unique_ptr<EventQueue>(
+      new EventQueue(std::move(inotify), std::move(memory), static_cast<Shared*>(mapped)));
+}
+
+EventQueue::~EventQueue() { munmap(shared_, sizeof(Shared)); }
+
+uint64_t EventQueue::key_of(const inotify_event& event) const {
+  const std::string_view name = event.len == 0 ? "" : event.name;
+  return page_hash(shared_->seed, as_bytes(name)).value ^ (static_cast<uint64_t>(event.wd) << 32 | event.mask);
+}
+
+bool EventQueue::is_noise(const inotify_event& event) const {
+  const std::span known(shared_->noise, std::min(shared_->noise_kinds, kNoiseKindsMax));
+  return std::ranges::find(known, key_of(event)) != known.end();
+}
+
+bool EventQueue::fill_backlog() {
+  while (shared_->backlog_bytes == 0) {
+    const ssize_t count = read(inotify(), shared_->backlog, kBacklogBytes);
+    if (count <= 0) return false;
+    const auto size = static_cast<size_t>(count);
+    each_event(shared_->backlog, size, [&](const inotify_event& event) {
+      if (shared_->backlog_bytes == 0 && !is_noise(event)) shared_->backlog_bytes = size;
+    });
+    if (shared_->backlog_bytes == 0 && size + kEventBytesMax <= kBacklogBytes) return false;
+  }
+  shared_->is_settled = false;
+  return true;
+}
+
+bool EventQueue::is_quiet() {
+  if (shared_->is_taken.exchange(true)) return false;
+  const bool is_quiet = shared_->is_settled && !fill_backlog();
+  shared_->is_taken = false;
+  return is_quiet;
+}
+
+void EventQueue::drain(const std::function<bool(const inotify_event&)>& take) {
+  const Turn turn(*shared_);
+  // A busy writer must not keep this going for ever.
+  int queued_bytes = 0;
+  if (ioctl(inotify(), FIONREAD, &queued_bytes) != 0) queued_bytes = INT_MAX;
+  for (int64_t left = queued_bytes + static_cast<int64_t>(shared_->backlog_bytes); left > 0 && fill_backlog();) {
+    each_event(shared_->backlog, shared_->backlog_bytes, [&](const inotify_event& event) {
+      if (is_noise(event)) return;
+      if (!take(event)) {
+        shared_->noise_kinds = 0;
+      } else {
+        shared_->noise[shared_->noise_kinds++ % kNoiseKindsMax] = key_of(event);
+      }
+    });
+    left -= static_cast<int64_t>(std::exchange(shared_->backlog_bytes, 0));
+  }
+}
+
+void EventQueue::forget_noise() {
+  const Turn turn(*shared_);
+  shared_->noise_kinds = 0;
+}
+
+void EventQueue::set_settled(bool is_settled) {
+  const Turn turn(*shared_);
+  shared_->is_settled = is_settled && shared_->backlog_bytes == 0;
+}
+
+void EventQueue::add_progress(uint64_t stored_bytes) {
+  ++shared_->progress;
+  shared_->stored_bytes += stored_bytes;
+}
+
+uint64_t EventQueue::progress() const { return shared_->progress; }
+
+uint64_t EventQueue::stored_bytes() const { return shared_->stored_bytes; }
+
+}  // namespace litefs

@@ -1,0 +1,57 @@
+// Makes paths in the directories as the archive has them.
+//
+// A file appears whole, and removals come last, so an application that reads meanwhile misses nothing. What is in the
+// way is replaced only if it has come out of the archive, or gone into it. Anything else is kept (lost_files.h).
+// A large file that changes again and again is patched in place, while nobody else can have it open.
+// Nothing is synced: after a power cut the keeper compares everything.
+//
+// Thread rule: one thread.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+
+#include "files/copier.h"
+#include "files/lost_files.h"
+#include "files/placing.h"
+
+namespace litefs {
+
+class Mirror {
+ public:
+  Mirror(const KeeperParts& parts, const std::string& data_dir) : parts_(parts), lost_(data_dir) {}
+
+  // Takes the paths that it has done out of `paths`; the error is that of the first other one. A file that has changed
+  // here from `own_from_ns` on (file_clock_ns()), and is newer than the archive's, stays and is owed.
+  Status take(Archive& archive, std::set<std::string>& paths, int64_t own_from_ns);
+  // Why the last of root's files could not be written or removed, which is no error. Empty: there is none.
+  const std::string& foreign_trouble() const { return foreign_trouble_; }
+  const LostFiles& lost() const { return lost_; }
+
+ private:
+  Status place(Archive& archive, const std::string& path, const FileEntry& entry, std::set<std::string>& paths);
+  Status place_directory(Archive& archive, const std::string& path, const FileEntry& entry,
+                         std::set<std::string>& paths);
+  Status place_root(Archive& archive, const std::string& path, const FileEntry& entry);
+  Result<bool> has_content(const std::string& path, const Place& place, const FileStamp& stamp, const FileEntry& entry);
+  Result<bool> is_databases(Archive& archive, const std::string& path, const FileEntry& entry) const;
+  Placing placing(const std::string& path) const;
+  bool patch(Archive& archive, const std::string& path, const Place& place, const FileEntry& entry);
+  void note_placed(const std::string& path, const FileStamp& stamp, const FileEntry& entry, bool has_changed);
+  Status excuse_foreign(const std::string& path, const std::optional<FileEntry>& entry, const Status& outcome);
+  Status remove(const std::string& path);
+  // Empties the place. A directory goes with all that is in it.
+  Status clear(const std::string& path, const Place& place);
+  bool is_replaceable(const std::string& path, const FileStamp& stamp) const;
+  bool stays(const std::string& path, const FileStamp& stamp, int64_t rival_mtime_ns);
+
+  const KeeperParts parts_;
+  LostFiles lost_;
+  int64_t own_from_ns_ = 0;
+  std::map<std::string, FileEntry> patchable_;  // as they were last placed
+  std::string foreign_path_;
+  std::string foreign_trouble_;
+};
+
+}  // namespace litefs

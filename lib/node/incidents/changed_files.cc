@@ -1,0 +1,75 @@
+#include "node/incidents/changed_files.h"
+
+#include <sstream>
+
+#include "db/state/paths.h"
+
+namespace litefs {
+namespace {
+
+constexpr const char* kChangedFilesName = "/changed-files";
+constexpr size_t kChangedFilesMax = 64;
+constexpr size_t kChangedFilesBytesMax = 1U << 20U;
+
+}  // namespace
+
+Result<std::vector<ChangedFile>> read_changed_files(FileSystem& files, const std::string& data_dir) {
+  std::vector<ChangedFile> all;
+  if (!TRY(files.exists(data_dir + kChangedFilesName))) return all;
+  const Bytes bytes = TRY(files.read_all(data_dir + kChangedFilesName, kChangedFilesBytesMax));
+  std::istringstream lines(std::string(bytes.begin(), bytes.end()));
+  for (std::string line; std::getline(lines, line);) {
+    std::istringstream in(line);
+    ChangedFile file;
+    in >> std::hex >> file.checksum.value >> file.found_ms;
+    if (!std::getline(in.ignore(), file.name, '\t') || !check_database_name(file.name).ok()) continue;
+    std::getline(in, file.way_back, '\t');
+    std::getline(in, file.rejected);
+    all.push_back(file);
+  }
+  return all;
+}
+
+Status add_changed_file(FileSystem& files, const std::string& data_dir, const ChangedFile& file) {
+  std::vector<ChangedFile> all = TRY(read_changed_files(files, data_dir));
+  std::erase_if(all, [&](const ChangedFile& one) { return one.name == file.name && one.checksum == file.checksum; });
+  if (all.size() >= kChangedFilesMax) all.erase(all.begin());
+  all.push_back(file);
+  std::ostringstream out;
+  for (const ChangedFile& one : all) {
+    out << std::hex << one.checksum.value << '\t' << one.found_ms << '\t' << one.name << '\t' << one.way_back << '\t'
+        << one.rejected << '\n';
+  }
+  return files.write_atomically(data_dir + kChangedFilesName, as_bytes(out.str()));
+}
+
+// Lost states and salvaged files have their checksum in their names. A file that was taken unread has none.
+Result<std::string> find_change_set_aside(FileSystem& files, const std::string& data_dir,
+                                          const std::vector<ChangedFile>& changed) {
+  for (const ChangedFile& file : changed) {
+    if (!file.rejected.empty() && TRY(files.exists(data_dir + file.rejected))) return file.name;
+    const std::string lost = DatabasePaths(data_dir, file.name).lost();
+    if (file.checksum == Checksum() || !TRY(files.exists(lost))) continue;
+    for (const std::string& entry : TRY(files.list(lost))) {
+      if (entry.find(hex16(file.checksum.value)) != std::string::npos) return file.name;
+    }
+  }
+  return std::string();
+}
+
+TimelineEvent file_taken_event(const ChangedFile& file) {
+  return {.kind = "file-taken",
+          .what = file.name + " was changed while the node was stopped, and is taken as its newest state",
+          .remedy = "if that was not meant: " + file.way_back,
+          .at_ms = file.found_ms};
+}
+
+TimelineEvent change_set_aside_event(const std::string& name) {
+  return {.kind = "conflict",
+          .what = name + " was changed while the node was stopped, and that version is put aside",
+          .remedy =
+              "on that node, 'litefs kept list' shows it. Take it with 'litefs kept restore', or repeat the change on "
+              "the primary. Then 'litefs kept remove' ends this report"};
+}
+
+}  // namespace litefs

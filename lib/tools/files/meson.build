@@ -1,6 +1,0 @@
-# The keeper of the application's files. It works on their bytes, and so is optimized like the rooms of pages.
-program_parts += static_library('litefs-files',
-  files('archive.cc', 'changes.cc', 'comparison.cc', 'event_queue.cc', 'file_tree.cc', 'keeper.cc', 'keeper_note.cc',
-    'keeper_process.cc', 'keeper_protocol.cc', 'lost_files.cc', 'mirror.cc', 'place.cc', 'placing.cc', 'recorder.cc',
-    'slow_scan.cc', 'survey.cc', 'unpack.cc'),
-  dependencies: [services_dep, sqlite_dep, vfs_dep, precompiled['node']])

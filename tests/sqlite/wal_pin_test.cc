@@ -1,0 +1,25 @@
+#include "sqlite/wal_pin.h"
+
+#include "env/runtime.h"
+#include "replica.h"
+#include "test.h"
+
+namespace litefs::test {
+
+TEST_CASE("the node's checkpoint stops at the captured frame") {
+  Replica replica({.transactions = 10});
+  std::unique_ptr<WalWriter> writer = replica.attach();
+  replica.apply_range(*writer, 0, 5);
+  const WalAnchor captured = writer->end();
+  const Pgno size_pages = writer->size_pages();
+  replica.apply_range(*writer, 5, 10);
+  const std::unique_ptr<FileSystem> files = posix_file_system();
+  const std::shared_ptr<WalPin> pin = WalPin::take(*files, system_runtime(), replica.path).value();
+  REQUIRE(pin->refuse_checkpoints().ok());
+  CHECK(pin->backfill(captured, size_pages).value());
+  const WalProgress progress = pin->index().value().value_or(WalProgress());
+  CHECK(progress.backfilled == captured.frame);
+  CHECK(progress.frames_left() != 0);
+}
+
+}  // namespace litefs::test
