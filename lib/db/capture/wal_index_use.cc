@@ -6,11 +6,37 @@
 // follows the chain itself.
 #include "db/capture/wal_index_use.h"
 
+#include "sqlite/wal_checksum_repair.h"
+
 namespace litefs {
 
 void WalIndexUse::wal_opened() {
   const bool unused = unused_at_opens_.exchange(UINT64_MAX) == opens_;
-  if (unused || files_.tail.index_unlinked()) set_in_use(false);
+  if (unused || files_.tail.index_unlinked()) end_use();
+}
+
+// The index's last user has gone, and the next connection recovers the WAL. It waits for the capture mutex first.
+void WalIndexUse::end_use() {
+  if (const Status repaired = repair_checksums(); !repaired.ok())
+    env_.log.warning("cannot check the WAL's checksums").kv("database", paths_.name()).error(repaired.error());
+  set_in_use(false);
+}
+
+Status WalIndexUse::repair_checksums() {
+  // SQLite unlinks the index only after a complete checkpoint.
+  if (files_.tail.index_unlinked()) return {};
+  const std::optional<WalTail::Index> index = TRY(files_.tail.index());
+  if (!index) return {};
+  WalAnchor anchor = files_.tail.anchor();
+  const Result<uint32_t> frames = repair_wal_checksums(env_.files, paths_.wal(), index->header, anchor);
+  if (anchor != files_.tail.anchor()) {
+    if (state_.current().anchor == files_.tail.anchor()) state_.move_anchor(anchor);
+    files_.tail.set_anchor(anchor);
+  }
+  if (!frames.ok()) return frames.error();
+  if (frames.value() != 0)
+    env_.log.info("repaired the checksums of WAL frames").kv("database", paths_.name()).kv("frames", frames.value());
+  return {};
 }
 
 void WalIndexUse::set_in_use(bool in_use) {
@@ -47,6 +73,7 @@ Status WalIndexUse::begins(uint64_t size_bytes) {
   CaptureLock lock(state_.mutex);
   if (!state_.life.is_primary()) return {};
   TRY(state_.usable());
+  end_use();
   if (TRY(env_.files.info(paths_.shm())).size_bytes > size_bytes) {
     const std::unique_ptr<File> index = TRY(env_.files.open(paths_.shm(), OpenMode::kReadWrite));
     TRY(index->truncate(size_bytes));
@@ -70,13 +97,13 @@ void WalIndexUse::apply_close() {
   // Else it has been opened again since.
   const bool closed = closed_at_opens_.exchange(UINT64_MAX) == opens_;
   if (!closed || !state_.life.is(Life::kPrimary) || files_.tail.index_unlinked()) return;
-  set_in_use(false);
+  end_use();
 }
 
 void WalIndexUse::unused(uint64_t opens) {
   CaptureLock lock(state_.mutex);
   if (!state_.life.is(Life::kPrimary) || opens != opens_) return;
-  set_in_use(false);
+  end_use();
 }
 
 void WalIndexUse::succeed() {

@@ -50,6 +50,8 @@ class WalIndexUse {
 
  private:
   void set_in_use(bool in_use) REQUIRES(capture_mutex);
+  void end_use() REQUIRES(capture_mutex);
+  Status repair_checksums() REQUIRES(capture_mutex);
 
   CommittedState& state_;
   const DatabaseEnvironment& env_;
