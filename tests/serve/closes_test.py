@@ -134,6 +134,46 @@ class ExclusiveLocking(Preloaded):
         self.assert_same(nodes)
         self.assertEqual([node.lost() for node in nodes], [[], []])
 
+    def test_commits_reach_the_replica_and_the_backup_while_it_stays_open(self):
+        restored, rows = self.top / "restored.db", [1]
+        primary, replica = nodes = self.pair(backup={"url": f"file://{self.top}/store"})
+        for mode in "WAL", "DELETE":
+            holder = self.holder(primary, EXCLUSIVE, f"PRAGMA journal_mode={mode}", "PRAGMA cache_size=2")
+            for before in "SELECT 1", "PRAGMA wal_checkpoint", "VACUUM":
+                rows.append(len(rows) + 1)
+                self.assertEqual(holder.run(before, insert(rows[-1])), [])
+                replica.until_rows(rows)
+            until(lambda: primary.litefs("restore", "-force", "app.db", restored).returncode == 0
+                  and self.rows_in(restored) == rows)
+            self.assertEqual(holder.run("BEGIN", insert(-1), "CREATE TABLE spilled AS SELECT zeroblob(100000)"), [])
+            primary.kill()
+            holder.kill()
+            rows.append(len(rows) + 1)
+            primary.start().write("app.db", insert(rows[-1]))
+            replica.until_rows(rows)
+        self.assert_same(nodes)
+
+    def test_a_replica_gets_only_committed_states_of_a_busy_connection(self):
+        primary, replica = nodes = self.pair()
+        primary.sql("app.db", "CREATE TABLE accounts AS SELECT 0 AS balance, zeroblob(3000) AS filler",
+                    *["INSERT INTO accounts SELECT * FROM accounts"] * 7)
+        replica.until_rows([1])
+        totals = "SELECT count(DISTINCT balance), max(balance) FROM accounts"
+        for mode in "WAL", "TRUNCATE":
+            holder = self.holder(primary, EXCLUSIVE, f"PRAGMA journal_mode={mode}", "PRAGMA cache_size=2")
+            [[_, first]], seen = holder.run(totals), set()
+
+            def has_followed():
+                self.assertEqual(holder.run("UPDATE accounts SET balance = balance + 1"), [])
+                [(kinds, balance)] = replica.sql("app.db", totals)
+                self.assertEqual(kinds, 1)
+                seen.add(max(balance, first))
+                return len(seen) > 3
+            until(lambda: "accounts" in str(replica.sql("app.db", "SELECT name FROM sqlite_master")))
+            until(has_followed)
+            self.close(holder)
+        self.assert_same(nodes)
+
     def test_other_connections_are_kept_out(self):
         primary, _ = self.pair()
         self.holder(primary, EXCLUSIVE, insert(2))
@@ -212,6 +252,13 @@ class RollbackJournal(Preloaded):
         primary.start().write("app.db", insert(4))
         replica.until_rows([1, 2, 3, 4])
         self.assert_same(nodes)
+
+    def test_a_file_too_large_to_be_read_under_a_lock_is_copied_between_commits(self):
+        primary, replica = self.pair()
+        writer = Writer(self, primary)
+        self.assertEqual(writer.run("PRAGMA journal_mode=DELETE", "CREATE TABLE large AS SELECT zeroblob(270000000)",
+                                    insert(2)), [])
+        replica.until_rows([1, 2])
 
     def test_the_log_is_trimmed_while_it_stays_open(self):
         primary, replica = self.pair(data={"retention": "1s", "retention-monitor-interval": "1s"})

@@ -21,6 +21,8 @@ constexpr int64_t kEmptiedPatienceNs = OverwrittenFile::kEmptiedPatienceMs * 1'0
 constexpr int64_t kNewFilePatienceNs = 1'000'000'000;
 // For so long a connection may take to lock a file that is lent to it.
 constexpr int64_t kLoanTakenMaxNs = 5'000'000'000;
+// A shorter exclusive connection, such as a migration's, is recorded when it closes.
+constexpr int64_t kLoanLastingNs = 1'000'000'000;
 // Nothing tells when a checkpoint or a replica's turn to write ends.
 constexpr std::chrono::milliseconds kRepeatMax{5000};
 constexpr std::chrono::milliseconds kRepeatPause{1};
@@ -87,8 +89,9 @@ void PlainSharing::start_evicted(Epoch epoch) {
 Status PlainSharing::run_start(PlainStart::Settings settings) {
   TRY(state_.status.not_stopped());
   if (loan_ && settings.epoch.value == 0) settings.epoch = loan_->epoch;
-  if (loan_ && !overwritten_ && state_.status.exists() && is_kept_out_of_wal()) return follow_journaled(settings.epoch);
+  if (loan_ && !overwritten_ && state_.status.exists() && is_loan_lasting()) return follow_lent_file(settings.epoch);
   if (loan_) state_.life.on(Life::kClose);
+  lent_file_.forget();
   Status started = overwritten_ ? overwritten_->finish(settings.is_patient) : Status();
   if (overwritten_ && overwritten_->has_resumed()) settings.is_patient = false;
   if (settings.epoch.value == 0) started = {};  // a replica gets its content from the primary
@@ -290,10 +293,18 @@ Result<bool> PlainSharing::try_lending(const std::function<bool()>& has_tried) {
 bool PlainSharing::is_lent() {
   if (!loan_) return false;
   if (env_.clock.monotonic_ns() - loan_->began_ns < kLoanTakenMaxNs && !loan_->has_tried()) return true;
+  return is_kept_out_of_wal() || is_kept_locked();
+}
+
+bool PlainSharing::is_kept_locked() {
   if (!files_.file) return false;
-  if (is_kept_out_of_wal()) return true;
   if (!files_.file->try_lock(kSharedFirst, 1, LockKind::kShared).ok()) return true;
   return !files_.file->try_lock(kSharedFirst, 1, LockKind::kNone).ok();
+}
+
+bool PlainSharing::is_loan_lasting() {
+  if (is_kept_out_of_wal()) return true;
+  return env_.clock.monotonic_ns() - loan_->began_ns >= kLoanLastingNs && loan_->has_tried() && is_kept_locked();
 }
 
 // Back in WAL mode, the next connection that chooses its journal would fail beside those that are open.
@@ -305,16 +316,18 @@ bool PlainSharing::is_kept_out_of_wal() {
   return header.ok() && !header.value().is_wal();
 }
 
-Error PlainSharing::follow_journaled(Epoch epoch) {
+Error PlainSharing::follow_lent_file(Epoch epoch) {
   Status captured = state_.life.is_open() ? Status() : state_.open_files();
   if (captured.ok()) {
     state_.epoch = std::max(epoch, state_.last_epoch());
     if (!state_.life.is_open()) state_.life.on(Life::kOpen);
-    captured = journaled_.capture();
+    captured = lent_file_.capture();
   }
   const std::string fate = captured.ok() ? "are copied late" : "are not copied (" + captured.error().message() + ")";
-  Error why(ErrorCode::kBusy, "the application has chosen a rollback journal, so its commits " + fate +
-                                  ", and none is confirmed until it closes the database; let it use journal_mode=WAL");
+  const bool has_journal = is_kept_out_of_wal();
+  const std::string cause = has_journal ? "the application has chosen a rollback journal" : kKeptLockedText;
+  Error why(ErrorCode::kBusy, cause + ", so its commits " + fate + ", and none is confirmed until it closes the " +
+                                  "database; let it use " + (has_journal ? "journal_mode=WAL" : "locking_mode=NORMAL"));
   state_.life.on(Life::kUnfollow, why.message());
   return why;
 }

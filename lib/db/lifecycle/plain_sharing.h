@@ -7,7 +7,7 @@
 
 #include "db/lifecycle/file_sharing.h"
 #include "db/lifecycle/plain_start.h"
-#include "db/plain/journaled_file.h"
+#include "db/plain/lent_file.h"
 #include "db/plain/overwritten_file.h"
 #include "db/plain/parking.h"
 
@@ -60,9 +60,11 @@ class PlainSharing final : public FileSharing {
   Result<bool> checkpoint_closed_replica() REQUIRES(capture_mutex);
   Result<bool> try_lending(const std::function<bool()>& has_tried) REQUIRES(capture_mutex);
   bool is_lent() REQUIRES(capture_mutex);
+  bool is_kept_locked() REQUIRES(capture_mutex);
   bool is_kept_out_of_wal() REQUIRES(capture_mutex);
+  bool is_loan_lasting() REQUIRES(capture_mutex);
   // Opens the database without a pin, so that its log and pages can be read. It stays fenced, and the error says why.
-  Error follow_journaled(Epoch epoch) REQUIRES(capture_mutex);
+  Error follow_lent_file(Epoch epoch) REQUIRES(capture_mutex);
   // Repeats the step until it answers true. kBusy: it has not in time.
   Status repeat(const std::function<Result<bool>()>& step);
   Status start_replica() REQUIRES(capture_mutex);
@@ -78,7 +80,7 @@ class PlainSharing final : public FileSharing {
   Status take_published_commit() REQUIRES(capture_mutex);
 
   Parking parking_{state_, files_, parts_.wal_index, parts_.checkpointer, parts_.replica};
-  JournaledFile journaled_{state_, files_, parts_.recorder};
+  LentFile lent_file_{state_, files_, parts_.recorder};
   bool was_started_ GUARDED_BY(capture_mutex) = false;  // in this run of the node
   std::optional<Overwrite> overwrite_ GUARDED_BY(capture_mutex);
   std::unique_ptr<OverwrittenFile> overwritten_ GUARDED_BY(capture_mutex);  // while its connections wait

@@ -1,7 +1,7 @@
 db_sources += files(
   'checkpoint_note.cc',
   'checkpointer.cc',
-  'journaled_file.cc',
+  'lent_file.cc',
   'mixed_file.cc',
   'orphaned_wal.cc',
   'overwritten_file.cc',
