@@ -22,6 +22,7 @@ const std::vector<FilesKeys::Key>& FilesKeys::keys() {
       {"files.max-pause", &FilesKeys::set_pause},
       {"files.max-size", &FilesKeys::set_size},
       {"application.local-databases", &FilesKeys::set_patterns},
+      {"application.local-files", &FilesKeys::set_patterns},
   };
   return kKeys;
 }

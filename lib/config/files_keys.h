@@ -1,4 +1,4 @@
-// The keys of litefs.yml that are about the application's files: files.*, and application.local-databases.
+// The keys of litefs.yml that are about the application's files: files.*, and application.local-*.
 //
 // Thread rule: one thread.
 #pragma once

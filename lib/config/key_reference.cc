@@ -181,6 +181,7 @@ constexpr KeyReference kKeyReferences[] = {
      "How long after the lease's end an application with `if-primary` may stay frozen. With `0` it is killed at once."},
     {"application.local-databases", kNewKey, "", "",
      "Paths or patterns of SQLite files that may be lost, so that the node does not warn of them."},
+    {"application.local-files", kNewKey, "", "", "The same for other files and directories outside of `files.dir`."},
     {"files.dir", kNewKey, "", "",
      "A directory, or up to 32, whose files are replicated. If it overlaps `serve.dir` and `serve.databases` is not "
      "set, a SQLite file there is a database once SQLite writes it."},

@@ -52,6 +52,7 @@ Status Store::open() {
     }
   }
   TRY(find_files("", names));
+  if (choice().takes_archive && is_database_file(database_path(env_.data_dir, kArchiveName))) names.insert(kArchiveName);
   enter_all({names.begin(), names.end()});
   resolve_groups();
   return {};
@@ -83,7 +84,7 @@ Status Store::find_files(const std::string& directory, std::set<std::string>& na
       leave_alone(name, "a control character is in its name");
       continue;
     }
-    if (!check_database_name(name).ok()) continue;
+    if (!check_database_name(name).ok() || (name == kArchiveName && choice().takes_archive)) continue;
     if (S_ISDIR(modes[i])) {
       Status found = choice().may_contain(name) ? find_files(name, names) : Status();
       // Such as a volume's lost+found.

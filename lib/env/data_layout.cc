@@ -6,6 +6,7 @@
 
 #include <climits>
 
+#include "base/file_choice.h"
 #include "env/descriptor.h"
 #include "preload/protocol.h"
 
@@ -27,6 +28,20 @@ std::string path_named_by(const std::string& file) {
 std::string databases_dir(const std::string& data_dir) {
   const std::string usual = data_dir + "/db", named = path_named_by(usual);
   return named.empty() ? usual : named + (named == "/" ? "." : "/.");
+}
+
+bool has_archive_apart(const std::string& data_dir) {
+  struct stat info {};
+  return lstat((data_dir + "/" + kArchiveDirName).c_str(), &info) == 0 && S_ISDIR(info.st_mode);
+}
+
+std::string databases_dir(const std::string& data_dir, const std::string& name) {
+  const bool is_apart = name == kArchiveName && has_archive_apart(data_dir);
+  return is_apart ? data_dir + "/" + kArchiveDirName : databases_dir(data_dir);
+}
+
+std::string database_path(const std::string& data_dir, const std::string& name) {
+  return databases_dir(data_dir, name) + "/" + name;
 }
 
 // After a restart of the machine anybody may have made a directory of that name. An entrypoint may have given the

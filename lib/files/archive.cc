@@ -16,6 +16,7 @@ constexpr int kArchiveBusyMs = 200;
 constexpr int64_t kRoundsKept = 100'000;
 constexpr int64_t kPrunedEvery = 1000;
 
+constexpr const char* kBroughtTable = "CREATE TABLE IF NOT EXISTS brought(fingerprint BLOB PRIMARY KEY) WITHOUT ROWID";
 constexpr const char* kArchiveTables[] = {
     "CREATE TABLE entry(path BLOB PRIMARY KEY, kind INT, mode INT, uid INT, gid INT, mtime_ns INT, size INT,"
     " round INT, content BLOB) WITHOUT ROWID",
@@ -25,6 +26,7 @@ constexpr const char* kArchiveTables[] = {
     "CREATE TABLE round(number INTEGER PRIMARY KEY, stamp INT, writer INT, began_ms INT, is_exact INT, count INT,"
     " size INT)",
     "CREATE TABLE removed(round INT, path BLOB, PRIMARY KEY(round, path)) WITHOUT ROWID",
+    kBroughtTable,
     "PRAGMA user_version = 1"};
 
 Error damaged_archive(const std::string& what) { return {ErrorCode::kCorrupt, "the archive of the files " + what}; }
@@ -168,8 +170,12 @@ Result<std::unique_ptr<Archive>> Archive::open_for_writing(const std::string& pa
   return archive;
 }
 
+Result<bool> Archive::has_table(const std::string& name) {
+  return TRY(query("SELECT 1 FROM sqlite_master WHERE name = CAST(? AS TEXT)", name)).next();
+}
+
 Status Archive::look_for_attributes() {
-  has_attributes_ = TRY(TRY(query("SELECT 1 FROM sqlite_master WHERE name = 'attribute'")).next());
+  has_attributes_ = TRY(has_table("attribute"));
   return {};
 }
 
@@ -187,6 +193,14 @@ Status Archive::begin_writing(const ArchiveRound& head) {
 }
 
 Status Archive::commit() { return std::exchange(is_writing_, false) ? run("COMMIT") : Status(); }
+
+Status Archive::write(const ArchiveRound& head, const std::function<Status()>& work) {
+  Status written = begin_writing(head);
+  if (written.ok()) written = work();
+  if (written.ok()) written = commit();
+  end();
+  return written;
+}
 
 void Archive::end() {
   is_writing_ = false;
@@ -327,6 +341,30 @@ Status Archive::add_round(const ArchiveRound& round) {
   }
   return run("INSERT INTO round VALUES(?, ?, ?, ?, ?, ?, ?)", round.number, round.stamp, round.writer, round.began_ms,
              round.is_exact, round.count, round.size_bytes);
+}
+
+Result<std::map<std::string, std::string>> Archive::database_attributes() {
+  std::map<std::string, std::string> all;
+  if (!TRY(has_table("database_attribute"))) return all;
+  Query found = TRY(query("SELECT path, bytes FROM database_attribute"));
+  while (TRY(found.next())) all[found.text(0)] = found.text(1);
+  return all;
+}
+
+Status Archive::put_database_attributes(const std::string& path, const std::string& attributes) {
+  TRY(run("CREATE TABLE IF NOT EXISTS database_attribute(path BLOB PRIMARY KEY, bytes BLOB) WITHOUT ROWID"));
+  return attributes.empty() ? run("DELETE FROM database_attribute WHERE path = ?", path)
+                            : run("REPLACE INTO database_attribute VALUES(?, ?)", path, attributes);
+}
+
+Result<std::optional<bool>> Archive::has_fingerprint(const std::string& fingerprint) {
+  if (!TRY(has_table("brought"))) return std::optional<bool>();
+  return std::optional(TRY(TRY(query("SELECT 1 FROM brought WHERE fingerprint = ?", fingerprint)).next()));
+}
+
+Status Archive::add_fingerprint(const std::string& fingerprint) {
+  TRY(run(kBroughtTable));
+  return run("INSERT OR IGNORE INTO brought VALUES(?)", fingerprint);
 }
 
 Status Archive::drop_if_unused(const std::string& hash) {

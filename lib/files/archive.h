@@ -7,9 +7,10 @@
 //   content  the bytes. They stand apart, as SQLite rewrites a whole row when a count changes
 //   round    the last commits that have changed entries, each with a random stamp and the totals after it
 //   removed  the paths that these rounds have removed
+//   brought  the fingerprints of brought_files.h. Release 0.4.0 has made archives without this table
 //
 // The table `attribute` comes with the first ACL or extended attribute. A row counts only with its entry's round, as
-// release 0.4.0 changes entries without it.
+// release 0.4.0 changes entries without it. Databases have no entry, and so have theirs in `database_attribute`.
 //
 // Chunks may be committed ahead of their entry; they have no use until then. An archive may come from a stranger, so
 // each chunk is checked against its hash. Paths are checked by those who open them (place.h).
@@ -63,6 +64,8 @@ class Archive {
   // Unless a transaction writes already. kDiverged: the last round is not `head`, so somebody else has written.
   Status begin_writing(const ArchiveRound& head);
   Status commit();
+  // A whole transaction that changes no entry, and so is no round.
+  Status write(const ArchiveRound& head, const std::function<Status()>& work);
   // Rolls back what is not committed.
   void end();
 
@@ -79,6 +82,9 @@ class Archive {
   // Gives each chunk of a file to `take`, in order.
   Status read_file(const FileEntry& entry, const std::function<Status(ByteView chunk)>& take);
   Status read_chunk(const std::string& hash, const std::function<Status(ByteView chunk)>& take);
+  Result<std::map<std::string, std::string>> database_attributes();
+  // Nothing: the archive has no table of fingerprints.
+  Result<std::optional<bool>> has_fingerprint(const std::string& fingerprint);
 
   // These write. False: the archive had the chunk already.
   Result<bool> add_chunk(const std::string& hash, ByteView bytes);
@@ -88,6 +94,8 @@ class Archive {
   Status put(const std::string& path, const std::optional<FileEntry>& entry, ArchiveRound& round,
              std::set<std::string>& released);
   Status add_round(const ArchiveRound& round);
+  Status put_database_attributes(const std::string& path, const std::string& attributes);
+  Status add_fingerprint(const std::string& fingerprint);
   Status drop_if_unused(const std::string& hash);
   Result<std::set<std::string>> unused_chunks();
 
@@ -103,6 +111,7 @@ class Archive {
   Status run(const char* sql, const Values&... values);
   static Result<std::optional<ArchiveRound>> round_of(Query found);
   Status count_use(const std::string& hash, int64_t step);
+  Result<bool> has_table(const std::string& name);
   Status look_for_attributes();
   Result<FileEntry> entry_of_row(Query& row);
   Status put_attributes(const std::string& path, const std::string& attributes, int64_t round);

@@ -42,6 +42,18 @@ Status Changes::watch(const std::string& path, const Place& place) {
   return {};
 }
 
+void Changes::watch_marker(const FileTree::Root& root) {
+  if (marker_watch_) return;
+  const std::string marker = "/proc/self/fd/" + std::to_string(root.opened.get()) + "/" + kMarkerName;
+  const int watch = inotify_add_watch(queue_.inotify(), marker.c_str(), IN_ACCESS | IN_ONESHOT | IN_DONT_FOLLOW);
+  if (watch >= 0) marker_watch_ = watch;
+}
+
+void Changes::unwatch_marker() {
+  if (marker_watch_) inotify_rm_watch(queue_.inotify(), *marker_watch_);
+  marker_watch_.reset();
+}
+
 // Those that are still there try again for a watch.
 void Changes::owe_unwatched_directories() {
   for (const std::string& path : std::exchange(unwatched_, {})) owe(path, {.is_deep = true});
@@ -102,6 +114,10 @@ bool Changes::take_event(const inotify_event& event) {
     for (const FileTree::Root& root : tree_.roots()) owe(root.key, {.is_deep = true});
     return false;
   }
+  if (event.wd == marker_watch_) {
+    if (event.mask & IN_ACCESS) marker_read_ms_ = steady_ms();
+    marker_watch_.reset();
+  }
   const auto found = watched_.find(event.wd);
   if (found == watched_.end()) return false;
   if (event.len != 0) return take_event_of_name(event, found->second + "/" + event.name);
@@ -125,7 +141,12 @@ bool Changes::take_event_of_name(const inotify_event& event, const std::string& 
   if (tree_.is_left_out(path, is_directory)) return true;
   const FileKind kind = is_directory ? FileKind::kShm : FileName::parse(path).kind;
   const bool may_be_databases = !is_directory && (is_of_content || kind != FileKind::kDatabase);
-  if (may_be_databases && tree_.is_reserved(path) && tree_.use_of(path) == FileTree::Use::kDatabase) return true;
+  if (may_be_databases && tree_.is_reserved(path) && tree_.use_of(path) == FileTree::Use::kDatabase) {
+    const bool is_touched = kind == FileKind::kDatabase && (event.mask & IN_ATTRIB) != 0;
+    if (is_touched) touch_database(path);
+    return !is_touched;
+  }
+  if (kind == FileKind::kDatabase && !is_of_content && tree_.is_reserved(path)) touch_database(path);
   if ((kind == FileKind::kJournal || kind == FileKind::kWal) && (event.mask & IN_DELETE)) tree_.note_journal(path);
   if (event.mask & IN_MODIFY) return is_directory || take_write(path);
   if ((event.mask & IN_MOVED_TO) && departure_ && departure_->cookie == event.cookie) {

@@ -72,6 +72,13 @@ class Changes {
   bool was_removed(const std::string& root) const { return removed_roots_.contains(root); }
   // Whether a volume has been unmounted since the last call.
   bool take_unmount() { return std::exchange(has_unmount_, false); }
+  // A database's file has come, gone or got other attributes. Its content is the node's business.
+  void touch_database(const std::string& path) { touched_databases_.insert(path); }
+  std::set<std::string> take_touched_databases() { return std::exchange(touched_databases_, {}); }
+  // Notes the next reading of this top directory's marker, at the time that marker_read_ms() answers (steady_ms()).
+  void watch_marker(const FileTree::Root& root);
+  void unwatch_marker();
+  std::optional<int64_t> marker_read_ms() const { return marker_read_ms_; }
   // Forgets all changes. Those that are owed from now on are no older than `since_file_ns`.
   void reset(int64_t since_file_ns);
 
@@ -130,6 +137,9 @@ class Changes {
   std::set<std::string> logs_;
   std::optional<Departure> departure_;  // the first half of a rename
   std::set<std::string> removed_roots_;
+  std::set<std::string> touched_databases_;
+  std::optional<int> marker_watch_;
+  std::optional<int64_t> marker_read_ms_;
   bool has_unmount_ = false;
   bool is_in_round_ = false;
   int64_t close_wait_ms_ = 0;

@@ -2,6 +2,7 @@
 
 #include "files/attributes.h"
 #include "files/placing.h"
+#include "sqlite/file_name.h"
 
 namespace litefs {
 namespace {
@@ -83,6 +84,7 @@ class Comparison {
     const bool is_same = entry == found && (stamp.is_directory() || (is_checked && !has_archive_changed(path)));
     if (is_file && !is_same && parts_.tree.is_reserved(path) && parts_.tree.use_of(path) == FileTree::Use::kDatabase) {
       differing_.insert(path);
+      if (FileName::parse(path).kind == FileKind::kDatabase) parts_.changes.touch_database(path);
       if (entry && terms_.own_changes_count) parts_.changes.owe(path, {.is_deep = true});
       return {};
     }
@@ -95,7 +97,8 @@ class Comparison {
     const bool is_cut =
         terms_.has_power_cut && entry && is_file && (stamp.size_bytes == 0 || stamp.mtime_ns <= entry->mtime_ns);
     const bool is_new = terms_.new_files_count && !entry && !(terms_.changed && has_archive_changed(path));
-    if (is_new || (terms_.own_changes_count && !has_archive_changed(path) && !is_cut)) {
+    const bool is_chosen = is_file && terms_.brought && TRY(terms_.brought->judge(archive_, path, stamp, entry));
+    if (is_new || is_chosen || (terms_.own_changes_count && !has_archive_changed(path) && !is_cut)) {
       parts_.changes.owe(path, {.must_read = true});
       return {};
     }

@@ -3,6 +3,7 @@
 // That is done at each start, and whenever the archive is no continuation of the one that the directory has had. The
 // *base* is the last round that both are known to share.
 //
+//   a new container has brought the file               see brought_files.h
 //   the archive has changed the path since the base    the archive wins
 //   the directory's changes do not count               the archive wins
 //   the name is missing, and its directory has not     the archive wins: a volume is not mounted
@@ -20,7 +21,7 @@
 #include <set>
 #include <string>
 
-#include "files/copier.h"
+#include "files/brought_files.h"
 
 namespace litefs {
 
@@ -30,7 +31,8 @@ struct ComparisonTerms {
   bool own_changes_count = false;
   bool new_files_count = false;  // even if other changes do not
   bool has_power_cut = false;
-  bool is_made_anew = false;  // by the application, so even an empty one is meant
+  bool is_made_anew = false;        // by the application, so even an empty one is meant
+  BroughtFiles* brought = nullptr;  // judges the files, if the directory is a new container's
 };
 
 // Watches all directories, and fills `parts.known`. What the directory wins is owed, and what the archive wins goes

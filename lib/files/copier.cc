@@ -6,6 +6,7 @@
 
 #include "files/attributes.h"
 #include "files/placing.h"
+#include "sqlite/file_name.h"
 
 namespace litefs {
 namespace {
@@ -19,13 +20,13 @@ constexpr int64_t kBusyQuietMs = 1000;
 constexpr int64_t kLateShownMs = 60'000;
 constexpr size_t kLateShownMax = 10;
 
+}  // namespace
+
 bool is_named_as_log(const std::string& path) {
   const std::string parent = parent_path_of(path);
   return path.ends_with(".log") || path.ends_with("_log") || path.ends_with("/LOG") || parent.ends_with("/log") ||
          parent.ends_with("/logs");
 }
-
-}  // namespace
 
 Result<std::optional<Copier::Copy>> Copier::copy(Round& round, const std::string& path,
                                                  std::vector<std::string>& more) {
@@ -76,6 +77,8 @@ Result<std::optional<Copier::Copy>> Copier::copy_missing(Round& round, const std
 Result<std::optional<Copier::Copy>> Copier::copy_file(Round& round, const std::string& path, const Change& change,
                                                       const FileStamp& stamp) {
   const FileTree::Use use = parts_.tree.use_of(path);
+  if (use == FileTree::Use::kDatabase && FileName::parse(path).kind == FileKind::kDatabase)
+    parts_.changes.touch_database(path);
   // An earlier copy stays until the next start, by which time the database itself has been replicated.
   if (use == FileTree::Use::kDatabase) return std::optional(Copy{.path = path, .is_news = change.need.is_deep});
   if (use == FileTree::Use::kNewDatabase || (use == FileTree::Use::kUnsure && !change.is_late)) {

@@ -26,6 +26,8 @@ struct KeeperParts {
   EventQueue& queue;
 };
 
+bool is_named_as_log(const std::string& path);
+
 class Copier {
  public:
   // What has been read at a path. Without an entry, the path is to leave the archive.

@@ -1,6 +1,7 @@
 #include "files/file_tree.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 
 #include <algorithm>
@@ -11,6 +12,7 @@
 #include "config/options.h"
 #include "db/files/companion_owners.h"
 #include "db/state/paths.h"
+#include "env/data_layout.h"
 #include "files/archive.h"
 #include "sqlite/file_name.h"
 
@@ -35,6 +37,14 @@ bool has_sqlite_header(ByteView first_bytes) {
          std::ranges::equal(first_bytes.first(kSqliteMagic.size()), as_bytes(kSqliteMagic));
 }
 
+bool is_sqlite_database(const std::string& path) {
+  struct stat info = {};
+  if (stat(path.c_str(), &info) != 0 || !S_ISREG(info.st_mode) || info.st_nlink == 0) return false;
+  const Descriptor file(open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+  uint8_t first[kSqliteMagic.size()] = {};
+  return file.valid() && read(file.get(), first, sizeof first) > 0 && has_sqlite_header(first);
+}
+
 KnownFile KnownFile::of(const FileStamp& stamp, const FileEntry& entry) {
   KnownFile known{stamp};
   known.set_content(entry);
@@ -51,7 +61,9 @@ bool KnownFile::has_content_of(const FileEntry& entry) const {
 
 FileTree::FileTree(const std::vector<FilesOptions::Directory>& directories, DatabasePlace databases,
                    std::string temporary_name)
-    : databases_(std::move(databases)), temporary_name_(std::move(temporary_name)) {
+    : databases_(std::move(databases)),
+      is_archive_apart_(has_archive_apart(databases_.data_dir)),
+      temporary_name_(std::move(temporary_name)) {
   for (const auto& [path, excluded, own] : directories) {
     const std::string key = roots_.empty() ? kFirstRoot : "@" + path.substr(path.rfind('/') + 1);
     roots_.push_back({key, path, {.excluded = excluded}, {.excluded = own}});
@@ -86,6 +98,11 @@ std::string FileTree::restore_place(const Root& root) const {
   const std::string& top = databases_.directory;
   if (top.empty() || !is_inside(root.path, top)) return root.path.substr(root.path.rfind('/') + 1);
   return root.path.substr(std::min(top.size() + 1, root.path.size()));
+}
+
+bool FileTree::has_nodes_files(const Root& root) const {
+  return is_inside(databases_.data_dir, root.path) ||
+         (!is_archive_apart_ && !databases_.directory.empty() && is_inside(databases_.directory, root.path));
 }
 
 bool FileTree::is_left_out(const std::string& path, std::optional<bool> is_directory) const {

@@ -72,6 +72,9 @@ class FileTree {
   // Where `litefs restore -all` is to put a top directory, relative to the databases.
   std::string restore_place(const Root& root) const;
 
+  // Whether the archive or its log lies in this top directory.
+  bool has_nodes_files(const Root& root) const;
+
   // If it is not said whether the path is a directory's, the disk tells.
   bool is_left_out(const std::string& path, std::optional<bool> is_directory = std::nullopt) const;
   bool is_hollow(const std::string& directory) const;
@@ -104,6 +107,7 @@ class FileTree {
   const std::unique_ptr<FileSystem> files_ = posix_file_system();
   std::vector<Root> roots_;
   DatabasePlace databases_;
+  bool is_archive_apart_;
   std::string temporary_name_;
   std::vector<std::string> read_only_;
   std::set<std::string> outward_links_;
@@ -111,5 +115,7 @@ class FileTree {
 };
 
 bool has_sqlite_header(ByteView first_bytes);
+// Whether this is a regular file that has a name and such a header. It follows links.
+bool is_sqlite_database(const std::string& path);
 
 }  // namespace litefs

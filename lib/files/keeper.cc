@@ -92,10 +92,10 @@ Result<Archive*> Keeper::open_archive(bool creates) {
 }
 
 Status Keeper::check_roots() {
-  if (changes_.take_unmount()) compared_.clear();
+  if (changes_.take_unmount()) compared_.roots.clear();
   for (const FileTree::Root& root : tree_.roots()) {
-    const auto before = compared_.find(root.key);
-    if (before == compared_.end()) continue;
+    const auto before = compared_.roots.find(root.key);
+    if (before == compared_.roots.end()) continue;
     const bool is_own_doing = changes_.was_removed(root.key) && do_changes_count();
     if (is_own_doing && root.opened.valid()) {
       // The application has made its directory anew.
@@ -103,7 +103,7 @@ Status Keeper::check_roots() {
       TRY(changes_.watch(root.key, TRY(tree_.place(root.key))));
       changes_.owe(root.key, {.is_deep = true});
     } else if (!is_own_doing && (!root.stamp.is_same_inode(before->second) || changes_.was_removed(root.key))) {
-      compared_.clear();
+      compared_.roots.clear();
     }
   }
   return {};
@@ -113,15 +113,16 @@ Status Keeper::mark_roots() {
   const bool is_due = steady_ms() >= next_marking_ms_;
   if (is_due) next_marking_ms_ = steady_ms() + kMarkEveryMs;
   for (const FileTree::Root& root : tree_.roots()) {
-    const bool is_in_use = !unarchived_.contains(root.key) || do_changes_count();
+    const bool is_in_use = !compared_.unarchived.contains(root.key) || do_changes_count();
     if (!root.opened.valid() || !is_in_use) continue;
-    if (unmarked_.contains(root.key)) {
+    if (compared_.unmarked.contains(root.key)) {
       TRY(note_.mark(root));
-      unmarked_.erase(root.key);
-    } else if (is_due && changes_.all().empty() && steady_ms() - worked_ms_ > kArchiveOpenMs &&
-               !TRY(note_.is_marked(root))) {
-      TRY(note_.mark(root));
+      compared_.unmarked.erase(root.key);
+    } else if (is_due && changes_.all().empty() && steady_ms() - worked_ms_ > kArchiveOpenMs) {
+      if (tree_.has_nodes_files(root)) changes_.unwatch_marker();
+      if (!TRY(note_.is_marked(root))) TRY(note_.mark(root));
     }
+    if (leads() && tree_.has_nodes_files(root)) changes_.watch_marker(root);
   }
   return {};
 }
@@ -137,7 +138,7 @@ Status Keeper::place(const KeeperRequest& request) {
     parts_.queue.set_settled(false);
     archive_.reset();  // a replica's connection cannot write
     recorder_.forget_archive();
-    if (leads() && !unarchived_.empty()) compared_.clear();
+    if (leads() && !compared_.unarchived.empty()) compared_.roots.clear();
   }
   TRY(tree_.open());
   changes_.read_events();
@@ -149,9 +150,10 @@ Status Keeper::place(const KeeperRequest& request) {
   }
   // The archive is on its way to this node, or has been deleted.
   if (request.archive == ArchiveState::kAbsent && !leads() && note_.content().round != 0) return {};
-  if (!compared_.empty() && !(std::exchange(must_scan_, false) ? scan_.run_whole() : scan_.step())) compared_.clear();
+  if (!compared_.roots.empty() && !(std::exchange(must_scan_, false) ? scan_.run_whole() : scan_.step()))
+    compared_.roots.clear();
   const bool is_followed = followed_ && followed_->archive_changes == request.archive_changes &&
-                           followed_->role == request.role && !compared_.empty() && to_place_.empty();
+                           followed_->role == request.role && !compared_.roots.empty() && to_place_.empty();
   if (!is_followed || (!leads() && !changes_.due(!do_changes_count()).empty())) {
     followed_.reset();
     const Result<Archive*> archive = open_archive();
@@ -160,6 +162,7 @@ Status Keeper::place(const KeeperRequest& request) {
     TRY(with_late_role_as_busy(followed));
     followed_ = request;
   }
+  if (note_.content().has_led == 0) database_attributes_.place();
   if (leads()) TRY(set_has_led(true));
   return mark_roots();
 }
@@ -168,19 +171,20 @@ Status Keeper::follow(Archive& archive) {
   TRY(archive.begin_reading());
   const ArchiveRound head = TRY(archive.head());
   bool was_replaced = false;
-  if (head.stamp != head_.stamp || compared_.empty()) recorder_.forget_archive();
-  if (!compared_.empty() && head.stamp != head_.stamp) {
+  if (head.stamp != head_.stamp || compared_.roots.empty()) recorder_.forget_archive();
+  if (!compared_.roots.empty() && head.stamp != head_.stamp) {
     const std::optional<ArchiveRound> last = TRY(archive.round(head_.number));
     was_replaced = head_.number != 0 && (!last || last->stamp != head_.stamp);
     if (head.number != 0) TRY(set_has_led(false));
     std::set<std::string> changed = was_replaced ? std::set<std::string>() : TRY(archive.changed_since(head_.number));
     const auto is_new = [&](const std::string& root) { return changed.contains(root); };
-    if (was_replaced || head_.number == 0 || std::ranges::any_of(unarchived_, is_new)) compared_.clear();
+    if (was_replaced || head_.number == 0 || std::ranges::any_of(compared_.unarchived, is_new)) compared_.roots.clear();
     to_place_.merge(changed);
   }
-  if (compared_.empty()) TRY(compare(archive, head, was_replaced));
+  if (compared_.roots.empty()) TRY(compare(archive, head, was_replaced));
   head_ = head;
-  const bool keeps_newer = settings_.keeps_own_changes && unmarked_.empty() && !note_.has_power_cut();
+  TRY(database_attributes_.read(archive));
+  const bool keeps_newer = settings_.keeps_own_changes && compared_.unmarked.empty() && !note_.has_power_cut();
   const int64_t own_from_ns = keeps_newer ? note_.content().done_until_ns : INT64_MAX;
   TRY(mirror_.take(archive, to_place_, own_from_ns));
   if (!leads() || note_.content().has_led == 0) {
@@ -212,29 +216,35 @@ Status Keeper::compare(Archive& archive, const ArchiveRound& head, bool was_repl
   changes_.reset(note.done_until_ns);
   known_.clear();
   to_place_.clear();
-  unarchived_.clear();
+  compared_.unarchived.clear();
+  brought_.begin();
+  changes_.unwatch_marker();
   std::map<std::string, FileStamp> compared;
   std::set<std::string> ever_changed;
   for (const FileTree::Root& root : tree_.roots()) {
     compared[root.key] = root.stamp;
     ComparisonTerms terms{base ? &changed : nullptr, note.done_until_ns, counts, false, note_.has_power_cut()};
-    if (!TRY(note_.is_marked(root))) {
-      unmarked_.insert(root.key);
+    const bool is_marked = TRY(note_.is_marked(root));
+    if (!is_marked) {
+      compared_.unmarked.insert(root.key);
       // A container's image or entrypoint may bring files.
       const bool are_welcome = settings_.keeps_own_changes && !was_replaced;
       if (are_welcome && ever_changed.empty()) ever_changed = TRY(archive.changed_since(0));
       terms = {.changed = are_welcome ? &ever_changed : nullptr, .new_files_count = are_welcome};
     }
-    if (!TRY(archive.find(root.key))) unarchived_.insert(root.key);
-    if (unarchived_.contains(root.key) && !leads() && !do_changes_count()) continue;
-    if (unarchived_.contains(root.key) || settings_.takes_directories) terms = {&none, 0, true};
+    if (!TRY(archive.find(root.key))) compared_.unarchived.insert(root.key);
+    if (compared_.unarchived.contains(root.key) && !leads() && !do_changes_count()) continue;
+    if (compared_.unarchived.contains(root.key) || settings_.takes_directories) terms = {&none, 0, true};
     terms.is_made_anew = settings_.takes_directories && is_at_or_below(settings_.databases.data_dir, root.path);
+    if (!is_marked && settings_.keeps_own_changes && !was_replaced && !settings_.takes_directories)
+      terms.brought = &brought_;
     const uint64_t removed = TRY(compare_with_archive(parts_, archive, root.key, terms, to_place_));
     if (removed >= kMassRemovalMin && terms.done_until_ns != 0)
-      mass_removal_ = mass_removal_text(root, removed, terms.done_until_ns / 1'000'000 - 1);
+      compared_.mass_removal = mass_removal_text(root, removed, terms.done_until_ns / 1'000'000 - 1);
   }
-  settings_.takes_directories = false;
-  compared_ = std::move(compared);
+  TRY(brought_.check_no_conflict());
+  settings_.takes_directories = settings_.may_refuse = false;
+  compared_.roots = std::move(compared);
   return {};
 }
 
@@ -244,7 +254,7 @@ Status Keeper::sift_changes(Archive& archive) {
   std::vector<std::string> paths = changes_.due(!do_changes_count());
   for (size_t next = 0; next < paths.size(); ++next) {
     const std::string path = paths[next];
-    const bool is_unarchived = unarchived_.contains(root_key_of(path));
+    const bool is_unarchived = compared_.unarchived.contains(root_key_of(path));
     if (!changes_.is_due(path) || (is_unarchived && leads())) continue;
     const Need need = changes_.take(path).need;
     const Result<bool> is_changed = is_foreign(archive, path, need, paths);
@@ -309,7 +319,7 @@ Status Keeper::store() {
     if (archive->is_blank()) archive = TRY(open_archive(true));
     if (!has_round) return recorder_.store_ahead(*archive, head_);
     TRY(recorder_.run_round(*archive, head_, mapped_.paths(is_sync_waiting()), is_sync_waiting()));
-    std::erase_if(unarchived_, [this](const std::string& root) { return known_.contains(root); });
+    std::erase_if(compared_.unarchived, [this](const std::string& root) { return known_.contains(root); });
     return note_round();
   };
   if (const Status stored = has_round || has_more_work_ ? work() : Status(); !stored.ok()) {
@@ -323,7 +333,15 @@ Status Keeper::store() {
     if (!change.trouble.empty() && !change.is_foreign) return Error(ErrorCode::kUnavailable, change.trouble);
   }
   stored_ = request_;
-  return {};
+  return with_late_role_as_busy(store_beside_rounds());
+}
+
+// No archive is made for these alone.
+Status Keeper::store_beside_rounds() {
+  const bool has_attributes = database_attributes_.find_news();
+  if (head_.number == 0) return {};
+  if (has_attributes) TRY(database_attributes_.store(*TRY(open_archive()), head_));
+  return brought_.has_news() ? brought_.store(*TRY(open_archive()), head_) : Status();
 }
 
 int64_t Keeper::done_until_ns() const { return std::min(changes_.done_until_ns(), recorder_.verified_until_ns()); }
@@ -345,13 +363,16 @@ void Keeper::report_troubles(KeeperReport& report) {
       std::ranges::find_if(changes_.all(), [](const auto& change) { return change.second.is_foreign; });
   report.warning = foreign != changes_.all().end() ? foreign->second.trouble : leads() ? "" : mirror_.foreign_trouble();
   if (!report.warning.empty()) report.warning = "one of root's files is left out: " + report.warning;
-  if (!mass_removal_.empty()) report.warning += (report.warning.empty() ? "" : "; ") + mass_removal_;
+  for (const std::string& more : {compared_.mass_removal, conflicts_warning(tree_, known_), mirror_.lost().warning(),
+                                  recorder_.archiver().warning()})
+    report.warning += (report.warning.empty() || more.empty() ? "" : "; ") + more;
 }
 
 void Keeper::rest(KeeperReport& report, bool has_succeeded) {
   const int64_t now_ms = steady_ms();
   int64_t behind_since_ms = has_succeeded ? INT64_MAX : now_ms;
   report.holds_changes = false;
+  report.has_conflict = !brought_.check_no_conflict().ok();
   for (const auto& [path, change] : changes_.all()) {
     if (!change.need.is_owed || change.is_foreign || (is_root_path(path) && head_.number == 0)) continue;
     behind_since_ms = std::min(behind_since_ms, change.since_ms);

@@ -15,6 +15,8 @@
 #include <set>
 #include <string>
 
+#include "files/brought_files.h"
+#include "files/database_attributes.h"
 #include "files/keeper_note.h"
 #include "files/keeper_protocol.h"
 #include "files/mapped_files.h"
@@ -39,6 +41,14 @@ class Keeper {
   void stop();
 
  private:
+  // What the last comparison with the archive has found. The top directories are named by their keys.
+  struct Compared {
+    std::map<std::string, FileStamp> roots;  // empty: all must be compared
+    std::set<std::string> unmarked;          // those that are to get their marker when they have all files
+    std::set<std::string> unarchived;        // those that the archive does not have
+    std::string mass_removal;                // in words, with the way back
+  };
+
   bool leads() const { return request_.role == KeeperRequest::Role::kLead; }
   bool do_changes_count() const { return settings_.keeps_own_changes || note_.content().has_led != 0; }
   Status set_has_led(bool has_led);
@@ -49,6 +59,7 @@ class Keeper {
   Status sift_changes(Archive& archive);
   Result<bool> is_foreign(Archive& archive, const std::string& path, const Need& need, std::vector<std::string>& more);
   Status mark_roots();
+  Status store_beside_rounds();
   Status note_round();
   bool is_sync_waiting() const { return request_.syncs != stored_.syncs; }
   bool is_round_due();
@@ -65,6 +76,8 @@ class Keeper {
   MappedFiles mapped_;
   Mirror mirror_{parts_, settings_.databases.data_dir};
   SlowScan scan_{parts_};
+  BroughtFiles brought_{parts_, settings_};
+  DatabaseAttributes database_attributes_{parts_};
 
   KeeperRequest request_;
   KeeperRequest stored_;                   // the last request whose waits have had their round
@@ -74,10 +87,7 @@ class Keeper {
   int64_t worked_ms_ = 0;  // when the archive was last used
   ArchiveRound head_;      // as last read or written
   std::set<std::string> to_place_;
-  std::map<std::string, FileStamp> compared_;  // the top directories, by key; empty: all must be compared
-  std::set<std::string> unmarked_;             // those that are to get their marker when they have all files
-  std::set<std::string> unarchived_;           // those that the archive does not have
-  std::string mass_removal_;                   // that the last comparison has found, with the way back
+  Compared compared_;
   int64_t next_marking_ms_ = 0;
   bool must_scan_ = false;
   bool has_more_work_ = false;

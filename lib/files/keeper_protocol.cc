@@ -58,14 +58,14 @@ void settings_fields(auto& settings, auto& visit) {
   visit(settings.files.directories, settings.files.bytes_max, settings.databases.data_dir, settings.databases.directory,
         choice.patterns, choice.excluded, choice.takes_archive, choice.finds_by_use, choice.found,
         settings.archive_path, settings.keeps_own_changes, settings.takes_directories, settings.is_first_data,
-        settings.has_application, settings.files.pause_max_ms);
+        settings.has_application, settings.files.pause_max_ms, settings.may_refuse, settings.on_conflict);
 }
 
 void report_fields(auto& report, auto& visit) {
   visit(report.placed_ticket, report.stored_ticket, report.place_error, report.store_error, report.has_place_failed,
         report.has_store_failed, report.holds_changes, report.count, report.size_bytes, report.behind_since_ms,
         report.late_files, report.outward_links, report.lost_count, report.last_lost, report.shortfall,
-        report.lacks_writes, report.warning);
+        report.lacks_writes, report.warning, report.has_conflict);
 }
 
 }  // namespace

@@ -30,6 +30,8 @@ struct KeeperSettings {
   bool takes_directories = false;  // the application has replaced them, so they win over the archive
   bool is_first_data = false;      // nodes that bring the same files must make the same archive
   bool has_application = false;    // the node starts one
+  bool may_refuse = false;         // it has not started yet, so a conflict can keep it from starting
+  uint64_t on_conflict = 0;        // an OnConflict
 
   Bytes encode() const;
   static Result<KeeperSettings> decode(ByteView packet);
@@ -60,6 +62,7 @@ struct KeeperReport {
   std::string store_error{};
   bool has_place_failed = false;  // else the error only holds the work up
   bool has_store_failed = false;
+  bool has_conflict = false;   // the error is one that only the owner can end
   bool holds_changes = false;  // for this node's next term
   uint64_t count = 0;
   uint64_t size_bytes = 0;

@@ -54,6 +54,12 @@ Result<Place> LostFiles::free_place(const std::string& path) {
   }
 }
 
+std::string LostFiles::warning() const {
+  if (last_.empty() || faccessat(AT_FDCWD, last_.c_str(), F_OK, AT_SYMLINK_NOFOLLOW) != 0) return "";
+  return "files that only this node had have given way to the cluster's, and are kept in " + top_ +
+         "; see 'litefs kept list'";
+}
+
 Status LostFiles::keep(const std::string& path, const Place& place, const FileStamp& stamp) {
   const Place target = TRY(free_place(path));
   if (renameat(place.directory(), place.name(), target.directory(), target.name()) != 0) {

@@ -19,6 +19,8 @@ class LostFiles {
   uint64_t count() const { return count_; }
   // Where the last one has gone.
   const std::string& last() const { return last_; }
+  // For the status, until the owner has removed the last one. Empty: there is none.
+  std::string warning() const;
 
  private:
   Result<Place> free_place(const std::string& path);

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include <cerrno>
+#include <cstdio>
 
 #include "files/attributes.h"
 #include "sqlite/file_name.h"
@@ -55,10 +56,26 @@ bool Mirror::is_replaceable(const std::string& path, const FileStamp& stamp) con
   return stamp == before;
 }
 
+bool Mirror::is_own_change(const std::string& path, const FileStamp& stamp) const {
+  return stamp.kind() == FileEntry::Kind::kFile && stamp.ctime_ns >= own_from_ns_ && !is_replaceable(path, stamp);
+}
+
+// Without a place, the version is still in the backup's earlier states.
+Status Mirror::keep_rival(Archive& archive, const std::string& path, const FileEntry& entry) {
+  const std::optional<Place> copy = TRY(conflicts_.make_place(path, entry.size_bytes));
+  return copy ? write_entry(archive, entry, *copy, placing(path), [] { return false; }) : Status();
+}
+
+Status Mirror::put_aside(const std::string& path, const Place& place, const FileStamp& stamp) {
+  if (is_own_change(path, stamp)) {
+    const std::optional<Place> copy = TRY(conflicts_.make_place(path, stamp.size_bytes));
+    if (copy && renameat(place.directory(), place.name(), copy->directory(), copy->name()) == 0) return {};
+  }
+  return lost_.keep(path, place, stamp);
+}
+
 bool Mirror::stays(const std::string& path, const FileStamp& stamp, int64_t rival_mtime_ns) {
-  if (stamp.kind() != FileEntry::Kind::kFile || stamp.ctime_ns < own_from_ns_ || stamp.mtime_ns <= rival_mtime_ns ||
-      is_replaceable(path, stamp))
-    return false;
+  if (!is_own_change(path, stamp) || stamp.mtime_ns <= rival_mtime_ns) return false;
   parts_.changes.owe(path, {.must_read = true});
   return true;
 }
@@ -102,7 +119,7 @@ Status Mirror::place(Archive& archive, const std::string& path, const FileEntry&
   const std::optional<FileStamp> found = TRY(place.stamp());
   if (found && found->mode == 0) return {};  // a file is mounted there
   const bool is_right = found && TRY(has_content(path, place, *found, entry));
-  if (!is_right && found && stays(path, *found, entry.mtime_ns)) return {};
+  if (!is_right && found && stays(path, *found, entry.mtime_ns)) return keep_rival(archive, path, entry);
   FileEntry attributes = entry_of(found.value_or(FileStamp()), root);
   attributes.content = entry.content;
   if (is_right && archive.has_attributes() && entry.kind == FileEntry::Kind::kFile) {
@@ -221,7 +238,7 @@ Status Mirror::clear(const std::string& path, const Place& place) {
     for (const std::string& name : TRY(place.list())) TRY(clear(start + name, TRY(place.child(name))));
   }
   if (found->kind() && !found->is_directory() && !is_replaceable(path, *found)) {
-    TRY(lost_.keep(path, place, *found));
+    TRY(put_aside(path, place, *found));
   } else if (unlinkat(place.directory(), place.name(), found->is_directory() ? AT_REMOVEDIR : 0) != 0) {
     return place.error("remove");
   }

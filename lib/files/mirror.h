@@ -12,6 +12,7 @@
 #include <set>
 #include <string>
 
+#include "files/conflict_copies.h"
 #include "files/copier.h"
 #include "files/lost_files.h"
 #include "files/placing.h"
@@ -24,6 +25,7 @@ class Mirror {
 
   // Takes the paths that it has done out of `paths`; the error is that of the first other one. A file that has changed
   // here from `own_from_ns` on (file_clock_ns()), and is newer than the archive's, stays and is owed.
+  // Whichever version of such a file loses becomes a conflict copy (conflict_copies.h).
   Status take(Archive& archive, std::set<std::string>& paths, int64_t own_from_ns);
   // Why the last of root's files could not be written or removed, which is no error. Empty: there is none.
   const std::string& foreign_trouble() const { return foreign_trouble_; }
@@ -44,10 +46,14 @@ class Mirror {
   // Empties the place. A directory goes with all that is in it.
   Status clear(const std::string& path, const Place& place);
   bool is_replaceable(const std::string& path, const FileStamp& stamp) const;
+  bool is_own_change(const std::string& path, const FileStamp& stamp) const;
+  Status keep_rival(Archive& archive, const std::string& path, const FileEntry& entry);
+  Status put_aside(const std::string& path, const Place& place, const FileStamp& stamp);
   bool stays(const std::string& path, const FileStamp& stamp, int64_t rival_mtime_ns);
 
   const KeeperParts parts_;
   LostFiles lost_;
+  ConflictCopies conflicts_{parts_.tree};
   int64_t own_from_ns_ = 0;
   std::map<std::string, FileEntry> patchable_;  // as they were last placed
   std::string foreign_path_;

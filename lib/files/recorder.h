@@ -16,6 +16,7 @@
 #include <string>
 #include <vector>
 
+#include "files/archiver_watch.h"
 #include "files/copier.h"
 #include "files/keeper_protocol.h"
 #include "files/settling.h"
@@ -41,6 +42,7 @@ class Recorder {
   Status store_ahead(Archive& archive, const ArchiveRound& head);
   // Fills in what the rounds have left out.
   void rest(KeeperReport& report);
+  const ArchiverWatch& archiver() const { return archiver_; }
   int64_t verified_until_ns() const { return reader_.verified_until_ns(); }
 
  private:
@@ -70,6 +72,7 @@ class Recorder {
   FileReader reader_{chunks_, parts_.queue};
   Copier copier_{parts_, reader_, bytes_max_};
   Settling settling_;
+  ArchiverWatch archiver_{parts_};
   std::string unsettled_store_;  // of the last round, if that was late
   int64_t next_round_ms_ = 0;
   int64_t next_look_ahead_ms_ = 0;

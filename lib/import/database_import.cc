@@ -221,7 +221,7 @@ Status check_import_name(FileSystem& files, const std::string& top, const std::s
 bool import_replaces(const Error& refusal) { return refusal.cause() == ErrorCause::kBrokenDatabase; }
 
 Result<std::string> import_into(const ImportTarget& target, SourceDatabase& source, const ImportOptions& options) {
-  const Result<FileInfo> former = target.files.info(databases_dir(target.data_dir) + "/" + options.name);
+  const Result<FileInfo> former = target.files.info(database_path(target.data_dir, options.name));
   const auto attempt = [&](bool is_successor) -> Result<std::string> {
     const std::unique_ptr<ImportDestination> destination = TRY(target.reach());
     const std::function<void()> succeed = [&] {

@@ -160,7 +160,7 @@ Status DatabaseCatalog::may_import(const std::string& name) {
     return Error(ErrorCode::kInvalid, "'" + name + "' is left out by serve.databases or serve.exclude");
   if (parts_.store.is_foreign(name)) {
     return Error(ErrorCode::kExists,
-                 databases_dir(parts_.options.data_dir) + "/" + name + " is no SQLite database and in the way");
+                 database_path(parts_.options.data_dir, name) + " is no SQLite database and in the way");
   }
   const std::shared_ptr<Database> database = parts_.store.find(name);
   if (!database) return {};
@@ -196,7 +196,7 @@ Result<std::string> DatabaseCatalog::delete_named(const std::string& name) {
     return std::string();
   }
   const std::shared_ptr<Database> database = parts_.store.find(name);
-  if (TRY(parts_.env.files.exists(databases_dir(options.data_dir) + "/" + name))) return options.fuse_dir + "/" + name;
+  if (TRY(parts_.env.files.exists(database_path(options.data_dir, name)))) return options.fuse_dir + "/" + name;
   // The kernel would refuse to unlink a file that is not there.
   if (!database || database->state() != DatabaseState::kStopped) {
     return Error(ErrorCode::kNotFound, "there is no database '" + name + "'");

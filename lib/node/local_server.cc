@@ -112,7 +112,7 @@ Result<std::string> LocalServer::ask_catalog(const LocalRequest& request) const 
     return path.empty() ? "" : path + "\n";
   }
   TRY(handlers_.catalog.may_import(name));
-  if (options_.program.serve.is_on) return kPlainPath + databases_dir(options_.data_dir) + "/" + name + "\n";
+  if (options_.program.serve.is_on) return kPlainPath + database_path(options_.data_dir, name) + "\n";
   return options_.fuse_dir.empty() ? "" : options_.fuse_dir + "/" + name + "\n";
 }
 

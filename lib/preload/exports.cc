@@ -12,6 +12,7 @@
 #include "preload/hooks.h"
 #include "preload/node_place.h"
 #include "preload/system.h"
+#include "preload/written_files.h"
 
 // Before glibc 2.34 a program has it only if it links libdl.
 #pragma weak dlsym
@@ -93,6 +94,7 @@ __attribute__((constructor)) void start_library() {
   const char* path = nullptr;
   dl_iterate_phdr(find_own_file, static_cast<void*>(&path));
   find_own_node(path);
+  begin_reporting_writes();
   if (path && is_library_optional()) hide_from_deno(path);
 }
 
@@ -163,13 +165,20 @@ int litefs_open_file(const char* path, int flags, ...) {  // NOLINT(cert-dcl50-c
   va_start(arguments, flags);
   const int mode = va_arg(arguments, int);  // or nothing
   va_end(arguments);
-  return litefs::hooked_open(path, flags, mode);
+  const int fd = litefs::hooked_open(path, flags, mode);
+  // SQLite's own opens have O_NOFOLLOW, and may be in a sandbox that forbids sockets.
+  const bool is_sqlites = litefs::has_sqlite_flags(flags) && (flags & O_NOFOLLOW) != 0;
+  if (fd >= 0 && (flags & O_CREAT) != 0 && !is_sqlites) litefs::report_write(path);
+  return fd;
 }
 
 int litefs_rename(const char* from, const char* to) {
   if (!litefs::may_replace(AT_FDCWD, to)) return litefs::refuse_rename();
-  if (auto* const next = litefs::real_rename.get()) return next(from, to);
-  return static_cast<int>(syscall(SYS_renameat2, AT_FDCWD, from, AT_FDCWD, to, 0L));
+  auto* const next = litefs::real_rename.get();
+  const auto result =
+      static_cast<int>(next ? next(from, to) : syscall(SYS_renameat2, AT_FDCWD, from, AT_FDCWD, to, 0L));
+  if (result == 0) litefs::report_write(to);
+  return result;
 }
 
 int litefs_renameat(int from_directory, const char* from, int to_directory, const char* to) {

@@ -64,6 +64,7 @@ bool connect_to(int socket, const char* real) {
   return connected == 0;
 }
 
+// `fd`: -1 sends none.
 bool send_request(int socket, int fd, CommitRequest request, const char* name) {
   iovec parts[] = {{&request, sizeof request}, {const_cast<char*>(name), strlen(name)}};
   alignas(cmsghdr) char control[CMSG_SPACE(sizeof fd)] = {};
@@ -77,6 +78,7 @@ bool send_request(int socket, int fd, CommitRequest request, const char* name) {
   rights->cmsg_type = SCM_RIGHTS;
   rights->cmsg_len = CMSG_LEN(sizeof fd);
   memcpy(CMSG_DATA(rights), &fd, sizeof fd);
+  if (fd < 0) message.msg_controllen = 0;
   long sent = 0;
   do sent = syscall(SYS_sendmsg, socket, &message, MSG_NOSIGNAL);
   while (sent < 0 && errno == EINTR);
@@ -150,6 +152,13 @@ void tell_node_of_close(int fd) {
   CommitAnswer answer;
   if (boottime_ms() >= closes_wait_from_ms && find_node_for_close(fd, place))
     ask_once(fd, place, {.kind = CommitRequest::Kind::kClosed}, answer);
+}
+
+void tell_node_of_write(const char* socket_path, const char* path) {
+  const auto socket = static_cast<int>(syscall(SYS_socket, AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  if (socket < 0) return;
+  if (connect_to(socket, socket_path)) send_request(socket, -1, {.kind = CommitRequest::Kind::kOtherFile}, path);
+  syscall(SYS_close, socket);
 }
 
 CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request) {

@@ -262,6 +262,17 @@ bool find_node_for_close(int fd, ServedFile& place) {
   return may_have_socket(place, kCloseSocketName);
 }
 
+bool find_own_socket(PathText& socket) {
+  if (own.data_dir[0] == '\0') return false;
+  follow_to_sockets(socket.cut(0).add(own.data_dir));
+  const size_t size = socket.size();
+  const auto is_there = [&](const char* below, const char* name) {
+    struct stat file {};
+    return look_at(socket.cut(size).add(below).add(name).text(), file) == Sight::kPresent;
+  };
+  return is_there("/", kCommitSocketName) || is_there("/", kCloseSocketName) || is_there("/db/", kCommitSocketName);
+}
+
 bool is_library_optional() { return own.is_optional; }
 
 bool has_met_asynchronous_node() { return has_met_asynchronous; }

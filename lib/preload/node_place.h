@@ -32,6 +32,8 @@ void find_own_node(const char* library);
 Served find_node(int fd, const char* suffix, ServedFile& place);
 // The same for a database's close, which a node also wants to hear of if commits do not need it (kCloseSocketName).
 bool find_node_for_close(int fd, ServedFile& place);
+// The own node's socket, whichever it has now.
+bool find_own_socket(PathText& socket);
 // As in kOptionalVariable.
 bool is_library_optional();
 // Whether the process has been served by a node that takes its sockets away when it stops (env/data_layout.h).

@@ -12,7 +12,8 @@
 namespace litefs {
 
 inline constexpr char kCommitSocketName[] = ".commit.sock";
-// The socket's name if commits do not need the node. It lies beside the node's other sockets, and takes only kClosed.
+// The socket's name if commits do not need the node. It lies beside the node's other sockets, and takes only kClosed
+// and kOtherFile.
 inline constexpr char kCloseSocketName[] = "close.sock";
 // In the data directory itself, which applications cannot write.
 inline constexpr char kPreloadName[] = "litefs-preload.so";
@@ -31,6 +32,8 @@ inline constexpr char kDataDirVariable[] = "LITEFS_DATA_DIR";
 inline constexpr char kDataDirsVariable[] = "LITEFS_DATA_DIRS";
 // If it is 1, a process that cannot see whether a node serves a file commits as it would without the library.
 inline constexpr char kOptionalVariable[] = "LITEFS_PRELOAD_OPTIONAL";
+// If it is set, a process tells its own node where it writes other files (written_files.h).
+inline constexpr char kReportWritesVariable[] = "LITEFS_REPORT_WRITES";
 
 // Lock bytes of a database.
 inline constexpr int kPendingLockByte = 0x40000000;
@@ -62,6 +65,7 @@ struct CommitRequest {
     kExclusive = 7,
     kJournal = 8,     // as kExclusive, for a connection that may be about to leave WAL mode, or else to close
     kCheckpoint = 9,  // with -shm, on a replica: a checkpoint wants WAL_WRITE. It is answered with kBorrow
+    kOtherFile = 10,  // with no descriptor, and a path in the name's place: the process writes that file. No answer
   };
 
   uint32_t version = kVersion;

@@ -103,10 +103,12 @@ void CommitServer::run(bool looks_for_unguarded) {
 void CommitServer::take(const Call& call) {
   CommitRequest request;
   const Bytes& packet = call->packet;
-  if (packet.size() <= sizeof request || !call->file) return;
+  if (packet.size() <= sizeof request) return;
   std::memcpy(&request, packet.data(), sizeof request);
-  if (!close_socket_.empty() && request.kind != CommitRequest::Kind::kClosed) return;
   const std::string name(packet.begin() + sizeof request, packet.end());
+  if (request.kind == CommitRequest::Kind::kOtherFile && name.starts_with('/'))
+    return node_.watchers().tell([&](NodeWatcher& watcher) { watcher.file_written(name); });
+  if (!call->file || (!close_socket_.empty() && request.kind != CommitRequest::Kind::kClosed)) return;
   if (const Status begun = decide(call, request, name); !begun.ok()) answer(call, name, begun);
 }
 

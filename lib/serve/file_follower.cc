@@ -82,14 +82,14 @@ void FileFollower::look_at_blank_files() {
     blank = blank_;
   }
   for (const std::string& name : blank) {
-    const Result<FileInfo> now = env_.files.info(databases_dir(node_.options().data_dir) + "/" + name);
+    const Result<FileInfo> now = env_.files.info(database_path(node_.options().data_dir, name));
     if (!now.ok() || now.value().size_bytes != 0) look_at(name);
   }
 }
 
 // SQLite may write a new database's first page last.
 void FileFollower::note_if_blank(const std::string& name) {
-  const std::string path = databases_dir(node_.options().data_dir) + "/" + name;
+  const std::string path = database_path(node_.options().data_dir, name);
   const Result<FileInfo> info = env_.files.info(path);
   uint8_t first[16] = {};
   bool is_blank = info.ok() && S_ISREG(info.value().mode);
@@ -244,7 +244,7 @@ Status FileFollower::look(const std::string& name, bool is_patient) {
 
 // Takes no lock, and opens nothing for writing: most files are the application's own.
 Result<bool> FileFollower::has_database_file(const std::string& name) {
-  const std::string path = databases_dir(node_.options().data_dir) + "/" + name;
+  const std::string path = database_path(node_.options().data_dir, name);
   const Result<FileInfo> info = env_.files.info(path);
   if (!info.ok()) return false;
   // What is no database is stored as an ordinary file then.

@@ -103,7 +103,7 @@ void PlainFrontEnd::position_moved(const std::string& name) {
 }
 
 Result<std::unique_ptr<LockClient>> PlainFrontEnd::lock_client(const std::string& name) {
-  return direct_lock_client(node_.environment().files, root_ + name);
+  return direct_lock_client(node_.environment().files, database_path(node_.options().data_dir, name));
 }
 
 Status PlainFrontEnd::catch_up_with(const std::string& name) {
@@ -145,7 +145,7 @@ Status PlainFrontEnd::delete_database(const std::string& name) {
   if (!database || (!is_stopped && !database->exists())) {
     return Error(ErrorCode::kNotFound, "there is no database '" + name + "'");
   }
-  const std::string path = root_ + name;
+  const std::string path = database_path(node_.options().data_dir, name);
   const std::vector<ProcessName> users = processes_with_open({path, path + "-wal", path + "-shm", path + "-journal"});
   if (!users.empty()) {
     return Error(ErrorCode::kBusy,

@@ -41,8 +41,13 @@ TreeWatcher::TreeWatcher(Node& node, Changed changed, std::unique_ptr<DirectoryW
     : node_(node),
       env_(node.environment()),
       root_(databases_dir(node.options().data_dir) + "/"),
+      archive_root_(databases_dir(node.options().data_dir, kArchiveName) + "/"),
       changed_(std::move(changed)),
       watch_(std::move(watch)) {}
+
+std::string TreeWatcher::path_of(const std::string& file) const {
+  return (FileName::parse(file).database == kArchiveName ? archive_root_ : root_) + file;
+}
 
 void TreeWatcher::start() {
   thread_ = env_.runtime.start_thread("tree watcher", [this] { run(); });
@@ -60,12 +65,12 @@ void TreeWatcher::stop() {
 
 void TreeWatcher::watch_wal(const std::string& database) {
   MutexLock lock(mutex_);  // so that the watch is known before its event is taken
-  remember(watch_->add_file(root_ + database + "-wal"), {.name = database});
+  remember(watch_->add_file(path_of(database + "-wal")), {.name = database});
 }
 
 bool TreeWatcher::watch_file(const std::string& database) {
   MutexLock lock(mutex_);
-  const Result<int> watch = watch_->add_file(root_ + database);
+  const Result<int> watch = watch_->add_file(path_of(database));
   const auto known = watch.ok() ? watched_.find(watch.value()) : watched_.end();
   if (known != watched_.end() && known->second.name == database) return false;
   remember(watch, {.name = database, .is_batched = true});
@@ -158,7 +163,7 @@ void TreeWatcher::add_database_of(const std::string& file, std::set<std::string>
 void TreeWatcher::scan_known(int64_t since_ns, std::set<std::string>& names) {
   for (const std::shared_ptr<Database>& database : node_.store().all()) {
     for (const char* suffix : {"", "-wal", "-journal"}) {
-      const Result<FileInfo> file = env_.files.info(root_ + database->name() + suffix);
+      const Result<FileInfo> file = env_.files.info(path_of(database->name() + suffix));
       if (file.ok() && file.value().ctime_ns >= since_ns) names.insert(database->name());
     }
   }
@@ -210,6 +215,7 @@ void TreeWatcher::scan_all(bool tells_of_all) {
   } else {
     scan("", tells_of_all ? 0 : since_ms * 1'000'000, 0, names);
   }
+  if (archive_root_ != root_) scan_archive(tells_of_all ? 0 : since_ms * 1'000'000, names);
   if (tells_of_all) {
     for (const std::shared_ptr<Database>& database : node_.store().all()) names.insert(database->name());
   }
@@ -217,6 +223,18 @@ void TreeWatcher::scan_all(bool tells_of_all) {
   next_scan_ = ended + std::max<std::chrono::nanoseconds>(kScanEveryMin, (ended - began) * kScanPauseFactor);
   for (const std::string& name : names) changed_(name);
   absent_.look(false);
+}
+
+// The names in the archive's own directory count as if they were in DATA/db.
+void TreeWatcher::scan_archive(int64_t since_ns, std::set<std::string>& names) {
+  {
+    MutexLock lock(mutex_);
+    remember(watch_->add_directory(archive_root_), {.name = "", .is_directory = true});
+  }
+  for (const char* suffix : {"", "-wal"}) {
+    const Result<FileInfo> file = env_.files.info(archive_root_ + kArchiveName + suffix);
+    if (file.ok() && file.value().ctime_ns >= since_ns) add_database_of(kArchiveName, names);
+  }
 }
 
 void TreeWatcher::scan(const std::string& directory, int64_t since_ns, int depth, std::set<std::string>& names) {

@@ -48,10 +48,12 @@ class TreeWatcher {
     bool is_batched = false;
   };
   TreeWatcher(Node& node, Changed changed, std::unique_ptr<DirectoryWatch> watch);
+  std::string path_of(const std::string& file) const;
   void run();
   void take(const DirectoryWatch::Event& event, std::set<std::string>& names);
   void add_database_of(const std::string& file, std::set<std::string>& names);
   void scan_known(int64_t since_ns, std::set<std::string>& names);
+  void scan_archive(int64_t since_ns, std::set<std::string>& names);
   void scan_all(bool tells_of_all);
   // Of files whose time is `since_ns` or later.
   void scan(const std::string& directory, int64_t since_ns, int depth, std::set<std::string>& names);
@@ -60,6 +62,7 @@ class TreeWatcher {
   Node& node_;
   const NodeEnvironment& env_;
   const std::string root_;
+  const std::string archive_root_;  // the same, unless the archive lies apart (env/data_layout.h)
   const FileChoice& choice_ = node_.options().program.serve.choice;
   const Changed changed_;
   const std::unique_ptr<DirectoryWatch> watch_;

@@ -189,7 +189,7 @@ void expose_files(Exposition& out, const NodeStatus& status) {
   add("litefs_files_size_bytes", "Size of the files in the archive.", files.size_bytes);
   add("litefs_files_lag_seconds", "For how long files.dir has differed from the archive.", lag_seconds(files.lag_ms));
   add("litefs_files_ok", "Whether the files can be copied.", files.error.empty());
-  out.gauge("litefs_application_covered", "0 if the application is seen to write a database that is not replicated.")
+  out.gauge("litefs_application_covered", "0 if the application is seen to write data that is not replicated.")
       .add(status.application.uncovered.is_empty());
 }
 

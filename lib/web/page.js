@@ -267,7 +267,8 @@ function showFiles() {
 
 function* fileNotices({files, uncovered, lease}) {
   if (files?.error) yield ["bad", "Files are not copied:", files.error];
-  if (uncovered?.databases.length || uncovered?.has_no_database) yield ["bad", "Not replicated:", lease.can_lose];
+  if (uncovered?.databases.length || uncovered?.has_no_database || uncovered?.remedy)
+    yield ["bad", "Not replicated:", lease.can_lose];
 }
 
 function* backupNotices({state, error, damage, warning, lag_ms, gap_at}) {

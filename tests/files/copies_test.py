@@ -163,6 +163,40 @@ class Operations(FilesCase):
         self.succeeds(primary, "files", "restore", "d", self.top / "d")
         self.assertEqual(attributes(self.top), attributes(primary.files))
 
+    def test_a_database_keeps_its_acl_and_attributes_on_a_replica_and_on_a_new_disk(self):
+        def attributes(node):
+            with contextlib.suppress(OSError):
+                return {name: os.getxattr(node.files / "app.db", name) for name in os.listxattr(node.files / "app.db")}
+
+        primary, replica = self.nodes(shares=True)
+        self.put([primary], "upload", b"1")
+        primary.sql("app.db", WAL, CREATE, insert(1))
+        os.setxattr(primary.files / "app.db", "system.posix_acl_access", ONE_MORE_USER)
+        os.setxattr(primary.files / "app.db", "user.type", b"orders")
+        wanted = attributes(primary)
+        until(lambda: attributes(replica) == wanted)
+        replica.stop()
+        for directory in replica.data, replica.files:
+            shutil.rmtree(directory)
+        replica.start()
+        until(lambda: attributes(replica) == wanted)
+        os.removexattr(primary.files / "app.db", "system.posix_acl_access")
+        until(lambda: attributes(replica) == {"user.type": b"orders"})
+
+    def test_the_applications_directory_has_no_archive_unless_it_has_had_one(self):
+        primary, replica = nodes = self.nodes(shares=True)
+        self.put([primary], "upload", b"1")
+        self.until_alike(primary, replica)
+        self.assertEqual([sorted(os.listdir(node.files)) for node in nodes], [[".litefs-dir", "upload"]] * 2)
+        replica.stop()
+        for path in (replica.data / "archive").iterdir():  # to where release 0.4.0 has put it
+            path.rename(replica.files / path.name)
+        (replica.data / "archive").rmdir()
+        self.until_ready(replica.start())
+        self.put([primary], "next", b"2")
+        until(lambda: self.content(replica, "next") == b"2")
+        self.assertEqual([(replica.files / ARCHIVE).exists(), (replica.data / "archive").exists()], [True, False])
+
     def test_a_file_system_without_acls_gives_the_group_no_more_rights(self):
         nodes = primary, replica = self.nodes(start=False)
         command("mount", "-t", "ramfs", "none", replica.files)

@@ -228,6 +228,33 @@ class Coverage(MovingCase):
             node.start(wait=False)
         self.assert_told(nodes, "no database is replicated")
 
+    def test_files_outside_are_named_with_the_line_that_adds_them(self):
+        site, outside = self.existing(), self.top / "spool"
+        _, nodes = self.init("-app-dir", site, "--", *APP, outside, "PORT")
+        for node in nodes:
+            node.start(wait=False)
+
+        def remedy():
+            upload(nodes[0].front, "/file", b"content")
+            return primary_of(nodes).status()["uncovered"]["remedy"]
+
+        self.assertRegex(until(remedy), rf'files\.dir: \["[^"]+", ?"{outside}"\]')
+        self.assert_told(nodes, str(outside))
+
+    def test_only_files_that_are_kept_count_as_outside(self):
+        names = "uploads/2027/01/a", "open/store", "cache/a", "run/app.pid", "run/app.log", "local/a", "gone/a"
+        for name in *names, "app/a":
+            (self.top / name).parent.mkdir(parents=True, exist_ok=True)
+        writes = "; ".join(f"echo 1 > {name}" for name in names if name != "open/store")
+        # The library sees the shell's writes, and only a look at the descriptors finds those of the last program.
+        script = (f"cd {self.top}; {writes}; rm gone/a; echo 1 > app/a; "
+                  "exec env -u LD_PRELOAD sh -c \"exec 7> open/store; echo 1 >&7; exec sleep infinity\"")
+        node = self.node(application={"local-files": [str(self.top / "local")]}, exec=f"sh -c '{script}'")
+        node.use("serve").configure(files={"dir": str(self.top / "app")}).start()
+        expected = [str(self.top / "open"), str(self.top / "uploads")]
+        until(lambda: set(expected) <= set(node.status()["uncovered"]["directories"]))
+        self.assertEqual(node.status()["uncovered"]["directories"], expected)
+
     def test_a_database_that_is_meant_to_be_local(self):
         paths = [self.plain_file(CREATE), self.plain_file(CREATE)]
         holds = f"sh -c 'exec sleep infinity 3<>{paths[0]} 4<>{paths[1]} 5<{self.plain_file(CREATE)}'"

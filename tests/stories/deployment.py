@@ -323,7 +323,8 @@ class Deployment:
         rows = set().union(*(shell(path, ROWS) or () for path in files if path not in archives))
         if not self.documents:
             return rows
-        folders = [folder for node in self.nodes for folder in (node.data / "lost-files", node.files / FOLDER)]
+        folders = [folder for node in self.nodes
+                   for folder in (node.data / "lost-files", node.files / ".litefs-conflicts", node.files / FOLDER)]
         contents = {content for each in (*map(contents_in_archive, archives), *map(contents_of, folders))
                     for content in each.values()}
         return rows | self.documents.changes_with(contents)

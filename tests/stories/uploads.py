@@ -53,7 +53,7 @@ class Uploads:
     """The methods that change the directory `top` return the numbers of their changes."""
 
     def __init__(self, seed):
-        self.dice, self.versions = random.Random(seed), []
+        self.dice, self.versions, self.open_files = random.Random(seed), [], contextlib.ExitStack()
 
     def versions_in(self, top):
         """By the number of their upload."""
@@ -96,6 +96,21 @@ class Uploads:
     def overwrite(self, top, file):
         return self.put(top, self.new_version(file, file.path))
 
+    def write_open(self, top, file, offset):
+        """The file is synced, and stays open until `open_files` is closed."""
+        more = f"{len(self.versions)} more\n".encode()
+        version = self.new_version(file, file.path, file.content[:offset] + more + file.content[offset + len(more):])
+        opened = self.open_files.enter_context(open(top / file.path, "r+b", buffering=0))
+        os.pwrite(opened.fileno(), more, offset)
+        os.fsync(opened.fileno())
+        return {version.history[-1]}
+
+    def append(self, top, file):
+        return self.write_open(top, file, len(file.content))
+
+    def patch(self, top, file):
+        return self.write_open(top, file, len(file.content) // 2)
+
     def replace(self, top, file):
         version = self.new_version(file, file.path)
         changes = self.put(top, version._replace(path=file.path + ".new"))
@@ -133,7 +148,7 @@ class Uploads:
     def change(self, top, how):
         """Calls the method `how` for one of the files. A full disk, or a node that undoes it, may cut it short."""
         # On a full disk an application that overwrites a file destroys it by itself.
-        if how == "overwrite" and shutil.disk_usage(top).free < 1 << 20:
+        if how in ("overwrite", "append", "patch") and shutil.disk_usage(top).free < 1 << 20:
             how = "replace"
         files = self.files_in(top)
         try:

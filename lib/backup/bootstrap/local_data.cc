@@ -11,6 +11,7 @@
 #include "db/files/companion_owners.h"
 #include "db/state/control.h"
 #include "db/state/page_hashes.h"
+#include "env/data_layout.h"
 #include "sqlite/header.h"
 #include "sqlite/journal.h"
 #include "sqlite/wal.h"
@@ -31,19 +32,25 @@ Status add_sqlite_files(FileSystem& files, const Options& options, const std::st
   const std::string root =
       (options.program.serve.dir.empty() ? options.data_dir + "/db" : options.program.serve.dir + "/.") + "/";
   const FileChoice& choice = options.program.serve.choice;
-  const Result<std::vector<std::string>> entries = entries_of(files, root + directory);
+  Result<std::vector<std::string>> entries = entries_of(files, root + directory);
   if (!entries.ok()) {
     return !directory.empty() && entries.error().code() == ErrorCode::kReadOnly ? Status() : entries.error();
   }
+  if (directory.empty() && has_archive_apart(options.data_dir) &&
+      std::ranges::count(entries.value(), kArchiveName) == 0)
+    entries.value().emplace_back(kArchiveName);
   const auto exists = [&](const std::string& name) { return may_be_sqlites_companion(files, root + name); };
   for (const std::string& entry : entries.value()) {
     const std::string name = directory + entry;
     const bool may_enter = choice.may_contain(name), is_chosen = choice.adopts(name, exists);
     if (!check_database_name(name).ok() || !(may_enter || is_chosen)) continue;
-    const Result<FileInfo> info = files.info(root + name);
+    const std::string path = name == kArchiveName && has_archive_apart(options.data_dir)
+                                 ? database_path(options.data_dir, name)
+                                 : root + name;
+    const Result<FileInfo> info = files.info(path);
     if (info.ok() && S_ISDIR(info.value().mode) && may_enter) TRY(add_sqlite_files(files, options, name + "/", names));
     if (!info.ok() || !S_ISREG(info.value().mode) || !is_chosen) continue;
-    const Result<std::unique_ptr<File>> file = files.open(root + name, OpenMode::kReadOnly);
+    const Result<std::unique_ptr<File>> file = files.open(path, OpenMode::kReadOnly);
     if (file.ok() && header_of(*file.value()).ok()) names.push_back(name);
   }
   return {};

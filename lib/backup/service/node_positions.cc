@@ -83,8 +83,8 @@ std::map<std::string, Position> files_left_out(Node& node) {
   // A file that has only just come has no reason yet.
   for (const std::shared_ptr<Database>& database : node.store().all()) {
     const std::string& name = database->name();
-    const bool is_new = !database->exists() &&
-                        !is_known_absent(node.environment().files, databases_dir(node.options().data_dir) + "/" + name);
+    const bool is_new =
+        !database->exists() && !is_known_absent(node.environment().files, database_path(node.options().data_dir, name));
     if (is_new || positions.contains(name)) positions[name] = database->position();
   }
   return positions;

@@ -30,7 +30,7 @@ bool has_control_characters(const std::string& name) { return std::any_of(name.b
 
 DatabasePaths::DatabasePaths(const std::string& data_dir, const std::string& name)
     : name_(name),
-      root_(databases_dir(data_dir)),
+      root_(databases_dir(data_dir, name)),
       database_(root_ + "/" + name),
       meta_(data_dir + "/meta/" + escape_database_name(name)) {}
 

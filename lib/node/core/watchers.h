@@ -28,6 +28,8 @@ class NodeWatcher {
   virtual void state_kept() {}
   // Node::role(), primary_hostname() or is_ready() may answer something else now.
   virtual void role_changed() {}
+  // An application with the preloaded library says that it writes this file, which is no database.
+  virtual void file_written(const std::string& /*path*/) {}
 };
 
 // Thread rule: any thread, but not within a watcher's call.

@@ -53,7 +53,7 @@ Problems ProblemFinder::find(const Uncovered& uncovered) {
   find_in_application(found);
   find_in_proxy(found);
   if (!uncovered.is_empty()) {
-    found["uncovered"] = {{.kind = event_kind::kUncovered, .what = uncovered.sentence(), .remedy = Uncovered::kRemedy}};
+    found["uncovered"] = {{.kind = event_kind::kUncovered, .what = uncovered.sentence(), .remedy = uncovered.remedy()}};
   }
   return found;
 }

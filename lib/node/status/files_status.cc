@@ -21,11 +21,33 @@ void write_paths(JsonWriter& json, const std::vector<std::string>& paths) {
 }  // namespace
 
 std::string Uncovered::sentence() const {
-  if (databases.empty())
+  if (has_no_database && databases.empty())
     return "This set-up can lose every write of the application: the proxy confirms writes, and no database is "
            "replicated.";
-  return "This set-up can lose all of " + with_commas(databases) + ", which the application writes and which " +
-         (databases.size() == 1 ? "is" : "are") + " not replicated.";
+  std::vector<std::string> paths = databases;
+  paths.insert(paths.end(), directories.begin(), directories.end());
+  return "This set-up can lose all of " + with_commas(paths) + ", which the application writes and which " +
+         (paths.size() == 1 ? "is" : "are") + " not replicated.";
+}
+
+std::string Uncovered::remedy() const {
+  const std::string for_files = directories.empty() ? ""
+                                                    : "copy these files to every node, and set " + files_line +
+                                                          ". If they may be lost, name them in application.local-files";
+  if (databases.empty() && !has_no_database) return for_files;
+  return "name the database in serve.databases, or set up with 'litefs init -app-dir'. If it may be lost, name it in "
+         "application.local-databases" +
+         (for_files.empty() ? "" : ". Also " + for_files);
+}
+
+std::string files_line_with(const std::vector<std::string>& present, const std::vector<std::string>& added) {
+  std::vector<std::string> all = present;
+  all.insert(all.end(), added.begin(), added.end());
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  write_paths(json, all);
+  std::string line = "files.dir: " + json.take();
+  line.pop_back();  // the newline
+  return line;
 }
 
 void write_files(JsonWriter& json, const FilesStatus& files) {
@@ -40,7 +62,8 @@ void write_files(JsonWriter& json, const FilesStatus& files) {
 void write_uncovered(JsonWriter& json, const Uncovered& uncovered) {
   json.begin_object().key("databases");
   write_paths(json, uncovered.databases);
-  json.key("has_no_database").value(uncovered.has_no_database).end_object();
+  write_paths(json.key("directories"), uncovered.directories);
+  json.key("remedy").value(uncovered.remedy()).key("has_no_database").value(uncovered.has_no_database).end_object();
 }
 
 std::string files_text(const FilesStatus& files) {

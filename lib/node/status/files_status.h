@@ -1,7 +1,7 @@
 // What a node tells of the application's files, and of what it does not replicate. The keys in the status:
 //
 //   "files": {"directories": [...], "count", "size_bytes", "lag_ms", "error", "warning", "open": [...]} | null,
-//   "uncovered": {"databases": [paths], "has_no_database": true | false}
+//   "uncovered": {"databases": [paths], "directories": [paths], "remedy", "has_no_database": true | false}
 //
 // Thread rule: plain values.
 #pragma once
@@ -23,23 +23,25 @@ struct FilesStatus {
   int64_t lag_ms = 0;               // for so long this node's directories and its archive have differed
   std::string error{};              // why they go on differing
   std::vector<std::string> open{};  // some of the open logs and uploads, which are copied late
-  std::string warning{};            // one of root's files is left out, or a start has found many removed
+  std::string warning{};            // what the owner should look at, although the copy is up to date
 };
 
 // What the application writes, and a failover or a restore would not bring back.
 struct Uncovered {
-  static constexpr const char* kRemedy =
-      "name the database in serve.databases, or set up with 'litefs init -app-dir'. If it may be lost, name it in "
-      "application.local-databases";
-
   std::vector<std::string> databases{};
-  bool has_no_database = false;  // although the proxy has confirmed writes
+  bool has_no_database = false;            // although the proxy has confirmed writes
+  std::vector<std::string> directories{};  // outside of files.dir
+  std::string files_line{};                // of the configuration, that adds them
 
-  bool is_empty() const { return databases.empty() && !has_no_database; }
+  bool is_empty() const { return databases.empty() && !has_no_database && directories.empty(); }
   // In place of what_can_be_lost().
   std::string sentence() const;
+  // Empty if is_empty().
+  std::string remedy() const;
 };
 
+// "files.dir: [...]", with the directories that it has and those that it is to get.
+std::string files_line_with(const std::vector<std::string>& present, const std::vector<std::string>& added);
 void write_files(JsonWriter& json, const FilesStatus& files);
 void write_uncovered(JsonWriter& json, const Uncovered& uncovered);
 std::string files_text(const FilesStatus& files);

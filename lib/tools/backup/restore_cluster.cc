@@ -166,7 +166,7 @@ class ClusterRestore {
       const ImportRequest import{
           .file = path, .name = entry.name, .wait = request_.wait, .checksum = entry.state.position.checksum};
       const bool is_missing =
-          !databases_dir_.path.empty() && !files_.info(databases_dir(context_.node.data_dir()) + "/" + entry.name).ok();
+          !databases_dir_.path.empty() && !files_.info(database_path(context_.node.data_dir(), entry.name)).ok();
       const Status imported =
           before.empty() || is_missing ? import_new(import, entry.state.permissions) : import_file(import);
       static_cast<void>(files_.remove(path).ok());

@@ -9,6 +9,7 @@
 
 #include "changelog/page_codec.h"
 #include "config/values.h"
+#include "db/state/paths.h"
 #include "env/data_layout.h"
 #include "env/sockets_directory.h"
 #include "preload/protocol.h"
@@ -120,8 +121,22 @@ Status ChosenDirectory::take() {
   const bool is_apart = !is_old && keeps_sockets_apart(options_) && take_sockets_dir();
   if (!is_apart) TRY(files_.remove_if_there(options_.data_dir + "/" + kSocketsFileName));
   TRY(is_apart ? keep_sockets_apart(root) : make_link(options_.data_dir, root));
+  TRY(keep_archive_apart(root));
   lock_ = std::move(directory);
   return {};
+}
+
+// An archive that has begun among the application's files stays there. So does one that might not fit on the data
+// directory's volume.
+Status ChosenDirectory::keep_archive_apart(const std::string& root) {
+  const std::string& data_dir = options_.data_dir;
+  if (!options_.program.files.is_on() || is_data_dir_among_databases(options_) || has_archive_apart(data_dir))
+    return {};
+  const bool has_begun =
+      TRY(files_.exists(root + "/" + kArchiveName)) || TRY(files_.exists(DatabasePaths(data_dir, kArchiveName).meta()));
+  if (has_begun || TRY(files_.info(data_dir + "/.")).device != TRY(files_.info(root)).device) return {};
+  TRY(files_.make_directories(data_dir + "/" + kArchiveDirName));
+  return files_.sync_directory(data_dir);
 }
 
 // The node follows no link below the directory, and would never see such a database.

@@ -1,6 +1,5 @@
 #include "tools/daemon/coverage_watch.h"
 
-#include <fcntl.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -28,20 +27,23 @@ std::optional<std::string> name_below(const std::string& path, const std::string
   return !unknown && path.starts_with(start) ? std::optional(path.substr(start.size())) : std::nullopt;
 }
 
-bool is_sqlite_database(const std::string& link) {
-  struct stat info = {};
-  if (stat(link.c_str(), &info) != 0 || !S_ISREG(info.st_mode) || info.st_nlink == 0) return false;
-  const Descriptor file(open(link.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
-  uint8_t first[16] = {};
-  return file.valid() && read(file.get(), first, sizeof first) > 0 && has_sqlite_header(first);
+// Whether this descriptor is one of the three standard ones, or has a file that the node's own starter has passed on.
+bool is_inherited(const std::filesystem::path& descriptor) {
+  std::error_code unknown;
+  const std::string number = descriptor.filename();
+  return number == "0" || number == "1" || number == "2" ||
+         std::filesystem::equivalent(descriptor, "/proc/self/fd/" + number, unknown);
 }
 
 }  // namespace
 
 CoverageWatch::CoverageWatch(Node& node, std::vector<Options> nodes)
-    : node_(node), nodes_(std::move(nodes)), thread_(env_.runtime.start_thread("coverage", [this] { run(); })) {}
+    : node_(node), nodes_(std::move(nodes)), thread_(env_.runtime.start_thread("coverage", [this] { run(); })) {
+  if (node.options().program.files.is_on()) node.watchers().add(*this);
+}
 
 CoverageWatch::~CoverageWatch() {
+  if (node_.options().program.files.is_on()) node_.watchers().remove(*this);
   MutexLock lock(mutex_);
   is_stopping_ = true;
   stopped_.notify_all();
@@ -84,7 +86,8 @@ CoverageWatch::Cover CoverageWatch::cover_of(const std::string& path) const {
   return cover;
 }
 
-std::set<std::string> CoverageWatch::open_databases() const {
+// Answers the open databases that are not replicated.
+std::set<std::string> CoverageWatch::look_at_descriptors() {
   namespace fs = std::filesystem;
   std::set<std::string> found, others;
   if (node_.options().exec.empty()) return found;
@@ -101,10 +104,14 @@ std::set<std::string> CoverageWatch::open_databases() const {
       if ((!real_mount.empty() && is_inside(path, real_mount)) || !others.insert(path).second) continue;
       // The link's own mode tells how the file is open.
       struct stat link = {};
-      const bool is_written =
-          lstat(at->path().c_str(), &link) == 0 && (link.st_mode & S_IWUSR) && (link.st_mode & S_IRUSR);
+      const bool is_written = lstat(at->path().c_str(), &link) == 0 && (link.st_mode & S_IWUSR);
       if (!is_written) others.erase(path);
-      if (is_written && cover_of(path) != Cover::kWhole && is_sqlite_database(at->path())) found.insert(path);
+      if (!is_written || cover_of(path) == Cover::kWhole) continue;
+      if ((link.st_mode & S_IRUSR) && is_sqlite_database(at->path())) {
+        found.insert(path);
+      } else if (node_.options().program.files.is_on() && !is_inherited(at->path())) {
+        outside_.note_write(path);
+      }
     }
   }
   return found;
@@ -119,9 +126,20 @@ bool CoverageWatch::lacks_any_database(Runtime::TimePoint now) {
   return !has_database_ && now - *writes_since_ >= kUncoveredAfter;
 }
 
+void CoverageWatch::find_directories(Uncovered& uncovered) {
+  uncovered.directories = outside_.look(env_.clock.wall_ms());
+  if (uncovered.directories.empty()) return;
+  std::vector<std::string> all;
+  for (const FilesOptions::Directory& directory : node_.options().program.files.directories)
+    all.push_back(directory.path);
+  uncovered.files_line = files_line_with(all, uncovered.directories);
+  if (std::exchange(told_directories_, uncovered.directories) == uncovered.directories) return;
+  env_.log.warning("the application keeps files that are not replicated").kv("to_mend", uncovered.remedy());
+}
+
 void CoverageWatch::look() {
   const Runtime::TimePoint now = env_.runtime.now();
-  const std::set<std::string> open = open_databases();
+  const std::set<std::string> open = look_at_descriptors();
   for (const std::string& path : open) {
     const Result<FileInfo> info = env_.files.info(path);
     if (info.ok() && suspects_.size() < kSuspectsMax) suspects_.try_emplace(path, Suspect{now, info.value().mtime_ns});
@@ -152,6 +170,7 @@ void CoverageWatch::look() {
   }
   if (uncovered.has_no_database && !std::exchange(has_told_of_none_, true))
     env_.log.warning("the proxy confirms writes, but no database is replicated; 'litefs doctor' tells more");
+  find_directories(uncovered);
   node_.incidents().set_uncovered(std::move(uncovered));
 }
 

@@ -2,7 +2,7 @@
 //
 // It looks at the descriptors of the processes that the node has started, about once a second. A connection that is
 // open only for moments may escape that for long. So it also tells if the proxy has confirmed writes while there is no
-// database at all.
+// database at all. Processes with the preloaded library report their other files themselves.
 //
 // Thread rule: one thread. The looks have a thread of their own.
 #pragma once
@@ -13,15 +13,19 @@
 #include <string>
 #include <vector>
 
+#include "node/core/watchers.h"
 #include "node/node.h"
+#include "tools/daemon/outside_directories.h"
 
 namespace litefs {
 
-class CoverageWatch {
+struct Uncovered;
+
+class CoverageWatch final : private NodeWatcher {
  public:
   // `nodes` has the options of all nodes of this process. The node outlives the watch.
   CoverageWatch(Node& node, std::vector<Options> nodes);
-  ~CoverageWatch();
+  ~CoverageWatch() override;
   CoverageWatch(const CoverageWatch&) = delete;
   CoverageWatch& operator=(const CoverageWatch&) = delete;
 
@@ -37,9 +41,12 @@ class CoverageWatch {
     bool is_told = false;
   };
 
+  void file_written(const std::string& path) override { outside_.note_write(path); }
+
   void run();
   void look();
-  std::set<std::string> open_databases() const;
+  std::set<std::string> look_at_descriptors();
+  void find_directories(Uncovered& uncovered);
   Cover cover_of(const std::string& path) const;
   bool lacks_any_database(Runtime::TimePoint now);
 
@@ -47,6 +54,8 @@ class CoverageWatch {
   const NodeEnvironment& env_ = node_.environment();
   const std::vector<Options> nodes_;
   std::map<std::string, Suspect> suspects_;
+  OutsideDirectories outside_{node_.options()};
+  std::vector<std::string> told_directories_;
   std::optional<Runtime::TimePoint> writes_since_;  // without a database
   bool has_database_ = false;
   bool has_told_of_none_ = false;

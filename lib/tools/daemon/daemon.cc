@@ -155,6 +155,7 @@ class Daemon {
     if (options.exec.empty() || !is_wanted || has_begun_) return {};
     const PreloadNeed need = is_needed ? PreloadNeed::kRequired : PreloadNeed::kOptional;
     variables_ = TRY(preload_variables_or_warn(options.data_dir, need, log_));
+    if (options.program.files.is_on()) variables_.push_back(std::string(kReportWritesVariable) + "=1");
     return {};
   }
 
@@ -197,13 +198,14 @@ class Daemon {
   }
 
   // Until applications may begin. Answers the exit code if they are not to.
-  std::optional<int> wait_until_ready(Node& node, const Supervision& supervision) {
+  Result<std::optional<int>> wait_until_ready(Node& node, const Supervision& supervision) {
     const auto usual_until = std::chrono::steady_clock::now() + kReadableMax;
     for (std::string told;;) {
       std::optional<std::chrono::steady_clock::time_point> next_look;
       if (node.is_ready()) {
         const Status safe = options_.exec.empty() ? Status() : check_files_are_safe(node);
-        if (safe.ok()) return std::nullopt;
+        if (safe.ok()) return std::optional<int>();
+        for (DaemonNode& each : nodes_) TRY(each.check_no_conflict());
         // The keeper's first look at the directories is a part of each start.
         const bool is_usual = node.environment().keeper && std::chrono::steady_clock::now() < usual_until;
         if (!is_usual && std::exchange(told, safe.error().message()) != safe.error().message())
@@ -211,8 +213,8 @@ class Daemon {
         next_look = std::chrono::steady_clock::now() + (is_usual ? kPredecessorLookEvery : kFilesLookEvery);
       }
       const Signals::Event event = signals_.wait(next_look);
-      if (std::ranges::any_of(nodes_, &DaemonNode::failure)) return 1;
-      if (event.stops()) return 0;
+      if (std::ranges::any_of(nodes_, &DaemonNode::failure)) return std::optional(1);
+      if (event.stops()) return std::optional(0);
       if (event.reloads()) supervision.reload();
     }
   }
@@ -226,7 +228,8 @@ class Daemon {
         !options_.program.skip_sync || config_.is_once() || (options_.lease.promote && options_.candidate);
     for (NodeServices* services : serving()) {
       Node& node = services->node();
-      if (const std::optional<int> code = waits ? wait_until_ready(node, supervision) : std::nullopt) return *code;
+      const std::optional<int> code = waits ? TRY(wait_until_ready(node, supervision)) : std::nullopt;
+      if (code) return *code;
       if (waits && !options_.exec.empty() && !node.catalog().wait_readable(kReadableMax))
         log_.warning("starting the application before every database can be read");
       if (FrontEnd* front_end = node.front_end()) front_end->before_exec();

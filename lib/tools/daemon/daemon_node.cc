@@ -110,7 +110,10 @@ void DaemonNode::make_keeper() {
   if (!options_.program.files.is_on()) return;
   ServeOptions& serve = options_.program.serve;
   // Once there is an archive, a SQLite file that the node does not know may have come out of it.
-  if (serve.choice.finds_by_use && (displaced_from_ || !files_->info(serve.dir + "/" + kArchiveName).ok()))
+  const auto is_there = [this](const std::string& path) { return files_->info(path).ok(); };
+  const bool has_had_archive = is_there(database_path(options_.data_dir, kArchiveName)) ||
+                               (has_archive_apart(options_.data_dir) && is_there(serve.dir + "/" + kMarkerName));
+  if (serve.choice.finds_by_use && (displaced_from_ || !has_had_archive))
     serve.choice.found = guess_databases(serve.dir, serve.choice);
   keeper_ = std::make_unique<FilesService>(options_, displaced_from_.has_value());
   env_.keeper = keeper_.get();

@@ -48,6 +48,8 @@ class DaemonNode {
   // Null unless it serves.
   NodeServices* services() { return is_serving_ ? services_.get() : nullptr; }
   const char* failure() const { return is_serving_ ? front_end_->failure() : nullptr; }
+  // kInvalid: the owner has to choose between a file and the backup's version, before the application may start.
+  Status check_no_conflict() { return keeper_ ? keeper_->check_no_conflict() : Status(); }
   bool has_predecessor() {
     return !services_ && options_.program.serve.waits_for_predecessor && directory_->is_taken();
   }

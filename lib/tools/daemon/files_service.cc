@@ -42,7 +42,9 @@ FilesService::FilesService(const Options& options, bool takes_directories)
                 .databases = database_place_of(options),
                 .keeps_own_changes = options.lease.promotes_on_write && options.candidate,
                 .takes_directories = takes_directories,
-                .has_application = !options.exec.empty()} {}
+                .has_application = !options.exec.empty(),
+                .may_refuse = !options.exec.empty() && !options.program.skip_sync,
+                .on_conflict = static_cast<uint64_t>(options.on_conflict)} {}
 
 FilesService::~FilesService() { FilesService::stop(); }
 
@@ -58,7 +60,7 @@ Status FilesService::bring_files(Node& node, const std::function<bool()>& is_can
   KeeperSettings settings = settings_;
   settings.is_first_data = true;
   TRY(env.files.make_directories(databases_dir(options.data_dir)));
-  settings.archive_path = databases_dir(options.data_dir) + "/" + kArchiveName;
+  settings.archive_path = database_path(options.data_dir, kArchiveName);
   const std::shared_ptr<KeeperProcess> keeper = TRY(KeeperProcess::start(settings));
   keeper->send(
       {.ticket = 1, .syncs = 1, .role = KeeperRequest::Role::kLead, .archive = KeeperRequest::ArchiveState::kAbsent});
@@ -75,7 +77,7 @@ Status FilesService::bring_files(Node& node, const std::function<bool()>& is_can
 Status FilesService::start(Node& node) {
   const Options& options = node.options();
   settings_.archive_path =
-      (options.fuse_dir.empty() ? databases_dir(options.data_dir) : options.fuse_dir) + "/" + kArchiveName;
+      options.fuse_dir.empty() ? database_path(options.data_dir, kArchiveName) : options.fuse_dir + "/" + kArchiveName;
   wake_ = Descriptor(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC));
   if (!wake_.valid()) return errno_error(errno, "start the keeper of the files");
   node_ = &node;
@@ -209,6 +211,7 @@ void FilesService::take(const KeeperReport& report) {
       if (report.has_place_failed) continue;
       placed_ = unanswered_.front();
       is_news = true;
+      if (placed_->is_node_ready) settings_.may_refuse = false;
       // A keeper that is started again has its note to go by.
       if (placed_->request.role == KeeperRequest::Role::kLead && report.behind_since_ms == 0 &&
           report.stored_ticket == report.placed_ticket)
@@ -241,6 +244,7 @@ void FilesService::log_news(const KeeperReport& before, const KeeperReport& repo
     repeats_->line(LogLevel::kWarning, "the copy of the files needs attention", "left out", trouble, steady_ms())
         .kv("why", trouble);
   }
+  if (report.has_conflict) return;  // it ends the start, with its own message
   if (report.has_store_failed) {
     repeats_
         ->line(LogLevel::kError, "the application's files cannot be copied", "files", report.store_error, steady_ms())
@@ -304,6 +308,11 @@ Status FilesService::check_placed() {
   if (is_placed && !has_place_failed_) return {};
   const std::string& why = report_.place_error;
   return Error(ErrorCode::kBusy, "the application's files are not in place" + (why.empty() ? " yet" : ": " + why));
+}
+
+Status FilesService::check_no_conflict() {
+  MutexLock lock(mutex_);
+  return report_.has_conflict && has_place_failed_ ? Error(ErrorCode::kInvalid, report_.place_error) : Status();
 }
 
 bool FilesService::is_unfit() {

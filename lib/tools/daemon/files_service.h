@@ -33,6 +33,8 @@ class FilesService final : public FilesControl, private NodeWatcher {
   Status bring_files(Node& node, const std::function<bool()>& is_cancelled);
   // When applications can open the databases. The node calls stop().
   Status start(Node& node);
+  // kInvalid: the owner has to choose between a file and the backup's version, before the application may start.
+  Status check_no_conflict();
 
   Status wait_stored(const Wait& wait) override;
   bool is_stored() override;

@@ -18,6 +18,7 @@ tools_sources += files(
   'node_application.cc',
   'node_user.cc',
   'output_relay.cc',
+  'outside_directories.cc',
   'preload.cc',
   'primary_service.cc',
   'privileges.cc',

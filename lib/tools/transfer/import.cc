@@ -59,7 +59,7 @@ class PlainDestination final : public ImportDestination {
       : files_(files), node_(node), name_(std::move(name)) {}
 
   // By this process's path of the data directory, which in another container is not the node's.
-  std::string path() const override { return databases_dir(node_.data_dir()) + "/" + name_; }
+  std::string path() const override { return database_path(node_.data_dir(), name_); }
   bool can_leave_wal() const override { return false; }
 
   Result<std::unique_ptr<SqliteConnection>> connect() override {

@@ -15,7 +15,7 @@ namespace {
 constexpr std::chrono::milliseconds kRemovalPause{100};
 
 bool has_database_file(FileSystem& files, const NodeClient& node, const std::string& name) {
-  const Result<FileInfo> file = files.info(databases_dir(node.data_dir()) + "/" + name);
+  const Result<FileInfo> file = files.info(database_path(node.data_dir(), name));
   return file.ok() && file.value().size_bytes != 0;
 }
 

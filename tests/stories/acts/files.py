@@ -55,6 +55,15 @@ def change_upload(site, how):
     site.write(how=how)
 
 
+@act(with_uploads, words=("append", "patch"), weight=3)
+def write_open_file(site, how):
+    """The file is still open when the write is confirmed, and when the primary is killed right after that."""
+    with site.documents.open_files:
+        site.write(how=how)
+        if primary := site.primary():
+            kill(site, primary)
+
+
 @act(with_uploads)
 def list_files(site, node):
     site.settle()

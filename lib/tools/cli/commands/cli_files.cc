@@ -140,7 +140,7 @@ Status work_on_backup(CliCall& call, const BackupOptions& backup, const RestoreP
 // A node without a backup still has the present files.
 Status work_on_node(const Options& options, const ArchiveWork& work) {
   const std::string path = (options.program.serve.is_on || !posix_file_system()->info(options.fuse_dir + "/.lag").ok()
-                                ? databases_dir(options.data_dir)
+                                ? databases_dir(options.data_dir, kArchiveName)
                                 : options.fuse_dir) +
                            "/" + kArchiveName;
   if (!TRY(posix_file_system()->exists(path))) return Error(ErrorCode::kNotFound, "this node has stored no files");

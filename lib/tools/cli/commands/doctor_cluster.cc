@@ -291,7 +291,9 @@ void examine_durability(Examination& exam) {
   if (can_lose.empty() && exam.options) can_lose = what_can_be_lost(*exam.options);
   const Json uncovered = exam.status ? (*exam.status)["uncovered"] : Json();
   if (uncovered["has_no_database"].is_true() || !uncovered["databases"].items().empty()) {
-    exam.problem("durability", can_lose, Uncovered::kRemedy);
+    exam.problem("durability", can_lose, Uncovered{.has_no_database = true}.remedy());
+  } else if (!uncovered["directories"].items().empty()) {
+    exam.problem("durability", can_lose, uncovered["remedy"].text());
   } else if (!can_lose.empty()) {
     exam.ok("durability", can_lose);
   }

@@ -1,0 +1,51 @@
+#include "files/conflict_copies.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "base/time_text.h"
+#include "env/clock.h"
+#include "files/copier.h"
+
+namespace litefs {
+namespace {
+
+// In one run of the keeper.
+constexpr uint64_t kConflictCopiesMax = 1000;
+constexpr uint64_t kConflictBytesMax = uint64_t{256} << 20;
+
+}  // namespace
+
+Result<std::optional<Place>> ConflictCopies::make_place(const std::string& path, uint64_t size_bytes) {
+  const FileTree::Root& root = *tree_.root_of(path);
+  const std::string top = root.key + "/" + kConflictsName;
+  last_ms_ = std::max(system_clock()->wall_ms(), last_ms_ + 1);
+  std::string time = rfc3339_text(last_ms_);
+  std::ranges::replace(time, ':', '-');
+  const std::string copy = top + "/" + time + path.substr(root.key.size());
+  if (is_named_as_log(path) || is_at_or_below(path, top) || copy.size() > kEntryPathBytesMax ||
+      count_ == kConflictCopiesMax || size_bytes_ + size_bytes > kConflictBytesMax)
+    return std::optional<Place>();
+  // The files may be private, and their own directories' modes do not come along.
+  if (mkdirat(root.opened.get(), kConflictsName, S_IRWXU) != 0 && errno != EEXIST)
+    return errno_error(errno, "create " + tree_.shown(top));
+  ++count_;
+  size_bytes_ += size_bytes;
+  return std::optional(TRY(tree_.place(copy, true)));
+}
+
+std::string conflicts_warning(FileTree& tree, const KnownFiles& known) {
+  for (const FileTree::Root& root : tree.roots()) {
+    const std::string top = root.key + "/" + kConflictsName;
+    const auto [first, end] = range_below(known, top);
+    if (first == end) continue;
+    return "two containers have changed the same files, and the versions that gave way are in " + tree.shown(top) +
+           ". Take what you need, and remove that directory";
+  }
+  return "";
+}
+
+}  // namespace litefs

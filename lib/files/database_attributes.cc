@@ -1,0 +1,74 @@
+#include "files/database_attributes.h"
+
+#include <cerrno>
+#include <utility>
+
+#include "files/attributes.h"
+
+namespace litefs {
+
+Result<Descriptor> DatabaseAttributes::open_database(const std::string& path, const Place& place) const {
+  if (parts_.tree.use_of(path) == FileTree::Use::kOrdinary) return errno_error(ENOENT, "read " + place.shown());
+  return place.open(FileEntry::Kind::kFile);
+}
+
+Status DatabaseAttributes::read(Archive& archive) {
+  const std::map<std::string, std::string> before = std::exchange(stored_, TRY(archive.database_attributes()));
+  for (const auto& [path, attributes] : before) {
+    if (!stored_.contains(path)) to_place_.insert(path);
+  }
+  for (const auto& [path, attributes] : stored_) {
+    if (!before.contains(path) || before.at(path) != attributes) to_place_.insert(path);
+  }
+  return {};
+}
+
+void DatabaseAttributes::place() {
+  for (const std::string& path : parts_.changes.take_touched_databases()) {
+    if (stored_.contains(path)) to_place_.insert(path);
+  }
+  const std::set<std::string> paths = std::exchange(to_place_, {});
+  if (paths.empty()) return;
+  for (const std::string& path : paths) {
+    const auto write = [&]() -> Status {
+      const Place place = TRY(parts_.tree.place(path));
+      const auto wanted = stored_.find(path);
+      return write_extended_attributes(TRY(open_database(path, place)).get(), place,
+                                       wanted == stored_.end() ? "" : wanted->second, true);
+    };
+    if (!parts_.tree.is_left_out(path, false)) static_cast<void>(write().ok());
+  }
+  // Else a file that refuses them would be tried without end, as each try raises an event.
+  parts_.changes.read_events();
+  for (const std::string& path : parts_.changes.take_touched_databases()) {
+    if (!paths.contains(path)) parts_.changes.touch_database(path);
+  }
+}
+
+bool DatabaseAttributes::find_news() {
+  for (const std::string& path : parts_.changes.take_touched_databases()) {
+    const auto read = [&]() -> Result<std::string> {
+      const Place place = TRY(parts_.tree.place(path));
+      return read_extended_attributes(TRY(open_database(path, place)).get(), place);
+    };
+    const Result<std::string> found = read();
+    if (!found.ok() && found.error().code() != ErrorCode::kNotFound) continue;
+    const std::string attributes = found.ok() ? found.value() : "";
+    const auto stored = stored_.find(path);
+    const bool is_same = attributes == (stored == stored_.end() ? "" : stored->second);
+    is_same ? void(news_.erase(path)) : void(news_[path] = attributes);
+  }
+  return !news_.empty();
+}
+
+Status DatabaseAttributes::store(Archive& archive, const ArchiveRound& head) {
+  TRY(archive.write(head, [&]() -> Status {
+    for (const auto& [path, attributes] : news_) TRY(archive.put_database_attributes(path, attributes));
+    return {};
+  }));
+  for (const auto& [path, attributes] : std::exchange(news_, {}))
+    attributes.empty() ? void(stored_.erase(path)) : void(stored_[path] = attributes);
+  return {};
+}
+
+}  // namespace litefs

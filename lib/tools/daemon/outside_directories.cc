@@ -1,0 +1,130 @@
+#include "tools/daemon/outside_directories.h"
+
+#include <fcntl.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <iterator>
+#include <utility>
+
+#include "base/file_choice.h"
+#include "env/data_layout.h"
+#include "files/file_tree.h"
+#include "sqlite/file_name.h"
+
+namespace litefs {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr size_t kNotedWritesMax = 1000;
+constexpr size_t kOutsideDirectoriesMax = 20;
+constexpr int64_t kKeptAfterMs = 3000;
+// A look hears of a write so much later at most.
+constexpr int64_t kNoticedWithinMs = 15'000;
+constexpr int kListedNamesMax = 2000;
+
+bool is_one_of(const std::string& name, std::initializer_list<std::string_view> names) {
+  return std::ranges::find(names, name) != names.end();
+}
+
+// By the Filesystem Hierarchy Standard, and by the names that programs give to such directories.
+bool is_for_passing_files(const std::string& directory) {
+  for (const char* top : {"/dev", "/proc", "/sys", "/run", "/var/lock"}) {
+    if (is_inside(directory, top)) return true;
+  }
+  fs::path rest = directory;
+  for (const char* top : {"/tmp", "/var/tmp"}) {
+    if (!is_inside(directory, top)) continue;
+    // mkdtemp() makes the first level.
+    rest = rest.lexically_relative(top);
+    if (std::distance(rest.begin(), rest.end()) < 2) return true;
+  }
+  return std::ranges::any_of(rest, [](const fs::path& name) {
+    return is_one_of(name, {"tmp", "temp", "log", "logs", "cache", "caches", ".cache", ".npm", "__pycache__"});
+  });
+}
+
+bool is_passing_file(const fs::path& path) {
+  const std::string name = path.filename();
+  return is_one_of(path.extension(), {".log", ".pid", ".lock", ".tmp"}) || name.ends_with("_log") ||
+         name.ends_with("_history") || FileName::parse(name).kind != FileKind::kDatabase;
+}
+
+// Applications spread their files over folders that are named by dates, numbers or the digits of a hash.
+std::string without_generated_names(fs::path directory) {
+  const auto is_generated = [](const std::string& name) {
+    const bool has_digit = name.find_first_of("0123456789") != std::string::npos;
+    return !name.empty() && name.find_first_not_of("0123456789abcdef-") == std::string::npos &&
+           (has_digit || (name.size() <= 2 && name != "db"));
+  };
+  while (is_generated(directory.filename()) && directory.parent_path() != "/") directory = directory.parent_path();
+  return directory;
+}
+
+}  // namespace
+
+void OutsideDirectories::note_write(const std::string& path) {
+  MutexLock lock(mutex_);
+  if (noted_.size() < kNotedWritesMax) noted_.insert(directory_of(path));
+}
+
+bool OutsideDirectories::is_covered(const std::string& path) const {
+  const FilesOptions& files = options_.program.files;
+  const auto has_path = [&](const std::string& directory) {
+    std::error_code unknown;
+    return !directory.empty() && is_inside(path, fs::weakly_canonical(directory, unknown));
+  };
+  return std::ranges::any_of(files.directories, has_path, &FilesOptions::Directory::path) ||
+         has_path(options_.data_dir) ||
+         (!files.local_databases.empty() && FileChoice{.excluded = files.local_databases}.excludes(path));
+}
+
+// Databases have a warning of their own (coverage_watch.h).
+bool OutsideDirectories::keeps_file(const std::string& directory, int64_t written_ms) const {
+  std::error_code error;
+  int count = 0;
+  for (fs::directory_iterator at(directory, error), end; !error && at != end; at.increment(error)) {
+    if (++count > kListedNamesMax) return true;
+    const std::string path = at->path();
+    const Result<std::optional<FileStamp>> stamp = stamp_at(AT_FDCWD, path.c_str(), path);
+    if (!stamp.ok() || !stamp.value() || stamp.value()->kind() != FileEntry::Kind::kFile) continue;
+    const bool is_written = stamp.value()->ctime_ns / 1'000'000 >= written_ms - kNoticedWithinMs;
+    if (is_written && stamp.value()->size_bytes != 0 && !is_passing_file(path) && !is_covered(path) &&
+        !is_sqlite_database(path))
+      return true;
+  }
+  return false;
+}
+
+void OutsideDirectories::add_found(const std::string& directory) {
+  if (std::ranges::any_of(found_, [&](const std::string& top) { return is_inside(directory, top); })) return;
+  std::erase_if(found_, [&](const std::string& below) { return is_inside(below, directory); });
+  if (found_.size() < kOutsideDirectoriesMax) found_.insert(directory);
+}
+
+std::vector<std::string> OutsideDirectories::look(int64_t now_ms) {
+  std::set<std::string> noted;
+  {
+    MutexLock lock(mutex_);
+    noted.swap(noted_);
+  }
+  std::error_code error;
+  for (const std::string& path : noted) {
+    // The node must not ask its own mount anything.
+    if (!options_.fuse_dir.empty() && is_inside(path, options_.fuse_dir)) continue;
+    const std::string directory = fs::canonical(path, error);
+    if (!error && suspects_.size() < kNotedWritesMax && !is_for_passing_files(directory) && !is_covered(directory))
+      suspects_.try_emplace(directory, now_ms);
+  }
+  for (auto at = suspects_.begin(); at != suspects_.end();) {
+    const auto& [directory, written_ms] = *at;
+    const bool is_due = std::abs(now_ms - written_ms) >= kKeptAfterMs;
+    if (is_due && keeps_file(directory, written_ms)) add_found(without_generated_names(directory));
+    at = is_due ? suspects_.erase(at) : std::next(at);
+  }
+  std::erase_if(found_, [&](const std::string& directory) { return !fs::exists(directory, error) && !error; });
+  return {found_.begin(), found_.end()};
+}
+
+}  // namespace litefs

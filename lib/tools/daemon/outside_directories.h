@@ -1,0 +1,40 @@
+// Finds the directories outside of files.dir in which the application keeps files, from the paths that it is seen to
+// write. Logs, caches and temporary files do not count, nor do files that are gone a few seconds later.
+//
+// Thread rule: note_write() by any thread; look() by one.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "base/mutex.h"
+#include "config/options.h"
+
+namespace litefs {
+
+class OutsideDirectories {
+ public:
+  // `options` outlives this object.
+  explicit OutsideDirectories(const Options& options) : options_(options) {}
+
+  // `path` is absolute, and may have links. This only notes it.
+  void note_write(const std::string& path);
+  // All that have been found and still exist, without their subdirectories. `now_ms` is the time since 1970.
+  std::vector<std::string> look(int64_t now_ms);
+
+ private:
+  bool is_covered(const std::string& path) const;
+  bool keeps_file(const std::string& directory, int64_t written_ms) const;
+  void add_found(const std::string& directory);
+
+  const Options& options_;
+  std::map<std::string, int64_t> suspects_;  // with the time of the first write
+  std::set<std::string> found_;
+  Mutex mutex_;  // a leaf
+  std::set<std::string> noted_ GUARDED_BY(mutex_);
+};
+
+}  // namespace litefs

@@ -1,0 +1,113 @@
+"""Files that a new container brings, that two containers change at once, and that hold the node's own."""
+
+import os
+import subprocess
+
+from support.case import main
+from support.files import FilesCase
+from support.node import new_port, until
+
+
+class DeployCase(FilesCase):
+    def directory(self, name, **files):
+        top = self.top / name
+        top.mkdir()
+        for path, content in files.items():
+            (top / path).write_text(content)
+        return top
+
+    def job(self, directory, script, *flags):
+        return self.command("replicate", "-app-dir", directory, *flags, self.url, "--", "sh", "-ec",
+                            f"cd {directory}; {script}")
+
+    def sees(self, directory, *flags, then=":"):
+        """The settings with which an application starts."""
+        ended = self.job(directory, f"cat settings; {then}", *flags)
+        self.assertEqual(ended.returncode, 0, ended.stderr)
+        return ended.stdout
+
+    def service(self, directory):
+        node = self.node()
+        node.files, node.data, node.port = directory, directory / ".litefs", new_port()
+        started = self.top / f"{directory.name}.started"
+        node.command = lambda _: [node.program, "replicate", "-app-dir", directory, self.url, "--", "sh", "-c",
+                                  f": > {started}; exec sleep infinity"]
+        node.start(wait=False)
+        until(started.exists)
+        return node
+
+    def ask(self, node, *words):
+        return self.command(*words, "-data", node.data)
+
+
+class BroughtFiles(DeployCase):
+    def test_a_new_version_keeps_the_application_from_starting_until_the_owner_chooses(self):
+        self.sees(self.directory("first", settings="old"))
+        new = self.directory("second", settings="new")
+        for _ in range(2):
+            refused = self.job(new, "touch ../started")
+            self.assertEqual((refused.returncode, (self.top / "started").exists()), (1, False))
+            self.assertRegex(refused.stderr, f"{new}/settings differs.*-exclude.*-on-conflict file.*conflict backup")
+        self.assertEqual(self.sees(new, "-on-conflict", "file"), "new")
+        self.assertEqual(self.sees(self.directory("third")), "new")
+
+    def test_a_generated_secret_gives_way_on_request_and_is_kept(self):
+        self.sees(self.directory("first", settings="secret"))
+        new = self.directory("second", settings="generated")
+        self.assertEqual(self.sees(new, "-on-conflict", "backup"), "secret")
+        self.assertEqual([path.read_text() for path in new.glob(".litefs/lost-files/*/settings")], ["generated"])
+
+    def test_an_excluded_file_is_each_deploys_own(self):
+        self.sees(self.directory("first", settings="old"))
+        new = self.directory("second", settings="new")
+        self.assertEqual(self.sees(new, "-exclude", new / "settings"), "new")
+
+    def test_an_image_that_is_built_again_takes_no_change_back(self):
+        self.sees(self.directory("first", settings="default"), then="printf edited > settings")
+        self.assertEqual(self.sees(self.directory("second", settings="default")), "edited")
+        self.sees(self.directory("third", settings="next"), "-on-conflict", "file", then="printf again > settings")
+        self.assertEqual(self.sees(self.directory("fourth", settings="next"), "-on-conflict", "file"), "again")
+
+    def test_an_older_copy_and_the_files_of_one_run_catch_up(self):
+        self.sees(self.directory("first", **{"settings": "present", "app.log": "1", "app.pid": "1"}))
+        copy = self.directory("second", **{"settings": "earlier", "app.log": "2", "app.pid": "2"})
+        os.utime(copy / "settings", (1000, 1000))
+        self.assertEqual(self.sees(copy), "present")
+
+
+class Overlap(DeployCase):
+    def test_both_versions_of_a_file_reach_the_backup_whichever_is_newer(self):
+        old = self.service(self.directory("old", newer="", older=""))
+        until(lambda: self.ask(old, "backup", "sync").returncode == 0)
+        new = self.service(self.directory("new"))
+        new.freeze()
+        (new.files / "older").write_text("older of new")
+        os.utime(new.files / "older", (1000, 1000))
+        for name in "older", "newer":
+            (old.files / name).write_text(f"{name} of old")
+        until(lambda: self.ask(old, "backup", "sync").returncode == 0)
+        old.stop()
+        (new.files / "newer").write_text("newer of new")
+        subprocess.run(["kill", "-CONT", str(new.process.pid)], check=True)
+        until(lambda: ".litefs-conflicts" in self.ask(new, "status").stdout)
+        until(lambda: self.ask(new, "backup", "sync").returncode == 0)
+        new.stop()
+        restored = self.top / "restored"
+        self.assertEqual(self.command("restore", "-from", self.url, "-all", restored).returncode, 0)
+        texts = {path.read_text() for name in ("older", "newer") for path in restored.rglob(name)}
+        self.assertEqual(texts, {"older of old", "older of new", "newer of old", "newer of new"})
+
+
+class OwnBackups(DeployCase):
+    def test_an_archive_of_the_nodes_own_files_is_reported(self):
+        directory = self.directory("app", upload="1")
+        (directory / "backups").mkdir()
+        node = self.service(directory)
+        (directory / "photo").write_bytes(os.urandom(300_000))
+        until(lambda: self.ask(node, "backup", "sync").returncode == 0)
+        self.assertNotIn("warning", self.ask(node, "status").stdout)
+        subprocess.run(["tar", "--exclude", "./backups", "-czf", "backups/night.tgz", "."], cwd=directory)
+        until(lambda: f'files.exclude: ["{directory}/backups"]' in self.ask(node, "status").stdout)
+
+
+main()
