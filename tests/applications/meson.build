@@ -4,7 +4,8 @@ foreach name, suite : {'temporal': ['slow'], 'redmine': ['slow', 'full'], 'jupyt
 endforeach
 # Existing installations with their files, moved by docs/recipes.
 foreach name, suite : {'Ntfy': ['slow'], 'Gitea': ['slow', 'full'], 'Trac': ['slow', 'full'],
-                       'MLflow': ['slow', 'full']}
+                       'MLflow': ['slow', 'full'], 'MediaWiki': ['slow', 'full'], 'Roundcube': ['slow', 'full'],
+                       'ForgottenUploads': ['slow', 'full']}
   test('whole ' + name.to_lower(), python, args: [files('whole_test.py'), name], suite: suite, kwargs: web_settings)
 endforeach
 foreach name, suite : {'Django': ['slow'], 'SQLAlchemy': ['slow'], 'PHP': ['slow'], 'Rails': ['slow', 'full'],

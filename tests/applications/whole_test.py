@@ -1,213 +1,19 @@
 """An existing installation moves by its page in docs/recipes, and is whole after failovers and the loss of all disks.
 
-The argument names a class. LITEFS_FAILOVERS is their number. LITEFS_GITEA, LITEFS_NTFY and LITEFS_MLFLOW may name the
-programs. Each machine has a /var/lib of its own, so the paths are those of the page.
+The argument names a class. LITEFS_GITEA, LITEFS_NTFY and LITEFS_MLFLOW may name the programs; whole.py has the other
+variables.
 """
 
 import base64
-import collections
-import contextlib
-import http.client
-import itertools
 import json
 import os
-import random
-import shutil
-import signal
 import subprocess
 import sys
-import time
-from pathlib import Path
 
-import recipe
 import trial
-from support import sandbox
-from support.cluster import primary_of
-from support.network import Network, own_host
-from support.node import LITEFS, until
-from watchers import Clients
-
-FAILOVERS = int(os.environ.get("LITEFS_FAILOVERS", "4"))
-TARGET_PORT = 3000
-SIZES = (5_000, 20_000, 100, 70_000, 20_000, 300_000, 9_000, 1_200_000, 100)  # a chunk of the archive has 1 MiB
-OLD_KEYS = ("oldx0", "oldx1")
-BOUNDARY = "a-boundary-that-no-upload-contains"
-
-
-def count_of(key):
-    return int(key.partition("x")[2])
-
-
-def content_of(key):
-    return random.Random(key).randbytes(SIZES[count_of(key) % len(SIZES)])
-
-
-def form(field, key, **fields):
-    """The body and the headers of a form that uploads the key's content."""
-    parts = [(f'name="{name}"', value.encode()) for name, value in fields.items()]
-    parts.append((f'name="{field}"; filename="{key}.zip"', content_of(key)))
-    body = b"".join(f"--{BOUNDARY}\r\nContent-Disposition: form-data; {names}\r\n\r\n".encode() + value + b"\r\n"
-                    for names, value in parts)
-    return body + f"--{BOUNDARY}--\r\n".encode(), {"Content-Type": f"multipart/form-data; boundary={BOUNDARY}"}
-
-
-class Whole:
-    """The test. A subclass has install(), write(), and read(), which returns what is stored for each key."""
-
-    port = trial.PROXY_PORT
-    headers = {}
-
-    def ask(self, node, method, path, body=None, headers=(), timeout_s=None):
-        return trial.ask(node, method, path, body, {**self.headers, **dict(headers)}, timeout_s, self.port)
-
-    def insist(self, node, method, path, body=None):
-        return trial.insist(node, method, path, body, self.headers, port=self.port)
-
-    def download(self, node, path):
-        response = self.insist(node, "GET", path)
-        return response.body if response.status == 200 else None
-
-    def make(self, node, path, body):
-        response = self.insist(node, "POST", path, body)
-        self.assertIn(response.status, (200, 201), response.text)
-        return json.loads(response.text)
-
-    def check_directory(self, directory):
-        """Looks at a machine's copy, while no client writes."""
-
-    def as_user(self, node, *words):
-        variables = [f"{name}={value}" for name, value in node.environment.items()]
-        return [*node.prefix, *sandbox.without_capabilities(self.serve_user), "env", *variables, *words]
-
-    def run_on(self, node, script):
-        self.give_to_user(self.top)
-        return sandbox.command(*self.as_user(node, "sh", "-ec", script))
-
-    def give_to_user(self, directory):
-        sandbox.command("chown", "-R", f"{self.serve_user}:{self.serve_user}", directory)
-
-    def litefs(self, node, *words):
-        """Whether the command succeeds on the node's machine."""
-        words = self.as_user(node, LITEFS, *words, "-config", node.config_file)
-        return subprocess.run(words, capture_output=True).returncode == 0
-
-    def new_disk(self, node):
-        for directory in node.data, node.app:
-            directory.mkdir(parents=True)
-        self.give_to_user(node.disk)
-
-    def machine(self, number, host):
-        node = self.node()
-        node.number, node.host, node.disk = number, own_host(number), node.directory / "disk"
-        node.data, node.app = node.disk / "litefs", node.disk / self.title.lower()
-        node.prefix = [*self.network.add_node(number), "env", "-C", node.directory, "unshare", "--mount",
-                       "sh", "-ec", 'mount --bind disk /var/lib; exec "$@"', "sh"]
-        node.environment = self.variables(node.directory)
-        self.network.name_server.names[host] = [f"10.0.{number}.1"]
-        self.new_disk(node)
-        self.addCleanup(lambda: node.process and node.end(signal.SIGTERM))
-        return node
-
-    @contextlib.contextmanager
-    def plain_server(self, node, command):
-        """Runs the application without a node. It is open to the test's clients through a port of its machine."""
-        self.give_to_user(self.top)
-        server = node.spawn(self.as_user(node, "sh", "-c", f"exec {command}"), start_new_session=True)
-        door = node.spawn([*node.prefix, sys.executable, Path(__file__).with_name("door.py").resolve(),
-                           str(self.port), str(TARGET_PORT)])
-        until(lambda: self.assertIsNone(server.poll()) or self.is_answering(node))
-        yield
-        os.killpg(server.pid, signal.SIGTERM)
-        server.wait()
-        door.kill()
-        door.wait()
-
-    def is_answering(self, node):
-        with contextlib.suppress(OSError, http.client.HTTPException):
-            return self.ask(node, "GET", "/")
-
-    def move(self):
-        """Uses the application on the first machine, and then follows the page. Returns the application's command."""
-        self.serve_user = sandbox.ordinary_user(LITEFS)
-        for name in "bin", "tmp", "backup":
-            (self.top / name).mkdir()
-        (self.top / "bin/litefs").symlink_to(LITEFS)
-        self.network = Network(self.top)
-        self.nodes = [self.machine(number, host) for number, host in enumerate(trial.HOSTS)]
-        first, page = self.nodes[0], f"docs/recipes/{self.title.lower()}.md"
-        (self.top / "page").mkdir()
-        line = recipe.write_files(page, "Set-up", self.top / "page")
-        command = line.partition(" -- ")[2]
-
-        self.install(first)
-        with self.plain_server(first, command):
-            self.after_start(first)
-            for key in OLD_KEYS:
-                self.assertIn(self.write(first, key, None), range(200, 300))
-
-        recipe.write_files(page, "Set-up", first.app)
-        print(self.run_on(first, line.replace("litefs init", f"litefs init -backup file://{self.top}/backup")))
-        for node, host in zip(self.nodes, trial.HOSTS):
-            written = first.directory / host
-            node.config = (written / "litefs.yml").read_text().replace("/etc/litefs.", f"{written}/litefs.")
-        return command
-
-    def handoff(self, primary):
-        until(lambda: self.litefs(primary, "handoff", "-if-primary"))
-
-    def stop(self, primary):
-        primary.end(signal.SIGTERM)
-        self.until_taken_over(primary)
-        primary.start(wait=False)
-
-    def suffer_failovers(self):
-        self.until_recovered()
-        kinds = itertools.cycle([self.kill, self.handoff, self.stop, self.freeze])
-        for fault in itertools.islice(kinds, FAILOVERS):
-            primary, began = primary_of(self.nodes), time.monotonic()
-            fault(primary)
-            self.until_recovered()
-            print(f"{fault.__name__} of {primary.name}: over after {time.monotonic() - began:.1f} s")
-
-    def lose_all_disks(self):
-        until(lambda: self.litefs(primary_of(self.nodes), "backup", "sync"))
-        for node in self.nodes:
-            node.kill()
-        for node in self.nodes:
-            until(lambda node=node: shutil.rmtree(node.disk, ignore_errors=True) or not node.disk.exists())
-            self.new_disk(node)
-        self.start()
-
-    def assert_whole(self, node, keys, when):
-        stored = self.read(node, keys)
-        lost = sorted(key for key in keys if stored.get(key) != content_of(key))
-        print(f"{self.title} {when}: {len(keys)} confirmed, {len(lost)} lost")
-        self.assertEqual(lost, [])
-        self.check_directory(node.app)
-
-    def test_it_is_whole_after_failovers_and_the_loss_of_all_disks(self):
-        command = self.move()
-        self.start()
-        self.clients = Clients(self.nodes, self.write)
-        self.suffer_failovers()
-        keys = {*OLD_KEYS, *self.clients.stop()}
-        print("not confirmed:", dict(collections.Counter(self.clients.failures)))
-        self.assert_whole(primary_of(self.nodes), keys, f"after {FAILOVERS} failovers")
-        self.assertEqual(primary_of(self.nodes).status()["uncovered"]["databases"], [])
-
-        self.lose_all_disks()
-        last = primary_of(self.nodes)
-        self.assert_whole(last, keys, "after the loss of all disks")
-
-        # The way back of docs/operate/moving.md.
-        keys.add(key := "lastx1")
-        until(lambda: self.write(last, key, None) in range(200, 300))
-        last = primary_of(self.nodes)
-        for node in sorted(self.nodes, key=lambda node: node is last):
-            node.end(signal.SIGTERM)
-        self.run_on(last, f"rm -rf /var/lib/litefs/* /var/lib/{last.app.name}/.litefs*")
-        with self.plain_server(last, command):
-            self.assert_whole(last, keys, "as one plain server")
+from debian_sites import ForgottenUploads, MediaWiki, Roundcube
+from support.node import until
+from whole import Whole, content_of, count_of, form
 
 
 class Gitea(Whole, trial.Machines):
@@ -366,7 +172,7 @@ class MLflow(Whole, trial.Machines):
                 for key in keys & {tag["key"] for tag in run["data"]["tags"]}}
 
 
-APPLICATIONS = {case.__name__: case for case in (Gitea, Trac, Ntfy, MLflow)}
+APPLICATIONS = {case.__name__: case for case in (Gitea, Trac, Ntfy, MLflow, MediaWiki, ForgottenUploads, Roundcube)}
 if not (chosen := APPLICATIONS.keys() & sys.argv) or len(chosen) > 1:
     sys.exit(f"name one of {', '.join(APPLICATIONS)}")
 APPLICATIONS[chosen.pop()].find_program()
