@@ -9,11 +9,16 @@ constexpr int64_t kPackedWithinMs = 3'600'000;
 // The files are in the result twice, so it has this part of their size unless they compress very well.
 constexpr uint64_t kPackedPartMin = 4;
 
+bool is_named_as_archive(const std::string& path) {
+  constexpr const char* kEndings[] = {".tar", ".tgz", ".gz", ".bz2", ".xz", ".zst", ".zip", ".7z"};
+  return std::ranges::any_of(kEndings, [&](const char* ending) { return path.ends_with(ending); });
+}
+
 }  // namespace
 
 void ArchiverWatch::note_stored(const std::string& path, uint64_t size_bytes, const ArchiveRound& before) {
   const std::optional<int64_t> read_ms = parts_.changes.marker_read_ms();
-  if (read_ms && steady_ms() - *read_ms < kPackedWithinMs &&
+  if (is_named_as_archive(path) && read_ms && steady_ms() - *read_ms < kPackedWithinMs &&
       size_bytes > std::max<uint64_t>(kChunkBytes, before.size_bytes / kPackedPartMin))
     path_ = path;
 }

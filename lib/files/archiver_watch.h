@@ -1,7 +1,7 @@
 // Warns of an application that packs its directory together with the node's own files, and keeps the result there.
 //
 // The archive then stores a copy of itself, so each such backup is larger than all before it. A program that packs a
-// directory reads its marker, as hardly any other does. A large new file soon afterwards is taken for the result.
+// directory reads its marker, as hardly any other does. A large new archive soon afterwards is taken for the result.
 //
 // Thread rule: one thread.
 #pragma once

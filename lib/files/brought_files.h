@@ -1,8 +1,8 @@
 // Judges the files in a directory that is new to the archive: those that a container's image or entrypoint has brought.
 //
 // They have no base, so node/authority/found_file.h decides by whether their content is known. It is known if it is the
-// archive's, or is older than that, or if an earlier start has found it at this path. For the last case the archive
-// keeps *fingerprints*: hashes of a path and its content.
+// archive's. If the application has written the archive's, it is also known if it is older, or if an earlier start has
+// found it at this path. For that the archive keeps *fingerprints*: hashes of a path and its content.
 //
 // Thread rule: one thread.
 #pragma once
@@ -45,6 +45,7 @@ class BroughtFiles {
   const KeeperSettings& settings_;
   std::set<std::string> fingerprints_;
   size_t readings_ = 0;
+  uint64_t spare_bytes_ = uint64_t{64} << 20;  // for the fingerprints of large files, as they delay the start
   std::vector<std::string> conflicts_;
   std::string first_conflict_;  // its two versions, in words
 };

@@ -4,7 +4,6 @@
 #include <sys/stat.h>
 
 #include <algorithm>
-#include <cerrno>
 
 #include "base/time_text.h"
 #include "env/clock.h"
@@ -19,7 +18,7 @@ constexpr uint64_t kConflictBytesMax = uint64_t{256} << 20;
 
 }  // namespace
 
-Result<std::optional<Place>> ConflictCopies::make_place(const std::string& path, uint64_t size_bytes) {
+std::optional<Place> ConflictCopies::make_place(const std::string& path, uint64_t size_bytes) {
   const FileTree::Root& root = *tree_.root_of(path);
   const std::string top = root.key + "/" + kConflictsName;
   last_ms_ = std::max(system_clock()->wall_ms(), last_ms_ + 1);
@@ -28,13 +27,17 @@ Result<std::optional<Place>> ConflictCopies::make_place(const std::string& path,
   const std::string copy = top + "/" + time + path.substr(root.key.size());
   if (is_named_as_log(path) || is_at_or_below(path, top) || copy.size() > kEntryPathBytesMax ||
       count_ == kConflictCopiesMax || size_bytes_ + size_bytes > kConflictBytesMax)
-    return std::optional<Place>();
+    return std::nullopt;
   // The files may be private, and their own directories' modes do not come along.
-  if (mkdirat(root.opened.get(), kConflictsName, S_IRWXU) != 0 && errno != EEXIST)
-    return errno_error(errno, "create " + tree_.shown(top));
+  if (mkdirat(root.opened.get(), kConflictsName, S_IRWXU) == 0 && geteuid() == 0) {
+    [[maybe_unused]] const int given =
+        fchownat(root.opened.get(), kConflictsName, root.stamp.uid, root.stamp.gid, AT_SYMLINK_NOFOLLOW);
+  }
+  Result<Place> place = tree_.place(copy, true);
+  if (!place.ok()) return std::nullopt;
   ++count_;
   size_bytes_ += size_bytes;
-  return std::optional(TRY(tree_.place(copy, true)));
+  return std::move(place).value();
 }
 
 std::string conflicts_warning(FileTree& tree, const KnownFiles& known) {

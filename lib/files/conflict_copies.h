@@ -14,15 +14,13 @@
 
 namespace litefs {
 
-inline constexpr const char* kConflictsName = ".litefs-conflicts";
-
 class ConflictCopies {
  public:
   explicit ConflictCopies(const FileTree& tree) : tree_(tree) {}
 
-  // A free place for a version of `path`. Nothing: the file is a log, or there have been too many copies, as when both
-  // containers keep writing one store.
-  Result<std::optional<Place>> make_place(const std::string& path, uint64_t size_bytes);
+  // A free place for a version of `path`. Nothing: none can be made, the file is a log, or there have been too many
+  // copies, as when both containers keep writing one store.
+  std::optional<Place> make_place(const std::string& path, uint64_t size_bytes);
 
  private:
   const FileTree& tree_;

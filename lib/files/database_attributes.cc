@@ -1,11 +1,23 @@
 #include "files/database_attributes.h"
 
+#include <fcntl.h>
+#include <sys/stat.h>
+
 #include <cerrno>
 #include <utility>
 
 #include "files/attributes.h"
 
 namespace litefs {
+namespace {
+
+bool is_born_after(int file, int64_t time_ns) {
+  struct statx info = {};
+  return statx(file, "", AT_EMPTY_PATH, STATX_BTIME, &info) == 0 && (info.stx_mask & STATX_BTIME) != 0 &&
+         info.stx_btime.tv_sec * 1'000'000'000 + info.stx_btime.tv_nsec >= time_ns;
+}
+
+}  // namespace
 
 Result<Descriptor> DatabaseAttributes::open_database(const std::string& path, const Place& place) const {
   if (parts_.tree.use_of(path) == FileTree::Use::kOrdinary) return errno_error(ENOENT, "read " + place.shown());
@@ -27,7 +39,11 @@ void DatabaseAttributes::place() {
   for (const std::string& path : parts_.changes.take_touched_databases()) {
     if (stored_.contains(path)) to_place_.insert(path);
   }
-  const std::set<std::string> paths = std::exchange(to_place_, {});
+  restored_from_ns_ = INT64_MAX;
+  write_all(std::exchange(to_place_, {}));
+}
+
+void DatabaseAttributes::write_all(const std::set<std::string>& paths) {
   if (paths.empty()) return;
   for (const std::string& path : paths) {
     const auto write = [&]() -> Status {
@@ -46,18 +62,25 @@ void DatabaseAttributes::place() {
 }
 
 bool DatabaseAttributes::find_news() {
+  const int64_t restored_from_ns = std::exchange(restored_from_ns_, INT64_MAX);
+  std::set<std::string> restored;
   for (const std::string& path : parts_.changes.take_touched_databases()) {
+    const auto stored = stored_.find(path);
     const auto read = [&]() -> Result<std::string> {
       const Place place = TRY(parts_.tree.place(path));
-      return read_extended_attributes(TRY(open_database(path, place)).get(), place);
+      const Descriptor file = TRY(open_database(path, place));
+      std::string found = TRY(read_extended_attributes(file.get(), place));
+      if (!found.empty() || stored == stored_.end() || !is_born_after(file.get(), restored_from_ns)) return found;
+      restored.insert(path);
+      return stored->second;
     };
     const Result<std::string> found = read();
     if (!found.ok() && found.error().code() != ErrorCode::kNotFound) continue;
     const std::string attributes = found.ok() ? found.value() : "";
-    const auto stored = stored_.find(path);
     const bool is_same = attributes == (stored == stored_.end() ? "" : stored->second);
     is_same ? void(news_.erase(path)) : void(news_[path] = attributes);
   }
+  write_all(restored);
   return !news_.empty();
 }
 

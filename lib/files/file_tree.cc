@@ -115,7 +115,7 @@ bool FileTree::is_left_out(const std::string& path, std::optional<bool> is_direc
   const bool is_archive =
       rest.find(kArchiveName) != std::string::npos && FileName::parse(database_name_of(path)).database == kArchiveName;
   if (is_archive || root->own.excludes(rest) || is_read_only(path)) return true;
-  if (!root->choice.excludes(rest)) return false;
+  if (first == kConflictsName || !root->choice.excludes(rest)) return false;
   if (is_hollow(parent_path_of(path))) return true;
   if (is_directory) return !*is_directory;
   const Result<std::optional<FileStamp>> found = stamp(path);
@@ -124,7 +124,8 @@ bool FileTree::is_left_out(const std::string& path, std::optional<bool> is_direc
 
 bool FileTree::is_hollow(const std::string& directory) const {
   const Root* root = root_of(directory);
-  return root && directory != root->key && root->choice.excludes(directory.substr(root->key.size() + 1));
+  return root && directory != root->key && !is_at_or_below(directory, root->key + "/" + kConflictsName) &&
+         root->choice.excludes(directory.substr(root->key.size() + 1));
 }
 
 bool FileTree::is_read_only(const std::string& path) const {

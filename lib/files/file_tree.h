@@ -22,6 +22,9 @@ namespace litefs {
 // In each top directory. Without it, a directory that lacks files has never had them (keeper_note.h).
 inline constexpr const char* kMarkerName = ".litefs-dir";
 
+// In a top directory (conflict_copies.h). No exclusion covers it.
+inline constexpr const char* kConflictsName = ".litefs-conflicts";
+
 // How the directories share their place with the node's databases.
 struct DatabasePlace {
   std::string data_dir{};

@@ -218,6 +218,7 @@ Status Keeper::compare(Archive& archive, const ArchiveRound& head, bool was_repl
   to_place_.clear();
   compared_.unarchived.clear();
   brought_.begin();
+  database_attributes_.begin(note.done_until_ns);
   changes_.unwatch_marker();
   std::map<std::string, FileStamp> compared;
   std::set<std::string> ever_changed;

@@ -62,13 +62,13 @@ bool Mirror::is_own_change(const std::string& path, const FileStamp& stamp) cons
 
 // Without a place, the version is still in the backup's earlier states.
 Status Mirror::keep_rival(Archive& archive, const std::string& path, const FileEntry& entry) {
-  const std::optional<Place> copy = TRY(conflicts_.make_place(path, entry.size_bytes));
+  const std::optional<Place> copy = conflicts_.make_place(path, entry.size_bytes);
   return copy ? write_entry(archive, entry, *copy, placing(path), [] { return false; }) : Status();
 }
 
 Status Mirror::put_aside(const std::string& path, const Place& place, const FileStamp& stamp) {
   if (is_own_change(path, stamp)) {
-    const std::optional<Place> copy = TRY(conflicts_.make_place(path, stamp.size_bytes));
+    const std::optional<Place> copy = conflicts_.make_place(path, stamp.size_bytes);
     if (copy && renameat(place.directory(), place.name(), copy->directory(), copy->name()) == 0) return {};
   }
   return lost_.keep(path, place, stamp);

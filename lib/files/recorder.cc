@@ -193,8 +193,7 @@ Status Recorder::commit(Work& work, Archive& archive, ArchiveRound& head) {
   TRY(chunks_.drop_unused(pinned));
   TRY(archive.commit());
   for (const auto& [path, entry] : staged) {
-    if (has_changed && entry && !reader_.was_overwritten(path) && !parts_.changes.is_log(path))
-      archiver_.note_stored(path, entry->size_bytes, head);
+    if (has_changed && entry) archiver_.note_stored(path, entry->size_bytes, head);
   }
   if (has_changed) head = next;
   return {};

@@ -9,6 +9,7 @@
 #include "base/types.h"
 #include "env/clock.h"
 #include "env/file.h"
+#include "files/attributes.h"
 #include "files/placing.h"
 
 namespace litefs {
@@ -46,9 +47,16 @@ class Unpacker {
     TRY(archive_.each(path, [&](const std::string& below, const FileEntry& entry) -> Status {
       return is_database(below) ? Status() : write(TRY(find(below, true)), entry);
     }));
+    for (const auto& [database, attributes] : TRY(archive_.database_attributes())) {
+      if (!has_databases || !is_at_or_below(database, path) || !is_database(database)) continue;
+      const Result<Place> place = find(database, false);
+      const Result<Descriptor> file = place.ok() ? place.value().open(FileEntry::Kind::kFile) : place.error();
+      if (file.ok()) TRY(write_extended_attributes(file.value().get(), place.value(), attributes, false));
+    }
     return syncfs(top.get()) == 0 ? Status() : errno_error(errno, "sync " + directory);
   }
 
+  bool has_databases = false;  // they have just been restored into the directory
   Unpacked unpacked;
 
  private:
@@ -90,6 +98,7 @@ Result<Unpacked> unpack_all(Archive& archive, const std::string& directory, cons
   Unpacking beside = how;
   beside.is_database = [&](const std::string& name) { return databases.contains(name); };
   Unpacker unpacker(archive, beside);
+  unpacker.has_databases = true;
   for (const auto& [key, place] : roots) TRY(unpacker.run(key, directory, place));
   return unpacker.unpacked;
 }

@@ -41,7 +41,8 @@ Status UnreadableFiles::check(const Capture& capture) {
 }
 
 UnreadableFiles::Excuse UnreadableFiles::excuse_file(const std::string& name, const Capture& capture) {
-  const std::string path = root_ + name;
+  const std::shared_ptr<Database> archive = name == kArchiveName ? store_.find(name) : nullptr;
+  const std::string path = archive ? archive->paths().database() : root_ + name;  // it may lie apart
   const Result<FileInfo> file = files_.info(path);
   if (file.ok() && S_ISLNK(file.value().mode)) return excuse_link(name, file.value(), capture);
   if (capture.covers_past || (!file.ok() && file.error().code() != ErrorCode::kNotFound)) return std::nullopt;

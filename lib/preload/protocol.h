@@ -32,7 +32,8 @@ inline constexpr char kDataDirVariable[] = "LITEFS_DATA_DIR";
 inline constexpr char kDataDirsVariable[] = "LITEFS_DATA_DIRS";
 // If it is 1, a process that cannot see whether a node serves a file commits as it would without the library.
 inline constexpr char kOptionalVariable[] = "LITEFS_PRELOAD_OPTIONAL";
-// If it is set, a process tells its own node where it writes other files (written_files.h).
+// If it is set, a process tells its own node where it writes other files (written_files.h). Its value is the node's
+// seccomp_depth().
 inline constexpr char kReportWritesVariable[] = "LITEFS_REPORT_WRITES";
 
 // Lock bytes of a database.

@@ -68,8 +68,17 @@ class BroughtFiles(DeployCase):
         self.sees(self.directory("third", settings="next"), "-on-conflict", "file", then="printf again > settings")
         self.assertEqual(self.sees(self.directory("fourth", settings="next"), "-on-conflict", "file"), "again")
 
+    def test_a_deploy_that_is_rolled_back_brings_its_earlier_version_again(self):
+        self.sees(self.directory("first", settings="one"))
+        self.assertEqual(self.sees(self.directory("second", settings="two"), "-on-conflict", "backup"), "one")
+        self.assertEqual(self.sees(self.directory("third", settings="two"), "-on-conflict", "file"), "two")
+        earlier = self.directory("fourth", settings="one")
+        os.utime(earlier / "settings", (1000, 1000))
+        self.assertEqual(self.sees(earlier, "-on-conflict", "file"), "one")
+
     def test_an_older_copy_and_the_files_of_one_run_catch_up(self):
-        self.sees(self.directory("first", **{"settings": "present", "app.log": "1", "app.pid": "1"}))
+        self.sees(self.directory("first", **{"settings": "", "app.log": "1", "app.pid": "1"}),
+                  then="printf present > settings")
         copy = self.directory("second", **{"settings": "earlier", "app.log": "2", "app.pid": "2"})
         os.utime(copy / "settings", (1000, 1000))
         self.assertEqual(self.sees(copy), "present")

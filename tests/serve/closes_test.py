@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import signal
 import sqlite3
 import subprocess
@@ -10,7 +11,7 @@ import textwrap
 
 from support.case import ServeCase, main
 from support.cluster import primary_of
-from support.node import CREATE, ROWS, WAL, insert, until
+from support.node import CREATE, ROWS, WAL, insert, state_of, until
 from writer import Writer
 
 EXCLUSIVE = "PRAGMA locking_mode=EXCLUSIVE"
@@ -157,22 +158,32 @@ class ExclusiveLocking(Preloaded):
         primary, replica = nodes = self.pair()
         primary.sql("app.db", "CREATE TABLE accounts AS SELECT 0 AS balance, zeroblob(3000) AS filler",
                     *["INSERT INTO accounts SELECT * FROM accounts"] * 7)
-        replica.until_rows([1])
+        replica.reach(primary, "app.db")
         totals = "SELECT count(DISTINCT balance), max(balance) FROM accounts"
         for mode in "WAL", "TRUNCATE":
             holder = self.holder(primary, EXCLUSIVE, f"PRAGMA journal_mode={mode}", "PRAGMA cache_size=2")
-            [[_, first]], seen = holder.run(totals), set()
-
-            def has_followed():
-                self.assertEqual(holder.run("UPDATE accounts SET balance = balance + 1"), [])
-                [(kinds, balance)] = replica.sql("app.db", totals)
-                self.assertEqual(kinds, 1)
-                seen.add(max(balance, first))
-                return len(seen) > 3
-            until(lambda: "accounts" in str(replica.sql("app.db", "SELECT name FROM sqlite_master")))
-            until(has_followed)
+            for _ in range(3):
+                for _ in range(30):
+                    self.assertEqual(holder.run("UPDATE accounts SET balance = balance + 1"), [])
+                    self.assertEqual(replica.sql("app.db", totals)[0][0], 1)
+                expected = [tuple(holder.run(totals)[0])]
+                until(lambda expected=expected: replica.sql("app.db", totals) == expected)
             self.close(holder)
         self.assert_same(nodes)
+
+    def test_an_open_transaction_that_has_spilled_is_not_copied(self):
+        primary, replica = self.pair()
+        for mode, why in ("TRUNCATE", "a transaction is open"), ("MEMORY", "has no journal file"):
+            holder = self.holder(primary, EXCLUSIVE, f"PRAGMA journal_mode={mode}", "PRAGMA cache_size=2")
+            if mode == "MEMORY":  # as an earlier connection has left it
+                (journal := primary.mount / "app.db-journal").touch()
+                os.utime(journal, (1000, 1000))
+            self.assertEqual(holder.run("BEGIN", insert(-1), "CREATE TABLE spilled AS SELECT zeroblob(100000)"), [])
+            until(lambda why=why: why in state_of(primary, "app.db").get("detail", ""))
+            self.assertEqual(replica.sql("app.db", ROWS), [(1,)])
+            self.assertEqual(holder.run("ROLLBACK"), [])
+            self.close(holder)
+            until(lambda: state_of(primary, "app.db")["state"] == "ready")
 
     def test_other_connections_are_kept_out(self):
         primary, _ = self.pair()

@@ -16,6 +16,8 @@ constexpr uint64_t kLockedReadingBytesMax = uint64_t{256} << 20;
 constexpr int64_t kComparisonPauseMinNs = 250'000'000;
 constexpr int64_t kPausePerComparison = 10;
 constexpr int64_t kFailuresExcusedNs = 5'000'000'000;
+// SQLite shrinks a file after the journal's end.
+constexpr int64_t kTruncatedWithinNs = 500'000'000;
 constexpr Pgno kPagesPerCheck = 256;
 // A busy writer leaves its lock only for a moment, and nothing tells when.
 constexpr int kSharedLockTries = 200;
@@ -84,8 +86,10 @@ Result<bool> LentFile::lock_for_reading(File& file) {
 }
 
 // In a rollback mode. SQLite writes the file only while its journal is hot, and exclusive locking keeps that journal.
-Status LentFile::check_no_open_transaction(bool is_locked) {
-  if (!is_locked && !TRY(state_.env.files.exists(state_.paths.journal())))
+// A journal that the last writes have not touched is another connection's, and proves nothing.
+Status LentFile::check_no_open_transaction(const FileInfo& file, bool is_locked) {
+  const Result<FileInfo> journal = state_.env.files.info(state_.paths.journal());
+  if (!is_locked && (!journal.ok() || journal.value().mtime_ns + kTruncatedWithinNs < file.mtime_ns))
     return Error(ErrorCode::kBusy, "a connection keeps it locked, and has no journal file");
   // The journal of a writer that has only RESERVED is not hot, as that writer has not touched the file yet.
   if ((is_locked && TRY(files_.file->is_locked(kReservedByte, 1))) || !TRY(files_.journal_is_hot_now())) return {};
@@ -100,12 +104,11 @@ Status LentFile::compare() {
   const FileInfo info = TRY(file->info());
   if (!info.is_same_file(TRY(files_.file->info()))) return Error(ErrorCode::kBusy, "its file has just been replaced");
   const DatabaseHeader header = TRY(read_database_header(*file));
-  if (!header.is_wal()) TRY(check_no_open_transaction(is_locked));
-  if (!is_locked || header.is_wal() || info.size_bytes > kLockedReadingBytesMax) {
-    TRY(file->try_lock(kSharedFirst, kSharedSize, LockKind::kNone));
-    // A further write within the same tick of the kernel's clock would not show.
-    if (time_until_writes_show(state_.env.clock, info).count() != 0) return written_meanwhile();
-  }
+  const bool keeps_lock = is_locked && !header.is_wal() && info.size_bytes <= kLockedReadingBytesMax;
+  // A further write within the same tick of the kernel's clock would not show. So the journal counts only after that.
+  if (!keeps_lock && time_until_writes_show(state_.env.clock, info).count() != 0) return written_meanwhile();
+  if (!header.is_wal()) TRY(check_no_open_transaction(info, is_locked));
+  if (!keeps_lock) TRY(file->try_lock(kSharedFirst, kSharedSize, LockKind::kNone));
   // The descriptor of the loan keeps the file's content, should the name be removed.
   const std::shared_ptr<File> held = files_.file;
   const Result<OnDisk> looked = look_at_files(state_, files_);

@@ -28,7 +28,7 @@ class LentFile {
 
  private:
   Result<bool> lock_for_reading(File& file);
-  Status check_no_open_transaction(bool is_locked) REQUIRES(capture_mutex);
+  Status check_no_open_transaction(const FileInfo& file, bool is_locked) REQUIRES(capture_mutex);
   Status compare() REQUIRES(capture_mutex);
   Status record_difference(const OnDisk& disk, PageSource& source, bool is_file_same) REQUIRES(capture_mutex);
 

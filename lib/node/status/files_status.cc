@@ -1,5 +1,7 @@
 #include "node/status/files_status.h"
 
+#include <algorithm>
+
 #include "base/text_table.h"
 #include "base/unit_text.h"
 
@@ -31,9 +33,10 @@ std::string Uncovered::sentence() const {
 }
 
 std::string Uncovered::remedy() const {
-  const std::string for_files = directories.empty() ? ""
-                                                    : "copy these files to every node, and set " + files_line +
-                                                          ". If they may be lost, name them in application.local-files";
+  const std::string way = files_line.empty() ? "let the application keep these files in files.dir"
+                                             : "copy these files to every node, and set " + files_line;
+  const std::string for_files =
+      directories.empty() ? "" : way + ". If they may be lost, name them in application.local-files";
   if (databases.empty() && !has_no_database) return for_files;
   return "name the database in serve.databases, or set up with 'litefs init -app-dir'. If it may be lost, name it in "
          "application.local-databases" +
@@ -42,7 +45,13 @@ std::string Uncovered::remedy() const {
 
 std::string files_line_with(const std::vector<std::string>& present, const std::vector<std::string>& added) {
   std::vector<std::string> all = present;
-  all.insert(all.end(), added.begin(), added.end());
+  for (const std::string& path : added) {
+    const auto clashes = [&](const std::string& other) {
+      return other.starts_with(path + "/") || (&other != &all.front() && other.ends_with(path.substr(path.rfind('/'))));
+    };
+    if (path != "/" && std::ranges::none_of(all, clashes)) all.push_back(path);
+  }
+  if (all.size() == present.size()) return "";
   JsonWriter json(JsonWriter::Layout::kOneLine);
   write_paths(json, all);
   std::string line = "files.dir: " + json.take();

@@ -40,7 +40,8 @@ struct Uncovered {
   std::string remedy() const;
 };
 
-// "files.dir: [...]", with the directories that it has and those that it is to get.
+// "files.dir: [...]", with the directories that it has and those that it is to get. The key refuses one that
+// contains another, or has another's last name. Empty: it can take none.
 std::string files_line_with(const std::vector<std::string>& present, const std::vector<std::string>& added);
 void write_files(JsonWriter& json, const FilesStatus& files);
 void write_uncovered(JsonWriter& json, const Uncovered& uncovered);

@@ -126,12 +126,25 @@ Status ChosenDirectory::take() {
   return {};
 }
 
+// `litefs restore -all` writes the archive beside the databases. It replaces the node's as they do, and the start then
+// judges it with them.
+Status ChosenDirectory::take_placed_archive(const std::string& root) {
+  const std::string placed = root + "/" + kArchiveName, own = database_path(options_.data_dir, kArchiveName);
+  if (!TRY(files_.exists(placed)) || !S_ISREG(TRY(files_.info(placed)).mode)) return {};
+  for (const char* suffix : {"-shm", "-wal"}) {
+    TRY(files_.remove_if_there(own + suffix));
+    if (TRY(files_.exists(placed + suffix))) TRY(files_.rename(placed + suffix, own + suffix));
+  }
+  TRY(files_.rename(placed, own));
+  return files_.sync_directory(directory_of(own));
+}
+
 // An archive that has begun among the application's files stays there. So does one that might not fit on the data
 // directory's volume.
 Status ChosenDirectory::keep_archive_apart(const std::string& root) {
   const std::string& data_dir = options_.data_dir;
-  if (!options_.program.files.is_on() || is_data_dir_among_databases(options_) || has_archive_apart(data_dir))
-    return {};
+  if (has_archive_apart(data_dir)) return take_placed_archive(root);
+  if (!options_.program.files.is_on() || is_data_dir_among_databases(options_)) return {};
   const bool has_begun =
       TRY(files_.exists(root + "/" + kArchiveName)) || TRY(files_.exists(DatabasePaths(data_dir, kArchiveName).meta()));
   if (has_begun || TRY(files_.info(data_dir + "/.")).device != TRY(files_.info(root)).device) return {};

@@ -43,6 +43,7 @@ class ChosenDirectory {
   Status check_no_links(const std::string& root) const;
   Status write_patterns(const std::string& directory);
   Status make_link(const std::string& directory, const std::string& root);
+  Status take_placed_archive(const std::string& root);
   Status keep_archive_apart(const std::string& root);
   Status clear_place_of_link(const std::string& root);
   Status write_path(const std::string& name, const std::string& path);

@@ -13,6 +13,7 @@
 #include "node/incidents/incident_watch.h"
 #include "node/readiness.h"
 #include "preload/protocol.h"
+#include "preload/seccomp_depth.h"
 #include "proxy/proxy.h"
 #include "tools/client/node_client.h"
 #include "tools/daemon/daemon_node.h"
@@ -155,7 +156,7 @@ class Daemon {
     if (options.exec.empty() || !is_wanted || has_begun_) return {};
     const PreloadNeed need = is_needed ? PreloadNeed::kRequired : PreloadNeed::kOptional;
     variables_ = TRY(preload_variables_or_warn(options.data_dir, need, log_));
-    if (options.program.files.is_on()) variables_.push_back(std::string(kReportWritesVariable) + "=1");
+    if (options.program.files.is_on()) variables_.push_back(std::string(kReportWritesVariable) + "=" + seccomp_depth());
     return {};
   }
 

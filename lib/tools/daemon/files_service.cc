@@ -43,8 +43,10 @@ FilesService::FilesService(const Options& options, bool takes_directories)
                 .keeps_own_changes = options.lease.promotes_on_write && options.candidate,
                 .takes_directories = takes_directories,
                 .has_application = !options.exec.empty(),
-                .may_refuse = !options.exec.empty() && !options.program.skip_sync,
-                .on_conflict = static_cast<uint64_t>(options.on_conflict)} {}
+                // No key lets one node's file overrule what its peers have confirmed.
+                .may_refuse = !options.takes_peers && !options.exec.empty() && !options.program.skip_sync,
+                .on_conflict = static_cast<uint64_t>(options.takes_peers ? OnConflict::kRefuse : options.on_conflict)} {
+}
 
 FilesService::~FilesService() { FilesService::stop(); }
 
@@ -288,7 +290,8 @@ bool FilesService::is_stored() {
 
 Status FilesService::wait_stored(const Wait& wait) {
   if (!node_ || (!node_->is_primary() && !settings_.keeps_own_changes)) return {};
-  if (wait.is_for_response && is_stored()) return {};
+  // After a conflict no application has started, so a stop has nothing to wait for.
+  if ((wait.is_for_response && is_stored()) || !check_no_conflict().ok()) return {};
   TRY(wait_for(wait, true));
   MutexLock lock(mutex_);
   if (report_.lacks_writes && !wait.is_for_response) return Error(ErrorCode::kUnavailable, report_.shortfall);

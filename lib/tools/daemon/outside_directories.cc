@@ -47,7 +47,7 @@ bool is_for_passing_files(const std::string& directory) {
 
 bool is_passing_file(const fs::path& path) {
   const std::string name = path.filename();
-  return is_one_of(path.extension(), {".log", ".pid", ".lock", ".tmp"}) || name.ends_with("_log") ||
+  return is_one_of(path.extension(), {".log", ".pid", ".lock"}) || name.ends_with("_log") ||
          name.ends_with("_history") || FileName::parse(name).kind != FileKind::kDatabase;
 }
 
@@ -65,8 +65,9 @@ std::string without_generated_names(fs::path directory) {
 }  // namespace
 
 void OutsideDirectories::note_write(const std::string& path) {
+  if (is_passing_file(path)) return;
   MutexLock lock(mutex_);
-  if (noted_.size() < kNotedWritesMax) noted_.insert(directory_of(path));
+  if (noted_.size() < kNotedWritesMax) noted_.insert(path);
 }
 
 bool OutsideDirectories::is_covered(const std::string& path) const {
@@ -81,18 +82,23 @@ bool OutsideDirectories::is_covered(const std::string& path) const {
 }
 
 // Databases have a warning of their own (coverage_watch.h).
-bool OutsideDirectories::keeps_file(const std::string& directory, int64_t written_ms) const {
+bool OutsideDirectories::is_kept(const std::string& path, int64_t written_ms) const {
+  const Result<std::optional<FileStamp>> found = stamp_at(AT_FDCWD, path.c_str(), path);
+  const FileStamp stamp = found.ok() ? found.value().value_or(FileStamp()) : FileStamp();
+  return stamp.kind() == FileEntry::Kind::kFile && stamp.size_bytes != 0 &&
+         stamp.ctime_ns / 1'000'000 >= written_ms - kNoticedWithinMs && !is_passing_file(path) &&
+         !path.ends_with(".tmp") && !is_covered(path) && !is_sqlite_database(path);
+}
+
+// A file that is gone may have got its final name.
+bool OutsideDirectories::keeps_file(const std::string& directory, const Suspect& suspect) const {
   std::error_code error;
+  const std::string written = fs::path(directory) / suspect.name;
+  if (fs::exists(written, error)) return is_kept(written, suspect.written_ms);
   int count = 0;
   for (fs::directory_iterator at(directory, error), end; !error && at != end; at.increment(error)) {
-    if (++count > kListedNamesMax) return true;
-    const std::string path = at->path();
-    const Result<std::optional<FileStamp>> stamp = stamp_at(AT_FDCWD, path.c_str(), path);
-    if (!stamp.ok() || !stamp.value() || stamp.value()->kind() != FileEntry::Kind::kFile) continue;
-    const bool is_written = stamp.value()->ctime_ns / 1'000'000 >= written_ms - kNoticedWithinMs;
-    if (is_written && stamp.value()->size_bytes != 0 && !is_passing_file(path) && !is_covered(path) &&
-        !is_sqlite_database(path))
-      return true;
+    if (++count > kListedNamesMax) break;
+    if (is_kept(at->path(), suspect.written_ms)) return true;
   }
   return false;
 }
@@ -113,14 +119,14 @@ std::vector<std::string> OutsideDirectories::look(int64_t now_ms) {
   for (const std::string& path : noted) {
     // The node must not ask its own mount anything.
     if (!options_.fuse_dir.empty() && is_inside(path, options_.fuse_dir)) continue;
-    const std::string directory = fs::canonical(path, error);
+    const std::string directory = fs::canonical(directory_of(path), error);
     if (!error && suspects_.size() < kNotedWritesMax && !is_for_passing_files(directory) && !is_covered(directory))
-      suspects_.try_emplace(directory, now_ms);
+      suspects_.emplace(directory, Suspect{fs::path(path).filename(), now_ms});
   }
   for (auto at = suspects_.begin(); at != suspects_.end();) {
-    const auto& [directory, written_ms] = *at;
-    const bool is_due = std::abs(now_ms - written_ms) >= kKeptAfterMs;
-    if (is_due && keeps_file(directory, written_ms)) add_found(without_generated_names(directory));
+    const auto& [directory, suspect] = *at;
+    const bool is_due = std::abs(now_ms - suspect.written_ms) >= kKeptAfterMs;
+    if (is_due && keeps_file(directory, suspect)) add_found(without_generated_names(directory));
     at = is_due ? suspects_.erase(at) : std::next(at);
   }
   std::erase_if(found_, [&](const std::string& directory) { return !fs::exists(directory, error) && !error; });

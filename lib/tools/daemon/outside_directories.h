@@ -26,12 +26,18 @@ class OutsideDirectories {
   std::vector<std::string> look(int64_t now_ms);
 
  private:
+  struct Suspect {
+    std::string name;  // of the file that was written
+    int64_t written_ms = 0;
+  };
+
   bool is_covered(const std::string& path) const;
-  bool keeps_file(const std::string& directory, int64_t written_ms) const;
+  bool is_kept(const std::string& path, int64_t written_ms) const;
+  bool keeps_file(const std::string& directory, const Suspect& suspect) const;
   void add_found(const std::string& directory);
 
   const Options& options_;
-  std::map<std::string, int64_t> suspects_;  // with the time of the first write
+  std::multimap<std::string, Suspect> suspects_;  // by their directory
   std::set<std::string> found_;
   Mutex mutex_;  // a leaf
   std::set<std::string> noted_ GUARDED_BY(mutex_);

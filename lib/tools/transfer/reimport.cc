@@ -33,7 +33,9 @@ Result<std::string> reimport_database(FileSystem& files, const ImportRequest& re
                                       const std::optional<Permissions>& permissions, CommandContext& context) {
   const mode_t mode = permissions ? permissions->mode : kImportedMode;
   const std::unique_ptr<FileSystem> place = posix_file_system(nullptr, directory);
-  const std::string path = directory.path + "/" + request.name;
+  const bool is_apart = request.name == kArchiveName && has_archive_apart(context.node.data_dir());
+  const std::string path =
+      is_apart ? database_path(context.node.data_dir(), request.name) : directory.path + "/" + request.name;
   // If the mount cannot be seen, the import says so.
   if (!directory.path.empty()) TRY(make_folders_as_node(*place, directory_of(path), context.node));
   const mode_t umask_before = umask(077 & ~mode);
