@@ -152,15 +152,21 @@ bool FileTree::is_foreign(const std::string& path) const {
   return found.value() && found.value()->uid == 0;
 }
 
+bool FileTree::is_outside(const std::string& real_path) const {
+  std::error_code unknown;
+  const auto has_it = [&](const Root& root) {
+    return is_inside(real_path, std::filesystem::weakly_canonical(root.path, unknown));
+  };
+  const bool is_installed = is_inside(real_path, "/usr/share") || is_inside(real_path, "/usr/lib");
+  return !is_installed && std::ranges::none_of(roots_, has_it);
+}
+
 void FileTree::note_link(const std::string& path) {
   constexpr size_t kOutwardLinksMax = 10;
   std::error_code unknown;
   const std::string target = std::filesystem::canonical(shown(path), unknown);
-  const auto has_target = [&](const Root& root) {
-    return is_inside(target, std::filesystem::weakly_canonical(root.path, unknown));
-  };
-  if (outward_links_.size() < kOutwardLinksMax && std::filesystem::is_directory(target, unknown) &&
-      std::ranges::none_of(roots_, has_target))
+  if (outward_links_.size() < kOutwardLinksMax && !unknown && is_outside(target) &&
+      (std::filesystem::is_directory(target, unknown) || is_sqlite_database(target)))
     outward_links_.insert(shown(path));
 }
 

@@ -86,7 +86,9 @@ class FileTree {
   bool is_read_only(const std::string& path) const;
   // Whether the name is root's while the node's user is another, so that the application cannot have written it.
   bool is_foreign(const std::string& path) const;
-  // Notes a link that leads to a directory outside, whose files are not replicated.
+  // Whether it is neither in a top directory, nor among what packages install on each machine.
+  bool is_outside(const std::string& real_path) const;
+  // Notes a link that leads to a directory or a database outside, which is not replicated.
   void note_link(const std::string& path);
   // The first few, as this machine names them.
   std::vector<std::string> outward_links() const { return {outward_links_.begin(), outward_links_.end()}; }

@@ -23,8 +23,7 @@ bool is_sqlite_file(const Place& place) {
 void note_link(const FileTree& tree, const std::string& path, DirectorySurvey& survey) {
   std::error_code unknown;
   const std::string target = std::filesystem::canonical(tree.shown(path), unknown);
-  const std::string top = std::filesystem::canonical(tree.root_of(path)->path, unknown);
-  if (!target.empty() && !is_inside(target, top))
+  if (!target.empty() && tree.is_outside(target))
     survey.left_out.push_back(target + " (only the link " + tree.shown(path) + " is kept)");
 }
 
@@ -41,6 +40,7 @@ Status survey_path(const FileTree& tree, const std::string& path, DirectorySurve
     return {};
   }
   if (stamp->is_directory()) {
+    survey.has_folders = survey.has_folders || !is_root_path(path);
     std::vector<std::string> names = path.size() > kEntryPathBytesMax ? std::vector<std::string>() : TRY(place.list());
     std::ranges::sort(names);
     const std::string start = path + "/";

@@ -26,9 +26,14 @@ class Unpacker {
     if (!top.valid()) return errno_error(errno, "open the directory " + directory);
     const FileEntry root = TRY(archive_.find(root_key_of(path))).value_or(FileEntry());
     placing_.root = {.uid = static_cast<uint32_t>(root.uid), .gid = static_cast<uint32_t>(root.gid)};
-    const auto is_database = [&](const std::string& below) {
+    const auto as_database = [&](const std::string& below) {
       const std::string database = root.content + below.substr(root_key_of(below).size());
-      return how_.is_database(database.starts_with('/') ? database.substr(1) : database);
+      return database.starts_with('/') ? database.substr(1) : database;
+    };
+    const auto is_database = [&](const std::string& below) { return how_.is_database(as_database(below)); };
+    const auto has_database = [&](const std::string& directory) {
+      const auto [first, end] = range_below(restored, as_database(directory));
+      return first != end;
     };
     const auto find = [&](const std::string& below, bool makes_parents) {
       const std::string rest = name + below.substr(path.size() + (name.empty() && below != path ? 1 : 0));
@@ -45,10 +50,10 @@ class Unpacker {
       return Error(ErrorCode::kExists, place.value().shown() + " exists" + (may_force ? "; -force replaces it" : ""));
     }));
     TRY(archive_.each(path, [&](const std::string& below, const FileEntry& entry) -> Status {
-      return is_database(below) ? Status() : write(TRY(find(below, true)), entry);
+      return is_database(below) ? Status() : write(TRY(find(below, true)), entry, has_database(below));
     }));
     for (const auto& [database, attributes] : TRY(archive_.database_attributes())) {
-      if (!has_databases || !is_at_or_below(database, path) || !is_database(database)) continue;
+      if (!is_at_or_below(database, path) || !restored.contains(as_database(database))) continue;
       const Result<Place> place = find(database, false);
       const Result<Descriptor> file = place.ok() ? place.value().open(FileEntry::Kind::kFile) : place.error();
       if (file.ok()) TRY(write_extended_attributes(file.value().get(), place.value(), attributes, false));
@@ -56,11 +61,11 @@ class Unpacker {
     return syncfs(top.get()) == 0 ? Status() : errno_error(errno, "sync " + directory);
   }
 
-  bool has_databases = false;  // they have just been restored into the directory
+  std::set<std::string> restored;  // the databases that have just come into the directory
   Unpacked unpacked;
 
  private:
-  Status write(const Place& place, const FileEntry& entry) {
+  Status write(const Place& place, const FileEntry& entry, bool has_database) {
     TRY(how_.progress());
     if (entry.kind != FileEntry::Kind::kDirectory) {
       TRY(write_entry(archive_, entry, place, placing_, [this]() -> Result<bool> { return how_.replaces; }));
@@ -69,8 +74,8 @@ class Unpacker {
       return {};
     }
     const WritableDirectory writable(place.directory());
-    // One that exists may be anything of the user's, and keeps its owner and mode.
-    if (mkdirat(place.directory(), place.name(), S_IRWXU) != 0)
+    // One that exists may be anything of the user's, and keeps its owner and mode, unless it was made for a database.
+    if (mkdirat(place.directory(), place.name(), S_IRWXU) != 0 && (errno != EEXIST || !has_database))
       return errno == EEXIST ? Status() : place.error("create");
     return set_attributes(archive_, TRY(place.open(entry.kind)).get(), entry, place, placing_.root);
   }
@@ -98,7 +103,7 @@ Result<Unpacked> unpack_all(Archive& archive, const std::string& directory, cons
   Unpacking beside = how;
   beside.is_database = [&](const std::string& name) { return databases.contains(name); };
   Unpacker unpacker(archive, beside);
-  unpacker.has_databases = true;
+  unpacker.restored = databases;
   for (const auto& [key, place] : roots) TRY(unpacker.run(key, directory, place));
   return unpacker.unpacked;
 }

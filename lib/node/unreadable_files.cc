@@ -7,6 +7,7 @@
 #include <memory>
 #include <utility>
 
+#include "base/file_choice.h"
 #include "env/birth_time.h"
 #include "sqlite/header.h"
 #include "sqlite/whole_database.h"

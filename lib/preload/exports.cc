@@ -166,9 +166,7 @@ int litefs_open_file(const char* path, int flags, ...) {  // NOLINT(cert-dcl50-c
   const int mode = va_arg(arguments, int);  // or nothing
   va_end(arguments);
   const int fd = litefs::hooked_open(path, flags, mode);
-  // SQLite's own opens have O_NOFOLLOW, and may be in a sandbox that forbids sockets.
-  const bool is_sqlites = litefs::has_sqlite_flags(flags) && (flags & O_NOFOLLOW) != 0;
-  if (fd >= 0 && (flags & O_CREAT) != 0 && !is_sqlites) litefs::report_write(path);
+  if (fd >= 0 && (flags & O_CREAT) != 0) litefs::report_write(path);
   return fd;
 }
 

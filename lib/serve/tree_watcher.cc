@@ -32,17 +32,19 @@ bool is_chown_of_companion(const DirectoryWatch::Event& event) {
 
 }  // namespace
 
-Result<std::unique_ptr<TreeWatcher>> TreeWatcher::create(Node& node, Changed changed) {
+Result<std::unique_ptr<TreeWatcher>> TreeWatcher::create(Node& node, Changed changed, std::function<void()> scanned) {
   std::unique_ptr<DirectoryWatch> watch = TRY(DirectoryWatch::create());
-  return std::unique_ptr<TreeWatcher>(new TreeWatcher(node, std::move(changed), std::move(watch)));
+  return std::unique_ptr<TreeWatcher>(new TreeWatcher(node, std::move(changed), std::move(scanned), std::move(watch)));
 }
 
-TreeWatcher::TreeWatcher(Node& node, Changed changed, std::unique_ptr<DirectoryWatch> watch)
+TreeWatcher::TreeWatcher(Node& node, Changed changed, std::function<void()> scanned,
+                         std::unique_ptr<DirectoryWatch> watch)
     : node_(node),
       env_(node.environment()),
       root_(databases_dir(node.options().data_dir) + "/"),
       archive_root_(databases_dir(node.options().data_dir, kArchiveName) + "/"),
       changed_(std::move(changed)),
+      scanned_(std::move(scanned)),
       watch_(std::move(watch)) {}
 
 std::string TreeWatcher::path_of(const std::string& file) const {
@@ -212,6 +214,7 @@ void TreeWatcher::scan_all(bool tells_of_all) {
   }
   if (choice_.finds_by_use && sees_new_files && !tells_of_all) {
     scan_known(since_ms * 1'000'000, names);
+    scanned_();
   } else {
     scan("", tells_of_all ? 0 : since_ms * 1'000'000, 0, names);
   }

@@ -6,7 +6,7 @@
 // Neither a flush nor a connection to an overwritten file can wait for that scan, so a database's own file can be
 // watched too. The node's checkpoints write it all the time, so such writes are told of in batches.
 //
-// Thread rule: any thread. `changed` is called on the watcher's own.
+// Thread rule: any thread. The callbacks run on the watcher's own.
 #pragma once
 
 #include <functional>
@@ -24,7 +24,8 @@ namespace litefs {
 class TreeWatcher {
  public:
   using Changed = std::function<void(const std::string& database)>;
-  static Result<std::unique_ptr<TreeWatcher>> create(Node& node, Changed changed);
+  // `scanned` is called after a scan that has passed over the files which are no databases yet.
+  static Result<std::unique_ptr<TreeWatcher>> create(Node& node, Changed changed, std::function<void()> scanned);
   ~TreeWatcher() { stop(); }
   TreeWatcher(const TreeWatcher&) = delete;
   TreeWatcher& operator=(const TreeWatcher&) = delete;
@@ -47,7 +48,7 @@ class TreeWatcher {
     bool is_directory = false;
     bool is_batched = false;
   };
-  TreeWatcher(Node& node, Changed changed, std::unique_ptr<DirectoryWatch> watch);
+  TreeWatcher(Node& node, Changed changed, std::function<void()> scanned, std::unique_ptr<DirectoryWatch> watch);
   std::string path_of(const std::string& file) const;
   void run();
   void take(const DirectoryWatch::Event& event, std::set<std::string>& names);
@@ -65,6 +66,7 @@ class TreeWatcher {
   const std::string archive_root_;  // the same, unless the archive lies apart (env/data_layout.h)
   const FileChoice& choice_ = node_.options().program.serve.choice;
   const Changed changed_;
+  const std::function<void()> scanned_;
   const std::unique_ptr<DirectoryWatch> watch_;
   // The thread's own.
   AbsentDatabases absent_{node_};

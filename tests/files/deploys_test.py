@@ -1,11 +1,13 @@
 """Files that a new container brings, that two containers change at once, and that hold the node's own."""
 
+import contextlib
 import os
+import sqlite3
 import subprocess
 
 from support.case import main
 from support.files import FilesCase
-from support.node import new_port, until
+from support.node import CREATE, insert, new_port, until
 
 
 class DeployCase(FilesCase):
@@ -105,6 +107,34 @@ class Overlap(DeployCase):
         self.assertEqual(self.command("restore", "-from", self.url, "-all", restored).returncode, 0)
         texts = {path.read_text() for name in ("older", "newer") for path in restored.rglob(name)}
         self.assertEqual(texts, {"older of old", "older of new", "newer of old", "newer of new"})
+
+
+class Databases(DeployCase):
+    def test_a_new_one_that_stays_open_reaches_the_backup_unasked_in_any_mode(self):
+        directory = self.directory("app", upload="1")
+        self.service(directory)
+        modes = {"truncate.db": ["journal_mode=TRUNCATE"], "exclusive.db": ["locking_mode=EXCLUSIVE"],
+                 "exclusive-wal.db": ["locking_mode=EXCLUSIVE", "journal_mode=WAL"]}
+        for name, pragmas in modes.items():
+            connection = self.enterContext(contextlib.closing(sqlite3.connect(directory / name, isolation_level=None)))
+            for statement in *(f"PRAGMA {pragma}" for pragma in pragmas), CREATE:
+                connection.execute(statement)
+            for rows in [1], [1, 2]:
+                connection.execute(insert(rows[-1]))
+                until(lambda name=name, rows=rows: self.command(
+                    "restore", "-from", self.url, "-force", name, self.top / "out.db").returncode == 0
+                    and self.rows_in(self.top / "out.db") == rows)
+
+    def test_it_keeps_its_owner_and_its_private_folder_in_roots_directory(self):
+        def rights(top):
+            return [(path.stat().st_uid, path.stat().st_mode & 0o777) for path in (top / "db", top / "db/app.db")]
+
+        first = self.directory("first", settings="1")
+        self.sees(first, then=f"mkdir -m 700 db; sqlite3 db/app.db '{CREATE}'; chmod 600 db/app.db; chown -R 1234 db")
+        self.sees(first, then=f"sqlite3 db/app.db '{insert(1)}'")
+        self.sees(second := self.directory("second"))
+        self.assertEqual(self.command("restore", "-from", self.url, "-all", self.top / "all").returncode, 0)
+        self.assertEqual([rights(second), rights(self.top / "all")], [[(1234, 0o700), (1234, 0o600)]] * 2)
 
 
 class OwnBackups(DeployCase):

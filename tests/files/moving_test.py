@@ -93,6 +93,16 @@ class Cluster(MovingCase):
             node.start(wait=False)
         assert_whole(nodes[0], names)
 
+    def test_empty_folders_beside_a_database_reach_all_nodes(self):
+        (site := self.top / "site").mkdir()
+        (site / "uploads").mkdir()
+        shutil.copy(self.plain_file(CREATE), site / "app.db")
+        _, nodes = self.init("-app-dir", site, "--", "sleep", "infinity")
+        for node in nodes:
+            node.start(wait=False)
+        until(lambda: all((node.directory / "app/uploads").is_dir() for node in nodes[1:]))
+        self.assertTrue((site / "uploads").is_dir())
+
     def test_the_unit_runs_the_application_as_the_owner_of_its_directory(self):
         site = self.existing()
         os.chown(site, 65534, 65534)
@@ -254,6 +264,12 @@ class Coverage(MovingCase):
         expected = [str(self.top / "open"), str(self.top / "uploads")]
         until(lambda: set(expected) <= set(node.status()["uncovered"]["directories"]))
         self.assertEqual(node.status()["uncovered"]["directories"], expected)
+
+    def test_a_database_outside_that_is_open_only_for_a_moment(self):
+        path = self.plain_file(CREATE)
+        node = self.node(exec=f"sh -c 'sqlite3 {path} \"{insert(1)}\"; exec sleep infinity'").use("serve")
+        self.with_files(node).start()
+        self.assertEqual(until(lambda: node.status()["uncovered"]["databases"]), [str(path)])
 
     def test_a_database_that_is_meant_to_be_local(self):
         paths = [self.plain_file(CREATE), self.plain_file(CREATE)]

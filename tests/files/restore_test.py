@@ -106,6 +106,22 @@ class Restores(FilesCase):
         self.succeeds(node, "restore", "-all", self.top / "now")
         self.assertEqual((self.rows_in(self.top / "now/app.db"), (self.top / "now/later").read_text()), ([1], "2"))
 
+    def test_all_into_the_emptied_directory_of_a_stopped_node(self):
+        node = self.with_files(self.backed_up_node(), shares=True).start()
+        node.sql("app.db", WAL, CREATE, insert(1))
+        os.setxattr(node.files / "app.db", "user.type", b"orders")
+        _, moment, _ = self.history([node])
+        node.sql("app.db", insert(2))
+        node.stop()
+        for path in node.files.iterdir():
+            shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink()
+        self.succeeds(node, "restore", "-time", moment, "-all", node.files)
+        self.assertEqual(os.getxattr(node.files / "app.db", "user.type"), b"orders")
+        self.until_ready(node.start())
+        sync(node)
+        self.assertEqual(self.rows_in(node.files / "app.db"), [1])
+        self.assertEqual([(node.files / name).exists() for name in ("up/a", "later", ARCHIVE)], [True, False, False])
+
     def test_into_the_cluster_and_back(self):
         primary, replica = nodes = self.started([self.back_up(node) for node in self.nodes(start=False)])
         _, moment, first = self.history(nodes)

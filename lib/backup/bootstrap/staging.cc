@@ -192,6 +192,8 @@ Status Staging::give_permissions(const DatabasePaths& paths, const std::optional
   const FileInfo here = TRY(files_.info(paths.load()));
   const FileInfo above = TRY(files_.info(databases_dir(options_.data_dir) + "/."));
   Permissions given{above.uid, above.gid, stored ? stored->mode | kOwnersRights : kOwnersRights};
+  if (stored && !options_.program.serve.dir.empty() && runs_as_root() && above.uid == 0)
+    given = {stored->uid, above.gid == 0 ? stored->gid : above.gid, given.mode};
   if (!options_.fuse_dir.empty()) {
     if (stored) given = {stored->uid, stored->gid, runs_as_root() ? stored->mode : given.mode};
     given = {options_.fuse_uid.value_or(given.uid), options_.fuse_gid.value_or(given.gid), given.mode};

@@ -113,12 +113,13 @@ Status PlainSharing::run_start(PlainStart::Settings settings) {
   was_started_ = was_started_ || state_.life.is_open();
   if (state_.life.is_open()) loan_.reset();
   if (files_.writer) static_cast<void>(is_written_past_wal().ok());  // the first look
-  if (files_.pin) awaited_since_ns_.reset();
+  if (files_.pin) awaited_since_ns_ = locked_since_ns_ = std::nullopt;
   if (state_.life.is_open() && overwrite_) {
     if (!state_.life.is_replica()) parts_.foreign.note_outside_change(overwrite_->after);
     overwrite_.reset();
   }
   if (started.ok() || started.error().code() != ErrorCode::kBusy) return started;
+  if (takes_locked_new_file(settings.epoch)) return follow_lent_file(settings.epoch);
   if (!state_.life.is_open()) state_.close_files();
   if (!state_.life.is_open() || state_.status.exists()) state_.life.on(Life::kUnfollow, started.error().message());
   return started;
@@ -305,6 +306,24 @@ bool PlainSharing::is_kept_locked() {
 bool PlainSharing::is_loan_lasting() {
   if (is_kept_out_of_wal()) return true;
   return env_.clock.monotonic_ns() - loan_->began_ns >= kLoanLastingNs && loan_->has_tried() && is_kept_locked();
+}
+
+// A connection with exclusive locking that makes its database never asks for a loan, as the node has no lock yet.
+bool PlainSharing::takes_locked_new_file(Epoch epoch) {
+  if (epoch.value == 0 || !state_.life.is(Life::kPrimary) || state_.status.exists() || files_.pin) return false;
+  const int64_t now_ns = env_.clock.monotonic_ns();
+  const bool is_locked = files_.open().ok() && is_kept_locked();
+  locked_since_ns_ = is_locked ? std::optional(locked_since_ns_.value_or(now_ns)) : std::nullopt;
+  const bool is_due = is_locked && now_ns - *locked_since_ns_ >= kLoanLastingNs &&
+                      env_.files.sync_directory(directory_of(paths_.database())).ok();
+  if (is_due) static_cast<void>(lent_file_.capture().ok());
+  if (!state_.status.exists()) {
+    files_.close();
+    return false;
+  }
+  loan_ = Loan{[] { return true; }, epoch, *std::exchange(locked_since_ns_, std::nullopt)};
+  parts_.wal.suspect_file(true);
+  return true;
 }
 
 // Back in WAL mode, the next connection that chooses its journal would fail beside those that are open.

@@ -63,6 +63,7 @@ class PlainSharing final : public FileSharing {
   bool is_kept_locked() REQUIRES(capture_mutex);
   bool is_kept_out_of_wal() REQUIRES(capture_mutex);
   bool is_loan_lasting() REQUIRES(capture_mutex);
+  bool takes_locked_new_file(Epoch epoch) REQUIRES(capture_mutex);
   // Opens the database without a pin, so that its log and pages can be read. It stays fenced, and the error says why.
   Error follow_lent_file(Epoch epoch) REQUIRES(capture_mutex);
   // Repeats the step until it answers true. kBusy: it has not in time.
@@ -86,6 +87,7 @@ class PlainSharing final : public FileSharing {
   std::unique_ptr<OverwrittenFile> overwritten_ GUARDED_BY(capture_mutex);  // while its connections wait
   std::optional<Sighting> sighting_ GUARDED_BY(capture_mutex);
   std::optional<Loan> loan_ GUARDED_BY(capture_mutex);
+  std::optional<int64_t> locked_since_ns_ GUARDED_BY(capture_mutex);   // a new file, by its first connection
   std::optional<int64_t> awaited_since_ns_ GUARDED_BY(capture_mutex);  // a new file, by a demotion
 };
 

@@ -8,6 +8,7 @@
 #include "env/data_layout.h"
 #include "files/file_tree.h"
 #include "node/incidents/incident_watch.h"
+#include "sqlite/file_name.h"
 #include "tools/daemon/process_tree.h"
 
 namespace litefs {
@@ -19,6 +20,7 @@ constexpr int kCoveragePauseFactor = 500;
 // A temporary database is gone by then, and the node has taken a new one in.
 constexpr std::chrono::seconds kUncoveredAfter{3};
 constexpr size_t kSuspectsMax = 20;
+constexpr size_t kReportedDatabasesMax = 100;
 
 // Nothing: `path`, which has no links, does not lie in `directory`.
 std::optional<std::string> name_below(const std::string& path, const std::string& directory) {
@@ -65,6 +67,27 @@ void CoverageWatch::run() {
         std::chrono::seconds(after.tv_sec - before.tv_sec) + std::chrono::nanoseconds(after.tv_nsec - before.tv_nsec);
     next = env_.runtime.now() + std::max<std::chrono::nanoseconds>(kCoverageLookEvery, cost * kCoveragePauseFactor);
   }
+}
+
+void CoverageWatch::file_written(const std::string& path) {
+  const FileName file = FileName::parse(path);
+  if (file.kind != FileKind::kJournal && file.kind != FileKind::kWal) return outside_.note_write(path);
+  MutexLock lock(mutex_);
+  if (journaled_.size() < kReportedDatabasesMax) journaled_.insert(file.database);
+}
+
+// Those of them that nothing replicates.
+std::set<std::string> CoverageWatch::take_reported_databases() {
+  std::set<std::string> paths;
+  {
+    MutexLock lock(mutex_);
+    paths.swap(journaled_);
+  }
+  const std::string& mount = node_.options().fuse_dir;
+  std::erase_if(paths, [&](const std::string& path) {
+    return (!mount.empty() && is_inside(path, mount)) || cover_of(path) != Cover::kNone || !is_sqlite_database(path);
+  });
+  return paths;
 }
 
 CoverageWatch::Cover CoverageWatch::cover_of(const std::string& path) const {
@@ -139,7 +162,8 @@ void CoverageWatch::find_directories(Uncovered& uncovered) {
 
 void CoverageWatch::look() {
   const Runtime::TimePoint now = env_.runtime.now();
-  const std::set<std::string> open = look_at_descriptors();
+  std::set<std::string> open = look_at_descriptors();
+  open.merge(take_reported_databases());
   for (const std::string& path : open) {
     const Result<FileInfo> info = env_.files.info(path);
     if (info.ok() && suspects_.size() < kSuspectsMax) suspects_.try_emplace(path, Suspect{now, info.value().mtime_ns});

@@ -41,11 +41,12 @@ class CoverageWatch final : private NodeWatcher {
     bool is_told = false;
   };
 
-  void file_written(const std::string& path) override { outside_.note_write(path); }
+  void file_written(const std::string& path) override;
 
   void run();
   void look();
   std::set<std::string> look_at_descriptors();
+  std::set<std::string> take_reported_databases();
   void find_directories(Uncovered& uncovered);
   Cover cover_of(const std::string& path) const;
   bool lacks_any_database(Runtime::TimePoint now);
@@ -61,6 +62,7 @@ class CoverageWatch final : private NodeWatcher {
   bool has_told_of_none_ = false;
   Mutex mutex_;  // a leaf
   CondVar stopped_;
+  std::set<std::string> journaled_ GUARDED_BY(mutex_);  // the databases whose journal or WAL was opened
   bool is_stopping_ GUARDED_BY(mutex_) = false;
   std::unique_ptr<Thread> thread_;  // joined first
 };

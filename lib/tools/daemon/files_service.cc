@@ -57,7 +57,8 @@ Status FilesService::bring_files(Node& node, const std::function<bool()>& is_can
       TRY(has_any_history(env.files, options.data_dir)))
     return {};
   const DirectorySurvey survey = TRY(survey_directories(settings_.files, settings_.databases));
-  if (survey.files == 0) return {};
+  // A package makes empty folders on every machine, so they count as data only beside a database.
+  if (survey.files == 0 && (!survey.has_folders || survey.databases.empty())) return {};
   env.log.info("storing the application's files").kv("files", survey.files).kv("size", size_text(survey.size_bytes));
   KeeperSettings settings = settings_;
   settings.is_first_data = true;

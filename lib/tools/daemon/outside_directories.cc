@@ -51,8 +51,11 @@ bool is_passing_file(const fs::path& path) {
          name.ends_with("_history") || FileName::parse(name).kind != FileKind::kDatabase;
 }
 
-// Applications spread their files over folders that are named by dates, numbers or the digits of a hash.
+// Applications spread their files over folders that are named by dates, numbers or the digits of a hash, and keep
+// their Git repositories side by side.
 std::string without_generated_names(fs::path directory) {
+  if (const size_t git = (directory.string() + "/").find(".git/"); git != std::string::npos)
+    directory = fs::path(directory.string().substr(0, git + 1)).parent_path();
   const auto is_generated = [](const std::string& name) {
     const bool has_digit = name.find_first_of("0123456789") != std::string::npos;
     return !name.empty() && name.find_first_not_of("0123456789abcdef-") == std::string::npos &&
