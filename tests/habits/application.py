@@ -149,6 +149,16 @@ def rebuild(row):
     os.rename(SPARE / "rebuilt.db", DATABASE)
 
 
+def compact(row):
+    """Unlike rebuild(), it commits just before and just after, and the copy has its pages in other places."""
+    close_all()
+    alone(DATABASE, *["INSERT INTO t VALUES(0, zeroblob(1500))"] * 12, "PRAGMA wal_checkpoint(TRUNCATE)")
+    alone(DATABASE, "DELETE FROM t WHERE rowid IN (SELECT rowid FROM t WHERE x = 0 LIMIT 7)",
+          f"VACUUM INTO '{spare('compact.db')}'")
+    os.rename(SPARE / "compact.db", DATABASE)
+    alone(DATABASE, "PRAGMA journal_mode=WAL", f"INSERT INTO t VALUES({row}, zeroblob(9000))")
+
+
 def rename_and_back():
     close_all()
     os.rename(DATABASE, spare("moved.db"))

@@ -29,7 +29,7 @@ HABITS = {
     "journal_mode": (1, [f"journal_mode {mode} {{row}}" for mode in ("DELETE", "TRUNCATE", "PERSIST", "WAL")]),
     "copy_out": (2, ["copy_out", "tar"]),
     "copy_back": (1, ["copy_back"]),
-    "rename": (2, ["rebuild {row}", "rename_and_back"]),
+    "rename": (2, ["rebuild {row}", "compact {row}", "rename_and_back"]),
     "remove": (1, ["start_anew {row}"]),
     "archive_directory": (1, ["archive_directory"]),
     "replace_directory": (0.3, ["replace_directory", "empty_directory"]),
