@@ -37,6 +37,8 @@ bool has_sqlite_header(ByteView first_bytes) {
          std::ranges::equal(first_bytes.first(kSqliteMagic.size()), as_bytes(kSqliteMagic));
 }
 
+bool is_git_lock(const std::string& path) { return path.ends_with(".lock") && path.find(".git/") != std::string::npos; }
+
 bool is_sqlite_database(const std::string& path) {
   struct stat info = {};
   if (stat(path.c_str(), &info) != 0 || !S_ISREG(info.st_mode) || info.st_nlink == 0) return false;
@@ -111,7 +113,7 @@ bool FileTree::is_left_out(const std::string& path, std::optional<bool> is_direc
   const std::string rest = path.substr(root->key.size() + 1), first = rest.substr(0, rest.find('/'));
   if (first == kMarkerName || first == "lost+found" || path.ends_with(temporary_name_) || is_nodes_scratch(path))
     return true;
-  if (rest.ends_with(".lock") && rest.find(".git/") != std::string::npos) return true;
+  if (is_git_lock(rest)) return true;
   const bool is_archive =
       rest.find(kArchiveName) != std::string::npos && FileName::parse(database_name_of(path)).database == kArchiveName;
   if (is_archive || root->own.excludes(rest) || is_read_only(path)) return true;

@@ -119,6 +119,7 @@ class FileTree {
   std::map<std::string, int64_t> journal_seen_ms_;  // by the path of the database
 };
 
+bool is_git_lock(const std::string& path);
 bool has_sqlite_header(ByteView first_bytes);
 // Whether this is a regular file that has a name and such a header. It follows links.
 bool is_sqlite_database(const std::string& path);

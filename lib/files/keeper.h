@@ -89,6 +89,7 @@ class Keeper {
   std::set<std::string> to_place_;
   Compared compared_;
   int64_t next_marking_ms_ = 0;
+  bool may_have_git_locks_ = true;
   bool must_scan_ = false;
   bool has_more_work_ = false;
 };

@@ -34,6 +34,21 @@ Status Mirror::take(Archive& archive, std::set<std::string>& paths, int64_t own_
   return all;
 }
 
+void Mirror::remove_git_locks() {
+  for (const auto& [path, known] : parts_.known) {
+    if (!known.stamp.is_directory() || !is_git_lock(path + "/.lock")) continue;
+    const auto remove_all = [&, &directory = path]() -> Status {
+      const Place place = TRY(parts_.tree.place(directory));
+      for (const std::string& name : TRY(place.list())) {
+        if (name.ends_with(".lock")) unlinkat(TRY(place.child(name)).directory(), name.c_str(), 0);
+      }
+      return {};
+    };
+    static_cast<void>(remove_all().ok());  // Git names a lock that stays
+    parts_.queue.add_progress();
+  }
+}
+
 // Root's jobs run on every machine, and make directories that the node's user cannot write. What the application has
 // written on the primary must be here all the same.
 Status Mirror::excuse_foreign(const std::string& path, const std::optional<FileEntry>& entry, const Status& outcome) {

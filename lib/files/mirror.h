@@ -27,6 +27,9 @@ class Mirror {
   // here from `own_from_ns` on (file_clock_ns()), and is newer than the archive's, stays and is owed.
   // Whichever version of such a file loses becomes a conflict copy (conflict_copies.h).
   Status take(Archive& archive, std::set<std::string>& paths, int64_t own_from_ns);
+  // Git's lock files are not in the archive. One that was left when this node's application was ended would block its
+  // repository in the node's next term.
+  void remove_git_locks();
   // Why the last of root's files could not be written or removed, which is no error. Empty: there is none.
   const std::string& foreign_trouble() const { return foreign_trouble_; }
   const LostFiles& lost() const { return lost_; }

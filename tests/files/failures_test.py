@@ -92,6 +92,22 @@ class Starts(FilesCase):
         self.until_alike(replica, primary)
         self.assertEqual((self.content(primary, "d/c"), lost_files(primary)), (b"d/c", {"a": b"changed"}))
 
+    def test_a_former_primary_keeps_no_lock_of_git(self):
+        primary, replica = nodes = self.nodes()
+        (primary.files / "code.git/refs").mkdir(parents=True)
+        self.put(nodes, "code.git/HEAD", b"1")
+        for is_killed in True, False:
+            locks = [primary.files / name for name in ("code.git/index.lock", "code.git/refs/main.lock")]
+            for lock in locks:
+                lock.touch()
+            if is_killed:
+                primary.kill()
+            until(lambda node=replica, flags=["--force"] * is_killed: node.litefs("promote", *flags).returncode == 0)
+            if is_killed:
+                primary.start()
+            until(lambda locks=locks: not any(map(Path.exists, locks)))
+            primary, replica = replica, self.until_ready(primary)
+
     def test_a_power_cut_that_has_emptied_and_taken_files(self):
         primary, replica = self.filled()
         expected = tree_of(primary.files)

@@ -77,7 +77,7 @@ void LentFile::forget() {
   due_ns_ = excused_until_ns_ = 0;
 }
 
-Result<bool> LentFile::lock_for_reading(File& file) {
+Result<bool> LentFile::lock_for_reading(File& file) const {
   for (int tries = 1; !file.try_lock(kSharedFirst, kSharedSize, LockKind::kShared).ok(); ++tries) {
     if (tries == kSharedLockTries) return false;
     state_.env.runtime->sleep_for(kSharedLockPause);

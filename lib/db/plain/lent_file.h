@@ -27,7 +27,7 @@ class LentFile {
   void forget();
 
  private:
-  Result<bool> lock_for_reading(File& file);
+  Result<bool> lock_for_reading(File& file) const;
   Status check_no_open_transaction(const FileInfo& file, bool is_locked) REQUIRES(capture_mutex);
   Status compare() REQUIRES(capture_mutex);
   Status record_difference(const OnDisk& disk, PageSource& source, bool is_file_same) REQUIRES(capture_mutex);

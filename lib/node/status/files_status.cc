@@ -35,7 +35,7 @@ std::string Uncovered::sentence() const {
 std::string Uncovered::remedy() const {
   const std::string way = files_line.empty() ? "let the application keep these files in files.dir"
                                              : "copy these files to every node, and set " + files_line;
-  const std::string for_files =
+  std::string for_files =
       directories.empty() ? "" : way + ". If they may be lost, name them in application.local-files";
   if (databases.empty() && !has_no_database) return for_files;
   return "name the database in serve.databases, or set up with 'litefs init -app-dir'. If it may be lost, name it in "
