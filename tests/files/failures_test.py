@@ -92,6 +92,20 @@ class Starts(FilesCase):
         self.until_alike(replica, primary)
         self.assertEqual((self.content(primary, "d/c"), lost_files(primary)), (b"d/c", {"a": b"changed"}))
 
+    def test_a_primary_that_could_not_write_a_file_at_its_start_becomes_ready_unasked(self):
+        primary, replica = self.filled()
+        for node in replica, primary:
+            node.stop()
+        for name in "d/c", ".litefs-dir":
+            (primary.files / name).unlink()
+        command("mount", "-t", "tmpfs", "-o", "nr_inodes=1", "none", primary.files / "d")
+        self.addCleanup(command, "umount", "-l", primary.files / "d")
+        primary.start(wait=False)
+        until(lambda: "No space" in (files_of(primary).get("error") or ""))
+        command("mount", "-o", "remount,nr_inodes=100", primary.files / "d")
+        self.until_ready(primary)
+        self.assertEqual(self.content(primary, "d/c"), b"d/c")
+
     def test_a_former_primary_keeps_no_lock_of_git(self):
         primary, replica = nodes = self.nodes()
         (primary.files / "code.git/refs").mkdir(parents=True)

@@ -209,9 +209,10 @@ void FilesService::take(const KeeperReport& report) {
     report_.placed_ticket = std::max(before.placed_ticket, report.placed_ticket);
     report_.stored_ticket = std::max(before.stored_ticket, report.stored_ticket);
     if (report.place_error.empty() || report.has_place_failed) has_place_failed_ = report.has_place_failed;
-    for (; !unanswered_.empty() && unanswered_.front().request.ticket <= report.placed_ticket;
+    // A request that has failed stays, as the keeper tries it again unasked.
+    for (; report.place_error.empty() && !unanswered_.empty() &&
+           unanswered_.front().request.ticket <= report.placed_ticket;
          unanswered_.pop_front()) {
-      if (report.has_place_failed) continue;
       placed_ = unanswered_.front();
       is_news = true;
       if (placed_->is_node_ready) settings_.may_refuse = false;
